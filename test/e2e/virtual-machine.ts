@@ -14,7 +14,7 @@ const root = join(import.meta.dirname, '..', '..');
 const TIMEOUT_MS = 45 * 60_000;
 /** Without the processor's help everything takes many times as long. */
 const SLOWNESS = 8;
-const MEMORY_MIB = 2000;
+const MEMORY_MIB = 3000;
 
 /** What the kernel starts with: it loads what reads this machine's files, and goes on there with `script`. */
 async function makeInitialFiles(folder: string, machine: VirtualMachine, script: string): Promise<string> {
@@ -88,7 +88,8 @@ sleep 60
     nic: 'none',
     kernel: machine.kernel,
     initrd: initial,
-    append: 'console=ttyS0 quiet panic=1 tsc=reliable clocksource=tsc',
+    // Page table isolation would empty the emulator's TLB at each system call, and code at random addresses is translated anew.
+    append: 'console=ttyS0 quiet panic=1 tsc=reliable clocksource=tsc mitigations=off norandmaps',
     virtfs: 'local,path=/,mount_tag=files,security_model=none,readonly=on,multidevs=remap',
   };
   const args = Object.entries(options).flatMap(([name, value]) => [`-${name}`, value]);
