@@ -9,6 +9,7 @@ export class ClusterCache implements ClusterView {
   readonly #namespaces: Informer<Namespace>;
   readonly #services: Informer<Service>;
   readonly #slices: Informer<EndpointSlice>;
+  #changes = 0;
 
   constructor(informers: InformerFactory) {
     this.#namespaces = informers.informer(namespaces);
@@ -21,6 +22,16 @@ export class ClusterCache implements ClusterView {
         address: ({ endpoints }) => [...new Set((endpoints ?? []).map(({ addresses }) => canonicalIp(addresses[0])))],
       },
     });
+    const count = (): void => {
+      this.#changes++;
+    };
+    for (const informer of [this.#namespaces, this.#services, this.#slices])
+      informer.addHandlers({ added: count, updated: count, deleted: count });
+  }
+
+  /** How often it has changed. */
+  get changes(): number {
+    return this.#changes;
   }
 
   get hasSynced(): boolean {

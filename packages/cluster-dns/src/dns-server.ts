@@ -71,8 +71,7 @@ export class DnsServer implements AsyncDisposable {
       resolve(message, 'udp', (answer) => {
         // Closed since, or the client cannot be reached: it asks again, or not.
         // A datagram may name no port to answer to.
-        if (this.#udp === socket && client.port !== 0)
-          socket.send(answer, client.port, client.address, () => undefined);
+        if (this.#udp === socket && client.port !== 0) socket.send(answer, client.port, client.address);
       }),
     );
     return socket.address().port;

@@ -1,4 +1,5 @@
 import type { Clock, Logger } from '@naru/component';
+import { AnswerCache } from './answer-cache.ts';
 import type { Forwarder, Protocol } from './forwarder.ts';
 import { failure, readAnswer, TCP_BYTES, udpBytesMax, writeAnswer, type Answer } from './message/answer.ts';
 import { readQuery, writeQuery, type Query } from './message/query.ts';
@@ -10,7 +11,7 @@ import { lookUp, soaRecord, type ClusterView, type ZoneOptions } from './plan/cl
 const ALIASES_MAX = 8;
 
 interface ResolverOptions {
-  readonly view: ClusterView & { readonly hasSynced: boolean };
+  readonly view: ClusterView & { readonly hasSynced: boolean; readonly changes: number };
   readonly zone: ZoneOptions;
   /** Undefined: other names are refused. */
   readonly forwarder: Forwarder | undefined;
@@ -24,24 +25,33 @@ interface ResolverOptions {
 /** Answers queries: the cluster's names by itself, at once; others by other servers. */
 export class Resolver {
   readonly #options: ResolverOptions;
+  readonly #datagrams: AnswerCache;
   /** Counts answers, so that each begins with another record: many clients take the first. */
   #turn = 0;
 
   constructor(options: ResolverOptions) {
     this.#options = options;
+    this.#datagrams = new AnswerCache(options.view);
   }
 
   /** Calls `reply` with the answer; never for what is no query. */
   resolve(message: Buffer, protocol: Protocol, reply: (answer: Buffer) => void): void {
     const { clock, metrics, logger } = this.#options;
     const startMs = clock.monotonic();
-    const query = readQuery(message);
-    if (query === undefined) return;
-    metrics.request(protocol, query.type);
     const send = (answer: Buffer): void => {
       metrics.response(answer.readUInt16BE(2) & 0xf, clock.monotonic() - startMs);
       reply(answer);
     };
+    const cache = protocol === 'udp' ? this.#datagrams : undefined;
+    const known = cache?.get(message);
+    if (known !== undefined) {
+      metrics.request(protocol, known.type);
+      send(known.answer);
+      return;
+    }
+    const query = readQuery(message);
+    if (query === undefined) return;
+    metrics.request(protocol, query.type);
     const write = (answer: Answer): Buffer =>
       writeAnswer(query, answer, {
         bytesMax: protocol === 'udp' ? udpBytesMax(query) : TCP_BYTES,
@@ -49,7 +59,10 @@ export class Resolver {
       });
     const answer = this.#answer(query, protocol, message);
     if (!(answer instanceof Promise)) {
-      send(write(answer));
+      const written = write(answer);
+      // Several records take turns at being the first.
+      if (answer.authoritative && (answer.answers?.length ?? 0) < 2) cache?.set(message, query.type, written);
+      send(written);
       return;
     }
     answer.then(

@@ -38,7 +38,7 @@ const newResolver = ({
   stubs = {},
 }: Options) =>
   new Resolver({
-    view: { ...view, hasSynced },
+    view: { ...view, hasSynced, changes: 0 },
     zone: { domain: parseName(domain), ttl: 5 },
     forwarder: forward.length === 0 ? undefined : new Forwarder(forward.map((port) => ({ host: '127.0.0.1', port }))),
     stubDomains: new Map(
@@ -185,6 +185,23 @@ await t.test('whatever comes, the answer is a message of the allowed size, or no
   t.end();
 });
 
+await t.test('a repeated query gets its own id, and several addresses still take turns', (t) => {
+  const resolver = newResolver({ view });
+  const ask = (service: string, id: number): string => {
+    const withEdns = writeQuery({ name: parseName(`${service}.default.svc.cluster.local`), type: recordTypes.A });
+    // Without its OPT record, so that the answer is short.
+    const query = withEdns.fill(0, 10, 12).subarray(0, -11);
+    query.writeUInt16BE(id);
+    let hex = '';
+    resolver.resolve(query, 'udp', (answer) => (hex = answer.toString('hex')));
+    return hex;
+  };
+  const first = ask('web', 1);
+  t.equal(ask('web', 2), `0002${first.slice(4)}`);
+  t.not(ask('many', 1), ask('many', 1));
+  t.end();
+});
+
 await t.test('the server follows the cluster, makes its Service, and goes on without an API server', async (t) => {
   const api = new FakeApiServer();
   const server = await api.start();
@@ -214,8 +231,12 @@ await t.test('the server follows the cluster, makes its Service, and goes on wit
     async () => await client.get(endpointSlices, 'kube-dns', { namespace: 'kube-system' }),
   );
   t.equal(slice.ports?.[0]?.port, running.ports[0]);
+  await t.rejects(resolve('late.default'), { code: 'ENOTFOUND' });
   await client.create(services, newService('late', { clusterIP: '10.96.0.8', ports: [{ port: 80 }] }), options);
   await eventually(async () => t.same(await resolve('late.default'), ['10.96.0.8']));
+  t.same(await resolve('web.default'), ['10.96.0.7']);
+  await client.delete(services, 'web', options);
+  await eventually(async () => (await resolve('web.default').catch(() => [])).length === 0);
   await api[Symbol.asyncDispose]();
   t.same(await resolve('late.default'), ['10.96.0.8']);
 });
