@@ -483,6 +483,10 @@ await t.test('down leaves the machine as it was', async (t) => {
   await cluster.kubectl('wait', '--for=condition=Ready', 'pod/mounts', '--timeout=60s');
   const namespaces = await podNamespaces();
   t.ok(namespaces.length > 0);
+  // CRI does not list this one.
+  const containerd = [`--address=/run/naru-${PORT_BASE}/node-1/containerd.sock`, '--namespace=k8s.io'];
+  const places = [`--cgroup=/naru-${PORT_BASE}/node-1/stray`, `--runc-root=/run/naru-${PORT_BASE}/node-1/runc`];
+  await run('ctr', [...containerd, 'run', '--detach', '--null-io', ...places, image, 'stray', 'sleep', '1000']);
   await cluster.naru('down');
   t.same(await machineState(), before);
   const left = (await run('ip', ['netns'])).stdout + (await readFile('/proc/self/mountinfo', 'utf8'));

@@ -3,6 +3,7 @@ import { clusterDnsAddress, containerdFolder, type Topology } from '../topology.
 import type { ContainerNetwork } from './container-network.ts';
 import { ContainerRuntimes, requireContainers } from './container-runtimes.ts';
 import { createNetwork, removeNetwork } from './machine-network.ts';
+import { killStrayContainers } from './stray-containers.ts';
 
 /** What a cluster with container nodes needs of this machine, and gives back. */
 export class ContainerMachine implements AsyncDisposable {
@@ -44,6 +45,7 @@ export class ContainerMachine implements AsyncDisposable {
 
 /** Gives back what a cluster's nodes have on this machine, whoever made it; their images stay. */
 export async function releaseMachine(network: ContainerNetwork): Promise<void> {
+  await killStrayContainers(network);
   await removeNetwork(network);
   removeFolder(network.runFolder);
   removeCgroup(network.cgroup);

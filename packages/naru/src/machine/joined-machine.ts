@@ -8,6 +8,7 @@ import { ContainerRuntimes, requireContainers } from './container-runtimes.ts';
 import { addRules, removeRules, type Rule } from './firewall.ts';
 import { FORWARDING, restoreSettings, switchOn } from './kernel-settings.ts';
 import { removePodRoutes, serviceRanges } from './machine-network.ts';
+import { killStrayContainers } from './stray-containers.ts';
 
 const run = promisify(execFile);
 const BRIDGED = 'net.bridge.bridge-nf-call-iptables';
@@ -75,6 +76,7 @@ export async function releaseJoinedMachine(node: JoinedNode, kubeProxy: readonly
   const { bridge, runFolder, cgroup, options } = node;
   const ignore = (): void => undefined;
   const { network } = options;
+  await killStrayContainers(node);
   for (const cidr of serviceRanges(network))
     await run('ip', ['route', 'del', 'local', cidr, 'dev', 'lo']).catch(ignore);
   if (network.nodeCidr !== undefined) await run('ip', ['route', 'del', network.nodeCidr]).catch(ignore);

@@ -1,0 +1,68 @@
+/**
+ * What still runs of a node after its pods were stopped and its runtime has ended. CRI does not list it: a sandbox whose start
+ * was cut off, or what `ctr` has run.
+ */
+import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { setTimeout as delay } from 'node:timers/promises';
+
+const POLL_MS = 50;
+const TIMEOUT_MS = 10_000;
+
+interface Nodes {
+  /** Holds the sockets of their runtimes. */
+  readonly runFolder: string;
+  /** Holds their pods. */
+  readonly cgroup: string;
+}
+
+/** A file of a process; empty once it has ended. */
+function read(pid: string, file: string): string {
+  try {
+    return readFileSync(`/proc/${pid}/${file}`, 'utf8');
+  } catch {
+    return '';
+  }
+}
+
+function isShim(pid: string, { runFolder }: Nodes): boolean {
+  const [program = '', ...args] = read(pid, 'cmdline').split('\0');
+  if (!program.includes('containerd-shim') || !args.some((each) => each.startsWith(`${runFolder}/`))) return false;
+  // A node in a container of this machine may have a folder of the same name.
+  try {
+    const [own, its] = [statSync(runFolder), statSync(`/proc/${pid}/root${runFolder}`)];
+    return own.dev === its.dev && own.ino === its.ino;
+  } catch {
+    return false;
+  }
+}
+
+function isInPod(pid: string, { cgroup }: Nodes): boolean {
+  return read(pid, 'cgroup').includes(`:${cgroup}/`) && read(pid, 'cmdline') !== '';
+}
+
+function kill(pid: string): void {
+  try {
+    process.kill(Number(pid), 'SIGKILL');
+  } catch {
+    // It has ended by itself.
+  }
+}
+
+/** Kills the shims of these nodes' runtimes, what they have started, and all in the groups of their pods; waits until they are gone. */
+export async function killStrayContainers(nodes: Nodes): Promise<void> {
+  for (let waited = 0; waited < TIMEOUT_MS; waited += POLL_MS) {
+    const all = readdirSync('/proc').filter((each) => /^\d+$/u.test(each));
+    const shims = all.filter((pid) => isShim(pid, nodes));
+    const isOfShim = (pid: string): boolean => shims.includes(/^PPid:\s(\d+)/mu.exec(read(pid, 'status'))?.[1] ?? '');
+    const contained = all.filter((pid) => isInPod(pid, nodes) || isOfShim(pid));
+    if (shims.length + contained.length === 0) return;
+    // A shim's own socket is in a folder that all runtimes of the machine share.
+    for (const pid of shims) {
+      const [socket] =
+        /\/run\/containerd\/s\/\w+/u.exec(read(pid, 'cwd/address') + read(pid, 'cwd/bootstrap.json')) ?? [];
+      if (socket !== undefined) rmSync(socket, { force: true });
+    }
+    for (const pid of [...contained, ...shims]) kill(pid);
+    await delay(POLL_MS);
+  }
+}
