@@ -10,6 +10,8 @@ const DISTURBED_POLL_MS = 50;
 /** A member that has not answered by now may be about to be missed: writes are measured from when it was asked. */
 const SLOW_ANSWER_MS = 150;
 const ANSWER_TIMEOUT_MS = 1_000;
+/** A store that was only slow is not suspected for its slowness for so long: measuring would make a busy machine busier. */
+const FALSE_ALARM_MS = 30_000;
 /** Without a successful write for so long, writes wait. */
 const WRITES_WAIT_MS = 1_000;
 const WRITE_PAUSE_MS = 20;
@@ -41,6 +43,7 @@ export class StoreObserver implements AsyncDisposable {
   #writes: WritesView | undefined;
   /** Since a member was last lost. */
   #longestGapMs = 0;
+  #falseAlarmAt = -Infinity;
   #measurement: Promise<void> | undefined;
   #loop: Promise<void> | undefined;
 
@@ -111,10 +114,19 @@ export class StoreObserver implements AsyncDisposable {
 
   async #look(): Promise<void> {
     const asked = performance.now();
-    const slow = setTimeout(() => this.#suspect(asked), SLOW_ANSWER_MS);
+    const isBusy = asked - this.#falseAlarmAt < FALSE_ALARM_MS;
+    const slow = isBusy ? undefined : setTimeout(() => this.#suspect(asked), SLOW_ANSWER_MS);
+    const wasWhole = this.#isWhole;
     await Promise.all(this.#members.map(async (member) => (member.view = await this.#ask(member))));
     clearTimeout(slow);
+    const now = performance.now();
     if (!this.#members.some(({ view }) => view.leads)) this.#suspect(asked);
+    else if (wasWhole && !this.#isWhole) this.#suspect(now);
+    else if (wasWhole && now - asked > SLOW_ANSWER_MS) this.#falseAlarmAt = now;
+  }
+
+  get #isWhole(): boolean {
+    return this.#members.every(({ view }) => view.up);
   }
 
   async #ask({ view, client }: { readonly view: MemberView; readonly client: Client }): Promise<MemberView> {
@@ -153,7 +165,7 @@ export class StoreObserver implements AsyncDisposable {
       const now = performance.now();
       if (message === undefined) {
         this.#longestGapMs = Math.max(this.#longestGapMs, now - lastSuccess);
-        if (now - lastSuccess > SLOW_ANSWER_MS) disturbedAt = now;
+        if (now - lastSuccess > SLOW_ANSWER_MS && !this.#isWhole) disturbedAt = now;
         lastSuccess = now;
         this.#setWrites({ state: 'succeed', longestGapMs: this.#longestGapMs });
       } else {
@@ -166,7 +178,7 @@ export class StoreObserver implements AsyncDisposable {
     }
     clearInterval(late);
     await this.#call('DELETE', `${leases}/${leaseName}`).catch(() => undefined);
-    if (this.#members.every(({ view }) => view.up)) this.#writes = undefined;
+    if (this.#isWhole) this.#writes = undefined;
   }
 
   #setWrites(writes: WritesView): void {
