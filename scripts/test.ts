@@ -1,95 +1,105 @@
-// `npm test`: the checks and every test. Ends with one line `N passed, N failed`; exits 0 only if nothing failed and
-// something passed. With arguments it runs only those test files (`npm test packages/api/test/quantity.test.ts`).
+// `npm test`: the checks and the tests; with `--system` those of containers and conformance instead, with `--all` both, with files only
+// those. Ends with one line `N passed, N failed`; exits 0 only if nothing failed and something passed.
 import { spawn } from 'node:child_process';
-import { glob } from 'node:fs/promises';
+import { once } from 'node:events';
+import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
+import { parseArgs } from 'node:util';
+import { makeBundles } from '../packages/naru/src/supervisor/bundle.ts';
 import { ensurePrograms } from './programs.ts';
+import { ordinaryTests, systemTests, timedTests } from './test-suites.ts';
 
 const root = join(import.meta.dirname, '..');
-/** Tests of whole clusters: as many at once as of the others, since each of them waits for much. */
-const clusterTests = 'test/{compat,e2e,interop,robustness}/*.test.ts';
-/** Holds a failover to 2 s, so it has the machine to itself. */
-const timedTest = 'test/e2e/demo.test.ts';
-/** For each of them. */
+/** Tests of clusters wait for half of their time. */
+const JOBS = Math.min(2 * availableParallelism(), 8);
+/** For a file that sets no time of its own. */
+const PACKAGE_TEST_SECONDS = 600;
 const CLUSTER_TEST_SECONDS = 2400;
+/** After them, for its teardown. */
+const KILL_AFTER_SECONDS = 60;
 const REASON_LENGTH_MAX = 500;
 let passed = 0;
 let failed = 0;
 /** What is said of each that failed, once more at the end: a log may be long. */
 const reasons: string[] = [];
 
-async function exitCode(command: string, args: readonly string[], onLine?: (line: string) => void): Promise<number> {
-  const child = spawn(command, args, {
+/** Runs a file by Node alone. `tap run` would have it, and every process of its clusters, load hooks that nothing here needs. */
+async function run(file: string): Promise<{ readonly ok: boolean; readonly lines: readonly string[] }> {
+  const seconds = file.startsWith('test/') ? CLUSTER_TEST_SECONDS : PACKAGE_TEST_SECONDS;
+  const child = spawn(process.execPath, [file], {
     cwd: root,
-    stdio: ['ignore', onLine === undefined ? 'inherit' : 'pipe', 'inherit'],
+    env: { ...process.env, TAP_TIMEOUT: String(seconds) },
+    stdio: ['ignore', 'pipe', 'inherit'],
+    timeout: (seconds + KILL_AFTER_SECONDS) * 1000,
+    killSignal: 'SIGKILL',
   });
-  let rest = '';
-  child.stdout?.setEncoding('utf8').on('data', (text: string) => {
-    const lines = (rest + text).split('\n');
-    rest = lines.pop() ?? '';
-    for (const line of lines) onLine?.(line);
-  });
-  return await new Promise((resolve, reject) => {
-    child.on('error', reject);
-    child.on('close', (code) => resolve(code ?? 1));
-  });
-}
-
-function count(ok: boolean): void {
-  if (ok) passed++;
-  else failed++;
+  let output = '';
+  child.stdout.setEncoding('utf8').on('data', (text: string) => (output += text));
+  await once(child, 'close');
+  return { ok: child.exitCode === 0, lines: output.trimEnd().split('\n') };
 }
 
 /** The lines of TAP that say what failed, and why. */
-function failuresOf(block: readonly string[]): readonly string[] {
+function failuresOf(lines: readonly string[]): readonly string[] {
   let indent: string | undefined;
-  return block.filter((line) => {
-    const [, found] = /^( +)not ok /u.exec(line) ?? [];
+  return lines.filter((line) => {
+    const [, found] = /^( *)not ok /u.exec(line) ?? [];
     if (found !== undefined) indent = found;
     else if (indent !== undefined && !line.startsWith(`${indent}  `)) indent = undefined;
     return indent !== undefined;
   });
 }
 
-/** Prints a line per test file and the whole output of those that fail; counts the tests inside each file. */
-async function runTap(files: readonly string[]): Promise<void> {
-  let block: string[] = [];
-  const code = await exitCode(
-    process.execPath,
-    [join(root, 'node_modules', '.bin', 'tap'), 'run', '--reporter=tap', ...files],
-    (line) => {
-      block.push(line);
-      const inner = /^ {4}(not )?ok \d/u.exec(line);
-      if (inner !== null) count(inner[1] === undefined);
-      const outer = /^(not )?ok \d+ - (\S+\.test\.ts)(.*)$/u.exec(line);
-      if (outer === null) return;
-      const [, not, file, rest = ''] = outer;
-      process.stdout.write(`${not === undefined ? 'ok    ' : 'FAILED'} ${file}${rest}\n`);
-      if (not !== undefined) {
-        process.stdout.write(`${block.join('\n')}\n`);
-        reasons.push(file ?? '', ...failuresOf(block));
-        if (!block.some((each) => /^ {4}not ok/u.test(each))) count(false);
-      }
-      block = [];
-    },
-  );
-  if (code !== 0 && failed === 0) {
-    process.stdout.write(`${block.join('\n')}\n`);
-    count(false);
-  }
+async function check(): Promise<void> {
+  const { ok, lines } = await run('scripts/check.ts');
+  process.stdout.write(`${lines.join('\n')}\n`);
+  if (ok) passed++;
+  else failed++;
 }
 
-const files = process.argv.slice(2);
+/** Prints a line for the file, and its whole output if it fails; counts the tests in it. */
+async function test(file: string): Promise<void> {
+  const started = performance.now();
+  const { ok, lines } = await run(file);
+  const time = `(${((performance.now() - started) / 1000).toFixed(1)} s)`;
+  const failures = lines.filter((line) => line.startsWith('not ok ')).length;
+  // It stands at the end, with the reason if all was skipped.
+  const plan = lines.find((line) => /^1\.\.\d/u.test(line));
+  passed += lines.filter((line) => line.startsWith('ok ')).length;
+  if (ok && failures === 0 && plan !== undefined) {
+    process.stdout.write(`ok     ${file} ${time}${plan.replace(/^\S+/u, '')}\n`);
+    return;
+  }
+  failed += Math.max(1, failures);
+  reasons.push(file, ...failuresOf(lines));
+  process.stdout.write(`FAILED ${file} ${time}\n${lines.map((line) => `    ${line}\n`).join('')}`);
+}
+
+async function testAll(files: readonly string[], jobs = JOBS): Promise<void> {
+  const waiting = files.values();
+  const work = async (): Promise<void> => {
+    for (const file of waiting) await test(file);
+  };
+  await Promise.all(Array.from({ length: jobs }, work));
+}
+
+const { values, positionals: files } = parseArgs({
+  options: { system: { type: 'boolean', default: false }, all: { type: 'boolean', default: false } },
+  allowPositionals: true,
+});
 process.env['PATH'] = await ensurePrograms();
 // Hundreds of processes load the same sources.
 process.env['NODE_COMPILE_CACHE'] ??= join(root, '.cache', 'compile');
-if (files.length > 0) await runTap(files);
+if (files.length > 0) await testAll(files);
 else {
-  count((await exitCode(process.execPath, [join(root, 'scripts', 'check.ts')])) === 0);
-  await runTap([]);
-  const tests = await Array.fromAsync(glob(clusterTests, { cwd: root }));
-  for (const group of [[timedTest], tests.filter((each) => each !== timedTest).toSorted()])
-    await runTap([`--timeout=${CLUSTER_TEST_SECONDS}`, ...group]);
+  // Once, and not by each of the first clusters.
+  await makeBundles(root);
+  if (!values.system) {
+    await testAll(timedTests, 1);
+    await Promise.all([check(), testAll(ordinaryTests)]);
+  }
+  // Making images and starting containers is work, not waiting.
+  if (values.system || values.all) await testAll(systemTests, JOBS / 2);
 }
 for (const line of reasons) process.stdout.write(`${line.slice(0, REASON_LENGTH_MAX)}\n`);
 process.stdout.write(`${passed} passed, ${failed} failed\n`);

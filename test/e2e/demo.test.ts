@@ -4,6 +4,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import t from 'tap';
 import { eventually, ProcessCluster } from '@naru/testkit';
 import { Agent, request } from 'undici';
+import { allRunning, processes } from './cluster-status.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 const hello = join(root, 'examples', 'hello.yaml');
@@ -98,31 +99,6 @@ function steadyRequests(url: string): { stop(): Promise<{ sent: number; failures
       return { sent, failures };
     },
   };
-}
-
-interface Member {
-  readonly name: string;
-  readonly pid: string;
-  readonly state: string;
-  readonly store: string;
-}
-
-async function processes(): Promise<Member[]> {
-  const [, ...rows] = (await cluster.naru('status')).trimEnd().split('\n');
-  return rows.map((row) => {
-    const [name = '', , pid = '', state = '', , , ...store] = row.split(/ {2,}/u);
-    return { name, pid, state, store: store.join(' ') };
-  });
-}
-
-async function allRunning(): Promise<void> {
-  await eventually(
-    async () => {
-      const down = (await processes()).filter(({ state }) => state !== 'running');
-      if (down.length > 0) throw new Error(`not running: ${down.map(({ name }) => name).join(', ')}`);
-    },
-    { deadlineMs: MINUTE_MS },
-  );
 }
 
 await t.test(
@@ -239,95 +215,17 @@ await t.test('a rolling update under steady requests loses none, and can be undo
   t.match(await cluster.kubectl('rollout', 'history', 'deployment/hello'), /2[^]*3/u);
 });
 
-await t.test('kill -9 of the Raft leader: writes go on within 2 s and every acknowledged one is there', async (t) => {
-  const acknowledged: string[] = [];
-  let longestGapMs = 0;
-  let last = performance.now();
-  const stopped = new AbortController();
-  const admin = await adminAgent();
-  const writer = (async () => {
-    for (let i = 0; !stopped.signal.aborted && i < 100_000; i++) {
-      const name = `write-${i}`;
-      const { statusCode } = await request(`${cluster.server}/api/v1/namespaces/default/configmaps`, {
-        method: 'POST',
-        dispatcher: admin,
-        headers: { 'content-type': 'application/json' },
-        body: JSON.stringify({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name }, data: { i: String(i) } }),
-        signal: AbortSignal.timeout(10_000),
-      }).then(
-        async ({ statusCode, body }) => {
-          await body.dump();
-          return { statusCode };
-        },
-        () => ({ statusCode: 0 }),
-      );
-      if (statusCode !== 201) {
-        await delay(10);
-        continue;
-      }
-      acknowledged.push(name);
-      longestGapMs = Math.max(longestGapMs, performance.now() - last);
-      last = performance.now();
-      await delay(1);
-    }
-  })();
-  await eventually(() => {
-    if (acknowledged.length < 50) throw new Error('no writes yet');
-  });
-  const before = (await processes()).find(({ store }) => store.startsWith('leader'))?.name;
-  t.match(await cluster.naru('kill', 'kv-leader'), `killed ${before}`);
-  const count = acknowledged.length;
-  await eventually(() => {
-    if (acknowledged.length < count + 50) throw new Error('no writes after the kill');
-  });
-  stopped.abort();
-  await writer;
-  t.ok(longestGapMs < 2_000, `longest time without a successful write: ${longestGapMs.toFixed(0)} ms`);
-  const stored = new Set((await cluster.kubectl('get', 'configmaps', '-o', 'name')).trim().split('\n'));
-  t.same(
-    acknowledged.filter((name) => !stored.has(`configmap/${name}`)),
-    [],
-    'every acknowledged write is there',
-  );
-  const after = (await processes()).find(({ store }) => store.startsWith('leader'))?.name;
-  t.not(after, before, 'another member leads');
-  await cluster.naru('restart', before ?? '');
-  await allRunning();
-  const deletion = await request(`${cluster.server}/api/v1/namespaces/default/configmaps`, {
-    method: 'DELETE',
-    dispatcher: admin,
-  });
-  t.equal(deletion.statusCode, 200, 'a collection is deleted in one request');
-  await deletion.body.dump();
-  await admin.destroy();
-});
-
-/** Connections that authenticate as the cluster's admin. */
-async function adminAgent(): Promise<Agent> {
-  const raw = async (path: string): Promise<string> => {
-    const view = await cluster.kubectl('config', 'view', '--raw', '-o', `jsonpath={${path}}`);
-    return Buffer.from(view, 'base64').toString();
-  };
-  return new Agent({
-    connect: {
-      ca: await raw('.clusters[0].cluster.certificate-authority-data'),
-      cert: await raw('.users[0].user.client-certificate-data'),
-      key: await raw('.users[0].user.client-key-data'),
-    },
-  });
-}
-
 for (const name of ['apiserver-1', 'controller-manager', 'scheduler', 'kubelet-1', 'kube-proxy-2']) {
   await t.test(`kill -9 of ${name}: it comes back, nothing is lost or done twice`, async (t) => {
     const before = await readyPods(5);
-    const victim = (await processes()).find((each) => each.name === name);
+    const victim = (await processes(cluster)).find((each) => each.name === name);
     process.kill(Number(victim?.pid), 'SIGKILL');
     // While it is dead or coming back, a change of the desired state must still arrive, exactly once.
     await cluster.kubectl('scale', 'deployment/hello', '--replicas=6');
     const scaled = await readyPods(6);
     await eventually(
       async () => {
-        const now = (await processes()).find((each) => each.name === name);
+        const now = (await processes(cluster)).find((each) => each.name === name);
         if (now?.state !== 'running' || now.pid === victim?.pid) throw new Error(`${name} is not back`);
       },
       { deadlineMs: MINUTE_MS },
@@ -378,7 +276,7 @@ await t.test('a dead node: its pods are replaced on the other, and it can come b
   t.match(await cluster.kubectl('get', 'nodes'), /node-2 +NotReady/u);
   await cluster.naru('restart', 'node-2');
   await cluster.kubectl('wait', '--for=condition=Ready', 'node/node-2', '--timeout=60s');
-  await allRunning();
+  await allRunning(cluster);
   await readyPods(5);
 });
 

@@ -6,7 +6,7 @@ import t, { type Test } from 'tap';
 import { runProgram } from '@naru/testkit';
 
 const root = join(import.meta.dirname, '..', '..');
-const PORT_BASE = 24_510;
+const PORT_BASE = 24_600;
 const PACKED_BYTES_MAX = 8e6;
 const INSTALL_TIMEOUT_MS = 600_000;
 
@@ -19,10 +19,8 @@ const env: NodeJS.ProcessEnv = {
   PATH: [dirname(process.execPath), process.env['PATH']].join(delimiter),
 };
 
-async function run(cwd: string, ...command: readonly [string, ...string[]]): Promise<string> {
-  // tap has every child load its hooks, by NODE_OPTIONS.
-  return (await runProgram('env', ['-u', 'NODE_OPTIONS', ...command], { cwd, env, timeoutMs: INSTALL_TIMEOUT_MS }))
-    .stdout;
+async function run(cwd: string, program: string, ...args: readonly string[]): Promise<string> {
+  return (await runProgram(program, args, { cwd, env, timeoutMs: INSTALL_TIMEOUT_MS })).stdout;
 }
 
 async function emptyFolder(name: string): Promise<string> {
@@ -44,7 +42,10 @@ async function useCluster(
   try {
     const flags = ['--kv=1', '--apiservers=1', '--nodes=1', `--port-base=${PORT_BASE}`];
     t.match(await run(cwd, program, ...args, 'up', '--detach', ...flags), /^ready in /mu);
-    await kubectl('apply', '-f', join(examples, 'hello.yaml'));
+    // The demo's cluster may have its NodePort.
+    const hello = await readFile(join(examples, 'hello.yaml'), 'utf8');
+    await writeFile(join(cwd, 'hello.yaml'), hello.replaceAll('30080', '30082'));
+    await kubectl('apply', '-f', 'hello.yaml');
     await kubectl('rollout', 'status', 'deployment/hello', '--timeout=60s');
     for (const each of ['pod', 'deployment', 'ingress', 'volume'])
       await kubectl('apply', '-f', join(examples, `${each}.yaml`));
@@ -73,9 +74,9 @@ await t.test('the tarball, installed globally, runs a cluster', async (t) => {
 
   const pretend = async (property: string, value: string): Promise<unknown> => {
     const preload = `Object.defineProperty(process, '${property}', { value: ${value} })`;
-    const node = ['-u', 'NODE_OPTIONS', process.execPath, '--import', `data:text/javascript,${preload}`];
+    const node = ['--import', `data:text/javascript,${preload}`];
     const args = [...node, join(prefix, 'bin', 'naru'), 'up'];
-    const { code, stdout, stderr } = await runProgram('env', args, { cwd: folder, env, allowFailure: true });
+    const { code, stdout, stderr } = await runProgram(process.execPath, args, { cwd: folder, env, allowFailure: true });
     return [code, stdout + stderr];
   };
   t.strictSame(await pretend('versions', "{ node: '20.20.2' }"), [
@@ -103,7 +104,7 @@ export const port: number = server;
   await writeFile(join(project, 'port.ts'), source);
   const tsc = join(root, 'node_modules', '.bin', 'tsc');
   const flags = ['--noEmit', '--strict', '--module', 'nodenext', 'port.ts'];
-  const { stdout } = await runProgram('env', ['-u', 'NODE_OPTIONS', tsc, ...flags], {
+  const { stdout } = await runProgram(tsc, flags, {
     cwd: project,
     env,
     allowFailure: true,

@@ -6,7 +6,7 @@ import { eventually, ProcessCluster } from '@naru/testkit';
 
 const root = join(import.meta.dirname, '..', '..');
 const example = join(root, 'examples', 'volume.yaml');
-const PORT_BASE = 18_300;
+const PORT_BASE = 18_200;
 const flags = ['--kv=1', '--apiservers=1', '--nodes=2'];
 
 await t.test('what pods write to a claim’s volume stays until the claim goes', async (t) => {

@@ -1,6 +1,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 
-const POLL_MS = 5;
+const PAUSE_MS = { min: 5, max: 1000 } as const;
+/** Pauses are this part of the time gone by: a try may start a program, and a long wait must not take a core from what it waits for. */
+const PAUSE_SHARE = 0.2;
 
 /**
  * Calls `fn` until it neither throws nor returns false, and resolves with what it returned.
@@ -20,10 +22,11 @@ export async function eventually<T>(
     } catch (error) {
       failure = error;
     }
-    if (performance.now() - startedMs > deadlineMs) {
+    const waitedMs = performance.now() - startedMs;
+    if (waitedMs > deadlineMs) {
       const message = failure instanceof Error ? failure.message : String(failure);
       throw new Error(`not within ${deadlineMs} ms: ${message}`, { cause: failure });
     }
-    await delay(POLL_MS);
+    await delay(Math.min(PAUSE_MS.min + waitedMs * PAUSE_SHARE, PAUSE_MS.max));
   }
 }
