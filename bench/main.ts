@@ -8,6 +8,7 @@ import { dnsBench } from './dns/bench.ts';
 import { benchIngress } from './ingress/bench.ts';
 import { kvBench } from './kv/bench.ts';
 import { describeMachine, print } from './machine.ts';
+import { proxyBench } from './proxy/bench.ts';
 import { schedulerBench } from './scheduler/bench.ts';
 import { summaryBench } from './summary.ts';
 
@@ -18,6 +19,7 @@ const benches: Readonly<Record<string, (args: readonly string[]) => Promise<void
   dns: commandOf(dnsBench),
   ingress: benchIngress,
   kv: commandOf(kvBench),
+  proxy: commandOf(proxyBench),
   scheduler: commandOf(schedulerBench),
   summary: commandOf(summaryBench),
 };
