@@ -9,11 +9,11 @@ function filesOf(...patterns: readonly string[]): readonly string[] {
   return [...new Set(patterns.flatMap((each) => globSync(`${each}.test.ts`, { cwd: root }).toSorted()))];
 }
 
-/** They run images or rules in the kernel, which takes root, or Kubernetes' conformance tests. The longest come first. */
+/** They run images or rules in the kernel, install the package, or are Kubernetes' conformance tests. The longest come first. */
 export const systemTests = filesOf(
   'test/e2e/{compose,stateful-apps}',
   'test/interop/conformance*',
-  'test/e2e/{autoscaling,containers*,egress,join,kernel-proxy,landing,runtime-contract,topology}',
+  'test/e2e/{autoscaling,containers*,egress,join,kernel-proxy,landing,package,runtime-contract,topology}',
   'test/interop/{kube-proxy,upstream-kubelet}',
 );
 

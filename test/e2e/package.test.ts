@@ -1,7 +1,7 @@
 /** naru as a package: installed from its tarball and from its git URL into empty folders, far from any checkout. */
 import { mkdir, mkdtemp, readFile, readdir, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { delimiter, dirname, join } from 'node:path';
+import { delimiter, dirname, join, resolve } from 'node:path';
 import t, { type Test } from 'tap';
 import { runProgram } from '@naru/testkit';
 
@@ -43,7 +43,7 @@ async function useCluster(
     const flags = ['--kv=1', '--apiservers=1', '--nodes=1', `--port-base=${PORT_BASE}`];
     t.match(await run(cwd, program, ...args, 'up', '--detach', ...flags), /^ready in /mu);
     // The demo's cluster may have its NodePort.
-    const hello = await readFile(join(examples, 'hello.yaml'), 'utf8');
+    const hello = await readFile(resolve(cwd, examples, 'hello.yaml'), 'utf8');
     await writeFile(join(cwd, 'hello.yaml'), hello.replaceAll('30080', '30082'));
     await kubectl('apply', '-f', 'hello.yaml');
     await kubectl('rollout', 'status', 'deployment/hello', '--timeout=60s');

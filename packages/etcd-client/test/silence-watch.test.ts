@@ -37,6 +37,7 @@ await t.test('an answer during the question is one too', async (t) => {
   const silence = new SilenceWatch(async () => {
     asked++;
     await delay(50);
+    silence.end(other);
     return false;
   });
   const cancel = (): void => void t.fail();
@@ -44,7 +45,6 @@ await t.test('an answer during the question is one too', async (t) => {
   silence.begin(cancel);
   silence.begin(other);
   await eventually(() => asked === 1);
-  silence.end(other);
   await delay(100);
   silence.end(cancel);
   t.pass();

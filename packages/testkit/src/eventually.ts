@@ -1,8 +1,14 @@
 import { setTimeout as delay } from 'node:timers/promises';
 
-const PAUSE_MS = { min: 5, max: 1000 } as const;
-/** Pauses are this part of the time gone by: a try may start a program, and a long wait must not take a core from what it waits for. */
-const PAUSE_SHARE = 0.2;
+const POLL_MS = 5;
+/** A try that takes longer has probably run a program. */
+const CHEAP_TRY_MS = 30;
+const PAUSE_MS_MAX = 1500;
+
+/** A long wait with costly tries must not take a core from what it waits for. */
+function pauseMs(tryMs: number, waitedMs: number): number {
+  return tryMs < CHEAP_TRY_MS ? POLL_MS : Math.min(10 * tryMs, waitedMs / 2, PAUSE_MS_MAX);
+}
 
 /**
  * Calls `fn` until it neither throws nor returns false, and resolves with what it returned.
@@ -15,6 +21,7 @@ export async function eventually<T>(
   const deadlineMs = options.deadlineMs ?? 60_000;
   const startedMs = performance.now();
   for (;;) {
+    const triedMs = performance.now();
     let failure: unknown = new Error('returned false');
     try {
       const value = await fn();
@@ -22,11 +29,11 @@ export async function eventually<T>(
     } catch (error) {
       failure = error;
     }
-    const waitedMs = performance.now() - startedMs;
-    if (waitedMs > deadlineMs) {
+    const nowMs = performance.now();
+    if (nowMs - startedMs > deadlineMs) {
       const message = failure instanceof Error ? failure.message : String(failure);
       throw new Error(`not within ${deadlineMs} ms: ${message}`, { cause: failure });
     }
-    await delay(Math.min(PAUSE_MS.min + waitedMs * PAUSE_SHARE, PAUSE_MS.max));
+    await delay(pauseMs(nowMs - triedMs, nowMs - startedMs));
   }
 }
