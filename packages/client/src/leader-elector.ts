@@ -1,4 +1,4 @@
-import { formatMicroTime, isNotFound, leases, type Lease } from '@naru/api';
+import { formatMicroTime, isNotFound, leases, StatusError, type Lease } from '@naru/api';
 import { backoffMs, systemClock, type Clock, type Logger } from '@naru/component';
 import type { Client } from './client.ts';
 import { RestClient, type RestClientOptions } from './rest-client.ts';
@@ -26,6 +26,10 @@ const LEASE_DURATION_MS = 15_000;
 const RENEW_DEADLINE_MS = 10_000;
 const RETRY_PERIOD_MS = 2000;
 const TIMEOUT_MS_MIN = 1000;
+/** Where one of two servers has lost its store, each try is the toss of a coin. */
+const TRIES_PER_DEADLINE = 20;
+
+type LeaseCall = (signal: AbortSignal) => Promise<Lease>;
 
 /**
  * A client for the election alone: renewals do not wait behind other calls, and one that is not answered ends in time for
@@ -39,9 +43,9 @@ export function newLeaderElectionClient(
   return new RestClient({
     ...options,
     userAgent,
-    // A kept connection may lead to a server that hangs by now; and a second try is made beside the first.
+    // A kept connection may lead to a server that hangs by now; and further tries are made beside the first.
     keepAlive: false,
-    connections: 2,
+    connections: TRIES_PER_DEADLINE,
     timeoutMs: Math.max(TIMEOUT_MS_MIN, renewDeadlineMs / 2),
   });
 }
@@ -175,20 +179,24 @@ export class LeaderElector {
       renewTime: now,
       leaseTransitions: 0,
     };
+    const { isLeader } = this;
+    const ask = async (call: LeaseCall): Promise<Lease> => await (isLeader ? this.#insist(call, signal) : call(signal));
+    const update = async (lease: Lease): Promise<void> =>
+      this.#observe(await ask(async (signal) => await client.update(leases, lease, { namespace, signal })));
     // The leader renews what it wrote last without reading first; the revision says whether that still stands.
-    if (this.isLeader && this.#observed?.spec !== undefined) {
+    if (isLeader && this.#observed?.spec !== undefined) {
       const { acquireTime, leaseTransitions } = this.#observed.spec;
       const renewed = { ...this.#observed, spec: { ...spec, ...defined({ acquireTime, leaseTransitions }) } };
       try {
-        this.#observe(await this.#renewStored(renewed, signal));
+        await update(renewed);
         return true;
       } catch {
-        // Someone else wrote it, or the server was not reached: read it, then decide.
+        // Someone else wrote it, or a try whose answer was lost: read it, then decide.
       }
     }
     let stored: Lease;
     try {
-      stored = await client.get(leases, name, { namespace, signal });
+      stored = await ask(async (signal) => await client.get(leases, name, { namespace, signal }));
     } catch (error) {
       if (!isNotFound(error)) throw error;
       const metadata = { name, namespace };
@@ -208,26 +216,24 @@ export class LeaderElector {
         leaseTransitions: held ? transitions : transitions + 1,
       },
     };
-    this.#observe(await client.update(leases, taken, { namespace, signal }));
+    await update(taken);
     return true;
   }
 
   /**
-   * Asks again and again while the answer is late: each time over another connection, which may lead to a server that is well. By the
-   * revision at most one of them is carried out.
+   * Asks again and again until there is an answer, or the signal aborts: each time over another connection, which may lead to a server
+   * that is well. By the revision at most one of these writes is carried out.
    */
-  async #renewStored(renewed: Lease, signal: AbortSignal): Promise<Lease> {
-    const { client, namespace } = this.#options;
+  async #insist(call: LeaseCall, signal: AbortSignal): Promise<Lease> {
+    signal.throwIfAborted();
     const answered = Promise.withResolvers<Lease>();
     const done = new AbortController();
-    let open = 0;
+    signal.addEventListener('abort', () => answered.reject(signal.reason), { signal: done.signal });
     let cancel: () => void = () => undefined;
     const ask = (): void => {
-      open++;
-      cancel = this.#clock.after(this.#renewDeadlineMs / 4, ask);
-      const options = { namespace, signal: AbortSignal.any([signal, done.signal]) };
-      client.update(leases, renewed, options).then(answered.resolve, (error: unknown) => {
-        if (--open === 0) answered.reject(error);
+      cancel = this.#clock.after(this.#renewDeadlineMs / TRIES_PER_DEADLINE, ask);
+      call(AbortSignal.any([signal, done.signal])).then(answered.resolve, (error: unknown) => {
+        if (error instanceof StatusError && error.code < 500) answered.reject(error);
       });
     };
     ask();

@@ -2,7 +2,7 @@ import t from 'tap';
 import { leases, type Lease } from '@naru/api';
 import { silentLogger } from '@naru/component';
 import { eventually, FakeApiServer, VirtualClock } from '@naru/testkit';
-import { LeaderElector, RestClient, type Client } from '@naru/client';
+import { LeaderElector, newLeaderElectionClient, RestClient, type Client } from '@naru/client';
 
 interface Candidate {
   readonly elector: LeaderElector;
@@ -152,4 +152,22 @@ await t.test('a candidate that is there before the server leads soon after', asy
   t.ok(clock.monotonic() - startedMs < 1000, `${clock.monotonic() - startedMs} ms`);
   waiting.stop.abort();
   await waiting.ended;
+});
+
+await t.test('a leader keeps its Lease while most tries reach a server without a store', async (t) => {
+  await using server = new FakeApiServer();
+  await using client = newLeaderElectionClient({ server: await server.start() });
+  const clock = new VirtualClock();
+  const leader = candidate(client, clock, 'a');
+  await eventually(() => leader.leading);
+  let tries = 0;
+  server.reactor = (_request, response) => ++tries % 6 !== 0 && response.writeHead(503).end('{}').writableEnded;
+  const untilMs = clock.monotonic() + 20_000;
+  await eventually(async () => {
+    await clock.advance(50);
+    return clock.monotonic() > untilMs;
+  });
+  t.ok(leader.leading);
+  leader.stop.abort();
+  await leader.ended;
 });
