@@ -95,6 +95,42 @@ void t.test('runs as many pods at a time as it may until enough have succeeded',
   t.match(await running.context.registry.metrics(), /job_controller_jobs_finished_total\{.*result="succeeded".*\} 1/u);
 });
 
+/** Lets the controller try as often as it likes. */
+async function passSeconds(running: Running, seconds: number): Promise<void> {
+  const untilMs = running.clock.now() + seconds * 1000;
+  await running.until(() => running.clock.now() > untilMs);
+}
+
+void t.test('no work is done twice while the watch of Jobs is behind that of pods', async (t) => {
+  await using world = await JobWorld.start({ completions: 1, parallelism: 1 });
+  const { running } = world;
+  await world.untilStatus(({ active }) => active === 1);
+  await passSeconds(running, 3);
+  running.server.reactor = ({ path, query }) => path.endsWith('/jobs') && query.has('watch');
+  running.server.endWatches();
+  for (const pod of await world.active()) await running.end(pod, 0);
+  await world.untilFinished();
+  await passSeconds(running, 10);
+  t.equal((await running.pods()).length, 1);
+});
+
+void t.test('no work is done twice when the answer to the creation of a pod is lost', async (t) => {
+  await using running = await Running.start((context) => [new JobController(context)]);
+  const { server, client } = running;
+  server.reactor = ({ method, path, body }, response) => {
+    if (method !== 'POST' || !path.endsWith('/pods')) return false;
+    // The Job stays as it is known, too.
+    server.reactor = (call, answer) => call.path.endsWith('/status') && answer.writeHead(500).end().writableEnded;
+    server.holdWatches();
+    void client.create(pods, body as Pod).then(() => response.writeHead(500).end());
+    return true;
+  };
+  await client.create(jobs, jobOf({ completions: 1, parallelism: 1 }));
+  await running.until(async () => (await running.pods()).length > 0);
+  await passSeconds(running, 10);
+  t.equal((await running.pods()).length, 1);
+});
+
 void t.test('a suspended Job fails no pod, and goes on when it is resumed', async (t) => {
   await using world = await JobWorld.start({ completions: 7, parallelism: 7, backoffLimit: 6 });
   const { running } = world;

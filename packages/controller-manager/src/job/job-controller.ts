@@ -1,4 +1,5 @@
 import {
+  controllerOf,
   equalJson,
   findCondition,
   formatTime,
@@ -7,12 +8,13 @@ import {
   jobs,
   keyOf,
   labelSelectorFrom,
+  pods,
   semanticDeepEqual,
   splitKey,
   type Job,
   type Pod,
 } from '@naru/api';
-import type { EventRecorder, Informer, ReconcileResult } from '@naru/client';
+import { listAll, type EventRecorder, type Informer, type ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { Expectations } from '../expectations.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
@@ -55,6 +57,8 @@ export class JobController extends KeyedLoop {
   /** Uids of pods whose finalizer was removed, until the cache shows it. */
   readonly #untracked = new Set<string>();
   readonly #backoffs = new Map<string, Backoff>();
+  /** Jobs for which the creation of a pod has failed. It may be there all the same, if only the answer was lost. */
+  readonly #inDoubt = new Set<string>();
   readonly #recorder: EventRecorder;
   readonly #metrics: JobMetrics;
 
@@ -113,7 +117,10 @@ export class JobController extends KeyedLoop {
     const { namespace, name } = splitKey(key);
     const job = this.#jobs.get(namespace, name);
     if (job === undefined) this.#expectations.forget(key);
-    if (job === undefined || isFinished(job)) this.#backoffs.delete(key);
+    if (job === undefined || isFinished(job)) {
+      this.#backoffs.delete(key);
+      this.#inDoubt.delete(key);
+    }
     if (job === undefined || isFinished(job) || externalManagerOf(job) !== undefined) return {};
     const { clock } = this.context;
     const startedMs = clock.monotonic();
@@ -179,6 +186,8 @@ export class JobController extends KeyedLoop {
     const { job } = observed;
     const { create, remove, requeueAfterMs } = planPods(observed, count);
     if (create.length + remove.length === 0) return { ...unchanged, requeueAfterMs };
+    if (remove.length === 0 && (await this.#isOutdated(key, observed, signal)))
+      return { ...unchanged, requeueAfterMs: BATCH_MS };
     this.#podControl.expect(key, { create: create.length, remove });
     if (remove.length > 0) {
       // Without a finalizer they are not counted: nothing failed.
@@ -188,11 +197,29 @@ export class JobController extends KeyedLoop {
     }
     const wanted = create.map((index) => podOf(job, index, count.awaitingReplacement.get(index ?? -1)));
     const { done, error } = await this.#podControl.create(job, key, wanted, signal);
+    if (error === undefined) this.#inDoubt.delete(key);
+    else this.#inDoubt.add(key);
     this.#metrics.podsCreated(creationReason(job, count), {
       succeeded: done.length,
       failed: error === undefined ? 0 : 1,
     });
     return { action: 'pods_created', created: done.length, deleted: [], requeueAfterMs, error };
+  }
+
+  /**
+   * Whether the caches lack something that makes a pod seem to be missing: its work would be done twice. A pod without its finalizer
+   * is counted by the Job's status alone, and the watch of Jobs may be behind that of pods.
+   */
+  async #isOutdated(key: string, { job, pods: known }: ObservedJob, signal: AbortSignal): Promise<boolean> {
+    const { client } = this.context;
+    const { namespace, name } = splitKey(key);
+    const stored = await unlessGone(client.get(jobs, name, { namespace, signal }));
+    if (stored?.metadata.resourceVersion !== job.metadata.resourceVersion) return true;
+    if (!this.#inDoubt.has(key)) return false;
+    const labelSelector = labelSelectorFrom(job.spec?.selector).toString();
+    const { items } = await listAll(client, pods, { namespace, labelSelector, signal });
+    const uids = new Set(known.map(uidOf));
+    return items.some((pod) => controllerOf(pod)?.uid === job.metadata.uid && !uids.has(uidOf(pod)));
   }
 
   /** Counts the pods that have ended, and tells the Job's end when all are counted. */
