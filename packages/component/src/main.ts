@@ -1,4 +1,3 @@
-import { setFlagsFromString } from 'node:v8';
 import { collectGarbage } from './collect-garbage.ts';
 import { createLogger, logLevels, type Logger, type LogLevel } from './logger.ts';
 import { setV8Flags } from './v8-flags.ts';
@@ -43,11 +42,7 @@ const STARTED_MS = 8000;
 /** Of a larger heap a collection would hold up the work that there already is. */
 const STARTED_HEAP_BYTES_MAX = 96 << 20;
 
-/** How much a heap that is no longer starting grows before it is collected: V8's default is up to fourfold. */
-const HEAP_GROWING_PERCENT = 50;
-
 function settle(): void {
-  setFlagsFromString(`--heap-growing-percent=${HEAP_GROWING_PERCENT}`);
   if (process.memoryUsage().heapUsed <= STARTED_HEAP_BYTES_MAX) collectGarbage();
 }
 

@@ -7,6 +7,8 @@ const flags = [
   // undici's HTTP parser is one huge WebAssembly function. By default V8 optimizes it after a few responses, which costs CPU at
   // each start and 9 MiB that the C library keeps. With this budget only busy processes pay that.
   '--wasm-tiering-budget=2000000000',
+  // How much a heap grows before it is collected. V8's default is up to fourfold, and a busy process keeps the pages that it once had.
+  '--heap-growing-percent=50',
 ] as const;
 
 /** Settings of V8 that every component runs with. */

@@ -30,6 +30,8 @@ export class ScratchFile implements Disposable {
   readonly #unwritten = new Set<Page>();
   readonly #freeOffsets: number[] = [];
   readonly #checksum = Buffer.alloc(CHECKSUM_BYTES);
+  /** A snapshot reads all items, and the C library would keep the memory of a buffer for each. */
+  #read = Buffer.alloc(0);
   #end = 0;
   #fileBytes = 0;
   #fd: number | undefined;
@@ -60,9 +62,11 @@ export class ScratchFile implements Disposable {
     return position;
   }
 
-  /** @throws Error when the disk does not give back what it was given */
+  /** Valid until the next read. @throws Error when the disk does not give back what it was given */
   read(position: number, length: number): Buffer {
-    const item = Buffer.allocUnsafe(CHECKSUM_BYTES + length);
+    const size = CHECKSUM_BYTES + length;
+    if (this.#read.length < size) this.#read = Buffer.allocUnsafeSlow(size);
+    const item = this.#read.subarray(0, size);
     let filled = 0;
     this.#visit(position, item.length, ({ place }, start, count) => {
       filled +=

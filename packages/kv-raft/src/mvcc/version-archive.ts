@@ -9,6 +9,7 @@ const RUN_BYTES_MIN = 4096;
 export interface Scratch extends Disposable {
   /** Keeps a copy of `bytes`. @returns their position */
   append(bytes: Buffer): number;
+  /** Valid until the next read. */
   read(position: number, length: number): Buffer;
   release(position: number, length: number): void;
 }
