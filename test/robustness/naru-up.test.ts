@@ -1,5 +1,3 @@
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
 import { runIsolated, whyNoIsolation } from './naru-up/isolation.ts';
@@ -60,8 +58,7 @@ await t.test('the checks find what they are for', async (t) => {
 
 const noIsolation = whyNoIsolation();
 await t.test('a cluster under misfortune', { skip: noIsolation ?? false }, async (t) => {
-  const folder = await mkdtemp(join(tmpdir(), 'naru-robustness-'));
-  t.teardown(async () => await rm(folder, { recursive: true }));
+  const folder = join(import.meta.dirname, '..', '..', '.cache', 'robustness', 'test');
   const faults = [
     'restartMember',
     'restartApiserver',
