@@ -259,7 +259,7 @@ export class ApiServer implements Component {
       this.#stack.run(signal),
       this.#custom.run(signal),
       this.#followConfiguration(signal),
-      this.#sendBookmarks(signal),
+      this.#tendCaches(signal),
       runCompactor({ client: this.#client, clock, logger, intervalMs: config.compactionIntervalMs }, signal),
       ...config.certificates.map(async (each) => await each.follow({ clock, logger }, signal)),
     ];
@@ -344,11 +344,14 @@ export class ApiServer implements Component {
     await service.run(this.#shutdown.signal);
   }
 
-  async #sendBookmarks(signal: AbortSignal): Promise<void> {
+  async #tendCaches(signal: AbortSignal): Promise<void> {
     const { clock } = this.#options;
     while (!signal.aborted) {
       await clock.sleep(BOOKMARK_INTERVAL_MS, { signal }).catch(() => undefined);
-      for (const registry of this.#stack.registries()) registry.cache.bookmark(this.#stack.feed.revision);
+      for (const { cache } of this.#stack.registries()) {
+        cache.bookmark(this.#stack.feed.revision);
+        cache.age(clock.monotonic());
+      }
     }
   }
 

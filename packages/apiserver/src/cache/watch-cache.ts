@@ -21,6 +21,9 @@ const compareKeys = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 
 const HISTORY_EVENTS_MAX = 16_384;
 /** Bytes of changes kept for watches to resume from. */
 const HISTORY_BYTES_MAX = 64 * 1024 * 1024;
+/** Of changes that are older than this, only so many are kept: upstream's eventFreshDuration and least capacity. */
+const HISTORY_FRESH_MS = 75_000;
+const HISTORY_EVENTS_MIN = 100;
 /** Snapshots kept for the next pages of limited lists. */
 const SNAPSHOTS_MAX = 16;
 
@@ -70,6 +73,8 @@ export class WatchCache {
   #historyBytes = 0;
   #windowStart = 0;
   #changedRevision = 0;
+  /** What that was at each recent call of `age`. */
+  #marks: readonly { readonly ms: number; readonly revision: number }[] = [];
   readonly #snapshots = new Map<number, Tree>();
 
   constructor(options: WatchCacheOptions) {
@@ -118,6 +123,7 @@ export class WatchCache {
     this.#objects.clear();
     this.#tree = new BTree(undefined, compareKeys);
     this.#snapshots.clear();
+    this.#marks = [];
     this.#history = [];
     this.#historyStart = 0;
     this.#historyBytes = 0;
@@ -172,6 +178,15 @@ export class WatchCache {
     )
       this.#forgetOldest();
     this.#watchers.deliver(event);
+  }
+
+  /** To be called now and then: forgets the changes that were already there at a call long ago. */
+  age(nowMs: number): void {
+    const at = this.#marks.findLastIndex(({ ms }) => nowMs - ms >= HISTORY_FRESH_MS);
+    const fresh = this.#firstAfter(this.#marks[at]?.revision ?? 0);
+    this.#marks = [...this.#marks.slice(at + 1), { ms: nowMs, revision: this.#changedRevision }];
+    const count = Math.min(fresh, this.#history.length - HISTORY_EVENTS_MIN) - this.#historyStart;
+    for (let i = 0; i < count; i++) this.#forgetOldest();
   }
 
   #forgetOldest(): void {

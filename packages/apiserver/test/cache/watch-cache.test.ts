@@ -146,6 +146,21 @@ await t.test('two changes of one revision both arrive', async (t) => {
   );
 });
 
+await t.test('changes leave the window after 75 s, but for the last hundred', async (t) => {
+  const cache = newCache();
+  cache.replace([], 1);
+  for (let revision = 2; revision <= 600; revision++) {
+    cache.put(`${prefix}a/p`, pod('a', 'p'), revision);
+    if (revision === 300) cache.age(0);
+  }
+  cache.age(74_000);
+  t.doesNotThrow(() => new Client(cache, 1));
+  cache.age(75_000);
+  t.throws(() => new Client(cache, 1), { message: 'too old resource version: 1 (300)' });
+  cache.age(150_000);
+  t.throws(() => new Client(cache, 1), { message: 'too old resource version: 1 (500)' });
+});
+
 await t.test('a watch resumes from the window, and is told when the window no longer reaches back', async (t) => {
   const cache = newCache({ historyEventsMax: 3 });
   cache.replace([], 1);
