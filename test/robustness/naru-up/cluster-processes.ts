@@ -17,7 +17,7 @@ const NARU = join(ROOT, 'packages', 'naru', 'src', 'main.ts');
 const PORT_BASE = 24_000;
 const RUNNING_DEADLINE_MS = 90_000;
 /** Of a member's file system. */
-const DISK_BYTES = 256 << 20;
+const DISK_BYTES = 512 << 20;
 
 /** Harm that was done to a process on purpose. */
 export interface Deed {
@@ -81,6 +81,8 @@ export class ClusterProcesses implements AsyncDisposable {
         '--extra-config=controller-manager.node-monitor-grace-period=25s',
         '--extra-config=kubelet.node-status-update-frequency=4s',
         '--extra-config=controller-manager.node-monitor-period=1s',
+        // The store's history stops growing within the first rounds.
+        '--extra-config=apiserver.etcd-compaction-interval=1m',
       ],
       prepare: (dataDir) => {
         undo.add(() => spawnSync(process.execPath, [NARU, 'reset', `--data-dir=${dataDir}`]));

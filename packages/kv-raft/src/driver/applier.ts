@@ -14,6 +14,11 @@ import type { PendingProposals } from './proposals.ts';
 
 /** Snapshot files that are kept: an older one serves when the newest turns out to be damaged. */
 const SNAPSHOTS_KEPT = 3;
+/**
+ * The log since the last snapshot is in memory, so large entries bring the next one sooner than their count would. Not before they
+ * outweigh the last one, which keeps the work for snapshots in proportion to what is written.
+ */
+const LOG_BYTES_MIN = 32 << 20;
 
 interface ApplierOptions<R> {
   readonly raft: Raft;
@@ -36,6 +41,9 @@ export class Applier<R> {
   readonly #options: ApplierOptions<R>;
   #marks: SnapshotMark[];
   #snapshotIndex: number;
+  /** Of the last one that this process made, and of the entries since. */
+  #snapshotBytes = 0;
+  #logBytes = 0;
   #appliedTerm: number;
   /** Snapshots are made and restored one after the other. */
   #tasks: Promise<void> = Promise.resolve();
@@ -60,6 +68,7 @@ export class Applier<R> {
     const commands: CommandEntry[] = [];
     const ids: RequestId[] = [];
     for (const entry of entries) {
+      this.#logBytes += entry.data.length;
       if (entry.type === 'conf-change') {
         this.#applyConfChange(entry);
         continue;
@@ -121,7 +130,9 @@ export class Applier<R> {
 
   #maybeSnapshot(applied: number): void {
     const { snapshotCount, logger } = this.#options;
-    if (this.#taskCount > 0 || applied - this.#snapshotIndex < snapshotCount) return;
+    const isLarge = this.#logBytes >= Math.max(LOG_BYTES_MIN, this.#snapshotBytes);
+    if (this.#taskCount > 0 || (applied - this.#snapshotIndex < snapshotCount && !isLarge)) return;
+    this.#logBytes = 0;
     this.#snapshotIndex = applied;
     this.#run(
       () => this.#makeSnapshot(applied),
@@ -145,7 +156,7 @@ export class Applier<R> {
     const metadata = { index, term: this.#appliedTerm, confState: raft.status.confState };
     const context = membership.encode();
     const { chunks } = stateMachine.snapshot();
-    await snapshots.save({ ...metadata, context }, chunks);
+    this.#snapshotBytes = await snapshots.save({ ...metadata, context }, chunks);
     await wal.append({ snapshot: metadata });
     raft.snapshotMade(metadata);
     raft.compact(Math.max(0, index - this.#options.snapshotCatchUpEntries));
@@ -190,6 +201,7 @@ export class Applier<R> {
     membership.restore(header.context);
     this.#options.membershipChanged();
     this.#snapshotIndex = snapshot.index;
+    this.#logBytes = 0;
     this.#appliedTerm = snapshot.term;
     raft.advance({ applied: snapshot.index });
     logger.info({ index: snapshot.index }, 'snapshot restored');

@@ -46,8 +46,8 @@ export class SnapshotStore {
     return marks.sort((a, b) => b.index - a.index || b.term - a.term);
   }
 
-  /** Writes a snapshot; it is on disk when this resolves, and leaves nothing when it rejects. `chunks` are ended either way. */
-  async save(header: SnapshotHeader, chunks: AsyncIterable<Uint8Array>): Promise<void> {
+  /** Writes a snapshot; it is on disk when this resolves with its size, and leaves nothing when it rejects. `chunks` are ended either way. */
+  async save(header: SnapshotHeader, chunks: AsyncIterable<Uint8Array>): Promise<number> {
     const path = join(this.#directory, snapshotName(header));
     const temporary = `${path}.${++this.#temporary}.tmp`;
     const file = await this.#disk.create(temporary).catch(async (error: unknown) => {
@@ -55,8 +55,8 @@ export class SnapshotStore {
       await chunks[Symbol.asyncIterator]().return?.();
       throw error;
     });
+    let position = 0;
     try {
-      let position = 0;
       for await (const piece of encodeSnapshot(header, chunks)) {
         await file.write(piece, position);
         position += piece.length;
@@ -70,6 +70,7 @@ export class SnapshotStore {
     await file.close();
     await this.#disk.rename(temporary, path);
     await this.#disk.syncDirectory(this.#directory);
+    return position;
   }
 
   /** The bytes of a snapshot as they are sent to another member. */

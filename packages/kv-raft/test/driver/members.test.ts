@@ -1,3 +1,4 @@
+import { globSync } from 'node:fs';
 import { eventually } from '@naru/testkit';
 import t from 'tap';
 import { LocalCluster } from './local-cluster.ts';
@@ -87,4 +88,18 @@ await t.test('a member that lags behind the log gets a snapshot, and starts from
   await cluster.open(away);
   await cluster.allHave(items);
   t.ok(cluster.get(away).member.status().appliedIndex > 300);
+});
+
+await t.test('a few large entries bring a snapshot, too', async (t) => {
+  await using cluster = await LocalCluster.start({ size: 1 });
+  const { member } = cluster.get(await cluster.leader());
+  const snapshots = (): number => globSync('**/*.snap', { cwd: cluster.directory }).length;
+  const writeMiB = async (count: number): Promise<void> => {
+    for (let i = 0; i < count; i++) await member.propose(Buffer.alloc(1 << 20, 'x'), soon());
+  };
+  const before = snapshots();
+  await writeMiB(30);
+  t.equal(snapshots(), before);
+  await writeMiB(3);
+  await eventually(() => snapshots() === before + 1);
 });
