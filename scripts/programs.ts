@@ -155,16 +155,19 @@ export async function ensureDocker(): Promise<string | undefined> {
   if ((await ensureContainerd()) === undefined) return undefined;
   const folder = join(cache, 'docker');
   if (await isExecutable(join(folder, 'usr', 'sbin', 'dockerd'))) return folder;
-  const unpacked = `${folder}.tmp`;
+  await mkdir(cache, { recursive: true });
+  const unpacked = await mkdtemp(`${folder}.`);
   try {
-    await mkdir(unpacked, { recursive: true });
     process.stderr.write('fetching a Docker engine for the tests…\n');
     await unpackDebian(['docker.io', 'tini', 'mmdebstrap'], unpacked);
     // Debian 12 has Compose 1 only.
     await unpackDebian(['docker-compose'], unpacked, 'trixie');
     await rename(unpacked, folder);
     return folder;
-  } catch {
+  } catch (error) {
+    // Another test may have fetched it meanwhile.
+    if (await exists(folder)) return folder;
+    process.stderr.write(`${String(error)}\n`);
     return undefined;
   } finally {
     await rm(unpacked, { recursive: true, force: true });
