@@ -13,6 +13,7 @@ export interface ProxyFigures {
   readonly residentMiB: number;
 }
 
+const SERVICES = Number(process.argv[2]);
 const ENDPOINTS = 5;
 const CHANGES = 20;
 const HEALTH_ADDRESS = '127.0.0.1:10256';
@@ -38,7 +39,7 @@ async function roundsAfter(before: number): Promise<{ readonly count: number; re
 await runProgram('ip', ['link', 'set', 'lo', 'up']);
 await using api = new FakeApiServer();
 await using client = new RestClient({ server: await api.start() });
-for (let i = 1; i <= Number(process.argv[2]); i++) {
+for (let i = 1; i <= SERVICES; i++) {
   await client.create(services, newService({ clusterIP: addressOf(96, i) }, `web-${i}`));
   await client.create(endpointSlices, sliceOf(i, 0));
 }
@@ -64,5 +65,6 @@ const figures: ProxyFigures = {
 };
 await endProgram(proxy, 'SIGKILL');
 const { stdout: rules } = await runProgram('nft', ['list', 'table', 'ip', 'kube-proxy']);
+if (rules.match(/dnat to/gu)?.length !== SERVICES * ENDPOINTS) throw new Error('not all endpoints are in the kernel');
 if (!rules.includes(`${addressOf(200 + ENDPOINTS, CHANGES)}:`)) throw new Error('the last change is not in the kernel');
 process.stdout.write(JSON.stringify(figures));

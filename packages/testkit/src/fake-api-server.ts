@@ -74,7 +74,7 @@ export class FakeApiServer implements AsyncDisposable {
   /** Changes that watchers do not see yet; undefined when they see them at once. */
   #held: Change[] | undefined;
   /** Lists that continue: the objects at the first page's revision. */
-  readonly #snapshots = new Map<number, readonly UnstructuredObject[]>();
+  readonly #snapshots = new Map<string, readonly UnstructuredObject[]>();
 
   constructor() {
     this.#server = createServer((request, response) => {
@@ -264,11 +264,12 @@ export class FakeApiServer implements AsyncDisposable {
     const limit = Number(query.get('limit') ?? 0);
     const token = query.get('continue');
     const [revision = this.#revision, offset = 0] = token === null ? [] : token.split('.').map(Number);
-    const all = token === null ? this.#matching(target) : this.#snapshots.get(revision);
+    const snapshot = `${target.collection}/${target.namespace} ${revision}`;
+    const all = token === null ? this.#matching(target) : this.#snapshots.get(snapshot);
     if (all === undefined) throw newExpired('The provided continue parameter is too old');
     const end = limit === 0 ? all.length : offset + limit;
     const more = end < all.length;
-    if (more) this.#snapshots.set(revision, all);
+    if (more) this.#snapshots.set(snapshot, all);
     respond(response, 200, {
       kind: 'List',
       apiVersion: 'v1',
