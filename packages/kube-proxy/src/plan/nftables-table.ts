@@ -174,24 +174,24 @@ export class NftablesTable {
   }
 
   #changeElements(commands: string[]): void {
-    const added: string[] = [];
+    const added: { readonly map: string; readonly text: string }[] = [];
     for (const element of this.#changedElements) {
       const [claim] = this.#claims.get(element) ?? [];
       const isThere = this.#elementsThere.has(element);
       const there = this.#elementsThere.get(element);
       if (claim === undefined ? !isThere : isThere && there === claim.verdict) continue;
-      const [, map, key] = /^(\S+) (.*)$/u.exec(element) ?? [];
-      const command = (verb: string, verdict: string | undefined): string =>
-        `${verb} element ${this.#name} ${map} { ${key}${verdict === undefined ? '' : ` : ${verdict}`} }`;
+      const [, map = '', key = ''] = /^(\S+) (.*)$/u.exec(element) ?? [];
+      const textOf = (verdict: string | undefined): string => (verdict === undefined ? key : `${key} : ${verdict}`);
       if (isThere) {
-        commands.push(command('delete', there));
+        commands.push(`delete element ${this.#name} ${map} { ${textOf(there)} }`);
         this.#elementsThere.delete(element);
       }
       if (claim === undefined) continue;
-      added.push(command('add', claim.verdict));
+      added.push({ map, text: textOf(claim.verdict) });
       this.#elementsThere.set(element, claim.verdict);
     }
-    commands.push(...added);
+    for (const [map, elements] of Map.groupBy(added, (each) => each.map))
+      commands.push(`add element ${this.#name} ${map} { ${elements.map(({ text }) => text).join(', ')} }`);
     this.#changedElements.clear();
   }
 
