@@ -55,6 +55,7 @@ await t.test('the image holds what the services run', async (t) => {
     ...process.env,
     PATH: [dirname(process.execPath), process.env['PATH']].join(delimiter),
     npm_config_cache: join(image, '.npm'),
+    NODE_COMPILE_CACHE: join(image, '.cache', 'compile'),
     XDG_CACHE_HOME: join(image, '.cache'),
   };
   for (const command of await buildCommands()) await run('sh', ['-ec', command], { cwd: image, env });

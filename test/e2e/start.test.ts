@@ -17,7 +17,9 @@ await t.test('npm start, kubectl and curl', async (t) => {
   t.teardown(async () => await rm(folder, { recursive: true, force: true }));
   await run('git', ['clone', '--quiet', root, folder]);
   await symlink(join(root, 'node_modules'), join(folder, 'node_modules'));
-  const shell = new ShellSession({ cwd: folder, env: process.env });
+  // Its code is not that of the other tests' clusters, and would take that code's place.
+  const { NODE_COMPILE_CACHE: _, ...env } = process.env;
+  const shell = new ShellSession({ cwd: folder, env });
   const [start = '', ...others] = await readmeCommands('On this machine');
   t.equal(start, 'npm start');
   const terminal = shell.open(`${start} -- --port-base ${PORT_BASE}`);
