@@ -46,6 +46,8 @@ await t.test('kill -9 of the Raft leader: writes go on within 2 s and every ackn
     if (acknowledged.length < 50) throw new Error('no writes yet');
   });
   const before = (await processes(cluster)).find(({ store }) => store.startsWith('leader'))?.name;
+  // Not the time until the first write.
+  longestGapMs = 0;
   t.match(await cluster.naru('kill', 'kv-leader'), `killed ${before}`);
   const count = acknowledged.length;
   await eventually(() => {
