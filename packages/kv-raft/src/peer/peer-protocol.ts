@@ -22,7 +22,7 @@ export const TO_HEADER = 'x-raft-to';
 /** The sender's peer URLs, comma-separated: the receiver may not know it yet, and has to answer. */
 export const PEER_URLS_HEADER = 'x-peerurls';
 
-/** A sender without anything to send asks for a sign of life this often. */
+/** A sender asks for a sign of life this often, however busy it is: nothing else is answered. */
 export const KEEPALIVE_INTERVAL_MS = 1000;
 /** Either side gives a stream up when it hears nothing for this long. */
 export const KEEPALIVE_TIMEOUT_MS = 5000;

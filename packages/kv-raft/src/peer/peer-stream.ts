@@ -177,7 +177,7 @@ export class PeerStream {
         request.destroy(new Error('peer does not answer'));
         return;
       }
-      if (request.writableLength === 0) request.write(Buffer.alloc(4));
+      request.write(Buffer.alloc(4));
       this.#keepAlive(request);
     });
   }

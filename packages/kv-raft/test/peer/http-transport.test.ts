@@ -3,8 +3,19 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import t from 'tap';
 import { silentLogger } from '@naru/component';
+import { eventually, VirtualClock } from '@naru/testkit';
 import { HttpTransport } from '../../src/peer/http-transport.ts';
 import { emptyConfState } from '../../src/raft/conf-change.ts';
+
+const handlers = {
+  messages: () => undefined,
+  unreachable: () => undefined,
+  reachable: () => undefined,
+  snapshot: () => Promise.resolve(),
+  isRemoved: () => false,
+  removed: () => undefined,
+  members: () => [],
+};
 
 await t.test('a snapshot whose receiver does not answer is given up, so that another can be sent', async (t) => {
   let received = 0;
@@ -18,15 +29,7 @@ await t.test('a snapshot whose receiver does not answer is given up, so that ano
     snapshotSilenceMs: 200,
     logger: silentLogger(),
   });
-  await transport.start({
-    messages: () => undefined,
-    unreachable: () => undefined,
-    reachable: () => undefined,
-    snapshot: () => Promise.resolve(),
-    isRemoved: () => false,
-    removed: () => undefined,
-    members: () => [],
-  });
+  await transport.start(handlers);
   transport.setPeers([{ id: 2n, peerUrls: [url] }]);
   const snapshot = { index: 5, term: 1, confState: emptyConfState };
   async function* content(): AsyncGenerator<Uint8Array> {
@@ -40,4 +43,28 @@ await t.test('a snapshot whose receiver does not answer is given up, so that ano
   t.ok(received > 100_000);
   hung.closeAllConnections();
   hung.close();
+});
+
+await t.test('a stream stays open when each of its pings meets a message on its way', async (t) => {
+  const clock = new VirtualClock();
+  const common = { listenUrls: ['http://127.0.0.1:0'], logger: silentLogger(), clock };
+  await using sender = new HttpTransport({ ...common, ids: { memberId: 1n, clusterId: 9n } });
+  await using receiver = new HttpTransport({ ...common, ids: { memberId: 2n, clusterId: 9n } });
+  const after = clock.after.bind(clock);
+  // As a leader's heartbeat that is due in the same turn.
+  clock.after = (ms, fn) =>
+    after(ms, () => {
+      sender.send([{ type: 'MsgTimeoutNow', from: 1n, to: 2n, term: 1 }]);
+      fn();
+    });
+  let [received, losses] = [0, 0];
+  await sender.start({ ...handlers, unreachable: () => losses++ });
+  await receiver.start({ ...handlers, messages: ({ length }) => (received += length) });
+  sender.setPeers([{ id: 2n, peerUrls: [`http://127.0.0.1:${receiver.ports[0]}`] }]);
+  await eventually(() => sender.activeSince(2n) !== undefined);
+  for (let second = 1; second <= 8; second++) {
+    await clock.advance(1000);
+    await eventually(() => losses > 0 || received >= second);
+  }
+  t.equal(losses, 0);
 });
