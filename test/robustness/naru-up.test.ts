@@ -45,8 +45,8 @@ await t.test('the checks find what they are for', async (t) => {
 
   const sizes = (...each: readonly number[]): ReadonlyMap<string, number>[] =>
     each.map((mib) => new Map([['x 1', mib]]));
-  t.same(growing(sizes(50, 100, 130, 110, 105, 128, 120)), []);
-  t.equal(growing(sizes(50, 100, 110, 130, 150, 170, 190)).length, 1);
+  t.same(growing(sizes(50, 70, 90, 100, 130, 110, 105, 128, 120)), []);
+  t.equal(growing(sizes(50, 70, 90, 100, 110, 130, 150, 170, 190)).length, 1);
 
   const metadata = { name: 'p', uid: 'p', labels: {} };
   const pod = { apiVersion: 'v1', kind: 'Pod', metadata, status: { phase: 'Running', podIP: '127.0.0.9' } };

@@ -1,14 +1,16 @@
+/** Windows of watch caches and the store's history fill for two minutes, after a start that may be at the end of a round. */
+const WARM_UP_ROUNDS = 3;
 const ROUNDS_MIN = 6;
 const GROWTH = 1.2;
 const GROWTH_MIB = 24;
 
 /**
  * Processes that hold ever more memory after rounds of the same work: in the last third of their rounds always clearly more than
- * ever in the first, of which the very first does not count. Keys stand for one life of a process.
+ * ever in the first, once they are warm. Keys stand for one life of a process.
  */
 export function growing(rounds: readonly ReadonlyMap<string, number>[]): string[] {
   return [...(rounds.at(-1)?.keys() ?? [])].flatMap((name) => {
-    const sizes = rounds.flatMap((each) => each.get(name) ?? []).slice(1);
+    const sizes = rounds.flatMap((each) => each.get(name) ?? []).slice(WARM_UP_ROUNDS);
     if (sizes.length < ROUNDS_MIN) return [];
     const third = Math.floor(sizes.length / 3);
     const before = Math.max(...sizes.slice(0, third));
