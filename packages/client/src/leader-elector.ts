@@ -43,8 +43,8 @@ export function newLeaderElectionClient(
   return new RestClient({
     ...options,
     userAgent,
-    // A kept connection may lead to a server that hangs by now; and further tries are made beside the first.
-    keepAlive: false,
+    // The first try takes a kept connection: a new one would wait behind those of all clients when a server has stopped.
+    leavesFailingServer: true,
     connections: TRIES_PER_DEADLINE,
     timeoutMs: Math.max(TIMEOUT_MS_MIN, renewDeadlineMs / 2),
   });

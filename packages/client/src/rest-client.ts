@@ -49,8 +49,8 @@ export interface RestClientOptions {
   readonly userAgent?: string;
   /** Connections for calls; watches have one each beyond these. Further calls wait. Default 32. */
   readonly connections?: number;
-  /** Whether connections serve more than one call. Without, each call can reach another server behind the address. Default true. */
-  readonly keepAlive?: boolean;
+  /** Whether an answer of 500 or more ends the connections: new ones may reach another server behind the address. Default false. */
+  readonly leavesFailingServer?: boolean;
   /** How long a call may take altogether, with its way there. Watches are not limited. Default: as long as it is not silent. */
   readonly timeoutMs?: number;
   /** How long a call may wait for its answer to begin, and between two parts of it. Default 60 s, of reads 30 s. */
@@ -99,7 +99,6 @@ export class RestClient implements Client, AsyncDisposable {
     this.#tokenFile =
       options.bearerTokenFile === undefined ? undefined : new TokenFile(options.bearerTokenFile, systemClock);
     const isChecked = url.protocol === 'https:' && options.insecureSkipTlsVerify !== true;
-    const pipelining = options.keepAlive === false ? 0 : 1;
     const agentOf = (material: TlsMaterial, connections: number | null): Agent => {
       const connect = newConnector({
         ...material,
@@ -107,7 +106,7 @@ export class RestClient implements Client, AsyncDisposable {
         ...(options.tlsServerName === undefined ? {} : { servername: options.tlsServerName }),
         ...(options.insecureSkipTlsVerify === true ? { rejectUnauthorized: false } : {}),
       });
-      return new Agent({ connect, connections, pipelining, allowH2: false });
+      return new Agent({ connect, connections, allowH2: false });
     };
     const tls = DynamicTls.of(options.tls ?? {});
     this.#calls = new RenewedConnections(tls, (material) => agentOf(material, options.connections ?? 32));
@@ -269,6 +268,7 @@ export class RestClient implements Client, AsyncDisposable {
       });
       const { statusCode } = answer;
       const text = await answer.body.text();
+      if (statusCode >= 500 && this.#options.leavesFailingServer === true) this.#calls.renew(agent);
       if (statusCode < 200 || statusCode > 299) throw statusErrorOf(statusCode, text, answer.headers['retry-after']);
       return String(answer.headers['content-type'] ?? '').startsWith('application/json') ? JSON.parse(text) : text;
     } catch (error) {

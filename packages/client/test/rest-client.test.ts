@@ -103,22 +103,30 @@ await t.test('RestClient', async (t) => {
 
 await t.test('calls share connections, deletions with options too', async (t) => {
   let connections = 0;
-  const server = createServer((request, response) => request.resume().on('end', () => response.end('{}')));
+  let code = 200;
+  const server = createServer((request, response) =>
+    request.resume().on('end', () => response.writeHead(code).end('{}')),
+  );
   server.on('connection', () => connections++);
   server.listen(0, '127.0.0.1');
   await once(server, 'listening');
   t.teardown(() => server.close());
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-  const count = async (options: { readonly keepAlive?: boolean }): Promise<number> => {
+  const count = async (options: { readonly leavesFailingServer?: boolean }): Promise<number> => {
     connections = 0;
     await using client = new RestClient({ server: url, ...options });
     for (let i = 0; i < 5; i++)
-      await client.delete(configMaps, 'a', { namespace: 'default', body: { preconditions: { uid: 'x' } } });
+      await client
+        .delete(configMaps, 'a', { namespace: 'default', body: { preconditions: { uid: 'x' } } })
+        .catch((error: unknown) => t.match(error, { code }));
     return connections;
   };
   // The next call may come before the last one has given its connection back.
   t.ok((await count({})) <= 2);
-  t.equal(await count({ keepAlive: false }), 5);
+  t.ok((await count({ leavesFailingServer: true })) <= 2);
+  code = 503;
+  t.ok((await count({})) <= 2);
+  t.equal(await count({ leavesFailingServer: true }), 5);
 });
 
 await t.test('a watch that is silent for longer than it was asked to last is dropped', async (t) => {

@@ -460,6 +460,7 @@ void runMain({
     const heartbeatClient = new RestClient({
       ...api,
       connections: 2,
+      leavesFailingServer: true,
       timeoutMs: Math.min(options.statusUpdateMs, RENEW_MS),
     });
     const kubelet = new Kubelet({
