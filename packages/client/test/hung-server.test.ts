@@ -80,24 +80,6 @@ await t.test('a leader keeps its Lease when the server of its connection hangs',
   t.match((await client.get(leases, 'test', { namespace: 'kube-system' })).spec, { holderIdentity: '' });
 });
 
-await t.test(
-  'a leader asks over a new connection each time: those that it had may lead to a server that hangs',
-  async (t) => {
-    const sockets = new Set<Socket>();
-    const server = createHttpServer((request, response) => {
-      sockets.add(request.socket);
-      response.setHeader('content-type', 'application/json').end('{}');
-    }).listen(0, '127.0.0.1');
-    await once(server, 'listening');
-    t.teardown(() => server.close());
-    await using client = newLeaderElectionClient({
-      server: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
-    });
-    for (let i = 0; i < 3; i++) await client.raw('GET', '/');
-    t.equal(sockets.size, 3);
-  },
-);
-
 await t.test('a watch without bookmarks for too long ends, to be asked for again', async (t) => {
   await using server = new FakeApiServer();
   await using client = new RestClient({ server: await server.start(), bookmarkTimeoutMs: 200 });

@@ -171,3 +171,27 @@ await t.test('a leader keeps its Lease while most tries reach a server without a
   leader.stop.abort();
   await leader.ended;
 });
+
+await t.test('a leader keeps its Lease when all connections that it had lead to a server that hangs', async (t) => {
+  await using server = new FakeApiServer();
+  await using client = newLeaderElectionClient({ server: await server.start() });
+  const clock = new VirtualClock();
+  const old = new Set<unknown>();
+  server.reactor = (_request, { socket }) => {
+    old.add(socket);
+    return false;
+  };
+  const leader = candidate(client, clock, 'a');
+  await eventually(() => leader.leading);
+  let hung = 0;
+  server.reactor = (_request, { socket }) => old.has(socket) && ++hung > 0;
+  const untilMs = clock.monotonic() + 20_000;
+  await eventually(async () => {
+    await clock.advance(50);
+    return clock.monotonic() > untilMs;
+  });
+  t.ok(hung > 0, 'it tries those first');
+  t.ok(leader.leading);
+  leader.stop.abort();
+  await leader.ended;
+});
