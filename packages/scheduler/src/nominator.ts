@@ -7,7 +7,8 @@ export class Nominator implements Nominations {
   readonly #byNode = new Map<string, Map<string, PodInfo>>();
 
   podsFor(nodeName: string): readonly PodInfo[] {
-    const pods = this.#byNode.get(nodeName);
+    // Asked for each node that is filtered: most of the time the name need not even be read.
+    const pods = this.#byNode.size === 0 ? undefined : this.#byNode.get(nodeName);
     return pods === undefined ? none : [...pods.values()];
   }
 

@@ -178,6 +178,7 @@ export class Scheduler implements AsyncDisposable {
   ): Promise<ScheduleResult> {
     const { extenders, state } = this.#options;
     const nodes = first.feasible.map(({ node }) => node).filter((node) => node !== undefined);
+    const before = first.diagnose();
     const { allowed, rejections } = await extenders.judge(info.pod, nodes);
     const second = framework.schedule(info, state.cache, allowed);
     if (second.kind === 'fits') return second;
@@ -186,8 +187,8 @@ export class Scheduler implements AsyncDisposable {
       kind: 'unschedulable',
       diagnosis: {
         numAllNodes: diagnosis.numAllNodes,
-        rejections: new Map([...first.rejections, ...rejections, ...diagnosis.rejections]),
-        plugins: new Set([...first.plugins, ...diagnosis.plugins, EXTENDER]),
+        rejections: new Map([...before.rejections, ...rejections, ...diagnosis.rejections]),
+        plugins: new Set([...before.plugins, ...diagnosis.plugins, EXTENDER]),
       },
     };
   }

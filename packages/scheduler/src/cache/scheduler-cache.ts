@@ -1,10 +1,11 @@
 import { equalJson, type Node } from '@naru/api';
 import { NodeInfo, type GenerationCounter } from '../framework/node-info.ts';
 import type { PodInfo } from '../framework/pod-info.ts';
-import type { PodQuery, Snapshot, TermKind, TermUsage, VolumeSnapshot } from '../framework/plugin.ts';
+import type { PodQuery, Snapshot, TermKind, TermUsage, Topology, VolumeSnapshot } from '../framework/plugin.ts';
 import type { LabelMatcher, Labels } from '../framework/selector.ts';
 import { PodCounterIndex } from './pod-counter-index.ts';
 import { TermIndex } from './term-index.ts';
+import { TopologyIndex } from './topology-index.ts';
 
 const ZONE_LABELS = ['topology.kubernetes.io/zone', 'failure-domain.beta.kubernetes.io/zone'] as const;
 const REGION_LABELS = ['topology.kubernetes.io/region', 'failure-domain.beta.kubernetes.io/region'] as const;
@@ -37,6 +38,7 @@ export class SchedulerCache implements Snapshot {
   readonly #terms = new TermIndex();
   readonly #images = new Map<string, number>();
   #ordered: readonly NodeInfo[] | undefined;
+  #topologies: TopologyIndex | undefined;
 
   constructor(sources: CacheSources) {
     this.#sources = sources;
@@ -67,6 +69,10 @@ export class SchedulerCache implements Snapshot {
     return this.#nodes.get(name);
   }
 
+  topology(topologyKey: string): Topology {
+    return (this.#topologies ??= new TopologyIndex(this.nodes)).of(topologyKey);
+  }
+
   podCounts(query: PodQuery): ReadonlyMap<string, number> {
     return this.#counters.counts(query, () => this.#placements());
   }
@@ -95,8 +101,7 @@ export class SchedulerCache implements Snapshot {
   setNode(node: Node): void {
     const info = this.#nodeInfo(node.metadata.name ?? '');
     const moved = info.node === undefined || zoneOf(info.labels) !== zoneOf(node.metadata.labels ?? {});
-    if (info.node === undefined || !equalJson(info.labels, node.metadata.labels ?? {}))
-      this.#counters.nodeLabelsChanged();
+    if (info.node === undefined || !equalJson(info.labels, node.metadata.labels ?? {})) this.#nodeLabelsChanged();
     this.#countImages(info, -1);
     info.setNode(node);
     this.#countImages(info, 1);
@@ -107,7 +112,7 @@ export class SchedulerCache implements Snapshot {
   removeNode(name: string): void {
     const info = this.#nodes.get(name);
     if (info === undefined) return;
-    this.#counters.nodeLabelsChanged();
+    this.#nodeLabelsChanged();
     this.#countImages(info, -1);
     info.setNode(undefined);
     this.#ordered = undefined;
@@ -145,6 +150,11 @@ export class SchedulerCache implements Snapshot {
 
   namespaceLabelsChanged(): void {
     this.#counters.namespaceLabelsChanged();
+  }
+
+  #nodeLabelsChanged(): void {
+    this.#counters.nodeLabelsChanged();
+    this.#topologies = undefined;
   }
 
   #placements(): Iterable<readonly [PodInfo, string]> {

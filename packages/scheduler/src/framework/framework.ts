@@ -1,7 +1,7 @@
 import type { Diagnosis } from './diagnosis.ts';
 import type { NodeInfo } from './node-info.ts';
 import type { PodInfo } from './pod-info.ts';
-import { unresolvable, type Plugin, type Rejection, type Snapshot } from './plugin.ts';
+import { unresolvable, type DomainLimit, type Plugin, type Rejection, type Snapshot } from './plugin.ts';
 
 /** Below this many nodes all of them are looked at. */
 const MIN_FEASIBLE_NODES_TO_FIND = 100;
@@ -46,10 +46,10 @@ export type ScheduleResult =
       readonly kind: 'fits';
       readonly nodeName: string;
       readonly evaluatedNodes: number;
-      /** All that were found, and why others were not. */
+      /** All that were found. */
       readonly feasible: readonly NodeInfo[];
-      readonly rejections: ReadonlyMap<string, Rejection>;
-      readonly plugins: ReadonlySet<string>;
+      /** Why the other evaluated nodes do not fit; to be called before the snapshot changes. */
+      diagnose(): Diagnosis;
     }
   | { readonly kind: 'unschedulable'; readonly diagnosis: Diagnosis };
 
@@ -64,8 +64,34 @@ type Prepared =
       readonly filters: readonly ActiveFilter[];
       readonly nodeNames?: ReadonlySet<string>;
       readonly narrowedBy: readonly string[];
+      readonly limits: readonly DomainLimit[];
     }
   | { readonly kind: 'rejected'; readonly rejection: Rejection; readonly plugin: string };
+
+interface Verdict {
+  readonly rejection: Rejection;
+  readonly plugin: string;
+}
+
+/** What became of the nodes that a search came by. */
+interface Search {
+  readonly feasible: NodeInfo[];
+  readonly rejected: (readonly [NodeInfo, Verdict])[];
+  /** Outside a DomainLimit. */
+  readonly passedOver: NodeInfo[];
+}
+
+/** Whether the node at an index of `snapshot.nodes` is within all limits. */
+function withinLimits(limits: readonly DomainLimit[], snapshot: Snapshot): (index: number) => boolean {
+  const columns = limits.map((limit) => ({ limit, domainAt: snapshot.topology(limit.topologyKey).domainAt }));
+  return (index) => {
+    for (const { limit, domainAt } of columns) {
+      const domain = domainAt[index];
+      if (domain === undefined || !limit.admits(domain)) return false;
+    }
+    return true;
+  };
+}
 
 /** How many nodes that fit are enough; the more nodes there are, the smaller the share. */
 function numFeasibleNodesToFind(numAllNodes: number, percentageOfNodesToScore: number): number {
@@ -129,56 +155,37 @@ export class Framework {
           plugins: new Set([prepared.plugin]),
         },
       };
-    const rejections = new Map<string, Rejection>();
-    const plugins = new Set<string>(prepared.narrowedBy);
-    const feasible = this.#findFeasible(pod, snapshot, narrowed(prepared, allowed), rejections, plugins);
-    if (feasible.length === 0)
-      return {
-        kind: 'unschedulable',
-        diagnosis: {
-          numAllNodes,
-          rejections,
-          plugins,
-          ...(prepared.nodeNames === undefined
-            ? {}
-            : { absentReason: `node(s) didn't satisfy plugin(s) [${[...prepared.narrowedBy].sort().join(' ')}]` }),
-        },
-      };
+    const search = this.#findFeasible(pod, snapshot, narrowed(prepared, allowed));
+    const { feasible, rejected, passedOver } = search;
+    const diagnose = (): Diagnosis => this.#diagnose(pod, numAllNodes, prepared, search);
+    if (feasible.length === 0) return { kind: 'unschedulable', diagnosis: diagnose() };
     const best = feasible.length === 1 ? feasible[0] : this.#best(pod, feasible, snapshot, allowed);
-    return {
-      kind: 'fits',
-      nodeName: best?.name ?? '',
-      evaluatedNodes: feasible.length + rejections.size,
-      feasible,
-      rejections,
-      plugins,
-    };
+    const evaluatedNodes = feasible.length + rejected.length + passedOver.length;
+    return { kind: 'fits', nodeName: best?.name ?? '', evaluatedNodes, feasible, diagnose };
   }
 
   /** Runs the plugins' preFilter. */
   prepare(pod: PodInfo, snapshot: Snapshot): Prepared {
     const filters: ActiveFilter[] = [];
     const narrowedBy: string[] = [];
+    const limits: DomainLimit[] = [];
     let nodeNames: ReadonlySet<string> | undefined;
     for (const plugin of this.profile.filters) {
       const result = plugin.preFilter?.(pod, snapshot) ?? { kind: 'filter', state: undefined };
       if (result.kind === 'rejected') return { kind: 'rejected', rejection: result.rejection, plugin: plugin.name };
       if (result.kind === 'skip') continue;
       filters.push({ plugin, state: result.state });
+      limits.push(...(result.limits ?? []));
       if ('nodeNames' in result && result.nodeNames !== undefined) {
         nodeNames = nodeNames === undefined ? result.nodeNames : nodeNames.intersection(result.nodeNames);
         narrowedBy.push(plugin.name);
       }
     }
-    return { kind: 'ready', filters, narrowedBy, ...(nodeNames === undefined ? {} : { nodeNames }) };
+    return { kind: 'ready', filters, narrowedBy, limits, ...(nodeNames === undefined ? {} : { nodeNames }) };
   }
 
   /** The first rejection of the node, with the plugin that spoke it; undefined when the pod fits. */
-  filter(
-    pod: PodInfo,
-    node: NodeInfo,
-    filters: readonly ActiveFilter[],
-  ): { readonly rejection: Rejection; readonly plugin: string } | undefined {
+  filter(pod: PodInfo, node: NodeInfo, filters: readonly ActiveFilter[]): Verdict | undefined {
     for (const { plugin, state } of filters) {
       const rejection = plugin.filter?.(pod, node, state);
       if (rejection !== undefined) return { rejection, plugin: plugin.name };
@@ -190,14 +197,12 @@ export class Framework {
    * As `filter`, and with the pods nominated for the node there as well, if they are no less important: the pod must fit
    * both with them and, as they may never come, without them.
    */
-  filterWithNominated(
-    pod: PodInfo,
-    node: NodeInfo,
-    filters: readonly ActiveFilter[],
-  ): { readonly rejection: Rejection; readonly plugin: string } | undefined {
-    const nominated = this.#nominations
-      .podsFor(node.name)
-      .filter((each) => each.uid !== pod.uid && each.priority >= pod.priority && !node.pods.has(each.uid));
+  filterWithNominated(pod: PodInfo, node: NodeInfo, filters: readonly ActiveFilter[]): Verdict | undefined {
+    const waiting = this.#nominations.podsFor(node.name);
+    if (waiting.length === 0) return this.filter(pod, node, filters);
+    const nominated = waiting.filter(
+      (each) => each.uid !== pod.uid && each.priority >= pod.priority && !node.pods.has(each.uid),
+    );
     if (nominated.length === 0) return this.filter(pod, node, filters);
     for (const each of nominated) changePod(pod, { other: each, by: 1 }, node, filters);
     const crowded = this.filter(pod, node, filters);
@@ -205,43 +210,57 @@ export class Framework {
     return crowded ?? this.filter(pod, node, filters);
   }
 
-  #findFeasible(
-    pod: PodInfo,
-    snapshot: Snapshot,
-    prepared: Prepared & { readonly kind: 'ready' },
-    rejections: Map<string, Rejection>,
-    plugins: Set<string>,
-  ): NodeInfo[] {
-    const { filters, nodeNames } = prepared;
-    const feasible: NodeInfo[] = [];
-    const fits = (node: NodeInfo): boolean => {
-      const rejected = this.filterWithNominated(pod, node, filters);
-      if (rejected === undefined) return true;
-      rejections.set(node.name, rejected.rejection);
-      plugins.add(rejected.plugin);
-      return false;
+  #findFeasible(pod: PodInfo, snapshot: Snapshot, prepared: Prepared & { readonly kind: 'ready' }): Search {
+    const { filters, nodeNames, limits } = prepared;
+    const search: Search = { feasible: [], rejected: [], passedOver: [] };
+    const evaluate = (node: NodeInfo): void => {
+      const verdict = this.filterWithNominated(pod, node, filters);
+      if (verdict === undefined) search.feasible.push(node);
+      else search.rejected.push([node, verdict]);
     };
     // The node whose pods were evicted for this one comes first.
     const nominatedNode = snapshot.node(pod.pod.status?.nominatedNodeName ?? '');
-    if (nominatedNode?.node !== undefined && (nodeNames?.has(nominatedNode.name) ?? true) && fits(nominatedNode))
-      return [nominatedNode];
-    rejections.clear();
-    const all = snapshot.nodes;
+    if (nominatedNode?.node !== undefined && (nodeNames?.has(nominatedNode.name) ?? true)) evaluate(nominatedNode);
+    if (search.feasible.length > 0) return search;
+    search.rejected.length = 0;
     if (nodeNames !== undefined) {
       for (const name of nodeNames) {
         const node = snapshot.node(name);
-        if (node?.node !== undefined && fits(node)) feasible.push(node);
+        if (node?.node !== undefined) evaluate(node);
       }
-      return feasible;
+      return search;
     }
+    const all = snapshot.nodes;
     const wanted = numFeasibleNodesToFind(all.length, this.profile.percentageOfNodesToScore);
+    const mayFit = withinLimits(limits, snapshot);
     let looked = 0;
-    for (; looked < all.length && feasible.length < wanted; looked++) {
-      const node = all[(this.#nextStartNodeIndex + looked) % all.length];
-      if (node !== undefined && fits(node)) feasible.push(node);
+    for (; looked < all.length && search.feasible.length < wanted; looked++) {
+      const index = (this.#nextStartNodeIndex + looked) % all.length;
+      const node = all[index];
+      if (node === undefined) continue;
+      if (mayFit(index)) evaluate(node);
+      else search.passedOver.push(node);
     }
     if (all.length > 0) this.#nextStartNodeIndex = (this.#nextStartNodeIndex + looked) % all.length;
-    return feasible;
+    return search;
+  }
+
+  #diagnose(
+    pod: PodInfo,
+    numAllNodes: number,
+    { filters, nodeNames, narrowedBy }: Prepared & { readonly kind: 'ready' },
+    { rejected, passedOver }: Search,
+  ): Diagnosis {
+    const rejections = new Map<string, Rejection>();
+    const plugins = new Set(narrowedBy);
+    const late = passedOver.map((node) => [node, this.filterWithNominated(pod, node, filters)] as const);
+    for (const [node, verdict] of [...rejected, ...late]) {
+      if (verdict === undefined) continue;
+      rejections.set(node.name, verdict.rejection);
+      plugins.add(verdict.plugin);
+    }
+    const absentReason = `node(s) didn't satisfy plugin(s) [${narrowedBy.toSorted().join(' ')}]`;
+    return { numAllNodes, rejections, plugins, ...(nodeNames === undefined ? {} : { absentReason }) };
   }
 
   #best(

@@ -8,6 +8,22 @@ export interface GenerationCounter {
   value: number;
 }
 
+const SHARED_MAX = 256;
+
+/** The nodes of a pool are alike. With one copy of what they have in common, a walk over thousands misses the processor's cache less. */
+function shared<T>(make: (json: string) => T): (json: string) => T {
+  const known = new Map<string, T>();
+  return (json) => {
+    if (known.size >= SHARED_MAX) known.clear();
+    const value = known.get(json) ?? make(json);
+    known.set(json, value);
+    return value;
+  };
+}
+
+const sharedTaints = shared((json) => JSON.parse(json) as readonly Taint[]);
+const sharedResources = shared((json) => resourcesOf(JSON.parse(json) as Record<string, string>));
+
 /** A node, the pods on it (assumed ones too), and their sums. */
 export class NodeInfo {
   readonly name: string;
@@ -20,6 +36,7 @@ export class NodeInfo {
   readonly #counter: GenerationCounter;
   #node: Node | undefined;
   #allocatable: Resources = newResources();
+  #unschedulable = false;
   #labels: Labels = {};
   #taints: readonly Taint[] = [];
   #images: ReadonlyMap<string, number> = new Map();
@@ -48,7 +65,7 @@ export class NodeInfo {
   }
 
   get unschedulable(): boolean {
-    return this.#node?.spec?.unschedulable === true;
+    return this.#unschedulable;
   }
 
   /** Bytes of each image on the node, by each of its names. */
@@ -58,9 +75,10 @@ export class NodeInfo {
 
   setNode(node: Node | undefined): void {
     this.#node = node;
-    this.#allocatable = resourcesOf(node?.status?.allocatable ?? node?.status?.capacity);
+    this.#allocatable = sharedResources(JSON.stringify(node?.status?.allocatable ?? node?.status?.capacity ?? {}));
     this.#labels = node?.metadata.labels ?? {};
-    this.#taints = node?.spec?.taints ?? [];
+    this.#unschedulable = node?.spec?.unschedulable === true;
+    this.#taints = sharedTaints(JSON.stringify(node?.spec?.taints ?? []));
     this.#images = new Map(
       (node?.status?.images ?? []).flatMap(({ names, sizeBytes }) =>
         (names ?? []).map((name) => [name, sizeBytes ?? 0] as const),

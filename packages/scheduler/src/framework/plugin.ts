@@ -57,11 +57,29 @@ export interface VolumeSnapshot {
   capacities(storageClassName: string): readonly CSIStorageCapacity[];
 }
 
+/** The values of one label of the nodes. */
+export interface Topology {
+  /** In the order of `Snapshot.nodes`; undefined for a node without the label. */
+  readonly domainAt: readonly (string | undefined)[];
+  readonly domainCount: number;
+  readonly coversAllNodes: boolean;
+}
+
+/**
+ * A plugin's promise that its filter rejects every node outside the admitted domains. The search passes over these nodes, and runs
+ * filters on them only to say why a pod fits nowhere.
+ */
+export interface DomainLimit {
+  readonly topologyKey: string;
+  admits(domain: string): boolean;
+}
+
 /** What plugins see of the cluster: one state, that does not change while a pod is scheduled. */
 export interface Snapshot {
   /** Nodes that exist, taken from the zones in turn. */
   readonly nodes: readonly NodeInfo[];
   node(name: string): NodeInfo | undefined;
+  topology(topologyKey: string): Topology;
   /** How many matching pods each node has; nodes without any are left out. Kept up to date per pod event. */
   podCounts(query: PodQuery): ReadonlyMap<string, number>;
   /** The same by the value of a label of the nodes; nodes without the label are left out. */
@@ -80,7 +98,12 @@ type PreFilterResult<S> =
   /** The plugin has nothing to say about this pod: its filter is not called. */
   | { readonly kind: 'skip' }
   /** `nodeNames`: only these can fit. */
-  | { readonly kind: 'filter'; readonly state: S; readonly nodeNames?: ReadonlySet<string> }
+  | {
+      readonly kind: 'filter';
+      readonly state: S;
+      readonly nodeNames?: ReadonlySet<string>;
+      readonly limits?: readonly DomainLimit[];
+    }
   | { readonly kind: 'rejected'; readonly rejection: Rejection };
 
 /** Whether an event could make a pod fit that the plugin rejected. */

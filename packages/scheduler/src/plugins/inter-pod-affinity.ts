@@ -4,6 +4,7 @@ import {
   MAX_NODE_SCORE,
   unresolvable,
   unschedulable,
+  type DomainLimit,
   type Plugin,
   type PodQuery,
   type QueueingHint,
@@ -47,6 +48,12 @@ class TopologyCounts {
   of(node: NodeInfo, topologyKey: string): number {
     const value = node.labels[topologyKey];
     return value === undefined ? 0 : (this.#byKey.get(topologyKey)?.get(value) ?? 0);
+  }
+
+  /** Admits the domains with a count. */
+  limit(topologyKey: string): DomainLimit {
+    const values = this.#byKey.get(topologyKey);
+    return { topologyKey, admits: (domain) => values?.has(domain) ?? false };
   }
 
   /** Of all keys that the node has. */
@@ -125,6 +132,11 @@ function filterState(pod: PodInfo, snapshot: Snapshot): FilterState {
   };
 }
 
+/** The first of pods that want to be together has nobody to join, and may go anywhere. */
+function isFirst({ affinity, matchesSelf }: FilterState): boolean {
+  return affinity.size === 0 && matchesSelf;
+}
+
 function scoreState(pod: PodInfo, snapshot: Snapshot, options: InterPodAffinityOptions): TopologyCounts {
   const namespaceLabels = (namespace: string) => snapshot.namespaceLabels(namespace);
   const counts = new TopologyCounts();
@@ -201,7 +213,11 @@ export function interPodAffinity(options = defaultOptions): Plugin<FilterState, 
         pod.requiredAffinity.length === 0 &&
         pod.requiredAntiAffinity.length === 0 &&
         state.existingAntiAffinity.size === 0;
-      return silent ? { kind: 'skip' } : { kind: 'filter', state };
+      if (silent) return { kind: 'skip' };
+      const limits = isFirst(state)
+        ? []
+        : pod.requiredAffinity.map(({ topologyKey }) => state.affinity.limit(topologyKey));
+      return { kind: 'filter', state, limits };
     },
     podChanged(pod, { other, by }, node, { affinity, antiAffinity, existingAntiAffinity, namespaceLabels }) {
       const { requiredAffinity } = pod;
@@ -212,16 +228,13 @@ export function interPodAffinity(options = defaultOptions): Plugin<FilterState, 
       for (const term of other.requiredAntiAffinity)
         if (termMatches(term, pod, namespaceLabels)) existingAntiAffinity.add(node, term.topologyKey, by);
     },
-    filter(pod, node, { affinity, antiAffinity, existingAntiAffinity, matchesSelf }) {
-      const required = pod.requiredAffinity;
-      if (required.some(({ topologyKey }) => node.labels[topologyKey] === undefined))
-        return unresolvable(reasonAffinity);
-      // The first of pods that want to be together has nobody to join, and may go anywhere.
-      const first = affinity.size === 0 && matchesSelf;
-      if (!first && required.some(({ topologyKey }) => affinity.of(node, topologyKey) <= 0))
-        return unresolvable(reasonAffinity);
-      if (pod.requiredAntiAffinity.some(({ topologyKey }) => antiAffinity.of(node, topologyKey) > 0))
-        return unschedulable(reasonAntiAffinity);
+    filter(pod, node, state) {
+      const { affinity, antiAffinity, existingAntiAffinity } = state;
+      for (const { topologyKey } of pod.requiredAffinity)
+        if (isFirst(state) ? node.labels[topologyKey] === undefined : affinity.of(node, topologyKey) <= 0)
+          return unresolvable(reasonAffinity);
+      for (const { topologyKey } of pod.requiredAntiAffinity)
+        if (antiAffinity.of(node, topologyKey) > 0) return unschedulable(reasonAntiAffinity);
       if (existingAntiAffinity.anyPositive(node)) return unschedulable(reasonExistingAntiAffinity);
       return undefined;
     },

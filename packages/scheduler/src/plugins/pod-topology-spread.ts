@@ -34,23 +34,26 @@ interface Constraint {
 
 /** Matching pods by value of a topology key, and the fewest in any domain. */
 class DomainCounts {
+  /** Of domains. */
+  readonly size: number;
   readonly #counts: ReadonlyMap<string, number>;
   readonly #changes = new Map<string, number>();
   /** How many domains have so many pods. */
   readonly #domainsByCount = new Map<number, number>();
   #min = Infinity;
 
-  constructor(counts: ReadonlyMap<string, number>) {
+  /** `counts` may leave out domains without pods. */
+  constructor(counts: ReadonlyMap<string, number>, size = counts.size) {
+    this.size = size;
     this.#counts = counts;
+    if (size > counts.size) {
+      this.#domainsByCount.set(0, size - counts.size);
+      this.#min = 0;
+    }
     for (const count of counts.values()) {
       this.#domainsByCount.set(count, (this.#domainsByCount.get(count) ?? 0) + 1);
       this.#min = Math.min(this.#min, count);
     }
-  }
-
-  /** Of domains. */
-  get size(): number {
-    return this.#counts.size;
   }
 
   get min(): number {
@@ -62,7 +65,6 @@ class DomainCounts {
   }
 
   change(domain: string, by: 1 | -1): void {
-    if (!this.#counts.has(domain)) return;
     const before = this.of(domain);
     this.#changes.set(domain, (this.#changes.get(domain) ?? 0) + by);
     const left = (this.#domainsByCount.get(before) ?? 0) - 1;
@@ -178,6 +180,22 @@ function queryOf(selector: LabelMatcher, { namespace }: PodInfo): PodQuery {
   };
 }
 
+/** Mostly every node of a domain counts, and the snapshot has the domains' sums already. */
+function everyNodeCounts(constraint: Constraint, requiredKeys: readonly Constraint[], snapshot: Snapshot): boolean {
+  return (
+    !constraint.honorsAffinity &&
+    !constraint.honorsTaints &&
+    requiredKeys.every(
+      ({ topologyKey }) => topologyKey === constraint.topologyKey || snapshot.topology(topologyKey).coversAllNodes,
+    )
+  );
+}
+
+function isWithinSkew({ domains, matchesSelf, maxSkew, minDomains }: HardConstraint, domain: string): boolean {
+  const globalMin = domains.size < minDomains || domains.size === 0 ? 0 : domains.min;
+  return domains.of(domain) + (matchesSelf ? 1 : 0) - globalMin <= maxSkew;
+}
+
 function hardConstraint(
   constraint: Constraint,
   all: readonly Constraint[],
@@ -185,16 +203,25 @@ function hardConstraint(
   snapshot: Snapshot,
 ): HardConstraint {
   const query = queryOf(constraint.selector, pod);
-  const podCounts = snapshot.podCounts(query);
+  const { topologyKey } = constraint;
   const counts = (node: NodeInfo): boolean => hasAllKeys(node, all) && nodeCounts(constraint, pod, node);
-  const countByDomain = new Map<string, number>();
-  for (const node of snapshot.nodes) {
-    if (!counts(node)) continue;
-    const domain = node.labels[constraint.topologyKey] ?? '';
-    countByDomain.set(domain, (countByDomain.get(domain) ?? 0) + (podCounts.get(node.name) ?? 0));
+  const domains = everyNodeCounts(constraint, all, snapshot)
+    ? new DomainCounts(snapshot.podCountsByDomain(query, topologyKey), snapshot.topology(topologyKey).domainCount)
+    : new DomainCounts(sumByDomain(snapshot.nodes.filter(counts), topologyKey, snapshot.podCounts(query)));
+  return { ...constraint, domains, matchesSelf: constraint.selector.matches(pod.labels), counts, query };
+}
+
+function sumByDomain(
+  nodes: readonly NodeInfo[],
+  topologyKey: string,
+  countByNode: ReadonlyMap<string, number>,
+): ReadonlyMap<string, number> {
+  const sums = new Map<string, number>();
+  for (const { name, labels } of nodes) {
+    const domain = labels[topologyKey] ?? '';
+    sums.set(domain, (sums.get(domain) ?? 0) + (countByNode.get(name) ?? 0));
   }
-  const matchesSelf = constraint.selector.matches(pod.labels);
-  return { ...constraint, domains: new DomainCounts(countByDomain), matchesSelf, counts, query };
+  return sums;
 }
 
 function softConstraint(
@@ -209,11 +236,7 @@ function softConstraint(
   const { topologyKey } = constraint;
   if (topologyKey === HOSTNAME_LABEL)
     return { ...constraint, countByNode, countByDomain: new Map(), weight: Math.log(candidates.length + 2) };
-  // Mostly every node of a domain counts, and the domains' sums are there already.
-  const everyNode =
-    !constraint.honorsAffinity &&
-    !constraint.honorsTaints &&
-    requiredKeys.every((each) => each.topologyKey === topologyKey);
+  const everyNode = everyNodeCounts(constraint, requiredKeys, snapshot);
   const totals = everyNode ? snapshot.podCountsByDomain(query, topologyKey) : undefined;
   const countByDomain = new Map<string, number>();
   for (const node of candidates) {
@@ -306,19 +329,22 @@ export function podTopologySpread(
     preFilter(pod, snapshot) {
       const constraints = constraintsOf(pod, 'DoNotSchedule', options, snapshot);
       if (constraints.length === 0) return { kind: 'skip' };
-      return { kind: 'filter', state: constraints.map((each) => hardConstraint(each, constraints, pod, snapshot)) };
+      const state = constraints.map((each) => hardConstraint(each, constraints, pod, snapshot));
+      const limits = state.map((each) => ({
+        topologyKey: each.topologyKey,
+        admits: (domain: string) => isWithinSkew(each, domain),
+      }));
+      return { kind: 'filter', state, limits };
     },
     podChanged(_pod, { other, by }, node, constraints) {
       for (const { topologyKey, domains, query, counts } of constraints)
         if (query.matches(other) && counts(node)) domains.change(node.labels[topologyKey] ?? '', by);
     },
     filter(_pod, node, constraints) {
-      for (const { topologyKey, domains, matchesSelf, maxSkew, minDomains } of constraints) {
-        const domain = node.labels[topologyKey];
+      for (const constraint of constraints) {
+        const domain = node.labels[constraint.topologyKey];
         if (domain === undefined) return unresolvable(reasonMissingLabel);
-        const globalMin = domains.size < minDomains || domains.size === 0 ? 0 : domains.min;
-        const skew = domains.of(domain) + (matchesSelf ? 1 : 0) - globalMin;
-        if (skew > maxSkew) return unschedulable(reasonConstraints);
+        if (!isWithinSkew(constraint, domain)) return unschedulable(reasonConstraints);
       }
       return undefined;
     },
