@@ -52,7 +52,8 @@ export async function startScheduler(options: ServerOptions, signal: AbortSignal
   const component = config.profiles[0]?.schedulerName ?? DEFAULT_SCHEDULER_NAME;
   const recorder = cleanup.use(new EventRecorder({ client, component, logger, clock }));
   const registry = new Registry();
-  const parts = { config, client, leaseClient, recorder, registry, clock, logger };
+  const identity = `${hostname()}_${randomUUID()}`;
+  const parts = { config, client, leaseClient, identity, recorder, registry, clock, logger };
   let candidacy = startCandidacy(parts, stop.signal);
   if (options.healthz !== undefined) {
     const synced = (): void => {
@@ -79,6 +80,8 @@ export async function startScheduler(options: ServerOptions, signal: AbortSignal
 
 interface CandidacyParts extends Omit<Parts, 'informers'> {
   readonly leaseClient: RestClient;
+  /** The same in each candidacy: a process need not wait for a Lease that still names it. */
+  readonly identity: string;
 }
 
 interface Candidacy {
@@ -89,7 +92,7 @@ interface Candidacy {
 
 /** Follows the cluster, and places pods from when this process is elected until it leads no more. */
 function startCandidacy(parts: CandidacyParts, signal: AbortSignal): Candidacy {
-  const { config, client, registry, clock, logger } = parts;
+  const { config, client, identity, registry, clock, logger } = parts;
   const cleanup = new AsyncDisposableStack();
   registry.clear();
   collectProcessMetrics(registry);
@@ -103,7 +106,12 @@ function startCandidacy(parts: CandidacyParts, signal: AbortSignal): Candidacy {
   };
   const end = async (): Promise<'lost' | 'stopped'> => {
     await using _ = cleanup;
-    return await runElected(config.leaderElection, { client: parts.leaseClient, clock, logger }, lead, signal);
+    return await runElected(
+      config.leaderElection,
+      { client: parts.leaseClient, identity, clock, logger },
+      lead,
+      signal,
+    );
   };
   return { hasSynced: () => state.pods.hasSynced, ended: end() };
 }
@@ -163,7 +171,7 @@ function assemble(parts: Parts, cleanup: AsyncDisposableStack): { scheduler: Sch
 /** Runs `lead` while this process holds the Lease, or right away without an election. */
 async function runElected(
   config: LeaderElectionConfig,
-  parts: Pick<Parts, 'client' | 'clock' | 'logger'>,
+  parts: Pick<CandidacyParts, 'client' | 'identity' | 'clock' | 'logger'>,
   lead: (signal: AbortSignal) => Promise<void>,
   signal: AbortSignal,
 ): Promise<'lost' | 'stopped'> {
@@ -172,8 +180,7 @@ async function runElected(
     return 'stopped';
   }
   const { resourceNamespace: namespace, resourceName: name, leaderElect: _, ...durations } = config;
-  const identity = `${hostname()}_${randomUUID()}`;
-  return await new LeaderElector({ ...parts, ...durations, namespace, name, identity }).run(lead, signal);
+  return await new LeaderElector({ ...parts, ...durations, namespace, name }).run(lead, signal);
 }
 
 /** Rejects when the scheduler cannot go on. */

@@ -5,6 +5,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { setTimeout as delay } from 'node:timers/promises';
 import { events, leases, nodes, pods, priorityClasses, serviceAccounts, type Pod } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { eventually, startRealEtcd } from '@naru/testkit';
@@ -18,6 +19,8 @@ t.teardown(async () => await rm(folder, { recursive: true }));
 interface Process {
   readonly child: ChildProcess;
   readonly port: number;
+  /** How often it has logged this message. */
+  readonly said: (message: string) => number;
   readonly exited: Promise<number | null>;
 }
 
@@ -39,7 +42,7 @@ async function start(name: string, args: readonly string[]): Promise<Process> {
     });
     void exited.then((code) => reject(new Error(`${name} ended with ${code}: ${lines.join('\n')}`)));
   });
-  return { child, port, exited };
+  return { child, port, exited, said: (message) => lines.filter((line) => line.includes(`"msg":"${message}"`)).length };
 }
 
 const tokens = join(folder, 'tokens.csv');
@@ -160,4 +163,24 @@ await t.test('health, metrics, and an orderly end that gives the Lease back', as
   t.equal(await scheduler.exited, 0);
   const lease = await client.get(leases, 'kube-scheduler', { namespace: 'kube-system' });
   t.equal(lease.spec?.holderIdentity ?? '', '');
+});
+
+await t.test('a scheduler that could not renew in time takes up its own Lease again', async (t) => {
+  const times = ['lease-duration=10m', 'renew-deadline=2s', 'retry-period=500ms'].map(
+    (each) => `--leader-elect-${each}`,
+  );
+  const { said } = await start('scheduler', [
+    `--kubeconfig=${kubeconfig}`,
+    '--healthz-bind-address=127.0.0.1:0',
+    ...times,
+  ]);
+  const holder = async () =>
+    (await client.get(leases, 'kube-scheduler', { namespace: 'kube-system' })).spec?.holderIdentity;
+  await eventually(() => said('scheduling') > 0);
+  const before = await holder();
+  apiserver.child.kill('SIGSTOP');
+  await delay(4000);
+  apiserver.child.kill('SIGCONT');
+  await eventually(() => said('scheduling') > 1);
+  t.equal(await holder(), before);
 });
