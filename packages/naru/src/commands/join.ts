@@ -123,7 +123,11 @@ async function superviseHere(node: JoinedNode, values: JoinFlags, context: Comma
     );
     return await Promise.resolve(undefined);
   };
-  return await supervise({ dataDir, processes, probe, timeoutMs: values.timeout, logger, onReady }, context, stop);
+  return await supervise(
+    { dataDir, optionsFile: files.joinedNode, processes, probe, timeoutMs: values.timeout, logger, onReady },
+    context,
+    stop,
+  );
 }
 
 async function joinMachine(context: CommandContext): Promise<number> {
@@ -157,7 +161,7 @@ async function joinMachine(context: CommandContext): Promise<number> {
   }
   context.print(`joining ${options.server} as ${options.nodeName} (${options.nodeIp})`);
   if (!values.detach) return await superviseHere(node, values, context);
-  const supervised = { command: 'join', dataDir, processes: node.processes, timeoutMs: values.timeout };
+  const supervised = { command: ['join'], dataDir, processes: node.processes, timeoutMs: values.timeout };
   if ((await superviseInBackground(supervised, context)) === undefined) return 1;
   context.print(`${options.nodeName} is a node of ${options.server}; \`${typed('down', dataDir, context)}\` stops it.`);
   return 0;

@@ -1,7 +1,7 @@
 /** How commands that start processes run them, here or in the background, and tell how far they are. */
 import { spawn } from 'node:child_process';
-import { closeSync, openSync } from 'node:fs';
-import { mkdir } from 'node:fs/promises';
+import { closeSync, openSync, unwatchFile, watchFile } from 'node:fs';
+import { access, mkdir } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { createLogger, type Logger } from '@naru/component';
@@ -25,6 +25,7 @@ const PROGRESS_POLL_MS = 100;
 /** Nobody looks at a silent terminal for longer. */
 const SAY_WHAT_IS_MISSING_MS = 5_000;
 const NAMED_MAX = 5;
+const DELETION_POLL_MS = 2000;
 
 /** What each process is a part of; in the order in which they become ready, as each needs those before. */
 const phaseOf = {
@@ -93,10 +94,23 @@ export function typed(command: string, dataDir: string, { cwd }: CommandContext)
 }
 
 interface SupervisedHere extends Supervised {
+  /** The file in the data dir that says what runs there. */
+  readonly optionsFile: string;
   readonly probe: Probe;
   readonly logger: Logger;
   /** Called once all serve; what it gives is ended before them. */
   readonly onReady: (status: ClusterStatus) => Promise<AsyncDisposable | undefined>;
+}
+
+/** Calls back when the file is gone, also if it is by now. */
+function onDeletion(file: string, deleted: () => void): Disposable {
+  watchFile(file, { interval: DELETION_POLL_MS, persistent: false }, () => {
+    // The watcher does not say why it could not look.
+    access(file).catch((error: NodeJS.ErrnoException) => {
+      if (error.code === 'ENOENT') deleted();
+    });
+  });
+  return { [Symbol.dispose]: () => unwatchFile(file) };
 }
 
 /** Runs the processes until `stop` aborts, which somebody else may ask for, too. @returns the exit status */
@@ -109,6 +123,11 @@ export async function supervise(
   const command = await componentCommand(print);
   await using supervisor = new Supervisor({ dataDir, processes, command, env: componentEnvironment(env), logger });
   await using control = new ControlServer({ supervisor, dataDir, onStop: () => stop.abort() });
+  // Without the data dir no command can find these processes again, and they would hold their ports for ever.
+  using _deletion = onDeletion(join(dataDir, options.optionsFile), () => {
+    print(`${options.optionsFile} is gone from ${dataDir}`);
+    stop.abort();
+  });
   await supervisor.start(probe);
   await control.start();
   const { signal } = stop;
@@ -145,7 +164,7 @@ export async function endLeftovers(
 
 /** Starts the command again in the background, and waits until all serve. @returns how they are then; undefined: not in time */
 export async function superviseInBackground(
-  { command, dataDir, ...supervised }: Supervised & { readonly command: string },
+  { command, dataDir, ...supervised }: Supervised & { readonly command: readonly string[] },
   context: CommandContext,
 ): Promise<ClusterStatus | undefined> {
   // Here its progress is seen.
@@ -153,7 +172,7 @@ export async function superviseInBackground(
   await mkdir(join(dataDir, files.logs), { recursive: true });
   const logFile = join(dataDir, files.logs, 'supervisor.log');
   const log = openSync(logFile, 'w');
-  const args = [command, `--data-dir=${dataDir}`, `--timeout=${supervised.timeoutMs}ms`];
+  const args = [...command, `--data-dir=${dataDir}`, `--timeout=${supervised.timeoutMs}ms`];
   const child = spawn(process.execPath, [commandFile, ...args], {
     stdio: ['ignore', log, log],
     detached: true,
@@ -170,6 +189,7 @@ export async function superviseInBackground(
     return await client.status().catch(() => starting);
   };
   if (await showProgress(status, supervised, context)) return await client.status();
-  if (exit === undefined) await client.stop().catch(() => undefined);
+  // It may not listen yet.
+  if (exit === undefined) await client.stop().catch(() => child.kill('SIGTERM'));
   return undefined;
 }

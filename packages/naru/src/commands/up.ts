@@ -37,6 +37,7 @@ import { printStore } from './watch.ts';
 const upFlags = {
   ...dataDirFlag,
   detach: { type: 'boolean', default: false, description: 'Go on in the background once everything is ready.' },
+  existing: { type: 'boolean', default: false, description: 'Fail if the data dir holds no cluster; do not make one.' },
   nodes: { type: 'integer', min: 0, max: 500, description: 'Nodes, each a kubelet and a kube-proxy (default 2).' },
   kv: { type: 'integer', min: 1, max: 9, description: 'Members of the store (default 3).' },
   apiservers: { type: 'integer', min: 1, max: 16, description: 'API servers, on one port (default 2).' },
@@ -139,14 +140,18 @@ async function superviseHere(
     return await StoreObserver.start(topology, printStore(context.print));
   };
   const { processes } = topology;
-  return await supervise({ dataDir, processes, probe, timeoutMs: values.timeout, logger, onReady }, context, stop);
+  return await supervise(
+    { dataDir, optionsFile: files.cluster, processes, probe, timeoutMs: values.timeout, logger, onReady },
+    context,
+    stop,
+  );
 }
 
 async function superviseDetached(topology: Topology, values: UpFlags, context: CommandContext): Promise<number> {
   const { processes, options } = topology;
   const timeoutMs = values.timeout;
   const status = await superviseInBackground(
-    { command: 'up', dataDir: options.dataDir, processes, timeoutMs },
+    { command: ['up', '--existing'], dataDir: options.dataDir, processes, timeoutMs },
     context,
   );
   if (status === undefined) return 1;
@@ -171,6 +176,8 @@ async function up(context: CommandContext): Promise<number> {
       `invalid argument ${JSON.stringify(values.listen)} for "--listen" flag: must be an IPv4 address`,
     );
   const dataDir = resolve(context.cwd, values['data-dir']);
+  if (values.existing && !existsSync(join(dataDir, files.cluster)))
+    throw new UsageError(`--existing: ${dataDir} holds no cluster`);
   const options: ClusterOptions = await resolveOptions(dataDir, {
     portBase: values['port-base'],
     kv: values.kv,
