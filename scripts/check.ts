@@ -59,17 +59,7 @@ async function boundaries(): Promise<Outcome> {
 }
 
 const outcomes = await Promise.all([
-  run('format', bin('prettier'), [
-    '--check',
-    '--cache',
-    '--cache-location',
-    '.cache/prettier',
-    '--cache-strategy',
-    'content',
-    '--log-level',
-    'warn',
-    ...(folders.length === 0 ? ['.'] : folders),
-  ]),
+  run('format', bin('oxfmt'), ['--check', ...folders]),
   run('lint', bin('oxlint'), ['--type-aware', '--quiet', ...folders]),
   types(),
   boundaries(),

@@ -27,7 +27,7 @@ async function certificate(name: string, subject: string, names = ''): Promise<{
   const extension = names === '' ? [] : ['-addext', `subjectAltName=${names}`];
   execFileSync(
     'openssl',
-    // prettier-ignore
+    // oxfmt-ignore
     ['req', '-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes', '-days', '2', '-subj', subject,
      ...extension, '-keyout', key, '-out', cert],
     { stdio: 'ignore' },

@@ -21,7 +21,7 @@ const folder = await mkdtemp(join(tmpdir(), 'naru-configuration-'));
 const [keyFile, certFile] = [join(folder, 'key.pem'), join(folder, 'cert.pem')];
 execFileSync(
   'openssl',
-  // prettier-ignore
+  // oxfmt-ignore
   ['req', '-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes', '-days', '2', '-subj', '/CN=x',
    '-addext', 'subjectAltName=DNS:localhost', '-keyout', keyFile, '-out', certFile],
   { stdio: 'ignore' },

@@ -75,7 +75,7 @@ export class ConversionHook implements AsyncDisposable {
     const [keyFile, certFile] = [join(folder, 'key.pem'), join(folder, 'cert.pem')];
     execFileSync(
       'openssl',
-      // prettier-ignore
+      // oxfmt-ignore
       ['req', '-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes', '-days', '2', '-subj', '/CN=hook',
        '-addext', 'subjectAltName=DNS:localhost,DNS:hook.default.svc', '-keyout', keyFile, '-out', certFile],
       { stdio: 'ignore' },

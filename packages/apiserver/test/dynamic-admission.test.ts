@@ -35,7 +35,7 @@ const names = 'subjectAltName=DNS:localhost,DNS:hook.default.svc,IP:127.0.0.1';
 const [keyFile, certFile] = [join(folder, 'key.pem'), join(folder, 'cert.pem')];
 execFileSync(
   'openssl',
-  // prettier-ignore
+  // oxfmt-ignore
   ['req', '-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes', '-days', '2', '-subj', '/CN=hook',
    '-addext', names, '-keyout', keyFile, '-out', certFile],
   { stdio: 'ignore' },

@@ -4,7 +4,8 @@ import { UsageError } from '@naru/component';
 
 /** Which of the node's addresses serve NodePorts. */
 export type NodePortAddresses =
-  { readonly kind: 'primary' } | { readonly kind: 'cidrs'; readonly cidrs: readonly Cidr[] };
+  | { readonly kind: 'primary' }
+  | { readonly kind: 'cidrs'; readonly cidrs: readonly Cidr[] };
 
 /** `--nodeport-addresses`: `primary`, or CIDRs. @throws UsageError */
 export function parseNodePortAddresses(values: readonly string[]): NodePortAddresses {

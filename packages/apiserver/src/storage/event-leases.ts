@@ -10,7 +10,8 @@ export class EventLeases {
   readonly #client: Pick<EtcdClient, 'leaseGrant'>;
   readonly #monotonic: () => number;
   #lease:
-    { readonly id: Promise<bigint>; readonly ttlSeconds: number; readonly until: number; objects: number } | undefined;
+    | { readonly id: Promise<bigint>; readonly ttlSeconds: number; readonly until: number; objects: number }
+    | undefined;
 
   constructor(client: Pick<EtcdClient, 'leaseGrant'>, monotonic: () => number) {
     this.#client = client;

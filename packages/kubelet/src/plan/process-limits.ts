@@ -29,7 +29,8 @@ export function unenforcedFields(pod: Pod): readonly string[] {
   const spec = specOf(pod);
   const containers: readonly Container[] = [...(spec.initContainers ?? []), ...spec.containers];
   const contexts = [spec.securityContext, ...containers.map(({ securityContext }) => securityContext)] as readonly (
-    Readonly<Record<string, unknown>> | undefined
+    | Readonly<Record<string, unknown>>
+    | undefined
   )[];
   const isAsked = (field: string): boolean =>
     contexts.some((context) => ![undefined, false].includes(context?.[field] as undefined));

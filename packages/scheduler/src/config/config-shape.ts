@@ -4,7 +4,15 @@ import { extenderShape } from '../extender/extender-shape.ts';
 /** Fields by the kind of their value; what is not here is refused. */
 export type Shape = {
   readonly [field: string]:
-    'string' | 'strings' | 'boolean' | 'integer' | 'number' | 'duration' | 'any' | Shape | readonly [Shape];
+    | 'string'
+    | 'strings'
+    | 'boolean'
+    | 'integer'
+    | 'number'
+    | 'duration'
+    | 'any'
+    | Shape
+    | readonly [Shape];
 };
 
 const pluginSet = {

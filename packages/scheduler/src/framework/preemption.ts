@@ -28,7 +28,8 @@ interface NoPreemption {
 }
 
 export type PreemptionResult =
-  { readonly kind: 'nominated'; readonly nodeName: string; readonly victims: readonly PodInfo[] } | NoPreemption;
+  | { readonly kind: 'nominated'; readonly nodeName: string; readonly victims: readonly PodInfo[] }
+  | NoPreemption;
 
 function none(message: string, clearsNomination = false): NoPreemption {
   return { kind: 'none', message: `preemption: ${message}`, clearsNomination };

@@ -67,7 +67,7 @@ export const staticTable: readonly (readonly [name: string, value: string])[] = 
  * RFC 7541, appendix B: how many bits the code of each octet has; the last one is of the end of the string. The code is
  * canonical: codes count up through the symbols of one length, and the lengths follow each other.
  */
-// prettier-ignore
+// oxfmt-ignore
 export const huffmanBits: readonly number[] = [
   13, 23, 28, 28, 28, 28, 28, 28, 28, 24, 30, 28, 28, 30, 28, 28,
   28, 28, 28, 28, 28, 28, 30, 28, 28, 28, 28, 28, 28, 28, 28, 28,

@@ -85,7 +85,8 @@ export function setSecretDefaults(object: UnstructuredObject): void {
 
 export function setPersistentVolumeDefaults(object: UnstructuredObject): void {
   const spec = object['spec'] as
-    { persistentVolumeReclaimPolicy?: string; volumeMode?: string; hostPath?: { type?: string } } | undefined;
+    | { persistentVolumeReclaimPolicy?: string; volumeMode?: string; hostPath?: { type?: string } }
+    | undefined;
   if (spec === undefined) return;
   spec.persistentVolumeReclaimPolicy ||= 'Retain';
   spec.volumeMode ??= 'Filesystem';

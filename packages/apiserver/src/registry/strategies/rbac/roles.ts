@@ -62,7 +62,8 @@ export const roleStrategy: Strategy = {
 export const clusterRoleStrategy: Strategy = {
   validate(object) {
     const aggregation = object['aggregationRule'] as
-      { clusterRoleSelectors?: { matchLabels?: Record<string, string> }[] } | undefined;
+      | { clusterRoleSelectors?: { matchLabels?: Record<string, string> }[] }
+      | undefined;
     const errors = validateRules(object, false);
     if (aggregation === undefined) return errors;
     const selectors = aggregation.clusterRoleSelectors ?? [];
