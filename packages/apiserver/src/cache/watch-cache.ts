@@ -57,6 +57,12 @@ export interface PageOptions {
   readonly matches?: ((object: CachedObject) => boolean) | undefined;
 }
 
+interface KeptSnapshot {
+  readonly tree: Tree;
+  /** Of the first call of `age` since a page was read. */
+  unusedSinceMs?: number | undefined;
+}
+
 export class WatchCache {
   readonly prefix: string;
   readonly #selectable: SelectableFields;
@@ -75,7 +81,7 @@ export class WatchCache {
   #changedRevision = 0;
   /** What that was at each recent call of `age`. */
   #marks: readonly { readonly ms: number; readonly revision: number }[] = [];
-  readonly #snapshots = new Map<number, Tree>();
+  readonly #snapshots = new Map<number, KeptSnapshot>();
 
   constructor(options: WatchCacheOptions) {
     this.prefix = options.prefix;
@@ -180,13 +186,17 @@ export class WatchCache {
     this.#watchers.deliver(event);
   }
 
-  /** To be called now and then: forgets the changes that were already there at a call long ago. */
+  /** To be called now and then: forgets the changes that were already there at a call long ago, and the snapshots unused since. */
   age(nowMs: number): void {
     const at = this.#marks.findLastIndex(({ ms }) => nowMs - ms >= HISTORY_FRESH_MS);
     const fresh = this.#firstAfter(this.#marks[at]?.revision ?? 0);
     this.#marks = [...this.#marks.slice(at + 1), { ms: nowMs, revision: this.#changedRevision }];
     const count = Math.min(fresh, this.#history.length - HISTORY_EVENTS_MIN) - this.#historyStart;
     for (let i = 0; i < count; i++) this.#forgetOldest();
+    for (const [revision, snapshot] of this.#snapshots) {
+      snapshot.unusedSinceMs ??= nowMs;
+      if (nowMs - snapshot.unusedSinceMs >= HISTORY_FRESH_MS) this.#snapshots.delete(revision);
+    }
   }
 
   #forgetOldest(): void {
@@ -224,7 +234,7 @@ export class WatchCache {
   /** Keeps the current state, which is the store's at `revision`, for the next pages of a limited list. */
   keepSnapshot(revision: number): void {
     if (this.#snapshots.has(revision)) return;
-    this.#snapshots.set(revision, this.#tree.clone());
+    this.#snapshots.set(revision, { tree: this.#tree.clone() });
     if (this.#snapshots.size <= SNAPSHOTS_MAX) return;
     const [oldest] = this.#snapshots.keys();
     if (oldest !== undefined) this.#snapshots.delete(oldest);
@@ -232,8 +242,10 @@ export class WatchCache {
 
   /** A page of a kept snapshot; undefined if there is none of that revision here. */
   snapshotPage(revision: number, options: PageOptions): CachePage | undefined {
-    const tree = this.#snapshots.get(revision);
-    return tree === undefined ? undefined : pageOf(tree, this.prefix, options);
+    const snapshot = this.#snapshots.get(revision);
+    if (snapshot === undefined) return undefined;
+    snapshot.unusedSinceMs = undefined;
+    return pageOf(snapshot.tree, this.prefix, options);
   }
 
   /**

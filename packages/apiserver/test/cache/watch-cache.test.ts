@@ -161,6 +161,21 @@ await t.test('changes leave the window after 75 s, but for the last hundred', as
   t.throws(() => new Client(cache, 1), { message: 'too old resource version: 1 (500)' });
 });
 
+await t.test('the snapshot of a paged list goes 75 s after its last page', async (t) => {
+  const cache = newCache();
+  cache.replace([], 1);
+  cache.put(`${prefix}a/p`, pod('a', 'p'), 2);
+  cache.keepSnapshot(2);
+  cache.delete(`${prefix}a/p`, 3);
+  const objectsAfter = (...times: readonly number[]): number | undefined => {
+    for (const ms of times) cache.age(ms);
+    return cache.snapshotPage(2, { namespace: '', limit: 1 })?.objects.length;
+  };
+  t.equal(objectsAfter(0, 74_000), 1);
+  t.equal(objectsAfter(80_000), 1, 'a page keeps it');
+  t.equal(objectsAfter(90_000, 165_000), undefined);
+});
+
 await t.test('a watch resumes from the window, and is told when the window no longer reaches back', async (t) => {
   const cache = newCache({ historyEventsMax: 3 });
   cache.replace([], 1);
