@@ -134,6 +134,11 @@ export interface NodeView {
   readonly hasPods: (node: string) => Promise<boolean>;
 }
 
+/** The first one is never ended: a slow leak shows only in a long life. */
+function mortalApiserver({ cluster, random }: FaultContext): string {
+  return random.pick(cluster.namesOf('apiserver').slice(1));
+}
+
 /** All faults, by name. */
 export function faultsOf(view: NodeView): Readonly<Record<string, Fault>> {
   const nodeOf = ({ cluster, random }: FaultContext): { readonly node: string; readonly kubelet: string } => {
@@ -152,7 +157,7 @@ export function faultsOf(view: NodeView): Readonly<Record<string, Fault>> {
     },
     restartApiserver: {
       unnoticed: true,
-      run: async (context) => await restart(context, context.random.pick(context.cluster.namesOf('apiserver'))),
+      run: async (context) => await restart(context, mortalApiserver(context)),
     },
     restartControllers: {
       unnoticed: true,
@@ -189,7 +194,7 @@ export function faultsOf(view: NodeView): Readonly<Record<string, Fault>> {
       run: async (context) => await pause(context, context.random.pick(context.cluster.namesOf('apiserver')), HUNG_MS),
     },
     killApiserver: {
-      run: async (context) => await kill(context, context.random.pick(context.cluster.namesOf('apiserver'))),
+      run: async (context) => await kill(context, mortalApiserver(context)),
     },
     killControllerManager: { run: async (context) => await kill(context, 'controller-manager') },
     killScheduler: { run: async (context) => await kill(context, 'scheduler') },
