@@ -90,6 +90,9 @@ const { values, positionals: files } = parseArgs({
 process.env['PATH'] = await ensurePrograms();
 // Hundreds of processes load the same sources.
 process.env['NODE_COMPILE_CACHE'] ??= join(root, '.cache', 'compile');
+// kubectl runs thousands of times, and by default spends a good part of its short life collecting garbage.
+process.env['GOGC'] ??= '400';
+process.env['GOMEMLIMIT'] ??= '2GiB';
 if (files.length > 0) await testAll(files);
 else {
   // Once, and not by each of the first clusters.
