@@ -10,8 +10,11 @@ import { toStatusError } from '../src/storage/storage-errors.ts';
 const etcd = await startRealEtcd({ ports: { from: 23852, to: 23899 } });
 t.teardown(async () => await etcd[Symbol.asyncDispose]());
 
-/** What becomes of a connection: all is well, its request is never delivered, or its answer is not. */
-type Fate = 'served' | 'requestLost' | 'answerLost';
+/** What becomes of a connection: all is well, its request is never delivered, its answer is not, or its request comes late. */
+type Fate = 'served' | 'requestLost' | 'answerLost' | 'requestLate';
+
+/** Each delivers a request whose sender has given it up, as TCP does when a network heals, and waits for its answer. */
+const lateRequests: (() => Promise<void>)[] = [];
 
 /** A store behind a network that does to each new connection what is next in `fates`, and serves the rest. */
 async function storeBehind(test: Test, fates: Fate[], onAnswerLost?: () => Promise<unknown>): Promise<ObjectStore> {
@@ -21,6 +24,18 @@ async function storeBehind(test: Test, fates: Fate[], onAnswerLost?: () => Promi
     inner.on('error', () => undefined);
     if (fate === 'requestLost') {
       inner.once('data', () => inner.destroy());
+      return;
+    }
+    if (fate === 'requestLate') {
+      inner.once('data', (request) => {
+        inner.destroy();
+        lateRequests.push(async () => {
+          const late = connect(Number(port), hostname);
+          late.write(request);
+          await once(late, 'data');
+          late.destroy();
+        });
+      });
       return;
     }
     const outer = connect(Number(port), hostname);
@@ -41,6 +56,8 @@ async function storeBehind(test: Test, fates: Fate[], onAnswerLost?: () => Promi
 }
 
 const direct = await storeBehind(t, []);
+// A new ObjectStore knows of no fence. With one in the store, the create that meets a fate would fail by itself.
+t.beforeEach(async () => await remove('/registry/.create-fence'));
 
 for (const fate of ['requestLost', 'answerLost'] as const) {
   await t.test(`a write is applied once: ${fate}`, async (t) => {
@@ -59,12 +76,39 @@ for (const fate of ['requestLost', 'answerLost'] as const) {
 
 await t.test('a write that another one may have followed is not taken for done, nor done again', async (t) => {
   const key = '/registry/overtaken';
+  const created = await direct.create(key, Buffer.from('first'));
   const store = await storeBehind(t, ['answerLost'], async () => {
     const { modRevision = 0 } = (await direct.get(key)) ?? {};
     await direct.update(key, modRevision, Buffer.from('theirs'));
   });
-  await t.rejects(store.create(key, Buffer.from('ours')), { code: 'unknownFate' });
+  await t.rejects(store.update(key, created.succeeded ? created.revision : 0, Buffer.from('ours')), {
+    code: 'unknownFate',
+  });
   t.equal((await direct.get(key))?.value.toString(), 'theirs');
+});
+
+async function remove(key: string): Promise<void> {
+  await direct.delete(key, (await direct.get(key))?.modRevision ?? 0);
+}
+
+await t.test('a create whose answer is lost does not bring back what another has deleted', async (t) => {
+  const key = '/registry/deleted-meanwhile';
+  const store = await storeBehind(t, ['answerLost'], async () => await remove(key));
+  t.match(await store.create(key, Buffer.from('ours')), { succeeded: true });
+  t.equal(await direct.get(key), undefined);
+});
+
+await t.test('creates that arrive late do not bring back what was deleted since', async (t) => {
+  const keys = ['/registry/late-1', '/registry/late-2', '/registry/late-3'];
+  const store = await storeBehind(t, ['requestLate', 'requestLate', 'requestLate']);
+  for (const result of await Promise.all(keys.map(async (key) => await store.create(key, Buffer.from('ours')))))
+    t.match(result, { succeeded: true });
+  for (const key of keys) await remove(key);
+  t.equal(lateRequests.length, keys.length);
+  for (const deliver of lateRequests) await deliver();
+  for (const key of keys) t.equal(await direct.get(key), undefined);
+  t.match(await direct.create('/registry/later', Buffer.from('x')), { succeeded: true }, 'other servers go on');
+  t.match(await direct.create('/registry/later', Buffer.from('y')), { succeeded: false });
 });
 
 await t.test('a write whose answers are all lost rejects', async (t) => {

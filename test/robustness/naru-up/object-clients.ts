@@ -135,7 +135,9 @@ export class ObjectClients {
     const there = new Map(items.map((each) => [each.metadata.name ?? '', each.data?.['text']]));
     for (const [name, possible] of this.#objects)
       if (!possible.has(there.get(name)))
-        problems.push(`${name} is ${there.get(name) ?? 'not there'}; it must be ${[...possible].join(' or ')}`);
+        problems.push(
+          `${name} is ${there.get(name) ?? 'not there'}; it must be ${[...possible].map((each) => each ?? 'not there').join(' or ')}`,
+        );
     return problems;
   }
 }

@@ -2,20 +2,26 @@
  * Objects in an etcd v3 store. Writes are one shape of transaction: compare the key's modRevision, then put or delete, else
  * read the key. So one whose answer was lost can be sent again: only one of the two can be applied, and what is there then
  * tells which.
+ *
+ * That does not hold for a create: "the key is not there" is true again after a delete, and the second of the two would bring the object
+ * back. So creates also compare a fence key. When an answer is lost the fence is moved, which bars every create still under way, and
+ * the history up to there tells whether this one was applied.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import {
   EtcdError,
   isEtcdError,
-  type CompareTarget,
+  type Compare,
   type EtcdErrorCode,
   type KeyValue,
   type RangeRequest,
   type RangeResponse,
   type RequestOp,
+  type TxnRequest,
   type TxnResponse,
 } from '@naru/etcd';
 import type { CallOptions, EtcdClient } from '@naru/etcd-client';
+import { CreationHistory } from './creation-history.ts';
 import type { Encryption } from './encryption/encryption-config.ts';
 
 export interface StoredValue {
@@ -39,6 +45,10 @@ interface RangePage {
 
 /** A key that is not there: reading it is the cheapest consistent read of the store's revision. */
 const revisionProbe = Buffer.from('/registry/.revision');
+
+/** Never deleted; only its modRevision counts. */
+const fenceKey = Buffer.from('/registry/.create-fence');
+const moveFence: RequestOp = { requestPut: { key: fenceKey, value: Buffer.alloc(0) } };
 
 /** A write whose answer was lost is sent again until this time has passed: a leader that died is replaced by then. */
 const RESEND_WITHIN_MS = 5_000;
@@ -67,11 +77,17 @@ export class QuorumLostError extends EtcdError {
 export class ObjectStore {
   readonly #client: EtcdClient;
   readonly #encryption: Encryption | undefined;
+  readonly #history: CreationHistory;
+  /** The fence's modRevision, as last heard of. */
+  #fence = 0;
+  /** What is sent from now on is applied after this revision. */
+  #seenRevision = 0;
   #revisionRead: Promise<number> | undefined;
   #nextRevisionRead: Promise<number> | undefined;
 
   constructor(client: EtcdClient, encryption?: Encryption) {
     this.#client = client;
+    this.#history = new CreationHistory(client);
     this.#encryption = encryption;
   }
 
@@ -119,17 +135,27 @@ export class ObjectStore {
       value: sealed,
       ...(options.lease === undefined ? {} : { lease: options.lease }),
     };
-    return await this.#write(key, expectedRevision, { requestPut: put });
+    const result = await (expectedRevision === 0
+      ? this.#create(put)
+      : this.#write(put.key, expectedRevision, { requestPut: put }));
+    return this.#openedResult(key, result);
   }
 
   /** Deletes the key if its modRevision is the expected one. */
   async delete(key: string, expectedRevision: number): Promise<WriteResult> {
-    return await this.#write(key, expectedRevision, { requestDeleteRange: { key: Buffer.from(key) } });
+    const bytes = Buffer.from(key);
+    return this.#openedResult(key, await this.#write(bytes, expectedRevision, { requestDeleteRange: { key: bytes } }));
+  }
+
+  #openedResult(key: string, result: WriteResult): WriteResult {
+    return result.succeeded ? result : { succeeded: false, current: this.#opened(key, result.current) };
   }
 
   async #read(request: RangeRequest, options: CallOptions = {}): Promise<RangeResponse> {
     try {
-      return await this.#client.range(request, options);
+      const response = await this.#client.range(request, options);
+      this.#seenRevision = response.header.revision;
+      return response;
     } catch (error) {
       throw await this.#explain(error);
     }
@@ -142,15 +168,47 @@ export class ObjectStore {
     return members - down > members / 2 ? error : new QuorumLostError(error, members, down);
   }
 
-  async #write(key: string, expectedRevision: number, operation: RequestOp): Promise<WriteResult> {
-    const bytes = Buffer.from(key);
-    const compare: CompareTarget = { target: 'MOD', modRevision: expectedRevision };
-    const request = {
-      compare: [{ ...compare, key: bytes, result: 'EQUAL' as const }],
-      success: [operation],
-      failure: [{ requestRange: { key: bytes } }],
-    };
+  async #create(put: { readonly key: Buffer; readonly value: Buffer }): Promise<WriteResult> {
     const startedMs = performance.now();
+    for (let resends = 0; resends <= RESENDS_MAX; resends++) {
+      const fence = this.#fence;
+      const after = this.#seenRevision;
+      let response: TxnResponse;
+      try {
+        response = await this.#client.txn(conditional(put.key, 0, { requestPut: put }, isAt(fenceKey, fence)));
+      } catch (error) {
+        if (!mayResend(error, resends, startedMs)) throw await this.#explain(error);
+        const revision = await this.#moveFence(fence, startedMs)
+          .then(async (moved) => await this.#history.find(put.key, put.value, { after, until: moved - 1 }))
+          .catch(async () => {
+            throw await this.#explain(error);
+          });
+        if (revision !== undefined) return { succeeded: true, revision };
+        continue;
+      }
+      this.#seenRevision = response.header.revision;
+      if (response.succeeded) return { succeeded: true, revision: response.header.revision };
+      const current = rangedValue(response);
+      if (current !== undefined) return { succeeded: false, current };
+      this.#fence = (await this.#read({ key: fenceKey })).kvs[0]?.modRevision ?? 0;
+    }
+    throw new EtcdError('unavailable', { message: 'the store keeps losing writes; this one was not applied' });
+  }
+
+  /** Unless another has moved it from there already. @returns where it is now */
+  async #moveFence(from: number, startedMs: number): Promise<number> {
+    const result = await this.#write(fenceKey, from, moveFence, startedMs);
+    this.#fence = result.succeeded ? result.revision : (result.current?.modRevision ?? 0);
+    return this.#fence;
+  }
+
+  async #write(
+    key: Buffer,
+    expectedRevision: number,
+    operation: RequestOp,
+    startedMs = performance.now(),
+  ): Promise<WriteResult> {
+    const request = conditional(key, expectedRevision, operation);
     let lost: unknown;
     for (let resends = 0; ; resends++) {
       let response: TxnResponse;
@@ -159,14 +217,14 @@ export class ObjectStore {
       } catch (error) {
         lost ??= error;
         // Whatever became of the last one: the fate of the first is what is unknown.
-        const mayResend = resends < RESENDS_MAX && performance.now() - startedMs < RESEND_WITHIN_MS;
-        if (!isEtcdError(error, 'unknownFate') || !mayResend) throw await this.#explain(lost);
+        if (!mayResend(error, resends, startedMs)) throw await this.#explain(lost);
         if (resends > 0) await delay(RESEND_PAUSE_MS);
         continue;
       }
+      this.#seenRevision = response.header.revision;
       if (response.succeeded) return { succeeded: true, revision: response.header.revision };
       const current = rangedValue(response);
-      if (lost === undefined) return { succeeded: false, current: this.#opened(key, current) };
+      if (lost === undefined) return { succeeded: false, current };
       if (!isOutcome(operation, current)) throw lost;
       return { succeeded: true, revision: current?.modRevision ?? response.header.revision };
     }
@@ -218,6 +276,18 @@ export class ObjectStore {
       if (this.#nextRevisionRead === undefined) this.#revisionRead = undefined;
     }
   }
+}
+
+function isAt(key: Buffer, modRevision: number): Compare {
+  return { target: 'MOD', modRevision, key, result: 'EQUAL' };
+}
+
+function conditional(key: Buffer, modRevision: number, operation: RequestOp, ...more: readonly Compare[]): TxnRequest {
+  return { compare: [isAt(key, modRevision), ...more], success: [operation], failure: [{ requestRange: { key } }] };
+}
+
+function mayResend(error: unknown, resends: number, startedMs: number): boolean {
+  return isEtcdError(error, 'unknownFate') && resends < RESENDS_MAX && performance.now() - startedMs < RESEND_WITHIN_MS;
 }
 
 function rangedValue(response: TxnResponse): KeyValue | undefined {
