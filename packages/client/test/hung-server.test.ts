@@ -6,7 +6,8 @@ import { createServer as createHttpsServer } from 'node:https';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import t from 'tap';
+import { setTimeout as delay } from 'node:timers/promises';
+import t, { type Test } from 'tap';
 import { leases, pods } from '@naru/api';
 import { silentLogger } from '@naru/component';
 import { FakeApiServer } from '@naru/testkit';
@@ -26,19 +27,58 @@ async function newCertificate(): Promise<{ readonly cert: string; readonly key: 
   }
 }
 
-await t.test('a connection that nobody answers does not hold a call up: another is made beside it', async (t) => {
+/** A client of servers behind one address. The system takes every connection; nobody speaks on one until it is served. */
+async function clientBehind(test: Test, taken: (socket: Socket, serve: () => void) => void): Promise<RestClient> {
   const tls = await newCertificate();
   const https = createHttpsServer(tls, (_request, response) => void response.end('ok'));
-  const hung: Socket[] = [];
-  // Two servers behind one address, the first of which is stopped: the system takes its connections, nobody speaks on them.
-  const front = createServer((socket) => {
-    if (hung.length > 0) https.emit('connection', socket);
-    else hung.push(socket.on('error', () => {}));
-  }).listen(0, '127.0.0.1');
+  const front = createServer((socket) =>
+    taken(
+      socket.on('error', () => {}),
+      () => https.emit('connection', socket),
+    ),
+  ).listen(0, '127.0.0.1');
   await once(front, 'listening');
-  t.teardown(() => front.close());
+  test.teardown(() => front.close());
   const { port } = front.address() as AddressInfo;
-  await using client = new RestClient({ server: `https://127.0.0.1:${port}`, tls: { ca: tls.cert }, timeoutMs: 8000 });
+  return new RestClient({ server: `https://127.0.0.1:${port}`, tls: { ca: tls.cert }, timeoutMs: 9000 });
+}
+
+const CALLS = 32;
+const callAtOnce = async (client: RestClient): Promise<ReadonlySet<unknown>> =>
+  new Set(await Promise.all(Array.from({ length: CALLS }, async () => await client.raw('GET', '/'))));
+
+await t.test('a server that is slow to shake hands is not buried under more connections', async (t) => {
+  const awake = Promise.withResolvers<void>();
+  let taken = 0;
+  await using client = await clientBehind(t, (_socket, serve) => {
+    taken++;
+    void awake.promise.then(serve);
+  });
+  const answers = callAtOnce(client);
+  await delay(2500);
+  t.ok(taken <= 8, `${taken} connections wait at the server`);
+  awake.resolve();
+  t.strictSame(await answers, new Set(['ok']));
+});
+
+await t.test('connections that hang do not keep the next ones waiting', async (t) => {
+  const hung: Socket[] = [];
+  let taken = 0;
+  await using client = await clientBehind(t, (socket, serve) => {
+    // Three of four first attempts, and the first four altogether.
+    if (++taken <= 4 || (taken <= CALLS && taken % 4 !== 1)) hung.push(socket.resume());
+    else serve();
+  });
+  t.strictSame(await callAtOnce(client), new Set(['ok']));
+  t.equal(hung.length, 25);
+});
+
+await t.test('a connection that nobody answers does not hold a call up: another is made beside it', async (t) => {
+  const hung: Socket[] = [];
+  await using client = await clientBehind(t, (socket, serve) => {
+    if (hung.length > 0) serve();
+    else hung.push(socket);
+  });
   t.equal(await client.raw('GET', '/readyz'), 'ok');
   t.equal(hung.length, 1);
   hung[0]?.resume();
