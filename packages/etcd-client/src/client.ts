@@ -189,6 +189,8 @@ export class EtcdClient implements AsyncDisposable {
         if (options.signal?.aborted === true) throw options.signal.reason;
         if (isEtcdError(error)) {
           const lost = fateUnknown.has(error.code);
+          // A member that is cut off from the others answers so for ever.
+          if (error.code === 'noLeader' || (lost && error.code !== 'leaderChanged')) this.#endpoints.markFailed(index);
           if (effect === 'write' && lost)
             throw new EtcdError('unknownFate', { message: unknownFateMessage(error.message), cause: error });
           if (!lost && error.code !== 'noLeader') throw error;

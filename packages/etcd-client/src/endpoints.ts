@@ -71,15 +71,33 @@ export class Endpoints implements AsyncDisposable {
     return { timeout: CONNECT_TIMEOUT_MS, lookup: this.#lookup, ...this.#tls.current };
   }
 
-  /** Over a connection of its own: those of the pool may all be waiting. */
+  /** A member without a leader is worth waiting for during an election, but not once another member has one: then it is cut off. */
   async #isThere(url: string): Promise<boolean> {
+    const state = await this.#stateOf(url);
+    if (state !== 'leaderless') return state === 'serving';
+    const others = this.urls.filter((each) => each !== url).map(async (each) => await this.#stateOf(each));
+    return await new Promise((resolve) => {
+      for (const other of others) void other.then((each) => each === 'serving' && resolve(false));
+      void Promise.all(others).then(() => resolve(true));
+    });
+  }
+
+  /** Over a connection of its own: those of the pool may all be waiting. */
+  async #stateOf(url: string): Promise<'serving' | 'leaderless' | 'silent'> {
     const client = new Client(url, { connect: this.connect });
     try {
       const signal = AbortSignal.timeout(HUNG_MS);
-      await client.request({ method: 'POST', path: '/v3/maintenance/status', body: '{}', signal });
-      return true;
+      const { statusCode, body } = await client.request({
+        method: 'POST',
+        path: '/v3/maintenance/status',
+        body: '{}',
+        signal,
+      });
+      if (statusCode !== 200) return 'serving';
+      const { leader = '0' } = (await body.json()) as { readonly leader?: string };
+      return leader === '0' ? 'leaderless' : 'serving';
     } catch {
-      return false;
+      return 'silent';
     } finally {
       await client.destroy();
     }

@@ -70,7 +70,9 @@ const lossCodes: ReadonlySet<EtcdErrorCode> = new Set([
 export class QuorumLostError extends EtcdError {
   constructor(cause: EtcdError, members: number, down: number) {
     const fate = cause.code === 'unknownFate' ? '; whether this was written will show when they are back' : '';
-    super(cause.code, { message: `${down} of ${members} members of the store are down${fate}`, cause });
+    // Anything else may be asked again, whichever member was tried last.
+    const code = cause.code === 'unknownFate' ? cause.code : 'unavailable';
+    super(code, { message: `${down} of ${members} members of the store are down${fate}`, cause });
   }
 }
 
