@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { DynamicTls, silentLogger } from '@naru/component';
+import { isEtcdError } from '@naru/etcd';
 import { EtcdClient } from '@naru/etcd-client';
 import { eventually, SeededRandom } from '@naru/testkit';
 import { openMember } from '../../src/driver/open-member.ts';
@@ -163,7 +164,11 @@ async function settledBytes(client: EtcdClient, machine: KvStateMachine): Promis
   const all = { key: Buffer.of(0), rangeEnd: Buffer.of(0) };
   const { kvs } = await client.range({ ...all, keysOnly: true });
   for (const { key } of kvs) await client.deleteRange({ key });
-  for (const { id } of machine.store.leases.values()) await client.leaseRevoke(id);
+  for (const { id } of machine.store.leases.values())
+    await client.leaseRevoke(id).catch((error: unknown) => {
+      // It may have expired since the list.
+      if (!isEtcdError(error, 'leaseNotFound')) throw error;
+    });
   const { header } = await client.put({ key: Buffer.from('settled'), value: Buffer.alloc(0) });
   await client.compact({ revision: header.revision, physical: true });
   setFlagsFromString('--expose-gc');
