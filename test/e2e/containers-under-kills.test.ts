@@ -194,7 +194,7 @@ await t.test('a cluster whose supervisor was killed is stopped all the same, pod
       .split(/\s+/u)
       .map(Number)
       .filter(Boolean);
-  const supervisors = await pidsOf(`naru.*up --data-dir=${cluster.dataDir}`);
+  const supervisors = await pidsOf(`naru.* up .*--data-dir=${cluster.dataDir}`);
   t.equal(supervisors.length, 1);
   t.ok((await pidsOf(`containerd-shim.*/run/naru-${PORT_BASE}/`)).length > 0);
   for (const pid of supervisors) process.kill(pid, 'SIGKILL');
