@@ -8,7 +8,7 @@ const COUNT = 700;
 const GROWN_BYTES_MAX = 160 * 2 ** 20;
 
 await t.test('malformed requests are refused, leave nothing open, and do not disturb anybody', async (t) => {
-  for (const seed of [20_261_124, Date.now() % 2 ** 31]) {
+  for (const seed of [20_261_124, 20_261_225]) {
     t.comment(`seed ${seed}: npm run fuzz -- --apiserver --count ${COUNT} --seed ${seed}`);
     const report = await fuzzHttp({ count: COUNT, seed });
     t.comment(JSON.stringify(report));

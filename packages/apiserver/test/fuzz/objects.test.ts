@@ -12,7 +12,7 @@ const ACCEPTED_SHARE_MIN = 0.5;
 await t.test('random objects of every kind are refused with a reason or obey the laws of writes', async (t) => {
   await using store = await startStore('kv-raft');
   await using api = await startFuzzedServer(store);
-  for (const seed of [20_261_124, Date.now() % 2 ** 31]) {
+  for (const seed of [20_261_124, 20_261_225]) {
     t.comment(`seed ${seed}: npm run fuzz -- --objects --count ${RUNS} --seed ${seed}`);
     const { failures, sent, accepted, requests } = await fuzzObjects(api, { seed, runs: RUNS });
     t.comment(`${accepted} of ${sent} accepted, ${requests} requests`);

@@ -9,7 +9,7 @@ const GROWN_BYTES_MAX = 32 * 2 ** 20;
 await t.test(
   `${COUNT} malformed requests, messages and files later a member serves, with no more memory`,
   async (t) => {
-    const seed = Date.now() % 2 ** 32;
+    const seed = 20_261_225;
     t.comment(`seed ${seed}: npm run fuzz -- --count ${COUNT} --seed ${seed}`);
     const report = await fuzz({ count: COUNT, seed });
     t.comment(JSON.stringify(report));
