@@ -5,7 +5,6 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { setTimeout as delay } from 'node:timers/promises';
 import { events, leases, nodes, pods, priorityClasses, serviceAccounts, type Pod } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { eventually, startRealEtcd } from '@naru/testkit';
@@ -179,7 +178,7 @@ await t.test('a scheduler that could not renew in time takes up its own Lease ag
   await eventually(() => said('scheduling') > 0);
   const before = await holder();
   apiserver.child.kill('SIGSTOP');
-  await delay(4000);
+  await eventually(() => said('leadership lost') > 0);
   apiserver.child.kill('SIGCONT');
   await eventually(() => said('scheduling') > 1);
   t.equal(await holder(), before);
