@@ -1,6 +1,5 @@
 /** Wires the API server: store, caches, registries, security, HTTP. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { createServer, Server } from 'node:net';
 import { builtInResources, customResourceDefinitions, newStatusError, podDisruptionBudgets, services } from '@naru/api';
 import { backoffMs, DynamicTls, type Clock, type Component, type Logger } from '@naru/component';
 import { EtcdClient } from '@naru/etcd-client';
@@ -35,6 +34,7 @@ import { CacheReads } from './server/handlers/cache-reads.ts';
 import { ApiDocuments } from './server/api-documents.ts';
 import { answerHealth, type HealthCheck } from './server/health.ts';
 import { createHttpServer, plainText, writeNotFound } from './server/http-server.ts';
+import { Listeners } from './server/listeners.ts';
 import { KubeletProxy } from './server/proxy/kubelet-proxy.ts';
 import { ServerMetrics } from './server/metrics.ts';
 import { noSuchResource, verbNotAllowed } from './server/handlers/refusals.ts';
@@ -90,8 +90,7 @@ export class ApiServer implements Component {
   readonly #metrics = new ServerMetrics();
   readonly #flowControl: FlowControl;
   readonly #http: FastifyInstance;
-  /** On the addresses after the first: they hand their connections to it. */
-  readonly #listeners: Server[] = [];
+  readonly #listeners: Listeners;
   #auditLog: AuditLog | undefined;
   readonly #stop = new AbortController();
   /** Aborts when the server is to stop: from then on it is not ready. */
@@ -180,6 +179,7 @@ export class ApiServer implements Component {
       untilServed: async (group, resource) => await this.#custom.untilServed(group, resource),
     });
     this.#http = this.#createHttp(identity.authenticator, authorizer);
+    this.#listeners = new Listeners(this.#http.server);
   }
 
   #createHttp(authenticator: Authenticator, authorizer: Authorizer): FastifyInstance {
@@ -266,12 +266,7 @@ export class ApiServer implements Component {
     this.#running = background;
     await this.#http.ready();
     const [host = '0.0.0.0', ...others] = config.bindAddresses;
-    this.#port = await listen(this.#http.server, { host, port: config.port });
-    for (const other of others) {
-      const listener = createServer((socket) => this.#http.server.emit('connection', socket));
-      await listen(listener, { host: other, port: this.#port });
-      this.#listeners.push(listener);
-    }
+    this.#port = await this.#listeners.listen([host, ...others], config.port);
     logger.info({ host: config.bindAddresses.join(','), port: this.#port, purpose: 'api' }, 'listening');
     await this.#bootstrap(abort);
     background.push(this.#allocation.repair.run(signal), this.#aggregator.run(signal), this.#flowControl.run(signal));
@@ -475,11 +470,7 @@ export class ApiServer implements Component {
     this.#leaving = true;
     // Connections that wait to be accepted would be reset: a turn of the loop accepts them.
     await new Promise(setImmediate);
-    for (const listener of this.#listeners) listener.close();
-    // Unlike the HTTP server's own close this leaves the connections that there are.
-    const closed = new Promise<void>((resolve) => {
-      Server.prototype.close.call(this.#http.server, () => resolve());
-    });
+    const closed = this.#listeners.close();
     if (config.port !== 0 && this.#bootstrapped) await clock.sleep(HANDOVER_MS);
     this.#draining.abort();
     // What has no end of its own, such as a log that is followed, is cut after a while.
@@ -498,15 +489,4 @@ export class ApiServer implements Component {
     await this.#auditLog?.[Symbol.asyncDispose]();
     await this.#client[Symbol.asyncDispose]();
   }
-}
-
-/** Resolves with the port. */
-async function listen(server: Server, at: { readonly host: string; readonly port: number }): Promise<number> {
-  await new Promise<void>((resolve, reject) => {
-    server.once('error', reject);
-    // Several API servers may share a port.
-    server.listen({ ...at, reusePort: at.port !== 0 }, resolve);
-  });
-  const address = server.address();
-  return typeof address === 'object' && address !== null ? address.port : at.port;
 }
