@@ -1,5 +1,4 @@
 /** Wires the API server: store, caches, registries, security, HTTP. */
-import type { IncomingMessage, ServerResponse } from 'node:http';
 import { builtInResources, customResourceDefinitions, newStatusError, podDisruptionBudgets, services } from '@naru/api';
 import { backoffMs, DynamicTls, type Clock, type Component, type Logger } from '@naru/component';
 import { EtcdClient } from '@naru/etcd-client';
@@ -9,7 +8,6 @@ import { ServiceResolver } from './webhook/service-resolver.ts';
 import { WebhookClient } from './webhook/webhook-client.ts';
 import { AuditLog } from './audit/audit-log.ts';
 import { Auditor } from './audit/auditor.ts';
-import type { Authenticator } from './authentication/authenticator.ts';
 import { identityHeaders } from './authentication/request-header-authenticator.ts';
 import { publishAuthentication } from './authentication-config-map.ts';
 import type { Authorizer } from './authorization/authorizer.ts';
@@ -29,21 +27,19 @@ import { runCompactor } from './storage/compactor.ts';
 import { ObjectStore } from './storage/object-store.ts';
 import { createAccessControl, createIdentity, type Identity } from './security.ts';
 import { serveResources } from './served-resources.ts';
-import type { ApiRequest, ApiResponse } from './server/api-request.ts';
 import { CacheReads } from './server/handlers/cache-reads.ts';
 import { ApiDocuments } from './server/api-documents.ts';
-import { answerHealth, type HealthCheck } from './server/health.ts';
-import { createHttpServer, plainText, writeNotFound } from './server/http-server.ts';
+import type { HealthCheck, HealthEndpoint } from './server/health.ts';
+import { createHttpServer } from './server/http-server.ts';
 import { Listeners } from './server/listeners.ts';
 import { KubeletProxy } from './server/proxy/kubelet-proxy.ts';
 import { ServerMetrics } from './server/metrics.ts';
-import { noSuchResource, verbNotAllowed } from './server/handlers/refusals.ts';
-import type { RequestInfo } from './request/request-info.ts';
+import { NonResourceHandler } from './server/handlers/non-resource-handler.ts';
 import { ResourceHandler } from './server/handlers/resource-handler.ts';
 import type { ServedResources } from './server/handlers/served-resource.ts';
 import { SubresourceHandler } from './server/handlers/subresource-handler.ts';
 import { viewOf } from './server/negotiation/version-view.ts';
-import { kubernetesVersion, versionDocument } from './server/version.ts';
+import { kubernetesVersion } from './server/version.ts';
 
 export interface ApiServerOptions {
   readonly config: ApiserverConfig;
@@ -86,7 +82,6 @@ export class ApiServer implements Component {
   readonly #allocation: ServiceAllocation;
   readonly #handler: ResourceHandler;
   readonly #kubelets: KubeletProxy;
-  readonly #issuerDiscovery: Identity['issuerDiscovery'];
   readonly #metrics = new ServerMetrics();
   readonly #flowControl: FlowControl;
   readonly #http: FastifyInstance;
@@ -147,7 +142,6 @@ export class ApiServer implements Component {
     this.#followConfiguration = async (signal) => {
       await Promise.all([follow(signal), identity.follow(signal)]);
     };
-    this.#issuerDiscovery = identity.issuerDiscovery;
     this.#custom = this.#newCustomResources(resources);
     this.#policyTypes = new PolicyTypeChecks({ stack: this.#stack, clock, logger });
     this.#aggregator = this.#newAggregator();
@@ -178,12 +172,20 @@ export class ApiServer implements Component {
       }),
       untilServed: async (group, resource) => await this.#custom.untilServed(group, resource),
     });
-    this.#http = this.#createHttp(identity.authenticator, authorizer);
+    this.#http = this.#createHttp(identity, authorizer);
     this.#listeners = new Listeners(this.#http.server);
   }
 
-  #createHttp(authenticator: Authenticator, authorizer: Authorizer): FastifyInstance {
+  #createHttp({ authenticator, issuerDiscovery }: Identity, authorizer: Authorizer): FastifyInstance {
     const { config, logger, clock } = this.#options;
+    const nonResources = new NonResourceHandler({
+      documents: this.#documents,
+      metrics: this.#metrics.registry,
+      address: () => `${config.advertiseAddress}:${this.#port}`,
+      checks: (endpoint) => this.#checks(endpoint),
+      remoteOpenApiV3: async (path) => await this.#aggregator.openApiV3(path),
+      issuerDiscovery,
+    });
     return createHttpServer({
       tls: config.tls,
       authenticator,
@@ -198,8 +200,9 @@ export class ApiServer implements Component {
       limiter: this.#flowControl.limiter,
       whenReady: () => (this.#bootstrapped ? undefined : this.#untilReady()),
       delegate: this.#aggregator,
-      handleApi: async (request) => await this.#handleApi(request),
-      handlePath: async (info, query, raw, response) => await this.#handlePath(info, query, raw, response),
+      handleApi: async (request) =>
+        request.info.isResourceRequest ? await this.#handler.handle(request) : nonResources.discover(request),
+      handlePath: async (info, query, raw, response) => await nonResources.handle(info.path, query, raw, response),
     });
   }
 
@@ -350,99 +353,7 @@ export class ApiServer implements Component {
     }
   }
 
-  async #handleApi(request: ApiRequest): Promise<ApiResponse> {
-    const { info, raw, response } = request;
-    if (info.isResourceRequest) return await this.#handler.handle(request);
-    if (info.verb !== 'get' && info.verb !== 'head') throw verbNotAllowed();
-    if (this.#documents.answerAggregated(info.path, raw, response)) return { type: 'streamed' };
-    const value = this.#documents.discovery(info.path, this.#address());
-    if (value === undefined) {
-      const [, root = '', group = ''] = info.path.split('/');
-      const isKnown = root === 'api' || this.#documents.discovery(`/apis/${group}`, this.#address()) !== undefined;
-      if (isKnown) throw noSuchResource();
-      writeNotFound(response);
-      return { type: 'streamed' };
-    }
-    // Where the aggregated form is, too.
-    if (info.path === '/apis') response.setHeader('vary', 'Accept');
-    return { type: 'value', code: 200, value };
-  }
-
-  #address(): string {
-    return `${this.#options.config.advertiseAddress}:${this.#port}`;
-  }
-
-  async #handlePath(
-    info: RequestInfo,
-    query: URLSearchParams,
-    raw: IncomingMessage,
-    response: ServerResponse,
-  ): Promise<boolean> {
-    const [, root = '', ...rest] = info.path.split('/');
-    switch (root) {
-      case '':
-        response.setHeader('content-type', 'application/json');
-        response.end(JSON.stringify({ paths: this.#paths() }, undefined, 2));
-        return true;
-      case 'healthz':
-      case 'livez':
-      case 'readyz': {
-        const answer = await answerHealth(root, rest.join('/'), this.#checks(root), query);
-        if (answer === undefined) return false;
-        response.writeHead(answer.code, plainText);
-        response.end(answer.text);
-        return true;
-      }
-      case '.well-known':
-      case 'openid':
-        return this.#answerIssuer(info.path, response);
-      case 'openapi':
-        return await this.#answerOpenApi(info.path, raw, response);
-      case 'metrics':
-        response.setHeader('content-type', this.#metrics.registry.contentType);
-        response.end(await this.#metrics.registry.metrics());
-        return true;
-      case 'version':
-        response.setHeader('content-type', 'application/json');
-        response.end(JSON.stringify(versionDocument()));
-        return true;
-      default:
-        return false;
-    }
-  }
-
-  /** What there is to ask for, as `/` says. */
-  #paths(): readonly string[] {
-    const health = (['healthz', 'livez', 'readyz'] as const).flatMap((endpoint) => [
-      `/${endpoint}`,
-      ...[...this.#checks(endpoint).keys()].map((check) => `/${endpoint}/${check}`),
-    ]);
-    const issuer = this.#issuerDiscovery === undefined ? [] : ['/.well-known/openid-configuration', '/openid/v1/jwks'];
-    const others = ['/metrics', '/openapi/v2', '/openapi/v3', '/openapi/v3/', '/version'];
-    return [...this.#documents.paths(), ...health, ...issuer, ...others].toSorted();
-  }
-
-  async #answerOpenApi(path: string, raw: IncomingMessage, response: ServerResponse): Promise<boolean> {
-    const remote = /^\/openapi\/v3(\/apis\/.+)$/u.exec(path)?.[1];
-    const document = remote === undefined ? undefined : await this.#aggregator.openApiV3(remote);
-    if (document === undefined) return this.#documents.answerOpenApi(path, raw, response);
-    response.setHeader('content-type', 'application/json');
-    response.end(JSON.stringify(document));
-    return true;
-  }
-
-  /** What others need to check ServiceAccount tokens. */
-  #answerIssuer(path: string, response: ServerResponse): boolean {
-    const discovery = this.#issuerDiscovery?.(`https://${this.#address()}/openid/v1/jwks`);
-    const isKeys = path === '/openid/v1/jwks';
-    if (discovery === undefined || (!isKeys && path !== '/.well-known/openid-configuration')) return false;
-    response.setHeader('content-type', isKeys ? 'application/jwk-set+json' : 'application/json');
-    response.setHeader('cache-control', 'public, max-age=3600');
-    response.end(isKeys ? discovery.keys : discovery.configuration);
-    return true;
-  }
-
-  #checks(endpoint: 'healthz' | 'livez' | 'readyz'): ReadonlyMap<string, HealthCheck> {
+  #checks(endpoint: HealthEndpoint): ReadonlyMap<string, HealthCheck> {
     const checks = new Map<string, HealthCheck>([['ping', () => undefined]]);
     const fail = (condition: boolean, what: string): void => {
       if (!condition) throw new Error(what);

@@ -1,6 +1,9 @@
 /** `/healthz`, `/livez`, `/readyz`, each check by its name: upstream's texts. */
 export type HealthCheck = () => void | Promise<void>;
 
+export const healthEndpoints = ['healthz', 'livez', 'readyz'] as const;
+export type HealthEndpoint = (typeof healthEndpoints)[number];
+
 interface HealthAnswer {
   readonly code: number;
   readonly text: string;

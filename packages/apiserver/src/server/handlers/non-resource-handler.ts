@@ -1,0 +1,119 @@
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Registry } from 'prom-client';
+import type { ApiDocuments } from '../api-documents.ts';
+import type { ApiRequest, ApiResponse } from '../api-request.ts';
+import { answerHealth, healthEndpoints, type HealthCheck, type HealthEndpoint } from '../health.ts';
+import { plainText, writeNotFound } from '../http-server.ts';
+import { versionDocument } from '../version.ts';
+import { noSuchResource, verbNotAllowed } from './refusals.ts';
+
+const ISSUER_PATH = '/.well-known/openid-configuration';
+const KEYS_PATH = '/openid/v1/jwks';
+
+interface NonResourceHandlerOptions {
+  readonly documents: ApiDocuments;
+  readonly metrics: Registry;
+  /** HOST:PORT, as advertised to clients. */
+  readonly address: () => string;
+  readonly checks: (endpoint: HealthEndpoint) => ReadonlyMap<string, HealthCheck>;
+  /** The document of the aggregated server behind `/apis/GROUP/VERSION`, if there is one. */
+  readonly remoteOpenApiV3: (path: string) => Promise<unknown>;
+  /** Undefined when ServiceAccount tokens have no issuer to discover. */
+  readonly issuerDiscovery:
+    | ((keysUrl: string) => { readonly configuration: string; readonly keys: string })
+    | undefined;
+}
+
+/** Answers the paths that name no resource: discovery, OpenAPI, health, metrics, version and the token issuer. */
+export class NonResourceHandler {
+  readonly #options: NonResourceHandlerOptions;
+
+  constructor(options: NonResourceHandlerOptions) {
+    this.#options = options;
+  }
+
+  /** Paths under `/api` and `/apis`. */
+  discover({ info, raw, response }: ApiRequest): ApiResponse {
+    const { documents, address } = this.#options;
+    if (info.verb !== 'get' && info.verb !== 'head') throw verbNotAllowed();
+    if (documents.answerAggregated(info.path, raw, response)) return { type: 'streamed' };
+    const value = documents.discovery(info.path, address());
+    if (value === undefined) {
+      const [, root = '', group = ''] = info.path.split('/');
+      const isKnown = root === 'api' || documents.discovery(`/apis/${group}`, address()) !== undefined;
+      if (isKnown) throw noSuchResource();
+      writeNotFound(response);
+      return { type: 'streamed' };
+    }
+    // Where the aggregated form is, too.
+    if (info.path === '/apis') response.setHeader('vary', 'Accept');
+    return { type: 'value', code: 200, value };
+  }
+
+  /** All other paths. @returns false if there is no such path */
+  async handle(path: string, query: URLSearchParams, raw: IncomingMessage, response: ServerResponse): Promise<boolean> {
+    const { checks, metrics } = this.#options;
+    const [, root = '', ...rest] = path.split('/');
+    switch (root) {
+      case '':
+        response.setHeader('content-type', 'application/json');
+        response.end(JSON.stringify({ paths: this.#paths() }, undefined, 2));
+        return true;
+      case 'healthz':
+      case 'livez':
+      case 'readyz': {
+        const answer = await answerHealth(root, rest.join('/'), checks(root), query);
+        if (answer === undefined) return false;
+        response.writeHead(answer.code, plainText);
+        response.end(answer.text);
+        return true;
+      }
+      case '.well-known':
+      case 'openid':
+        return this.#answerIssuer(path, response);
+      case 'openapi':
+        return await this.#answerOpenApi(path, raw, response);
+      case 'metrics':
+        response.setHeader('content-type', metrics.contentType);
+        response.end(await metrics.metrics());
+        return true;
+      case 'version':
+        response.setHeader('content-type', 'application/json');
+        response.end(JSON.stringify(versionDocument()));
+        return true;
+      default:
+        return false;
+    }
+  }
+
+  /** What there is to ask for, as `/` says. */
+  #paths(): readonly string[] {
+    const health = healthEndpoints.flatMap((endpoint) => [
+      `/${endpoint}`,
+      ...[...this.#options.checks(endpoint).keys()].map((check) => `/${endpoint}/${check}`),
+    ]);
+    const issuer = this.#options.issuerDiscovery === undefined ? [] : [ISSUER_PATH, KEYS_PATH];
+    const others = ['/metrics', '/openapi/v2', '/openapi/v3', '/openapi/v3/', '/version'];
+    return [...this.#options.documents.paths(), ...health, ...issuer, ...others].toSorted();
+  }
+
+  async #answerOpenApi(path: string, raw: IncomingMessage, response: ServerResponse): Promise<boolean> {
+    const remote = /^\/openapi\/v3(\/apis\/.+)$/u.exec(path)?.[1];
+    const document = remote === undefined ? undefined : await this.#options.remoteOpenApiV3(remote);
+    if (document === undefined) return this.#options.documents.answerOpenApi(path, raw, response);
+    response.setHeader('content-type', 'application/json');
+    response.end(JSON.stringify(document));
+    return true;
+  }
+
+  /** What others need to check ServiceAccount tokens. */
+  #answerIssuer(path: string, response: ServerResponse): boolean {
+    const discovery = this.#options.issuerDiscovery?.(`https://${this.#options.address()}${KEYS_PATH}`);
+    const isKeys = path === KEYS_PATH;
+    if (discovery === undefined || (!isKeys && path !== ISSUER_PATH)) return false;
+    response.setHeader('content-type', isKeys ? 'application/jwk-set+json' : 'application/json');
+    response.setHeader('cache-control', 'public, max-age=3600');
+    response.end(isKeys ? discovery.keys : discovery.configuration);
+    return true;
+  }
+}
