@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { ProcessCluster } from '@naru/testkit';
+import { ProcessCluster, runProgram } from '@naru/testkit';
 
 const root = join(import.meta.dirname, '..', '..');
 const objects = join(import.meta.dirname, 'objects.yaml');
@@ -30,4 +30,9 @@ for (const archive of archives)
     await cluster.kubectl('scale', 'deployment/web', '--replicas=3');
     await cluster.kubectl('rollout', 'status', 'deployment/web', '--timeout=60s');
     t.match(await cluster.kubectl('get', 'deployment', 'web'), /3\/3/u, 'it goes on');
+    const client = await runProgram(process.execPath, [
+      join(import.meta.dirname, '29c474f-client.ts'),
+      cluster.kubeconfig,
+    ]);
+    t.equal(client.stdout, 'waiting\nlanded\ngone\nstopped\nnot found: true\n', 'a program of the first release works');
   });
