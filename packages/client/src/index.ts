@@ -5,6 +5,12 @@ export { EventRecorder, type EventNote, type EventRecorderOptions } from './even
 export { Indexer, type IndexFunction } from './indexer.ts';
 export type * from './informer.ts';
 export { followKubeconfig, KubeconfigError, loadKubeconfig } from './kubeconfig.ts';
+export {
+  defaultLeaderElection,
+  leaderElectionFlags,
+  leaderElectionOf,
+  type LeaderElectionConfig,
+} from './leader-election-config.ts';
 export { LeaderElector, newLeaderElectionClient, type LeaderElectorOptions } from './leader-elector.ts';
 export { listAll, listPages, PAGE_SIZE } from './list-pages.ts';
 export { RestClient, type RestClientOptions } from './rest-client.ts';

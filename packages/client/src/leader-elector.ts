@@ -21,10 +21,10 @@ export interface LeaderElectorOptions {
   readonly random?: () => number;
 }
 
+export type LeaseTimes = Required<Pick<LeaderElectorOptions, 'leaseDurationMs' | 'renewDeadlineMs' | 'retryPeriodMs'>>;
+
 /** Upstream's defaults. */
-const LEASE_DURATION_MS = 15_000;
-const RENEW_DEADLINE_MS = 10_000;
-const RETRY_PERIOD_MS = 2000;
+export const defaultLeaseTimes: LeaseTimes = { leaseDurationMs: 15_000, renewDeadlineMs: 10_000, retryPeriodMs: 2000 };
 const TIMEOUT_MS_MIN = 1000;
 /** Where one of two servers has lost its store, each try is the toss of a coin. */
 const TRIES_PER_DEADLINE = 20;
@@ -37,7 +37,7 @@ type LeaseCall = (signal: AbortSignal) => Promise<Lease>;
  */
 export function newLeaderElectionClient(
   options: RestClientOptions,
-  { renewDeadlineMs = RENEW_DEADLINE_MS }: Pick<LeaderElectorOptions, 'renewDeadlineMs'> = {},
+  { renewDeadlineMs = defaultLeaseTimes.renewDeadlineMs }: Pick<LeaderElectorOptions, 'renewDeadlineMs'> = {},
 ): RestClient {
   const userAgent = `${options.userAgent ?? 'naru'}/leader-election`;
   return new RestClient({
@@ -55,6 +55,17 @@ const JITTER = 1.2;
 /** Whose Lease it is was not answered, as while a cluster starts: asked again soon, and ever later up to the retry period. */
 const UNANSWERED = { baseMs: 100, factor: 1.5 };
 
+export function whyInvalidLeaseTimes({
+  leaseDurationMs,
+  renewDeadlineMs,
+  retryPeriodMs,
+}: LeaseTimes): string | undefined {
+  if (leaseDurationMs <= renewDeadlineMs) return 'the lease duration must be greater than the renew deadline';
+  if (renewDeadlineMs <= retryPeriodMs * JITTER)
+    return 'the renew deadline must be greater than 1.2 times the retry period';
+  return undefined;
+}
+
 /**
  * Leader election by a Lease, as client-go's: who holds the Lease leads as long as it renews. Clocks need not agree: a
  * candidate counts the lease's duration from when it saw the Lease change, on its own monotonic clock.
@@ -71,13 +82,15 @@ export class LeaderElector {
   constructor(options: LeaderElectorOptions) {
     this.#options = options;
     this.#clock = options.clock ?? systemClock;
-    this.#leaseDurationMs = options.leaseDurationMs ?? LEASE_DURATION_MS;
-    this.#renewDeadlineMs = options.renewDeadlineMs ?? RENEW_DEADLINE_MS;
-    this.#retryPeriodMs = options.retryPeriodMs ?? RETRY_PERIOD_MS;
-    if (this.#leaseDurationMs <= this.#renewDeadlineMs)
-      throw new RangeError('the lease duration must be greater than the renew deadline');
-    if (this.#renewDeadlineMs <= this.#retryPeriodMs * JITTER)
-      throw new RangeError('the renew deadline must be greater than 1.2 times the retry period');
+    this.#leaseDurationMs = options.leaseDurationMs ?? defaultLeaseTimes.leaseDurationMs;
+    this.#renewDeadlineMs = options.renewDeadlineMs ?? defaultLeaseTimes.renewDeadlineMs;
+    this.#retryPeriodMs = options.retryPeriodMs ?? defaultLeaseTimes.retryPeriodMs;
+    const invalid = whyInvalidLeaseTimes({
+      leaseDurationMs: this.#leaseDurationMs,
+      renewDeadlineMs: this.#renewDeadlineMs,
+      retryPeriodMs: this.#retryPeriodMs,
+    });
+    if (invalid !== undefined) throw new RangeError(invalid);
   }
 
   /** Who held the Lease when it was last seen; '' when nobody is known to. */

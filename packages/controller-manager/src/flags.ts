@@ -1,3 +1,4 @@
+import { leaderElectionFlags } from '@naru/client';
 import type { FlagTable } from '@naru/component';
 import { signingFlags } from './certificates/signing-flags.ts';
 
@@ -9,38 +10,7 @@ export const controllerManagerFlags = {
     default: ['*'],
     description: "Controllers to run: '*' all that are on by default, 'foo' the one named foo, '-foo' all but it.",
   },
-  'leader-elect': {
-    type: 'boolean',
-    default: true,
-    description: 'Wait to be elected before the controllers run, so that several instances can stand by.',
-  },
-  'leader-elect-lease-duration': {
-    type: 'duration',
-    default: 15_000,
-    description: 'How long others wait for the leader to renew before they try to take over.',
-  },
-  'leader-elect-renew-deadline': {
-    type: 'duration',
-    default: 10_000,
-    description: 'How long the leader tries to renew before it gives up.',
-  },
-  'leader-elect-retry-period': { type: 'duration', default: 2000, description: 'Time between two tries.' },
-  'leader-elect-resource-lock': {
-    type: 'string',
-    default: 'leases',
-    values: ['leases'],
-    description: 'Type of the object that is the lock.',
-  },
-  'leader-elect-resource-name': {
-    type: 'string',
-    default: 'kube-controller-manager',
-    description: 'Name of the Lease that is the lock.',
-  },
-  'leader-elect-resource-namespace': {
-    type: 'string',
-    default: 'kube-system',
-    description: 'Namespace of the Lease that is the lock.',
-  },
+  ...leaderElectionFlags,
   'allocate-node-cidrs': {
     type: 'boolean',
     default: false,

@@ -3,8 +3,10 @@ import { createPrivateKey, randomUUID, type KeyObject } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { parseCidr, type Cidr } from '@naru/api';
 import {
+  defaultLeaderElection,
   EventRecorder,
   followKubeconfig,
+  leaderElectionOf,
   LeaderElector,
   newLeaderElectionClient,
   RestClient,
@@ -42,6 +44,7 @@ interface Dependencies {
 export async function startControllerManager(values: Values, dependencies: Dependencies): Promise<Component> {
   const { logger, clock = systemClock } = dependencies;
   const make = selectControllers(values.controllers);
+  const election = leaderElectionOf(values, defaultLeaderElection('kube-controller-manager'));
   const options = await optionsOf(values);
   const stop = new AbortController();
   const signal = AbortSignal.any([dependencies.signal, stop.signal]);
@@ -50,10 +53,10 @@ export async function startControllerManager(values: Values, dependencies: Depen
   const config = await followKubeconfig(values.kubeconfig, { clock, logger, signal });
   const client = new RestClient({ ...config, userAgent: 'kube-controller-manager' });
   const identity = `${hostname()}_${randomUUID()}`;
-  const renewDeadlineMs = values['leader-elect-renew-deadline'];
-  const leaseClient = newLeaderElectionClient({ ...config, userAgent: 'kube-controller-manager' }, { renewDeadlineMs });
-  const elector = values['leader-elect']
-    ? electorOf(values, { client: leaseClient, identity, logger, clock })
+  const { leaderElect, resourceNamespace: namespace, resourceName: name, ...times } = election;
+  const leaseClient = newLeaderElectionClient({ ...config, userAgent: 'kube-controller-manager' }, times);
+  const elector = leaderElect
+    ? new LeaderElector({ ...times, client: leaseClient, namespace, name, identity, logger, clock })
     : undefined;
   const health = await startHealthServer(values['healthz-bind-address'], logger);
   const registry = health?.registry ?? new Registry();
@@ -76,26 +79,6 @@ export async function startControllerManager(values: Values, dependencies: Depen
       await Promise.all([client[Symbol.asyncDispose](), leaseClient[Symbol.asyncDispose]()]);
     },
   };
-}
-
-function electorOf(
-  values: Values,
-  dependencies: { client: RestClient; identity: string; logger: Logger; clock: Clock },
-): LeaderElector {
-  try {
-    return new LeaderElector({
-      ...dependencies,
-      namespace: values['leader-elect-resource-namespace'],
-      name: values['leader-elect-resource-name'],
-      leaseDurationMs: values['leader-elect-lease-duration'],
-      renewDeadlineMs: values['leader-elect-renew-deadline'],
-      retryPeriodMs: values['leader-elect-retry-period'],
-    });
-  } catch (error) {
-    if (error instanceof RangeError)
-      throw new UsageError(`--leader-elect-renew-deadline: ${error.message}`, { cause: error });
-    throw error;
-  }
 }
 
 async function startHealthServer(address: string, logger: Logger): Promise<HealthServer | undefined> {

@@ -1,4 +1,4 @@
-import { followKubeconfig } from '@naru/client';
+import { followKubeconfig, leaderElectionFlags, leaderElectionOf } from '@naru/client';
 import { parseHostPort, runMain, systemClock, UsageError, type FlagTable } from '@naru/component';
 import { readConfigurationFile } from '@naru/component/configuration';
 import { defaultConfig, parseConfig, type SchedulerConfig } from './config/config.ts';
@@ -13,16 +13,7 @@ const flags = {
     default: '127.0.0.1:10259',
     description: 'HOST:PORT of /healthz, /livez, /readyz and /metrics; empty: none.',
   },
-  // Without defaults of their own: what is not given here is taken from the configuration file, then upstream's default.
-  'leader-elect': { type: 'boolean', description: 'Place pods only while holding the Lease (default true).' },
-  'leader-elect-lease-duration': {
-    type: 'duration',
-    description: 'How long others wait for a leader that is silent (default 15s).',
-  },
-  'leader-elect-renew-deadline': { type: 'duration', description: 'How long the leader tries to renew (default 10s).' },
-  'leader-elect-retry-period': { type: 'duration', description: 'Time between two tries (default 2s).' },
-  'leader-elect-resource-name': { type: 'string', description: "The Lease's name (default kube-scheduler)." },
-  'leader-elect-resource-namespace': { type: 'string', description: "The Lease's namespace (default kube-system)." },
+  ...leaderElectionFlags,
 } as const satisfies FlagTable;
 
 async function readConfig(path: string | undefined): Promise<SchedulerConfig | undefined> {
@@ -37,22 +28,7 @@ void runMain({
   flags,
   async start(values, { logger, signal }) {
     const fromFile = (await readConfig(values.config)) ?? defaultConfig();
-    const config: SchedulerConfig = {
-      ...fromFile,
-      leaderElection: {
-        leaderElect: values['leader-elect'] ?? fromFile.leaderElection.leaderElect,
-        leaseDurationMs: values['leader-elect-lease-duration'] ?? fromFile.leaderElection.leaseDurationMs,
-        renewDeadlineMs: values['leader-elect-renew-deadline'] ?? fromFile.leaderElection.renewDeadlineMs,
-        retryPeriodMs: values['leader-elect-retry-period'] ?? fromFile.leaderElection.retryPeriodMs,
-        resourceName: values['leader-elect-resource-name'] ?? fromFile.leaderElection.resourceName,
-        resourceNamespace: values['leader-elect-resource-namespace'] ?? fromFile.leaderElection.resourceNamespace,
-      },
-    };
-    const { leaseDurationMs, renewDeadlineMs, retryPeriodMs } = config.leaderElection;
-    if (leaseDurationMs <= renewDeadlineMs)
-      throw new UsageError('--leader-elect-lease-duration: must be greater than the renew deadline');
-    if (renewDeadlineMs <= retryPeriodMs * 1.2)
-      throw new UsageError('--leader-elect-renew-deadline: must be greater than 1.2 times the retry period');
+    const config: SchedulerConfig = { ...fromFile, leaderElection: leaderElectionOf(values, fromFile.leaderElection) };
     const path = values.kubeconfig ?? config.kubeconfig;
     if (path === undefined && values.master === undefined) throw new UsageError('required flag: --kubeconfig');
     const loaded =

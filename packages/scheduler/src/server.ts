@@ -8,6 +8,7 @@ import {
   RestClient,
   SharedInformerFactory,
   type RestClientOptions,
+  type LeaderElectionConfig,
 } from '@naru/client';
 import {
   collectProcessMetrics,
@@ -18,7 +19,7 @@ import {
   type Logger,
 } from '@naru/component';
 import { ClusterState } from './cluster-state.ts';
-import { DEFAULT_SCHEDULER_NAME, type LeaderElectionConfig, type SchedulerConfig } from './config/config.ts';
+import { DEFAULT_SCHEDULER_NAME, type SchedulerConfig } from './config/config.ts';
 import { EXTENDER, Extenders } from './extender/extenders.ts';
 import { HttpExtender } from './extender/http-extender.ts';
 import { eventKinds } from './framework/cluster-event.ts';

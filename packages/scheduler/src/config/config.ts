@@ -1,3 +1,4 @@
+import { defaultLeaderElection, type LeaderElectionConfig } from '@naru/client';
 import { parseDuration, type UsageError } from '@naru/component';
 import { decodeConfiguration } from '@naru/component/configuration';
 import { defaultPreemptionOptions, type Profile } from '../framework/framework.ts';
@@ -14,15 +15,6 @@ import { readPluginConfig, type PluginConfig } from './plugin-config.ts';
 
 export const DEFAULT_SCHEDULER_NAME = 'default-scheduler';
 const DEFAULT_PREEMPTION = 'DefaultPreemption';
-
-export interface LeaderElectionConfig {
-  readonly leaderElect: boolean;
-  readonly leaseDurationMs: number;
-  readonly renewDeadlineMs: number;
-  readonly retryPeriodMs: number;
-  readonly resourceName: string;
-  readonly resourceNamespace: string;
-}
 
 /** KubeSchedulerConfiguration (kubescheduler.config.k8s.io/v1) with its defaults, as far as it has a meaning here. */
 export interface SchedulerConfig {
@@ -91,6 +83,7 @@ function configOf(config: Config): SchedulerConfig {
   if (podInitialBackoffSeconds <= 0) throw configError('podInitialBackoffSeconds', 'must be greater than 0');
   if (podMaxBackoffSeconds < podInitialBackoffSeconds)
     throw configError('podMaxBackoffSeconds', 'must be greater than or equal to podInitialBackoffSeconds');
+  const defaults = defaultLeaderElection('kube-scheduler');
   const duration = (text: string | undefined, fallback: number): number =>
     text === undefined ? fallback : (parseDuration(text) ?? fallback);
   const { extenders = [] } = config;
@@ -106,12 +99,12 @@ function configOf(config: Config): SchedulerConfig {
   return {
     kubeconfig: config.clientConnection?.kubeconfig,
     leaderElection: {
-      leaderElect: election.leaderElect ?? true,
-      leaseDurationMs: duration(election.leaseDuration, 15_000),
-      renewDeadlineMs: duration(election.renewDeadline, 10_000),
-      retryPeriodMs: duration(election.retryPeriod, 2000),
-      resourceName: election.resourceName ?? 'kube-scheduler',
-      resourceNamespace: election.resourceNamespace ?? 'kube-system',
+      leaderElect: election.leaderElect ?? defaults.leaderElect,
+      leaseDurationMs: duration(election.leaseDuration, defaults.leaseDurationMs),
+      renewDeadlineMs: duration(election.renewDeadline, defaults.renewDeadlineMs),
+      retryPeriodMs: duration(election.retryPeriod, defaults.retryPeriodMs),
+      resourceName: election.resourceName ?? defaults.resourceName,
+      resourceNamespace: election.resourceNamespace ?? defaults.resourceNamespace,
     },
     podInitialBackoffMs: podInitialBackoffSeconds * 1000,
     podMaxBackoffMs: podMaxBackoffSeconds * 1000,

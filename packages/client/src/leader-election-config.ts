@@ -1,0 +1,52 @@
+import { UsageError, type FlagTable, type FlagValues } from '@naru/component';
+import { defaultLeaseTimes, whyInvalidLeaseTimes, type LeaseTimes } from './leader-elector.ts';
+
+/** Upstream's LeaderElectionConfiguration. */
+export interface LeaderElectionConfig extends LeaseTimes {
+  readonly leaderElect: boolean;
+  readonly resourceName: string;
+  readonly resourceNamespace: string;
+}
+
+export function defaultLeaderElection(component: string): LeaderElectionConfig {
+  return { leaderElect: true, ...defaultLeaseTimes, resourceName: component, resourceNamespace: 'kube-system' };
+}
+
+/** They have no defaults of their own, so that a configuration file counts where a flag is not given. */
+export const leaderElectionFlags = {
+  'leader-elect': {
+    type: 'boolean',
+    description: 'Work only while holding the Lease, so that other instances can stand by (default true).',
+  },
+  'leader-elect-lease-duration': {
+    type: 'duration',
+    description: 'How long others wait for a leader that is silent (default 15s).',
+  },
+  'leader-elect-renew-deadline': { type: 'duration', description: 'How long the leader tries to renew (default 10s).' },
+  'leader-elect-retry-period': { type: 'duration', description: 'Time between two tries (default 2s).' },
+  'leader-elect-resource-lock': {
+    type: 'string',
+    values: ['leases'],
+    description: 'Type of the object that is the lock.',
+  },
+  'leader-elect-resource-name': { type: 'string', description: "The Lease's name (default: this program's name)." },
+  'leader-elect-resource-namespace': { type: 'string', description: "The Lease's namespace (default kube-system)." },
+} as const satisfies FlagTable;
+
+/** `base`, overridden by the flags that were given. @throws UsageError if an election cannot work with its times */
+export function leaderElectionOf(
+  values: FlagValues<typeof leaderElectionFlags>,
+  base: LeaderElectionConfig,
+): LeaderElectionConfig {
+  const config = {
+    leaderElect: values['leader-elect'] ?? base.leaderElect,
+    leaseDurationMs: values['leader-elect-lease-duration'] ?? base.leaseDurationMs,
+    renewDeadlineMs: values['leader-elect-renew-deadline'] ?? base.renewDeadlineMs,
+    retryPeriodMs: values['leader-elect-retry-period'] ?? base.retryPeriodMs,
+    resourceName: values['leader-elect-resource-name'] ?? base.resourceName,
+    resourceNamespace: values['leader-elect-resource-namespace'] ?? base.resourceNamespace,
+  };
+  const invalid = config.leaderElect ? whyInvalidLeaseTimes(config) : undefined;
+  if (invalid !== undefined) throw new UsageError(`--leader-elect-renew-deadline: ${invalid}`);
+  return config;
+}
