@@ -39,3 +39,11 @@ export function setCondition<C extends ConditionLike>(
   const same = [...keys].every((key) => old[key] === next[key]);
   return same ? present : present.map((each) => (each === old ? next : each));
 }
+
+export function removeCondition<C extends ConditionLike>(
+  conditions: readonly C[] | undefined,
+  type: string,
+): readonly C[] {
+  const present = conditions ?? [];
+  return findCondition(present, type) === undefined ? present : present.filter((each) => each.type !== type);
+}

@@ -4,7 +4,7 @@
  */
 import { newStatusError, type StatusError } from './status.ts';
 
-const fieldErrorTypes = {
+export const fieldErrorTypes = {
   FieldValueNotFound: 'Not found',
   FieldValueRequired: 'Required value',
   FieldValueDuplicate: 'Duplicate value',
@@ -73,7 +73,7 @@ export const fieldTooLong = (field: string, maxLength: number): FieldError => ({
 });
 
 /** `Required value: must be set`: the error without its path. */
-function fieldErrorBody(error: FieldError): string {
+export function fieldErrorBody(error: FieldError): string {
   const type = fieldErrorTypes[error.type];
   const shown =
     error.value === undefined || error.type === 'FieldValueTooLong' ? '' : `: ${JSON.stringify(error.value)}`;

@@ -51,7 +51,7 @@ class FieldRequirements implements FieldSelector {
 }
 
 /** Selects every object. */
-const everyField: FieldSelector = new FieldRequirements([]);
+export const everyField: FieldSelector = new FieldRequirements([]);
 
 /** A selector of all these requirements. */
 export function newFieldSelector(requirements: readonly FieldRequirement[]): FieldSelector {

@@ -1,7 +1,7 @@
 /** intstr.IntOrString: an integer, or a string that is a percentage or a port's name. */
 import type { IntOrString } from './object.ts';
 
-class IntOrStringError extends Error {
+export class IntOrStringError extends Error {
   override readonly name = 'IntOrStringError';
 }
 

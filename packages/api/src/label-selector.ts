@@ -102,7 +102,7 @@ class Requirements implements Selector {
 }
 
 /** Selects every object. */
-const everything: Selector = new Requirements([]);
+export const everything: Selector = new Requirements([]);
 
 /** Selects no object. */
 export const nothing: Selector = {
@@ -162,7 +162,7 @@ export function newLabelRequirement(requirement: LabelRequirement): LabelRequire
 }
 
 /** A selector of all these requirements. */
-function newSelector(requirements: readonly LabelRequirement[]): Selector {
+export function newSelector(requirements: readonly LabelRequirement[]): Selector {
   return requirements.length === 0 ? everything : new Requirements(requirements);
 }
 

@@ -9,6 +9,12 @@ export function controllerOf(object: WithMetadata): OwnerReference | undefined {
   return object.metadata.ownerReferences?.find((each) => each.controller === true);
 }
 
+/** Whether `owner` controls the object, by uid. */
+export function isControlledBy(object: WithMetadata, owner: WithMetadata): boolean {
+  const reference = controllerOf(object);
+  return reference !== undefined && reference.uid === owner.metadata.uid;
+}
+
 /** The reference with which `owner` of this resource controls what it makes. */
 export function newControllerRef(
   owner: WithMetadata,
@@ -51,7 +57,7 @@ const GENERATED_SUFFIX_LENGTH = 5;
 const GENERATED_NAME_LENGTH_MAX = 63;
 
 /** A string of upstream's safe letters; `random` gives numbers in [0, 1). */
-function randomName(length: number, random: () => number): string {
+export function randomName(length: number, random: () => number): string {
   let text = '';
   while (text.length < length) text += alphanumerics.charAt(Math.floor(random() * alphanumerics.length));
   return text;

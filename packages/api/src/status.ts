@@ -59,7 +59,7 @@ export interface GroupResource {
   readonly resource: string;
 }
 
-function formatGroupResource({ group, resource }: GroupResource): string {
+export function formatGroupResource({ group, resource }: GroupResource): string {
   return group === '' ? resource : `${resource}.${group}`;
 }
 
@@ -161,6 +161,10 @@ export function newMethodNotSupported(resource: GroupResource, action: string): 
     `${action} is not supported on resources of kind "${formatGroupResource(resource)}"`,
     detailsOf(resource, ''),
   );
+}
+
+export function newGone(message: string): StatusError {
+  return newStatusError('Gone', message);
 }
 
 /** The revision asked for is compacted: list again. */

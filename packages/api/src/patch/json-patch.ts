@@ -7,7 +7,7 @@ import { cloneJson, isJsonObject, type JsonObject } from '../json.ts';
 export const JSON_PATCH_OPERATIONS_MAX = 10_000;
 
 /** Characters of JSON that all `copy` operations of a patch together may add: each can double the document. */
-const JSON_PATCH_COPIED_MAX = 3 * 1024 * 1024;
+export const JSON_PATCH_COPIED_MAX = 3 * 1024 * 1024;
 
 /** What upstream answers, whatever does not apply; the cause stays in the log. */
 function newNotApplicable(cause: unknown): StatusError {
