@@ -231,10 +231,10 @@ await t.test(
   async (t) => {
     const { runtime } = await openRuntime('rotate');
     const script = `node -e '
+    process.on("SIGTERM", () => { console.log("after"); process.exit(0); });
     process.stdout.write("x".repeat(40000) + "\\n");
     for (let i = 0; i < 20000; i++) console.log("line " + i);
-    process.stdin.resume(); setInterval(() => {}, 1000);
-    process.on("SIGTERM", () => { console.log("after"); process.exit(0); })'`;
+    process.stdin.resume(); setInterval(() => {}, 1000)'`;
     const config = containerConfig(script, {
       command: ['sh', '-c', `exec ${script}`],
       envs: [{ key: 'PATH', value: process.env['PATH'] ?? PATH }],
