@@ -65,6 +65,7 @@ export interface ApiserverConfig {
   readonly admissionConfig: AdmissionConfig | undefined;
   readonly serviceClusterIpRange: string;
   readonly serviceNodePortRange: string;
+  readonly serviceNodePortPreferredRange?: string | undefined;
   readonly serviceAccounts: {
     readonly issuers: readonly string[];
     readonly audiences: readonly string[];
@@ -143,6 +144,7 @@ export async function readConfig(flags: ApiserverFlags): Promise<ApiserverConfig
     admissionConfig: admissionFile === '' ? undefined : await readAdmissionConfig(admissionFile),
     serviceClusterIpRange: flags['service-cluster-ip-range'],
     serviceNodePortRange: flags['service-node-port-range'],
+    serviceNodePortPreferredRange: flags['service-node-port-preferred-range'],
     serviceAccounts: {
       issuers: flags['service-account-issuer'],
       audiences: flags['api-audiences'],

@@ -95,6 +95,11 @@ export const apiserverFlags = {
     description: 'Addresses of Services, in CIDR notation.',
   },
   'service-node-port-range': { type: 'string', default: '30000-32767', description: 'Ports of NodePort Services.' },
+  'service-node-port-preferred-range': {
+    type: 'string',
+    description:
+      'FIRST-LAST within --service-node-port-range. Node ports are allocated from it first, highest port first, and then from the rest of the range.',
+  },
   'service-account-issuer': { type: 'list', default: [], description: 'Issuer of ServiceAccount tokens.' },
   'service-account-jwks-uri': {
     type: 'string',

@@ -110,6 +110,7 @@ export class ApiServer implements Component {
       clusterIpRange: config.serviceClusterIpRange,
       serviceCidrs: () => readyServiceCidrs(this.#stack.caches),
       nodePortRange: config.serviceNodePortRange,
+      preferredNodePortRange: config.serviceNodePortPreferredRange,
       random,
       clock,
       logger,

@@ -4,6 +4,7 @@ import type { UnstructuredObject } from '@naru/api';
 import t from 'tap';
 import type { AllocationStore } from '../src/registry/allocator/allocation-store.ts';
 import { createServiceAllocation } from '../src/registry/allocator/service-allocation.ts';
+import { keepAllocatedFields } from '../src/registry/strategies/core/service-fields.ts';
 
 /** A store that two API servers share. */
 class MemoryStore implements AllocationStore {
@@ -225,3 +226,73 @@ void t.test('ServiceCIDR objects extend the range, as long as they are there', a
   cidrs = [];
   await t.rejects(address({ clusterIP: '127.102.0.8', clusterIPs: ['127.102.0.8'] }), /not in the valid range/u);
 });
+
+const preferring = (store: MemoryStore, preferredNodePortRange: string) =>
+  createServiceAllocation({
+    store,
+    clusterIpRange: '127.101.0.0/24',
+    nodePortRange: '30000-32767',
+    preferredNodePortRange,
+    random: () => 0.5,
+    clock: new VirtualClock(),
+    logger: silentLogger(),
+  });
+
+void t.test(
+  'node ports come from the preferred range until it is full; explicit ports may be outside it',
+  async (t) => {
+    const { hooks } = preferring(new MemoryStore(), '30080-30083');
+    const create = async (name: string, spec: Record<string, unknown>) => {
+      const object = service(name, { type: 'NodePort', ...spec });
+      await (await hooks.beforeCreate(object, stored)).commit();
+      return object;
+    };
+    const portOf = (object: UnstructuredObject) => specOf(object).ports[0]?.nodePort ?? 0;
+    t.equal(portOf(await create('explicit', { ports: [{ port: 80, protocol: 'TCP', nodePort: 32_000 }] })), 32_000);
+    const first = await create('first', {});
+    t.equal(portOf(first), 30_083);
+    const balancer = await create('balancer', { type: 'LoadBalancer', externalTrafficPolicy: 'Local' });
+    t.match(balancer, { spec: { ports: [{ nodePort: 30_082 }], healthCheckNodePort: 30_081 } });
+    t.equal(portOf(await create('last', {})), 30_080);
+    const overflow = portOf(await create('overflow', {}));
+    t.ok(overflow > 30_083 && overflow <= 32_767, `${overflow} is from the rest of the range`);
+    await hooks.afterDelete(first);
+    t.equal(portOf(await create('again', {})), 30_083);
+  },
+);
+
+void t.test('a preferred range that is malformed or outside the valid range is a usage error', (t) => {
+  for (const range of ['29999-30010', '32760-32768', '30089-30080', 'many'])
+    t.throws(() => preferring(new MemoryStore(), range), {
+      name: 'UsageError',
+      message: new RegExp(`^service-node-port-preferred-range: "${range}" is not`, 'u'),
+    });
+  t.doesNotThrow(() => preferring(new MemoryStore(), '30000-32767'));
+  t.end();
+});
+
+void t.test(
+  'a health check node port is exclusive, survives updates, and is released with the policy Local',
+  async (t) => {
+    const store = new MemoryStore();
+    const { hooks } = serverOn(store);
+    const local = { type: 'LoadBalancer', externalTrafficPolicy: 'Local' };
+    const key = '/registry/ranges/servicenodeports/30005';
+    const created = service('a', { ...local, healthCheckNodePort: 30_005 });
+    await (await hooks.beforeCreate(created, stored)).commit();
+    await t.rejects(hooks.beforeCreate(service('b', { ...local, healthCheckNodePort: 30_005 }), stored), {
+      message: /failed to allocate requested HealthCheck NodePort 30005: provided port is already allocated/u,
+    });
+    const update = async (spec: Record<string, unknown>) => {
+      const object = service('a', spec);
+      keepAllocatedFields(object['spec'] as object, created['spec'] as object);
+      await (await hooks.beforeUpdate(object, created, stored)).commit();
+      return object['spec'] as { healthCheckNodePort?: number };
+    };
+    t.equal((await update(local)).healthCheckNodePort, 30_005);
+    t.ok(store.keys.has(key));
+    const cluster = await update({ ...local, externalTrafficPolicy: 'Cluster', healthCheckNodePort: 30_005 });
+    t.equal(cluster.healthCheckNodePort, undefined);
+    t.notOk(store.keys.has(key));
+  },
+);

@@ -10,6 +10,8 @@ interface NumberAllocatorOptions {
   readonly store: AllocationStore;
   /** As they are now; numbers are taken from the first that has any left. */
   ranges(): readonly NumberRange[];
+  /** Part of a range that is used up before any other number is allocated. */
+  readonly preferred?: NumberRange | undefined;
   readonly prefix: string;
   /** The last part of a number's key. */
   keyOf(number: number): string;
@@ -35,6 +37,11 @@ const RESERVED_STEP = 16;
 function reservedOf({ size }: NumberRange): number {
   if (size < RESERVED_MIN) return 0;
   return Math.min(Math.max(RESERVED_MIN, Math.floor(size / RESERVED_STEP)), RESERVED_MAX);
+}
+
+function* reservedLast(range: NumberRange): Generator<number> {
+  const reserved = reservedOf(range);
+  for (let i = 0; i < range.size; i++) yield range.first + ((reserved + i) % range.size);
 }
 
 /** Allocates by create-if-absent, so that API servers need not know of each other. */
@@ -63,11 +70,24 @@ export class NumberAllocator {
     options: { readonly dryRun: boolean; readonly except?: ReadonlySet<number> },
   ): Promise<number | undefined> {
     const { dryRun, except = new Set<number>() } = options;
+    const preferred = await this.#allocatePreferred(owner, { dryRun, except });
+    if (preferred !== undefined) return preferred;
     for (const range of this.#options.ranges()) {
       const number = await this.#allocateIn(range, owner, { dryRun, except });
       if (number !== undefined) return number;
     }
     return undefined;
+  }
+
+  /** Highest first: as in the whole range, the low numbers stay free longest for owners that request a specific one. */
+  async #allocatePreferred(
+    owner: Owner,
+    options: { readonly dryRun: boolean; readonly except: ReadonlySet<number> },
+  ): Promise<number | undefined> {
+    const { preferred } = this.#options;
+    if (preferred === undefined) return undefined;
+    const descending = Array.from({ length: preferred.size }, (_, i) => preferred.first + preferred.size - 1 - i);
+    return await this.#allocateFirstFree(descending, owner, options);
   }
 
   async #allocateIn(
@@ -81,9 +101,16 @@ export class NumberAllocator {
       const number = first + reserved + Math.floor(this.#options.random() * (size - reserved));
       if (!options.except.has(number) && (await this.allocate(number, owner, options))) return number;
     }
+    return await this.#allocateFirstFree(reservedLast(range), owner, options);
+  }
+
+  async #allocateFirstFree(
+    candidates: Iterable<number>,
+    owner: Owner,
+    options: { readonly dryRun: boolean; readonly except: ReadonlySet<number> },
+  ): Promise<number | undefined> {
     const taken = new Set((await this.list()).map(({ key }) => key));
-    for (let i = 0; i < size; i++) {
-      const number = first + ((reserved + i) % size);
+    for (const number of candidates) {
       if (options.except.has(number) || taken.has(this.#key(number))) continue;
       if (await this.allocate(number, owner, options)) return number;
     }

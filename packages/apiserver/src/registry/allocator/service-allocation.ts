@@ -4,7 +4,7 @@ import { AllocationRepair } from './allocation-repair.ts';
 import type { AllocationStore } from './allocation-store.ts';
 import { firstAddress, ipRangeOf, parseIpRange, type IpRange } from './ip-range.ts';
 import { defaultServiceCidr } from './service-cidrs.ts';
-import { newIpAllocator, newPortAllocator, parsePortRange } from './service-allocators.ts';
+import { newIpAllocator, newPortAllocator, parsePortRange, parsePreferredPortRange } from './service-allocators.ts';
 import { ServiceHooks } from './service-hooks.ts';
 
 interface ServiceAllocationOptions {
@@ -15,6 +15,8 @@ interface ServiceAllocationOptions {
   readonly serviceCidrs?: () => readonly string[];
   /** `--service-node-port-range`. */
   readonly nodePortRange: string;
+  /** `--service-node-port-preferred-range`. */
+  readonly preferredNodePortRange?: string | undefined;
   readonly random: () => number;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -38,7 +40,8 @@ export function createServiceAllocation(options: ServiceAllocationOptions): Serv
   const portRange = parsePortRange(options.nodePortRange);
   const ipRanges = (): readonly IpRange[] => [ipRange, ...furtherRanges(options.serviceCidrs?.() ?? [], ipRange)];
   const addresses = newIpAllocator({ store, ranges: ipRanges, random, clock });
-  const ports = newPortAllocator({ store, range: portRange, random });
+  const preferred = parsePreferredPortRange(options.preferredNodePortRange, portRange);
+  const ports = newPortAllocator({ store, range: portRange, preferred, random });
   return {
     hooks: new ServiceHooks({ addresses, ports, ipRanges, portRange }),
     repair: new AllocationRepair({ addresses, ports, store, clock, logger }),

@@ -7,14 +7,26 @@ import { NumberAllocator, type NumberRange, type Owner } from './number-allocato
 
 export type PortRange = NumberRange;
 
-/** Parses `--service-node-port-range`: `30000-32767` or `30000+2768`. @throws UsageError */
-export function parsePortRange(text: string): PortRange {
+/** Parses a flag's port range: `30000-32767` or `30000+2768`. @throws UsageError */
+export function parsePortRange(text: string, flag = 'service-node-port-range'): PortRange {
   const match = /^(\d+)([-+])(\d+)$/u.exec(text);
   const first = Number(match?.[1]);
   const last = match?.[2] === '+' ? first + Number(match[3]) - 1 : Number(match?.[3]);
   if (match === null || first < 1 || last > 65_535 || last < first)
-    throw new UsageError(`service-node-port-range: ${JSON.stringify(text)} is not a valid port range`);
+    throw new UsageError(`${flag}: ${JSON.stringify(text)} is not a valid port range`);
   return { first, size: last - first + 1 };
+}
+
+/** Parses `--service-node-port-preferred-range`; undefined if it is not set. @throws UsageError */
+export function parsePreferredPortRange(text: string | undefined, valid: PortRange): PortRange | undefined {
+  if (text === undefined || text === '') return undefined;
+  const flag = 'service-node-port-preferred-range';
+  const range = parsePortRange(text, flag);
+  if (range.first < valid.first || range.first + range.size > valid.first + valid.size)
+    throw new UsageError(
+      `${flag}: ${JSON.stringify(text)} is not within --service-node-port-range (${valid.first}-${valid.first + valid.size - 1}); choose ports in that range, or widen it`,
+    );
+  return range;
 }
 
 /**
@@ -64,12 +76,14 @@ function newIpAddress(address: string, owner: Owner, nowMs: number): Unstructure
 export function newPortAllocator(options: {
   readonly store: AllocationStore;
   readonly range: PortRange;
+  readonly preferred?: PortRange | undefined;
   readonly random: () => number;
 }): NumberAllocator {
-  const { store, range, random } = options;
+  const { store, range, preferred, random } = options;
   return new NumberAllocator({
     store,
     ranges: () => [range],
+    preferred,
     prefix: '/registry/ranges/servicenodeports/',
     keyOf: String,
     encode: (_number, { namespace, name }) => Buffer.from(JSON.stringify({ namespace, name })),

@@ -7,7 +7,7 @@ import {
   type UnstructuredObject,
 } from '@naru/api';
 import type { HookContext, StorageHooks, Transition } from '../storage-hooks.ts';
-import { needsClusterIp, needsNodePort } from '../strategies/core/service-fields.ts';
+import { needsClusterIp, needsHealthCheckNodePort, needsNodePort } from '../strategies/core/service-fields.ts';
 import { ipToNumber, numberToIp, type IpRange } from './ip-range.ts';
 import type { NumberAllocator, Owner } from './number-allocator.ts';
 import type { PortRange } from './service-allocators.ts';
@@ -137,24 +137,42 @@ class Allocation {
   }
 
   async takePorts(spec: ServiceSpec, old: ServiceSpec | undefined): Promise<void> {
-    const { ports, portRange } = this.#options;
     const held = new Set(old === undefined ? [] : nodePortsOf(old));
     for (const [i, port] of (spec.ports ?? []).entries()) {
       const nodePort = port.nodePort ?? 0;
       if (nodePort === 0 || held.has(nodePort)) continue;
-      const refuse = (why: string): StatusError =>
-        newInvalid(serviceKind, this.#owner.name, [fieldInvalid(`spec.ports[${i}].nodePort`, nodePort, why)]);
-      if (!ports.contains(nodePort))
-        throw refuse(
-          `provided port is not in the valid range. The range of valid ports is ${portRange.first}-${portRange.first + portRange.size - 1}`,
-        );
-      if (!(await ports.allocate(nodePort, this.#owner, this.#context)))
-        throw refuse('provided port is already allocated');
-      held.add(nodePort);
-      this.#ports.push(nodePort);
+      await this.#takePort(nodePort, held, (why) =>
+        newInvalid(serviceKind, this.#owner.name, [fieldInvalid(`spec.ports[${i}].nodePort`, nodePort, why)]),
+      );
     }
-    if (!needsNodePort(spec)) return;
-    await this.#assignPorts(spec, held);
+    const hasHealthCheck = needsHealthCheckNodePort(spec);
+    const requested = spec.healthCheckNodePort ?? 0;
+    // Requested ports first, so that none of them is picked for another field.
+    if (hasHealthCheck && requested !== 0 && requested !== old?.healthCheckNodePort)
+      await this.#takePort(requested, held, (why) =>
+        newInternalError(`failed to allocate requested HealthCheck NodePort ${requested}: ${why}`),
+      );
+    if (needsNodePort(spec)) await this.#assignPorts(spec, held);
+    if (hasHealthCheck && requested === 0) spec.healthCheckNodePort = await this.#takeNextPort(held);
+  }
+
+  async #takePort(port: number, held: Set<number>, refuse: (why: string) => StatusError): Promise<void> {
+    const { ports, portRange } = this.#options;
+    if (!ports.contains(port))
+      throw refuse(
+        `provided port is not in the valid range. The range of valid ports is ${portRange.first}-${portRange.first + portRange.size - 1}`,
+      );
+    if (!(await ports.allocate(port, this.#owner, this.#context))) throw refuse('provided port is already allocated');
+    held.add(port);
+    this.#ports.push(port);
+  }
+
+  async #takeNextPort(held: Set<number>): Promise<number> {
+    const port = await this.#options.ports.allocateNext(this.#owner, { dryRun: this.#context.dryRun, except: held });
+    if (port === undefined) throw newInternalError('failed to allocate a nodePort: range is full');
+    held.add(port);
+    this.#ports.push(port);
+    return port;
   }
 
   async #assignPorts(spec: ServiceSpec, held: Set<number>): Promise<void> {
@@ -164,18 +182,7 @@ class Allocation {
       const twin = (spec.ports ?? []).find(
         (each) => each.port === port.port && each.protocol !== port.protocol && (each.nodePort ?? 0) !== 0,
       )?.nodePort;
-      if (twin !== undefined) {
-        port.nodePort = twin;
-        continue;
-      }
-      const number = await this.#options.ports.allocateNext(this.#owner, {
-        dryRun: this.#context.dryRun,
-        except: held,
-      });
-      if (number === undefined) throw newInternalError('failed to allocate a nodePort: range is full');
-      port.nodePort = number;
-      held.add(number);
-      this.#ports.push(number);
+      port.nodePort = twin ?? (await this.#takeNextPort(held));
     }
   }
 

@@ -8,6 +8,11 @@ export function needsNodePort({ type, allocateLoadBalancerNodePorts }: ServiceSp
   return type === 'NodePort' || (type === 'LoadBalancer' && allocateLoadBalancerNodePorts !== false);
 }
 
+/** Load balancers ask this port of each node whether it has local endpoints. */
+export function needsHealthCheckNodePort({ type, externalTrafficPolicy }: ServiceSpec): boolean {
+  return type === 'LoadBalancer' && externalTrafficPolicy === 'Local';
+}
+
 /**
  * What an update that does not name an allocated field takes over from the stored Service, and what it drops because
  * the new type has no use for it and the client left it as it was.
@@ -20,6 +25,7 @@ export function keepAllocatedFields(spec: ServiceSpec, old: ServiceSpec): void {
       spec.clusterIPs = old.clusterIPs;
   }
   if (needsNodePort(spec) && needsNodePort(old)) keepNodePorts(spec, old);
+  if (needsHealthCheckNodePort(old)) keepHealthCheckNodePort(spec, old);
   if (spec.ipFamilyPolicy === undefined && old.ipFamilyPolicy !== undefined && needsClusterIp(spec))
     spec.ipFamilyPolicy = old.ipFamilyPolicy;
   dropFieldsOfOldType(spec, old);
@@ -42,6 +48,13 @@ function keepNodePorts(spec: ServiceSpec, old: ServiceSpec): void {
     const nodePort = before?.nodePort ?? 0;
     if (nodePort !== 0 && !used.has(nodePort)) port.nodePort = nodePort;
   }
+}
+
+function keepHealthCheckNodePort(spec: ServiceSpec, { healthCheckNodePort: port }: ServiceSpec): void {
+  if (port === undefined) return;
+  if (!needsHealthCheckNodePort(spec)) {
+    if (spec.healthCheckNodePort === port) delete spec.healthCheckNodePort;
+  } else if ((spec.healthCheckNodePort ?? 0) === 0) spec.healthCheckNodePort = port;
 }
 
 function dropFieldsOfOldType(spec: ServiceSpec, old: ServiceSpec): void {
