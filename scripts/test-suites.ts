@@ -11,9 +11,10 @@ function filesOf(...patterns: readonly string[]): readonly string[] {
 
 /** They run images or rules in the kernel, install the package, or are Kubernetes' conformance tests. The longest come first. */
 export const systemTests = filesOf(
-  'test/e2e/{compose,stateful-apps}',
+  'test/e2e/compose*',
+  'test/e2e/stateful-apps',
   'test/interop/conformance*',
-  'test/e2e/{autoscaling,containers*,egress,join,kernel-proxy,landing,package,runtime-contract,topology}',
+  'test/e2e/{autoscaling,containers*,egress,join,kernel-proxy*,landing,package,runtime-contract,topology,tour}',
   'test/interop/{kube-proxy,upstream-kubelet}',
 );
 

@@ -1,12 +1,15 @@
 // `npm test`: the checks and the tests; with `--system` those of containers and conformance instead, with `--all` both, with files only
-// those. Ends with one line `N passed, N failed`; exits 0 only if nothing failed and something passed.
+// those. Ends with the reason for each skip and one line `N passed, N failed, N skipped`; exits 0 only if nothing failed and something
+// passed. Where the variable CI is set, a skip fails unless its reason is in machine-limits.ts.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { makeBundles } from '../packages/naru/src/supervisor/bundle.ts';
+import { isMachineLimit } from './machine-limits.ts';
 import { ensurePrograms } from './programs.ts';
+import { readTap, type Skip } from './tap-report.ts';
 import { ordinaryTests, systemTests, timedTests } from './test-suites.ts';
 
 const root = join(import.meta.dirname, '..');
@@ -18,10 +21,12 @@ const CLUSTER_TEST_SECONDS = 2400;
 /** After them, for its teardown. */
 const KILL_AFTER_SECONDS = 60;
 const REASON_LENGTH_MAX = 500;
+const isCi = !['', '0', 'false'].includes(process.env['CI'] ?? '');
 let passed = 0;
 let failed = 0;
-/** What is said of each that failed, once more at the end: a log may be long. */
-const reasons: string[] = [];
+const skips: string[] = [];
+/** Repeated at the end, since the log may be long. */
+const failures: string[] = [];
 
 /** Runs a file by Node alone. `tap run` would have it, and every process of its clusters, load hooks that nothing here needs. */
 async function run(file: string): Promise<{ readonly ok: boolean; readonly lines: readonly string[] }> {
@@ -39,17 +44,6 @@ async function run(file: string): Promise<{ readonly ok: boolean; readonly lines
   return { ok: child.exitCode === 0, lines: output.trimEnd().split('\n') };
 }
 
-/** The lines of TAP that say what failed, and why. */
-function failuresOf(lines: readonly string[]): readonly string[] {
-  let indent: string | undefined;
-  return lines.filter((line) => {
-    const [, found] = /^( *)not ok /u.exec(line) ?? [];
-    if (found !== undefined) indent = found;
-    else if (indent !== undefined && !line.startsWith(`${indent}  `)) indent = undefined;
-    return indent !== undefined;
-  });
-}
-
 async function check(): Promise<void> {
   const { ok, lines } = await run('scripts/check.ts');
   process.stdout.write(`${lines.join('\n')}\n`);
@@ -62,16 +56,22 @@ async function test(file: string): Promise<void> {
   const started = performance.now();
   const { ok, lines } = await run(file);
   const time = `(${((performance.now() - started) / 1000).toFixed(1)} s)`;
-  const failures = lines.filter((line) => line.startsWith('not ok ')).length;
-  // It stands at the end, with the reason if all was skipped.
-  const plan = lines.find((line) => /^1\.\.\d/u.test(line));
-  passed += lines.filter((line) => line.startsWith('ok ')).length;
-  if (ok && failures === 0 && plan !== undefined) {
-    process.stdout.write(`ok     ${file} ${time}${plan.replace(/^\S+/u, '')}\n`);
+  const report = readTap(lines);
+  const describe = ({ path, reason }: Skip): string => `${[file, ...path].join(' > ')}: ${reason}`;
+  const forbidden = isCi ? report.skips.filter(({ reason }) => !isMachineLimit(reason)) : [];
+  const allowed = report.skips.filter((each) => !forbidden.includes(each));
+  passed += report.passed;
+  skips.push(...allowed.map(describe));
+  failed += forbidden.length;
+  failures.push(...forbidden.map((each) => `CI does not allow this skip: ${describe(each)}`));
+  if (ok && report.failed === 0 && report.isComplete) {
+    const status = forbidden.length > 0 ? 'FAILED' : report.passed === 0 ? 'skip  ' : 'ok    ';
+    const note = report.skips.length === 0 ? '' : ` ${report.skips.length} skipped`;
+    process.stdout.write(`${status} ${file} ${time}${note}\n`);
     return;
   }
-  failed += Math.max(1, failures);
-  reasons.push(file, ...failuresOf(lines));
+  failed += Math.max(1, report.failed);
+  failures.push(file, ...report.failureLines);
   process.stdout.write(`FAILED ${file} ${time}\n${lines.map((line) => `    ${line}\n`).join('')}`);
 }
 
@@ -104,6 +104,7 @@ else {
   // Making images and starting containers is work, not waiting.
   if (values.system || values.all) await testAll(systemTests, JOBS / 2);
 }
-for (const line of reasons) process.stdout.write(`${line.slice(0, REASON_LENGTH_MAX)}\n`);
-process.stdout.write(`${passed} passed, ${failed} failed\n`);
+for (const line of skips) process.stdout.write(`skipped: ${line}\n`);
+for (const line of failures) process.stdout.write(`${line.slice(0, REASON_LENGTH_MAX)}\n`);
+process.stdout.write(`${passed} passed, ${failed} failed, ${skips.length} skipped\n`);
 process.exitCode = failed === 0 && passed > 0 ? 0 : 1;

@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import t from 'tap';
 import { eventually } from '@naru/testkit';
+import { ensureContainerd } from '../../scripts/programs.ts';
 import { ScaledApp, startScalingCluster } from './scaled-app.ts';
 
 const PORT_BASE = 28_000;
@@ -48,6 +49,10 @@ class MachineUse implements Disposable {
 }
 
 await t.test('pods come and go step by step, as the behavior says', async (t) => {
+  if ((await ensureContainerd()) === undefined)
+    await t.test('with containers instead of processes', async (t) =>
+      t.plan(0, 'container nodes need root and containerd'),
+    );
   await using cluster = await startScalingCluster(PORT_BASE);
   using machine = new MachineUse();
   const target = { type: 'Utilization', averageUtilization: 100 };

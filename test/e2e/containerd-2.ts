@@ -9,6 +9,6 @@ const script = join(import.meta.dirname, '..', '..', 'scripts', 'test.ts');
 const path = [...(await ensureContainerd2()), process.env['PATH'] ?? ''].join(delimiter);
 const env = { ...process.env, PATH: path };
 for (const program of ['containerd', 'runc']) execFileSync(program, ['--version'], { env, stdio: 'inherit' });
-const running = spawn(process.execPath, [script, '--timeout=1500', ...tests], { env, stdio: 'inherit' });
+const running = spawn(process.execPath, [script, ...tests], { env, stdio: 'inherit' });
 const [code] = (await once(running, 'exit')) as [number | null];
 process.exitCode = code ?? 1;

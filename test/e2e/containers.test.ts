@@ -13,6 +13,7 @@ import { CriImages } from '../../packages/kubelet/src/runtime/cri/cri-images.ts'
 import type { StoredImage } from '../../packages/kubelet/src/runtime/runtime-service.ts';
 import { imageArchive } from '../../packages/naru/src/machine/oci-archive.ts';
 import { imageArchitecture } from '../../packages/naru/src/machine/own-images.ts';
+import { machineLimits } from '../../scripts/machine-limits.ts';
 import { ensureContainerd } from '../../scripts/programs.ts';
 import { writeBusyboxImage } from './busybox-image.ts';
 
@@ -337,7 +338,8 @@ await t.test(
     const status = async (name: string, path: string): Promise<string> =>
       await cluster.kubectl('get', 'pod', name, '-o', `jsonpath={.status.${path}}`);
     const handlers = 'jsonpath={.status.runtimeHandlers[?(@.name=="")].features.userNamespaces}';
-    if ((await cluster.kubectl('get', 'node', 'node-1', '-o', handlers)) === 'true') {
+    const isSupported = (await cluster.kubectl('get', 'node', 'node-1', '-o', handlers)) === 'true';
+    await t.test('the pods run', { skip: !isSupported && machineLimits.containerd2 }, async (t) => {
       for (const name of names)
         await cluster.kubectl('wait', '--for=jsonpath={.status.phase}=Succeeded', `pod/${name}`, '--timeout=90s');
       t.match(await cluster.kubectl('logs', 'own-image'), /^bin$/mu);
@@ -356,7 +358,8 @@ await t.test(
       const isRecursive = 'containerStatuses[0].volumeMounts[?(@.name=="scratch")].recursiveReadOnly';
       t.equal(await status('all-read-only', isRecursive), 'Enabled');
       t.equal(await status('strict-groups', 'containerStatuses[0].user.linux.supplementalGroups'), '[7]');
-    } else {
+    });
+    if (!isSupported) {
       const says = async (expected: string, ask: () => Promise<string>): Promise<void> => {
         await eventually(async () => {
           const said = await ask();

@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process';
 import t from 'tap';
 import type { EndpointSlice, KubeObject, Namespace, NetworkPolicy, Pod, Service } from '@naru/api';
 import { eventually } from '@naru/testkit';
+import { machineLimits } from '../../scripts/machine-limits.ts';
 import { ensureKernelProxy, hasIpvs } from '../../scripts/programs.ts';
 import { Agent } from './agent.ts';
 import type { ProxyMode } from './proxied-node.ts';
@@ -12,16 +13,18 @@ if (!(await ensureKernelProxy())) {
   process.exit(0);
 }
 
-const hasKernelIpvs = await hasIpvs();
-/** Those given as arguments, else all that this machine's kernel has. */
-const modes = (['iptables', 'ipvs', 'nftables'] as const).filter((mode) =>
-  process.argv.length > 2 ? process.argv.includes(mode) : mode !== 'ipvs' || hasKernelIpvs,
+/** Those given as arguments, else all. */
+const selected = (['iptables', 'ipvs', 'nftables'] as const).filter(
+  (mode) => process.argv.length === 2 || process.argv.includes(mode),
 );
+const lacksIpvs = process.argv.length === 2 && !(await hasIpvs());
+if (lacksIpvs) await t.test('ipvs: all cases', async (t) => t.plan(0, machineLimits.ipvs));
+const modes = selected.filter((mode) => mode !== 'ipvs' || !lacksIpvs);
 
 /** Another kube-proxy, which the cases are to hold for, too. */
 const program = process.env['KUBE_PROXY'];
-/** Why what only ours does is left out; false: it is not. */
-const isOurs = program === undefined ? false : 'only ours does it';
+/** Some cases are about features that Kubernetes' kube-proxy does not have, such as NetworkPolicies. */
+const isOurs = program === undefined;
 
 const prefix = `naru-nft-${process.pid}`;
 const clusterIP = '10.96.0.7';
@@ -233,7 +236,7 @@ for (const mode of modes) {
       await answers(async () => await pod1.ask(nodeIP, NODE_PORT), 'two 10.244.1.2');
       await answers(async () => await node.ask(nodeIP, NODE_PORT), 'two 10.244.2.1');
       // It is on another node, and its own endpoint.
-      if (program === undefined) await answers(async () => await pod2.ask(nodeIP, NODE_PORT), 'two 10.244.2.1');
+      if (isOurs) await answers(async () => await pod2.ask(nodeIP, NODE_PORT), 'two 10.244.2.1');
       await apply({ internalTrafficPolicy: 'Local' }, [remote]);
       await answers(async () => await pod1.ask(clusterIP), 'silence');
     },
@@ -296,44 +299,47 @@ for (const mode of modes) {
     await answers(async () => await pod1.ask(service), 'one fd00:244:1::1', 'two fd00:244:1::2');
     await answers(async () => await client.ask('fd00:113::7'), 'one fd00:244:1::1', 'two fd00:244:2::1');
     // Kubernetes' own refuses by ICMP, not by TCP: that does not arrive here by IPv6.
-    if (program !== undefined) return;
-    await apply(spec, []);
-    await answers(async () => await pod1.ask(service), 'ECONNREFUSED');
+    if (isOurs) {
+      await apply(spec, []);
+      await answers(async () => await pod1.ask(service), 'ECONNREFUSED');
+    }
   });
 
-  await t.test(`${mode}: a Service is no way around NetworkPolicies`, { skip: isOurs }, async () => {
-    await put('pods', pod('one', 'default', local));
-    await put('networkPolicies', policyOf({ policyTypes: ['Egress'] }));
-    await apply({}, [remote]);
-    await answers(async () => await pod1.ask(clusterIP), 'silence');
-    await answers(async () => await client.ask(clusterIP), 'two 10.244.2.1');
-    await put('networkPolicies', policyOf({ policyTypes: ['Egress'], egress: [{}] }));
-    await answers(async () => await pod1.ask(clusterIP), 'two 10.244.1.2');
-  });
+  if (isOurs)
+    await t.test(`${mode}: a Service is no way around NetworkPolicies`, async () => {
+      await put('pods', pod('one', 'default', local));
+      await put('networkPolicies', policyOf({ policyTypes: ['Egress'] }));
+      await apply({}, [remote]);
+      await answers(async () => await pod1.ask(clusterIP), 'silence');
+      await answers(async () => await client.ask(clusterIP), 'two 10.244.2.1');
+      await put('networkPolicies', policyOf({ policyTypes: ['Egress'], egress: [{}] }));
+      await answers(async () => await pod1.ask(clusterIP), 'two 10.244.1.2');
+    });
 }
 
-const withoutIpvs = modes.includes('ipvs') ? false : 'this kernel has no IPVS';
-await t.test('ipvs: another mode leaves nothing of it', { skip: withoutIpvs }, async (t) => {
-  await startProxy('nftables');
-  for (const [program, ...args] of [
-    ['ipvsadm', '--save', '--numeric'],
-    ['ipset', 'list', '-name'],
-    ['ip', 'link', 'show', 'type', 'dummy'],
-    ['iptables-save', '-t', 'nat'],
-  ] as const) {
-    const left = await node.do({ do: 'run', program, args });
-    t.notMatch(left, /KUBE|kube|^-A/mu, program);
-  }
-});
+if (modes.includes('ipvs'))
+  await t.test('ipvs: another mode leaves nothing of it', async (t) => {
+    await startProxy('nftables');
+    for (const [program, ...args] of [
+      ['ipvsadm', '--save', '--numeric'],
+      ['ipset', 'list', '-name'],
+      ['ip', 'link', 'show', 'type', 'dummy'],
+      ['iptables-save', '-t', 'nat'],
+    ] as const) {
+      const left = await node.do({ do: 'run', program, args });
+      t.notMatch(left, /KUBE|kube|^-A/mu, program);
+    }
+  });
 
-const skip = modes.includes('nftables') ? isOurs : 'it is about nftables';
+const isOurNftables = isOurs && modes.includes('nftables');
 
 // Iptables tells nobody; there it is noticed after half a minute.
-await t.test('nftables: rules that others have flushed come back with the next change', { skip }, async () => {
-  await node.do({ do: 'run', program: 'nft', args: ['flush', 'ruleset'] });
-  await apply({}, [local, remote]);
-  await answers(async () => await pod1.ask(clusterIP), 'one 10.244.1.1', 'two 10.244.1.2');
-});
+if (isOurNftables)
+  await t.test('nftables: rules that others have flushed come back with the next change', async () => {
+    await node.do({ do: 'run', program: 'nft', args: ['flush', 'ruleset'] });
+    await apply({}, [local, remote]);
+    await answers(async () => await pod1.ask(clusterIP), 'one 10.244.1.1', 'two 10.244.1.2');
+  });
 
 /** What a policy of pod1 lets through: `client`, `pod2` and `node` are who asks it, `out` is pod2 asked by it. */
 const everybody = 'client pod2 node out';
@@ -367,29 +373,30 @@ function from(...peers: readonly object[]): object {
   return { policyTypes: ['Ingress'], ingress: [{ from: peers }] };
 }
 
-await t.test('NetworkPolicies: who reaches a pod, and whom it reaches', { skip }, async (t) => {
-  await startProxy('nftables');
-  for (const each of [namespace('default', 'a'), namespace('other', 'b')]) await put('namespaces', each);
-  await put('pods', pod('one', 'default', local));
-  await put('pods', pod('two', 'other', remote));
-  const reached = async (): Promise<string> => {
-    const ways = { client, pod2, node };
-    const open = await Promise.all(
-      Object.entries(ways).map(async ([name, agent]) =>
-        (await agent.ask(local.address, 8080)).startsWith('one') ? name : '',
-      ),
-    );
-    const out = (await pod1.ask(remote.address, 8080)).startsWith('two') ? 'out' : '';
-    return [...open, out].filter((each) => each !== '').join(' ');
-  };
-  for (const [name, spec, expected] of policies) {
-    await put('networkPolicies', policyOf(spec));
-    await eventually(async () => {
-      const found = await reached();
-      if (found !== expected) throw new Error(`${name}: ${found} instead of ${expected}`);
-    });
-    t.pass(name);
-  }
-  await startProxy('iptables');
-  t.equal(await reached(), 'client pod2 node', 'they hold while another process takes over');
-});
+if (isOurNftables)
+  await t.test('NetworkPolicies: who reaches a pod, and whom it reaches', async (t) => {
+    await startProxy('nftables');
+    for (const each of [namespace('default', 'a'), namespace('other', 'b')]) await put('namespaces', each);
+    await put('pods', pod('one', 'default', local));
+    await put('pods', pod('two', 'other', remote));
+    const reached = async (): Promise<string> => {
+      const ways = { client, pod2, node };
+      const open = await Promise.all(
+        Object.entries(ways).map(async ([name, agent]) =>
+          (await agent.ask(local.address, 8080)).startsWith('one') ? name : '',
+        ),
+      );
+      const out = (await pod1.ask(remote.address, 8080)).startsWith('two') ? 'out' : '';
+      return [...open, out].filter((each) => each !== '').join(' ');
+    };
+    for (const [name, spec, expected] of policies) {
+      await put('networkPolicies', policyOf(spec));
+      await eventually(async () => {
+        const found = await reached();
+        if (found !== expected) throw new Error(`${name}: ${found} instead of ${expected}`);
+      });
+      t.pass(name);
+    }
+    await startProxy('iptables');
+    t.equal(await reached(), 'client pod2 node', 'they hold while another process takes over');
+  });

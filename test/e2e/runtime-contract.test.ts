@@ -24,6 +24,7 @@ import type {
 } from '../../packages/kubelet/src/runtime/runtime-service.ts';
 import { ContainerRuntimes, importImages } from '../../packages/naru/src/machine/container-runtimes.ts';
 import { pluginFolder } from '../../packages/naru/src/machine/requirements.ts';
+import { machineLimits } from '../../scripts/machine-limits.ts';
 import { ensureContainerd } from '../../scripts/programs.ts';
 import { writeBusyboxImage } from './busybox-image.ts';
 
@@ -221,15 +222,21 @@ async function imagesAreMounted(t: Test, runtime: RuntimeService): Promise<void>
   const image = { image: IMAGE, userSpecifiedImage: IMAGE, runtimeHandler: '', annotations: {} };
   const mount = { hostPath: '', readonly: true, image, containerPath: '/image' };
   const script = 'ls /image/bin/busybox; touch /image/x 2>/dev/null || echo read-only';
-  if (mountsImages(runtime)) {
-    const id = await pod.run(script, 'main', { mounts: [mount] });
-    const { mounts = [] } = await pod.exited(id);
-    t.same(pod.log(), ['stdout /image/bin/busybox', 'stdout read-only']);
-    t.ok(
-      mounts.some((each) => each.image?.image === IMAGE),
-      'it is known to be in use',
-    );
-  } else await t.rejects(pod.run(script, 'main', { mounts: [mount] }), 'nothing else is mounted instead');
+  await t.test(
+    'the image is mounted read-only',
+    { skip: !mountsImages(runtime) && machineLimits.containerd2 },
+    async (t) => {
+      const id = await pod.run(script, 'main', { mounts: [mount] });
+      const { mounts = [] } = await pod.exited(id);
+      t.same(pod.log(), ['stdout /image/bin/busybox', 'stdout read-only']);
+      t.ok(
+        mounts.some((each) => each.image?.image === IMAGE),
+        'it is known to be in use',
+      );
+    },
+  );
+  if (!mountsImages(runtime))
+    await t.rejects(pod.run(script, 'main', { mounts: [mount] }), 'nothing else is mounted instead');
   const part = { ...mount, imageSubPath: 'bin' };
   await t.rejects(pod.run(script, 'part', { mounts: [part] }), { message: /^ImageVolumeMountFailed: subPath "bin"/u });
 }
@@ -237,7 +244,11 @@ async function imagesAreMounted(t: Test, runtime: RuntimeService): Promise<void>
 async function usersAreOfThePod(t: Test, runtime: RuntimeService, features: RuntimeFeatures): Promise<void> {
   const isSupported = handlerSupports(features, '', 'userNamespaces');
   t.equal(isSupported, mountsImages(runtime), 'the runtime says whether it can');
-  if (!isSupported) return;
+  const skip = !isSupported && machineLimits.containerd2;
+  await t.test('user IDs are mapped', { skip }, async (t) => await usersAreMapped(t, runtime));
+}
+
+async function usersAreMapped(t: Test, runtime: RuntimeService): Promise<void> {
   const cgroupRoot = `/naru-contract-${process.pid}-users`;
   const limits = linuxPods(cgroupRoot);
   const main: Container = { name: 'main', image: IMAGE };

@@ -7,6 +7,7 @@ import t from 'tap';
 import type { KubeList, Pod, Service } from '@naru/api';
 import { eventually, ProcessCluster } from '@naru/testkit';
 import { containerNetwork } from '../../packages/naru/src/machine/container-network.ts';
+import { machineLimits } from '../../scripts/machine-limits.ts';
 import { ensureContainerd, hasIpvs } from '../../scripts/programs.ts';
 import { Agent } from './agent.ts';
 
@@ -15,11 +16,9 @@ if ((await ensureContainerd()) === undefined) {
   process.exit(0);
 }
 
-/** Those given as arguments, else all that this machine's kernel has. */
-const modes =
-  process.argv.length > 2
-    ? process.argv.slice(2)
-    : ['userspace', 'iptables', ...((await hasIpvs()) ? ['ipvs'] : []), 'nftables'];
+/** Those given as arguments, else all. */
+const modes = process.argv.length > 2 ? process.argv.slice(2) : ['userspace', 'iptables', 'ipvs', 'nftables'];
+const lacksIpvs = process.argv.length === 2 && !(await hasIpvs());
 /** Of a machine that takes several times as long as others. */
 const SLOWNESS = Number(process.env['SLOWNESS'] ?? 1);
 const patience = { deadlineMs: 60_000 * SLOWNESS };
@@ -235,7 +234,7 @@ function cases({ web, local }: Services, mode: string): readonly (readonly [stri
 }
 
 for (const [i, mode] of modes.entries()) {
-  await t.test(mode, async (t) => {
+  await t.test(mode, { skip: mode === 'ipvs' && lacksIpvs && machineLimits.ipvs }, async (t) => {
     if (i > 0) {
       configure(mode, cluster.dataDir);
       await Promise.all(['kube-proxy-1', 'kube-proxy-2'].map(async (each) => await cluster.naru('restart', each)));

@@ -1,5 +1,6 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { machineLimits } from '../../scripts/machine-limits.ts';
 import { ensureKubernetes } from '../../scripts/programs.ts';
 
 /** The folder of Kubernetes' own control plane and node programs; undefined: they cannot be had here. */
@@ -22,6 +23,5 @@ export function conformanceFile(name: string): string {
 
 /** Why a test that needs `names` of them cannot run here; false: it can. */
 export function missingConformance(...names: readonly string[]): string | false {
-  const missing = names.map(conformanceFile).find((path) => !existsSync(path));
-  return missing === undefined ? false : `${missing} is not there (Kubernetes 1.20, built from Debian's sources)`;
+  return !names.every((name) => existsSync(conformanceFile(name))) && machineLimits.conformance;
 }

@@ -126,7 +126,7 @@ await t.test('three members start from it: same data, another cluster, watches f
   });
   t.equal(hashes.length, 3);
   const [first] = cluster.members;
-  if (first === undefined) return;
+  if (first === undefined) throw new Error('no member');
   await cluster.stopMember(first, 'SIGKILL');
   cluster.startMember(first);
   await cluster.leader();
