@@ -31,7 +31,7 @@ const flags = {
     default: DEFAULT_PROXY_MODE,
     values: proxyModes,
     description:
-      'Who passes traffic on: this process, or the kernel (as root, with the program nft; iptables; or ipvsadm, ipset and iptables).',
+      'How traffic is forwarded: by this process, or by the kernel (as root, with nft; iptables; or ipvsadm, ipset and iptables). auto probes the kernel and uses the first of nftables, iptables and userspace that works.',
   },
   'cluster-cidr': {
     type: 'list',
@@ -90,7 +90,7 @@ const flags = {
     default: 'ignore',
     values: networkPolicyModes,
     description:
-      "What becomes of NetworkPolicies: a network plugin's business; an event says that nobody enforces them; or this process does, with nft.",
+      'ignore leaves NetworkPolicies to a network plugin; warn records an event that they are not enforced; enforce applies them with nft, or with --proxy-mode=auto warns if it cannot.',
   },
   'healthz-bind-address': {
     type: 'string',

@@ -1,3 +1,4 @@
+import { readFile } from 'node:fs/promises';
 import { splitKey } from '@naru/api';
 import {
   EventRecorder,
@@ -21,17 +22,19 @@ import { IptablesProxier } from './iptables/iptables-proxier.ts';
 import { Ipvs } from './ipvs/ipvs.ts';
 import { IpvsProxier, type IpvsOptions } from './ipvs/ipvs-proxier.ts';
 import { ProxyMetrics } from './metrics.ts';
+import { detectMode, policyObstacle } from './mode-detection.ts';
 import type { NodePortAddresses } from './node-addresses.ts';
 import { PolicyEnforcer } from './network-policy/policy-enforcer.ts';
 import { noticePolicies } from './network-policy/policy-notices.ts';
 import { NftablesProxier, type NftablesProxierOptions } from './nftables/nftables-proxier.ts';
 import { Nft } from './nftables/nft.ts';
 import { NodeRoutes } from './node-routes.ts';
+import { removePolicyTable } from './plan/network-policy.ts';
 import { proxiedServices, Proxier, type ProxyMode } from './proxier.ts';
 import { ServiceHealth } from './service-health.ts';
 import { UserspaceProxier } from './userspace/userspace-proxier.ts';
 
-export const proxyModes = ['userspace', 'nftables', 'iptables', 'ipvs'] as const;
+export const proxyModes = ['userspace', 'nftables', 'iptables', 'ipvs', 'auto'] as const;
 export const DEFAULT_PROXY_MODE = 'userspace' satisfies (typeof proxyModes)[number];
 
 interface KernelOptions {
@@ -40,10 +43,10 @@ interface KernelOptions {
   readonly masqueradeBit: number;
 }
 
-/** How traffic is passed on: by this process, or by the kernel with rules of this process. */
+/** How traffic is forwarded: by this process, or by kernel rules that it maintains. `auto` probes the kernel. */
 type ModeOptions =
   | { readonly kind: 'userspace' }
-  | ({ readonly kind: 'nftables' | 'iptables' } & KernelOptions)
+  | ({ readonly kind: 'nftables' | 'iptables' | 'auto' } & KernelOptions)
   | ({ readonly kind: 'ipvs' } & KernelOptions & IpvsOptions);
 
 export const networkPolicyModes = ['ignore', 'warn', 'enforce'] as const;
@@ -92,11 +95,18 @@ export async function startProxy(options: ServerOptions, signal: AbortSignal): P
       },
     });
   const { mode: wanted = { kind: 'userspace' } } = options;
-  const rules = { iptables: new Iptables(), metrics, clock, logger };
+  const detected = wanted.kind === 'auto' ? await detectMode(logger) : undefined;
+  const kind = detected?.kind ?? wanted.kind;
+  const rules = { iptables: detected?.iptables ?? new Iptables(), metrics, clock, logger };
   const newMode = async (): Promise<ProxyMode & AsyncDisposable> => {
     switch (wanted.kind) {
       case 'userspace':
         return newUserspaceProxier();
+      case 'auto':
+        if (kind === 'userspace') return newUserspaceProxier();
+        return kind === 'iptables'
+          ? new IptablesProxier({ ...wanted, ...rules })
+          : new NftablesProxier({ ...wanted, ...rules, nft: new Nft() });
       case 'nftables':
         return new NftablesProxier({ ...wanted, ...rules, nft: new Nft() });
       case 'iptables':
@@ -111,7 +121,7 @@ export async function startProxy(options: ServerOptions, signal: AbortSignal): P
     }
   };
   const mode = cleanup.use(await newMode());
-  await removeOtherModes(wanted.kind);
+  await removeOtherModes(kind, rules.iptables);
   // Last in, first out: no change is carried out any more when the listeners close.
   cleanup.defer(() => stop.abort(new Error('kube-proxy stops')));
   const { nodeIP, nodePortAddresses } = options;
@@ -120,9 +130,18 @@ export async function startProxy(options: ServerOptions, signal: AbortSignal): P
   proxier.attach(stop.signal);
   if (options.routesPods === true) new NodeRoutes({ informers, nodeName, clock, logger }).attach(stop.signal);
   const { signal: stopped } = stop;
-  if (options.networkPolicies === 'enforce')
-    cleanup.use(new PolicyEnforcer({ informers, nodeName, nft: new Nft(), metrics, clock, logger })).attach(stopped);
-  if (options.networkPolicies === 'warn') noticePolicies({ informers, recorder, nodeName, signal: stopped });
+  const warnOfPolicies = (reason: string): void =>
+    noticePolicies({ informers, recorder, nodeName, reason, signal: stopped });
+  if (options.networkPolicies === 'enforce') {
+    const reason = detected === undefined ? undefined : await policyObstacle(detected.kind);
+    if (reason === undefined)
+      cleanup.use(new PolicyEnforcer({ informers, nodeName, nft: new Nft(), metrics, clock, logger })).attach(stopped);
+    else {
+      logger.warn({ reason }, 'network policies are not enforced on this node');
+      warnOfPolicies(reason);
+    }
+  }
+  if (options.networkPolicies === 'warn') warnOfPolicies('its pods have no network of their own');
   informers.start(stop.signal);
   if (options.healthz !== undefined) {
     const synced = (): void => {
@@ -148,20 +167,34 @@ export async function startProxy(options: ServerOptions, signal: AbortSignal): P
 }
 
 /** What another mode has left in the kernel would still have its say. Where its program is missing it has left nothing. */
-async function removeOtherModes(kind: ModeOptions['kind']): Promise<void> {
+async function removeOtherModes(kind: ModeOptions['kind'], iptables: Iptables): Promise<void> {
   if (kind === 'userspace') return;
-  const iptables = new Iptables();
   if (kind !== 'nftables') await new Nft().removeTables().catch(() => undefined);
   if (kind !== 'ipvs') await new Ipvs().removeAll(iptables).catch(() => undefined);
   // Both others write the same chains.
-  if (kind === 'nftables') await iptables.removeAll().catch(() => undefined);
+  if (kind === 'nftables') await removeIptablesRules(iptables).catch(() => undefined);
 }
 
 /** Removes all that any mode has left in the kernel, and what NetworkPolicies forbid. */
 export async function removeModes(): Promise<void> {
   const iptables = new Iptables();
-  await new Nft().removeTables();
-  await new Nft().removePolicies();
+  const nft = new Nft();
+  // Where root cannot use nftables, there are no such rules to remove. Other users get nft's error.
+  const hasNftables = await nft.check(removePolicyTable('IPv4')).then(
+    () => true,
+    () => false,
+  );
+  if (hasNftables || process.getuid?.() !== 0) {
+    await nft.removeTables();
+    await nft.removePolicies();
+  }
   await new Ipvs().removeAll(iptables);
+  await removeIptablesRules(iptables);
+}
+
+async function removeIptablesRules(iptables: Iptables): Promise<void> {
   await iptables.removeAll();
+  // The legacy programs would create the tables by reading them; the kernel lists those that exist.
+  const legacyTables = await readFile('/proc/net/ip_tables_names', 'utf8').catch(() => '');
+  if (legacyTables.includes('nat')) await new Iptables('iptables-legacy').removeAll();
 }

@@ -11,10 +11,18 @@ const tables = ['nat', 'filter'] as const satisfies readonly Table[];
 const WAIT = ['-w', '5'] as const;
 const OUTPUT_BYTES_MAX = 256 << 20;
 
-const programOf = (family: IPFamily): string => (family === 'IPv4' ? 'iptables' : 'ip6tables');
-
 /** The programs iptables and ip6tables, in this process's network namespace. */
 export class Iptables {
+  readonly #program: string;
+
+  constructor(program: 'iptables' | 'iptables-legacy' = 'iptables') {
+    this.#program = program;
+  }
+
+  #programOf(family: IPFamily): string {
+    return family === 'IPv4' ? this.#program : this.#program.replace('ip', 'ip6');
+  }
+
   /** Carries out what is due of the tables. */
   async write(family: IPFamily, due: IptablesTables): Promise<void> {
     const isNew = due.isUnknown;
@@ -25,7 +33,7 @@ export class Iptables {
 
   /** Changes the chains that the text names, and no others: all of a table's, or none. Rejects with the program's words. */
   async restore(family: IPFamily, rules: string): Promise<void> {
-    await runWithInput(`${programOf(family)}-restore`, [...WAIT, '--noflush', '--counters'], rules);
+    await runWithInput(`${this.#programOf(family)}-restore`, [...WAIT, '--noflush', '--counters'], rules);
   }
 
   /** The chains of kube-proxies that there are, as `TABLE CHAIN`. */
@@ -39,7 +47,7 @@ export class Iptables {
 
   async #save(family: IPFamily): Promise<Readonly<Record<Table, string>>> {
     const save = async (table: Table): Promise<string> =>
-      (await run(`${programOf(family)}-save`, ['-t', table], { maxBuffer: OUTPUT_BYTES_MAX })).stdout;
+      (await run(`${this.#programOf(family)}-save`, ['-t', table], { maxBuffer: OUTPUT_BYTES_MAX })).stdout;
     const [nat, filter] = await Promise.all([save('nat'), save('filter')]);
     return { nat, filter };
   }
@@ -52,11 +60,11 @@ export class Iptables {
       if (saved[table].includes(`\n-A ${chain} ${rule}\n`)) continue;
       const place = [...WAIT, '-t', table];
       const words = rule.split(' ');
-      const isThere = await run(programOf(family), [...place, '-C', chain, ...words]).then(
+      const isThere = await run(this.#programOf(family), [...place, '-C', chain, ...words]).then(
         () => true,
         () => false,
       );
-      if (!isThere) await run(programOf(family), [...place, '-I', chain, ...words]);
+      if (!isThere) await run(this.#programOf(family), [...place, '-I', chain, ...words]);
     }
   }
 
@@ -64,7 +72,9 @@ export class Iptables {
   async removeAll(): Promise<void> {
     for (const family of ['IPv4', 'IPv6'] as const) {
       for (const [table, chain, rule] of jumps)
-        await run(programOf(family), [...WAIT, '-t', table, '-D', chain, ...rule.split(' ')]).catch(() => undefined);
+        await run(this.#programOf(family), [...WAIT, '-t', table, '-D', chain, ...rule.split(' ')]).catch(
+          () => undefined,
+        );
       const present = await this.chains(family).catch(() => []);
       for (const table of tables) {
         const own = present.filter((each) => each.startsWith(`${table} `)).map((each) => each.slice(table.length + 1));

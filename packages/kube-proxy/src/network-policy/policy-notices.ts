@@ -6,12 +6,14 @@ export function noticePolicies(options: {
   readonly informers: InformerFactory;
   readonly recorder: EventRecorder;
   readonly nodeName: string;
+  /** Why they are not enforced. */
+  readonly reason: string;
   readonly signal: AbortSignal;
 }): void {
-  const { informers, recorder, nodeName, signal } = options;
+  const { informers, recorder, nodeName, reason, signal } = options;
   const tell = (policy: NetworkPolicy): void => {
     if (signal.aborted) return;
-    const message = `node ${nodeName} does not enforce network policies: its pods have no network of their own`;
+    const message = `node ${nodeName} does not enforce network policies: ${reason}`;
     recorder.event(policy, { type: 'Warning', reason: 'NetworkPolicyNotEnforced', message });
   };
   informers.informer(networkPolicies).addHandlers({ added: tell });

@@ -31,15 +31,24 @@ const elementText = ({ val, timeout = 0, expires = timeout }: ListedElement): st
 
 /** The program nft, in this process's network namespace. */
 export class Nft {
-  /** Carries all of the commands out, or none. Rejects with nft's words. */
+  /** Applies the commands atomically; rejects with nft's error message. */
   async run(commands: readonly string[]): Promise<void> {
+    await this.#submit(commands, []);
+  }
+
+  /** A dry run: the kernel validates the commands and changes nothing. */
+  async check(commands: readonly string[]): Promise<void> {
+    await this.#submit(commands, ['--check']);
+  }
+
+  async #submit(commands: readonly string[], flags: readonly string[]): Promise<void> {
     if (commands.length === 0) return;
     // By a file: nft opens its input by name, which a pipe of Node's has not.
     const folder = await mkdtemp(join(tmpdir(), 'kube-proxy-'));
     try {
       const file = join(folder, 'rules.nft');
       await writeFile(file, `${commands.join('\n')}\n`);
-      await run('nft', ['-f', file]);
+      await run('nft', [...flags, '-f', file]);
     } finally {
       await rm(folder, { recursive: true, force: true });
     }

@@ -8,6 +8,7 @@ import { root, unsupportedSystem } from '../installation.ts';
 import { ContainerMachine } from '../machine/container-machine.ts';
 import { CONTAINER_NODES_MAX } from '../machine/container-network.ts';
 import { addressesOf } from '../machine/own-addresses.ts';
+import { missingForEgress } from '../machine/requirements.ts';
 import { describeTakenPort } from '../machine/taken-port.ts';
 import { StoreObserver } from '../observer/store-observer.ts';
 import { ControlClient } from '../supervisor/control-client.ts';
@@ -193,6 +194,8 @@ async function up(context: CommandContext): Promise<number> {
   });
   if (options.egress === true && options.runtime !== 'containerd')
     throw new UsageError('--egress is for --runtime containerd: pods of others have the network of this machine');
+  const missing = options.egress === true ? missingForEgress(context.env) : undefined;
+  if (missing !== undefined) throw new UsageError(`--egress needs what this machine lacks:\n  ${missing}`);
   if (options.runtime === 'containerd' && options.nodes > CONTAINER_NODES_MAX)
     throw new UsageError(
       `--nodes ${options.nodes}: with --runtime containerd there are ${CONTAINER_NODES_MAX} at most`,

@@ -2,7 +2,7 @@ import { accessSync, constants, existsSync, readFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { cgroupControllers } from '@naru/component';
 
-/** Programs of a container node, with Debian's package of each. */
+/** Programs of a container node, with Debian's package of each. nft is optional: kube-proxy falls back to iptables. */
 const programs = [
   ['containerd', 'containerd'],
   ['ctr', 'containerd'],
@@ -11,7 +11,6 @@ const programs = [
   ['nsenter', 'util-linux'],
   ['sysctl', 'procps'],
   ['iptables', 'iptables'],
-  ['nft', 'nftables'],
   ['conntrack', 'conntrack'],
 ] as const;
 
@@ -49,6 +48,11 @@ export function missingRequirements(env: NodeJS.ProcessEnv): readonly string[] {
   const off = controllers.filter((each) => !there.includes(each));
   if (off.length > 0) missing.push(`cgroup controllers: the kernel has none for ${off.join(', ')}`);
   return missing;
+}
+
+/** What `--egress` needs in addition and this machine lacks, with the remedy: nodes redirect DNS queries with nftables. */
+export function missingForEgress(env: NodeJS.ProcessEnv): string | undefined {
+  return hasProgram('nft', env['PATH'] ?? '') ? undefined : 'programs: apt-get install nftables';
 }
 
 /** Whether processes of root may be protected from the kernel's search for memory: without CAP_SYS_RESOURCE they may not. */

@@ -1,0 +1,95 @@
+/**
+ * Sample rules with which the kernel is probed. The planners of the real rules make them, so a probe needs the same kernel features as
+ * the mode itself. Addresses are from the documentation ranges (RFC 5737).
+ */
+import { planPort } from './iptables-rules.ts';
+import { IptablesTables } from './iptables-tables.ts';
+import { planNetworkPolicies, removePolicyTable, type PolicyWorld } from './network-policy.ts';
+import { planRules } from './nftables-rules.ts';
+import { NftablesTable } from './nftables-table.ts';
+import type { ServicePortPlan } from './service-plan.ts';
+
+const backends = ['192.0.2.1', '192.0.2.2'].map((address) => ({ key: `${address}:80`, address, port: 80 }));
+const served: ServicePortPlan = {
+  namespace: 'probe',
+  service: 'probe',
+  portName: 'served',
+  family: 'IPv4',
+  protocol: 'TCP',
+  port: 80,
+  clusterIP: '198.51.100.1',
+  nodePort: 30_000,
+  healthCheckNodePort: 0,
+  externalIPs: [],
+  loadBalancerIPs: [],
+  sourceRanges: [],
+  internalPolicy: 'Cluster',
+  externalPolicy: 'Local',
+  affinitySeconds: undefined,
+  backends: { Cluster: backends, Local: backends },
+  hairpinAddresses: [],
+};
+const rejected: ServicePortPlan = {
+  ...served,
+  portName: 'rejected',
+  port: 81,
+  nodePort: 30_001,
+  backends: { Cluster: [], Local: [] },
+};
+const ports = [served, rejected];
+const ruleOptions = { clusterCIDR: { IPv4: '192.0.2.0/24' }, masqueradeAll: false, hash: () => 'PROBE' };
+const tableOptions = { family: 'IPv4', masqueradeBit: 14 } as const;
+
+/** Commands for `nft --check`. */
+export function nftablesProbe(): readonly string[] {
+  const table = new NftablesTable(tableOptions);
+  table.set('probe/probe', planRules(ports, ruleOptions));
+  return table.transaction(0);
+}
+
+/** Commands for `nft --check`: a pod that a NetworkPolicy isolates in both directions. */
+export function networkPolicyProbe(): readonly string[] {
+  const metadata = { name: 'probe', namespace: 'probe' };
+  const world: PolicyWorld = {
+    nodeName: 'probe',
+    policies: [
+      {
+        apiVersion: 'networking.k8s.io/v1',
+        kind: 'NetworkPolicy',
+        metadata,
+        spec: { podSelector: {}, policyTypes: ['Ingress', 'Egress'] },
+      },
+    ],
+    pods: [
+      {
+        apiVersion: 'v1',
+        kind: 'Pod',
+        metadata,
+        spec: { nodeName: 'probe', containers: [] },
+        status: { podIPs: [{ ip: '192.0.2.1' }] },
+      },
+    ],
+    namespaces: [],
+    dns: [],
+  };
+  return [...removePolicyTable('IPv4'), ...planNetworkPolicies(world, 'IPv4')];
+}
+
+/**
+ * Inputs of iptables-restore, which has no dry run that reaches the kernel. The chains have names of their own and no built-in chain
+ * jumps to them, so they see no traffic.
+ */
+export function iptablesProbe(): { readonly add: string; readonly remove: string } {
+  const tables = new IptablesTables(tableOptions);
+  tables.set(
+    'probe/probe',
+    ports.map((port) => planPort(port, ruleOptions)),
+  );
+  const add = (tables.restore() ?? '').replaceAll('KUBE-', 'PROBE-');
+  const remove = add.split('COMMIT\n').flatMap((table) => {
+    const lines = table.split('\n').filter((line) => line.startsWith('*') || line.startsWith(':'));
+    const chains = lines.flatMap((line) => /^:(\S+)/u.exec(line)?.[1] ?? []);
+    return lines.length === 0 ? [] : [...lines, ...chains.map((chain) => `-X ${chain}`), 'COMMIT\n'];
+  });
+  return { add, remove: remove.join('\n') };
+}
