@@ -48,13 +48,19 @@ export interface WatchOptions extends CallOptions {
   readonly keepAliveMs?: number | undefined;
 }
 
+export interface MemberCount {
+  readonly members: number;
+  /** Members that do not answer. */
+  readonly down: number;
+  /** Whether any member knows of a leader. */
+  readonly hasLeader: boolean;
+}
+
 /** What a request may do when its answer is lost: a read goes to the next endpoint, a write's fate is unknown. */
 type Effect = 'read' | 'write';
 
 const CONNECTIONS_MAX = 64;
 const REQUEST_TIMEOUT_MS = 10_000;
-/** How long a member may take to show that it is there. */
-const PROBE_TIMEOUT_MS = 1_000;
 
 /** Answers to a write that leave open whether it was applied. */
 const fateUnknown: ReadonlySet<EtcdErrorCode> = new Set([
@@ -160,18 +166,11 @@ export class EtcdClient implements AsyncDisposable {
     return etcd.decodeMemberListResponse(await this.#call('/v3/cluster/member/list', '{}', 'read', options));
   }
 
-  /** How many members there are, and how many of them do not answer. */
-  async countMembers(): Promise<{ readonly members: number; readonly down: number }> {
-    const answers = await Promise.all(
-      this.#endpoints.urls.map(async (_, index) =>
-        this.#send(index, '/v3/maintenance/status', '{}', { signal: AbortSignal.timeout(PROBE_TIMEOUT_MS) }).then(
-          () => true,
-          // It answers, if only that it cannot say.
-          (error: unknown) => isEtcdError(error),
-        ),
-      ),
-    );
-    return { members: answers.length, down: answers.filter((each) => !each).length };
+  /** Probes all members, each over a new connection; never rejects. */
+  async countMembers(): Promise<MemberCount> {
+    const states = await this.#endpoints.states();
+    const down = states.filter((each) => each === 'silent').length;
+    return { members: states.length, down, hasLeader: states.includes('serving') };
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

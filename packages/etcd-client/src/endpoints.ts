@@ -33,6 +33,8 @@ export function isNotConnected(error: unknown): boolean {
   return error instanceof Error && notConnected.has(String((error as NodeJS.ErrnoException).code));
 }
 
+type MemberState = 'serving' | 'leaderless' | 'silent';
+
 interface EndpointsOptions {
   readonly urls: readonly string[];
   readonly tls?: EtcdTls | undefined;
@@ -82,8 +84,13 @@ export class Endpoints implements AsyncDisposable {
     });
   }
 
+  /** The state of each member, in the order of `urls`. */
+  async states(): Promise<readonly MemberState[]> {
+    return await Promise.all(this.urls.map(async (url) => await this.#stateOf(url)));
+  }
+
   /** Over a connection of its own: those of the pool may all be waiting. */
-  async #stateOf(url: string): Promise<'serving' | 'leaderless' | 'silent'> {
+  async #stateOf(url: string): Promise<MemberState> {
     const client = new Client(url, { connect: this.connect });
     try {
       const signal = AbortSignal.timeout(HUNG_MS);

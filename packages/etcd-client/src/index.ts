@@ -1,3 +1,3 @@
-export { EtcdClient, type CallOptions, type EtcdClientOptions, type WatchOptions } from './client.ts';
+export { EtcdClient, type CallOptions, type EtcdClientOptions, type MemberCount, type WatchOptions } from './client.ts';
 export type { EtcdTls } from './endpoints.ts';
 export type { WatchStream } from './watch-stream.ts';

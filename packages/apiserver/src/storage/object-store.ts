@@ -8,11 +8,11 @@
  * the history up to there tells whether this one was applied.
  */
 import { setTimeout as delay } from 'node:timers/promises';
+import { systemClock } from '@naru/component';
 import {
   EtcdError,
   isEtcdError,
   type Compare,
-  type EtcdErrorCode,
   type KeyValue,
   type RangeRequest,
   type RangeResponse,
@@ -23,6 +23,7 @@ import {
 import type { CallOptions, EtcdClient } from '@naru/etcd-client';
 import { CreationHistory } from './creation-history.ts';
 import type { Encryption } from './encryption/encryption-config.ts';
+import { QuorumMonitor } from './quorum-monitor.ts';
 
 export interface StoredValue {
   readonly value: Buffer;
@@ -55,31 +56,11 @@ const RESEND_WITHIN_MS = 5_000;
 const RESENDS_MAX = 10;
 const RESEND_PAUSE_MS = 100;
 
-/** Errors that lost members may be the cause of. */
-const lossCodes: ReadonlySet<EtcdErrorCode> = new Set([
-  'unavailable',
-  'unknownFate',
-  'noLeader',
-  'leaderChanged',
-  'timeout',
-  'timeoutDueToLeaderFail',
-  'timeoutDueToConnectionLost',
-]);
-
-/** So many members are down that the store cannot do anything. */
-export class QuorumLostError extends EtcdError {
-  constructor(cause: EtcdError, members: number, down: number) {
-    const fate = cause.code === 'unknownFate' ? '; whether this was written will show when they are back' : '';
-    // Anything else may be asked again, whichever member was tried last.
-    const code = cause.code === 'unknownFate' ? cause.code : 'unavailable';
-    super(code, { message: `${down} of ${members} members of the store are down${fate}`, cause });
-  }
-}
-
 export class ObjectStore {
   readonly #client: EtcdClient;
   readonly #encryption: Encryption | undefined;
   readonly #history: CreationHistory;
+  readonly #quorum: QuorumMonitor;
   /** The fence's modRevision, as last heard of. */
   #fence = 0;
   /** What is sent from now on is applied after this revision. */
@@ -90,6 +71,7 @@ export class ObjectStore {
   constructor(client: EtcdClient, encryption?: Encryption) {
     this.#client = client;
     this.#history = new CreationHistory(client);
+    this.#quorum = new QuorumMonitor(async () => await client.countMembers(), systemClock);
     this.#encryption = encryption;
   }
 
@@ -137,16 +119,20 @@ export class ObjectStore {
       value: sealed,
       ...(options.lease === undefined ? {} : { lease: options.lease }),
     };
-    const result = await (expectedRevision === 0
-      ? this.#create(put)
-      : this.#write(put.key, expectedRevision, { requestPut: put }));
+    const result = await this.#quorum.guard('write', async () =>
+      expectedRevision === 0
+        ? await this.#create(put)
+        : await this.#write(put.key, expectedRevision, { requestPut: put }),
+    );
     return this.#openedResult(key, result);
   }
 
   /** Deletes the key if its modRevision is the expected one. */
   async delete(key: string, expectedRevision: number): Promise<WriteResult> {
     const bytes = Buffer.from(key);
-    return this.#openedResult(key, await this.#write(bytes, expectedRevision, { requestDeleteRange: { key: bytes } }));
+    const remove = async (): Promise<WriteResult> =>
+      await this.#write(bytes, expectedRevision, { requestDeleteRange: { key: bytes } });
+    return this.#openedResult(key, await this.#quorum.guard('write', remove));
   }
 
   #openedResult(key: string, result: WriteResult): WriteResult {
@@ -154,20 +140,9 @@ export class ObjectStore {
   }
 
   async #read(request: RangeRequest, options: CallOptions = {}): Promise<RangeResponse> {
-    try {
-      const response = await this.#client.range(request, options);
-      this.#seenRevision = response.header.revision;
-      return response;
-    } catch (error) {
-      throw await this.#explain(error);
-    }
-  }
-
-  /** Where too few members answer for any request, that is what is wrong. */
-  async #explain(error: unknown): Promise<unknown> {
-    if (!isEtcdError(error) || !lossCodes.has(error.code)) return error;
-    const { members, down } = await this.#client.countMembers();
-    return members - down > members / 2 ? error : new QuorumLostError(error, members, down);
+    const response = await this.#quorum.guard('read', async () => await this.#client.range(request, options));
+    this.#seenRevision = response.header.revision;
+    return response;
   }
 
   async #create(put: { readonly key: Buffer; readonly value: Buffer }): Promise<WriteResult> {
@@ -179,11 +154,11 @@ export class ObjectStore {
       try {
         response = await this.#client.txn(conditional(put.key, 0, { requestPut: put }, isAt(fenceKey, fence)));
       } catch (error) {
-        if (!mayResend(error, resends, startedMs)) throw await this.#explain(error);
+        if (!mayResend(error, resends, startedMs)) throw error;
         const revision = await this.#moveFence(fence, startedMs)
           .then(async (moved) => await this.#history.find(put.key, put.value, { after, until: moved - 1 }))
-          .catch(async () => {
-            throw await this.#explain(error);
+          .catch(() => {
+            throw error;
           });
         if (revision !== undefined) return { succeeded: true, revision };
         continue;
@@ -219,7 +194,7 @@ export class ObjectStore {
       } catch (error) {
         lost ??= error;
         // Whatever became of the last one: the fate of the first is what is unknown.
-        if (!mayResend(error, resends, startedMs)) throw await this.#explain(lost);
+        if (!mayResend(error, resends, startedMs)) throw lost;
         if (resends > 0) await delay(RESEND_PAUSE_MS);
         continue;
       }

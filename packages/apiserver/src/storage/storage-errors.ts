@@ -1,6 +1,6 @@
 import { newExpired, newInternalError, newStatusError, type StatusError } from '@naru/api';
 import { isEtcdError, type EtcdError } from '@naru/etcd';
-import { QuorumLostError } from './object-store.ts';
+import { QuorumLostError } from './quorum-monitor.ts';
 
 /** Seconds after which a client may try again what certainly did not happen. */
 const RETRY_AFTER_SECONDS = 1;
@@ -10,6 +10,9 @@ const RETRY_AFTER_SECONDS = 1;
  * (retryAfterSeconds): clients repeat such requests by themselves, creations included.
  */
 function storageStatusError(error: EtcdError): StatusError {
+  // With Retry-After, client-go would repeat the request ten times before it showed the message.
+  if (error instanceof QuorumLostError && error.isOutage && error.code === 'unavailable')
+    return newStatusError('ServiceUnavailable', error.message, {}, { cause: error });
   switch (error.code) {
     case 'compacted':
       return newExpired('The provided resource version is too old.');

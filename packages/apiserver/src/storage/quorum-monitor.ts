@@ -1,0 +1,135 @@
+import type { Clock } from '@naru/component';
+import { EtcdError, isEtcdError, type EtcdErrorCode } from '@naru/etcd';
+import type { MemberCount } from '@naru/etcd-client';
+
+/** Members are probed while a call has been pending for this long, and at this interval. */
+const PROBE_INTERVAL_MS = 1000;
+/** Longer than a leader election, a split vote included, or a member's restart. */
+const OUTAGE_MS = 4000;
+
+/** Errors that lost members may cause. */
+const lossCodes: ReadonlySet<EtcdErrorCode> = new Set([
+  'unavailable',
+  'unknownFate',
+  'noLeader',
+  'leaderChanged',
+  'timeout',
+  'timeoutDueToLeaderFail',
+  'timeoutDueToConnectionLost',
+]);
+
+const isMajorityDown = ({ members, down }: MemberCount): boolean => members - down <= members / 2;
+
+/** The store can serve nothing. The code is `unknownFate` for a write that may still be applied, else `unavailable`. */
+export class QuorumLostError extends EtcdError {
+  /** The loss has outlasted any election, so an immediate retry is pointless. */
+  readonly isOutage: boolean;
+
+  constructor(
+    count: MemberCount,
+    options: { readonly isFateUnknown: boolean; readonly isOutage: boolean; readonly cause?: unknown },
+  ) {
+    const { isFateUnknown, isOutage, cause } = options;
+    const problem = isMajorityDown(count)
+      ? `${count.down} of ${count.members} members of the store are down, so it has no quorum; start them again`
+      : 'the store has no quorum: its members cannot elect a leader; check the network between them';
+    const fate = isFateUnknown ? '. This write may still be applied when quorum returns' : '';
+    super(isFateUnknown ? 'unknownFate' : 'unavailable', { message: `${problem}${fate}`, cause });
+    this.isOutage = isOutage;
+  }
+}
+
+interface PendingCall {
+  readonly effect: 'read' | 'write';
+  readonly startedMs: number;
+  readonly reject: (error: unknown) => void;
+}
+
+/**
+ * Tells an outage of the store from a leader election. Calls wait an election out. Once probes have found no quorum for `OUTAGE_MS`,
+ * pending calls are rejected, and new ones are rejected unsent until a probe finds quorum again.
+ */
+export class QuorumMonitor {
+  readonly #countMembers: () => Promise<MemberCount>;
+  readonly #clock: Clock;
+  /** Oldest first. */
+  readonly #pending = new Set<PendingCall>();
+  /** Start of the first probe without quorum since the last sign of one. */
+  #lostSinceMs: number | undefined;
+  #probing: Promise<MemberCount> | undefined;
+  #isWatching = false;
+
+  constructor(countMembers: () => Promise<MemberCount>, clock: Clock) {
+    this.#countMembers = countMembers;
+    this.#clock = clock;
+  }
+
+  /** Runs a call that needs quorum. @throws QuorumLostError, or the call's own error if the store has quorum. */
+  async guard<T>(effect: PendingCall['effect'], call: () => Promise<T>): Promise<T> {
+    if (this.#isOutage()) {
+      const count = await this.#probe();
+      if (this.#isOutage()) throw new QuorumLostError(count, { isFateUnknown: false, isOutage: true });
+    }
+    const { promise, resolve, reject } = Promise.withResolvers<T>();
+    const pending = { effect, startedMs: this.#clock.monotonic(), reject };
+    this.#pending.add(pending);
+    this.#watch();
+    call().then(
+      (result) => {
+        this.#pending.delete(pending);
+        this.#lostSinceMs = undefined;
+        resolve(result);
+      },
+      async (error: unknown) => {
+        if (this.#pending.delete(pending)) reject(await this.#explain(error));
+      },
+    );
+    return await promise;
+  }
+
+  #isOutage(): boolean {
+    return this.#lostSinceMs !== undefined && this.#clock.monotonic() - this.#lostSinceMs >= OUTAGE_MS;
+  }
+
+  async #explain(error: unknown): Promise<unknown> {
+    if (!isEtcdError(error) || !lossCodes.has(error.code)) return error;
+    const count = await this.#probe();
+    const isOutage = this.#isOutage();
+    if (!isOutage && !isMajorityDown(count)) return error;
+    return new QuorumLostError(count, { isFateUnknown: error.code === 'unknownFate', isOutage, cause: error });
+  }
+
+  /** Concurrent callers share one probe. */
+  async #probe(): Promise<MemberCount> {
+    const startedMs = this.#clock.monotonic();
+    this.#probing ??= this.#countMembers().then((count) => {
+      this.#probing = undefined;
+      if (count.hasLeader && !isMajorityDown(count)) this.#lostSinceMs = undefined;
+      else this.#lostSinceMs ??= startedMs;
+      return count;
+    });
+    return await this.#probing;
+  }
+
+  /** One timer for all calls: most of them take a millisecond. */
+  #watch(): void {
+    if (this.#isWatching || this.#pending.size === 0) return;
+    this.#isWatching = true;
+    this.#clock.after(PROBE_INTERVAL_MS, () => {
+      void this.#rejectInOutage().finally(() => {
+        this.#isWatching = false;
+        this.#watch();
+      });
+    });
+  }
+
+  async #rejectInOutage(): Promise<void> {
+    const [oldest] = this.#pending;
+    if (oldest === undefined || this.#clock.monotonic() - oldest.startedMs < PROBE_INTERVAL_MS) return;
+    const count = await this.#probe();
+    if (!this.#isOutage()) return;
+    for (const { effect, reject } of this.#pending)
+      reject(new QuorumLostError(count, { isFateUnknown: effect === 'write', isOutage: true }));
+    this.#pending.clear();
+  }
+}
