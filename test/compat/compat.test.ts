@@ -1,6 +1,6 @@
 // Clusters that earlier versions have left on disk (make-data.sh) start with today's, and have all that they had.
 import { execFileSync } from 'node:child_process';
-import { readdirSync } from 'node:fs';
+import { readdirSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { ProcessCluster, runProgram } from '@naru/testkit';
@@ -8,15 +8,18 @@ import { ProcessCluster, runProgram } from '@naru/testkit';
 const root = join(import.meta.dirname, '..', '..');
 const objects = join(import.meta.dirname, 'objects.yaml');
 const PORT_BASE = 27_300;
-const archives = readdirSync(import.meta.dirname).filter((name) => name.endsWith('.tar.gz'));
+const commitsWith = (suffix: string): string[] =>
+  readdirSync(import.meta.dirname).flatMap((name) => (name.slice(7) === suffix ? [name.slice(0, 7)] : []));
+const unpack = (archive: string, dataDir: string): void =>
+  void execFileSync('tar', ['-xzf', join(import.meta.dirname, archive), '-C', dataDir]);
 
-t.ok(archives.length > 0);
-for (const archive of archives)
-  await t.test(`the data of ${archive.replace('.tar.gz', '')}`, async (t) => {
+t.ok(commitsWith('.tar.gz').length > 0);
+for (const commit of commitsWith('.tar.gz'))
+  await t.test(`the data of ${commit}`, async (t) => {
     await using cluster = await ProcessCluster.start({
       root,
       portBase: PORT_BASE,
-      prepare: (dataDir) => void execFileSync('tar', ['-xzf', join(import.meta.dirname, archive), '-C', dataDir]),
+      prepare: (dataDir) => unpack(`${commit}.tar.gz`, dataDir),
     });
     const applied = (await cluster.kubectl('apply', '-f', objects)).trim().split('\n');
     t.strictSame(
@@ -35,4 +38,25 @@ for (const archive of archives)
       cluster.kubeconfig,
     ]);
     t.equal(client.stdout, 'waiting\nlanded\ngone\nstopped\nnot found: true\n', 'a program of the first release works');
+  });
+
+t.ok(commitsWith('-volume.tar.gz').length > 0);
+for (const commit of commitsWith('-volume.tar.gz'))
+  await t.test(`a new pod reads the file that a pod wrote to a volume under ${commit}`, async (t) => {
+    // The PersistentVolume stores the absolute path at which make-data.sh had the data directory.
+    const recordedDir = `/tmp/naru-compat-${commit}`;
+    t.teardown(() => rmSync(recordedDir, { force: true }));
+    await using cluster = await ProcessCluster.start({
+      root,
+      portBase: PORT_BASE,
+      prepare: (dataDir) => {
+        unpack(`${commit}-volume.tar.gz`, dataDir);
+        rmSync(recordedDir, { force: true });
+        symlinkSync(dataDir, recordedDir);
+      },
+    });
+    t.equal(await cluster.kubectl('get', 'pvc/notes', '--output=jsonpath={.status.phase}'), 'Bound');
+    await cluster.kubectl('apply', '-f', join(import.meta.dirname, 'volume-reader.yaml'));
+    await cluster.kubectl('wait', '--for=jsonpath={.status.phase}=Succeeded', 'pod/reader', '--timeout=60s');
+    t.equal(await cluster.kubectl('logs', 'reader'), 'written before the upgrade\n');
   });

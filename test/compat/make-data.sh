@@ -1,16 +1,22 @@
 #!/bin/bash
-# make-data.sh COMMIT: writes COMMIT.tar.gz, what a cluster of that commit has on disk after it was used: a snapshot of its store and a
-# log after that. For a commit that changes a format; compat.test.ts opens all of them.
+# make-data.sh COMMIT: records a release for the tests in this folder.
+#   COMMIT-interface.json  its exports and flags
+#   COMMIT.tar.gz          the data directory of a used cluster: a snapshot of the store and the log after it
+#   COMMIT-volume.tar.gz   a data directory with a PersistentVolume that a pod has written to
 set -euo pipefail
 commit=$1
 folder=$(cd "$(dirname "$0")" && pwd)
 work=$(mktemp -d)
-trap 'rm -rf "$work"' EXIT
+# A PersistentVolume stores an absolute path; compat.test.ts links this one to the data directory it has unpacked.
+volume_data=/tmp/naru-compat-$commit
+mkdir "$volume_data"
+trap 'rm -rf "$work" "$volume_data"' EXIT
 git -C "$folder/../.." archive "$commit" | tar -x -C "$work"
 cd "$work"
-npm ci --no-audit --no-fund
+npm ci --ignore-scripts --no-audit --no-fund
 PATH=$work/node_modules/node-linux-$(node -p process.arch)/bin:$PATH
 node scripts/generate.ts
+node "$folder/public-interface.ts" "$work" > "$folder/$commit-interface.json"
 data=$work/data
 naru() { node packages/naru/src/main.ts "$@" --data-dir="$data"; }
 naru up --detach --kv=1 --apiservers=1 --nodes=1 --runtime=hollow --port-base=27300
@@ -39,4 +45,11 @@ kill $store
 wait $store || true
 # Certificates end, and are made anew.
 tar -czf "$folder/$commit.tar.gz" -C "$data" cluster.json kv-1
-ls -l "$folder/$commit.tar.gz"
+
+data=$volume_data
+naru up --detach --kv=1 --apiservers=1 --nodes=1 --runtime=process --port-base=27300
+kubectl apply -f "$folder/volume-writer.yaml"
+kubectl wait --for=jsonpath='{.status.phase}'=Succeeded pod/writer --timeout=60s
+naru down
+tar -czf "$folder/$commit-volume.tar.gz" --owner=0 --group=0 -C "$data" cluster.json kv-1 node-1/local-volumes
+ls -l "$folder/$commit"*

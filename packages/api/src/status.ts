@@ -190,3 +190,4 @@ export const isConflict = (error: unknown): boolean => hasReason(error, 'Conflic
 export const isInvalid = (error: unknown): boolean => hasReason(error, 'Invalid');
 export const isForbidden = (error: unknown): boolean => hasReason(error, 'Forbidden');
 export const isGone = (error: unknown): boolean => hasReason(error, 'Gone', 'Expired');
+export const isTooManyRequests = (error: unknown): boolean => hasReason(error, 'TooManyRequests');

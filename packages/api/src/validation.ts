@@ -28,6 +28,8 @@ const dns1123Label = '[a-z0-9]([-a-z0-9]*[a-z0-9])?';
 const dns1123Subdomain = `${dns1123Label}(\\.${dns1123Label})*`;
 const dns1035Label = '[a-z]([-a-z0-9]*[a-z0-9])?';
 const wildcardDns1123Subdomain = `\\*\\.${dns1123Subdomain}`;
+const cIdentifier = '[A-Za-z_][A-Za-z0-9_]*';
+const envVarName = '[-._a-zA-Z][-._a-zA-Z0-9]*';
 const configMapKey = '[-._a-zA-Z0-9]+';
 const httpHeaderName = '[-A-Za-z0-9]+';
 const percent = '[0-9]+%';
@@ -39,6 +41,8 @@ const patterns = {
   dns1123Subdomain: whole(dns1123Subdomain),
   dns1035Label: whole(dns1035Label),
   wildcardDns1123Subdomain: whole(wildcardDns1123Subdomain),
+  cIdentifier: whole(cIdentifier),
+  envVarName: whole(envVarName),
   configMapKey: whole(configMapKey),
   httpHeaderName: whole(httpHeaderName),
   percent: whole(percent),
@@ -140,6 +144,20 @@ export function isWildcardDns1123Subdomain(value: string): string[] {
   return errors;
 }
 
+export function isCIdentifier(value: string): string[] {
+  return patterns.cIdentifier.test(value)
+    ? []
+    : [
+        regexError(
+          "a valid C identifier must start with alphabetic character or '_', followed by a string of alphanumeric characters or '_'",
+          cIdentifier,
+          'my_name',
+          'MY_NAME',
+          'MyName',
+        ),
+      ];
+}
+
 /** A key of a ConfigMap or Secret: it becomes a file name. */
 export function isConfigMapKey(value: string): string[] {
   const errors: string[] = [];
@@ -154,10 +172,29 @@ export function isConfigMapKey(value: string): string[] {
         'key-name',
       ),
     );
-  if (value === '.') errors.push("must not be '.'");
-  else if (value === '..') errors.push("must not be '..'");
-  else if (value.startsWith('..')) errors.push("must not start with '..'");
-  return errors;
+  return [...errors, ...dotPrefixErrors(value)];
+}
+
+/** Names that would be read as a relative path. */
+function dotPrefixErrors(value: string): string[] {
+  if (value === '.' || value === '..') return [`must not be '${value}'`];
+  return value.startsWith('..') ? ["must not start with '..'"] : [];
+}
+
+/** The strict rule for environment variable names, which upstream applied before 1.32. */
+export function isEnvVarName(value: string): string[] {
+  const errors = patterns.envVarName.test(value)
+    ? []
+    : [
+        regexError(
+          "a valid environment variable name must consist of alphabetic characters, digits, '_', '-', or '.', and must not start with a digit",
+          envVarName,
+          'my.env-name',
+          'MY_ENV.NAME',
+          'MyEnvName1',
+        ),
+      ];
+  return [...errors, ...dotPrefixErrors(value)];
 }
 
 /** Relaxed as upstream since 1.32: printable ASCII without `=`. */

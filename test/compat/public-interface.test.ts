@@ -1,0 +1,36 @@
+// Programs and scripts written against a release (COMMIT-interface.json, from make-data.sh) find all that they use.
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import t from 'tap';
+import { isCIdentifier, isEnvVarName, isTooManyRequests, newStatusError } from '@naru/api';
+import { publicInterfaceOf, type PublicInterface } from './public-interface.ts';
+
+const current = await publicInterfaceOf(join(import.meta.dirname, '..', '..'));
+const records = readdirSync(import.meta.dirname).filter((name) => name.endsWith('-interface.json'));
+
+/** A list flag accepts all that a string flag did. */
+const offers = (present: readonly string[], name: string): boolean =>
+  present.includes(name) || present.includes(name.replace(/ string$/u, ' list'));
+
+t.ok(records.length > 0);
+for (const record of records) {
+  const released = JSON.parse(readFileSync(join(import.meta.dirname, record), 'utf8')) as PublicInterface;
+  for (const part of ['exports', 'flags'] as const)
+    await t.test(`all ${part} of ${record.slice(0, 7)} still exist`, (t) => {
+      for (const [owner, names] of Object.entries(released[part])) {
+        const present = current[part][owner];
+        t.strictSame(present === undefined ? [owner] : names.filter((name) => !offers(present, name)), [], owner);
+      }
+      t.end();
+    });
+}
+
+await t.test('exports that only outside programs use behave as released', (t) => {
+  t.strictSame([isCIdentifier('my_name'), isEnvVarName('my.env-name')], [[], []]);
+  t.match(isCIdentifier('my-name'), [/^a valid C identifier must start with/u]);
+  t.match(isEnvVarName('1st'), [/must not start with a digit/u]);
+  t.strictSame(isEnvVarName('..a'), ["must not start with '..'"]);
+  t.ok(isTooManyRequests(newStatusError('TooManyRequests', 'later')));
+  t.notOk(isTooManyRequests(newStatusError('Conflict', 'changed')));
+  t.end();
+});

@@ -1,0 +1,11 @@
+apiVersion: v1
+kind: Pod
+metadata: { name: reader }
+spec:
+  restartPolicy: Never
+  volumes: [{ name: notes, persistentVolumeClaim: { claimName: notes } }]
+  containers:
+    - name: reader
+      image: busybox
+      command: [cat, notes/note]
+      volumeMounts: [{ name: notes, mountPath: /notes }]
