@@ -63,7 +63,7 @@ const app = createHttpServer({
   async handleApi(request) {
     handled = request;
     const { info, raw, user } = request;
-    let bytes = request.body?.length ?? 0;
+    let bytes = request.body?.bytes.length ?? 0;
     if (info.subresource === 'proxy') for await (const chunk of raw as AsyncIterable<Buffer>) bytes += chunk.length;
     return { type: 'value', code: 200, value: { kind: 'Status', user, bytes } };
   },

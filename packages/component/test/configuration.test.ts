@@ -1,7 +1,15 @@
 // What people write and save. Values and errors of the YAML table are those of upstream's reader, gopkg.in/yaml.v2 2.4.0.
+import { isDeepStrictEqual } from 'node:util';
 import t from 'tap';
 import fc from 'fast-check';
-import { decodeConfiguration, decodeText, decodeYaml, encodeYaml, parseCsv } from '../src/configuration/index.ts';
+import {
+  decodeConfiguration,
+  decodeText,
+  decodeYaml,
+  DEPTH_MAX,
+  encodeYaml,
+  parseCsv,
+} from '../src/configuration/index.ts';
 
 await t.test('YAML is what upstream reads there', (t) => {
   const table: readonly (readonly [string, unknown])[] = [
@@ -28,6 +36,9 @@ await t.test('YAML is what upstream reads there', (t) => {
     ['a: b\rc: d\r', { a: 'b', c: 'd' }],
     ['a: |\r\n  b\r\n  c\r\n', { a: 'b\nc\n' }],
     ['---\na: b\n---\n', { a: 'b' }],
+    ['a: |\n  # text\n\n  b\n# note\n\nc: "d"#note', { a: '# text\n\nb\n', c: 'd' }],
+    ['%YAML 1.1\n---\na: 2001-01-01\nb: !!set {c}', { a: '2001-01-01', b: { c: null } }],
+    [`${'k'.repeat(2000)}: 1`, { ['k'.repeat(2000)]: 1 }],
     ['# nothing\n', undefined],
     ['', undefined],
   ];
@@ -51,6 +62,8 @@ await t.test('what cannot be read is refused with the line, and keys that are se
     ['a: b: c', /^yaml: line 1: /u],
     ['a: 1\n\tb: 2', /^yaml: line 2: /u],
     ['a: "\u0001"', /^yaml: line 1: control characters are not allowed$/u],
+    ['# note\n\n  \na:\n  # note\n\n  b: *c', /^yaml: line 7: /u],
+    ['a: 1\n... b', /^yaml: line 2: /u],
     ['a: 1\n---\nb: 2', /more than one document/u],
   ];
   for (const [text, message] of table) t.throws(() => decodeYaml(text), { name: 'YamlError', message }, text);
@@ -90,6 +103,8 @@ await t.test('time and memory follow the input: what is past a limit is refused 
       Array.from({ length: 1100 }, (_, i) => `${' '.repeat(i)}a:`).join('\n'),
       /exceeded max depth of 1000/u,
     ],
+    ['an error in each byte', `[${','.repeat(100_000)}]`, /Unexpected ,/u],
+    ['closing brackets', ']'.repeat(3_000_000), /^yaml: line 1: /u],
     ['depth that aliases make', chain, /exceeded max depth of 1000|excessive aliasing/u],
   ];
   for (const [what, input, message] of table) {
@@ -100,6 +115,33 @@ await t.test('time and memory follow the input: what is past a limit is refused 
   }
   const deep = `${'['.repeat(1000)}${']'.repeat(1000)}`;
   t.ok(Array.isArray(decodeYaml(deep).value), 'as deep as may be');
+  t.end();
+});
+
+await t.test('values as deep as allowed are read and written, with anchors at any depth', (t) => {
+  const nest = (depth: number, inner: unknown): unknown =>
+    Array.from({ length: depth }).reduce((value, _, i) => (i % 3 === 0 ? [1, value] : { a: value, b: 1 }), inner);
+  const json = JSON.stringify(nest(DEPTH_MAX, 'no'));
+  t.equal(JSON.stringify(decodeYaml(json).value), json);
+  t.equal(JSON.stringify(decodeYaml(encodeYaml(JSON.parse(json))).value), json);
+  const block = Array.from({ length: DEPTH_MAX }, (_, i) => `${' '.repeat(i)}a:`).join('\n');
+  const decoded = decodeYaml(`b: &b 1\n${block} &c 2\n${' '.repeat(DEPTH_MAX - 1)}b: *b\nc: *c`);
+  t.equal(JSON.stringify(decoded.value), `{"b":1,${'"a":{'.repeat(999)}"a":2,"b":1${'}'.repeat(999)},"c":2}`);
+  t.throws(() => decodeYaml(`[${json}]`), { message: /exceeded max depth/u });
+  t.throws(() => decodeYaml(`${'['.repeat(150)}\n,,${']'.repeat(150)}`), { message: /^yaml: line 2: /u });
+  t.end();
+});
+
+await t.test('text that YAML could misread is written so that it reads back', (t) => {
+  const piece = fc.constantFrom(...'a \n\t#:-"\'\\\r\u007f\u0085\u2028\ufeff%='.split(''), '---', '<<', '1_0', 'no');
+  const text = fc.array(piece, { maxLength: 5 }).map((pieces) => pieces.join(''));
+  fc.assert(
+    fc.property(text, (each) =>
+      [each, { [each]: [each] }].every((value) => isDeepStrictEqual(decodeYaml(encodeYaml(value)).value, value)),
+    ),
+    { seed: 1, numRuns: 1000 },
+  );
+  t.equal(encodeYaml(['2001-01-01', '12:30', '\u2028', 1e21]), `- '2001-01-01'\n- '12:30'\n- "\\u2028"\n- 1.e+21\n`);
   t.end();
 });
 

@@ -5,7 +5,6 @@ import { isIP } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { formatMicroTime } from '@naru/api';
 import type { Clock } from '@naru/component';
-import { decodeYaml } from '@naru/component/configuration';
 import type { UserInfo } from '../authentication/authenticator.ts';
 import type { RequestInfo } from '../request/request-info.ts';
 import type { AuditLog } from './audit-log.ts';
@@ -27,7 +26,7 @@ export interface AuditEntry {
   /** Tells for whom the request is taken. */
   impersonates(user: UserInfo): void;
   /**
-   * Tells that the request is about objects of this server, with the body once it is read: they belong to the log. What
+   * Tells that the request is about objects of this server, with the body as JSON: they belong to the log. What
    * passes through to others does not: it may be anything.
    */
   concernsObject(body: Buffer | undefined): void;
@@ -182,7 +181,7 @@ function statusOf({ statusCode }: ServerResponse, body: unknown): object {
 
 function parsed(body: Buffer): unknown {
   try {
-    return body[0] === 0x7b || body[0] === 0x5b ? JSON.parse(body.toString()) : decodeYaml(body).value;
+    return JSON.parse(body.toString());
   } catch {
     // What cannot be read is not an object; the request fails for it.
     return undefined;

@@ -17,7 +17,7 @@ import {
   type FieldError,
 } from '@naru/api';
 import type { MediaType } from './negotiation/negotiation.ts';
-import { mediaTypeOf } from './negotiation/object-body.ts';
+import { mediaTypeOf, type RequestBody } from './negotiation/request-body.ts';
 import type { RequestInfo } from '../request/request-info.ts';
 import type { ReadView } from './negotiation/version-view.ts';
 import { addWarning } from './warning-header.ts';
@@ -29,7 +29,7 @@ export interface ApiRequest {
   readonly user: UserInfo;
   readonly raw: IncomingMessage;
   readonly response: ServerResponse;
-  readonly body: Buffer | undefined;
+  readonly body: RequestBody | undefined;
   readonly mediaType: MediaType;
   readonly nowMs: number;
   /** Whether the user may do something else to the same resource. @throws StatusError Forbidden. */
@@ -131,7 +131,7 @@ function fieldValidationOf(query: URLSearchParams): FieldValidation {
 }
 
 /** The body of a request that must have one. @throws StatusError BadRequest. */
-export function requiredBody(request: ApiRequest): Buffer {
+export function requiredBody(request: ApiRequest): RequestBody {
   if (request.body === undefined) throw newBadRequest('the request has no body');
   return request.body;
 }

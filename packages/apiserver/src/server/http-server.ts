@@ -24,6 +24,8 @@ import { isTooDeep } from './negotiation/json-depth.ts';
 import { streamSubresources } from './proxy/kubelet-proxy.ts';
 import type { ServerMetrics } from './metrics.ts';
 import { Negotiator, type MediaType } from './negotiation/negotiation.ts';
+import { jsonBytesOf, readRequestBody } from './negotiation/request-body.ts';
+import { YamlWorkerPool } from './negotiation/yaml-worker-pool.ts';
 import { acceptUpgrades, isStreamUpgrade, isUpgrade } from './proxy/upgrade-tunnels.ts';
 import { beginDeadline } from './filters/request-deadline.ts';
 import { requestInfoOf, splitUrl, type RequestInfo } from '../request/request-info.ts';
@@ -147,7 +149,9 @@ export function createHttpServer(options: HttpServerOptions): FastifyInstance {
           },
         }),
   } as Parameters<typeof fastify>[0]) as unknown as FastifyInstance;
-  const filters = new RequestFilters(options);
+  const yamlPool = new YamlWorkerPool(options.clock);
+  app.addHook('onClose', async () => await yamlPool[Symbol.asyncDispose]());
+  const filters = new RequestFilters(options, yamlPool);
   const refuse = (error: unknown, raw: IncomingMessage, reply: FastifyReply): void => {
     void reply.hijack();
     if (error instanceof TooManyRequests) {
@@ -233,11 +237,13 @@ function newShuttingDown(): Error {
 
 class RequestFilters {
   readonly #options: HttpServerOptions;
+  readonly #yamlPool: YamlWorkerPool;
   readonly #negotiator = new Negotiator();
   readonly #barrier = new TurnBarrier();
   readonly #passed = new WeakMap<IncomingMessage, Passed>();
 
-  constructor(options: HttpServerOptions) {
+  constructor(options: HttpServerOptions, yamlPool: YamlWorkerPool) {
+    this.#yamlPool = yamlPool;
     this.#options = options;
   }
 
@@ -345,8 +351,12 @@ class RequestFilters {
           ? this.#negotiator.choose(raw.headers.accept)
           : this.#negotiator.chooseAny(raw.headers.accept);
         encoding = mediaType.encoding;
-        const body = request.body instanceof Buffer ? request.body : undefined;
-        if (info.isResourceRequest && !connects.has(info.subresource)) audit?.concernsObject(body);
+        const concernsObject = info.isResourceRequest && !connects.has(info.subresource);
+        const body =
+          concernsObject && request.body instanceof Buffer
+            ? await readRequestBody(request.body, raw.headers['content-type'], { pool: this.#yamlPool, response })
+            : undefined;
+        if (concernsObject) audit?.concernsObject(body === undefined ? undefined : jsonBytesOf(body));
         const authorize = async (verb: string): Promise<void> => await this.#authorize({ user, ...info, verb });
         const nowMs = clock.now();
         const api = {

@@ -12,5 +12,6 @@ export {
 export { parseCsv, type CsvRecord } from './csv.ts';
 export { decodeText, EncodingError } from './decode-text.ts';
 export { Fields } from './fields.ts';
-export { DEPTH_MAX, decodeYaml, YamlError, type DecodedYaml } from './yaml-decoder.ts';
+export { decodeYaml, type DecodedYaml } from './yaml-decoder.ts';
 export { encodeYaml } from './yaml-encoder.ts';
+export { DEPTH_MAX, YamlError } from './yaml-parser.ts';

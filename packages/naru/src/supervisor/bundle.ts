@@ -40,10 +40,11 @@ const modules: { readonly in: string; readonly out: string }[] = [
   { ...sourceOf('naru', 'index.ts'), out: 'index' },
   // What a pod runs, not somebody at a terminal.
   { ...sourceOf('kubelet', join('hello', 'main.ts')), out: 'internal/hello' },
+  { ...sourceOf('apiserver', join('server', 'negotiation', 'yaml-worker.ts')), out: 'internal/yaml-worker' },
 ];
 
-/** A library that the apiserver loads with `require`, when the first body needs it. */
-const library = { in: 'protobufjs', out: 'internal/protobufjs' } as const;
+/** Libraries that are loaded with `require` at first use. */
+const libraries = ['protobufjs', 'yaml'].map((name) => ({ in: name, out: `internal/${name}` }));
 
 /** What it exports stands for the global of that name, which Node 22 lacks, in the bundles that use it. */
 const missingGlobal = join(import.meta.dirname, 'async-disposable-stack.ts');
@@ -70,7 +71,7 @@ const inputsOf = (root: string): string => join(folderOf(root), 'inputs.json');
 const outputsOf = (root: string): string[] => [
   ...programs.flatMap(({ out }) => [bundleOf(root, out), join(folderOf(root), 'internal', `${out}.cjs`)]),
   ...modules.map(({ out }) => bundleOf(root, out)),
-  join(folderOf(root), `${library.out}.cjs`),
+  ...libraries.map(({ out }) => join(folderOf(root), `${out}.cjs`)),
 ];
 
 /** CommonJS packages call it; a module has none. */
@@ -182,7 +183,7 @@ export async function makeBundles(root: string, onStart?: () => void): Promise<v
         banner: { js: banner },
         define,
       }),
-      build({ ...common, entryPoints: [library], outExtension: { '.js': '.cjs' }, format: 'cjs' }),
+      build({ ...common, entryPoints: libraries, outExtension: { '.js': '.cjs' }, format: 'cjs' }),
     ]);
     const inputs = new Set([
       'package.json',

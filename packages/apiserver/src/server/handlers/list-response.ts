@@ -2,7 +2,9 @@
 import type { ServerResponse } from 'node:http';
 import { constants, createGzip } from 'node:zlib';
 import type { Writable } from 'node:stream';
+import { setImmediate } from 'node:timers/promises';
 import { apiVersionOf, type Resource } from '@naru/api';
+import { encodeYaml } from '@naru/component/configuration';
 import type { CachedObject } from '../../cache/cached-object.ts';
 import type { TableConvertor } from '../../registry/strategy.ts';
 import type { ListResult } from './cache-reads.ts';
@@ -194,7 +196,30 @@ async function drained(output: Writable): Promise<void> {
   });
 }
 
-/** The whole body at once, for encodings other than JSON. */
-export function bufferedList(body: ListBody): Buffer {
-  return Buffer.concat([body.head, ...body.items, body.tail]);
+/** Writes the list as YAML an item at a time, and lets other requests run between items. `bodyOf` gives any list as JSON. */
+export async function writeYamlList(
+  response: ServerResponse,
+  result: ListResult,
+  bodyOf: (list: ListResult) => ListBody,
+): Promise<void> {
+  const { head, tail } = bodyOf({ ...result, objects: [] });
+  // The items are the last field, so this ends in `items: []` or `rows: []`.
+  const emptyList = encodeYaml(JSON.parse(Buffer.concat([head, tail]).toString()));
+  response.setHeader('content-type', 'application/yaml');
+  if (result.objects.length === 0) {
+    response.end(emptyList);
+    return;
+  }
+  let text = emptyList.replace(/ \[\]\n$/u, '\n');
+  for (const object of result.objects) {
+    const item = Buffer.concat([...bodyOf({ ...result, objects: [object] }).items]);
+    text += encodeYaml([JSON.parse(item.toString())]);
+    if (text.length >= WRITE_BYTES) {
+      if (!response.write(text)) await drained(response);
+      text = '';
+    }
+    await setImmediate();
+    if (response.destroyed || response.writableEnded) return;
+  }
+  response.end(text);
 }

@@ -20,13 +20,7 @@ import { withVersions } from '../../registry/kind-versions.ts';
 import type { RequestContext } from '../../request/request-context.ts';
 import { resetFieldsOf } from '../../registry/reset-fields.ts';
 import { requiredBody, type ApiRequest } from '../api-request.ts';
-import {
-  mediaTypeOf,
-  parseConfiguration,
-  parseJson,
-  unsupportedMediaType,
-  type ObjectBody,
-} from '../negotiation/object-body.ts';
+import { parseConfiguration, parseJson, unsupportedMediaType, type ObjectBody } from '../negotiation/object-body.ts';
 import { checkObject, type BodyKind, warningsOf } from '../../registry/object-decoder.ts';
 import { scaleKind } from './scale.ts';
 import type { StoredResource } from './served-resource.ts';
@@ -40,16 +34,15 @@ export function newPatch(
   kind: BodyKind,
   context: RequestContext,
 ): (old: UnstructuredObject) => UnstructuredObject {
-  const type = mediaTypeOf(request.raw.headers['content-type']);
-  const body = requiredBody(request);
+  const { bytes, mediaType } = requiredBody(request);
   const parse = (): unknown => {
     try {
-      return parseJson(body);
+      return parseJson(bytes);
     } catch (error) {
       throw newBadRequest(`error decoding patch: ${(error as Error).message}`);
     }
   };
-  const apply = applierOf(type, kind);
+  const apply = applierOf(mediaType, kind);
   parse();
   return (old) => checkObject(apply(old, parse()), kind, context);
 }

@@ -15,7 +15,6 @@ import {
   type UnstructuredObject,
 } from '@naru/api';
 import type { Clock } from '@naru/component';
-import { encodeYaml } from '@naru/component/configuration';
 import type { FrameEncoder } from '../../cache/cache-event.ts';
 import { answersWithObject, deleteObject, validateDeleteOptions } from '../../registry/deletion.ts';
 import { checkUid, type GenericRegistry, type UpdatedObject } from '../../registry/generic-registry.ts';
@@ -33,7 +32,8 @@ import {
   tableListBody,
   viewListBody,
   writeList,
-  bufferedList,
+  writeYamlList,
+  type ListBody,
 } from './list-response.ts';
 import { decodeObjectBody, parseBody, protobufType } from '../negotiation/object-body.ts';
 import { protobufEncoder, protobufListBody } from '../negotiation/protobuf-response.ts';
@@ -124,7 +124,7 @@ export class ResourceHandler {
   async #createVirtual(request: ApiRequest, served: ServedResource): Promise<ApiResponse> {
     const context = requestContextOf(request);
     const body = requiredBody(request);
-    const object = decodeObjectBody(body, request.raw.headers['content-type'], served.resource, context);
+    const object = decodeObjectBody(body, served.resource, context);
     const { user, namespace, dryRun } = context;
     if (served.virtual?.create === undefined) throw verbNotAllowed();
     if (isTableOnly(request.mediaType)) throw newNotAcceptable();
@@ -168,22 +168,18 @@ export class ResourceHandler {
       await writeList(response, body, { gzip, contentType: protobufType });
       return;
     }
-    const body =
-      mediaType.as === 'table'
-        ? tableListBody(registry.registration.table, result, {
-            includeObject: includeObjectOf(query),
-            nowMs: request.nowMs,
-            read: readView,
-          })
-        : mediaType.as === 'metadata'
-          ? metadataListBody(result)
-          : view === undefined
-            ? objectListBody(resource, result)
-            : viewListBody(view, result);
-    if (mediaType.encoding === 'yaml') {
-      response.setHeader('content-type', 'application/yaml');
-      response.end(encodeYaml(JSON.parse(bufferedList(body).toString())));
-    } else await writeList(response, body, { gzip, contentType: 'application/json' });
+    const bodyOf = (list: ListResult): ListBody => {
+      if (mediaType.as === 'table')
+        return tableListBody(registry.registration.table, list, {
+          includeObject: includeObjectOf(query),
+          nowMs: request.nowMs,
+          read: readView,
+        });
+      if (mediaType.as === 'metadata') return metadataListBody(list);
+      return view === undefined ? objectListBody(resource, list) : viewListBody(view, list);
+    };
+    if (mediaType.encoding === 'yaml') await writeYamlList(response, result, bodyOf);
+    else await writeList(response, bodyOf(result), { gzip, contentType: 'application/json' });
   }
 
   async #watch(request: ApiRequest, served: StoredResource): Promise<ApiResponse> {
@@ -226,18 +222,18 @@ export class ResourceHandler {
     if (served.terminating === true) throw newTerminating(resource, 'create');
     const context = requestContextOf(request);
     const body = requiredBody(request);
-    const object = decodeObjectBody(body, request.raw.headers['content-type'], resource, context);
+    const object = decodeObjectBody(body, resource, context);
     const { bytes } = await registry.create(view?.toStored(object) ?? object, context);
     return { type: 'object', code: 201, bytes, registry, view };
   }
 
   async #update(request: ApiRequest, served: StoredResource): Promise<ApiResponse> {
-    const { info, raw } = request;
+    const { info } = request;
     const { registry, view, resource } = served;
     const context = inScope(requestContextOf(request), resource);
     const body = requiredBody(request);
     const decode = (): UnstructuredObject => {
-      const object = decodeObjectBody(body, raw.headers['content-type'], resource, context);
+      const object = decodeObjectBody(body, resource, context);
       return view?.toStored(object) ?? object;
     };
     const object = decode();
@@ -367,10 +363,10 @@ function newTerminating({ group, resource }: Resource, action: string): Error {
 
 /** Options of a DELETE: its body's, or else the query's. @throws StatusError. */
 function deleteOptionsOf(request: ApiRequest): DeleteOptions {
-  const { body, query, raw } = request;
+  const { body, query } = request;
   let options: DeleteOptions = {};
-  if (body !== undefined && body.length > 0) {
-    options = parseBody(body, raw.headers['content-type'], 'DeleteOptions').value;
+  if (body !== undefined && body.bytes.length > 0) {
+    options = parseBody(body, 'DeleteOptions').value;
   } else {
     const grace = integerParameter(query, 'gracePeriodSeconds');
     const orphan = booleanParameter(query, 'orphanDependents');

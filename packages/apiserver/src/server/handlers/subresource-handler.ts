@@ -100,7 +100,7 @@ export class SubresourceHandler {
   }
 
   async #createVirtual(request: ApiRequest, served: ServedResource, registry: GenericRegistry): Promise<ApiResponse> {
-    const { info, raw } = request;
+    const { info } = request;
     const virtual = served.virtualSubresources.get(info.subresource);
     const definition = served.resource.subresources.find((each) => each.name === info.subresource);
     if (virtual === undefined || definition === undefined) throw noSuchResource();
@@ -111,7 +111,7 @@ export class SubresourceHandler {
       kind: definition.kind ?? served.resource.kind,
     };
     const model = modelOf(kind.kind);
-    const object = decodeObjectBody(requiredBody(request), raw.headers['content-type'], { ...kind, model }, context);
+    const object = decodeObjectBody(requiredBody(request), { ...kind, model }, context);
     await this.#reads.waitFor(undefined);
     const parent = registry.cache.parsed(registry.get(context.namespace, info.name));
     await this.#admit(request, registry, object, context);
@@ -149,7 +149,7 @@ export class SubresourceHandler {
 
   /** Subresources that show the object and change a part of it. */
   async #part(request: ApiRequest, served: StoredResource, part: string): Promise<ApiResponse> {
-    const { info, raw } = request;
+    const { info } = request;
     const { registry, resource, view } = served;
     if (info.verb === 'get') {
       const bytes = await this.#readVersion(request, served);
@@ -162,7 +162,7 @@ export class SubresourceHandler {
     else {
       const body = requiredBody(request);
       change = (old) => {
-        const object = decodeObjectBody(body, raw.headers['content-type'], resource, context);
+        const object = decodeObjectBody(body, resource, context);
         checkUid(registry, old, object.metadata.uid);
         return object;
       };
@@ -177,7 +177,7 @@ export class SubresourceHandler {
   }
 
   async #scale(request: ApiRequest, served: StoredResource): Promise<ApiResponse> {
-    const { info, raw } = request;
+    const { info } = request;
     const { registry, view, resource } = served;
     const { scaleOf, withScale } = served.scale ?? builtInScale;
     const read = (object: UnstructuredObject): UnstructuredObject => view?.fromStored(object) ?? object;
@@ -194,10 +194,7 @@ export class SubresourceHandler {
       info.name,
       '',
       (old) => {
-        const scale =
-          patch === undefined
-            ? decodeObjectBody(body, raw.headers['content-type'], scaleKind, context)
-            : patch(scaleOf(read(old)));
+        const scale = patch === undefined ? decodeObjectBody(body, scaleKind, context) : patch(scaleOf(read(old)));
         const scaled = withScale(cloneJson(read(old)), scale);
         return view?.toStored(scaled) ?? scaled;
       },
@@ -229,28 +226,25 @@ export class SubresourceHandler {
   async #bind(request: ApiRequest, registry: GenericRegistry): Promise<ApiResponse> {
     const kind = { group: '', version: 'v1', kind: 'Binding', model: 'V1Binding' };
     const context = requestContextOf(request);
-    const binding = decodeObjectBody(requiredBody(request), request.raw.headers['content-type'], kind, context);
+    const binding = decodeObjectBody(requiredBody(request), kind, context);
     await bindPod(registry, request.info.name, binding, context);
     return { type: 'value', code: 201, value: created };
   }
 
   async #finalize(request: ApiRequest, registry: GenericRegistry): Promise<ApiResponse> {
-    const { info, raw } = request;
+    const { info } = request;
     const context = inScope(requestContextOf(request), registry.resource);
     const body = requiredBody(request);
-    const object = checkName(
-      decodeObjectBody(body, raw.headers['content-type'], registry.resource, context),
-      info.name,
-    );
+    const object = checkName(decodeObjectBody(body, registry.resource, context), info.name);
     const { bytes } = await finalizeNamespace(registry, info.name, object, context);
     return { type: 'object', code: 200, bytes, registry };
   }
 
   async #evict(request: ApiRequest, registry: GenericRegistry): Promise<ApiResponse> {
-    const { info, raw } = request;
+    const { info } = request;
     const context = requestContextOf(request);
     const kind = { group: 'policy', version: 'v1', kind: 'Eviction', model: 'V1Eviction' };
-    const { value, strictErrors } = parseBody(requiredBody(request), raw.headers['content-type'], kind.kind);
+    const { value, strictErrors } = parseBody(requiredBody(request), kind.kind);
     // The same in both versions, and the older one is what older clients send.
     if (value['apiVersion'] === 'policy/v1beta1') value['apiVersion'] = 'policy/v1';
     const eviction = checkObject(value, kind, context, strictErrors());

@@ -1,18 +1,13 @@
 /** Request bodies as objects. */
 import { duplicateFields, newBadRequest, newStatusError, StatusError, type UnstructuredObject } from '@naru/api';
-import { decodeYaml } from '@naru/component/configuration';
 import { protobufCodec } from '../../protobuf/protobuf-codec.ts';
 import { type BodyKind, checkObject, type DecodeOptions, YAML_ERRORS } from '../../registry/object-decoder.ts';
+import type { RequestBody } from './request-body.ts';
+import type { YamlConversion } from './yaml-conversion.ts';
 
 const jsonTypes: ReadonlySet<string> = new Set(['application/json', '*/*', '']);
-const yamlTypes: ReadonlySet<string> = new Set(['application/yaml', 'application/x-yaml', 'text/yaml']);
 
 export const protobufType = 'application/vnd.kubernetes.protobuf';
-
-/** `application/json; charset=utf-8` without its parameters. */
-export function mediaTypeOf(contentType: string | undefined): string {
-  return (contentType ?? '').split(';', 1)[0]?.trim().toLowerCase() ?? '';
-}
 
 export function unsupportedMediaType(accepted: readonly string[]): Error {
   return newStatusError(
@@ -31,13 +26,8 @@ export interface ObjectBody {
 const noErrors = (): readonly string[] => [];
 
 /** The object of this kind in a body. @throws StatusError BadRequest or UnsupportedMediaType. */
-export function decodeObjectBody(
-  body: Buffer,
-  contentType: string | undefined,
-  kind: BodyKind,
-  options: DecodeOptions,
-): UnstructuredObject {
-  const { value, strictErrors } = parseBody(body, contentType, kind.kind);
+export function decodeObjectBody(body: RequestBody, kind: BodyKind, options: DecodeOptions): UnstructuredObject {
+  const { value, strictErrors } = parseBody(body, kind.kind);
   return checkObject(value, kind, options, options.fieldValidation === 'Ignore' ? [] : strictErrors());
 }
 
@@ -45,11 +35,10 @@ export function decodeObjectBody(
  * The value in a JSON, YAML or protobuf body, expected to be an object of `kind`.
  * @throws StatusError BadRequest or UnsupportedMediaType.
  */
-export function parseBody(body: Buffer, contentType: string | undefined, kind: string): ObjectBody {
-  const type = mediaTypeOf(contentType);
+export function parseBody({ bytes: body, mediaType: type, yaml }: RequestBody, kind: string): ObjectBody {
   const { value, strictErrors } = naming(kind, body, () => {
+    if (yaml !== undefined) return parseConverted(yaml);
     if (jsonTypes.has(type)) return { value: parseJsonObject(body), strictErrors: () => duplicatesOf(body) };
-    if (yamlTypes.has(type)) return parseYaml(body);
     if (type === protobufType) return { value: protobufCodec.decode(body), strictErrors: noErrors };
     throw unsupportedMediaType(['application/json', 'application/yaml', protobufType]);
   });
@@ -62,18 +51,10 @@ export function parseBody(body: Buffer, contentType: string | undefined, kind: s
   return { value: value as Record<string, unknown>, strictErrors };
 }
 
-/** A configuration to apply: YAML, but kubectl and helm send the part of it that is JSON, which is read faster. */
-export function parseConfiguration(body: Buffer, kind: string): ObjectBody {
-  if (body[0] === OPEN_BRACE)
-    try {
-      return parseBody(body, 'application/json', kind);
-    } catch {
-      // `{a: b}` is YAML all the same.
-    }
-  return parseBody(body, 'application/yaml', kind);
+/** A configuration to apply: YAML, or the JSON that kubectl and helm send. */
+export function parseConfiguration(body: RequestBody, kind: string): ObjectBody {
+  return parseBody({ ...body, mediaType: 'application/json' }, kind);
 }
-
-const OPEN_BRACE = 0x7b;
 
 function naming<T>(kind: string, body: Buffer, parse: () => T): T {
   try {
@@ -122,14 +103,11 @@ function goJsonError(error: unknown): string {
   );
 }
 
-function parseYaml(body: Buffer): { readonly value: unknown; strictErrors(): readonly string[] } {
-  try {
-    const { value, duplicates } = decodeYaml(body);
-    const strict = duplicates.length === 0 ? [] : [[YAML_ERRORS, ...duplicates].join('\n  ')];
-    return { value: value ?? null, strictErrors: () => strict };
-  } catch (error) {
-    throw new Error(`error converting YAML to JSON: ${(error as Error).message}`, { cause: error });
-  }
+function parseConverted(yaml: YamlConversion): { readonly value: unknown; strictErrors(): readonly string[] } {
+  if ('error' in yaml) throw new Error(`error converting YAML to JSON: ${yaml.error}`);
+  const { json, duplicates } = yaml;
+  const strict = duplicates.length === 0 ? [] : [[YAML_ERRORS, ...duplicates].join('\n  ')];
+  return { value: JSON.parse(json), strictErrors: () => strict };
 }
 
 function goTypeOf(value: unknown): string {

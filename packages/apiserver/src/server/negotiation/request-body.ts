@@ -1,0 +1,68 @@
+/** A request's body as handlers get it: YAML has been converted to JSON, so that they can decode it synchronously, and again on a retry. */
+import { isUtf8 } from 'node:buffer';
+import type { ServerResponse } from 'node:http';
+import { duplicateFields, patchTypes } from '@naru/api';
+import { convertYaml, type YamlConversion } from './yaml-conversion.ts';
+import type { YamlWorkerPool } from './yaml-worker-pool.ts';
+
+/** Larger YAML bodies are parsed in a worker thread. One of this size occupies the event loop for about 7 ms. */
+export const INLINE_YAML_BYTES_MAX = 8 * 1024;
+const OPEN_BRACE = 0x7b;
+
+const yamlTypes: ReadonlySet<string> = new Set(['application/yaml', 'application/x-yaml', 'text/yaml']);
+
+export interface RequestBody {
+  readonly bytes: Buffer;
+  /** The Content-Type without its parameters. */
+  readonly mediaType: string;
+  /** Set when the body is to be read as YAML. */
+  readonly yaml?: YamlConversion;
+}
+
+/** `application/json; charset=utf-8` without its parameters. */
+export function mediaTypeOf(contentType: string | undefined): string {
+  return (contentType ?? '').split(';', 1)[0]?.trim().toLowerCase() ?? '';
+}
+
+/** Parsing ends when `response` closes. @throws StatusError, as YamlWorkerPool does. */
+export async function readRequestBody(
+  bytes: Buffer,
+  contentType: string | undefined,
+  {
+    pool,
+    response,
+  }: { readonly pool: Pick<YamlWorkerPool, 'convert'>; readonly response: Pick<ServerResponse, 'once' | 'closed'> },
+): Promise<RequestBody> {
+  const mediaType = mediaTypeOf(contentType);
+  const body = { bytes, mediaType };
+  const isApply = mediaType === patchTypes.apply;
+  if (!isApply && !yamlTypes.has(mediaType)) return body;
+  const json = jsonObjectIn(bytes);
+  if (json !== undefined && isApply) return body;
+  // Duplicate keys of a YAML body are reported with their lines, which only the YAML parser knows.
+  if (json !== undefined && isUtf8(bytes) && duplicateFields(json).length === 0)
+    return { ...body, yaml: { json, duplicates: [] } };
+  if (bytes.length <= INLINE_YAML_BYTES_MAX) return { ...body, yaml: convertYaml(bytes) };
+  const closed = new AbortController();
+  if (response.closed) closed.abort();
+  response.once('close', () => closed.abort());
+  return { ...body, yaml: await pool.convert(bytes, { signal: closed.signal }) };
+}
+
+/** The body as JSON, for the audit log; undefined for YAML that cannot be read. */
+export function jsonBytesOf({ bytes, yaml }: RequestBody): Buffer | undefined {
+  if (yaml === undefined) return bytes;
+  return 'json' in yaml ? Buffer.from(yaml.json) : undefined;
+}
+
+function jsonObjectIn(bytes: Buffer): string | undefined {
+  if (bytes[0] !== OPEN_BRACE) return undefined;
+  const text = bytes.toString();
+  try {
+    JSON.parse(text);
+    return text;
+  } catch {
+    // `{a: b}` is YAML all the same.
+    return undefined;
+  }
+}
