@@ -71,11 +71,6 @@ export async function ensureEtcd(): Promise<string> {
   return (await onPath('etcd')) ?? (await installDebian('etcd', 'etcd-server'));
 }
 
-/** etcd's command line. */
-export async function ensureEtcdctl(): Promise<string> {
-  return (await onPath('etcdctl')) ?? (await installDebian('etcdctl', 'etcd-client'));
-}
-
 /** wrk, the HTTP load generator of the benchmarks. */
 export async function ensureWrk(): Promise<string> {
   return (await onPath('wrk')) ?? (await installDebian('wrk', 'wrk'));
@@ -371,11 +366,21 @@ async function unzip(archive: string, wanted: Readonly<Record<string, string>>):
   });
 }
 
-/** Makes all programs that `npm test` needs available. @returns the PATH on which they are found */
+/** Makes kubectl available, the one program that ordinary tests need. Installs no system package. @returns the PATH that has it */
 export async function ensurePrograms(): Promise<string> {
-  await ensureEtcd();
-  await ensureEtcdctl();
   await ensureKubectl();
-  await ensureNft();
   return `${process.env['PATH'] ?? ''}${delimiter}${cache}`;
+}
+
+/** Installs what many system tests need. A program that cannot be installed is reported; the tests that need it then fail or skip. */
+export async function ensureSystemPrograms(): Promise<void> {
+  for (const [program, debian] of [
+    ['etcd', 'etcd-server'],
+    ['etcdctl', 'etcd-client'],
+    ['nft', 'nftables'],
+    ['ip', 'iproute2'],
+    ['curl', 'curl'],
+  ] as const)
+    if ((await onPath(program)) === undefined)
+      await installDebian(program, debian).catch((error: Error) => process.stderr.write(`${error.message}\n`));
 }

@@ -1,4 +1,4 @@
-// Which test files there are, in which suite, and in which order they are begun.
+// Which test files there are, in which suite, and in which order they start.
 import { globSync } from 'node:fs';
 import { join } from 'node:path';
 
@@ -9,14 +9,30 @@ function filesOf(...patterns: readonly string[]): readonly string[] {
   return [...new Set(patterns.flatMap((each) => globSync(`${each}.test.ts`, { cwd: root }).toSorted()))];
 }
 
-/** They run images or rules in the kernel, install the package, or are Kubernetes' conformance tests. The longest come first. */
-export const systemTests = filesOf(
+/** System tests that build images, run containers, change kernel rules or install the package. The longest come first. */
+export const machineTests = filesOf(
   'test/e2e/compose*',
   'test/e2e/stateful-apps',
   'test/interop/conformance*',
-  'test/e2e/{autoscaling,containers*,egress,join,kernel-proxy*,landing,package,runtime-contract,topology,tour}',
+  'test/e2e/{autoscaling,containers*,egress,image,join,kernel-proxy*,landing,package,runtime-contract,topology,tour}',
   'test/interop/{kube-proxy,upstream-kubelet}',
 );
+
+/** `npm test -- --system`: whatever needs root, or a program that is neither Node, git nor from the npm registry. */
+export const systemTests = [
+  ...machineTests,
+  ...filesOf(
+    // Root, for network namespaces and mounts.
+    'test/robustness/{naru-up,networks-and-disks}',
+    // Kubernetes' own programs, etcd and etcdctl.
+    'test/interop/{*-differential,upstream,kube-apiserver,etcd-store}',
+    'packages/kv-raft/test/cluster/{etcdctl*,reconfiguration}',
+    'packages/kv-raft/test/server/{*differential,grpc-tls}',
+    'packages/apiserver/test/configuration-files',
+    // curl.
+    'test/e2e/start',
+  ),
+];
 
 /** They hold naru to a time, so no other test runs beside them. */
 export const timedTests = filesOf('test/e2e/failover');
@@ -29,3 +45,11 @@ export const ordinaryTests = filesOf(
   'packages/kubelet/test/*',
   '{packages/*,scripts}/test/**/*',
 ).filter((each) => !systemTests.includes(each) && !timedTests.includes(each));
+
+/**
+ * Whether an ordinary test may run beside the machine tests. Clusters may not, since they share NodePorts and default ports with them; nor
+ * may the store's tests of real disks, since an image build can stall an fsync for seconds.
+ */
+export function isLight(file: string): boolean {
+  return !/^test\/|^packages\/(?:naru\/|kv-raft\/test\/(?!simulation|raft|mvcc))/u.test(file);
+}

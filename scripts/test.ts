@@ -1,16 +1,16 @@
-// `npm test`: the checks and the tests; with `--system` those of containers and conformance instead, with `--all` both, with files only
-// those. Ends with the reason for each skip and one line `N passed, N failed, N skipped`; exits 0 only if nothing failed and something
+// `npm test`: the checks and the ordinary tests; with `--system` the system tests instead (test-suites.ts), with `--all` both, with files
+// only those. Ends with the reason for each skip and one line `N passed, N failed, N skipped`; exits 0 only if nothing failed and something
 // passed. Where the variable CI is set, a skip fails unless its reason is in machine-limits.ts.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { availableParallelism } from 'node:os';
-import { join } from 'node:path';
+import { join, relative, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { makeBundles } from '../packages/naru/src/supervisor/bundle.ts';
 import { isMachineLimit } from './machine-limits.ts';
-import { ensurePrograms } from './programs.ts';
+import { ensurePrograms, ensureSystemPrograms } from './programs.ts';
 import { readTap, type Skip } from './tap-report.ts';
-import { ordinaryTests, systemTests, timedTests } from './test-suites.ts';
+import { isLight, machineTests, ordinaryTests, systemTests, timedTests } from './test-suites.ts';
 
 const root = join(import.meta.dirname, '..');
 /** Tests of clusters wait for half of their time. */
@@ -75,34 +75,53 @@ async function test(file: string): Promise<void> {
   process.stdout.write(`FAILED ${file} ${time}\n${lines.map((line) => `    ${line}\n`).join('')}`);
 }
 
-async function testAll(files: readonly string[], jobs = JOBS): Promise<void> {
-  const waiting = files.values();
+/** Takes files from the front of the queue and runs `jobs` at a time, until it is empty or the signal is aborted. */
+async function drain(queue: string[], jobs: number, signal?: AbortSignal): Promise<void> {
+  const next = (): string | undefined => (signal?.aborted === true ? undefined : queue.shift());
   const work = async (): Promise<void> => {
-    for (const file of waiting) await test(file);
+    for (let file = next(); file !== undefined; file = next()) await test(file);
   };
   await Promise.all(Array.from({ length: jobs }, work));
+}
+
+/** Runs the files of whole suites. */
+async function testSuites(files: readonly string[]): Promise<void> {
+  const among = (suite: readonly string[]): string[] => files.filter((each) => suite.includes(each));
+  await drain(among(timedTests), 1);
+  const light = among(ordinaryTests).filter(isLight);
+  const machine = among(machineTests);
+  const others = files.filter((each) => ![timedTests, light, machine].some((group) => group.includes(each)));
+  if (machine.length > 0) {
+    // Building images and starting containers takes CPU, so few run at once; light tests use what their waits leave idle.
+    const done = new AbortController();
+    await Promise.all([drain(machine, JOBS / 2).then(() => done.abort()), drain(light, 1, done.signal)]);
+  }
+  await drain([...others, ...light], JOBS);
 }
 
 const { values, positionals: files } = parseArgs({
   options: { system: { type: 'boolean', default: false }, all: { type: 'boolean', default: false } },
   allowPositionals: true,
 });
+const suites = [
+  ...(values.system || values.all ? systemTests : []),
+  ...(values.system && !values.all ? [] : [...timedTests, ...ordinaryTests]),
+];
+const selected = files.length > 0 ? files.map((each) => relative(root, resolve(root, each))) : suites;
 process.env['PATH'] = await ensurePrograms();
+if (selected.some((each) => systemTests.includes(each))) await ensureSystemPrograms();
 // Hundreds of processes load the same sources.
 process.env['NODE_COMPILE_CACHE'] ??= join(root, '.cache', 'compile');
 // kubectl runs thousands of times, and by default spends a good part of its short life collecting garbage.
 process.env['GOGC'] ??= '400';
 process.env['GOMEMLIMIT'] ??= '2GiB';
-if (files.length > 0) await testAll(files);
+// Once, and not by each of the first clusters. Tests start components from them, too: see componentMain in the testkit.
+await makeBundles(root);
+process.env['NARU_TEST_BUNDLES'] = join(root, 'dist');
+if (files.length > 0) await drain(files, JOBS);
 else {
-  // Once, and not by each of the first clusters.
-  await makeBundles(root);
-  if (!values.system) {
-    await testAll(timedTests, 1);
-    await Promise.all([check(), testAll(ordinaryTests)]);
-  }
-  // Making images and starting containers is work, not waiting.
-  if (values.system || values.all) await testAll(systemTests, JOBS / 2);
+  if (!values.system || values.all) await check();
+  await testSuites(suites);
 }
 for (const line of skips) process.stdout.write(`skipped: ${line}\n`);
 for (const line of failures) process.stdout.write(`${line.slice(0, REASON_LENGTH_MAX)}\n`);

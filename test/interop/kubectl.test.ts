@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import t from 'tap';
-import { ProcessCluster, type Result } from '@naru/testkit';
+import { newSigningRequest, ProcessCluster, type Result } from '@naru/testkit';
 import { request } from 'undici';
 
 const root = join(import.meta.dirname, '..', '..');
@@ -244,23 +244,14 @@ await t.test('edit: what the editor leaves is applied', async (t) => {
 });
 
 await t.test('certificates: a request is approved and signed, another is denied', async (t) => {
-  const { stdout: key } = await run('openssl', [
-    'req',
-    '-new',
-    '-newkey',
-    'rsa:2048',
-    '-nodes',
-    '-keyout',
-    join(folder, 'k'),
-    '-subj',
-    '/CN=jane/O=devs',
-  ]);
+  const jane = await newSigningRequest([{ CN: ['jane'] }, { O: ['devs'] }]);
+  await writeFile(join(folder, 'k'), jane.key);
   const csr = (name: string): object => ({
     apiVersion: 'certificates.k8s.io/v1',
     kind: 'CertificateSigningRequest',
     metadata: { name },
     spec: {
-      request: Buffer.from(key).toString('base64'),
+      request: jane.request,
       signerName: 'kubernetes.io/kube-apiserver-client',
       usages: ['client auth'],
     },

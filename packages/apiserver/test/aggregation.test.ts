@@ -1,8 +1,7 @@
 /** APIServices: what extension API servers serve, through this server. */
-import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { mkdtemp, rm } from 'node:fs/promises';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { createServer } from 'node:https';
 import { connect, type AddressInfo } from 'node:net';
@@ -11,7 +10,7 @@ import { join } from 'node:path';
 import type { TLSSocket } from 'node:tls';
 import t from 'tap';
 import { DynamicTls } from '@naru/component';
-import { eventually, runProgram } from '@naru/testkit';
+import { eventually, runProgram, selfSignedCertificate } from '@naru/testkit';
 import { ApiFixture, startStore, type Answer } from './api-fixture.ts';
 import { startProxy } from './kubectl-proxy.ts';
 
@@ -19,23 +18,8 @@ const registration = '/apis/apiregistration.k8s.io/v1/apiservices';
 const group = 'zoo.example.com';
 const animals = `/apis/${group}/v1/namespaces/default/animals`;
 
-const folder = await mkdtemp(join(tmpdir(), 'naru-aggregation-'));
-t.teardown(async () => await rm(folder, { recursive: true, force: true }));
-
-async function certificate(name: string, subject: string, names = ''): Promise<{ cert: string; key: string }> {
-  const [key, cert] = [join(folder, `${name}.key`), join(folder, `${name}.pem`)];
-  const extension = names === '' ? [] : ['-addext', `subjectAltName=${names}`];
-  execFileSync(
-    'openssl',
-    // oxfmt-ignore
-    ['req', '-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes', '-days', '2', '-subj', subject,
-     ...extension, '-keyout', key, '-out', cert],
-    { stdio: 'ignore' },
-  );
-  return { cert: await readFile(cert, 'utf8'), key: await readFile(key, 'utf8') };
-}
-const serving = await certificate('serving', '/CN=zoo', 'DNS:zoo.default.svc');
-const proxyClient = await certificate('proxy', '/CN=front-proxy');
+const serving = await selfSignedCertificate('zoo', ['zoo.default.svc']);
+const proxyClient = await selfSignedCertificate('front-proxy');
 
 /** An extension server with one resource, as sample-apiserver's, that lists, gets, creates and watches. */
 interface Animal {
@@ -188,7 +172,7 @@ t.teardown(() => {
 });
 const { port } = zoo.address() as AddressInfo;
 
-await using store = await startStore('etcd');
+await using store = await startStore();
 await using api = await ApiFixture.start(store, {
   aggregator: { certificate: new DynamicTls(proxyClient), endpointRouting: true },
   requestHeader: {

@@ -17,7 +17,7 @@ const file = join(import.meta.dirname, '..', '..', '..', 'docs', 'api-coverage.m
 const [begin, end] = ['<!-- resources: begin -->\n', '<!-- resources: end -->\n'] as const;
 const stored = ['create', 'delete', 'deletecollection', 'get', 'list', 'patch', 'update', 'watch'];
 
-await using store = await startStore('etcd');
+await using store = await startStore();
 await using api = await ApiFixture.start(store);
 
 async function servedRows(): Promise<string[]> {

@@ -1,71 +1,11 @@
 /** An API server in this process on a store of its own, and a plain client for it. */
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { createServer, type AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { parseFlags, silentLogger, systemClock } from '@naru/component';
-import { eventually, startRealEtcd } from '@naru/testkit';
+import type { Store } from '@naru/testkit';
 import { readConfig, type ApiserverConfig } from '../src/config.ts';
 import { apiserverFlags } from '../src/flags.ts';
 import { ApiServer } from '../src/server.ts';
 
-export type StoreKind = 'etcd' | 'kv-raft';
-
-export interface Store extends AsyncDisposable {
-  readonly clientUrl: string;
-}
-
-async function freePort(): Promise<number> {
-  const server = createServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const { port } = server.address() as AddressInfo;
-  server.close();
-  await once(server, 'close');
-  return port;
-}
-
-async function startKvRaft(): Promise<Store> {
-  const dataDir = await mkdtemp(join(tmpdir(), 'naru-kv-'));
-  const [clientUrl, peerUrl] = [`http://127.0.0.1:${await freePort()}`, `http://127.0.0.1:${await freePort()}`];
-  const main = join(import.meta.dirname, '..', '..', 'kv-raft', 'src', 'main.ts');
-  const flags = {
-    name: 'a',
-    'data-dir': dataDir,
-    'listen-client-urls': clientUrl,
-    'advertise-client-urls': clientUrl,
-    'listen-peer-urls': peerUrl,
-    'initial-advertise-peer-urls': peerUrl,
-    'initial-cluster': `a=${peerUrl}`,
-    'log-level': 'error',
-  };
-  const child = spawn(process.execPath, [main, ...Object.entries(flags).map(([name, value]) => `--${name}=${value}`)], {
-    stdio: ['ignore', 'ignore', 'inherit'],
-  });
-  const exited = once(child, 'exit');
-  const stop = async (): Promise<void> => {
-    child.kill('SIGKILL');
-    await exited;
-    await rm(dataDir, { recursive: true, force: true });
-  };
-  await eventually(
-    async () => {
-      if (child.exitCode !== null) throw new Error(`kv-raft ended with ${child.exitCode}`);
-      const answer = await fetch(`${clientUrl}/v3/kv/range`, { method: 'POST', body: '{"key":"AA=="}' });
-      if (!answer.ok) throw new Error(`kv-raft answers ${answer.status}`);
-    },
-    { deadlineMs: 60_000 },
-  ).catch(async (error: unknown) => {
-    await stop();
-    throw error;
-  });
-  return { clientUrl, [Symbol.asyncDispose]: stop };
-}
-
-export async function startStore(kind: StoreKind): Promise<Store> {
-  return kind === 'kv-raft' ? await startKvRaft() : await startRealEtcd({ ports: { from: 23_700, to: 23_799 } });
-}
+export { startStore, type Store } from '@naru/testkit';
 
 export interface Answer {
   readonly status: number;

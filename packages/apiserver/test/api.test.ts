@@ -1,7 +1,7 @@
-/** The API as its clients see it, on real etcd and on kv-raft: both must behave the same. */
+/** The API as its clients see it, on kv-raft; test/interop/etcd-store.test.ts runs the same on etcd. */
 import t, { type Test } from 'tap';
 import { eventually } from '@naru/testkit';
-import { ApiFixture, startStore, type Answer, type Body, type Event, type StoreKind } from './api-fixture.ts';
+import { ApiFixture, startStore, type Answer, type Body, type Event } from './api-fixture.ts';
 
 const configMaps = '/api/v1/namespaces/default/configmaps';
 const pods = '/api/v1/namespaces/default/pods';
@@ -391,23 +391,22 @@ const suites: Readonly<Record<string, (t: Test, api: ApiFixture) => Promise<void
   'a namespace terminates': namespaces,
 };
 
-for (const kind of ['etcd', 'kv-raft'] as const satisfies readonly StoreKind[])
-  await t.test(`on ${kind}`, async (t) => {
-    await using store = await startStore(kind);
-    await using api = await ApiFixture.start(store);
-    for (const [name, run] of Object.entries(suites))
-      await t.test(name, async (t) => {
-        await run(t, api);
-      });
-    await t.test('two servers on one store see each other’s writes at once', async (t) => {
-      await using other = await ApiFixture.start(store);
-      for (let i = 0; i < 10; i++) {
-        const [from, to] = i % 2 === 0 ? [api, other] : [other, api];
-        await from.request('POST', configMaps, { body: configMap(`s${i}`) });
-        t.equal((await to.request('GET', `${configMaps}/s${i}`)).status, 200);
-      }
-      const first = await api.request('GET', `${configMaps}?limit=4`);
-      const next = await other.request('GET', `${configMaps}?continue=${String(first.body.metadata['continue'])}`);
-      t.equal(next.body.items?.length, 6, 'any server goes on with a limited list');
+await t.test('on one store', async (t) => {
+  await using store = await startStore();
+  await using api = await ApiFixture.start(store);
+  for (const [name, run] of Object.entries(suites))
+    await t.test(name, async (t) => {
+      await run(t, api);
     });
+  await t.test('two servers on one store see each other’s writes at once', async (t) => {
+    await using other = await ApiFixture.start(store);
+    for (let i = 0; i < 10; i++) {
+      const [from, to] = i % 2 === 0 ? [api, other] : [other, api];
+      await from.request('POST', configMaps, { body: configMap(`s${i}`) });
+      t.equal((await to.request('GET', `${configMaps}/s${i}`)).status, 200);
+    }
+    const first = await api.request('GET', `${configMaps}?limit=4`);
+    const next = await other.request('GET', `${configMaps}?continue=${String(first.body.metadata['continue'])}`);
+    t.equal(next.body.items?.length, 6, 'any server goes on with a limited list');
   });
+});

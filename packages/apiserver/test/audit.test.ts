@@ -63,7 +63,7 @@ void t.test('the file is rotated, and old ones go', async (t) => {
 
 void t.test('requests are logged as the policy says; secrets never', async (t) => {
   const path = join(folder, 'audit.log');
-  await using store = await startStore('etcd');
+  await using store = await startStore();
   const log = { path, maxAgeDays: 0, maxBackups: 0, maxSizeMegabytes: 0 };
   await using api = await ApiFixture.start(store, { audit: { policy: parseAuditPolicy(policyText), log } });
   const object = (kind: string) => ({ apiVersion: 'v1', kind, metadata: { name: 'x' } });

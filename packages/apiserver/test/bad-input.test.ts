@@ -6,7 +6,7 @@ import t from 'tap';
 import { runProgram } from '@naru/testkit';
 import { ApiFixture, startStore, type RequestOptions } from './api-fixture.ts';
 
-await using store = await startStore('etcd');
+await using store = await startStore();
 await using api = await ApiFixture.start(store);
 
 const configMaps = '/api/v1/namespaces/default/configmaps';

@@ -10,7 +10,7 @@ const definitions = '/apis/apiextensions.k8s.io/v1/customresourcedefinitions';
 const registration = '/apis/admissionregistration.k8s.io/v1';
 const configMaps = '/api/v1/namespaces/default/configmaps';
 
-await using store = await startStore('etcd');
+await using store = await startStore();
 await using api = await ApiFixture.start(store);
 
 const eachPair = 'self.all(a, self.all(b, a != b || a == b))';

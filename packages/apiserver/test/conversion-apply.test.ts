@@ -25,7 +25,7 @@ interface Entry {
   readonly fieldsV1: { readonly 'f:spec'?: object };
 }
 
-await using store = await startStore('etcd');
+await using store = await startStore();
 await using hook = await ConversionHook.start();
 await using api = await ApiFixture.start(store, {
   aggregator: { endpointRouting: true },

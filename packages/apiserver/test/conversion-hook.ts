@@ -1,10 +1,7 @@
-import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { createServer, type Server } from 'node:https';
 import type { AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { selfSignedCertificate } from '@naru/testkit';
 
 export interface Gadget {
   apiVersion: string;
@@ -54,11 +51,9 @@ export class ConversionHook implements AsyncDisposable {
   readonly asked: ConversionRequest[] = [];
   readonly admitted: Admission[] = [];
   readonly cert: Buffer;
-  readonly #folder: string;
   readonly #server: Server;
 
-  private constructor(folder: string, key: Buffer, cert: Buffer) {
-    this.#folder = folder;
+  private constructor(key: Buffer, cert: Buffer) {
     this.cert = cert;
     this.#server = createServer({ key, cert }, (request, response) => {
       const chunks: Buffer[] = [];
@@ -71,16 +66,8 @@ export class ConversionHook implements AsyncDisposable {
   }
 
   static async start(): Promise<ConversionHook> {
-    const folder = await mkdtemp(join(tmpdir(), 'naru-conversion-'));
-    const [keyFile, certFile] = [join(folder, 'key.pem'), join(folder, 'cert.pem')];
-    execFileSync(
-      'openssl',
-      // oxfmt-ignore
-      ['req', '-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes', '-days', '2', '-subj', '/CN=hook',
-       '-addext', 'subjectAltName=DNS:localhost,DNS:hook.default.svc', '-keyout', keyFile, '-out', certFile],
-      { stdio: 'ignore' },
-    );
-    const hook = new ConversionHook(folder, await readFile(keyFile), await readFile(certFile));
+    const { key, cert } = await selfSignedCertificate('hook', ['localhost', 'hook.default.svc']);
+    const hook = new ConversionHook(Buffer.from(key), Buffer.from(cert));
     hook.#server.listen(0, '127.0.0.1');
     await once(hook.#server, 'listening');
     return hook;
@@ -111,6 +98,6 @@ export class ConversionHook implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     this.#server.closeAllConnections();
     this.#server.close();
-    await rm(this.#folder, { recursive: true, force: true });
+    await once(this.#server, 'close');
   }
 }

@@ -8,7 +8,7 @@ const definitions = '/apis/apiextensions.k8s.io/v1/customresourcedefinitions';
 const path = (version: string, name = ''): string =>
   `/apis/example.com/${version}/namespaces/default/gadgets${name === '' ? '' : `/${name}`}`;
 
-await using store = await startStore('etcd');
+await using store = await startStore();
 const aggregator = { endpointRouting: true };
 await using api = await ApiFixture.start(store, { aggregator });
 await using other = await ApiFixture.start(store, { aggregator });

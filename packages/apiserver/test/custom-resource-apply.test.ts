@@ -63,7 +63,7 @@ const ownedBy = (answer: Answer, manager: string): unknown =>
   entriesOf(answer).find((each) => each.manager === manager)?.fieldsV1['f:spec'];
 
 await t.test('custom resources', async (t) => {
-  await using store = await startStore('etcd');
+  await using store = await startStore();
   await using api = await ApiFixture.start(store);
   const apply = async (path: string, body: unknown, query = 'fieldManager=m'): Promise<Answer> =>
     await api.request('PATCH', `${path}?${query}`, { body, type: applyType });

@@ -87,7 +87,7 @@ async function established(api: ApiFixture, name: string): Promise<Answer> {
 }
 
 await t.test('custom resources are served like others', async (t) => {
-  await using store = await startStore('etcd');
+  await using store = await startStore();
   await using api = await ApiFixture.start(store);
   await using other = await ApiFixture.start(store);
   t.equal((await api.request('GET', widgets)).status, 404, 'nothing is there before');
@@ -352,7 +352,7 @@ await t.test('custom resources are served like others', async (t) => {
 });
 
 await t.test('kubectl works with custom resources', async (t) => {
-  await using store = await startStore('etcd');
+  await using store = await startStore();
   await using api = await ApiFixture.start(store);
   const proxy = await startProxy(api.url);
   const home = await mkdtemp(join(tmpdir(), 'naru-kubectl-'));

@@ -1,13 +1,9 @@
 /** Webhooks and policies: admission that users configure. */
-import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import t from 'tap';
-import { eventually } from '@naru/testkit';
+import { eventually, selfSignedCertificate } from '@naru/testkit';
 import { ApiFixture, startStore, type Answer } from './api-fixture.ts';
 
 interface Review {
@@ -24,29 +20,18 @@ type Respond = (review: Review) => Record<string, unknown>;
 const registration = '/apis/admissionregistration.k8s.io/v1';
 const configMaps = '/api/v1/namespaces/default/configmaps';
 
-await using store = await startStore('etcd');
+await using store = await startStore();
 await using api = await ApiFixture.start(store, {
   aggregator: { endpointRouting: true },
 });
 
-const folder = await mkdtemp(join(tmpdir(), 'naru-webhooks-'));
-t.teardown(async () => await rm(folder, { recursive: true, force: true }));
-const names = 'subjectAltName=DNS:localhost,DNS:hook.default.svc,IP:127.0.0.1';
-const [keyFile, certFile] = [join(folder, 'key.pem'), join(folder, 'cert.pem')];
-execFileSync(
-  'openssl',
-  // oxfmt-ignore
-  ['req', '-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes', '-days', '2', '-subj', '/CN=hook',
-   '-addext', names, '-keyout', keyFile, '-out', certFile],
-  { stdio: 'ignore' },
-);
-const cert = await readFile(certFile);
-const caBundle = cert.toString('base64');
+const { key, cert } = await selfSignedCertificate('hook', ['localhost', 'hook.default.svc', '127.0.0.1']);
+const caBundle = Buffer.from(cert).toString('base64');
 
 /** A webhook server whose answers the tests choose by path. */
 const answers = new Map<string, Respond>();
 const calls: { path: string; review: Review }[] = [];
-const hooks = createServer({ key: await readFile(keyFile), cert }, (request, response) => {
+const hooks = createServer({ key, cert }, (request, response) => {
   const chunks: Buffer[] = [];
   request.on('data', (chunk: Buffer) => chunks.push(chunk));
   request.on('end', () => {

@@ -62,7 +62,7 @@ void t.test('a wrong configuration is told of', (t) => {
 void t.test(
   'Secrets are encrypted in the store, and after a rotation anew by a write that changes nothing',
   async (t) => {
-    await using store = await startStore('etcd');
+    await using store = await startStore();
     await using client = new EtcdClient({ endpoints: [store.clientUrl] });
     const stored = async (): Promise<string> => {
       const { kvs } = await client.range({ key: Buffer.from(at) });

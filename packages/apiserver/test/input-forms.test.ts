@@ -20,7 +20,7 @@ const pod = (name: string, spec: string): string =>
   `apiVersion: v1\nkind: Pod\nmetadata: {name: ${name}}\nspec:\n  ${spec}\n  containers: [{name: c, image: busybox}]\n`;
 
 await t.test('request bodies', async (t) => {
-  await using store = await startStore('etcd');
+  await using store = await startStore();
   await using api = await ApiFixture.start(store);
   const send = async (
     resource: string,

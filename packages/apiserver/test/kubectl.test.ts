@@ -27,7 +27,7 @@ spec:
 `;
 
 await t.test('kubectl works unmodified', async (t) => {
-  await using store = await startStore('etcd');
+  await using store = await startStore();
   await using api = await ApiFixture.start(store);
   const proxy = await startProxy(api.url);
   const home = await mkdtemp(join(tmpdir(), 'naru-kubectl-'));
@@ -69,7 +69,10 @@ await t.test('kubectl works unmodified', async (t) => {
   await check('api-resources --namespaced=true -o name', /^deployments.apps$/mu);
   await check('create namespace other', /namespace\/other created/u);
   await check('auth can-i create pods', /yes/u);
-  await check(`delete -f ${file}`, /configmap "settings" deleted\ndeployment.apps "web" deleted/u);
+  await check(
+    `delete -f ${file}`,
+    /configmap "settings" deleted(?: from default namespace)?\ndeployment.apps "web" deleted/u,
+  );
   await t.rejects(run('get', 'configmap', 'settings'), /configmaps "settings" not found/u);
   await writeFile(file, manifest(1).replace('replicas: 1', 'replicsa: 1'));
   await t.rejects(run('apply', '-f', file), /unknown field "spec.replicsa"/u);

@@ -7,7 +7,7 @@ import t from 'tap';
 import { eventually } from '@naru/testkit';
 import { ApiFixture, startStore } from './api-fixture.ts';
 
-await using store = await startStore('etcd');
+await using store = await startStore();
 const configMaps = '/api/v1/namespaces/default/configmaps';
 const authorization = 'authorization: Bearer admin';
 

@@ -3,12 +3,12 @@ import { createServer as createHttpServer } from 'node:http';
 import { connect, createServer, type AddressInfo } from 'node:net';
 import t, { type Test } from 'tap';
 import { EtcdClient } from '@naru/etcd-client';
-import { startRealEtcd } from '@naru/testkit';
+import { startStore } from '@naru/testkit';
 import { ObjectStore } from '../src/storage/object-store.ts';
 import { toStatusError } from '../src/storage/storage-errors.ts';
 
-const etcd = await startRealEtcd({ ports: { from: 23852, to: 23899 } });
-t.teardown(async () => await etcd[Symbol.asyncDispose]());
+const storeProcess = await startStore();
+t.teardown(async () => await storeProcess[Symbol.asyncDispose]());
 
 /** What becomes of a connection: all is well, its request is never delivered, its answer is not, or its request comes late. */
 type Fate = 'served' | 'requestLost' | 'answerLost' | 'requestLate';
@@ -18,7 +18,7 @@ const lateRequests: (() => Promise<void>)[] = [];
 
 /** A store behind a network that does to each new connection what is next in `fates`, and serves the rest. */
 async function storeBehind(test: Test, fates: Fate[], onAnswerLost?: () => Promise<unknown>): Promise<ObjectStore> {
-  const { hostname, port } = new URL(etcd.clientUrl);
+  const { hostname, port } = new URL(storeProcess.clientUrl);
   const proxy = createServer((inner) => {
     const fate = fates.shift() ?? 'served';
     inner.on('error', () => undefined);

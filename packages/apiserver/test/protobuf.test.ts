@@ -90,7 +90,7 @@ interface Answer {
 }
 
 await t.test('a server speaks protobuf', async (t) => {
-  await using store = await startStore('etcd');
+  await using store = await startStore();
   await using api = await ApiFixture.start(store);
 
   const ask = async (method: string, path: string, body?: object, accept = protobufType): Promise<Answer> => {

@@ -33,7 +33,7 @@ const deployment = (name: string, spec: object = {}): object => ({
 });
 
 await t.test('server-side apply', async (t) => {
-  await using store = await startStore('etcd');
+  await using store = await startStore();
   await using api = await ApiFixture.start(store);
   const apply = async (path: string, body: unknown, query = 'fieldManager=m', token = 'admin'): Promise<Answer> =>
     await api.request('PATCH', `${path}?${query}`, { body, type: applyType, token });

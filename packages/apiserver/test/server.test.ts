@@ -7,7 +7,8 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import t from 'tap';
 import { DynamicTls } from '@naru/component';
-import { eventually, runProgram } from '@naru/testkit';
+import { EtcdClient } from '@naru/etcd-client';
+import { eventually } from '@naru/testkit';
 import { ApiFixture, startStore, type Answer, type Body } from './api-fixture.ts';
 
 async function succeeded(request: Promise<Answer>): Promise<Answer> {
@@ -17,7 +18,7 @@ async function succeeded(request: Promise<Answer>): Promise<Answer> {
 }
 
 await t.test('several servers start on an empty store at the same time, and leave it as one would', async (t) => {
-  await using store = await startStore('etcd');
+  await using store = await startStore();
   const servers = await Promise.all([1, 2, 3].map(async () => ApiFixture.start(store)));
   const [first] = servers;
   if (first === undefined) throw new Error('no server');
@@ -67,7 +68,7 @@ await t.test('several servers start on an empty store at the same time, and leav
 });
 
 await t.test('one server', async (t) => {
-  await using store = await startStore('etcd');
+  await using store = await startStore();
   await using api = await ApiFixture.start(store);
 
   await t.test('discovery and OpenAPI say what there is', async (t) => {
@@ -184,10 +185,9 @@ await t.test('one server', async (t) => {
       message: 'bye',
       involvedObject: { name: 'p' },
     });
-    const { stdout } = await runProgram('etcdctl', [`--endpoints=${store.clientUrl}`, 'lease', 'list'], {
-      env: { ...process.env, ETCDCTL_API: '3' },
-    });
-    t.match(stdout, /found [2-9] leases/u, 'events end with a lease, beside the one of the server itself');
+    await using etcd = new EtcdClient({ endpoints: [store.clientUrl] });
+    const { leases } = await etcd.leaseLeases();
+    t.match(String(leases.length), /^[2-9]$/u, 'events end with a lease, beside the one of the server itself');
 
     const autoscalers = '/apis/autoscaling/v1/namespaces/default/horizontalpodautoscalers';
     const scaleTargetRef = { apiVersion: 'apps/v1', kind: 'Deployment', name: 'd' };
@@ -267,7 +267,7 @@ await t.test('one server', async (t) => {
 });
 
 await t.test('servers that extend the API are told how callers are known', async (t) => {
-  await using store = await startStore('etcd');
+  await using store = await startStore();
   const requestHeader = {
     allowedNames: ['front-proxy'],
     usernameHeaders: ['X-Remote-User'],
@@ -295,7 +295,7 @@ await t.test('servers that extend the API are told how callers are known', async
 });
 
 await t.test('tokens of ServiceAccounts can be checked by others', async (t) => {
-  await using store = await startStore('etcd');
+  await using store = await startStore();
   const { privateKey, publicKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
   const issuer = 'https://issuer.example';
   await using api = await ApiFixture.start(store, {

@@ -6,7 +6,7 @@ import { gzipSync } from 'node:zlib';
 import t from 'tap';
 import { ApiFixture, startStore, type Answer } from './api-fixture.ts';
 
-await using store = await startStore('etcd');
+await using store = await startStore();
 await using api = await ApiFixture.start(store);
 
 const pods = '/api/v1/namespaces/default/pods';

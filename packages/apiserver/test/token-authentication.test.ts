@@ -1,16 +1,14 @@
 // Bootstrap tokens, OpenID Connect and the webhooks that say who somebody is and what they may do.
-import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { generateKeyPairSync, type KeyObject } from 'node:crypto';
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import type { IncomingMessage } from 'node:http';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { ExpiringCache, keyIdOf, parseFlags, signJwt, silentLogger, UsageError } from '@naru/component';
-import { eventually, VirtualClock } from '@naru/testkit';
+import { eventually, selfSignedCertificate, VirtualClock } from '@naru/testkit';
 import t from 'tap';
 import { OidcAuthenticator } from '../src/authentication/oidc-authenticator.ts';
 import { readTokenConfig, tokenFlags, type TokenConfig } from '../src/authentication/token-flags.ts';
@@ -18,13 +16,9 @@ import { authorizationWebhookFlags, readAuthorizationWebhook } from '../src/auth
 import { ApiFixture, startStore, type Answer } from './api-fixture.ts';
 
 const folder = await mkdtemp(join(tmpdir(), 'naru-tokens-'));
-const [keyFile, certFile] = [join(folder, 'key.pem'), join(folder, 'cert.pem')];
-await promisify(execFile)(
-  'openssl',
-  // oxfmt-ignore
-  ['req', '-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes', '-days', '2',
-   '-subj', '/CN=localhost', '-addext', 'subjectAltName=DNS:localhost', '-keyout', keyFile, '-out', certFile],
-);
+const tls = await selfSignedCertificate('localhost', ['localhost']);
+const certFile = join(folder, 'cert.pem');
+await writeFile(certFile, tls.cert);
 
 interface Review {
   readonly apiVersion: string;
@@ -37,7 +31,7 @@ const issuerKeys: KeyObject[] = [];
 const reviews: Review[] = [];
 const asked: string[] = [];
 let answer: (review: Review) => unknown = () => ({});
-const server = createServer({ key: await readFile(keyFile), cert: await readFile(certFile) }, (request, response) => {
+const server = createServer(tls, (request, response) => {
   const serve = async (): Promise<void> => {
     asked.push(request.url ?? '');
     const value = await valueOf(request);
@@ -91,7 +85,7 @@ async function whoAmI(fixture: ApiFixture, token: string): Promise<Answer> {
 const userOf = (answer: Answer): unknown => (answer.body.status as { userInfo?: unknown } | undefined)?.userInfo;
 
 void t.test('tokens of several kinds log in', async (t) => {
-  await using store = await startStore('etcd');
+  await using store = await startStore();
   const { privateKey, publicKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
   issuerKeys.push(publicKey);
   await using fixture = await ApiFixture.start(store, {
@@ -234,7 +228,7 @@ void t.test('an issuer’s new keys are found, but nobody makes the server ask a
 });
 
 void t.test('a webhook says who may do what, after those that have an opinion', async (t) => {
-  await using store = await startStore('etcd');
+  await using store = await startStore();
   const flags = parseFlags(authorizationWebhookFlags, [
     `--authorization-webhook-config-file=${webhookFile}`,
     '--authorization-webhook-version=v1',

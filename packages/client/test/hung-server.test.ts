@@ -1,35 +1,17 @@
-import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { createServer as createHttpServer } from 'node:http';
 import { createServer as createHttpsServer } from 'node:https';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import t, { type Test } from 'tap';
 import { leases, pods } from '@naru/api';
 import { silentLogger } from '@naru/component';
-import { FakeApiServer } from '@naru/testkit';
+import { FakeApiServer, selfSignedCertificate } from '@naru/testkit';
 import { LeaderElector, newLeaderElectionClient, RestClient } from '@naru/client';
-
-/** A certificate of its own for 127.0.0.1. */
-async function newCertificate(): Promise<{ readonly cert: string; readonly key: string }> {
-  const folder = await mkdtemp(join(tmpdir(), 'naru-hung-'));
-  const [cert, key] = [join(folder, 'tls.crt'), join(folder, 'tls.key')];
-  const request = `req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -subj /CN=test`.split(' ');
-  const name = ['-addext', 'subjectAltName=IP:127.0.0.1'];
-  try {
-    execFileSync('openssl', [...request, ...name, '-keyout', key, '-out', cert], { stdio: 'pipe' });
-    return { cert: await readFile(cert, 'utf8'), key: await readFile(key, 'utf8') };
-  } finally {
-    await rm(folder, { recursive: true });
-  }
-}
 
 /** A client of servers behind one address. The system takes every connection; nobody speaks on one until it is served. */
 async function clientBehind(test: Test, taken: (socket: Socket, serve: () => void) => void): Promise<RestClient> {
-  const tls = await newCertificate();
+  const tls = await selfSignedCertificate('test', ['127.0.0.1']);
   const https = createHttpsServer(tls, (_request, response) => void response.end('ok'));
   const front = createServer((socket) =>
     taken(

@@ -1,5 +1,4 @@
-import { execFileSync } from 'node:child_process';
-import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
@@ -7,23 +6,15 @@ import { connect, createServer, type TLSSocket } from 'node:tls';
 import type { AddressInfo } from 'node:net';
 import t from 'tap';
 import { DynamicTls, RenewedConnections, renewServer, silentLogger } from '@naru/component';
-import { eventually, VirtualClock } from '@naru/testkit';
+import { eventually, selfSignedCertificate, VirtualClock } from '@naru/testkit';
 
 const folder = await mkdtemp(join(tmpdir(), 'naru-tls-'));
 t.teardown(async () => await rm(folder, { recursive: true }));
 
-/** A self-signed pair in files of a name. */
-async function makePair(name: string): Promise<{ cert: string; key: string }> {
-  const [cert, key] = [join(folder, `${name}.crt`), join(folder, `${name}.key`)];
-  const subject = ['-subj', `/CN=${name}`, '-addext', 'subjectAltName=DNS:localhost'];
-  const curve = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256'];
-  execFileSync('openssl', ['req', '-x509', '-nodes', '-keyout', key, '-out', cert, ...curve, ...subject], {
-    stdio: 'ignore',
-  });
-  return { cert: await readFile(cert, 'utf8'), key: await readFile(key, 'utf8') };
-}
-
-const [one, two] = [await makePair('one'), await makePair('two')];
+const [one, two] = [
+  await selfSignedCertificate('one', ['localhost']),
+  await selfSignedCertificate('two', ['localhost']),
+];
 
 await t.test('what is renewed in files is taken up, by a server without a restart', async (t) => {
   const files = { cert: join(folder, 'now.crt'), key: join(folder, 'now.key') };

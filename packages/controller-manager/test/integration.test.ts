@@ -32,11 +32,10 @@ import {
 } from '@naru/api';
 import { silentLogger, systemClock } from '@naru/component';
 import { listAll, RestClient, SharedInformerFactory } from '@naru/client';
-import { eventually, startRealEtcd } from '@naru/testkit';
+import { componentMain, eventually, startStore } from '@naru/testkit';
 
-/** The controller manager as a process, against the API server as a process, on a real etcd; kubelets are played here. */
+/** The controller manager as a process, against the API server as a process, on kv-raft; kubelets are played here. */
 
-const packages = join(import.meta.dirname, '..', '..');
 const namespace = 'default';
 const deadline = { deadlineMs: 60_000 };
 
@@ -45,7 +44,7 @@ async function startComponent(
   name: string,
   args: readonly string[],
 ): Promise<{ readonly port: number; readonly process: ChildProcess }> {
-  const child = spawn(process.execPath, [join(packages, name, 'src', 'main.ts'), ...args], {
+  const child = spawn(process.execPath, [componentMain(name), ...args], {
     stdio: ['ignore', 'pipe', 'inherit'],
   });
   t.teardown(async () => await stop(child));
@@ -71,13 +70,13 @@ async function stop(child: ChildProcess): Promise<number | null> {
 
 const folder = await mkdtemp(join(tmpdir(), 'naru-controllers-'));
 t.teardown(async () => await rm(folder, { recursive: true, force: true }));
-const etcd = await startRealEtcd({ ports: { from: 24_000, to: 24_099 } });
-t.teardown(async () => await etcd[Symbol.asyncDispose]());
+const storeProcess = await startStore();
+t.teardown(async () => await storeProcess[Symbol.asyncDispose]());
 
 const tokens = join(folder, 'tokens.csv');
 await writeFile(tokens, 'admin,admin,admin,"system:masters"\nkcm,system:kube-controller-manager,kcm\n');
 const apiserver = await startComponent('apiserver', [
-  `--etcd-servers=${etcd.clientUrl}`,
+  `--etcd-servers=${storeProcess.clientUrl}`,
   '--bind-address=127.0.0.1',
   '--secure-port=0',
   `--token-auth-file=${tokens}`,

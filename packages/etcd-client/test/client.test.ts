@@ -3,16 +3,16 @@ import { createServer, type Server } from 'node:net';
 import t from 'tap';
 import { isEtcdError, prefixRangeEnd, type WatchResponse } from '@naru/etcd';
 import { EtcdClient } from '@naru/etcd-client';
-import { startRealEtcd } from '@naru/testkit';
+import { startStore } from '@naru/testkit';
 
 const bytes = (text: string): Buffer => Buffer.from(text);
 
-const etcd = await startRealEtcd({ ports: { from: 23802, to: 23849 } });
-const client = new EtcdClient({ endpoints: [etcd.clientUrl] });
+const storeProcess = await startStore();
+const client = new EtcdClient({ endpoints: [storeProcess.clientUrl] });
 
 t.teardown(async () => {
   await client[Symbol.asyncDispose]();
-  await etcd[Symbol.asyncDispose]();
+  await storeProcess[Symbol.asyncDispose]();
 });
 
 async function listen(server: Server): Promise<string> {
@@ -107,7 +107,7 @@ await t.test('grants, renews, describes and revokes leases', async (t) => {
 await t.test('tells status and members', async (t) => {
   const status = await client.status();
   t.match(status, { version: /^3\.4/u, isLearner: false, leader: status.header.memberId });
-  t.match(await client.memberList(), { members: [{ id: status.header.memberId, name: 'real' }] });
+  t.match(await client.memberList(), { members: [{ id: status.header.memberId, name: storeProcess.name }] });
 });
 
 await t.test('watches over one stream, both ways at once', async (t) => {
@@ -165,10 +165,10 @@ await t.test('goes on with the next endpoint when one refuses', async (t) => {
   const closed = createServer();
   const refusing = await listen(closed);
   await new Promise((resolve) => closed.close(resolve));
-  await using failover = new EtcdClient({ endpoints: [refusing, etcd.clientUrl], random: () => 0 });
+  await using failover = new EtcdClient({ endpoints: [refusing, storeProcess.clientUrl], random: () => 0 });
   await failover.put({ key: bytes('failover'), value: bytes('x') });
   t.equal((await failover.range({ key: bytes('failover') })).count, 1);
-  await using watching = new EtcdClient({ endpoints: [refusing, etcd.clientUrl], random: () => 0 });
+  await using watching = new EtcdClient({ endpoints: [refusing, storeProcess.clientUrl], random: () => 0 });
   for await (const response of watching.watch({ key: bytes('failover') })) {
     t.equal(response.created, true);
     break;
@@ -194,7 +194,7 @@ await t.test('never sends a write twice when its answer is lost, but does so wit
   });
   const lossy = await listen(dropping);
   t.teardown(() => dropping.close());
-  await using unlucky = new EtcdClient({ endpoints: [lossy, etcd.clientUrl], random: () => 0 });
+  await using unlucky = new EtcdClient({ endpoints: [lossy, storeProcess.clientUrl], random: () => 0 });
   const error = await unlucky.txn({ success: [{ requestPut: { key: bytes('lost') } }] }).then(
     () => undefined,
     (error: unknown) => error,
@@ -202,7 +202,7 @@ await t.test('never sends a write twice when its answer is lost, but does so wit
   t.ok(isEtcdError(error, 'unknownFate'));
   t.equal(requests, 1);
   t.equal((await client.range({ key: bytes('lost') })).count, 0);
-  await using reader = new EtcdClient({ endpoints: [lossy, etcd.clientUrl], random: () => 0 });
+  await using reader = new EtcdClient({ endpoints: [lossy, storeProcess.clientUrl], random: () => 0 });
   t.equal((await reader.range({ key: bytes('lost') })).count, 0);
   t.equal(requests, 2);
 });

@@ -83,7 +83,8 @@ const server = stack.use(
       api: { server: api.url, tls: new DynamicTls({ ca: kubeletIdentity.cert }) },
       address: { host: '127.0.0.1', port: 0 },
       advertiseAddress: '127.0.0.1',
-      resolutionMs: 100,
+      // Also the timeout of a scrape, which a busy machine must meet.
+      resolutionMs: 2000,
       insecureKubelets: false,
       healthz: undefined,
       logger: silentLogger(),

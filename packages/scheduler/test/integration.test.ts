@@ -1,4 +1,4 @@
-// The scheduler's process against the real API server on a real etcd, under RBAC as system:kube-scheduler.
+// The scheduler's process against the real API server on kv-raft, under RBAC as system:kube-scheduler.
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
@@ -7,11 +7,10 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { events, leases, nodes, pods, priorityClasses, serviceAccounts, type Pod } from '@naru/api';
 import { RestClient } from '@naru/client';
-import { eventually, startRealEtcd } from '@naru/testkit';
+import { componentMain, eventually, startStore } from '@naru/testkit';
 import t from 'tap';
 import { newNode, newPod, type PodShorthand } from './fixtures.ts';
 
-const packages = join(import.meta.dirname, '..', '..');
 const folder = await mkdtemp(join(tmpdir(), 'naru-scheduler-'));
 t.teardown(async () => await rm(folder, { recursive: true }));
 
@@ -25,7 +24,7 @@ interface Process {
 
 /** Starts a component and waits for its `listening` line. */
 async function start(name: string, args: readonly string[]): Promise<Process> {
-  const main = join(packages, name, 'src', 'main.ts');
+  const main = componentMain(name);
   const child = spawn(process.execPath, [main, ...args], { stdio: ['ignore', 'pipe', 'inherit'] });
   const exited = once(child, 'exit').then(([code]) => code as number | null);
   t.teardown(async () => {
@@ -46,10 +45,10 @@ async function start(name: string, args: readonly string[]): Promise<Process> {
 
 const tokens = join(folder, 'tokens.csv');
 await writeFile(tokens, 'admin,admin,1,"system:masters"\nscheduler,system:kube-scheduler,2,\n');
-const etcd = await startRealEtcd({ ports: { from: 24_100, to: 24_149 } });
-t.teardown(async () => await etcd[Symbol.asyncDispose]());
+const storeProcess = await startStore();
+t.teardown(async () => await storeProcess[Symbol.asyncDispose]());
 const apiserver = await start('apiserver', [
-  `--etcd-servers=${etcd.clientUrl}`,
+  `--etcd-servers=${storeProcess.clientUrl}`,
   '--bind-address=127.0.0.1',
   '--secure-port=0',
   `--token-auth-file=${tokens}`,

@@ -7,6 +7,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 
 /** A single-member etcd from the PATH with an empty data folder, for comparisons with the real thing. */
 export interface RealEtcd extends AsyncDisposable {
+  readonly name: string;
   readonly clientUrl: string;
   readonly process: ChildProcess;
 }
@@ -85,7 +86,7 @@ export async function startRealEtcd(options: {
       (answer) => answer.ok,
       () => false,
     );
-    if (healthy) return { clientUrl, process: child, [Symbol.asyncDispose]: stop };
+    if (healthy) return { name: flags.name, clientUrl, process: child, [Symbol.asyncDispose]: stop };
     await delay(50);
   }
 }

@@ -80,7 +80,7 @@ const executing = /^apiserver_flowcontrol_current_executing_requests\{.*flow_sch
 const waiting = /^apiserver_flowcontrol_current_inqueue_requests\{.*flow_schema="slow"/u;
 
 void t.test('priority and fairness', async (t) => {
-  await using store = await startStore('etcd');
+  await using store = await startStore();
   await using fixture = await ApiFixture.start(store, {
     tokens,
     authorizationModes: ['AlwaysAllow'],
@@ -261,7 +261,7 @@ void t.test('priority and fairness', async (t) => {
 });
 
 void t.test('without priority and fairness, reads and writes are counted for themselves', async (t) => {
-  await using store = await startStore('etcd');
+  await using store = await startStore();
   await using fixture = await ApiFixture.start(store, {
     tokens,
     authorizationModes: ['AlwaysAllow'],

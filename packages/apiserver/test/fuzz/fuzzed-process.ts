@@ -5,6 +5,7 @@ import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { componentMain } from '@naru/testkit';
 import type { Store } from '../api-fixture.ts';
 
 /** What leaks ends the process for lack of memory before a machine is short of it. */
@@ -28,7 +29,7 @@ export class FuzzedProcess implements AsyncDisposable {
     const folder = await mkdtemp(join(tmpdir(), 'naru-fuzz-'));
     const tokens = join(folder, 'tokens.csv');
     await writeFile(tokens, 'admin,admin,admin,"system:masters"\njoe,joe,joe,""\n');
-    const main = join(import.meta.dirname, '..', '..', 'src', 'main.ts');
+    const main = componentMain('apiserver');
     const child = spawn(
       process.execPath,
       [

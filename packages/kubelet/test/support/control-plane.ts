@@ -6,8 +6,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { RestClient } from '@naru/client';
 import { generateKeyPairSync } from 'node:crypto';
-
-const packages = join(import.meta.dirname, '..', '..', '..');
+import { componentMain } from '@naru/testkit';
 
 interface Listening {
   readonly child: ChildProcess;
@@ -17,7 +16,7 @@ interface Listening {
 
 /** Starts a component and waits for as many `listening` lines as it is to print. */
 async function startComponent(name: string, args: readonly string[], sockets: number): Promise<Listening> {
-  const child = spawn(process.execPath, [join(packages, name, 'src', 'main.ts'), ...args], {
+  const child = spawn(process.execPath, [componentMain(name), ...args], {
     stdio: ['ignore', 'pipe', 'inherit'],
   });
   const ports: { port: number; purpose?: string }[] = [];
@@ -140,12 +139,7 @@ export class ControlPlane implements AsyncDisposable {
     for (const child of this.#kubelets) await stopComponent(child, 'SIGKILL');
     const cleanup = spawn(
       process.execPath,
-      [
-        join(packages, 'kubelet', 'src', 'main.ts'),
-        '--cleanup',
-        '--cleanup-grace-period=0s',
-        `--root-dir=${join(this.folder, 'node-1')}`,
-      ],
+      [componentMain('kubelet'), '--cleanup', '--cleanup-grace-period=0s', `--root-dir=${join(this.folder, 'node-1')}`],
       { stdio: 'ignore' },
     );
     await new Promise((resolve) => cleanup.once('exit', resolve));

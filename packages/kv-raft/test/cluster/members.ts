@@ -4,11 +4,10 @@ import { createServer } from 'node:net';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { EtcdClient } from '@naru/etcd-client';
-import { eventually } from '@naru/testkit';
+import { componentMain, eventually } from '@naru/testkit';
 
-const MAIN = fileURLToPath(new URL('../../src/main.ts', import.meta.url));
+const MAIN = componentMain('kv-raft');
 
 async function freePorts(
   range: { readonly from: number; readonly to: number },
@@ -186,6 +185,14 @@ export class Members implements AsyncDisposable {
     await Promise.all(this.members.map(async (each) => await this.stopMember(each, 'SIGKILL')));
     await rm(this.dataDir, { recursive: true, force: true });
   }
+}
+
+/** A member's snapshot, as its HTTP gateway streams it. */
+export async function gatewaySnapshot({ clientUrl }: MemberProcess): Promise<Buffer> {
+  const response = await fetch(`${clientUrl}/v3/maintenance/snapshot`, { method: 'POST', body: '{}' });
+  const lines = (await response.text()).trimEnd().split('\n');
+  const pieces = lines.map((line) => (JSON.parse(line) as { readonly result: { readonly blob: string } }).result.blob);
+  return Buffer.concat(pieces.map((piece) => Buffer.from(piece, 'base64')));
 }
 
 /** Runs kv-raft with flags that end it at once. */

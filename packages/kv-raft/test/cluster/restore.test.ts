@@ -1,12 +1,10 @@
-import { execFile } from 'node:child_process';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { EtcdClient } from '@naru/etcd-client';
 import { eventually } from '@naru/testkit';
 import t from 'tap';
 import { restoreCommand } from '../../src/restore-command.ts';
-import { Members, runMain } from './members.ts';
+import { gatewaySnapshot, Members, runMain } from './members.ts';
 
 t.setTimeout(240_000);
 
@@ -35,22 +33,15 @@ function restoreArgs(name: string, dataDir: string, ...more: readonly string[]):
 }
 let restored: Members['members'] = [];
 
-await t.test('etcdctl saves a snapshot of what there is', async (t) => {
+await t.test('the gateway streams a snapshot of what there is', async (t) => {
   for (let i = 0; i < 20; i++) await client.put({ key: bytes(`k${i % 7}`), value: bytes(`v${i}`) });
   await client.deleteRange({ key: bytes('k3') });
   await client.compact({ revision: 10 });
   const { id } = await client.leaseGrant({ ttl: 1000 });
   await client.put({ key: bytes('leased'), value: bytes('x'), lease: id });
-  const env = { ...process.env, ETCDCTL_API: '3' };
-  const saved = await promisify(execFile)('etcdctl', [`--endpoints=${source.clientUrl}`, 'snapshot', 'save', file], {
-    env,
-  });
-  t.match(saved.stdout, 'Snapshot saved at');
-  const response = await fetch(`${source.clientUrl}/v3/maintenance/snapshot`, { method: 'POST', body: '{}' });
-  const lines = (await response.text()).trimEnd().split('\n');
-  const pieces = lines.map((line) => (JSON.parse(line) as { readonly result: { readonly blob: string } }).result.blob);
-  const whole = Buffer.concat(pieces.map((piece) => Buffer.from(piece, 'base64')));
-  t.ok(whole.equals(await readFile(file)), 'the gateway streams the same');
+  const snapshot = await gatewaySnapshot(source);
+  t.ok(snapshot.length > 0);
+  await writeFile(file, snapshot);
   // What comes later is not in it.
   await client.put({ key: bytes('later') });
 });

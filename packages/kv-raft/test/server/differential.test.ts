@@ -5,7 +5,7 @@ import { startRealEtcd } from '@naru/testkit';
 import { corpus, type CorpusRequest } from './gateway-corpus.ts';
 import { startTestServer } from './test-server.ts';
 
-const etcd = await startRealEtcd({ ports: { from: 23810, to: 23849 } });
+const etcd = await startRealEtcd({ ports: { from: 21_150, to: 21_199 } });
 const ours = await startTestServer();
 t.teardown(async () => {
   await ours[Symbol.asyncDispose]();

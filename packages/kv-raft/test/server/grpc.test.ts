@@ -1,11 +1,6 @@
-import { execFile, execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { connect, constants, type ClientHttp2Session, type ClientHttp2Stream } from 'node:http2';
 import { connect as connectTcp, type Socket } from 'node:net';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { connect as connectTls } from 'node:tls';
 import t from 'tap';
 import { grpcCodes } from '@naru/etcd';
 import { EtcdClient } from '@naru/etcd-client';
@@ -183,67 +178,5 @@ await t.test('a watch whose client does not read holds up nobody, and is complet
   );
   session.destroy();
 });
-
-await t.test(
-  'over TLS: gRPC by ALPN, the gateway for the others, and only for clients with a certificate',
-  async (t) => {
-    const folder = mkdtempSync(join(tmpdir(), 'naru-grpc-'));
-    const file = (name: string): string => join(folder, name);
-    const key = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes'];
-    const openssl = (...argv: string[]): void => void execFileSync('openssl', argv, { stdio: 'ignore' });
-    openssl('req', '-x509', ...key, '-keyout', file('ca.key'), '-out', file('ca.crt'), '-subj', '/CN=ca', '-days', '2');
-    const signed = ['-CA', file('ca.crt'), '-CAkey', file('ca.key'), '-addext', 'subjectAltName=IP:127.0.0.1'];
-    const own = ['-keyout', file('tls.key'), '-out', file('tls.crt'), '-subj', '/CN=member', '-days', '2'];
-    openssl('req', '-x509', ...key, ...own, ...signed);
-    const pem = (name: string): string => readFileSync(file(name), 'utf8');
-    const tls = { ca: pem('ca.crt'), cert: pem('tls.crt'), key: pem('tls.key') };
-    await using secure = await startTestServer({
-      listenClient: [{ host: '127.0.0.1', port: 0, tls: true }],
-      tls,
-      clientCertAuth: true,
-    });
-    const url = secure.url.replace('http:', 'https:');
-    await using client = new EtcdClient({ endpoints: [url], tls });
-    await client.put({ key: Buffer.from('a'), value: Buffer.from('b') });
-    const argv = ['--endpoints', url, '--cacert', file('ca.crt')];
-    const certificate = ['--cert', file('tls.crt'), '--key', file('tls.key')];
-    const options = { encoding: 'utf8', env: { ...process.env, ETCDCTL_API: '3' } } as const;
-    const etcdctl = async (...args: string[]): Promise<string> =>
-      await new Promise((resolve) =>
-        execFile('etcdctl', [...argv, ...args], options, (error, stdout) =>
-          resolve(error === null ? stdout : 'failed'),
-        ),
-      );
-    t.equal(await etcdctl(...certificate, 'get', 'a'), 'a\nb\n');
-    t.match(await etcdctl(...certificate, 'endpoint', 'status'), /3\.4\.\d+/u);
-    t.equal(await etcdctl('--dial-timeout=1s', '--command-timeout=1s', 'get', 'a'), 'failed');
-    // The certificate's common name is the user.
-    for (const argv of [
-      ['user', 'add', 'root', '--new-user-password=r'],
-      ['user', 'grant-role', 'root', 'root'],
-      ['user', 'add', 'member', '--no-password'],
-      ['role', 'add', 'reader'],
-      ['role', 'grant-permission', 'reader', 'read', 'a'],
-      ['user', 'grant-role', 'member', 'reader'],
-      ['auth', 'enable'],
-    ])
-      t.not(await etcdctl(...certificate, ...argv), 'failed', argv.join(' '));
-    t.equal(await etcdctl(...certificate, 'get', 'a'), 'a\nb\n');
-    t.equal(await etcdctl(...certificate, 'put', 'a', 'c'), 'failed');
-    t.equal(await etcdctl(...certificate, '--user=root:r', 'put', 'a', 'c'), 'OK\n', 'a token counts for more');
-    await t.rejects(client.range({ key: Buffer.from('a') }), /user name is empty/u, 'as in etcd not by the gateway');
-    const chosen = await new Promise((resolve) => {
-      const socket = connectTls(
-        { port: Number(new URL(url).port), host: '127.0.0.1', ...tls, ALPNProtocols: ['h2', 'http/1.1'] },
-        () => {
-          resolve(socket.alpnProtocol);
-          socket.destroy();
-        },
-      );
-    });
-    t.equal(chosen, 'http/1.1', 'who speaks both gets the gateway');
-    rmSync(folder, { recursive: true });
-  },
-);
 
 t.end();

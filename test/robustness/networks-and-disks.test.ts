@@ -1,0 +1,35 @@
+// The faults that need root: network partitions and full disks. The others are in robustness.test.ts.
+import t from 'tap';
+import { whyNoNamespaces } from './network.ts';
+import { whyNoMounts } from './scenario.ts';
+import { survive } from './survive.ts';
+
+t.setTimeout(600_000);
+
+const noNamespaces = whyNoNamespaces();
+await t.test(
+  'networks that part, deafen, lose and crawl',
+  { skip: noNamespaces === undefined ? false : noNamespaces },
+  async (t) => {
+    await survive(t, {
+      namespaces: true,
+      faults: [
+        'isolateLeader',
+        'leaderHearsNothing',
+        'leaderIsNotHeard',
+        'lateWatcher',
+        'isolateAndKill',
+        'ring',
+        'compact',
+        'lossyLinks',
+        'slowLinks',
+        'replaceMember',
+      ],
+    });
+  },
+);
+
+const noMounts = whyNoMounts();
+await t.test('disks that are full', { skip: noMounts === undefined ? false : noMounts }, async (t) => {
+  await survive(t, { diskBytes: 128 << 20, faults: ['diskFullLeader', 'compact', 'diskFullFollower'] });
+});
