@@ -51,17 +51,27 @@ function install() {
   execFileSync(npm, ['ci', ...options], { cwd: root, stdio: ['ignore', 2, 2] });
 }
 
+/** Adds `file` and all that it imports by relative path, other than types, to `found`. */
+function addSources(file, found) {
+  if (found.has(file)) return found;
+  found.add(file);
+  const source = readFileSync(join(root, file), 'utf8');
+  for (const [, path] of source.matchAll(/^import (?!type )[^']*'(\.[^']+)';/gmu))
+    addSources(join(dirname(file), path), found);
+  return found;
+}
+
 function generate() {
-  const stamp = join(root, 'packages', 'api', 'generated', '.digest');
+  const stamp = join(root, 'packages', 'component', 'generated', '.digest');
   const digest = digestOf(
     'package-lock.json',
-    'scripts/generate.ts',
-    'packages/api/src/resources.ts',
+    ...addSources(join('scripts', 'generate.ts'), new Set()),
     'packages/api/data/schema-facts.json',
     'packages/api/data/schema-supplement.json',
   );
-  if (existsSync(stamp) && readFileSync(stamp, 'utf8') === digest) return;
-  process.stderr.write('naru: generating the schemas of the API…\n');
+  const hasSchemas = existsSync(join(root, 'packages', 'api', 'generated', 'schemas.json'));
+  if (hasSchemas && existsSync(stamp) && readFileSync(stamp, 'utf8') === digest) return;
+  process.stderr.write('naru: generating the API schemas and configuration validators…\n');
   execFileSync(pinnedNode(), [join(root, 'scripts', 'generate.ts')], { cwd: root, stdio: ['ignore', 2, 2] });
   mkdirSync(dirname(stamp), { recursive: true });
   writeFileSync(stamp, digest);

@@ -1,15 +1,15 @@
 // Makes what is generated and therefore not committed: packages/api/generated/{schemas,docs}.json, the schemas of the
-// built-in kinds, out of the models of @kubernetes/client-node and the facts in packages/api/data. Run by
-// scripts/bootstrap.mjs when its inputs changed.
+// built-in kinds, out of the models of @kubernetes/client-node and the facts in packages/api/data; and packages/component/generated,
+// the validators of configuration files. Run by scripts/bootstrap.mjs when its inputs changed.
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { builtInResources } from '../packages/api/src/resources.ts';
 import type { FieldSchema, FieldType, GroupVersionKind, ModelSchema } from '../packages/api/src/schema.ts';
+import { compileValidators } from './generate-validators.ts';
 
 const root = join(import.meta.dirname, '..');
 const modelsFolder = join(root, 'node_modules', '@kubernetes', 'client-node', 'dist', 'gen', 'models');
 const dataFolder = join(root, 'packages', 'api', 'data');
-const outputFolder = join(root, 'packages', 'api', 'generated');
 
 interface Attribute {
   readonly name: string;
@@ -229,10 +229,17 @@ const schemas = Object.fromEntries(sorted.map(([name, model]) => [name, schemaOf
 const docs = Object.fromEntries(sorted.map(([name, model]) => [name, docsOf(model)]));
 for (const path of [...quantities, ...Object.keys(supplement.goTypes)])
   if (!used.has(path)) throw new Error(`packages/api/data/schema-supplement.json: no field ${path}`);
-mkdirSync(outputFolder, { recursive: true });
-// Renamed into place: another process may be reading the old ones.
-for (const [file, content] of Object.entries({ 'schemas.json': schemas, 'docs.json': docs })) {
-  const temporary = join(outputFolder, `.${file}.${process.pid}`);
-  writeFileSync(temporary, JSON.stringify(content));
-  renameSync(temporary, join(outputFolder, file));
+
+/** Files are renamed into place: another process may be reading the old ones. */
+function writeGenerated(packageName: string, files: Readonly<Record<string, string>>): void {
+  const folder = join(root, 'packages', packageName, 'generated');
+  mkdirSync(folder, { recursive: true });
+  for (const [file, content] of Object.entries(files)) {
+    const temporary = join(folder, `.${file}.${process.pid}`);
+    writeFileSync(temporary, content);
+    renameSync(temporary, join(folder, file));
+  }
 }
+
+writeGenerated('api', { 'schemas.json': JSON.stringify(schemas), 'docs.json': JSON.stringify(docs) });
+writeGenerated('component', compileValidators());

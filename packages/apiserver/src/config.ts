@@ -18,7 +18,7 @@ import type { WebhookAuthorizerOptions } from './authorization/webhook-authorize
 import { readAuthorizationWebhook } from './authorization/webhook-flags.ts';
 import type { AuditLogOptions } from './audit/audit-log.ts';
 import { parseAuditPolicy, type AuditPolicy } from './audit/audit-policy.ts';
-import { readConfigurationFile } from '@naru/component/configuration';
+import { loadConfigurationFile } from '@naru/component/configuration';
 import { apiserverFlags, type ApiserverFlags } from './flags.ts';
 import { parseEncryptionConfig, type Encryption } from './storage/encryption/encryption-config.ts';
 import type { TlsOptions } from './server/http-server.ts';
@@ -119,19 +119,21 @@ export async function readConfig(flags: ApiserverFlags): Promise<ApiserverConfig
   const authenticationConfig = await readAuthenticationConfig(flags);
   const admissionFile = flags[ADMISSION_CONFIG];
   const etcdPrefix = `/${flags['etcd-prefix'].replaceAll(/^\/+|\/+$/gu, '')}`;
-  const encryption = await readConfiguration(flags, 'encryption-provider-config');
+  const encryption = await readConfiguration(flags, 'encryption-provider-config', (text) =>
+    parseEncryptionConfig(text, etcdPrefix),
+  );
   return {
     etcdServers: flags['etcd-servers'],
     etcdTls,
     etcdPrefix,
-    encryption: encryption === undefined ? undefined : parseEncryptionConfig(encryption, etcdPrefix),
+    encryption,
     compactionIntervalMs: flags['etcd-compaction-interval'],
     eventTtlMs: flags['event-ttl'],
     bindAddresses: flags['bind-address'],
     port: flags['secure-port'],
     advertiseAddress: advertiseAddressOf(flags),
     tls: await readServerTls(flags, certificates, requestHeader?.clientCa),
-    tokens: await readConfiguration(flags, 'token-auth-file'),
+    tokens: await readConfiguration(flags, 'token-auth-file', (text) => text),
     anonymous: authenticationConfig?.anonymous ?? flags['anonymous-auth'],
     authenticationConfig,
     requestHeader,
@@ -209,13 +211,16 @@ async function readAuthenticationConfig(flags: ApiserverFlags): Promise<Authenti
   if (path === '') return undefined;
   if (flags['oidc-issuer-url'] !== '' || flags['oidc-client-id'] !== '')
     throw new UsageError('authentication-config file and oidc-* flags are mutually exclusive');
-  const file = await readConfigurationFile(AUTHENTICATION_CONFIG, path);
-  const settings = parseAuthenticationConfig(file.text, flags['service-account-issuer']);
-  if (settings.anonymous !== undefined && flags['anonymous-auth'] !== undefined)
+  const config = await loadConfigurationFile(AUTHENTICATION_CONFIG, path, (text) => ({
+    path,
+    text,
+    ...parseAuthenticationConfig(text, flags['service-account-issuer']),
+  }));
+  if (config.anonymous !== undefined && flags['anonymous-auth'] !== undefined)
     throw new UsageError(
       '--anonymous-auth flag cannot be set when anonymous field is configured in authentication configuration file',
     );
-  return { ...file, ...settings };
+  return config;
 }
 
 async function readAuthorizationConfig(flags: ApiserverFlags): Promise<AuthorizationConfig | undefined> {
@@ -227,8 +232,11 @@ async function readAuthorizationConfig(flags: ApiserverFlags): Promise<Authoriza
     throw new UsageError(
       '--authorization-config can not be specified when --authorization-mode or --authorization-webhook-* flags are defined',
     );
-  const file = await readConfigurationFile(AUTHORIZATION_CONFIG, path);
-  return { ...file, authorizers: await parseAuthorizationConfig(file.text) };
+  return await loadConfigurationFile(AUTHORIZATION_CONFIG, path, async (text) => ({
+    path,
+    text,
+    authorizers: await parseAuthorizationConfig(text),
+  }));
 }
 
 async function readAggregator(
@@ -240,16 +248,19 @@ async function readAggregator(
 }
 
 async function readAudit(flags: ApiserverFlags): Promise<ApiserverConfig['audit']> {
-  const policy = await readConfiguration(flags, 'audit-policy-file');
   const path = flags['audit-log-path'];
-  if (policy === undefined || path === '') return undefined;
+  // Without a log the policy is unused: it must exist, but is not parsed.
+  const policy = await readConfiguration(flags, 'audit-policy-file', (text) =>
+    path === '' ? undefined : parseAuditPolicy(text),
+  );
+  if (policy === undefined) return undefined;
   const log = {
     path,
     maxAgeDays: flags['audit-log-maxage'],
     maxBackups: flags['audit-log-maxbackup'],
     maxSizeMegabytes: flags['audit-log-maxsize'],
   };
-  return { policy: parseAuditPolicy(policy), log };
+  return { policy, log };
 }
 
 async function readServerTls(
@@ -290,12 +301,13 @@ function advertiseAddressOf(flags: ApiserverFlags): string {
   return addresses.find((each) => each.family === 'IPv4' && !each.internal)?.address ?? '127.0.0.1';
 }
 
-async function readConfiguration(
+async function readConfiguration<T>(
   flags: ApiserverFlags,
   flag: 'audit-policy-file' | 'encryption-provider-config' | 'token-auth-file',
-): Promise<string | undefined> {
+  parse: (text: string) => T,
+): Promise<T | undefined> {
   const path = flags[flag] ?? '';
-  return path === '' ? undefined : (await readConfigurationFile(flag, path)).text;
+  return path === '' ? undefined : await loadConfigurationFile(flag, path, parse);
 }
 
 async function readOptional(flag: string, path: string | undefined): Promise<string | undefined> {

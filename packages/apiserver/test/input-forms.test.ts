@@ -105,10 +105,10 @@ await t.test('audit policies', (t) => {
     omitManagedFields: false,
   });
   const refused: readonly (readonly [string, string])[] = [
-    ['rules: [{level: None, users: "system:kube-proxy"}]', 'rules[0].users: Invalid value: must be a list'],
+    ['rules: [{level: None, users: "system:kube-proxy"}]', 'rules[0].users: must be a list'],
     ['rules: [{level: None, user: [joe]}]', 'strict decoding error: unknown field "rules[0].user"'],
-    ['rules: [{level: None, resources: services}]', 'rules[0].resources: Invalid value: must be a list'],
-    ['rules: [{level: None, resources: [services]}]', 'rules[0].resources[0]: Invalid value: must be an object'],
+    ['rules: [{level: None, resources: services}]', 'rules[0].resources: must be a list'],
+    ['rules: [{level: None, resources: [services]}]', 'rules[0].resources[0]: must be an object'],
   ];
   for (const [text, message] of refused)
     t.throws(() => decide(text), { name: 'UsageError', message: `--audit-policy-file: ${message}` }, text);
@@ -129,12 +129,12 @@ await t.test('encryption configurations', (t) => {
     ['[secret]', /the resource is called "secrets"$/u],
     ['[Deployment.apps]', /the resource is called "deployments.apps"$/u],
     ['[secretz]', /there is no such resource$/u],
-    ['secrets', /resources\[0\]\.resources: Invalid value: must be a list$/u],
+    ['secrets', /resources\[0\]\.resources: must be a list$/u],
     ['["*"]', /use '\*\.'/u],
   ];
   for (const [resources, message] of refused)
     t.throws(() => parse(resources), { name: 'UsageError', message }, resources);
-  t.throws(() => parse('[secrets]', '1'), { message: /keys\[0\]\.name: Invalid value: must be a string$/u });
+  t.throws(() => parse('[secrets]', '1'), { message: /keys\[0\]\.name: must be a string$/u });
   t.end();
 });
 

@@ -48,11 +48,11 @@ const durationUnitsMs: Readonly<Record<string, number>> = {
   h: 3_600_000,
 };
 
+export const durationPattern = /^(?:0|[+-]?(?:(?:\d+(?:\.\d*)?|\.\d+)(?:ns|us|µs|ms|s|m|h))+)$/u;
+
 /** Milliseconds of a Go duration such as `1h2m3.5s`, or undefined if it is none. */
 export function parseDuration(text: string): number | undefined {
-  if (text === '0') return 0;
-  if (!/^[+-]?(\d+(\.\d*)?|\.\d+)(ns|us|µs|ms|s|m|h)((\d+(\.\d*)?|\.\d+)(ns|us|µs|ms|s|m|h))*$/u.test(text))
-    return undefined;
+  if (!durationPattern.test(text)) return undefined;
   let ms = 0;
   for (const [, amount, unit] of text.matchAll(/([\d.]+)(ns|us|µs|ms|s|m|h)/gu))
     ms += Number(amount) * (durationUnitsMs[unit ?? ''] ?? 0);

@@ -1,34 +1,17 @@
 /** Files in kubeconfig format, as client-go reads them: fields that are not known are left alone, those that are have their type. */
 import { readFile } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
+import type { NamedSchema, ValueOf } from './configuration/json-schema.ts';
+import { validate } from './configuration/validate.ts';
+import { clusterSchema, contextSchema, userSchema } from './kubeconfig-schema.ts';
 import type { TlsMaterial } from './tls.ts';
 
 type Entry = Readonly<Record<string, unknown>>;
 
-const clusterFields = {
-  server: 'string',
-  'certificate-authority': 'string',
-  'certificate-authority-data': 'string',
-  'insecure-skip-tls-verify': 'boolean',
-  'tls-server-name': 'string',
-} as const;
-const userFields = {
-  'client-certificate': 'string',
-  'client-certificate-data': 'string',
-  'client-key': 'string',
-  'client-key-data': 'string',
-  token: 'string',
-  tokenFile: 'string',
-} as const;
-const contextFields = { cluster: 'string', user: 'string', namespace: 'string' } as const;
-
-type FieldTypes = Readonly<Record<string, 'string' | 'boolean'>>;
-type Typed<T extends FieldTypes> = { readonly [name in keyof T]?: T[name] extends 'boolean' ? boolean : string };
-
 /** Of one context. Empty values are absent. */
 export interface KubeconfigContext {
-  readonly cluster: Typed<typeof clusterFields>;
-  readonly user: Typed<typeof userFields>;
+  readonly cluster: ValueOf<typeof clusterSchema>;
+  readonly user: ValueOf<typeof userSchema>;
   readonly namespace: string | undefined;
   /** Whether the user's credentials come from a program. */
   readonly hasPlugin: boolean;
@@ -43,15 +26,15 @@ export async function readKubeconfig(
   if (!isEntry(config)) throw new Error('not a kubeconfig');
   const name = options.context ?? config['current-context'];
   if (typeof name !== 'string' || name === '') throw new Error('no current-context is set');
-  const context = typed(find(config, { section: 'contexts', entry: 'context', name }), contextFields);
+  const context = typed(find(config, { section: 'contexts', entry: 'context', name }), contextSchema);
   const cluster = find(config, { section: 'clusters', entry: 'cluster', name: context.cluster ?? '' });
   const user =
     context.user === undefined
       ? { at: '', value: {} }
       : find(config, { section: 'users', entry: 'user', name: context.user });
   return {
-    cluster: typed(cluster, clusterFields),
-    user: typed(user, userFields),
+    cluster: typed(cluster, clusterSchema),
+    user: typed(user, userSchema),
     namespace: context.namespace,
     hasPlugin: (user.value['exec'] ?? user.value['auth-provider'] ?? undefined) !== undefined,
   };
@@ -94,15 +77,12 @@ function find(
   return { at, value };
 }
 
-function typed<const T extends FieldTypes>({ at, value }: Found, types: T): Typed<T> {
-  const fields: Record<string, unknown> = {};
-  for (const [name, type] of Object.entries(types)) {
-    const field = value[name] ?? '';
-    if (field === '') continue;
-    if (typeof field !== type) throw new Error(`${at}.${name}: must be a ${type}`);
-    fields[name] = field;
-  }
-  return fields as Typed<T>;
+/** The fields of the schema that are not empty. */
+function typed<T>({ at, value }: Found, schema: NamedSchema<T>): T {
+  const known = Object.entries(value).filter(
+    ([name, field]) => field !== '' && Object.hasOwn(schema.properties ?? {}, name),
+  );
+  return validate(schema, Object.fromEntries(known), { at });
 }
 
 function isEntry(value: unknown): value is Entry {

@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import t from 'tap';
-import { parseConfig } from '../src/config.ts';
+import { parseConfig, readConfig } from '../src/config.ts';
 
 const head = 'apiVersion: kubeproxy.config.k8s.io/v1alpha1\nkind: KubeProxyConfiguration\n';
 
@@ -88,4 +88,13 @@ await t.test('--config replaces the flags that say the same', (t) => {
   t.equal(status, 2);
   t.match(stderr, /"nowhere"/u);
   t.end();
+});
+
+await t.test('an error names the file, and only the section of the mode in use is validated', async (t) => {
+  const text = `${head}iptables: { masqueradeBit: 32 }\n`;
+  const path = join(t.testdir({ 'config.yaml': `${text}mode: iptables` }), 'config.yaml');
+  await t.rejects(readConfig(path), {
+    message: `--config: ${path}: iptables.masqueradeBit: not in valid range [0, 31]`,
+  });
+  t.equal(parseConfig(`${text}mode: nftables`).values['iptables-masquerade-bit'], 14);
 });

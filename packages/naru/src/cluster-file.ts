@@ -1,7 +1,9 @@
 import { existsSync } from 'node:fs';
-import { mkdir, readFile, writeFile } from 'node:fs/promises';
+import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { UsageError } from '@naru/component';
+import { readOptionsFile } from './options-file.ts';
+import { clusterFileSchema } from './options-file-schema.ts';
 import { defaultOptions, files, type ClusterOptions } from './topology.ts';
 
 type Chosen = { readonly [K in keyof Omit<ClusterOptions, 'dataDir'>]?: ClusterOptions[K] | undefined };
@@ -14,8 +16,7 @@ type Chosen = { readonly [K in keyof Omit<ClusterOptions, 'dataDir'>]?: ClusterO
 export async function resolveOptions(dataDir: string, chosen: Chosen): Promise<ClusterOptions> {
   if (existsSync(join(dataDir, files.joinedNode)))
     throw new UsageError(`--data-dir: ${dataDir} holds a node that has joined a cluster on another machine`);
-  const text = await readFile(join(dataDir, files.cluster), 'utf8').catch(() => undefined);
-  const made = text === undefined ? undefined : (JSON.parse(text) as Omit<ClusterOptions, 'dataDir'>);
+  const made = await readOptionsFile(join(dataDir, files.cluster), clusterFileSchema);
   const options = {
     dataDir,
     portBase: chosen.portBase ?? made?.portBase ?? defaultOptions.portBase,

@@ -1,6 +1,6 @@
 import { followKubeconfig, leaderElectionFlags, leaderElectionOf } from '@naru/client';
 import { parseHostPort, runMain, systemClock, UsageError, type FlagTable } from '@naru/component';
-import { readConfigurationFile } from '@naru/component/configuration';
+import { loadConfigurationFile } from '@naru/component/configuration';
 import { defaultConfig, parseConfig, type SchedulerConfig } from './config/config.ts';
 import { startScheduler } from './server.ts';
 
@@ -17,9 +17,7 @@ const flags = {
 } as const satisfies FlagTable;
 
 async function readConfig(path: string | undefined): Promise<SchedulerConfig | undefined> {
-  if (path === undefined) return undefined;
-  const { text } = await readConfigurationFile('config', path);
-  return parseConfig(text);
+  return path === undefined ? undefined : await loadConfigurationFile('config', path, parseConfig);
 }
 
 void runMain({

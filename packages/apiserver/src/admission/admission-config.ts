@@ -1,9 +1,12 @@
 /** `--admission-control-config-file`: an AdmissionConfiguration, with what plugins are told in it or in files of their own. */
 import { dirname, resolve } from 'node:path';
-import { decodeConfiguration, readConfigurationFile, type Fields } from '@naru/component/configuration';
-import { readPodSecurityConfig, type PodSecurityConfig } from './pod-security/pod-security-config.ts';
+import { fieldError, loadConfigurationFile, parseConfiguration, validate } from '@naru/component/configuration';
+import { admissionConfigSchema, pluginPathSchema } from './admission-config-schema.ts';
+import { podSecurityConfigSchema } from './pod-security/pod-security-config-schema.ts';
+import { podSecurityConfigOf, type PodSecurityConfig } from './pod-security/pod-security-config.ts';
 
 export const ADMISSION_CONFIG = 'admission-control-config-file';
+const source = `--${ADMISSION_CONFIG}`;
 
 export interface AdmissionConfig {
   readonly podSecurity?: PodSecurityConfig;
@@ -11,26 +14,34 @@ export interface AdmissionConfig {
 
 /** @throws UsageError with the place of what is wrong, and for plugins that take no configuration here. */
 export async function readAdmissionConfig(path: string): Promise<AdmissionConfig> {
-  const configuration = decodeConfiguration((await readConfigurationFile(ADMISSION_CONFIG, path)).text, {
+  return await loadConfigurationFile(
+    ADMISSION_CONFIG,
+    path,
+    async (text) => await parseAdmissionConfig(text, dirname(path)),
+  );
+}
+
+/** Paths of plugins' files are relative to `folder`. */
+async function parseAdmissionConfig(text: string, folder: string): Promise<AdmissionConfig> {
+  const { plugins = [] } = parseConfiguration(text, admissionConfigSchema, {
     flag: ADMISSION_CONFIG,
     kind: 'AdmissionConfiguration',
     apiVersions: ['apiserver.config.k8s.io/v1', 'apiserver.config.k8s.io/v1alpha1'],
-  }).only('kind', 'apiVersion', 'plugins');
-  let config: AdmissionConfig = {};
-  const names = new Set<string>();
-  for (const plugin of configuration.list('plugins')) {
-    const name = plugin.only('name', 'path', 'configuration').required('name');
-    if (names.has(name)) throw plugin.invalid('name', `Duplicate value: ${JSON.stringify(name)}`);
-    names.add(name);
-    if (name !== 'PodSecurity') throw plugin.invalid('name', `configuration of ${name} is not supported`);
-    config = { ...config, podSecurity: readPodSecurityConfig(await configurationOf(plugin, path)) };
+  });
+  for (const [i, { name }] of plugins.entries()) {
+    if (name !== 'PodSecurity')
+      throw fieldError(source, `plugins[${i}].name`, `configuration of ${name} is not supported`);
+    if (i > 0) throw fieldError(source, `plugins[${i}].name`, `Duplicate value: ${JSON.stringify(name)}`);
   }
-  return config;
-}
-
-async function configurationOf(plugin: Fields, path: string): Promise<Fields> {
-  const inline = plugin.object('configuration');
-  if (inline !== undefined) return inline;
-  const file = await readConfigurationFile(ADMISSION_CONFIG, resolve(dirname(path), plugin.required('path')));
-  return decodeConfiguration(file.text, { flag: ADMISSION_CONFIG });
+  const [plugin] = plugins;
+  if (plugin === undefined) return {};
+  if (plugin.configuration !== undefined) {
+    const origin = { source, at: 'plugins[0].configuration' };
+    return { podSecurity: podSecurityConfigOf(validate(podSecurityConfigSchema, plugin.configuration, origin)) };
+  }
+  const { path } = validate(pluginPathSchema, { path: plugin.path }, { source, at: 'plugins[0]' });
+  const file = await loadConfigurationFile(ADMISSION_CONFIG, resolve(folder, path), (own) =>
+    parseConfiguration(own, podSecurityConfigSchema, { flag: ADMISSION_CONFIG }),
+  );
+  return { podSecurity: podSecurityConfigOf(file) };
 }

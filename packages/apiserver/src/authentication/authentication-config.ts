@@ -1,6 +1,12 @@
 /** `--authentication-config`: an AuthenticationConfiguration, whose issuers are read again when it changes. */
 import { celEnvironment, CelError, type CelProgram, compileCel } from '@naru/cel';
-import { decodeConfiguration, type ConfigurationFile, type Fields } from '@naru/component/configuration';
+import { fieldError, parseConfiguration, type ConfigurationFile, type ValueOf } from '@naru/component/configuration';
+import {
+  authenticationConfigSchema,
+  type authenticator,
+  type claimRule,
+  type prefixedSource,
+} from './authentication-config-schema.ts';
 import { claimMapping, type ClaimMappings, type ClaimRule, type ClaimSource } from './claim-mapping.ts';
 import { oidcAlgorithms, type OidcOptions } from './oidc-authenticator.ts';
 
@@ -14,160 +20,152 @@ interface AuthenticationSettings {
 
 export interface AuthenticationConfig extends ConfigurationFile, AuthenticationSettings {}
 
-/** As upstream. */
-const ISSUERS_MAX = 64;
+type Authenticator = ValueOf<typeof authenticator>;
+
+const SOURCE_REQUIRED = 'Required value: claim or expression is required';
+
+const invalid = (field: string, why: string): Error => fieldError(`--${AUTHENTICATION_CONFIG}`, field, why);
+const invalidValue = (field: string, value: string, why: string): Error =>
+  invalid(field, `Invalid value: ${JSON.stringify(value)}: ${why}`);
 
 /** `ownIssuers`: of ServiceAccount tokens. @throws UsageError with the place of what is wrong. */
 export function parseAuthenticationConfig(text: string, ownIssuers: readonly string[]): AuthenticationSettings {
-  const configuration = decodeConfiguration(text, {
+  const { jwt: authenticators = [], anonymous } = parseConfiguration(text, authenticationConfigSchema, {
     flag: AUTHENTICATION_CONFIG,
     kind: 'AuthenticationConfiguration',
     apiVersions: ['apiserver.config.k8s.io/v1', 'apiserver.config.k8s.io/v1beta1'],
-  }).only('kind', 'apiVersion', 'jwt', 'anonymous');
-  const authenticators = configuration.list('jwt');
-  if (authenticators.length > ISSUERS_MAX)
-    throw configuration.invalid('jwt', `Too many: ${authenticators.length}: must have at most ${ISSUERS_MAX} items`);
+  });
   const urls = new Set<string>();
-  const jwt = authenticators.map((fields) => {
-    const options = readAuthenticator(fields, ownIssuers);
+  const jwt = authenticators.map((each, i) => {
+    const options = readAuthenticator(each, `jwt[${i}]`, ownIssuers);
     for (const url of [options.issuerUrl, options.discoveryUrl])
-      if (url !== undefined && urls.has(url)) throw fields.invalid('issuer', `Duplicate value: ${JSON.stringify(url)}`);
+      if (url !== undefined && urls.has(url))
+        throw invalid(`jwt[${i}].issuer`, `Duplicate value: ${JSON.stringify(url)}`);
       else if (url !== undefined) urls.add(url);
     return options;
   });
-  return { jwt, anonymous: readAnonymous(configuration.object('anonymous')) };
+  return { jwt, anonymous: readAnonymous(anonymous) };
 }
 
-function readAnonymous(fields: Fields | undefined): AuthenticationSettings['anonymous'] {
-  if (fields === undefined) return undefined;
-  const enabled = fields.only('enabled', 'conditions').boolean('enabled', false);
-  const paths = fields.list('conditions').map((each) => {
-    const path = each.only('path').required('path');
-    if (!path.startsWith('/')) throw each.invalid('path', `Invalid value: ${JSON.stringify(path)}: must begin with /`);
+function readAnonymous(
+  anonymous: ValueOf<typeof authenticationConfigSchema>['anonymous'],
+): AuthenticationSettings['anonymous'] {
+  if (anonymous === undefined) return undefined;
+  const { enabled = false, conditions = [] } = anonymous;
+  const paths = conditions.map(({ path }, i) => {
+    if (!path.startsWith('/')) throw invalidValue(`anonymous.conditions[${i}].path`, path, 'must begin with /');
     return path;
   });
   if (paths.length === 0) return enabled;
   if (!enabled)
-    throw fields.invalid('conditions', 'Invalid value: enabled should be set to true when conditions are defined');
+    throw invalid('anonymous.conditions', 'Invalid value: enabled should be set to true when conditions are defined');
   return paths;
 }
 
-function readAuthenticator(fields: Fields, ownIssuers: readonly string[]): OidcOptions {
-  fields.only('issuer', 'claimMappings', 'claimValidationRules', 'userValidationRules');
-  const mappings = fields.object('claimMappings');
-  if (mappings === undefined)
-    throw fields.invalid('claimMappings.username', 'Required value: claim or expression is required');
-  const claimRules = fields.list('claimValidationRules').map((rule) => readRule(rule, 'claims'));
+function readAuthenticator(given: Authenticator, at: string, ownIssuers: readonly string[]): OidcOptions {
+  const { issuer, claimMappings = {}, claimValidationRules = [], userValidationRules = [] } = given;
   const options = {
-    mappings: readMappings(mappings),
-    claimRules,
-    userRules: fields.list('userValidationRules').map((rule) => readRule(rule, 'user')),
+    mappings: readMappings(claimMappings, `${at}.claimMappings`),
+    claimRules: claimValidationRules.map((rule, i) => readRule(rule, `${at}.claimValidationRules[${i}]`, 'claims')),
+    userRules: userValidationRules.map((rule, i) => readRule(rule, `${at}.userValidationRules[${i}]`, 'user')),
   };
-  requireVerifiedEmail(mappings, options);
-  return { ...readIssuer(fields, ownIssuers), signingAlgs: oidcAlgorithms, mapClaims: claimMapping(options) };
+  requireVerifiedEmail(`${at}.claimMappings`, options);
+  return {
+    ...readIssuer(issuer, `${at}.issuer`, ownIssuers),
+    signingAlgs: oidcAlgorithms,
+    mapClaims: claimMapping(options),
+  };
 }
 
-function readIssuer(fields: Fields, ownIssuers: readonly string[]): Omit<OidcOptions, 'signingAlgs' | 'mapClaims'> {
-  const issuer = fields.object('issuer');
-  if (issuer === undefined) throw fields.invalid('issuer.url', 'Required value: URL is required');
-  issuer.only('url', 'discoveryURL', 'certificateAuthority', 'audiences', 'audienceMatchPolicy', 'egressSelectorType');
-  const issuerUrl = httpsUrl(issuer, 'url');
+function readIssuer(
+  issuer: Authenticator['issuer'],
+  at: string,
+  ownIssuers: readonly string[],
+): Omit<OidcOptions, 'signingAlgs' | 'mapClaims'> {
+  const { url: issuerUrl, discoveryURL: discoveryUrl, audiences = [], certificateAuthority: ca } = issuer;
+  checkHttpsUrl(issuerUrl, `${at}.url`);
   if (ownIssuers.includes(issuerUrl))
-    throw issuer.invalid(
-      'url',
-      `Invalid value: ${JSON.stringify(issuerUrl)}: URL must not overlap with disallowed issuers`,
-    );
-  const discoveryUrl = issuer.has('discoveryURL') ? httpsUrl(issuer, 'discoveryURL') : undefined;
+    throw invalidValue(`${at}.url`, issuerUrl, 'URL must not overlap with disallowed issuers');
+  if (discoveryUrl !== undefined) checkHttpsUrl(discoveryUrl, `${at}.discoveryURL`);
   if (discoveryUrl?.replace(/\/$/u, '') === issuerUrl.replace(/\/$/u, ''))
-    throw issuer.invalid('discoveryURL', 'Invalid value: discoveryURL must be different from URL');
-  const audiences = issuer.strings('audiences');
+    throw invalid(`${at}.discoveryURL`, 'Invalid value: discoveryURL must be different from URL');
   if (audiences.length === 0)
-    throw issuer.invalid('audiences', 'Required value: at least one jwt.issuer.audiences is required');
-  if (audiences.length > 1 || issuer.has('audienceMatchPolicy')) issuer.oneOf('audienceMatchPolicy', ['MatchAny']);
-  const ca = issuer.string('certificateAuthority');
+    throw invalid(`${at}.audiences`, 'Required value: at least one jwt.issuer.audiences is required');
+  if (audiences.length > 1 && issuer.audienceMatchPolicy === undefined)
+    throw invalid(`${at}.audienceMatchPolicy`, 'Required value');
   return { issuerUrl, discoveryUrl, audiences, ca: ca === '' ? undefined : ca };
 }
 
-function httpsUrl(fields: Fields, name: string): string {
-  const url = fields.required(name);
+function checkHttpsUrl(url: string, at: string): void {
   const parsed = URL.canParse(url) ? new URL(url) : undefined;
-  const wrong =
-    parsed?.protocol !== 'https:'
-      ? 'URL scheme must be https'
-      : parsed.username !== '' || parsed.search !== '' || parsed.hash !== ''
-        ? 'URL must not contain a username, a query or a fragment'
-        : undefined;
-  if (wrong !== undefined) throw fields.invalid(name, `Invalid value: ${JSON.stringify(url)}: ${wrong}`);
-  return url;
+  if (parsed?.protocol !== 'https:') throw invalidValue(at, url, 'URL scheme must be https');
+  if (parsed.username !== '' || parsed.search !== '' || parsed.hash !== '')
+    throw invalidValue(at, url, 'URL must not contain a username, a query or a fragment');
 }
 
-function readMappings(fields: Fields): ClaimMappings {
-  fields.only('username', 'groups', 'uid', 'extra');
-  const username = readSource(fields, 'username', { hasPrefix: true });
-  if (username === undefined) throw fields.invalid('username', 'Required value: claim or expression is required');
+function readMappings(mappings: NonNullable<Authenticator['claimMappings']>, at: string): ClaimMappings {
+  const username = readSource(mappings.username, `${at}.username`, { hasPrefix: true });
+  if (username === undefined) throw invalid(`${at}.username`, SOURCE_REQUIRED);
   const keys = new Set<string>();
-  const extra = fields.list('extra').map((each) => {
-    const key = each.only('key', 'valueExpression').required('key');
+  const extra = (mappings.extra ?? []).map(({ key, valueExpression }, i) => {
+    const field = `${at}.extra[${i}].key`;
     if (!/^[a-z0-9.-]+\.[a-z0-9-]+\/[^A-Z]+$/u.test(key))
-      throw each.invalid('key', `Invalid value: ${JSON.stringify(key)}: must be a lower-case domain-prefixed path`);
+      throw invalidValue(field, key, 'must be a lower-case domain-prefixed path');
     if (/(^|\.)(kubernetes|k8s)\.io\//u.test(key))
-      throw each.invalid(
-        'key',
-        `Invalid value: ${JSON.stringify(key)}: k8s.io, kubernetes.io and their subdomains are reserved for Kubernetes use`,
-      );
-    if (keys.has(key)) throw each.invalid('key', `Duplicate value: ${JSON.stringify(key)}`);
+      throw invalidValue(field, key, 'k8s.io, kubernetes.io and their subdomains are reserved for Kubernetes use');
+    if (keys.has(key)) throw invalid(field, `Duplicate value: ${JSON.stringify(key)}`);
     keys.add(key);
-    return { key, program: compile(each, 'valueExpression', 'claims') };
+    return { key, program: compile(valueExpression, `${at}.extra[${i}].valueExpression`, 'claims') };
   });
-  const groups = readSource(fields, 'groups', { hasPrefix: true });
-  return { username, groups, uid: readSource(fields, 'uid', { hasPrefix: false }), extra };
+  const groups = readSource(mappings.groups, `${at}.groups`, { hasPrefix: true });
+  return { username, groups, uid: readSource(mappings.uid, `${at}.uid`, { hasPrefix: false }), extra };
 }
 
 function readSource(
-  parent: Fields,
-  name: string,
+  source: ValueOf<typeof prefixedSource> | undefined,
+  at: string,
   { hasPrefix }: { readonly hasPrefix: boolean },
 ): ClaimSource | undefined {
-  const fields = parent.object(name)?.only('claim', 'expression', ...(hasPrefix ? ['prefix'] : []));
-  if (fields === undefined) return undefined;
-  const claim = fields.string('claim');
-  if (fields.has('expression')) {
-    if (claim !== '' || fields.has('prefix'))
-      throw fields.invalid('', "Invalid value: claim and prefix can't be set when expression is");
-    return { program: compile(fields, 'expression', 'claims') };
+  if (source === undefined) return undefined;
+  const { claim = '', expression, prefix } = source;
+  if (expression !== undefined) {
+    if (claim !== '' || prefix !== undefined)
+      throw invalid(at, "Invalid value: claim and prefix can't be set when expression is");
+    return { program: compile(expression, `${at}.expression`, 'claims') };
   }
-  if (claim === '') throw fields.invalid('', 'Required value: claim or expression is required');
-  if (hasPrefix && !fields.has('prefix'))
-    throw fields.invalid(
-      'prefix',
+  if (claim === '') throw invalid(at, SOURCE_REQUIRED);
+  if (hasPrefix && prefix === undefined)
+    throw invalid(
+      `${at}.prefix`,
       'Required value: prefix is required when claim is set. It can be set to an empty string to disable prefixing',
     );
-  return { claim, prefix: fields.string('prefix') };
+  return { claim, prefix: prefix ?? '' };
 }
 
-function readRule(fields: Fields, variable: 'claims' | 'user'): ClaimRule {
-  fields.only('expression', 'message', ...(variable === 'claims' ? ['claim', 'requiredValue'] : []));
-  if (variable === 'claims' && fields.has('claim')) {
-    if (fields.has('expression') || fields.has('message'))
-      throw fields.invalid('', "Invalid value: claim and expression can't both be set");
-    return { claim: fields.required('claim'), requiredValue: fields.string('requiredValue') };
+function readRule(rule: ValueOf<typeof claimRule>, at: string, variable: 'claims' | 'user'): ClaimRule {
+  const { claim, requiredValue = '', expression, message } = rule;
+  if (claim !== undefined) {
+    if (expression !== undefined || message !== undefined)
+      throw invalid(at, "Invalid value: claim and expression can't both be set");
+    if (typeof requiredValue !== 'string') throw invalid(`${at}.requiredValue`, 'must be a string');
+    return { claim, requiredValue };
   }
-  return { program: compile(fields, 'expression', variable, 'bool'), message: fields.string('message') };
+  if (expression === undefined) throw invalid(`${at}.expression`, 'Required value');
+  return { program: compile(expression, `${at}.expression`, variable, 'bool'), message: message ?? '' };
 }
 
-function compile(fields: Fields, name: string, variable: string, type?: string): CelProgram {
-  const expression = fields.required(name);
+function compile(expression: string, at: string, variable: string, type?: string): CelProgram {
   try {
     return compileCel(celEnvironment([variable]), expression, type);
   } catch (error) {
     if (!(error instanceof CelError)) throw error;
-    throw fields.invalid(name, `Invalid value: ${JSON.stringify(expression)}: ${error.message}`);
+    throw invalidValue(at, expression, error.message);
   }
 }
 
 /** An address is a name only where it is looked at whether it was verified. */
 function requireVerifiedEmail(
-  fields: Fields,
+  at: string,
   { mappings, claimRules }: { readonly mappings: ClaimMappings; readonly claimRules: readonly ClaimRule[] },
 ): void {
   const { username, extra } = mappings;
@@ -175,8 +173,8 @@ function requireVerifiedEmail(
   const rules = claimRules.flatMap((rule) => ('program' in rule ? [rule.program] : []));
   const programs = [username.program, ...extra.map(({ program }) => program), ...rules];
   if (programs.some(({ expression }) => /\bclaims\.\??email_verified\b/u.test(expression))) return;
-  throw fields.invalid(
-    'username.expression',
+  throw invalid(
+    `${at}.username.expression`,
     'Invalid value: claims.email_verified must be used in claimMappings.username.expression or claimMappings.extra[*].valueExpression or claimValidationRules[*].expression when claims.email is used in claimMappings.username.expression',
   );
 }

@@ -55,7 +55,9 @@ export async function readReviewWebhookConfig(flag: string, path: string): Promi
       tokenFile: tokenFile === undefined ? undefined : resolve(dirname(path), tokenFile),
     };
   } catch (error) {
-    throw new UsageError(`--${flag}: ${(error as Error).message}`);
+    const { message, path: failed } = error as NodeJS.ErrnoException;
+    // An error of the file system names the file itself.
+    throw new UsageError(`--${flag}: ${failed === path ? '' : `${path}: `}${message}`);
   }
 }
 

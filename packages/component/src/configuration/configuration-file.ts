@@ -4,7 +4,8 @@ import type { Clock } from '../clock.ts';
 import { UsageError } from '../flags.ts';
 import type { Logger } from '../logger.ts';
 import { decodeText } from './decode-text.ts';
-import { Fields, isObject } from './fields.ts';
+import type { NamedSchema } from './json-schema.ts';
+import { validate } from './validate.ts';
 import { decodeYaml } from './yaml-decoder.ts';
 
 /** A file as it was read first. */
@@ -16,15 +17,19 @@ export interface ConfigurationFile {
 /** How often files are looked at. */
 const POLL_INTERVAL_MS = 2000;
 
-/** Of any kind, where none is given. @throws UsageError with the flag's name. */
-export function decodeConfiguration(
+export interface ConfigurationType {
+  /** The flag that names the file. */
+  readonly flag: string;
+  /** Undefined: neither kind nor apiVersion is checked. */
+  readonly kind?: string;
+  readonly apiVersions?: readonly string[];
+}
+
+/** The file's object, with only its kind and apiVersion checked. @throws UsageError with the flag's name. */
+export function decodeDocument(
   text: string,
-  {
-    flag,
-    kind,
-    apiVersions = [],
-  }: { readonly flag: string; readonly kind?: string; readonly apiVersions?: readonly string[] },
-): Fields {
+  { flag, kind, apiVersions = [] }: ConfigurationType,
+): Record<string, unknown> {
   const { value, duplicates } = naming(flag, () => decodeYaml(text));
   const [duplicate] = duplicates;
   if (duplicate !== undefined) throw new UsageError(`--${flag}: strict decoding error: yaml: ${duplicate}`);
@@ -34,7 +39,31 @@ export function decodeConfiguration(
     throw new UsageError(
       `--${flag}: no kind ${JSON.stringify(value['kind'] ?? '')} is registered for version ${JSON.stringify(value['apiVersion'] ?? '')}; expected ${kind} of ${apiVersions.join(' or ')}`,
     );
-  return new Fields(flag, '', value);
+  return value;
+}
+
+export function isObject(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
+
+/** @throws UsageError that names the flag and the field. */
+export function parseConfiguration<T>(text: string, schema: NamedSchema<T>, type: ConfigurationType): T {
+  return validate(schema, decodeDocument(text, type), { source: `--${type.flag}` });
+}
+
+/** Reads and parses the file that a flag names. @throws UsageError that names the flag, the file and what `parse` names. */
+export async function loadConfigurationFile<T>(
+  flag: string,
+  path: string,
+  parse: (text: string) => T | Promise<T>,
+): Promise<T> {
+  const { text } = await readConfigurationFile(flag, path);
+  try {
+    return await parse(text);
+  } catch (error) {
+    if (!(error instanceof UsageError)) throw error;
+    throw new UsageError(`--${flag}: ${path}: ${error.message.replace(`--${flag}: `, '')}`, { cause: error });
+  }
 }
 
 /** Reads the file that a flag names. @throws UsageError. */

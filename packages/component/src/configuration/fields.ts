@@ -1,9 +1,13 @@
+/** Exported by release 3c4077a and kept for programs that use it. naru's own files are validated by schemas: see validate.ts. */
 import { parseDuration, UsageError } from '../flags.ts';
+import { decodeDocument, isObject, type ConfigurationType } from './configuration-file.ts';
+import { unsupportedValue } from './validate.ts';
 
 type JsonObject = Record<string, unknown>;
 
-export function isObject(value: unknown): value is JsonObject {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
+/** @throws UsageError with the flag's name. */
+export function decodeConfiguration(text: string, type: ConfigurationType): Fields {
+  return new Fields(type.flag, '', decodeDocument(text, type));
 }
 
 /** An object of a configuration file, and its place. What it throws is UsageError with the flag's name and the place. */
@@ -58,8 +62,7 @@ export class Fields {
     const value = this.required(name);
     const found = values.find((each) => each === value);
     if (found !== undefined) return found;
-    const supported = values.map((each) => JSON.stringify(each)).join(', ');
-    throw this.invalid(name, `Unsupported value: ${JSON.stringify(value)}: supported values: ${supported}`);
+    throw this.invalid(name, unsupportedValue(value, values));
   }
 
   boolean(name: string, fallback: boolean): boolean {

@@ -1,14 +1,14 @@
-import { existsSync } from 'node:fs';
-import { mkdir, readFile, writeFile } from 'node:fs/promises';
+import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { readOptionsFile } from '../options-file.ts';
+import { nodeFileSchema } from '../options-file-schema.ts';
 import { files } from '../topology.ts';
 import type { JoinOptions } from './joined-node.ts';
 
 /** What the node of a data dir was joined with; undefined: it has none. */
 export async function readJoinOptions(dataDir: string): Promise<JoinOptions | undefined> {
-  const path = join(dataDir, files.joinedNode);
-  if (!existsSync(path)) return undefined;
-  return { ...(JSON.parse(await readFile(path, 'utf8')) as Omit<JoinOptions, 'dataDir'>), dataDir };
+  const options = await readOptionsFile(join(dataDir, files.joinedNode), nodeFileSchema);
+  return options === undefined ? undefined : { ...options, dataDir };
 }
 
 export async function saveJoinOptions({ dataDir, ...options }: JoinOptions): Promise<void> {

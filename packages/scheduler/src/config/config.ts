@@ -1,17 +1,13 @@
 import { defaultLeaderElection, type LeaderElectionConfig } from '@naru/client';
 import { parseDuration, type UsageError } from '@naru/component';
-import { decodeConfiguration } from '@naru/component/configuration';
+import { parseConfiguration, type ValueOf } from '@naru/component/configuration';
 import { defaultPreemptionOptions, type Profile } from '../framework/framework.ts';
-import {
-  readExtenders,
-  resourcesOfExtenders,
-  type ExtenderConfig,
-  type ExtenderEntry,
-} from '../extender/extender-config.ts';
+import { readExtenders, resourcesOfExtenders, type ExtenderConfig } from '../extender/extender-config.ts';
 import { defaultPlugins, defaultScoreWeights } from '../plugins/default-plugins.ts';
 import { defaultFitOptions } from '../plugins/node-resources-fit.ts';
-import { checkShape, configError, configShape } from './config-shape.ts';
-import { readPluginConfig, type PluginConfig } from './plugin-config.ts';
+import { configError } from './config-error.ts';
+import { configSchema, type pluginSet, type profile as profileSchema } from './config-schema.ts';
+import { readPluginConfig } from './plugin-config.ts';
 
 export const DEFAULT_SCHEDULER_NAME = 'default-scheduler';
 const DEFAULT_PREEMPTION = 'DefaultPreemption';
@@ -26,45 +22,13 @@ export interface SchedulerConfig {
   readonly extenders: readonly ExtenderConfig[];
 }
 
-interface PluginEntry {
-  readonly name: string;
-  readonly weight?: number;
-}
-interface PluginSetConfig {
-  readonly enabled?: readonly PluginEntry[] | null;
-  readonly disabled?: readonly PluginEntry[] | null;
-}
-interface ProfileConfig {
-  readonly schedulerName?: string;
-  readonly percentageOfNodesToScore?: number;
-  readonly plugins?: { readonly [point in 'multiPoint' | 'filter' | 'postFilter' | 'score']?: PluginSetConfig };
-  readonly pluginConfig?: readonly PluginConfig[];
-}
-interface Config {
-  readonly apiVersion?: string;
-  readonly kind?: string;
-  readonly clientConnection?: { readonly kubeconfig?: string };
-  readonly leaderElection?: {
-    readonly leaderElect?: boolean;
-    readonly leaseDuration?: string;
-    readonly renewDeadline?: string;
-    readonly retryPeriod?: string;
-    readonly resourceLock?: string;
-    readonly resourceName?: string;
-    readonly resourceNamespace?: string;
-  };
-  readonly percentageOfNodesToScore?: number;
-  readonly podInitialBackoffSeconds?: number;
-  readonly podMaxBackoffSeconds?: number;
-  readonly profiles?: readonly ProfileConfig[] | null;
-  readonly extenders?: readonly ExtenderEntry[];
-}
+type Config = ValueOf<typeof configSchema>;
+type ProfileConfig = ValueOf<typeof profileSchema>;
+type PluginSetConfig = ValueOf<typeof pluginSet>;
 
 /** @throws UsageError that names the field */
 export function parseConfig(text: string): SchedulerConfig {
-  const { value } = decodeConfiguration(text, { flag: 'config' });
-  checkShape(value, configShape, '');
-  const config = value as Config;
+  const config = parseConfiguration(text, configSchema, { flag: 'config' });
   if (config.apiVersion !== 'kubescheduler.config.k8s.io/v1')
     throw configError('apiVersion', `${JSON.stringify(config.apiVersion)} is not kubescheduler.config.k8s.io/v1`);
   if (config.kind !== 'KubeSchedulerConfiguration')
@@ -78,9 +42,6 @@ export function defaultConfig(): SchedulerConfig {
 
 function configOf(config: Config): SchedulerConfig {
   const { leaderElection: election = {}, podInitialBackoffSeconds = 1, podMaxBackoffSeconds = 10 } = config;
-  if (election.resourceLock !== undefined && election.resourceLock !== 'leases')
-    throw configError('leaderElection.resourceLock', 'must be leases');
-  if (podInitialBackoffSeconds <= 0) throw configError('podInitialBackoffSeconds', 'must be greater than 0');
   if (podMaxBackoffSeconds < podInitialBackoffSeconds)
     throw configError('podMaxBackoffSeconds', 'must be greater than or equal to podInitialBackoffSeconds');
   const defaults = defaultLeaderElection('kube-scheduler');
@@ -93,7 +54,6 @@ function configOf(config: Config): SchedulerConfig {
       ignoredResources: resourcesOfExtenders(extenders),
     }),
   );
-  if (profiles.length === 0) throw configError('profiles', 'at least one is required');
   const names = new Set(profiles.map(({ schedulerName }) => schedulerName));
   if (names.size < profiles.length) throw configError('profiles', 'schedulerName: Duplicate value');
   return {
@@ -130,7 +90,7 @@ function checkPluginNames(plugins: ProfileConfig['plugins'], known: ReadonlySet<
 
 /** Whether a plugin works at an extension point: what is said of the point counts more than what is said of all. */
 function isEnabled(name: string, point: PluginSetConfig | undefined, multiPoint: PluginSetConfig | undefined): boolean {
-  const lists = (entries: readonly PluginEntry[] | null | undefined, wildcard: boolean): boolean =>
+  const lists = (entries: PluginSetConfig['enabled'], wildcard: boolean): boolean =>
     (entries ?? []).some((entry) => entry.name === name || (wildcard && entry.name === '*'));
   if (lists(point?.enabled, false)) return true;
   if (lists(point?.disabled, true)) return false;

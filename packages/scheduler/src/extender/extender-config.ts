@@ -1,37 +1,15 @@
 /** `extenders` of KubeSchedulerConfiguration: services that have a say in where pods go. */
 import { isExtendedResource } from '@naru/api';
 import { parseDuration } from '@naru/component';
-import { configError } from '../config/config-shape.ts';
+import type { ValueOf } from '@naru/component/configuration';
+import { configError } from '../config/config-error.ts';
+import type { extender } from '../config/config-schema.ts';
 
 const TIMEOUT_MS = 5000;
 
-interface ExtenderTls {
-  readonly insecure?: boolean;
-  readonly serverName?: string;
-  readonly certFile?: string;
-  readonly keyFile?: string;
-  readonly caFile?: string;
-  /** PEM in base64, as the others of their kind. */
-  readonly certData?: string;
-  readonly keyData?: string;
-  readonly caData?: string;
-}
-
 /** An entry as it stands in the file. */
-export interface ExtenderEntry {
-  readonly urlPrefix?: string;
-  readonly filterVerb?: string;
-  readonly preemptVerb?: string;
-  readonly prioritizeVerb?: string;
-  readonly weight?: number;
-  readonly bindVerb?: string;
-  readonly enableHTTPS?: boolean;
-  readonly tlsConfig?: ExtenderTls;
-  readonly httpTimeout?: string;
-  readonly nodeCacheCapable?: boolean;
-  readonly managedResources?: readonly { readonly name?: string; readonly ignoredByScheduler?: boolean }[];
-  readonly ignorable?: boolean;
-}
+type ExtenderEntry = ValueOf<typeof extender>;
+type ExtenderTls = NonNullable<ExtenderEntry['tlsConfig']>;
 
 export interface ExtenderConfig {
   readonly urlPrefix: string;

@@ -1,10 +1,12 @@
 /** `--encryption-provider-config`: an EncryptionConfiguration (apiserver.config.k8s.io/v1). */
 import { builtInResources, newInternalError, type Resource } from '@naru/api';
-import { decodeConfiguration, type Fields } from '@naru/component/configuration';
+import { fieldError, parseConfiguration, type ValueOf } from '@naru/component/configuration';
 import { resourcePrefix } from '../keys.ts';
+import { encryptionConfigSchema, type provider } from './encryption-config-schema.ts';
 import { aescbc, aesgcm, identity, secretbox, type ValueTransformer } from './transformers.ts';
 
 const FLAG = 'encryption-provider-config';
+const invalid = (field: string, why: string): Error => fieldError(`--${FLAG}`, field, why);
 const aesLengths = [16, 24, 32];
 const makers = {
   aescbc: { make: aescbc, lengths: aesLengths },
@@ -91,24 +93,20 @@ export class Encryption {
 
 /** @throws UsageError with the place of what is wrong. */
 export function parseEncryptionConfig(text: string, etcdPrefix: string): Encryption {
-  const config = decodeConfiguration(text, {
+  const { resources } = parseConfiguration(text, encryptionConfigSchema, {
     flag: FLAG,
     kind: 'EncryptionConfiguration',
     apiVersions: ['apiserver.config.k8s.io/v1'],
-  }).only('kind', 'apiVersion', 'resources');
-  const rules = config.list('resources').map((fields): Rule => {
-    const patterns = fields.only('resources', 'providers').strings('resources');
-    const providers = fields.list('providers');
-    if (patterns.length === 0) throw fields.invalid('resources', 'Required value');
-    if (providers.length === 0) throw fields.invalid('providers', 'Required value');
+  });
+  const rules = resources.map(({ resources: patterns, providers }, index): Rule => {
+    const at = `resources[${index}]`;
     for (const [i, pattern] of patterns.entries()) {
       const wrong = resourceError(pattern);
       if (wrong !== undefined)
-        throw fields.invalid(`resources[${i}]`, `Invalid value: ${JSON.stringify(pattern)}: ${wrong}`);
+        throw invalid(`${at}.resources[${i}]`, `Invalid value: ${JSON.stringify(pattern)}: ${wrong}`);
     }
-    return { patterns, transformers: providers.flatMap(transformersOf) };
+    return { patterns, transformers: providers.flatMap((each, i) => transformersOf(each, `${at}.providers[${i}]`)) };
   });
-  if (rules.length === 0) throw config.invalid('resources', 'Required value');
   return new Encryption(rules, etcdPrefix);
 }
 
@@ -133,28 +131,21 @@ function resourceError(pattern: string): string | undefined {
     : 'resource name should not contain capital letters';
 }
 
-function transformersOf(fields: Fields): ValueTransformer[] {
-  const names = ['aescbc', 'aesgcm', 'secretbox'] as const;
-  fields.only(...names, 'identity', 'kms');
-  const given = [...names, 'identity' as const, 'kms' as const].filter((each) => fields.has(each));
-  const [name] = given;
-  if (name === undefined || given.length > 1) throw fields.invalid('', 'must name exactly one provider');
+function transformersOf(given: ValueOf<typeof provider>, at: string): ValueTransformer[] {
+  const [name, ...others] = Object.keys(given) as (keyof typeof given)[];
+  if (name === undefined || others.length > 0) throw invalid(at, 'must name exactly one provider');
   if (name === 'identity') return [identity];
-  if (name === 'kms') throw fields.invalid('', 'provider kms is not supported');
+  if (name === 'kms') throw invalid(at, 'provider kms is not supported');
   const { make, lengths } = makers[name];
-  const keys = fields.object(name)?.only('keys');
-  const list = keys?.list('keys') ?? [];
-  if (list.length === 0) throw fields.invalid(`${name}.keys`, 'Required value');
-  return list.map((key) => {
-    const keyName = key.only('name', 'secret').required('name');
-    if (keyName.includes(':')) throw key.invalid('name', 'Invalid value: must not contain ":"');
-    const secret = key.required('secret');
+  return (given[name]?.keys ?? []).map(({ name: keyName, secret }, i) => {
+    const key = `${at}.${name}.keys[${i}]`;
+    if (keyName.includes(':')) throw invalid(`${key}.name`, 'Invalid value: must not contain ":"');
     const bytes = Buffer.from(secret, 'base64');
     if (bytes.toString('base64') !== secret.replaceAll(/[\r\n]/gu, ''))
-      throw key.invalid('secret', 'Invalid value: secrets must be base64 encoded');
+      throw invalid(`${key}.secret`, 'Invalid value: secrets must be base64 encoded');
     if (!(lengths as readonly number[]).includes(bytes.length))
-      throw key.invalid(
-        'secret',
+      throw invalid(
+        `${key}.secret`,
         `secret is not of the expected length, got ${bytes.length}, expected one of ${JSON.stringify(lengths)}`,
       );
     return make(keyName, bytes);

@@ -1,0 +1,70 @@
+import { jsonSchema } from '@naru/component/configuration';
+
+const { anything, boolean, duration, integer, named, object, string, strings } = jsonSchema;
+
+/** Upstream's fields that this kube-proxy ignores, by the object that has them. */
+export const unused = {
+  '': [
+    'featureGates',
+    'logging',
+    'metricsBindAddress',
+    'bindAddressHardFail',
+    'enableProfiling',
+    'showHiddenMetricsForVersion',
+    'serviceProxyName',
+    'winkernel',
+    'detectLocal',
+    'oomScoreAdj',
+    'conntrack',
+    'configSyncPeriod',
+    'portRange',
+    'windowsRunAsService',
+  ],
+  clientConnection: ['acceptContentTypes', 'contentType', 'qps', 'burst'],
+  iptables: ['localhostNodePorts', 'syncPeriod', 'minSyncPeriod'],
+  nftables: ['syncPeriod', 'minSyncPeriod', 'tableName'],
+  ipvs: ['syncPeriod', 'minSyncPeriod'],
+} as const;
+
+function ignored<const Name extends string>(names: readonly Name[]): Record<Name, typeof anything> {
+  return Object.fromEntries(names.map((name) => [name, anything])) as Record<Name, typeof anything>;
+}
+
+/** Validated only in the section that the mode uses. */
+const masquerade = { masqueradeBit: anything, masqueradeAll: anything };
+
+export const masqueradeSchema = named(
+  'kube-proxy-masquerade',
+  object(
+    { masqueradeBit: integer({ minimum: 0, maximum: 31 }), masqueradeAll: boolean },
+    { additionalProperties: true },
+  ),
+);
+
+export const configSchema = named(
+  'kube-proxy-configuration',
+  object({
+    ...ignored(unused['']),
+    apiVersion: anything,
+    kind: anything,
+    clientConnection: object({ ...ignored(unused.clientConnection), kubeconfig: string }),
+    hostnameOverride: string,
+    bindAddress: string,
+    healthzBindAddress: string,
+    mode: string,
+    iptables: object({ ...ignored(unused.iptables), ...masquerade }),
+    nftables: object({ ...ignored(unused.nftables), ...masquerade }),
+    ipvs: object({
+      ...ignored(unused.ipvs),
+      scheduler: string,
+      excludeCIDRs: strings,
+      strictARP: boolean,
+      tcpTimeout: duration,
+      tcpFinTimeout: duration,
+      udpTimeout: duration,
+    }),
+    detectLocalMode: string,
+    clusterCIDR: string,
+    nodePortAddresses: strings,
+  }),
+);

@@ -1,0 +1,47 @@
+/** cluster.json and node.json. Unknown fields are ignored, so that a data directory that a later version has used still opens. */
+import { jsonSchema } from '@naru/component/configuration';
+import { containerRuntimes } from './topology.ts';
+
+const { boolean, enumOf, integer, named, nonEmptyString, number, object, string, strings } = jsonSchema;
+
+export const clusterFileSchema = named(
+  'cluster-file',
+  object(
+    {
+      portBase: integer({ minimum: 0, maximum: 65_535 }),
+      kv: integer({ minimum: 1 }),
+      apiservers: integer({ minimum: 0 }),
+      nodes: integer({ minimum: 0 }),
+      runtime: enumOf(containerRuntimes),
+      listen: string,
+      joinable: boolean,
+      egress: boolean,
+      nodeCapacity: string,
+      legacyTokens: boolean,
+      certificateValidityMs: number,
+      extraConfig: strings,
+    },
+    { required: ['portBase', 'kv', 'runtime'], additionalProperties: true },
+  ),
+);
+
+const network = object(
+  { podCidr: string, serviceCidr: string, loadBalancerCidr: string, dnsServiceIp: string, nodeCidr: string },
+  { required: ['podCidr', 'serviceCidr', 'loadBalancerCidr', 'dnsServiceIp'], additionalProperties: true },
+);
+
+export const nodeFileSchema = named(
+  'node-file',
+  object(
+    {
+      server: nonEmptyString,
+      nodeName: nonEmptyString,
+      nodeIp: nonEmptyString,
+      findsIp: boolean,
+      labels: strings,
+      extraConfig: strings,
+      network,
+    },
+    { required: ['server', 'nodeName', 'nodeIp', 'labels', 'network'], additionalProperties: true },
+  ),
+);

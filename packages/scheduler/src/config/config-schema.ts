@@ -1,0 +1,139 @@
+/** KubeSchedulerConfiguration, and the arguments of each plugin that takes some. */
+import { jsonSchema } from '@naru/component/configuration';
+
+const { anything, array, boolean, duration, enumOf, integer, named, nonEmptyString, number, object, string, strings } =
+  jsonSchema;
+
+const pluginEntries = array(object({ name: string, weight: integer() }, { required: ['name'] }));
+export const pluginSet = object({ enabled: pluginEntries, disabled: pluginEntries });
+export const pluginConfig = object({ name: string, args: anything }, { required: ['name'] });
+
+export const profile = object({
+  schedulerName: string,
+  percentageOfNodesToScore: integer(),
+  plugins: object({
+    preEnqueue: pluginSet,
+    queueSort: pluginSet,
+    preFilter: pluginSet,
+    filter: pluginSet,
+    postFilter: pluginSet,
+    preScore: pluginSet,
+    score: pluginSet,
+    reserve: pluginSet,
+    permit: pluginSet,
+    preBind: pluginSet,
+    bind: pluginSet,
+    postBind: pluginSet,
+    multiPoint: pluginSet,
+  }),
+  pluginConfig: array(pluginConfig),
+});
+
+export const extender = object({
+  urlPrefix: string,
+  filterVerb: string,
+  preemptVerb: string,
+  prioritizeVerb: string,
+  weight: integer(),
+  bindVerb: string,
+  enableHTTPS: boolean,
+  tlsConfig: object({
+    insecure: boolean,
+    serverName: string,
+    certFile: string,
+    keyFile: string,
+    caFile: string,
+    // PEM in base64.
+    certData: string,
+    keyData: string,
+    caData: string,
+  }),
+  httpTimeout: duration,
+  nodeCacheCapable: boolean,
+  managedResources: array(object({ name: string, ignoredByScheduler: boolean })),
+  ignorable: boolean,
+});
+
+const typeMeta = { apiVersion: string, kind: string };
+
+export const configSchema = named(
+  'kube-scheduler-configuration',
+  object({
+    ...typeMeta,
+    clientConnection: object({
+      kubeconfig: string,
+      acceptContentTypes: string,
+      contentType: string,
+      qps: number,
+      burst: integer(),
+    }),
+    leaderElection: object({
+      leaderElect: boolean,
+      leaseDuration: duration,
+      renewDeadline: duration,
+      retryPeriod: duration,
+      resourceLock: enumOf(['leases']),
+      resourceName: string,
+      resourceNamespace: string,
+    }),
+    parallelism: integer(),
+    percentageOfNodesToScore: integer(),
+    podInitialBackoffSeconds: integer({ minimum: 1 }),
+    podMaxBackoffSeconds: integer(),
+    enableProfiling: boolean,
+    enableContentionProfiling: boolean,
+    delayCacheUntilActive: boolean,
+    extenders: array(extender),
+    profiles: array(profile, { minItems: 1 }),
+  }),
+);
+
+const percentage = integer({ minimum: 0, maximum: 100 });
+const resources = array(object({ name: string, weight: integer() }));
+
+export const nodeResourcesFitArgs = named(
+  'node-resources-fit-args',
+  object({
+    ...typeMeta,
+    ignoredResources: strings,
+    ignoredResourceGroups: strings,
+    scoringStrategy: object({
+      type: enumOf(['LeastAllocated', 'MostAllocated', 'RequestedToCapacityRatio']),
+      resources,
+      requestedToCapacityRatio: object({ shape: array(object({ utilization: integer(), score: integer() })) }),
+    }),
+  }),
+);
+
+export const nodeAffinityArgs = named('node-affinity-args', object({ ...typeMeta, addedAffinity: anything }));
+
+export const volumeBindingArgs = named(
+  'volume-binding-args',
+  object({ ...typeMeta, bindTimeoutSeconds: integer({ minimum: 0 }) }),
+);
+
+export const defaultPreemptionArgs = named(
+  'default-preemption-args',
+  object({ ...typeMeta, minCandidateNodesPercentage: percentage, minCandidateNodesAbsolute: integer({ minimum: 0 }) }),
+);
+
+export const balancedAllocationArgs = named('balanced-allocation-args', object({ ...typeMeta, resources }));
+
+export const interPodAffinityArgs = named(
+  'inter-pod-affinity-args',
+  object({ ...typeMeta, hardPodAffinityWeight: percentage, ignorePreferredTermsOfExistingPods: boolean }),
+);
+
+const constraint = object(
+  {
+    maxSkew: integer({ minimum: 1 }),
+    topologyKey: nonEmptyString,
+    whenUnsatisfiable: enumOf(['DoNotSchedule', 'ScheduleAnyway']),
+  },
+  { required: ['maxSkew', 'topologyKey', 'whenUnsatisfiable'] },
+);
+
+export const podTopologySpreadArgs = named(
+  'pod-topology-spread-args',
+  object({ ...typeMeta, defaultingType: enumOf(['System', 'List']), defaultConstraints: array(constraint) }),
+);
