@@ -39,6 +39,7 @@ await t.test('YAML is what upstream reads there', (t) => {
     ['a: |\n  # text\n\n  b\n# note\n\nc: "d"#note', { a: '# text\n\nb\n', c: 'd' }],
     ['%YAML 1.1\n---\na: 2001-01-01\nb: !!set {c}', { a: '2001-01-01', b: { c: null } }],
     [`${'k'.repeat(2000)}: 1`, { ['k'.repeat(2000)]: 1 }],
+    ['a: |\n  b\n  \t\n\t\n\t# note\nc: d', { a: 'b\n\t\n', c: 'd' }],
     ['# nothing\n', undefined],
     ['', undefined],
   ];

@@ -20,7 +20,10 @@ export interface DecodedYaml {
 
 /** @throws YamlError, EncodingError. */
 export function decodeYaml(input: Uint8Array | string): DecodedYaml {
-  const text = (typeof input === 'string' ? input : decodeText(input)).replaceAll(/\r\n?/gu, '\n');
+  const text = (typeof input === 'string' ? input : decodeText(input))
+    .replaceAll(/\r\n?/gu, '\n')
+    // The package refuses a blank or comment line that starts with a tab when it follows a block scalar.
+    .replaceAll(/(?<=\n)\t[ \t]*(?=[#\n]|$)/gu, '');
   const control = /[^\t\n\u0020-\u007e\u0085\u00a0-\ufefe\uff00-\ufffd\u{10000}-\u{10ffff}]/u.exec(text);
   if (control !== null) throw new YamlError(`${lineAt(text, control.index)}: control characters are not allowed`);
   const root = parseYaml(text);
