@@ -23,6 +23,7 @@ export interface AdmissionRequest {
   readonly operation?: AdmissionAttributes['operation'];
   readonly subresource?: string;
   readonly user?: UserInfo;
+  readonly warn?: AdmissionAttributes['warn'];
 }
 
 /** Lets a request through every plugin, or rejects with the first refusal. */
@@ -45,7 +46,7 @@ export async function admit(
     dryRun: false,
     object,
     oldObject,
-    warn: () => undefined,
+    warn: request.warn ?? (() => undefined),
   };
   const concerned = list.filter((plugin) => plugin.handles(operation, resource, subresource));
   for (const plugin of concerned) await plugin.admit?.(attributes, store);

@@ -8,3 +8,15 @@ export function locateImage(image: string): { readonly host: string; readonly pa
   if (isHost) return { host: first, path: rest.join('/') };
   return { host: DEFAULT_REGISTRY, path: rest.length === 0 ? `library/${image}` : image };
 }
+
+/** The image that is built into every node: a small HTTP server that answers with its tag. The process runtime runs no other. */
+export const HELLO_IMAGE = 'naru.dev/hello';
+
+/** `registry:5000/a/b:tag@sha256:…` as name and tag (default `latest`). */
+export function parseImage(image: string): { readonly name: string; readonly tag: string } {
+  const [reference = ''] = image.split('@');
+  const colon = reference.lastIndexOf(':');
+  return colon > reference.lastIndexOf('/')
+    ? { name: reference.slice(0, colon), tag: reference.slice(colon + 1) }
+    : { name: reference, tag: 'latest' };
+}

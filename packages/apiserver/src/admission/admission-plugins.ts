@@ -12,6 +12,7 @@ import { mutatingPolicies } from './policies/mutating-policies.ts';
 import { validatingPolicies } from './policies/validating-policies.ts';
 import { podSecurity } from './pod-security/pod-security.ts';
 import { priority } from './priority.ts';
+import { processRuntimeWarnings } from './process-runtime-warnings.ts';
 import { rbacEscalation } from './rbac-escalation.ts';
 import { reinvoking, type DynamicMutation } from './reinvocation.ts';
 import { resourceQuotaPlugin } from './resource-quota.ts';
@@ -79,6 +80,7 @@ function allPlugins(options: AdmissionOptions): {
     validations: [
       { plugin: validatingPolicies({ authorizer }), isDefault: true },
       { plugin: validatingWebhooks({ client, authorizer }), isDefault: true },
+      { plugin: processRuntimeWarnings(), isDefault: true },
       // Last, so that what others refuse is never charged.
       { plugin: resourceQuotaPlugin(clock), isDefault: true },
     ],

@@ -2,6 +2,7 @@
 import { equalJson, fieldInvalid, namespaces, newInvalid, pods, type Labels, type Pod } from '@naru/api';
 import type { StoredObjects } from '../../cache/stored-objects.ts';
 import type { AdmissionAttributes, AdmissionPlugin } from '../../registry/admission.ts';
+import { hasPodTemplate, podTemplateOf } from '../pod-templates.ts';
 import { isResource, refuse } from '../refusal.ts';
 import { baselineChecks, type Check } from './baseline-checks.ts';
 import type { PodSpec, Violation } from './containers.ts';
@@ -21,18 +22,6 @@ const PREFIX = 'pod-security.kubernetes.io/';
 /** Pods of a namespace that are looked at when its level changes. */
 const EXISTING_PODS_MAX = 3000;
 
-/** Kinds that make pods, and where their template is. */
-const templates: Readonly<Record<string, readonly string[]>> = {
-  'cronjobs.batch': ['spec', 'jobTemplate', 'spec', 'template'],
-  'daemonsets.apps': ['spec', 'template'],
-  'deployments.apps': ['spec', 'template'],
-  'jobs.batch': ['spec', 'template'],
-  'podtemplates.': ['template'],
-  'replicasets.apps': ['spec', 'template'],
-  'replicationcontrollers.': ['spec', 'template'],
-  'statefulsets.apps': ['spec', 'template'],
-};
-
 type PolicyOf = (mode: Mode) => Policy;
 
 export function podSecurity(config = defaultPodSecurityConfig): AdmissionPlugin {
@@ -42,9 +31,7 @@ export function podSecurity(config = defaultPodSecurityConfig): AdmissionPlugin 
       (operation === 'CREATE' || operation === 'UPDATE') &&
       (isResource(resource, '', 'pods')
         ? subresource === '' || subresource === 'ephemeralcontainers'
-        : subresource === '' &&
-          (isResource(resource, '', 'namespaces') ||
-            templates[`${resource.resource}.${resource.group}`] !== undefined)),
+        : subresource === '' && (isResource(resource, '', 'namespaces') || hasPodTemplate(resource))),
     validate(attributes, store) {
       const { resource, namespace } = attributes;
       if (isResource(resource, '', 'namespaces')) {
@@ -54,7 +41,7 @@ export function podSecurity(config = defaultPodSecurityConfig): AdmissionPlugin 
       const found = store.get(namespaces, '', namespace);
       if (found === undefined) return;
       const isPod = isResource(resource, '', 'pods');
-      const spec = isPod ? (attributes.object as Pod | undefined)?.spec : templateOf(attributes)?.spec;
+      const spec = podTemplateOf(resource, attributes.object)?.spec;
       const exemption = exemptionOf(attributes, spec, config);
       if (exemption !== undefined) {
         attributes.annotate?.(`${PREFIX}exempt`, exemption);
@@ -121,17 +108,8 @@ function checkPod(attributes: AdmissionAttributes, policyOf: PolicyOf): void {
   tell(attributes, policyOf, pod.spec, annotations);
 }
 
-type Template = Pick<Pod, 'spec'> & { readonly metadata?: { readonly annotations?: Record<string, string> } };
-
-function templateOf({ resource, object }: AdmissionAttributes): Template | undefined {
-  let at: unknown = object;
-  for (const field of templates[`${resource.resource}.${resource.group}`] ?? [])
-    at = (at as Readonly<Record<string, unknown>> | undefined)?.[field];
-  return at as Template | undefined;
-}
-
 function checkTemplate(attributes: AdmissionAttributes, policyOf: PolicyOf): void {
-  const template = templateOf(attributes);
+  const template = podTemplateOf(attributes.resource, attributes.object);
   if (template?.spec !== undefined) tell(attributes, policyOf, template.spec, template.metadata?.annotations);
 }
 

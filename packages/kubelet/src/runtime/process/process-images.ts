@@ -1,28 +1,12 @@
 import { accessSync, constants, existsSync, statSync } from 'node:fs';
 import { isAbsolute, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { HELLO_IMAGE, parseImage } from '@naru/component';
 import { RuntimeError, StartError } from '../../errors.ts';
 import type { Image, ImageService } from '../runtime-service.ts';
 
-/** The image that needs nothing installed: a small HTTP server; its tag is the version it answers with. */
-const helloImage = 'naru.dev/hello';
-
 /** The file that the hello image runs. */
 const helloMain = fileURLToPath(import.meta.resolve('#kubelet/src/hello/main.ts'));
-
-interface ParsedImage {
-  readonly name: string;
-  readonly tag: string;
-}
-
-/** `registry:5000/a/b:tag@sha256:…` as name and tag (default `latest`). */
-function parseImage(image: string): ParsedImage {
-  const [reference = ''] = image.split('@');
-  const colon = reference.lastIndexOf(':');
-  return colon > reference.lastIndexOf('/')
-    ? { name: reference.slice(0, colon), tag: reference.slice(colon + 1) }
-    : { name: reference, tag: 'latest' };
-}
 
 /**
  * Images where there are none: the built-in one is always present, any other stands for the host's programs and so is
@@ -30,14 +14,14 @@ function parseImage(image: string): ParsedImage {
  */
 export class ProcessImages implements ImageService {
   async imageStatus(image: string): Promise<Image | undefined> {
-    return parseImage(image).name === helloImage ? { id: image } : undefined;
+    return parseImage(image).name === HELLO_IMAGE ? { id: image } : undefined;
   }
 
   async pullImage(image: string): Promise<void> {
     throw new StartError(
       'ErrImageNeverPull',
       `Container image ${JSON.stringify(image)} cannot be pulled: the process runtime runs no images. ` +
-        `It runs programs of the host (set the container's command) and the built-in image ${helloImage}`,
+        `It runs programs of the host (set the container's command) and the built-in image ${HELLO_IMAGE}`,
     );
   }
 }
@@ -48,7 +32,7 @@ export function imageDefaults(image: string): {
   readonly env: Readonly<Record<string, string>>;
 } {
   const { name, tag } = parseImage(image);
-  return name === helloImage
+  return name === HELLO_IMAGE
     ? { entrypoint: [process.execPath, helloMain], env: { VERSION: tag } }
     : { entrypoint: [], env: {} };
 }
