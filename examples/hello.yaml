@@ -1,4 +1,4 @@
-# A web server in three copies, and one address for them: on every node's port 30080 and on a cluster IP.
+# A web server in three copies, and one address for them: on every node's port 30080, and on ports 80 and 8080 of a cluster IP.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -55,3 +55,7 @@ spec:
       port: 80
       targetPort: http
       nodePort: 30080
+    # The process runtime can serve port 80 of the cluster IP only as root; this port needs no privileges.
+    - name: http-alt
+      port: 8080
+      targetPort: http

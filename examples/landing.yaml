@@ -35,7 +35,8 @@ spec:
   selector:
     app: web
   ports:
-    - port: 80
+    # Above 1023, so that the process runtime serves it without root.
+    - port: 8080
       targetPort: http
 ---
 apiVersion: networking.k8s.io/v1
@@ -53,7 +54,7 @@ spec:
               service:
                 name: web
                 port:
-                  number: 80
+                  number: 8080
 ---
 apiVersion: apps/v1
 kind: StatefulSet

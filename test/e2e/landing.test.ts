@@ -16,7 +16,7 @@ const INGRESS_HTTP_PORT = 8;
 const IMAGE = 'naru.test/busybox:1';
 /** Who answers by which name, and where. */
 const names = [
-  { host: 'web.default.svc.cluster.local', port: 80, pod: /^hello from web-/u },
+  { host: 'web.default.svc.cluster.local', port: 8080, pod: /^hello from web-/u },
   { host: 'database-0.database.default.svc.cluster.local', port: 8080, pod: /^hello from database-0\n/u },
   { host: 'database-1.database.default.svc.cluster.local', port: 8080, pod: /^hello from database-1\n/u },
 ] as const;
@@ -53,7 +53,7 @@ async function answersByName(t: Test, cluster: ProcessCluster, fetch: readonly s
   t.match(await eventually(async () => await get(ingress, 'landing.example')), /^hello from web-/u, 'the Ingress');
   await eventually(async () => {
     const address = await field('web', '.status.loadBalancer.ingress[0].ip');
-    t.match(await get(`http://${address}/`), /^hello from web-/u, 'the load balancer');
+    t.match(await get(`http://${address}:8080/`), /^hello from web-/u, 'the load balancer');
   });
 }
 

@@ -11,6 +11,7 @@ import {
   collectProcessMetrics,
   formatHostPort,
   HealthServer,
+  lowestBindablePort,
   systemClock,
   type Clock,
   type Component,
@@ -32,6 +33,7 @@ import { NodeRoutes } from './node-routes.ts';
 import { removePolicyTable } from './plan/network-policy.ts';
 import { proxiedServices, Proxier, type ProxyMode } from './proxier.ts';
 import { ServiceHealth } from './service-health.ts';
+import { explainBindFailure } from './userspace/bind-failure.ts';
 import { UserspaceProxier } from './userspace/userspace-proxier.ts';
 
 export const proxyModes = ['userspace', 'nftables', 'iptables', 'ipvs', 'auto'] as const;
@@ -90,7 +92,7 @@ export async function startProxy(options: ServerOptions, signal: AbortSignal): P
         const service = proxiedServices(informers).get(namespace, name);
         if (service === undefined) return;
         const what = `"${plan.kind} for ${plan.servicePort}"`;
-        const message = `can't open port ${what} (${formatHostPort({ host: plan.address, port: plan.port })}/${plan.protocol.toLowerCase()}), skipping it: ${error.message}`;
+        const message = `can't open port ${what} (${formatHostPort({ host: plan.address, port: plan.port })}/${plan.protocol.toLowerCase()}), skipping it: ${explainBindFailure(error, plan.port, lowestBindablePort())}`;
         recorder.event(service, { type: 'Warning', reason: 'FailedToOpenPort', message });
       },
     });

@@ -26,6 +26,7 @@ import { ShutdownManager, type ShutdownPolicy } from './node/shutdown-manager.ts
 import { readStorageUsage } from './node/storage-usage.ts';
 import { measureVolumes } from './node/volume-usage.ts';
 import { UsageReader } from './node/usage-reader.ts';
+import type { DirectApiAccess } from './plan/api-endpoint.ts';
 import { admit, admitResize } from './plan/admit.ts';
 import { CrashLoopBackoff } from './plan/crash-loop-backoff.ts';
 import { logContainerId } from './plan/log-container.ts';
@@ -83,6 +84,8 @@ export interface KubeletOptions {
   readonly containerRuntimeEndpoint: string;
   /** ADDRESS:PORT of the cluster's DNS, for runtimes that leave the machine's to pods. */
   readonly dnsServer?: string | undefined;
+  /** For the process runtime: lets pods reach the API where its ClusterIP cannot be served. */
+  readonly directApiAccess?: DirectApiAccess | undefined;
   /** For runtimes that isolate containers. */
   readonly linux: LinuxPodsOptions;
   /** For runtimes that keep images on disk; default: none is removed. */
@@ -395,6 +398,7 @@ export class Kubelet implements AsyncDisposable {
       hooks: new LifecycleHooks({ runtime, clock, userAgent }),
       volumes: new PodVolumes({ podsFolder, client, objects, tokens, clock, isolates, csi }),
       services: this.#informers.informer(services),
+      directApiAccess: this.#options.directApiAccess,
       node: () => this.#nodeAgent?.node,
       startBackoff: new CrashLoopBackoff(),
       hostIP: nodeIP,

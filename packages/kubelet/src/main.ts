@@ -6,6 +6,7 @@ import {
   DynamicTls,
   formatHostPort,
   HealthServer,
+  lowestBindablePort,
   parseDuration,
   parseHostPort,
   runMain,
@@ -467,6 +468,8 @@ void runMain({
       ...options,
       client,
       heartbeatClient,
+      directApiAccess:
+        options.runtime === 'process' ? { server: api.server, lowestBindablePort: lowestBindablePort() } : undefined,
       tls,
       certDir,
       clientCA,

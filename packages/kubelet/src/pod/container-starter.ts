@@ -2,6 +2,7 @@ import { join } from 'node:path';
 import type { ConfigMap, Container, Pod, Secret } from '@naru/api';
 import { parseDuration } from '@naru/component';
 import { messageOf, StartError } from '../errors.ts';
+import { reachableApiService } from '../plan/api-endpoint.ts';
 import type { ContainerToStart } from '../plan/compute-pod-actions.ts';
 import type { DownwardFacts } from '../plan/downward-api.ts';
 import { expandCommand, makeEnvironment, referencedObjects, type EnvironmentVariable } from '../plan/environment.ts';
@@ -245,11 +246,11 @@ export class ContainerStarter {
     for (const name of references.secrets)
       secrets.set(name, await objects.secret({ namespace, uid }, name, this.#context.signal));
     const master = known.get('default', 'kubernetes');
-    const near = known.list(namespace);
+    const near = known.list(namespace).filter((each) => each !== master);
     return makeEnvironment(
       {
         ...downwardFacts(this.#context, pod, sandbox.ip),
-        services: master === undefined || near.includes(master) ? near : [...near, master],
+        services: master === undefined ? near : [...near, reachableApiService(master, this.#context.directApiAccess)],
         configMap: (name) => configMaps.get(name),
         secret: (name) => secrets.get(name),
         file: (volumeName, path) => {

@@ -1,6 +1,7 @@
 import type { Node, Pod, Service } from '@naru/api';
 import type { Client, EventRecorder, Lister } from '@naru/client';
 import type { Clock, Logger } from '@naru/component';
+import type { DirectApiAccess } from '../plan/api-endpoint.ts';
 import type { DeviceManager } from '../devices/device-manager.ts';
 import type { CrashLoopBackoff } from '../plan/crash-loop-backoff.ts';
 import { isEphemeral, isInitContainer, specOf } from '../plan/pod-spec.ts';
@@ -39,6 +40,8 @@ export interface PodContext {
   readonly volumes: PodVolumes;
   readonly objects: ObjectCache;
   readonly services: Lister<Service>;
+  /** Set where containers are processes of the host. */
+  readonly directApiAccess?: DirectApiAccess | undefined;
   /** The kubelet's own node as the API has it, once it is known. */
   readonly node: () => Node | undefined;
   readonly startBackoff: CrashLoopBackoff;
