@@ -41,7 +41,10 @@ async function useCluster(
     await run(cwd, 'kubectl', '--kubeconfig=.naru/admin.kubeconfig', ...rest);
   try {
     const flags = ['--kv=1', '--apiservers=1', '--nodes=1', `--port-base=${PORT_BASE}`];
-    t.match(await run(cwd, program, ...args, 'up', '--detach', ...flags), /^ready in /mu);
+    const banner = await run(cwd, program, ...args, 'up', '--detach', ...flags);
+    t.match(banner, /^ready in /mu);
+    t.equal(banner.includes('npx'), program === 'npx', 'npx is suggested only in a project that has naru');
+    t.match(banner, /^To run images, .*: sudo \S+ \S+naru\.mjs up --runtime containerd/mu);
     // The demo's cluster may have its NodePort.
     const hello = await readFile(resolve(cwd, examples, 'hello.yaml'), 'utf8');
     await writeFile(join(cwd, 'hello.yaml'), hello.replaceAll('30080', '30082'));
@@ -70,6 +73,10 @@ await t.test('the tarball, installed globally, runs a cluster', async (t) => {
   for (const entry of await readdir(installed, { recursive: true, withFileTypes: true }))
     if (entry.isFile() && (await readFile(join(entry.parentPath, entry.name))).includes(root))
       t.fail(`${entry.name} names the folder it was made in`);
+  t.match(await run(prefix, join(prefix, 'bin', 'naru'), '--version'), /^naru \d+\.\d+\.\d+\n$/u);
+  const notices = await readFile(join(installed, 'dist', 'THIRD-PARTY-NOTICES.txt'), 'utf8');
+  for (const name of ['fastify', 'pino', 'undici', 'protobufjs'])
+    t.match(notices, new RegExp(`^${name} \\d.*\\n\\n[^]{0,300}Copyright`, 'mu'), `the licence of ${name}`);
   await useCluster(t, await emptyFolder('anywhere'), join(installed, 'examples'), join(prefix, 'bin', 'naru'));
 
   const pretend = async (property: string, value: string): Promise<unknown> => {

@@ -18,6 +18,7 @@ import { pkiCommand } from './commands/pki.ts';
 import { tokenCommand } from './commands/token.ts';
 import { upCommand } from './commands/up.ts';
 import { watchCommand } from './commands/watch.ts';
+import { version } from './installation.ts';
 import { NotRunningError, RefusedError } from './supervisor/control-client.ts';
 
 const commands: Readonly<Record<string, Command>> = {
@@ -43,7 +44,7 @@ const SECOND_SIGNAL_MS = 500;
 
 function usage(): string {
   const lines = Object.entries(commands).map(([name, { summary }]) => `  ${name.padEnd(8)} ${summary}`);
-  return `naru runs a Kubernetes-compatible cluster on this machine.\n\nUsage: naru COMMAND [flags]\n\n${lines.join('\n')}\n\n\`naru COMMAND --help\` lists a command's flags.\n`;
+  return `naru runs a Kubernetes-compatible cluster on this machine.\n\nUsage: naru COMMAND [flags]\n\n${lines.join('\n')}\n\n\`naru COMMAND --help\` lists a command's flags; \`naru --version\` prints the version.\n`;
 }
 
 async function main(argv: readonly string[]): Promise<number> {
@@ -51,6 +52,10 @@ async function main(argv: readonly string[]): Promise<number> {
   if (name === undefined || name === '--help' || name === '-h' || name === 'help') {
     process.stdout.write(usage());
     return name === undefined ? 2 : 0;
+  }
+  if (name === '--version' || name === 'version') {
+    process.stdout.write(`naru ${version()}\n`);
+    return 0;
   }
   const command = Object.hasOwn(commands, name) ? commands[name] : undefined;
   if (command === undefined) throw new UsageError(`unknown command: ${name}\n\n${usage()}`);

@@ -5,7 +5,7 @@ import { access, mkdir } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { createLogger, type Logger } from '@naru/component';
-import { commandFile } from '../installation.ts';
+import { commandFile, invocation } from '../installation.ts';
 import { componentCommand, componentEnvironment } from '../supervisor/component-command.ts';
 import { ControlClient } from '../supervisor/control-client.ts';
 import { ControlServer } from '../supervisor/control-server.ts';
@@ -88,9 +88,9 @@ async function showProgress(
 }
 
 /** `naru COMMAND` for this data dir, as it is typed. */
-export function typed(command: string, dataDir: string, { cwd }: CommandContext): string {
-  const isDefault = dataDir === resolve(cwd, dataDirFlag['data-dir'].default);
-  return `npx naru ${command}${isDefault ? '' : ` --data-dir ${dataDir}`}`;
+export function typed(command: string, dataDir: string, context: CommandContext): string {
+  const isDefault = dataDir === resolve(context.cwd, dataDirFlag['data-dir'].default);
+  return `${invocation(context)} ${command}${isDefault ? '' : ` --data-dir ${dataDir}`}`;
 }
 
 interface SupervisedHere extends Supervised {

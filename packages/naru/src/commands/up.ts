@@ -2,9 +2,16 @@ import { existsSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { isIPv4 } from 'node:net';
 import { join, resolve } from 'node:path';
-import { createLogger, parseFlags, UsageError, type FlagTable, type FlagValues } from '@naru/component';
+import {
+  createLogger,
+  lowestBindablePort,
+  parseFlags,
+  UsageError,
+  type FlagTable,
+  type FlagValues,
+} from '@naru/component';
 import { resolveOptions, saveOptions } from '../cluster-file.ts';
-import { root, unsupportedSystem } from '../installation.ts';
+import { imageClusterCommand, root, unsupportedSystem } from '../installation.ts';
 import { ContainerMachine } from '../machine/container-machine.ts';
 import { CONTAINER_NODES_MAX } from '../machine/container-network.ts';
 import { addressesOf } from '../machine/own-addresses.ts';
@@ -32,6 +39,7 @@ import {
   type Command,
   type CommandContext,
 } from './command.ts';
+import { runtimeNotice } from './runtime-notice.ts';
 import { supervise, superviseInBackground, typed } from './supervise.ts';
 import { printStore } from './watch.ts';
 
@@ -111,6 +119,11 @@ function printReady(topology: Topology, values: UpFlags, status: ClusterStatus, 
     `  export KUBECONFIG=${join(dataDir, files.adminKubeconfig)}`,
     `  kubectl apply -f ${join(root, 'examples', 'hello.yaml')}`,
     `  ${typed('kill kv-leader', dataDir, context)}`,
+    '',
+    ...runtimeNotice(topology.options, {
+      lowestPort: lowestBindablePort(),
+      imageCommand: imageClusterCommand(context.cwd),
+    }),
     '',
   ];
   for (const line of lines) context.print(line);

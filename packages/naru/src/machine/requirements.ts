@@ -1,6 +1,6 @@
-import { accessSync, constants, existsSync, readFileSync } from 'node:fs';
+import { accessSync, constants, existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
-import { cgroupControllers } from '@naru/component';
+import { cgroupControllers, hasCapability } from '@naru/component';
 
 /** Programs of a container node, with Debian's package of each. nft is optional: kube-proxy falls back to iptables. */
 const programs = [
@@ -18,7 +18,8 @@ const plugins = ['bridge', 'host-local', 'loopback', 'portmap'] as const;
 const pluginFolders = ['/opt/cni/bin', '/usr/lib/cni', '/usr/libexec/cni'] as const;
 const controllers = ['cpu', 'memory', 'pids'] as const;
 
-function hasProgram(name: string, path: string): boolean {
+/** Whether `path`, a value of PATH, has the program. */
+export function hasProgram(name: string, path: string): boolean {
   return path.split(delimiter).some((folder) => {
     try {
       accessSync(join(folder, name), constants.X_OK);
@@ -57,6 +58,5 @@ export function missingForEgress(env: NodeJS.ProcessEnv): string | undefined {
 
 /** Whether processes of root may be protected from the kernel's search for memory: without CAP_SYS_RESOURCE they may not. */
 export function mayLowerOomScore(): boolean {
-  const effective = /^CapEff:\s+([\da-f]+)$/mu.exec(readFileSync('/proc/self/status', 'utf8'))?.[1] ?? '0';
-  return ((BigInt(`0x${effective}`) >> 24n) & 1n) === 1n;
+  return hasCapability('SYS_RESOURCE');
 }

@@ -1,0 +1,48 @@
+import { allowPortCommand } from '@naru/component';
+import type { ClusterOptions } from '../topology.ts';
+
+/** The lowest port among the cluster's own Services: kube-dns. */
+const DNS_PORT = 53;
+
+interface Machine {
+  /** The lowest port that the cluster's processes may bind. */
+  readonly lowestPort: number;
+  /** The command that starts a cluster whose nodes run images. */
+  readonly imageCommand: string;
+}
+
+/** The lines of the start banner that name the runtime and its limits on this machine. */
+export function runtimeNotice(
+  { runtime, egress }: Pick<ClusterOptions, 'runtime' | 'egress'>,
+  { lowestPort, imageCommand }: Machine,
+): readonly string[] {
+  const forImages = `To run images, stop this cluster and run: ${imageCommand}`;
+  switch (runtime) {
+    case 'containerd':
+      return [
+        egress === true
+          ? 'Runtime: containerd. Pods run images, which nodes pull from registries.'
+          : 'Runtime: containerd. Pods run images that `naru load` has imported; with --egress, nodes also pull from registries.',
+      ];
+    case 'hollow':
+      return ['Runtime: hollow. Pods are reported as Running, but nothing is executed.', forImages];
+    case 'process':
+      return [
+        'Runtime: process. Pods are processes of this machine, without isolation; images such as nginx do not run.',
+        forImages,
+        ...lowPortNotice(lowestPort),
+      ];
+    default:
+      return runtime satisfies never;
+  }
+}
+
+function lowPortNotice(lowestPort: number): readonly string[] {
+  if (lowestPort <= DNS_PORT) return [];
+  return [
+    '',
+    `Service ports below ${lowestPort} refuse connections, because binding them needs root. Higher ports, NodePorts and Ingresses work;`,
+    'pods reach the API at $KUBERNETES_SERVICE_HOST:$KUBERNETES_SERVICE_PORT and DNS at $NARU_DNS.',
+    `To allow low ports for all users of this machine: ${allowPortCommand(DNS_PORT)}`,
+  ];
+}

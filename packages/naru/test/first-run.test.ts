@@ -1,0 +1,43 @@
+// What a new user is told: the version, the runtime's limits, and commands that work where they are typed.
+import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { runProgram } from '@naru/testkit';
+import t from 'tap';
+import { runtimeNotice } from '../src/commands/runtime-notice.ts';
+import { commandFile, imageClusterCommand, invocation, root } from '../src/installation.ts';
+
+const folder = await mkdtemp(join(tmpdir(), 'naru-first-run-'));
+t.teardown(async () => await rm(folder, { recursive: true }));
+
+await t.test('naru --version prints the version of the package', async (t) => {
+  const { version } = JSON.parse(await readFile(join(root, 'package.json'), 'utf8')) as { version: string };
+  t.equal((await runProgram(process.execPath, [commandFile, '--version'])).stdout, `naru ${version}\n`);
+});
+
+await t.test('npx is suggested only where it finds this naru, and never with sudo', async (t) => {
+  const script = join(root, 'bin', 'naru.mjs');
+  const [bin, npmBin] = [join(folder, 'bin'), join(folder, 'node_modules', '.bin')];
+  for (const each of [bin, npmBin]) {
+    await mkdir(each, { recursive: true });
+    await writeFile(join(each, 'naru'), '', { mode: 0o755 });
+  }
+  t.equal(invocation({ cwd: root, env: {} }), 'npx naru');
+  t.equal(invocation({ cwd: folder, env: {} }), script);
+  t.equal(invocation({ cwd: folder, env: { PATH: bin } }), 'naru');
+  t.equal(invocation({ cwd: folder, env: { PATH: npmBin } }), script, 'only npm scripts have that folder on the PATH');
+  t.equal(invocation({ cwd: root, env: { SUDO_USER: 'ann' } }), `sudo ${process.execPath} ${script}`);
+  t.equal(invocation({ cwd: folder, env: { SUDO_USER: 'ann', PATH: bin } }), 'sudo naru');
+  t.equal(imageClusterCommand(root), 'docker compose up');
+  t.equal(imageClusterCommand(folder), `docker compose --project-directory ${root} up`);
+});
+
+await t.test('the banner names the runtime, and low ports only where they cannot be bound', (t) => {
+  const notice = (runtime: 'process' | 'hollow' | 'containerd', lowestPort: number): string =>
+    runtimeNotice({ runtime }, { lowestPort, imageCommand: 'COMMAND' }).join('\n');
+  t.match(notice('process', 1024), /^Runtime: process\..*run: COMMAND\n.*below 1024 .*port_start=53$/su);
+  t.match(notice('process', 53), /run: COMMAND$/u);
+  t.match(notice('hollow', 1024), /^Runtime: hollow\..*run: COMMAND$/su);
+  t.match(notice('containerd', 0), /^Runtime: containerd\..*naru load/u);
+  t.end();
+});

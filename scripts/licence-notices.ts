@@ -1,0 +1,53 @@
+// The licence notices of third-party packages whose code or data the npm package contains.
+import { globSync } from 'node:fs';
+import { readdir, readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+
+/** The API schemas in packages/api/generated are derived from this package's models. */
+const SCHEMA_SOURCE = 'node_modules/@kubernetes/client-node';
+
+interface Manifest {
+  readonly name: string;
+  readonly version: string;
+  readonly license?: string;
+  readonly author?: string | { readonly name: string };
+}
+
+/** @throws Error if the package states no licence */
+async function noticeOf(folder: string): Promise<string> {
+  const { name, version, license, author } = JSON.parse(
+    await readFile(join(folder, 'package.json'), 'utf8'),
+  ) as Manifest;
+  const files = (await readdir(folder)).filter((file) => /^(?:licen[cs]e|copying|(?:copyright)?notice)/iu.test(file));
+  const texts = await Promise.all(
+    files.toSorted().map(async (file) => (await readFile(join(folder, file), 'utf8')).trim()),
+  );
+  if (texts.length === 0) {
+    if (license === undefined) throw new Error(`${name} is bundled but states no licence; replace the dependency`);
+    const by = typeof author === 'object' ? author.name : author;
+    texts.push(
+      `The package has no licence file. Its package.json states: ${license}${by === undefined ? '' : `, by ${by}`}.`,
+    );
+  }
+  return [`${name} ${version}${license === undefined ? '' : ` (${license})`}`, ...texts].join('\n\n');
+}
+
+/** The folders of the packages in a bundle: esbuild begins each module with a comment that holds its path. */
+async function packagesIn(bundle: string): Promise<readonly string[]> {
+  const comments = (await readFile(bundle, 'utf8')).matchAll(
+    /^\/\/ ((?:[^:\s]*\/)?node_modules\/(?:@[^/]+\/)?[^/]+)\/\S+$/gmu,
+  );
+  return [...comments].map(([, folder = '']) => folder);
+}
+
+/** The notices for the bundles in `root`/dist. */
+export async function licenceNotices(root: string): Promise<string> {
+  const bundles = globSync('dist/**/*.{cjs,mjs}', { cwd: root });
+  const folders = (await Promise.all(bundles.map(async (file) => await packagesIn(join(root, file))))).flat();
+  const notices = await Promise.all(
+    [...new Set([...folders, SCHEMA_SOURCE])].map(async (folder) => await noticeOf(join(root, folder))),
+  );
+  const heading =
+    'naru contains code or data of the following packages. For its .proto files, see packages/*/proto/README.md.';
+  return `${[heading, ...new Set(notices.toSorted())].join(`\n\n${'-'.repeat(80)}\n\n`)}\n`;
+}
