@@ -1,0 +1,162 @@
+// README.md's `npm start`, "A tour" and "How to break it", command by command, as a user without root.
+import { cp, lchown, mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { delimiter, dirname, join } from 'node:path';
+import { eventually, runProgram } from '@naru/testkit';
+import t from 'tap';
+import { ensureEtcdctl, ensureKubectl } from '../../scripts/programs.ts';
+import { readmeCommands, ShellSession } from './shell-session.ts';
+
+const root = join(import.meta.dirname, '..', '..');
+const NOBODY = 65_534;
+const isRoot = process.getuid?.() === 0;
+const PORT_BASE = 22_600;
+/** The README's ports, and this test's: other tests' clusters run beside this one. */
+const ports: Readonly<Record<string, number>> = {
+  6443: PORT_BASE + 3,
+  6448: PORT_BASE + 8,
+  6450: PORT_BASE + 10,
+  6540: PORT_BASE + 100,
+  30_080: 31_580,
+};
+const patiently = { deadlineMs: 120_000 };
+t.setTimeout(20 * 60_000);
+
+const withOwnPorts = (text: string): string => text.replaceAll(/\b\d{4,5}\b/gu, (each) => String(ports[each] ?? each));
+
+/** A home folder with a fresh checkout, kubectl and etcdctl: the user may be unable to read this checkout. */
+async function makeHome(home: string): Promise<void> {
+  const checkout = join(home, 'naru');
+  const { stdout } = await runProgram('git', ['ls-files', '-z', '--cached', '--others', '--exclude-standard'], {
+    cwd: root,
+  });
+  for (const file of stdout.split('\0').slice(0, -1)) await cp(join(root, file), join(checkout, file));
+  const hello = join(checkout, 'examples', 'hello.yaml');
+  await writeFile(hello, withOwnPorts(await readFile(hello, 'utf8')));
+  await mkdir(join(home, 'bin'));
+  await cp(await ensureKubectl(), join(home, 'bin', 'kubectl'), { dereference: true });
+  await cp(await ensureEtcdctl(), join(home, 'bin', 'etcdctl'), { dereference: true });
+  if (isRoot)
+    for (const file of ['', ...(await readdir(home, { recursive: true }))])
+      await lchown(join(home, file), NOBODY, NOBODY);
+  // After the chown, which would change the owner of the originals through hard links.
+  const copy = async (flags: string): Promise<unknown> =>
+    await runProgram('cp', [flags, join(root, 'node_modules'), join(checkout, 'node_modules')], { timeoutMs: 300_000 });
+  await copy('-alT').catch(async () => await copy('-aT'));
+}
+
+const home = await mkdtemp(join(tmpdir(), 'naru-tour-'));
+const checkout = join(home, 'naru');
+const PATH = [join(home, 'bin'), dirname(process.execPath), process.env['PATH']].join(delimiter);
+// Offline: npx must find naru in the checkout.
+const shell = new ShellSession({ cwd: checkout, env: { HOME: home, PATH, npm_config_offline: 'true' } });
+
+function asUser(command: string): string {
+  const own = withOwnPorts(command);
+  if (!isRoot || command.startsWith('export ')) return own;
+  return `exec setpriv --reuid=${NOBODY} --regid=${NOBODY} --clear-groups sh -ec '${own.replaceAll("'", String.raw`'\''`)}'`;
+}
+
+/** Resolves with stdout and stderr; rejects if the command fails. */
+const type = async (command: string): Promise<string> =>
+  await shell.type(asUser(command.startsWith('export ') ? command : `exec 2>&1; ${command}`));
+
+/** Repeats a command that depends on something a controller does a moment later. */
+async function shows(command: string, expected: RegExp): Promise<string> {
+  return await eventually(async () => {
+    const output = await type(command);
+    if (!expected.test(output)) throw new Error(`${command}: ${String(expected)} is not in:\n${output}`);
+    return output;
+  }, patiently);
+}
+
+const cleanup = new AsyncDisposableStack();
+t.teardown(async () => await cleanup.disposeAsync());
+cleanup.defer(async () => await rm(home, { recursive: true, force: true }));
+await makeHome(home);
+
+const [start = ''] = await readmeCommands('On this machine');
+const terminal = shell.open(asUser(`${start} -- --port-base ${PORT_BASE}`));
+cleanup.defer(async () => await terminal.interrupt());
+await terminal.sees(/Ctrl-C stops the cluster/u);
+const lowestPort = Number(await readFile('/proc/sys/net/ipv4/ip_unprivileged_port_start', 'utf8'));
+
+await t.test('the banner names the runtime and its limits', async (t) => {
+  t.not(await type('id -u'), '0\n');
+  t.match(terminal.shown, /^Runtime: process\..*\nTo run images, .*: docker compose up$/mu);
+  t.equal(/Service ports below \d+ refuse connections[^]*sysctl -w/u.test(terminal.shown), lowestPort > 53);
+});
+
+/** What the tour's read-only commands print. */
+const outputs: readonly (readonly [command: RegExp, output: RegExp])[] = [
+  [/^curl /u, /^hello from /u],
+  [/^kubectl get pods/u, /hello-\S+ +1\/1 +Running/u],
+  [/^kubectl logs .*hello/u, /\S/u],
+  [/^kubectl logs .*logbook/u, / was here$/mu],
+  [/^kubectl top/u, /hello-\S+ +\d+m +\d+Mi/u],
+  [/^kubectl explain/u, /seats/u],
+  [/^etcdctl /u, /minions\/node-1/u],
+];
+
+await t.test('every command of the tour works', async (t) => {
+  const commands = await readmeCommands('A tour');
+  if (commands.some((each) => each.includes('examples/apps')))
+    throw new Error('examples/apps would run commands on the host');
+  for (const command of commands) {
+    const [, expected] = outputs.find(([each]) => each.test(command)) ?? [];
+    if (expected !== undefined) t.match(await shows(command, expected), expected, command);
+    else if (command.includes(' exec -it '))
+      t.match(await type(`echo 'echo "uid $(id -u)"' | ${command}`), `uid ${isRoot ? NOBODY : process.getuid?.()}`);
+    else t.equal((await type(command)).includes('process runtime'), command.includes('volume.yaml'), command);
+  }
+});
+
+await t.test('the examples answer at their ClusterIP and Ingress', async (t) => {
+  await type('kubectl apply -f examples/hello.yaml');
+  const ip = await type(`kubectl get service hello -o 'jsonpath={.spec.clusterIP}'`);
+  t.ok(await shows(`curl -sS http://${ip}:8080/`, /^hello from hello-/u));
+  t.ok(await shows(`curl -sS -H 'host: landing.example' http://127.0.0.1:6448/`, /^hello from web-/u));
+  // Where any user may bind port 80, it answers; elsewhere an event explains why it does not.
+  t.ok(
+    await (lowestPort <= 80
+      ? shows(`curl -sS http://${ip}/`, /^hello from hello-/u)
+      : shows('kubectl events --for service/hello', /FailedToOpenPort.*EACCES.*need root.*port_start=80/u)),
+  );
+});
+
+await t.test('a pod reaches the API through its environment', async (t) => {
+  const [command = ''] = await readmeCommands('The API from a pod');
+  t.match(await type(command), /"APIVersions"/u);
+});
+
+await t.test('kubectl warns at once of images that do not run or are ignored', async (t) => {
+  t.match(await type('kubectl create deployment nginx --image=nginx'), /^Warning: container "nginx" will not start/mu);
+  t.match(
+    await type('kubectl run a --image=alpine --restart=Never --command -- true'),
+    /^Warning: .*ignore the image "alpine"/mu,
+  );
+});
+
+await t.test('examples/apps go to a cluster that executes nothing', async (t) => {
+  cleanup.defer(async () => {
+    await type('bin/naru.mjs reset --data-dir .naru-hollow');
+  });
+  let output = '';
+  const [up = '', firstApply = '', ...others] = await readmeCommands('Sample applications');
+  for (const command of [up, `${firstApply} || true`, ...others]) output += await type(command);
+  t.equal(output.split('ensure CRDs are installed first').length - 1, 4);
+  t.match(output, /^Runtime: hollow\.[^]*statefulset\.apps\/\S+ created/mu);
+  t.notMatch(await type('kubectl get statefulsets -A'), /rabbitmq/u);
+});
+
+await t.test('every command of "How to break it" works', async (t) => {
+  for (const command of await readmeCommands('How to break it')) {
+    if (/ watch$| -f$/u.test(command)) {
+      const follower = shell.open(asUser(command));
+      cleanup.defer(async () => await follower.interrupt());
+      await follower.sees(/kv-(?:\d|raft)/u);
+      await follower.interrupt();
+    } else t.match(await type(command), /\S/u, command);
+  }
+  await terminal.sees(/^stopping…$/mu);
+});
