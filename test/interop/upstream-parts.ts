@@ -6,12 +6,13 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { closeSync, openSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { componentMain, eventually, runProgram, startRealEtcd, type RealEtcd } from '@naru/testkit';
+import { eventually, runProgram, startRealEtcd, type RealEtcd } from '@naru/testkit';
 import { Agent, request, type Dispatcher } from 'undici';
 import { apiserverFlags } from './apiserver-flags.ts';
 import { upstreamProgram } from './upstream-programs.ts';
 import { CertificateAuthority } from '../../packages/naru/src/pki/certificate-authority.ts';
 
+const root = join(import.meta.dirname, '..', '..');
 const oursOf = {
   'kube-apiserver': 'apiserver',
   'kube-controller-manager': 'controller-manager',
@@ -97,7 +98,9 @@ export class UpstreamParts implements AsyncDisposable {
   start(part: Part, by: 'upstream' | 'ours', flags: readonly string[]): void {
     const log = openSync(join(this.folder, `${part}.log`), 'a');
     const [command, ...first] =
-      by === 'upstream' ? [upstreamProgram(part)] : [process.execPath, componentMain(oursOf[part])];
+      by === 'upstream'
+        ? [upstreamProgram(part)]
+        : [process.execPath, join(root, 'packages', oursOf[part], 'src', 'main.ts')];
     const child = spawn(command, [...first, ...flags], { cwd: this.folder, stdio: ['ignore', log, log] });
     closeSync(log);
     this.#children.push(child);

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { componentMain, eventually, startRealEtcd } from '@naru/testkit';
+import { eventually, startRealEtcd } from '@naru/testkit';
 import { Agent, request as send } from 'undici';
 import { Members } from '../../../packages/kv-raft/test/cluster/members.ts';
 import { CertificateAuthority } from '../../../packages/naru/src/pki/certificate-authority.ts';
@@ -17,7 +17,7 @@ export type Side = 'ours' | 'upstream';
 const DEADLINE_MS = 60_000;
 const UNTIL_MS = 10_000;
 const WATCH_DEADLINE_MS = 30_000;
-const oursMain = componentMain('apiserver');
+const oursMain = join(import.meta.dirname, '..', '..', '..', 'packages', 'apiserver', 'src', 'main.ts');
 
 const tokens = [
   'secret,admin,admin,system:masters',
