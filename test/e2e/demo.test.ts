@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import t from 'tap';
+import type { Service } from '@naru/api';
 import { eventually, ProcessCluster } from '@naru/testkit';
 import { Agent, request } from 'undici';
 import { allRunning, processes } from './cluster-status.ts';
@@ -111,8 +112,10 @@ await t.test(
     t.ok(new Set(pods.map(({ spec }) => spec.nodeName)).size > 1, 'the pods are spread over the nodes');
     const names = pods.map(({ metadata }) => metadata.name);
     await everyPodAnswers(NODE_PORT_URL, names);
-    const service = await getJson<{ readonly spec: { readonly clusterIP: string } }>('service', 'hello');
-    await everyPodAnswers(`http://${service.spec.clusterIP}/`, names);
+    const { spec } = await getJson<Service>('service', 'hello');
+    // The highest port, since one below 1024 needs root. landing.test.ts asks port 80.
+    const port = Math.max(...(spec?.ports ?? []).map((each) => each.port));
+    await everyPodAnswers(`http://${spec?.clusterIP}:${port}/`, names);
   },
 );
 
