@@ -1,11 +1,12 @@
 import { spawnSync } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import t from 'tap';
-import { components, flagsDoc, flagsDocPath, mainOf } from '../../scripts/flags-doc.ts';
+import { componentMain } from '@naru/testkit';
+import { components, flagsDoc, flagsDocPath } from '../../scripts/flags-doc.ts';
 
 await t.test('a bad flag ends every component with status 2 and the name of the flag', async (t) => {
   for (const component of components) {
-    const { status, stderr, stdout } = spawnSync(process.execPath, [mainOf(component), '--no-such-flag=1'], {
+    const { status, stderr, stdout } = spawnSync(process.execPath, [componentMain(component), '--no-such-flag=1'], {
       encoding: 'utf8',
       timeout: 20_000,
     });

@@ -3,11 +3,14 @@ import { setTimeout as delay } from 'node:timers/promises';
 const POLL_MS = 5;
 /** A try that takes longer has probably run a program. */
 const CHEAP_TRY_MS = 30;
+const CHEAP_PAUSE_MS_MAX = 100;
 const PAUSE_MS_MAX = 1500;
 
-/** A long wait with costly tries must not take a core from what it waits for. */
+/** A long wait spends a tenth of its time on tries, so that it does not take a core from what it waits for. */
 function pauseMs(tryMs: number, waitedMs: number): number {
-  return tryMs < CHEAP_TRY_MS ? POLL_MS : Math.min(10 * tryMs, waitedMs / 2, PAUSE_MS_MAX);
+  const limitMs =
+    tryMs < CHEAP_TRY_MS ? Math.min(waitedMs / 10, CHEAP_PAUSE_MS_MAX) : Math.min(waitedMs / 2, PAUSE_MS_MAX);
+  return Math.max(POLL_MS, Math.min(10 * tryMs, limitMs));
 }
 
 /**
