@@ -18,8 +18,12 @@ export const machineTests = filesOf(
   'test/interop/{kube-proxy,upstream-kubelet}',
 );
 
-/** `npm test -- --system`: whatever needs root, or a program that is neither Node, git nor from the npm registry. */
+/** System tests that assert a duration. They need an idle machine, so no other test runs beside them. */
+export const timedTests = filesOf('test/e2e/failover');
+
+/** `npm test -- --system`: whatever needs an idle machine, root, or a program that is neither Node, git nor from the npm registry. */
 export const systemTests = [
+  ...timedTests,
   ...machineTests,
   ...filesOf(
     // Root, for network namespaces and mounts.
@@ -28,14 +32,10 @@ export const systemTests = [
     'test/interop/{*-differential,upstream,kube-apiserver,etcd-store}',
     'packages/kv-raft/test/cluster/{etcdctl*,reconfiguration}',
     'packages/kv-raft/test/server/{*differential,grpc-tls}',
-    'packages/apiserver/test/configuration-files',
     // curl.
     'test/e2e/start',
   ),
 ];
-
-/** They hold naru to a time, so no other test runs beside them. */
-export const timedTests = filesOf('test/e2e/failover');
 
 /** All others. The longest come first. */
 export const ordinaryTests = filesOf(
@@ -44,7 +44,7 @@ export const ordinaryTests = filesOf(
   'packages/*/test/{cluster,fuzz,simulation}/*',
   'packages/kubelet/test/*',
   '{packages/*,scripts}/test/**/*',
-).filter((each) => !systemTests.includes(each) && !timedTests.includes(each));
+).filter((each) => !systemTests.includes(each));
 
 /**
  * Whether an ordinary test may run beside the machine tests. Clusters may not, since they share NodePorts and default ports with them; nor

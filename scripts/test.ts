@@ -105,7 +105,7 @@ const { values, positionals: files } = parseArgs({
 });
 const suites = [
   ...(values.system || values.all ? systemTests : []),
-  ...(values.system && !values.all ? [] : [...timedTests, ...ordinaryTests]),
+  ...(values.system && !values.all ? [] : ordinaryTests),
 ];
 const selected = files.length > 0 ? files.map((each) => relative(root, resolve(root, each))) : suites;
 process.env['PATH'] = await ensurePrograms();
