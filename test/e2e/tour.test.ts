@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { delimiter, dirname, join } from 'node:path';
 import { eventually, runProgram } from '@naru/testkit';
 import t from 'tap';
-import { ensureEtcdctl, ensureKubectl } from '../../scripts/programs.ts';
+import { ensureKubectl, onPath } from '../../scripts/programs.ts';
 import { readmeCommands, ShellSession } from './shell-session.ts';
 
 const root = join(import.meta.dirname, '..', '..');
@@ -25,7 +25,7 @@ t.setTimeout(20 * 60_000);
 const withOwnPorts = (text: string): string => text.replaceAll(/\b\d{4,5}\b/gu, (each) => String(ports[each] ?? each));
 
 /** A home folder with a fresh checkout, kubectl and etcdctl: the user may be unable to read this checkout. */
-async function makeHome(home: string): Promise<void> {
+async function makeHome(home: string, etcdctl: string): Promise<void> {
   const checkout = join(home, 'naru');
   const { stdout } = await runProgram('git', ['ls-files', '-z', '--cached', '--others', '--exclude-standard'], {
     cwd: root,
@@ -35,7 +35,7 @@ async function makeHome(home: string): Promise<void> {
   await writeFile(hello, withOwnPorts(await readFile(hello, 'utf8')));
   await mkdir(join(home, 'bin'));
   await cp(await ensureKubectl(), join(home, 'bin', 'kubectl'), { dereference: true });
-  await cp(await ensureEtcdctl(), join(home, 'bin', 'etcdctl'), { dereference: true });
+  await cp(etcdctl, join(home, 'bin', 'etcdctl'), { dereference: true });
   if (isRoot)
     for (const file of ['', ...(await readdir(home, { recursive: true }))])
       await lchown(join(home, file), NOBODY, NOBODY);
@@ -43,6 +43,12 @@ async function makeHome(home: string): Promise<void> {
   const copy = async (flags: string): Promise<unknown> =>
     await runProgram('cp', [flags, join(root, 'node_modules'), join(checkout, 'node_modules')], { timeoutMs: 300_000 });
   await copy('-alT').catch(async () => await copy('-aT'));
+}
+
+const etcdctl = await onPath('etcdctl');
+if (etcdctl === undefined) {
+  t.plan(0, 'the tour needs etcdctl: apt-get install etcd-client');
+  process.exit(0);
 }
 
 const home = await mkdtemp(join(tmpdir(), 'naru-tour-'));
@@ -73,7 +79,7 @@ async function shows(command: string, expected: RegExp): Promise<string> {
 const cleanup = new AsyncDisposableStack();
 t.teardown(async () => await cleanup.disposeAsync());
 cleanup.defer(async () => await rm(home, { recursive: true, force: true }));
-await makeHome(home);
+await makeHome(home, etcdctl);
 
 const [start = ''] = await readmeCommands('On this machine');
 const terminal = shell.open(asUser(`${start} -- --port-base ${PORT_BASE}`));
