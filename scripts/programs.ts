@@ -71,11 +71,6 @@ export async function ensureEtcd(): Promise<string> {
   return (await onPath('etcd')) ?? (await installDebian('etcd', 'etcd-server'));
 }
 
-/** etcd's command line. */
-export async function ensureEtcdctl(): Promise<string> {
-  return (await onPath('etcdctl')) ?? (await installDebian('etcdctl', 'etcd-client'));
-}
-
 /** wrk, the HTTP load generator of the benchmarks. */
 export async function ensureWrk(): Promise<string> {
   return (await onPath('wrk')) ?? (await installDebian('wrk', 'wrk'));

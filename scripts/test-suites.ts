@@ -28,6 +28,8 @@ export const systemTests = [
   ...filesOf(
     // Root, for network namespaces and mounts.
     'test/robustness/{naru-up,networks-and-disks}',
+    'packages/component/test/mounts',
+    'packages/kubelet/test/memory-volume',
     // Kubernetes' own programs, etcd and etcdctl.
     'test/interop/{*-differential,upstream,kube-apiserver,etcd-store}',
     'packages/kv-raft/test/cluster/{etcdctl*,reconfiguration}',

@@ -17,20 +17,14 @@ import { createServer, type AddressInfo, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Pod, Probe } from '@naru/api';
-import type { Client } from '@naru/client';
-import { mountsBelow, silentLogger, unmountBelow } from '@naru/component';
+import { silentLogger } from '@naru/component';
 import { VirtualClock } from '@naru/testkit';
 import t from 'tap';
 import { parseLogQuery } from '../src/server/log-query.ts';
 import { LogManager, removeLogs } from '../src/log/log-manager.ts';
-import type { CsiVolumes } from '../src/csi/csi-volumes.ts';
 import { readLog, type LogOptions } from '../src/log/log-reader.ts';
 import { ImageGCManager } from '../src/node/image-gc-manager.ts';
 import { sortRuntimePod, type RuntimePod } from '../src/plan/runtime-pod.ts';
-import type { DownwardFacts } from '../src/plan/downward-api.ts';
-import { ObjectCache } from '../src/pod/object-cache.ts';
-import { PodVolumes } from '../src/pod/pod-volumes.ts';
-import { ServiceAccountTokens } from '../src/pod/service-account-token.ts';
 import { writeAtomically } from '../src/pod/atomic-writer.ts';
 import { readTerminationMessage, terminationMessageMount } from '../src/pod/termination-message.ts';
 import { ProbeManager } from '../src/probe/probe-manager.ts';
@@ -479,44 +473,3 @@ await t.test(
     t.same(warnings, ['FreeDiskSpaceFailed']);
   },
 );
-
-const isRoot = process.getuid?.() === 0;
-await t.test('a volume in memory is there again after the node was started anew', { skip: !isRoot }, async (t) => {
-  const clock = new VirtualClock();
-  const podsFolder = join(folder, 'mounted-pods');
-  const client = {} as Client;
-  const objects = new ObjectCache({ client, clock, logger: silentLogger(), onChange: () => undefined });
-  const tokens = new ServiceAccountTokens({ client, clock });
-  const csi: Partial<CsiVolumes> = { unmountPod: async () => {} };
-  const volumes = new PodVolumes({
-    podsFolder,
-    client,
-    objects,
-    tokens,
-    clock,
-    isolates: true,
-    csi: csi as CsiVolumes,
-  });
-  const pod = podWith(
-    {},
-    {
-      spec: {
-        containers: [],
-        securityContext: { fsGroup: 1234 },
-        volumes: [{ name: 'cache', emptyDir: { medium: 'Memory', sizeLimit: '1Mi' } }],
-      },
-    },
-  );
-  const facts = { pod, podIP: '', hostIP: '', node: undefined } as unknown as DownwardFacts;
-  t.teardown(async () => await volumes.tearDown('u'));
-  for (const time of ['first', 'again']) {
-    const place = (await volumes.setUp(facts)).get('cache') ?? '';
-    t.same(mountsBelow(podsFolder), [place], time);
-    t.match(statSync(place), { gid: 1234 }, time);
-    writeFileSync(join(place, 'kept'), '');
-    await volumes.setUp(facts);
-    t.same(readdirSync(place), ['kept'], 'it is not mounted twice');
-    unmountBelow(podsFolder);
-    t.same([mountsBelow(podsFolder), readdirSync(place)], [[], []]);
-  }
-});
