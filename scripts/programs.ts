@@ -148,15 +148,15 @@ export async function ensureContainerd(): Promise<{ readonly busybox: string } |
  */
 export async function ensureDocker(): Promise<string | undefined> {
   if ((await ensureContainerd()) === undefined) return undefined;
-  const folder = join(cache, 'docker');
+  const folder = join(cache, 'docker-26');
   if (await isExecutable(join(folder, 'usr', 'sbin', 'dockerd'))) return folder;
   await mkdir(cache, { recursive: true });
   const unpacked = await mkdtemp(`${folder}.`);
   try {
     process.stderr.write('fetching a Docker engine for the tests…\n');
-    await unpackDebian(['docker.io', 'tini', 'mmdebstrap'], unpacked);
-    // Debian 12 has Compose 1 only.
-    await unpackDebian(['docker-compose'], unpacked, 'trixie');
+    await unpackDebian(['tini', 'mmdebstrap'], unpacked);
+    // Debian 12 has only Docker 20.10 and Compose 1.
+    await unpackDebian(['docker.io', 'docker-cli', 'docker-buildx', 'docker-compose'], unpacked, 'trixie');
     await rename(unpacked, folder);
     return folder;
   } catch (error) {

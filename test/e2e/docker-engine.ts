@@ -16,6 +16,7 @@ import { debianMirror, ensureDocker, onPath } from '../../scripts/programs.ts';
 
 const run = promisify(execFile);
 const START_TIMEOUT_MS = 60_000;
+const RESTART_TIMEOUT_MS = 180_000;
 
 /**
  * Runs the engine in FOLDER, and removes all that it leaves on this machine when it ends, or when who started it has ended, by
@@ -24,7 +25,7 @@ const START_TIMEOUT_MS = 60_000;
 const GUARDIAN = `
 trap 'exec > /dev/null 2>&1; kill -KILL $engine' TERM
 unshare --mount --pid --fork --mount-proc --kill-child \\
-  sh -c 'mount -t tmpfs tmpfs /run && exec docker-init -s -- dockerd "$@"' sh "$@" &
+  sh -c 'mount -t tmpfs tmpfs /run && exec docker-init -s -- sh -c "$0" sh "$@"' 'while dockerd "$@"; do :; done' "$@" &
 engine=$!
 wait $engine
 wait $engine
@@ -107,6 +108,20 @@ export class DockerEngine implements AsyncDisposable {
       deadlineMs: START_TIMEOUT_MS,
     });
     await Promise.race([answers, ended]);
+  }
+
+  async #daemonPid(): Promise<number> {
+    return Number((await run('pgrep', ['--full', `^dockerd --host=${this.env['DOCKER_HOST']}`])).stdout);
+  }
+
+  /** Like `systemctl restart docker`: the daemon stops its containers, and the next one applies their restart policies. */
+  async restart(): Promise<void> {
+    const before = await this.#daemonPid();
+    process.kill(before, 'SIGTERM');
+    await eventually(
+      async () => (await this.#daemonPid()) !== before && (await run('docker', ['info'], { env: this.env })),
+      { deadlineMs: RESTART_TIMEOUT_MS },
+    );
   }
 
   /**
