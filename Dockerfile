@@ -1,4 +1,4 @@
-# One image for every component: `node dist/COMPONENT.mjs` with its flags.
+# The image `naru` holds every component. The target `node` adds what a node needs to run images.
 
 # What `npm ci` reads, and nothing else: a change of a source does not install everything again.
 FROM node:24-bookworm-slim AS manifests
@@ -17,23 +17,28 @@ COPY . .
 RUN node scripts/generate.ts && node scripts/bundle.ts \
   && find node_modules -mindepth 1 -maxdepth 1 ! -name @node-rs -exec rm -r {} +
 
-FROM node:24-bookworm-slim AS naru
-WORKDIR /opt/naru
-COPY --from=build /opt/naru ./
+FROM node:24-bookworm-slim AS runtime
 ENV XDG_CACHE_HOME=/var/cache NODE_COMPILE_CACHE=/var/cache/naru/compile
 ENV NODE_OPTIONS=--max-semi-space-size=8 MALLOC_MMAP_THRESHOLD_=131072
-# What a cluster compiles as it starts is kept, so that the first start is as quick as the next. Where none starts here, the first one
-# compiles it.
+RUN ln -s /opt/naru/scripts/naru.sh /usr/local/bin/naru
+
+FROM runtime AS naru
+WORKDIR /opt/naru
+COPY --from=build /opt/naru ./
+# One start fills the compile cache, so that a container's first start is fast. A failure here only leaves the cache empty.
 RUN node dist/naru.mjs up --detach --data-dir=/tmp/cluster --port-base=64000; node dist/naru.mjs reset --data-dir=/tmp/cluster
+# The default data directory of `naru` commands is the cluster's volume.
+RUN ln -s /naru .naru
 ENTRYPOINT ["node"]
 
-# For nodes that run images, with what those need.
-FROM naru AS node
+# The packages come before the sources, so that a changed source does not install them again.
+FROM runtime AS node
 RUN apt-get update \
   && apt-get install -y --no-install-recommends \
-    conntrack containerd containernetworking-plugins iproute2 iptables kmod mount nftables procps runc \
+    ca-certificates conntrack containerd containernetworking-plugins iproute2 iptables kmod mount nftables procps runc \
   && rm -rf /var/lib/apt/lists/*
-RUN ln -s /opt/naru/scripts/naru.sh /usr/local/bin/naru
+COPY --from=naru /var/cache/naru /var/cache/naru
+COPY --from=naru /opt/naru /opt/naru
 WORKDIR /naru
 ENTRYPOINT ["/opt/naru/scripts/node.sh"]
 

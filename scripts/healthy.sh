@@ -1,9 +1,7 @@
 #!/bin/bash
-# healthy.sh HOST PORT PATH [STATUS]: whether plain HTTP answers that status there, 200 by default. For health checks, each of which
-# would start a Node otherwise. OWN_ADDRESS stands for the address that service.sh chose.
-host=$1
-if [ "$host" = OWN_ADDRESS ]; then host=$(< /run/own-address); fi
-exec 3<> "/dev/tcp/$host/$2" || exit 1
-printf 'GET %s HTTP/1.0\r\n\r\n' "$3" >&3
+# The health check of a compose service: the plain HTTP request that `naru service` has declared. Bash starts much faster than Node.
+read -r host port path expected < /run/health-check || exit 1
+exec 3<> "/dev/tcp/$host/$port" || exit 1
+printf 'GET %s HTTP/1.0\r\n\r\n' "$path" >&3
 read -r _ status _ <&3
-[ "$status" = "${4:-200}" ]
+[ "$status" = "$expected" ]

@@ -1,5 +1,5 @@
 #!/bin/bash
-# node.sh FLAG…: `naru join` in a container, as a node of docker-compose.yml.
+# node.sh FLAG…: prepares a container to be a node of docker-compose.yml, and joins it with these flags of `naru join`.
 set -e
 # What a container gets to read only, and what its own containers are limited by.
 for mount in $(awk '$3 ~ /^cgroup/ { print $2 }' /proc/mounts); do
@@ -13,11 +13,7 @@ if [ -f /sys/fs/cgroup/cgroup.controllers ]; then
   while read -r pid; do echo "$pid" > /sys/fs/cgroup/own/cgroup.procs || true; done < /sys/fs/cgroup/cgroup.procs
   sed -E 's/([^ ]+)/+\1/g' /sys/fs/cgroup/cgroup.controllers > /sys/fs/cgroup/cgroup.subtree_control
 fi
-# Docker answers for names at an address that pods cannot reach; the cluster's DNS asks it for them.
-echo 'nameserver 10.96.0.10' > /run/resolv.conf
+# Certificates of private registries and of proxies that intercept TLS.
+if [ -n "$(ls /usr/local/share/ca-certificates)" ]; then update-ca-certificates > /dev/null; fi
 cd /naru
-# Once it has joined, it needs no token any more.
-if [ -e .naru/node.json ]; then join=(naru join); else read -ra join < /token/join; fi
-# People's disks are often nearly full, and an image that was loaded cannot be had again.
-exec "${join[@]}" "$@" \
-  --extra-config='kubelet.eviction-hard=memory.available<100Mi,kubelet.image-gc-high-threshold=100,kubelet.resolv-conf=/run/resolv.conf'
+exec naru service node "$@"

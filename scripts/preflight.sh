@@ -1,28 +1,35 @@
 #!/bin/bash
-# preflight.sh VARIABLE=PORT[-PORT]…: fails where docker-compose.yml cannot start, before anything else is, and says what can be done.
-# Run in the machine's network, from which it only reads who listens.
+# Runs before all other services of docker-compose.yml. It fails, with a remedy, if the cluster
+# cannot start. It runs in the host's network only to see which ports are in use.
 
-# Addresses of Services and pods are in the store: they are other ones where pods are processes, whose nodes have kubeconfigs here.
+# The store holds addresses of Services and pods, which differ between the two kinds of node. Only process nodes have kubeconfigs here.
+nodes=${NODES:-images}
 if [ -e /naru/ca.crt ]; then
-  with=docker-compose.yml:docker-compose.processes.yml
-  if [ "$NODES" = processes ]; then with=docker-compose.yml; fi
-  if [ -e /naru/kubelet-1.kubeconfig ]; then there=processes; else there=images; fi
-  if [ "$there" != "${NODES:-images}" ]; then
-    echo "The cluster that is here has nodes that run $there: COMPOSE_FILE=$with docker compose up. Or delete it: docker compose down -v"
+  if [ -e /naru/kubelet-1.kubeconfig ]; then existing=processes; else existing=images; fi
+  if [ "$existing" != "$nodes" ]; then
+    echo "The existing cluster has nodes that run $existing, but these compose files are for nodes that run $nodes."
+    if [ "$existing" = processes ]; then
+      echo 'To keep it: cp docker-compose.processes.yml docker-compose.override.yml, then docker compose up'
+    else
+      echo 'To keep it: COMPOSE_FILE=docker-compose.yml docker compose up'
+    fi
+    echo 'To delete it: docker compose down --volumes --remove-orphans'
     exit 1
   fi
 fi
+echo "$nodes" > /naru/compose-nodes.new && mv /naru/compose-nodes.new /naru/compose-nodes || exit 1
 
-# The service `naru` holds this lock: then the ports are its own. Docker's own message about one that is taken knows no variable.
+# The service `naru` holds this lock: then the ports are its own. Docker's error for a port in use does not name the variable.
 if [ -e /naru/running ] && ! flock --nonblock /naru/running true; then exit 0; fi
-for each; do
-  IFS=- read -r first last <<< "${each#*=}"
+for variable in NARU_API_PORT NARU_HTTP_PORT NARU_HTTPS_PORT NARU_NODE_PORTS; do
+  [ -n "${!variable}" ] || continue
+  IFS=- read -r first last <<< "${!variable}"
   for ((port = first; port <= ${last:-$first}; port++)); do
     # Of all addresses or 127.0.0.1, as IPv4 or IPv6, in the state LISTEN.
     printf -v listener ' (00000000|0100007F|0{32}|0{16}FFFF00000100007F):%04X [0-9A-F]+:0000 0A ' "$port"
     grep -Eqs "$listener" /proc/net/tcp /proc/net/tcp6 || continue
     others=$((first + 1000))${last:+-$((last + 1000))}
-    echo "Port $port is taken. Choose another one: ${each%%=*}=$others docker compose up"
+    echo "Port $port is taken. Choose another one: $variable=$others docker compose up"
     exit 1
   done
 done

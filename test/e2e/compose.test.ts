@@ -1,143 +1,151 @@
-/**
- * README.md's first screen, "In containers": its own commands, in their order, and then what else befalls such a cluster. With the
- * Docker engine of this machine, or with one of the test's own.
- */
-import { execFile } from 'node:child_process';
+/** The README's compose commands, in their order, and then what else happens to such a cluster. */
 import { once } from 'node:events';
-import { mkdir, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
+import { readFile, writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
-import { tmpdir } from 'node:os';
-import { delimiter, join } from 'node:path';
-import { promisify } from 'node:util';
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import t, { type Test } from 'tap';
 import { eventually, ProcessCluster } from '@naru/testkit';
+import { request } from 'undici';
 import { ensureContainerd } from '../../scripts/programs.ts';
-import { writeBusyboxImage } from './busybox-image.ts';
-import { DockerEngine } from './docker-engine.ts';
+import { ComposeProject, ports } from './compose-project.ts';
 import { killComponents, reboot } from './misfortunes.ts';
-import { readmeCommands, ShellSession, type Terminal } from './shell-session.ts';
-import { buildImages, Tickets } from './tickets.ts';
+import { readmeCommands, type Terminal } from './shell-session.ts';
+import { Tickets } from './tickets.ts';
 
-const run = promisify(execFile);
 const root = join(import.meta.dirname, '..', '..');
-const API_PORT = '26443';
 const PORT_BASE = 19_100;
-const SLOW_MACHINE_MS = 300_000;
-// Most of it is the making of two images.
+const patiently = { deadlineMs: 300_000 } as const;
+const NGINX = /Welcome to nginx/u;
+const ingress = `http://127.0.0.1:${ports.http}/`;
 t.setTimeout(39 * 60_000);
 
-async function hasEngine(): Promise<boolean> {
-  return await run('docker', ['compose', 'ls']).then(
-    () => true,
-    () => false,
-  );
-}
-
-const engine = (await hasEngine()) ? undefined : await DockerEngine.start();
-if (engine === undefined && !(await hasEngine())) {
+const noContainerd = (await ensureContainerd()) === undefined && 'container nodes need root and containerd';
+const opened = await ComposeProject.open();
+if (opened === undefined) {
   t.plan(0, 'no Docker engine with Compose answers, and none can be started: that needs Debian and root');
   process.exit(0);
 }
+const project = opened;
+const { shell, engine, dir } = project;
+t.teardown(async () => await project[Symbol.asyncDispose]());
 
-const folder = await mkdtemp(join(engine?.folder ?? tmpdir(), 'naru-compose-'));
-// A registry in the cluster's network, which is asked for by its name there.
-const layout = join(folder, 'layout');
-const registry = {
-  image: 'naru',
-  pull_policy: 'never',
-  command: ['/small-internet.ts', '0.0.0.0', '/layout'],
-  volumes: [`${join(import.meta.dirname, 'small-internet.ts')}:/small-internet.ts:ro`, `${layout}:/layout:ro`],
-  networks: { default: { aliases: ['registry.example'] } },
-  depends_on: { preflight: { condition: 'service_completed_successfully' } },
-};
-// The images are built with packages from the network of this machine, which the engine's containers do not have.
-const build = { network: 'host' };
-const own =
-  engine === undefined
-    ? { services: { registry } }
-    : {
-        services: { registry, naru: { build }, 'node-1': { build } },
-        networks: { default: { driver_opts: { 'com.docker.network.bridge.name': engine.bridge } } },
-      };
-const files = [join(root, 'docker-compose.yml'), join(folder, 'own.json')];
-await writeFile(join(folder, 'own.json'), JSON.stringify(own));
-const busybox = (await ensureContainerd())?.busybox;
-await mkdir(layout);
-if (busybox !== undefined) {
-  const archive = join(layout, 'image.tar');
-  await writeBusyboxImage(archive, { name: 'registry.example/busybox:1', busybox });
-  await run('tar', ['-xf', archive, '-C', layout]);
-}
-const env = {
-  ...(engine?.env ?? process.env),
-  COMPOSE_PROJECT_NAME: 'naru-test',
-  COMPOSE_FILE: files.join(delimiter),
-  NARU_API_PORT: API_PORT,
-  NARU_NODE_PORTS: '31080-31089',
-};
-// The commands are run in a folder of their own, as they write there.
-await symlink(join(root, 'examples'), join(folder, 'examples'));
-
-const shell = new ShellSession({ cwd: folder, env });
 const type = async (command: string): Promise<string> => await shell.type(command);
+/** All output of a command that must fail. */
+const failure = async (command: string): Promise<string> => await type(`if ${command} 2>&1; then exit 1; fi`);
+const lines = async (command: string): Promise<string[]> =>
+  (await type(command)).split('\n').filter((each) => each !== '');
+const answer = async (args: string): Promise<string> =>
+  await eventually(async () => await type(`curl -sf -m 5 ${args}`), patiently);
+const published = (nodePort: string | number): string =>
+  `http://127.0.0.1:${Number(nodePort) - 30_080 + ports.firstNodePort}/`;
 
-async function cleanUp(): Promise<void> {
-  if (engine === undefined) await type('docker compose down --volumes --remove-orphans').catch(() => undefined);
-  else await engine[Symbol.asyncDispose]();
-  await rm(folder, { recursive: true, force: true });
+/** Waits for the ready line of the container's current start. */
+async function ready(): Promise<void> {
+  const container = '$(docker compose ps --quiet naru)';
+  const log = `docker logs --since $(docker inspect --format '{{.State.StartedAt}}' ${container}) ${container}`;
+  await eventually(async () => (await type(log)).includes('The cluster is ready'), patiently);
 }
-t.teardown(cleanUp);
 
-let up: Terminal | undefined;
+async function upAndReady(): Promise<void> {
+  await type('docker compose up --detach');
+  await ready();
+}
 
-/** What each command must show; what is not here must succeed. */
-const expected: readonly (readonly [RegExp, (t: Test, command: string) => Promise<unknown>])[] = [
-  [
-    /^docker compose up$/u,
-    async (t, command) => {
-      up = shell.open(command);
-      await up.sees(/The cluster is ready/u);
-      t.notMatch(up.shown, /"level"/u, 'no component logs there');
-    },
-  ],
-  [/\/nodes$/u, async (t, command) => t.match(await type(command), /"node-1"[^]*"node-2"/u, command)],
-  [/pod\.yaml$/u, async (t, command) => t.match(await type(command), /"kind": ?"Pod"/u, command)],
-  [
-    /watch=true/u,
-    async (t, command) => {
-      const watch = shell.open(command);
-      // Where nobody looks, curl's progress comes between, in any place.
-      await watch.sees(/\{"type":"(ADDED|MODIFIED)".*"phase":"Running"/u);
-      await watch.interrupt();
-    },
-  ],
-  [
-    /compose kill kv-1$/u,
-    async (t, command) => {
-      await type(command);
-      await up?.sees(/kv-1 is down/u);
-    },
-  ],
-  [
-    /compose start kv-1$/u,
-    async (t, command) => {
-      await type(command);
-      await up?.sees(/kv-1 is down[^]*3 of 3/u);
-    },
-  ],
-  [
-    /--scale apiserver=3$/u,
-    async (t, command) => {
-      await type(command);
-      t.equal((await type('docker compose ps --quiet apiserver')).trim().split('\n').length, 3, command);
-    },
-  ],
-];
+/** Requests nginx through the Ingress until `during` has ended. */
+async function underTraffic(during: () => Promise<void>): Promise<{ served: number; failures: string[] }> {
+  const done = new AbortController();
+  const result = { served: 0, failures: [] as string[] };
+  const traffic = (async () => {
+    for (; !done.signal.aborted; await delay(10)) {
+      const text = await request(ingress, { reset: true }).then(async ({ body }) => await body.text(), String);
+      if (NGINX.test(text)) result.served++;
+      else result.failures.push(text);
+    }
+  })();
+  await during().finally(() => done.abort());
+  await traffic;
+  return result;
+}
 
 await t.test("the README's commands", async (t) => {
-  if (engine !== undefined) await engine.importNodeImage('node:24-bookworm-slim');
-  await type('docker compose build');
-  const commands = (await readmeCommands('In containers')).map((each) => each.replaceAll('6443', API_PORT));
+  await project.prepare();
+  let up: Terminal | undefined;
+  /** What each command must show; all others must succeed. */
+  const expected: readonly (readonly [RegExp, (t: Test, command: string) => Promise<unknown>])[] = [
+    [
+      /^docker compose up$/u,
+      async (_, command) => {
+        up = shell.open(command);
+        await up.sees(/The cluster is ready/u);
+      },
+    ],
+    [/\/nodes$/u, async (t, command) => t.match(await type(command), /"node-1"[^]*"node-2"/u, command)],
+    [/^curl http:/u, async (t, command) => t.match(await answer(command.slice('curl'.length)), NGINX, command)],
+    [
+      /compose kill .* leader/u,
+      async (t, command) => {
+        const leader = (await type('docker compose exec -T naru naru leader')).trim();
+        const { served, failures } = await underTraffic(async () => {
+          await type(command);
+          await up?.sees(new RegExp(`kv-\\d leads \\(term \\d+\\) · ${leader} is down · writes go on`, 'u'));
+        });
+        t.strictSame(failures, [], `no request failed while ${leader} was killed`);
+        t.ok(served > 0, `${served} were served`);
+        t.match(await type('docker compose exec -T naru naru status'), new RegExp(`^${leader} +kv +unavailable`, 'mu'));
+        t.notOk((await lines('docker compose ps --services')).includes(leader), 'it stays down');
+      },
+    ],
+    [
+      /compose start kv-/u,
+      async (_, command) => {
+        await type(command);
+        await up?.sees(/ is down[^]*3 of 3/u);
+      },
+    ],
+    [/pod\.yaml$/u, async (t, command) => t.match(await type(command), /"kind": ?"Pod"/u, command)],
+    [
+      /watch=true/u,
+      async (_, command) => {
+        const watch = shell.open(`${command} --silent`);
+        await watch.sees(/\{"type":"(ADDED|MODIFIED)".*"name":"ferry".*"phase":"Running"/u);
+        await watch.interrupt();
+      },
+    ],
+    [
+      /naru status$/u,
+      async (t, command) =>
+        t.match(await type(`${command} < /dev/null`), /running +leader[^]*^node-2 +node +running/mu, command),
+    ],
+    [
+      /--scale apiserver=3$/u,
+      async (t, command) => {
+        const before = await lines('docker compose ps --quiet');
+        await type(command);
+        t.equal((await lines('docker compose ps --quiet apiserver')).length, 3, command);
+        const after = await lines('docker compose ps --quiet');
+        t.strictSame(
+          before.filter((each) => !after.includes(each)),
+          [],
+          'new files in the checkout recreate no container',
+        );
+      },
+    ],
+    [
+      /compose down$/u,
+      async (t, command) => {
+        const before = up?.shown.length;
+        await type(command);
+        t.equal((await type('docker compose ps --quiet')).trim(), '', 'the last one stops everything');
+        await up?.interrupt();
+        t.notMatch(up?.shown.slice(before), /is down|are down|fail|exited with code [^0]/u, '`down` reports no error');
+        t.notMatch(up?.shown, /"level"|^\S* *\| +at /mu, 'the terminal shows no component log and no stack trace');
+      },
+    ],
+  ];
+  const commands = [...(await readmeCommands('In containers')), ...(await readmeCommands('More with compose'))].map(
+    (each) => each.replaceAll('6443', String(ports.api)).replaceAll('6448', String(ports.http)),
+  );
   for (const [pattern] of expected)
     t.ok(
       commands.some((each) => pattern.test(each)),
@@ -148,8 +156,6 @@ await t.test("the README's commands", async (t) => {
     const check = expected.find(([pattern]) => pattern.test(command))?.[1];
     await (check === undefined ? type(command) : check(t, command));
   }
-  t.equal((await type('docker compose ps --quiet')).trim(), '', 'the last one ends it');
-  await up?.interrupt();
 });
 
 interface PodList {
@@ -165,17 +171,14 @@ const pods = async (): Promise<PodList['items']> =>
   (JSON.parse(await type('k $API/api/v1/namespaces/default/pods')) as PodList).items;
 
 async function allReady(count: number): Promise<void> {
-  await eventually(
-    async () => {
-      const items = await pods();
-      const ready = items.filter(({ status }) =>
-        status?.conditions?.some((each) => each.type === 'Ready' && each.status === 'True'),
-      );
-      if (items.length !== count || ready.length < count)
-        throw new Error(`${ready.length} of ${items.length} are ready, want ${count}`);
-    },
-    { deadlineMs: SLOW_MACHINE_MS },
-  );
+  await eventually(async () => {
+    const items = await pods();
+    const ready = items.filter(({ status }) =>
+      status?.conditions?.some((each) => each.type === 'Ready' && each.status === 'True'),
+    );
+    if (items.length !== count || ready.length < count)
+      throw new Error(`${ready.length} of ${items.length} are ready, want ${count}`);
+  }, patiently);
 }
 
 /** An answer may be lost where a server is restarted; the next try finds the object then. */
@@ -185,27 +188,60 @@ const write = async (name: string): Promise<string> =>
     `k $API/api/v1/namespaces/default/configmaps -H 'content-type: application/json' -d '{"metadata":{"name":"${name}"}}'`,
   );
 
-await t.test('up again: the data is still there, and all services become healthy', async (t) => {
-  await type('docker compose up --detach --wait');
-  t.match(await type('k $API/api/v1/namespaces/default/pods/ferry'), /"kind": ?"Pod"/u);
-  await type(
-    `k $API/apis/apps/v1/namespaces/default/deployments -H 'content-type: application/yaml' --data-binary @examples/deployment.yaml`,
+await t.test('a port that is taken is named before anything starts, with its variable', async (t) => {
+  for (const [variable, port] of [['NARU_API_PORT', ports.api] as const, ['NARU_HTTP_PORT', ports.http] as const]) {
+    await using taken = createServer().listen({ host: '127.0.0.1', port });
+    await once(taken, 'listening');
+    const command =
+      variable === 'NARU_API_PORT' ? 'docker compose up' : 'docker compose run --rm -T preflight < /dev/null';
+    t.match(await failure(command), new RegExp(`Port ${port} is taken.*${variable}=\\d+ docker compose up`, 'u'));
+    t.equal((await type('docker compose ps --quiet')).trim(), '', 'nothing runs');
+  }
+});
+
+await t.test('a second start keeps the data, and is ready only when the nodes run', async (t) => {
+  await type('docker compose up --detach $(docker compose config --services | grep -v node-)');
+  await eventually(
+    async () => (await type('docker compose logs naru')).includes('waiting for 2 of 2 nodes'),
+    patiently,
   );
+  t.notMatch(await type('docker compose logs naru'), /is ready/u, 'the stored Ready conditions do not count');
+  await type('docker compose up --detach --wait');
+  await ready();
+  t.match(await type('k $API/api/v1/namespaces/default/pods/ferry'), /"kind": ?"Pod"/u);
   await allReady(1 + 2);
 });
 
-await t.test('restarted nodes start each container once more, and no oftener', async (t) => {
+await t.test('the host reaches what it reaches with `naru up`', async (t) => {
+  t.match(await answer(`--insecure https://127.0.0.1:${ports.https}/`), NGINX, 'an Ingress over HTTPS');
+  for (const kind of ['NodePort', 'LoadBalancer']) {
+    const name = kind.toLowerCase();
+    await type(`kubectl expose deployment web --name=${name} --type=${kind} --port=80`);
+    const nodePort = await type(`kubectl get service ${name} -o 'jsonpath={.spec.ports[0].nodePort}'`);
+    t.match(await answer(published(nodePort)), NGINX, `a ${kind} Service at its allocated port ${nodePort}`);
+  }
+  await type('kubectl create service nodeport unpublished --tcp=80 --node-port=32767');
+  t.match(await eventually(async () => await type('kubectl top node node-2'), patiently), /^node-2 +\d+m/mu);
+  const name = 'kubernetes.default.svc.cluster.local';
+  t.match(await type(`k --resolve ${name}:${ports.api}:127.0.0.1 https://${name}:${ports.api}/version`), /gitVersion/u);
+  t.match(
+    await type('kubectl -n kube-system get configmap extension-apiserver-authentication -o yaml'),
+    /requestheader-client-ca-file/u,
+  );
+  t.match(await type('k $API/api/v1/namespaces/default/services/web:80/proxy/'), NGINX, 'the API server reaches pods');
+  const roots = await type('docker compose exec -T node-1 cat /etc/ssl/certs/ca-certificates.crt');
+  t.ok(roots.includes(await type('docker compose exec -T node-1 cat /etc/ssl/certs/ISRG_Root_X1.pem')), 'public roots');
+});
+
+await t.test('restarted nodes start each container once more, and only once', async (t) => {
   const restarts = async (): Promise<readonly (number | undefined)[]> =>
     (await pods()).map(({ status }) => status?.containerStatuses?.[0]?.restartCount);
   const before = await restarts();
   await type('docker compose restart node-1 node-2');
-  await eventually(
-    async () => {
-      const now = await restarts();
-      if (now.some((each, i) => each !== (before[i] ?? 0) + 1)) throw new Error(`${now.join()} after ${before.join()}`);
-    },
-    { deadlineMs: SLOW_MACHINE_MS },
-  );
+  await eventually(async () => {
+    const now = await restarts();
+    if (now.some((each, i) => each !== (before[i] ?? 0) + 1)) throw new Error(`${now.join()} after ${before.join()}`);
+  }, patiently);
   t.notOk(
     (await type('k $API/api/v1/namespaces/default/pods')).includes('1970-'),
     'no end before there were containers',
@@ -213,113 +249,112 @@ await t.test('restarted nodes start each container once more, and no oftener', a
 });
 
 await t.test('any service can be restarted', async (t) => {
-  const services = (await type('docker compose ps --services')).trim().split('\n').toSorted();
+  const services = (await lines('docker compose ps --services')).filter((each) => each !== 'registry').toSorted();
   t.ok(services.length > 10);
   for (const service of services) {
     await type(`docker compose restart ${service}`);
-    await eventually(async () => written.test(await write(`after-${service}`)), {
-      deadlineMs: SLOW_MACHINE_MS,
-    });
+    await eventually(async () => written.test(await write(`after-${service}`)), patiently);
   }
   await allReady(1 + 2);
+  t.match(await answer(ingress), NGINX);
+  await ready();
 });
 
-await t.test('without two members of the store, a write says what is missing', async (t) => {
+await t.test('without quorum, curl, kubectl and the terminal report the cause', async (t) => {
+  const cause = /2 of 3 members of the store are down/u;
   await type('docker compose kill kv-1 kv-2');
-  t.match(await write('two-down'), /2 of 3 members of the store are down/u);
+  t.match(await write('two-down'), cause);
+  t.match(await failure('kubectl get pods'), cause);
+  await eventually(async () => cause.test(await type('docker compose logs naru')));
   await type('docker compose start kv-1 kv-2');
-  await eventually(async () => written.test(await write('all-up')), { deadlineMs: SLOW_MACHINE_MS });
+  await eventually(async () => written.test(await write('all-up')), patiently);
 });
 
-await t.test('a port that is taken is named before anything is started, with the variable for it', async (t) => {
-  await type('docker compose down');
-  const taken = createServer().listen({ host: '127.0.0.1', port: Number(API_PORT) });
-  await once(taken, 'listening');
-  const { stdout } = (await type('docker compose up').catch((error: unknown) => error)) as { readonly stdout: string };
-  taken.close();
-  t.match(stdout, new RegExp(`Port ${API_PORT} is taken.*NARU_API_PORT=\\d+ docker compose up`, 'u'));
-  t.equal((await type('docker compose ps --quiet')).trim(), '', 'nothing runs');
-  // Its network is there.
-  await type('docker compose down');
-});
-
-await t.test('nodes pull images by their names, and get them by naru load', async (t) => {
-  if (busybox === undefined) {
-    t.pass('there is no image to run');
-    return;
-  }
-  await type('docker compose up --detach --wait');
-  await type('docker compose cp naru:/naru/admin.kubeconfig .');
-  await type(`alias kubectl='kubectl --kubeconfig admin.kubeconfig'`);
-  // It speaks no TLS.
-  const host = 'http://registry.example';
-  const hosts = `server = "${host}"\n[host."${host}"]\ncapabilities = ["pull", "resolve"]\n`;
-  await writeFile(join(folder, 'hosts.toml'), hosts);
-  const certs = '/naru/.naru/containerd/certs.d/registry.example';
-  for (const node of ['node-1', 'node-2']) {
-    await type(`docker compose exec -T ${node} mkdir -p ${certs}`);
-    await type(`docker compose cp hosts.toml ${node}:${certs}/`);
-  }
-  const script = 'mkdir /www; echo hello > /www/index.html; exec httpd -f -p 8080 -h /www';
-  await type(`kubectl create deployment web --image=registry.example/busybox:1 --replicas=2 -- sh -c '${script}'`);
-  await type('kubectl create service nodeport web --tcp=80:8080 --node-port=30080');
-  await type('kubectl rollout status deployment/web --timeout=120s');
-  const answers = async (): Promise<unknown> =>
-    await eventually(async () => await type('curl -sf -m 5 http://127.0.0.1:31080/'), {
-      deadlineMs: SLOW_MACHINE_MS,
-    });
-  t.equal(await answers(), 'hello\n');
-  await buildImages(type, { folder, flags: engine === undefined ? '' : '--network=host' });
-  for (const node of ['node-1', 'node-2'])
-    await type(`docker save tickets:1 postgres:17 | docker compose exec -T ${node} naru load -`);
-  const tickets = new Tickets('http://127.0.0.1:31081', async (args) => await type(`kubectl -n tickets ${args}`));
+await t.test('an application from loaded images survives a lost node, a restore and an engine restart', async (t) => {
+  const loaded = await lines('docker save tickets:1 postgres:17 | docker compose exec -T naru naru load -');
+  t.strictSame(
+    loaded.toSorted(),
+    ['node-1', 'node-2'].flatMap((node) =>
+      ['postgres:17', 'tickets:1'].map((each) => `${node}: docker.io/library/${each}`),
+    ),
+  );
+  t.match(
+    await type('gzip < registry/image.tar | docker compose exec -T node-1 naru load - 2>&1'),
+    /^node-1: docker.io\/library\/nginx:latest$[^]*imagePullPolicy/mu,
+    'one node can be loaded alone, and from gzip',
+  );
+  const tickets = new Tickets(published(30_081).slice(0, -1), async (args) => await type(`kubectl -n tickets ${args}`));
   await type('kubectl create namespace tickets');
   await tickets.start();
   await tickets.survivesChange(t);
   const node = await type('kubectl -n tickets get pod database-0 -o jsonpath={.spec.nodeName}');
+  await type('kubectl create service nodeport web-fixed --tcp=80 --node-port=30080');
+  await type('kubectl set selector service web-fixed app=web');
   await type(`docker compose kill ${node}`);
-  t.equal(await answers(), 'hello\n', 'without one of the nodes');
+  t.match(await answer(published(30_080)), NGINX, 'without one of the nodes');
+  t.match(
+    await failure('docker compose exec -T naru naru load - < registry/image.tar'),
+    new RegExp(`${node}: the node is not running`, 'u'),
+  );
   await type(`docker compose start ${node}`);
   await tickets.hasAll(t, 'after its node was killed');
-  await type('docker compose restart naru');
-  t.equal(await answers(), 'hello\n', 'in a new network');
+  await type('docker compose kill kube-proxy');
+  t.match(await answer(published(30_080)), NGINX, 'without the service kube-proxy');
+
+  await type('docker compose exec -T naru naru backup - > cluster.db');
+  t.match(await type('docker compose exec -T naru node dist/naru.mjs backup /tmp/c.db --data-dir /naru'), /MiB/u);
+  await type('kubectl create configmap after-backup');
+  t.match(await failure('docker compose run --rm -T restore < cluster.db'), /kv-1 is running/u);
   await type('docker compose down');
-  await type('docker compose up --detach --wait');
-  await tickets.hasAll(t, 'after down and up');
+  t.match(await failure('head -c 100000 cluster.db | docker compose run --rm -T restore'), /nothing is changed/u);
+  await type('docker compose run --rm -T restore < cluster.db');
+  await upAndReady();
+  await tickets.hasAll(t, 'after down, restore and up');
+  t.match(await failure('kubectl get configmap after-backup'), /NotFound/u);
+
+  const skip = engine === undefined && "the machine's own Docker engine is not restarted";
+  await t.test('the engine restarts', { skip }, async (t) => {
+    const before = (await lines('docker compose ps --quiet')).toSorted();
+    await engine?.restart();
+    await ready();
+    t.strictSame((await lines('docker compose ps --quiet')).toSorted(), before, 'every container runs again');
+    await tickets.hasAll(t, 'after the engine was restarted');
+    t.match(await answer(ingress), NGINX);
+  });
 });
 
-await t.test('docker-compose.processes.yml: nodes without any rights', async (t) => {
+await t.test('unprivileged nodes, built from changed sources', async (t) => {
   await type('docker compose down');
-  const processes = new ShellSession({
-    cwd: folder,
-    env: { ...env, COMPOSE_FILE: [...files, join(root, 'docker-compose.processes.yml')].join(delimiter) },
-  });
-  const { stdout } = (await processes.type('docker compose up').catch((error: unknown) => error)) as {
-    readonly stdout: string;
-  };
-  t.match(stdout, /has nodes that run images: COMPOSE_FILE=docker-compose.yml docker compose up/u);
-  await processes.type('docker compose down --volumes');
-  await processes.type('docker compose up --detach --wait');
-  await processes.type('docker compose cp naru:/naru/admin.kubeconfig .');
-  const kubectl = async (args: string): Promise<string> =>
-    await processes.type(`kubectl --kubeconfig admin.kubeconfig ${args}`);
-  await kubectl('apply -f examples/hello.yaml');
-  await kubectl('rollout status deployment/hello --timeout=120s');
-  await eventually(async () => {
-    t.match(await processes.type('curl -sf -m 5 http://127.0.0.1:31080/'), /^hello from hello-/u);
-  });
-  await processes.type('docker compose down --volumes');
+  await project.override(['docker-compose.processes.yml']);
+  const source = join(dir, 'packages', 'naru', 'src', 'compose', 'front-service.ts');
+  await writeFile(source, (await readFile(source, 'utf8')).replace('In another terminal', 'Rebuilt'));
+  t.match(
+    await failure('docker compose up'),
+    /has nodes that run images[^]*COMPOSE_FILE=docker-compose.yml docker compose up/u,
+  );
+  await type('docker compose down --volumes --remove-orphans');
+  await upAndReady();
+  t.match(await type('docker compose logs naru'), /The cluster is ready. Rebuilt/u);
+  const rights = "docker inspect --format '{{.HostConfig.CapAdd}}' $(docker compose ps --quiet)";
+  t.strictSame(new Set(await lines(rights)), new Set(['[]']), 'no container has added capabilities');
+  await type('docker compose cp naru:/naru/admin.kubeconfig .');
+  await type('kubectl apply -f examples/hello.yaml -f examples/ingress.yaml');
+  await type('kubectl rollout status deployment/hello --timeout=120s');
+  t.match(await answer(published(30_080)), /^hello from hello-/u);
+  t.match(await answer(`-H 'host: hello.example' ${ingress}`), /^hello from hello-/u);
+  await type('docker compose up -d --scale apiserver=3');
+  t.equal((await lines('docker compose ps --quiet apiserver')).length, 3);
+  t.match(await eventually(async () => await type('kubectl top node node-1'), patiently), /^node-1 +\d+m/mu);
+  await type('docker compose down --volumes');
+  t.strictSame(await lines('docker ps --quiet --filter label=com.docker.compose.project=naru-test'), []);
 });
 
-await t.test('the same images on nodes of this machine', async (t) => {
-  if ((await ensureContainerd()) === undefined) {
-    t.pass('there can be no such nodes');
-    return;
-  }
+await t.test('the same images on nodes of this machine', { skip: noContainerd }, async (t) => {
   const flags = ['--runtime=containerd', '--nodes=2'];
   await using cluster = await ProcessCluster.start({ root, portBase: PORT_BASE, flags });
-  await type(`docker save tickets:1 postgres:17 -o ${folder}/images.tar`);
-  await cluster.naru('load', join(folder, 'images.tar'));
+  const naru = `${process.execPath} ${join(root, 'packages', 'naru', 'src', 'main.ts')}`;
+  const loaded = await lines(`docker save tickets:1 postgres:17 | ${naru} load - --data-dir ${cluster.dataDir}`);
+  t.equal(loaded.length, 2 * 2, 'stdin reaches both nodes');
   const kubectl = async (args: string): Promise<string> => await cluster.kubectl(...args.split(' '));
   const tickets = new Tickets('http://127.0.0.1:30081', kubectl);
   await tickets.start();

@@ -113,7 +113,7 @@ await t.test(
     const names = pods.map(({ metadata }) => metadata.name);
     await everyPodAnswers(NODE_PORT_URL, names);
     const { spec } = await getJson<Service>('service', 'hello');
-    // The highest port, since one below 1024 needs root. landing.test.ts asks port 80.
+    // The highest port, since one below 1024 needs root.
     const port = Math.max(...(spec?.ports ?? []).map((each) => each.port));
     await everyPodAnswers(`http://${spec?.clusterIP}:${port}/`, names);
   },

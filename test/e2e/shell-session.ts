@@ -13,7 +13,9 @@ const SLOW_MACHINE_MS = 300_000;
 /** The commands of a section's first block, without their comments. */
 export async function readmeCommands(heading: string): Promise<readonly string[]> {
   const text = await readFile(readme, 'utf8');
-  const section = text.slice(text.indexOf(`\n## ${heading}\n`));
+  const start = text.indexOf(`\n## ${heading}\n`);
+  if (start === -1) throw new Error(`README.md has no section "${heading}"`);
+  const section = text.slice(start);
   const [, block = ''] = /```sh\n(.*?)```/su.exec(section) ?? [];
   return block
     .split('\n')

@@ -1,10 +1,13 @@
-// Everything outside of a machine, for a test: every name is this process, which is a registry and tells who asks.
+// Stands in for the internet: every name resolves to this process, which is an image registry and echoes its client's address.
+//
+//   small-internet.ts ADDRESS OCI-LAYOUT [TLS-CERTIFICATE TLS-KEY]      with a certificate it serves only HTTPS
 import { createSocket } from 'node:dgram';
 import { readFileSync } from 'node:fs';
-import { createServer } from 'node:http';
+import { createServer, type RequestListener } from 'node:http';
+import { createServer as createTlsServer } from 'node:https';
 import { join } from 'node:path';
 
-const [address = '', layout = ''] = process.argv.slice(2);
+const [address = '', layout = '', cert, key = ''] = process.argv.slice(2);
 const TYPE_A = 1;
 
 interface Descriptor {
@@ -23,7 +26,7 @@ names.on('message', (query, from) => {
 names.bind(53);
 
 const index = JSON.parse(readFileSync(join(layout, 'index.json'), 'utf8')) as { readonly manifests: Descriptor[] };
-const web = createServer((request, response) => {
+const serve: RequestListener = (request, response) => {
   const path = request.url ?? '';
   const [manifest] = index.manifests;
   const [, kind, reference = ''] = /^\/v2\/.+\/(manifests|blobs)\/(.+)$/u.exec(path) ?? [];
@@ -36,5 +39,9 @@ const web = createServer((request, response) => {
   const type = kind === 'manifests' ? manifest.mediaType : 'application/octet-stream';
   response.writeHead(200, { 'content-type': type, 'content-length': data.length, 'docker-content-digest': digest });
   response.end(request.method === 'HEAD' ? undefined : data);
-});
-web.listen(80, '0.0.0.0', () => process.stdout.write('ready\n'));
+};
+const web =
+  cert === undefined
+    ? createServer(serve)
+    : createTlsServer({ cert: readFileSync(cert), key: readFileSync(key) }, serve);
+web.listen(cert === undefined ? 80 : 443, '0.0.0.0', () => process.stdout.write('ready\n'));

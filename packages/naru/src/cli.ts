@@ -8,23 +8,25 @@ import {
   resetCommand,
   restartCommand,
   resumeCommand,
-  statusCommand,
 } from './commands/control.ts';
 import type { Command } from './commands/command.ts';
 import { joinCommand } from './commands/join.ts';
 import { loadCommand } from './commands/load.ts';
 import { logsCommand } from './commands/logs.ts';
 import { pkiCommand } from './commands/pki.ts';
+import { serviceCommand } from './commands/service.ts';
+import { leaderCommand, statusCommand } from './commands/status.ts';
 import { tokenCommand } from './commands/token.ts';
 import { upCommand } from './commands/up.ts';
 import { watchCommand } from './commands/watch.ts';
+import { NotRunningError, RefusedError } from './errors.ts';
 import { version } from './installation.ts';
-import { NotRunningError, RefusedError } from './supervisor/control-client.ts';
 
 const commands: Readonly<Record<string, Command>> = {
   up: upCommand,
   down: downCommand,
   status: statusCommand,
+  leader: leaderCommand,
   watch: watchCommand,
   load: loadCommand,
   token: tokenCommand,
@@ -38,6 +40,7 @@ const commands: Readonly<Record<string, Command>> = {
   backup: backupCommand,
   restore: restoreCommand,
   pki: pkiCommand,
+  service: serviceCommand,
 };
 
 const SECOND_SIGNAL_MS = 500;
@@ -82,6 +85,7 @@ async function main(argv: readonly string[]): Promise<number> {
     get stdin() {
       return process.stdin;
     },
+    stdout: process.stdout,
     print: (line) => process.stdout.write(`${line}\n`),
     remark: (line) => process.stderr.write(`${line}\n`),
   });

@@ -1,12 +1,21 @@
 /**
- * The shape of a cluster: which processes with which flags, on which addresses and ports. Pure: the options decide
- * everything, so that the same options always describe the same cluster.
+ * The one description of a cluster, for `naru up` and for compose: its processes and their flags. Pure: the same placement
+ * always describes the same cluster.
  */
 import { join } from 'node:path';
 import { formatHostPort } from '@naru/component';
-import { containerNetwork, type ContainerNetwork, type ContainerNode } from './machine/container-network.ts';
+import type { ContainerNode } from './machine/container-network.ts';
 import { containerdSocket } from './machine/containerd-config.ts';
 import { pauseImageName } from './machine/own-images.ts';
+import {
+  ANY_ADDRESS,
+  LOOPBACK,
+  machinePlacement,
+  POD_CIDR_BITS,
+  portOffsets,
+  type Placement,
+  type StoreMember,
+} from './placement.ts';
 
 export type Role =
   | 'kv'
@@ -68,46 +77,14 @@ export interface ProcessSpec {
   readonly healthUrl: string;
 }
 
-export interface Topology {
-  readonly options: ClusterOptions;
-  /** Folder of the certificates. */
-  readonly pki: string;
-  readonly apiserverPort: number;
-  readonly server: string;
+export interface Topology extends Placement {
   readonly storeEndpoints: readonly string[];
-  readonly nodeAddresses: readonly string[];
-  readonly serviceCidr: string;
-  readonly podCidr: string;
-  readonly loadBalancerCidr: string;
-  /** The `kubernetes` Service: first address of the service range. */
-  readonly kubernetesServiceIp: string;
-  /** The `kube-dns` Service: its tenth. */
-  readonly dnsServiceIp: string;
-  /** Of nodes that run containers; undefined where nodes are processes in the machine's own network. */
-  readonly containers: ContainerNetwork | undefined;
   readonly processes: readonly ProcessSpec[];
 }
 
-/** Ports of one cluster, counted from the port base. */
-const APISERVER_PORT = 3;
-const CONTROLLER_MANAGER_PORT = 4;
-const SCHEDULER_PORT = 5;
-const METRICS_SERVER_PORT = 0;
-const METRICS_SERVER_HEALTH_PORT = 1;
-const INGRESS_HEALTH_PORT = 2;
-const INGRESS_HTTP_PORT = 8;
-const INGRESS_HTTPS_PORT = 9;
-const CLUSTER_DNS_PORT = 6;
-const CLUSTER_DNS_HEALTH_PORT = 7;
-const KV_PORT = 10;
 export const KUBELET_PORT = 10_250;
 export const KUBE_PROXY_HEALTH_PORT = 10_256;
 export const KUBELET_HEALTH_PORT = 10_248;
-/** Clusters whose port bases differ by a multiple of 100 below 6,200 get different blocks of 127.0.0.0/8. */
-const PORTS_PER_CLUSTER = 100;
-const LOOPBACK_BLOCKS = 62;
-/** Hollow pods need many addresses: their nodes share the /15 of the cluster. */
-const POD_CIDR_BITS = 15;
 
 /** File names under the data dir. */
 export const files = {
@@ -118,9 +95,18 @@ export const files = {
   processes: 'processes.json',
   cluster: 'cluster.json',
   joinedNode: 'node.json',
+  /** Marks the volume of a compose cluster, and says what its nodes run. */
+  composeNodes: 'compose-nodes',
 } as const;
 
 export const nodeName = (i: number): string => `node-${i}`;
+
+/** Nodes are spread over three zones. */
+export const nodeLabels = (i: number): string =>
+  `topology.kubernetes.io/region=local,topology.kubernetes.io/zone=zone-${((i - 1) % 3) + 1}`;
+
+/** Developer machines often have nearly full disks and remain usable, so only memory pressure evicts pods. */
+export const EVICTION_HARD = 'memory.available<100Mi';
 
 function nodeCidrMaskSize(options: ClusterOptions): number {
   if (options.runtime !== 'hollow') return 24;
@@ -128,45 +114,26 @@ function nodeCidrMaskSize(options: ClusterOptions): number {
   return Math.min(24, Math.max(18, POD_CIDR_BITS + bits));
 }
 
-/** Describes the whole cluster. */
+/** Describes the cluster of `naru up`. */
 export function describeCluster(options: ClusterOptions): Topology {
-  const block = 4 * (1 + (Math.floor(options.portBase / PORTS_PER_CLUSTER) % LOOPBACK_BLOCKS));
-  const apiserverPort = options.portBase + APISERVER_PORT;
-  const kvNumbers = Array.from({ length: options.kv }, (_, i) => i + 1);
-  const clientUrl = (i: number): string => `https://127.0.0.1:${options.portBase + KV_PORT + 2 * (i - 1)}`;
-  const peerUrl = (i: number): string => `https://127.0.0.1:${options.portBase + KV_PORT + 2 * (i - 1) + 1}`;
-  const containers = options.runtime === 'containerd' ? containerNetwork(options) : undefined;
-  const base = {
-    options,
-    pki: join(options.dataDir, files.pki),
-    containers,
-    apiserverPort,
-    server: `https://127.0.0.1:${apiserverPort}`,
-    storeEndpoints: kvNumbers.map(clientUrl),
-    nodeAddresses:
-      containers?.nodes.map(({ address }) => address) ??
-      Array.from({ length: options.nodes }, (_, i) => nodeAddress(block, i + 1)),
-    serviceCidr: containers?.serviceCidr ?? `127.${block + 1}.0.0/16`,
-    // Of the nodes' range, whose first addresses are the nodes'.
-    loadBalancerCidr: containers?.loadBalancerCidr ?? `127.${block}.240.0/20`,
-    podCidr: containers?.podCidr ?? `127.${block + 2}.0.0/${POD_CIDR_BITS}`,
-    kubernetesServiceIp: containers?.kubernetesServiceIp ?? `127.${block + 1}.0.1`,
-    dnsServiceIp: containers?.dnsServiceIp ?? `127.${block + 1}.0.10`,
-  };
-  // Where there is none yet, other machines may join.
-  const hasNodes = options.nodes > 0 || (containers !== undefined && options.listen !== undefined);
-  const initialCluster = kvNumbers.map((i) => `kv-${i}=${peerUrl(i)}`).join(',');
+  return describePlacement(machinePlacement(options));
+}
+
+export function describePlacement(base: Placement): Topology {
+  const { options, members, hostProxy } = base;
+  const hasNodes = options.nodes > 0 || base.expectsJoinedNodes;
   return {
     ...base,
+    storeEndpoints: members.map(({ clientUrl }) => clientUrl),
     processes: [
-      ...kvNumbers.map((i) => kvProcess(options, i, clientUrl(i), peerUrl(i), initialCluster)),
+      ...members.map((member) => kvProcess(base, member)),
       ...Array.from({ length: options.apiservers }, (_, i) => apiserverProcess(base, i + 1)),
       controllerManagerProcess(base, nodeCidrMaskSize(options)),
       schedulerProcess(base),
-      // Hollow pods ask nothing.
       ...(hasNodes ? [metricsServerProcess(base)] : []),
+      // Hollow pods send and receive no traffic.
       ...(hasNodes && options.runtime !== 'hollow' ? [clusterDnsProcess(base), ingressProcess(base)] : []),
-      ...(containers === undefined ? [] : [hostProxyProcess(base, containers)]),
+      ...(hostProxy === undefined ? [] : [hostProxyProcess(base, hostProxy)]),
       ...base.nodeAddresses.flatMap((address, i) => nodeProcesses(base, i + 1, address)),
     ].map((spec) => configure(spec, options.extraConfig ?? [])),
   };
@@ -202,23 +169,23 @@ export function configure(spec: ProcessSpec, extraConfig: readonly string[]): Pr
   return { ...spec, args: [...kept, ...chosen.map((each) => `--${each.slice(spec.role.length + 1)}`)] };
 }
 
-function nodeAddress(block: number, i: number): string {
-  return `127.${block}.${Math.floor(i / 250)}.${(i % 250) + 1}`;
-}
+const stateDir = ({ volume, options }: Placement, name: string): string => volume ?? join(options.dataDir, name);
 
-type Base = Omit<Topology, 'processes'>;
+const healthAddress = ({ bindAddresses, options }: Placement, offset: number): string =>
+  `${bindAddresses.health}:${options.portBase + offset}`;
 
-function kvProcess(options: ClusterOptions, i: number, client: string, peer: string, cluster: string): ProcessSpec {
-  const name = `kv-${i}`;
-  const pki = join(options.dataDir, files.pki, 'etcd');
+function kvProcess(base: Placement, member: StoreMember): ProcessSpec {
+  const { name, clientUrl: client, metricsUrl } = member;
+  const pki = join(base.pki, 'etcd');
   const flags = {
     name,
-    'data-dir': join(options.dataDir, name),
-    'listen-client-urls': client,
+    'data-dir': stateDir(base, name),
+    'listen-client-urls': member.listenClientUrl,
     'advertise-client-urls': client,
-    'listen-peer-urls': peer,
-    'initial-advertise-peer-urls': peer,
-    'initial-cluster': cluster,
+    'listen-peer-urls': member.listenPeerUrl,
+    'initial-advertise-peer-urls': member.peerUrl,
+    'initial-cluster': base.members.map((each) => `${each.name}=${each.peerUrl}`).join(','),
+    ...(metricsUrl === undefined ? {} : { 'listen-metrics-urls': metricsUrl }),
     // Members on one machine hear of each other at once: a dead leader is replaced sooner than by default.
     'election-timeout': '600',
     'cert-file': join(pki, `${name}.crt`),
@@ -233,32 +200,23 @@ function kvProcess(options: ClusterOptions, i: number, client: string, peer: str
   return { name, role: 'kv', package: 'kv-raft', args: toArgs(flags), healthUrl: `${client}/health` };
 }
 
-const ANY_ADDRESS = '0.0.0.0';
-
-/** Where the API answers: to this machine, to nodes with a network of their own, and to whom it is to listen. */
-function apiAddresses({ containers, options: { listen } }: Base): string {
-  if (listen === ANY_ADDRESS) return ANY_ADDRESS;
-  return ['127.0.0.1', containers?.hostAddress, listen].filter((each) => each !== undefined).join(',');
-}
-
 /** Where a node answers on its NodePorts; `ownAddress` is its own. */
-function nodePortAddresses({ options: { listen } }: Base, ownAddress: string, isForMachine: boolean): string {
+function nodePortAddresses({ options: { listen } }: Placement, ownAddress: string, isForMachine: boolean): string {
   const ranges = [`${ownAddress}/32`];
   if (isForMachine) ranges.push('127.0.0.1/32');
   if (isForMachine && listen !== undefined) ranges.push(listen === ANY_ADDRESS ? `${listen}/0` : `${listen}/32`);
   return ranges.join(',');
 }
 
-function apiserverProcess(base: Base, i: number): ProcessSpec {
-  const pki = join(base.options.dataDir, files.pki);
+function apiserverProcess(base: Placement, i: number): ProcessSpec {
+  const { pki, advertiseAddress, publishedNodePorts } = base;
   const flags = {
-    'etcd-servers': base.storeEndpoints.join(','),
+    'etcd-servers': base.members.map(({ clientUrl }) => clientUrl).join(','),
     'etcd-cafile': join(pki, 'etcd', 'ca.crt'),
     'etcd-certfile': join(pki, 'apiserver-etcd-client.crt'),
     'etcd-keyfile': join(pki, 'apiserver-etcd-client.key'),
-    // Nodes with a network of their own reach the machine at its address there.
-    'bind-address': apiAddresses(base),
-    ...(base.containers === undefined ? {} : { 'advertise-address': base.containers.hostAddress }),
+    'bind-address': base.bindAddresses.apiserver.join(','),
+    ...(advertiseAddress === undefined ? {} : { 'advertise-address': advertiseAddress }),
     'secure-port': String(base.apiserverPort),
     'tls-cert-file': join(pki, 'apiserver.crt'),
     'tls-private-key-file': join(pki, 'apiserver.key'),
@@ -283,6 +241,7 @@ function apiserverProcess(base: Base, i: number): ProcessSpec {
     'service-account-key-file': join(pki, 'sa.pub'),
     'service-account-signing-key-file': join(pki, 'sa.key'),
     'service-cluster-ip-range': base.serviceCidr,
+    ...(publishedNodePorts === undefined ? {} : { 'service-node-port-preferred-range': publishedNodePorts }),
     'authorization-mode': 'Node,RBAC',
     'enable-admission-plugins': 'NodeRestriction',
     'enable-bootstrap-token-auth': 'true',
@@ -296,9 +255,9 @@ function apiserverProcess(base: Base, i: number): ProcessSpec {
   };
 }
 
-function controllerManagerProcess(base: Base, maskSize: number): ProcessSpec {
-  const { dataDir, portBase } = base.options;
-  const health = `127.0.0.1:${portBase + CONTROLLER_MANAGER_PORT}`;
+function controllerManagerProcess(base: Placement, maskSize: number): ProcessSpec {
+  const { dataDir } = base.options;
+  const health = healthAddress(base, portOffsets.controllerManager);
   const flags = {
     kubeconfig: join(dataDir, 'controller-manager.kubeconfig'),
     'allocate-node-cidrs': 'true',
@@ -307,10 +266,10 @@ function controllerManagerProcess(base: Base, maskSize: number): ProcessSpec {
     'load-balancer-cidr': base.loadBalancerCidr,
     'local-storage-class': 'standard',
     controllers: '*,bootstrapsigner,tokencleaner',
-    'root-ca-file': join(dataDir, files.pki, 'ca.crt'),
-    'cluster-signing-cert-file': join(dataDir, files.pki, 'ca.crt'),
-    'cluster-signing-key-file': join(dataDir, files.pki, 'ca.key'),
-    'service-account-private-key-file': join(dataDir, files.pki, 'sa.key'),
+    'root-ca-file': join(base.pki, 'ca.crt'),
+    'cluster-signing-cert-file': join(base.pki, 'ca.crt'),
+    'cluster-signing-key-file': join(base.pki, 'ca.key'),
+    'service-account-private-key-file': join(base.pki, 'sa.key'),
     'healthz-bind-address': health,
     ...(base.options.legacyTokens === true
       ? { 'feature-gates': 'LegacyServiceAccountTokenNoAutoGeneration=false' }
@@ -320,8 +279,8 @@ function controllerManagerProcess(base: Base, maskSize: number): ProcessSpec {
   return { name, role: name, package: name, args: toArgs(flags), healthUrl: `http://${health}/healthz` };
 }
 
-function schedulerProcess(base: Base): ProcessSpec {
-  const health = `127.0.0.1:${base.options.portBase + SCHEDULER_PORT}`;
+function schedulerProcess(base: Placement): ProcessSpec {
+  const health = healthAddress(base, portOffsets.scheduler);
   const flags = { kubeconfig: join(base.options.dataDir, 'scheduler.kubeconfig'), 'healthz-bind-address': health };
   return {
     name: 'scheduler',
@@ -333,13 +292,16 @@ function schedulerProcess(base: Base): ProcessSpec {
 }
 
 /** Where the DNS answers itself: on a port that needs no root. */
-export function clusterDnsAddress({ containers, options }: Base): { readonly host: string; readonly port: number } {
-  return { host: containers?.hostAddress ?? '127.0.0.1', port: options.portBase + CLUSTER_DNS_PORT };
+export function clusterDnsAddress({ bindAddresses, options }: Placement): {
+  readonly host: string;
+  readonly port: number;
+} {
+  return { host: bindAddresses.clusterDns, port: options.portBase + portOffsets.clusterDns };
 }
 
-function clusterDnsProcess(base: Base): ProcessSpec {
+function clusterDnsProcess(base: Placement): ProcessSpec {
   const { host, port } = clusterDnsAddress(base);
-  const health = `127.0.0.1:${base.options.portBase + CLUSTER_DNS_HEALTH_PORT}`;
+  const health = healthAddress(base, portOffsets.clusterDnsHealth);
   const name = 'cluster-dns';
   const flags = {
     kubeconfig: join(base.options.dataDir, 'cluster-dns.kubeconfig'),
@@ -352,33 +314,35 @@ function clusterDnsProcess(base: Base): ProcessSpec {
   return { name, role: name, package: name, args: toArgs(flags), healthUrl: `http://${health}/readyz` };
 }
 
-function metricsServerProcess({ options: { dataDir, portBase } }: Base): ProcessSpec {
-  const health = `127.0.0.1:${portBase + METRICS_SERVER_HEALTH_PORT}`;
+function metricsServerProcess(base: Placement): ProcessSpec {
+  const { dataDir, portBase } = base.options;
+  const health = healthAddress(base, portOffsets.metricsServerHealth);
   const name = 'metrics-server';
   const flags = {
     kubeconfig: join(dataDir, 'metrics-server.kubeconfig'),
-    'bind-address': '127.0.0.1',
-    'secure-port': String(portBase + METRICS_SERVER_PORT),
+    'bind-address': base.bindAddresses.metricsServer,
+    'secure-port': String(portBase + portOffsets.metricsServer),
     'healthz-bind-address': health,
   };
   return { name, role: name, package: name, args: toArgs(flags), healthUrl: `http://${health}/healthz` };
 }
 
-function ingressProcess({ options: { dataDir, portBase } }: Base): ProcessSpec {
-  const at = (port: number): string => `127.0.0.1:${portBase + port}`;
+function ingressProcess(base: Placement): ProcessSpec {
+  const { dataDir, portBase } = base.options;
+  const at = (offset: number): string => `${base.bindAddresses.ingress}:${portBase + offset}`;
+  const health = healthAddress(base, portOffsets.ingressHealth);
   const name = 'ingress';
   const flags = {
     kubeconfig: join(dataDir, 'ingress.kubeconfig'),
-    'http-bind-address': at(INGRESS_HTTP_PORT),
-    'https-bind-address': at(INGRESS_HTTPS_PORT),
-    'publish-status-address': '127.0.0.1',
-    'healthz-bind-address': at(INGRESS_HEALTH_PORT),
+    'http-bind-address': at(portOffsets.ingressHttp),
+    'https-bind-address': at(portOffsets.ingressHttps),
+    'publish-status-address': LOOPBACK,
+    'healthz-bind-address': health,
   };
-  const healthUrl = `http://${at(INGRESS_HEALTH_PORT)}/readyz`;
-  return { name, role: name, package: name, args: toArgs(flags), healthUrl };
+  return { name, role: name, package: name, args: toArgs(flags), healthUrl: `http://${health}/readyz` };
 }
 
-function nodeProcesses(base: Base, i: number, address: string): ProcessSpec[] {
+function nodeProcesses(base: Placement, i: number, address: string): ProcessSpec[] {
   const { dataDir, runtime, nodeCapacity } = base.options;
   const node = nodeName(i);
   const container = base.containers?.nodes[i - 1];
@@ -389,22 +353,23 @@ function nodeProcesses(base: Base, i: number, address: string): ProcessSpec[] {
     kubeconfig: join(dataDir, `kubelet-${i}.kubeconfig`),
     'hostname-override': node,
     'node-ip': address,
-    'node-labels': `topology.kubernetes.io/region=local,topology.kubernetes.io/zone=zone-${((i - 1) % 3) + 1}`,
-    'root-dir': join(dataDir, node),
-    // The disks of people's machines are often nearly full, and go on being useful.
-    'eviction-hard': 'memory.available<100Mi',
+    'node-labels': nodeLabels(i),
+    'root-dir': stateDir(base, node),
+    'eviction-hard': EVICTION_HARD,
     ...(ofContainers === undefined
       ? {
           'container-runtime': runtime,
-          ...(runtime === 'process' ? { 'cluster-dns': formatHostPort(clusterDnsAddress(base)) } : {}),
+          ...(runtime === 'process'
+            ? { 'cluster-dns': base.podResolver ?? formatHostPort(clusterDnsAddress(base)) }
+            : {}),
         }
       : // Nobody whom the machine asks for names is reached from the nodes.
         { ...ofContainers.kubelet, 'resolv-conf': '' }),
     address,
     port: String(KUBELET_PORT),
-    'tls-cert-file': join(dataDir, files.pki, `kubelet-${i}.crt`),
-    'tls-private-key-file': join(dataDir, files.pki, `kubelet-${i}.key`),
-    'client-ca-file': join(dataDir, files.pki, 'ca.crt'),
+    'tls-cert-file': join(base.pki, `kubelet-${i}.crt`),
+    'tls-private-key-file': join(base.pki, `kubelet-${i}.key`),
+    'client-ca-file': join(base.pki, 'ca.crt'),
     'authentication-token-webhook': 'true',
     'authorization-mode': 'Webhook',
     'healthz-bind-address': `${address}:${KUBELET_HEALTH_PORT}`,
@@ -457,14 +422,14 @@ export function containerNodeFlags(
     },
     kubeProxy: {
       'route-pods': 'true',
-      'proxy-mode': 'nftables',
+      'proxy-mode': 'auto',
       'network-policies': 'enforce',
       'cluster-cidr': podCidr,
     },
   };
 }
 
-function containerdProcess(base: Base, i: number, { namespace, runFolder }: ContainerNode): ProcessSpec {
+function containerdProcess(base: Placement, i: number, { namespace, runFolder }: ContainerNode): ProcessSpec {
   return {
     name: `containerd-${i}`,
     role: 'containerd',
@@ -479,8 +444,9 @@ function containerdProcess(base: Base, i: number, { namespace, runFolder }: Cont
 /** Where a node's containerd keeps images and containers. */
 export const containerdFolder = (dataDir: string, i: number): string => join(dataDir, `containerd-${i}`);
 
-/** The machine itself reaches Services and pods, and NodePorts on localhost, as if it were a node without pods. */
-function hostProxyProcess(base: Base, { hostAddress }: ContainerNetwork): ProcessSpec {
+/** The control plane reaches Services and pods, and serves NodePorts, as if it were a node without pods. */
+function hostProxyProcess(base: Placement, proxy: NonNullable<Placement['hostProxy']>): ProcessSpec {
+  const { address: hostAddress, ownsFirewall } = proxy;
   const name = 'kube-proxy-host';
   const flags = {
     kubeconfig: join(base.options.dataDir, 'kube-proxy.kubeconfig'),
@@ -489,6 +455,7 @@ function hostProxyProcess(base: Base, { hostAddress }: ContainerNetwork): Proces
     'nodeport-addresses': nodePortAddresses(base, hostAddress, true),
     'healthz-bind-address': `${hostAddress}:${KUBE_PROXY_HEALTH_PORT}`,
     'route-pods': 'true',
+    ...(ownsFirewall ? { 'proxy-mode': 'auto', 'cluster-cidr': base.podCidr } : {}),
   };
   const healthUrl = `http://${hostAddress}:${KUBE_PROXY_HEALTH_PORT}/healthz`;
   return { name, role: 'kube-proxy', package: 'kube-proxy', args: toArgs(flags), healthUrl };

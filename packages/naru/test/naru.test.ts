@@ -13,7 +13,7 @@ import { silentLogger } from '@naru/component';
 import { eventually } from '@naru/testkit';
 import { describeCluster, type ClusterOptions } from '@naru/naru';
 import { resolveOptions, saveOptions } from '../src/cluster-file.ts';
-import { formatTable } from '../src/commands/control.ts';
+import { formatTable } from '../src/commands/command.ts';
 import type { Command } from '../src/commands/command.ts';
 import { joinCommand } from '../src/commands/join.ts';
 import { tokenCommand } from '../src/commands/token.ts';
@@ -140,6 +140,7 @@ await t.test('flags that cannot be together are refused before anything is made'
     print: () => undefined,
     remark: () => undefined,
     stdin: Readable.from([]),
+    stdout: process.stdout,
   };
   const refused = async (flags: string, message: RegExp): Promise<void> => {
     await t.rejects(upCommand.run({ ...context, argv: flags.split(' ') }), { message }, flags);
@@ -159,6 +160,7 @@ await t.test('joining: who may not, and what is wrong, is said before anything i
     print: () => undefined,
     remark: () => undefined,
     stdin: Readable.from([]),
+    stdout: process.stdout,
   };
   const refused = async (command: Command, text: string, message: RegExp): Promise<void> => {
     await t.rejects(command.run({ ...context, argv: text.split(' ') }), { message }, text);

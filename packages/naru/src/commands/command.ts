@@ -1,5 +1,6 @@
-import type { Readable } from 'node:stream';
-import { UsageError, type FlagTable } from '@naru/component';
+import { resolve } from 'node:path';
+import type { Readable, Writable } from 'node:stream';
+import { parseFlags, UsageError, type FlagTable } from '@naru/component';
 import { parseExtraConfig } from '../topology.ts';
 
 /** What a command gets from the process. Only main.ts knows argv, the environment and signals. */
@@ -11,6 +12,8 @@ export interface CommandContext {
   readonly env: NodeJS.ProcessEnv;
   readonly cwd: string;
   readonly stdin: Readable;
+  /** For binary output; lines go through `print`. */
+  readonly stdout: Writable & { readonly isTTY?: boolean };
   readonly print: (line: string) => void;
   /** For people: programs that read what a command prints do not get it. */
   readonly remark: (line: string) => void;
@@ -62,4 +65,26 @@ export function splitArguments(argv: readonly string[]): {
 } {
   const first = argv.findIndex((each) => each.length > 1 && each.startsWith('-'));
   return first === -1 ? { words: argv, flags: [] } : { words: argv.slice(0, first), flags: argv.slice(first) };
+}
+
+/** Parses a command line of `wordCount` words and `--data-dir`. @throws UsageError */
+export function parseWords(
+  context: CommandContext,
+  wordCount: number,
+  usage: string,
+): { readonly dataDir: string; readonly words: readonly string[] } {
+  const { words, flags } = splitArguments(context.argv);
+  if (words.length !== wordCount) throw new UsageError(`usage: ${usage}`);
+  return { dataDir: resolve(context.cwd, parseFlags(dataDirFlag, flags)['data-dir']), words };
+}
+
+/** Left-aligned columns, two spaces apart. */
+export function formatTable(rows: readonly (readonly string[])[]): string[] {
+  const widths = (rows[0] ?? []).map((_, column) => Math.max(...rows.map((row) => (row[column] ?? '').length)));
+  return rows.map((row) =>
+    row
+      .map((cell, column) => cell.padEnd(widths[column] ?? 0))
+      .join('  ')
+      .trimEnd(),
+  );
 }

@@ -1,36 +1,24 @@
 import { existsSync } from 'node:fs';
-import { readFile } from 'node:fs/promises';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { parseFlags, removeFolder, UsageError } from '@naru/component';
+import { removeFolder } from '@naru/component';
 import { resolveOptions } from '../cluster-file.ts';
+import { NotRunningError } from '../errors.ts';
+import { refuseCompose } from '../find-cluster.ts';
 import { describeJoinedNode } from '../joining/joined-node.ts';
 import { readJoinOptions } from '../joining/node-file.ts';
 import { releaseMachine } from '../machine/container-machine.ts';
 import { releaseJoinedMachine } from '../machine/joined-machine.ts';
-import { firstEnd } from '../pki/certificate-ends.ts';
 import { componentCommand } from '../supervisor/component-command.ts';
-import { ControlClient, NotRunningError } from '../supervisor/control-client.ts';
+import { ControlClient } from '../supervisor/control-client.ts';
 import type { ControlAction } from '../supervisor/control-server.ts';
-import { HealthProbe, type StoreStatus } from '../supervisor/health.ts';
-import type { ProcessStatus } from '../supervisor/managed-process.ts';
 import { processStartTime } from '../supervisor/process-table.ts';
 import { describeCluster, files, type ProcessSpec } from '../topology.ts';
-import { dataDirFlag, splitArguments, type Command, type CommandContext } from './command.ts';
+import { dataDirFlag, parseWords, type Command, type CommandContext } from './command.ts';
 import { endLeftovers } from './supervise.ts';
 
 const DOWN_TIMEOUT_MS = 120_000;
 const POLL_MS = 50;
-
-function parse(
-  context: CommandContext,
-  wordCount: number,
-  usage: string,
-): { dataDir: string; words: readonly string[] } {
-  const { words, flags } = splitArguments(context.argv);
-  if (words.length !== wordCount) throw new UsageError(`usage: ${usage}`);
-  return { dataDir: resolve(context.cwd, parseFlags(dataDirFlag, flags)['data-dir']), words };
-}
 
 /** Asks the supervisor to stop and waits until its process is gone. */
 async function stopSupervisor(client: ControlClient): Promise<void> {
@@ -80,7 +68,8 @@ export const downCommand: Command = {
   usage: 'naru down [--data-dir D]',
   flags: dataDirFlag,
   async run(context) {
-    const { dataDir } = parse(context, 0, this.usage);
+    const { dataDir } = parseWords(context, 0, this.usage);
+    await refuseCompose(dataDir, 'run `docker compose down`');
     if (!(await stopAll(dataDir, context))) throw new NotRunningError(`no cluster runs on ${dataDir}`);
     context.print('stopped');
     return 0;
@@ -92,7 +81,8 @@ export const resetCommand: Command = {
   usage: 'naru reset [--data-dir D]',
   flags: dataDirFlag,
   async run(context) {
-    const { dataDir } = parse(context, 0, this.usage);
+    const { dataDir } = parseWords(context, 0, this.usage);
+    await refuseCompose(dataDir, 'run `docker compose down --volumes`');
     await stopAll(dataDir, context);
     const installation = await findInstallation(dataDir, context);
     if (installation === undefined) {
@@ -107,73 +97,14 @@ export const resetCommand: Command = {
   },
 };
 
-/** Resident memory in MiB, where /proc tells it. */
-async function residentMiB(pid: number | undefined): Promise<number | undefined> {
-  if (pid === undefined) return undefined;
-  const status = await readFile(`/proc/${pid}/status`, 'utf8').catch(() => '');
-  const kib = /^VmRSS:\s+(\d+) kB$/mu.exec(status)?.[1];
-  return kib === undefined ? undefined : Number(kib) / 1024;
-}
-
-/** Left-aligned columns, two spaces apart. */
-export function formatTable(rows: readonly (readonly string[])[]): string[] {
-  const widths = (rows[0] ?? []).map((_, column) => Math.max(...rows.map((row) => (row[column] ?? '').length)));
-  return rows.map((row) =>
-    row
-      .map((cell, column) => cell.padEnd(widths[column] ?? 0))
-      .join('  ')
-      .trimEnd(),
-  );
-}
-
-async function statusRow(status: ProcessStatus, note: string): Promise<string[]> {
-  const memory = await residentMiB(status.pid);
-  return [
-    status.name,
-    status.role,
-    status.pid === undefined ? '-' : String(status.pid),
-    status.state,
-    String(status.restarts),
-    memory === undefined ? '-' : `${memory.toFixed(0)} MiB`,
-    note,
-  ];
-}
-
-async function storeStatus(dataDir: string): Promise<readonly StoreStatus[]> {
-  await using probe = await HealthProbe.open(describeCluster(await resolveOptions(dataDir, {})));
-  return await probe.storeStatus();
-}
-
-export const statusCommand: Command = {
-  summary: "show each process, and the store's leader and term",
-  usage: 'naru status [--data-dir D]',
-  flags: dataDirFlag,
-  async run(context) {
-    const { dataDir } = parse(context, 0, this.usage);
-    const status = await new ControlClient(dataDir).status();
-    const isJoined = (await readJoinOptions(dataDir)) !== undefined;
-    const members = isJoined ? [] : await storeStatus(dataDir);
-    const note = (name: string): string => {
-      const member = members.find((each) => each.member === name);
-      if (member === undefined) return '';
-      return `${member.leader ? 'leader' : 'follower'}, term ${member.term}, revision ${member.revision}`;
-    };
-    const rows = await Promise.all(status.processes.map(async (each) => await statusRow(each, note(each.name))));
-    for (const line of formatTable([['NAME', 'ROLE', 'PID', 'STATE', 'RESTARTS', 'MEMORY', 'STORE'], ...rows]))
-      context.print(line);
-    // A joined node's are its kubelet's, which renews them.
-    if (!isJoined) context.remark(`the first certificate ends on ${await firstEnd(join(dataDir, files.pki), dataDir)}`);
-    return 0;
-  },
-};
-
 function actionCommand(action: ControlAction, summary: string, done: string): Command {
   return {
     summary,
     usage: `naru ${action} NAME [--data-dir D]`,
     flags: dataDirFlag,
     async run(context) {
-      const { dataDir, words } = parse(context, 1, this.usage);
+      const { dataDir, words } = parseWords(context, 1, this.usage);
+      await refuseCompose(dataDir, `run \`docker compose ${action === 'resume' ? 'unpause' : action} SERVICE\``);
       const names = await new ControlClient(dataDir).act(action, words[0] ?? '');
       context.print(names.length === 0 ? 'nothing to do' : `${done} ${names.join(', ')}`);
       return 0;

@@ -1,48 +1,104 @@
 import { resolve } from 'node:path';
 import { parseFlags, UsageError } from '@naru/component';
-import { resolveOptions } from '../cluster-file.ts';
-import { describeJoinedNode } from '../joining/joined-node.ts';
+import { nodeNames } from '../compose/compose-cluster.ts';
+import { listImageSockets, sendImages, SOCKET_DIR, type ImportImages } from '../compose/image-socket.ts';
+import { RefusedError } from '../errors.ts';
+import { findCluster } from '../find-cluster.ts';
+import { runFolderOf } from '../joining/joined-node.ts';
 import { readJoinOptions } from '../joining/node-file.ts';
 import { importImages } from '../machine/container-runtimes.ts';
-import { RefusedError } from '../supervisor/control-client.ts';
-import { describeCluster } from '../topology.ts';
-import { dataDirFlag, splitArguments, type Command } from './command.ts';
+import { ImageArchive, type ArchivedImage } from '../machine/image-archive.ts';
+import { imageArchitecture } from '../machine/own-images.ts';
+import { dataDirFlag, splitArguments, type Command, type CommandContext } from './command.ts';
 
-/** The nodes of a data dir that run images, with their runtimes' run folders; undefined: its nodes run none. */
-async function nodesOf(
-  dataDir: string,
-): Promise<readonly { readonly name: string; readonly runFolder: string }[] | undefined> {
+interface Target {
+  readonly name: string;
+  readonly load: ImportImages;
+}
+
+const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
+
+const localTarget = ({ name, runFolder }: { readonly name: string; readonly runFolder: string }): Target => ({
+  name,
+  load: async (archive) => await importImages(runFolder, archive),
+});
+
+/** The nodes of a data directory. @throws UsageError if they run no images */
+async function findTargets(dataDir: string): Promise<readonly Target[]> {
   const joined = await readJoinOptions(dataDir);
-  if (joined === undefined) return describeCluster(await resolveOptions(dataDir, {})).containers?.nodes;
-  return [{ name: joined.nodeName, runFolder: describeJoinedNode(joined).runFolder }];
+  if (joined !== undefined) return [localTarget({ name: joined.nodeName, runFolder: runFolderOf(joined.nodeName) })];
+  const { containers, options } = await findCluster(dataDir);
+  if (containers !== undefined) return containers.nodes.map(localTarget);
+  if (options.runtime !== 'containerd')
+    throw new UsageError('the nodes of this cluster run no images: start it with --runtime containerd');
+  // Under compose. A stopped node has no socket, and must be reported.
+  return [...new Set([...nodeNames, ...(await listImageSockets(SOCKET_DIR))])].map((name) => ({
+    name,
+    load: async (archive) => await sendImages(SOCKET_DIR, name, archive),
+  }));
+}
+
+const UNNAMED =
+  'an image has no name, so no pod can refer to it; run `docker tag ID NAME:TAG`, then `docker save NAME:TAG`';
+/** containerd also runs the 32-bit variant of an architecture. */
+const narrowArchitectures: Readonly<Record<string, string>> = { amd64: '386', arm64: 'arm' };
+
+/** @throws Error if the nodes cannot run one of the images, or none has a name */
+function checkImages(images: readonly ArchivedImage[]): void {
+  const architecture = imageArchitecture();
+  const runnable = [architecture, narrowArchitectures[architecture]].map((each) => `linux/${each}`);
+  const names = new Set(images.flatMap((image) => image.names));
+  if (names.size === 0) throw new Error(UNNAMED);
+  for (const name of names) {
+    const platforms = images.filter((image) => image.names.includes(name)).flatMap((image) => image.platforms);
+    if (platforms.length > 0 && !platforms.some((each) => runnable.includes(each)))
+      throw new Error(
+        `${name} is built for ${platforms.join(', ')}, but the nodes are ${runnable[0]}; ` +
+          `build or pull it with --platform=${runnable[0]}`,
+      );
+  }
+}
+
+/** @returns whether every node has the images */
+async function loadArchive(
+  archive: ImageArchive,
+  targets: readonly Target[],
+  context: CommandContext,
+): Promise<boolean> {
+  const images = await archive.images();
+  checkImages(images);
+  if (images.some(({ names }) => names.length === 0)) context.remark(`naru: skipped: ${UNNAMED}`);
+  const results = await Promise.allSettled(targets.map(async ({ load }) => await load(archive.read())));
+  for (const [i, result] of results.entries())
+    if (result.status === 'rejected') context.remark(`naru: ${targets[i]?.name}: ${messageOf(result.reason)}`);
+    else for (const image of result.value) context.print(`${targets[i]?.name}: ${image}`);
+  for (const name of images.flatMap(({ names }) => names).filter((each) => each.endsWith(':latest')))
+    context.remark(
+      `${name}: with the tag "latest" or no tag, imagePullPolicy defaults to Always, and pods ignore the loaded image. ` +
+        'Set imagePullPolicy: IfNotPresent, or use another tag.',
+    );
+  return results.every(({ status }) => status === 'fulfilled');
 }
 
 export const loadCommand: Command = {
-  summary: 'bring images of `docker save` or an OCI archive, of a file or of stdin, to all nodes of this machine',
+  summary: 'load images into all nodes, from `docker save` or an OCI archive (plain, gzip or zstd; - is stdin)',
   usage: 'naru load FILE.tar…|- [--data-dir D]',
   flags: dataDirFlag,
   async run(context) {
     const { words, flags } = splitArguments(context.argv);
     if (words.length === 0) throw new UsageError(`usage: ${this.usage}`);
     const dataDir = resolve(context.cwd, parseFlags(dataDirFlag, flags)['data-dir']);
-    const nodes = await nodesOf(dataDir);
-    if (nodes === undefined)
-      throw new UsageError('the nodes of this cluster run no images: start it with --runtime containerd');
-    for (const word of words) {
-      const archive = word === '-' ? context.stdin : resolve(context.cwd, word);
-      const all = await Promise.all(
-        nodes.map(async ({ name, runFolder }) => {
-          try {
-            return await importImages(runFolder, archive);
-          } catch (error) {
-            throw new RefusedError(
-              `${name}: ${(error as { readonly stderr?: string }).stderr?.trim() ?? String(error)}`,
-            );
-          }
-        }),
-      );
-      for (const [i, images] of all.entries()) for (const image of images) context.print(`${nodes[i]?.name}: ${image}`);
-    }
+    const targets = await findTargets(dataDir);
+    for (const word of words)
+      try {
+        await using archive = await ImageArchive.open(
+          word === '-' ? context.stdin : resolve(context.cwd, word),
+          dataDir,
+        );
+        if (!(await loadArchive(archive, targets, context))) return 1;
+      } catch (error) {
+        throw new RefusedError(`cannot load ${word === '-' ? 'stdin' : word}: ${messageOf(error)}`, { cause: error });
+      }
     return 0;
   },
 };

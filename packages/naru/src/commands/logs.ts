@@ -2,6 +2,7 @@ import { open, stat, type FileHandle } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseFlags, UsageError, type FlagTable } from '@naru/component';
+import { refuseCompose } from '../find-cluster.ts';
 import { files } from '../topology.ts';
 import { dataDirFlag, splitArguments, type Command, type CommandContext } from './command.ts';
 
@@ -35,7 +36,9 @@ async function logs(context: CommandContext): Promise<number> {
   const values = parseFlags(logsFlags, flags);
   const name = words[0];
   if (name === undefined || words.length > 1 || name.includes('/')) throw new UsageError(`usage: ${logsCommand.usage}`);
-  const path = join(resolve(context.cwd, values['data-dir']), files.logs, `${name}.log`);
+  const dataDir = resolve(context.cwd, values['data-dir']);
+  await refuseCompose(dataDir, 'run `docker compose logs SERVICE`');
+  const path = join(dataDir, files.logs, `${name}.log`);
   await using file = await open(path).catch(() => {
     throw new UsageError(`no process called ${name} has a log here`);
   });

@@ -1,6 +1,6 @@
 import { resolve } from 'node:path';
 import { createLogger, parseFlags, type FlagTable } from '@naru/component';
-import { nodeName } from '../topology.ts';
+import { certificateSubjects } from '../pki/certificate-subjects.ts';
 import { dataDirFlag, validityFlag, type Command } from './command.ts';
 
 const pkiFlags = {
@@ -38,12 +38,7 @@ export const pkiCommand: Command = {
       kubeconfigDir: dir,
       server: values.server,
       adminServer: values['admin-server'] ?? values.server,
-      apiserverHosts: [...values.hosts, 'kubernetes', 'kubernetes.default', 'kubernetes.default.svc'],
-      storeMembers: Array.from({ length: values.kv }, (_, i) => {
-        const name = `kv-${i + 1}`;
-        return { name, hosts: [name, 'localhost', '127.0.0.1'] };
-      }),
-      nodes: values['node-addresses'].map((address, i) => ({ name: nodeName(i + 1), number: i + 1, hosts: [address] })),
+      ...certificateSubjects({ hosts: values.hosts, kv: values.kv, nodeAddresses: values['node-addresses'] }),
       certificateValidityMs: values['certificate-validity-period'],
     };
     await ensureClusterPki(options);

@@ -7,6 +7,8 @@ import { formatIp, formatTime, maskedCidr, parseCidr, parseTime, secrets, type S
 import { loadKubeconfig, RestClient } from '@naru/client';
 import { parseFlags, UsageError, type FlagTable, type FlagValues } from '@naru/component';
 import { resolveOptions, saveOptions } from '../cluster-file.ts';
+import { NotRunningError } from '../errors.ts';
+import { refuseCompose } from '../find-cluster.ts';
 import { authorityHash } from '../joining/authority-hash.ts';
 import {
   clusterObjects,
@@ -19,10 +21,8 @@ import {
 } from '../joining/cluster-objects.ts';
 import { openToMachines } from '../machine/neighbours.ts';
 import { addressesOf } from '../machine/own-addresses.ts';
-import { NotRunningError } from '../supervisor/control-client.ts';
 import { describeCluster, files } from '../topology.ts';
-import { dataDirFlag, splitArguments, type Command, type CommandContext } from './command.ts';
-import { formatTable } from './control.ts';
+import { dataDirFlag, formatTable, splitArguments, type Command, type CommandContext } from './command.ts';
 
 const tokenFlags = {
   ...dataDirFlag,
@@ -64,6 +64,7 @@ interface JoinableCluster {
 
 /** @throws UsageError where nobody can join */
 async function ownCluster(dataDir: string): Promise<JoinableCluster> {
+  await refuseCompose(dataDir, 'other machines cannot join it; add a node service instead');
   const { options, containers, apiserverPort, pki } = describeCluster(await resolveOptions(dataDir, {}));
   const [address] = addressesOf(options.listen);
   if (containers === undefined || address === undefined)

@@ -11,6 +11,7 @@ import {
   type FlagValues,
 } from '@naru/component';
 import { resolveOptions, saveOptions } from '../cluster-file.ts';
+import { refuseCompose } from '../find-cluster.ts';
 import { imageClusterCommand, root, unsupportedSystem } from '../installation.ts';
 import { ContainerMachine } from '../machine/container-machine.ts';
 import { CONTAINER_NODES_MAX } from '../machine/container-network.ts';
@@ -22,14 +23,8 @@ import { ControlClient } from '../supervisor/control-client.ts';
 import { HealthProbe } from '../supervisor/health.ts';
 import { killLeftovers } from '../supervisor/process-table.ts';
 import type { ClusterStatus } from '../supervisor/supervisor.ts';
-import {
-  containerRuntimes,
-  describeCluster,
-  files,
-  nodeName,
-  type ClusterOptions,
-  type Topology,
-} from '../topology.ts';
+import { containerRuntimes, describeCluster, files, type ClusterOptions, type Topology } from '../topology.ts';
+import { certificateSubjects, localHosts } from '../pki/certificate-subjects.ts';
 import type { ClusterPkiOptions, keepRenewed } from '../pki/cluster-pki.ts';
 import {
   checkExtraConfig,
@@ -75,32 +70,22 @@ type UpFlags = FlagValues<typeof upFlags>;
 
 function pkiOptions(topology: Topology): ClusterPkiOptions {
   const { options } = topology;
-  const service = [
-    'kubernetes',
-    'kubernetes.default',
-    'kubernetes.default.svc',
-    'kubernetes.default.svc.cluster.local',
-  ];
-  const local = ['localhost', '127.0.0.1', '::1'];
   return {
-    dir: join(options.dataDir, files.pki),
+    dir: topology.pki,
     kubeconfigDir: options.dataDir,
-    // Nodes with a network of their own have another way to it than whoever is on this machine.
-    server:
-      topology.containers === undefined
-        ? topology.server
-        : `https://${topology.containers.hostAddress}:${topology.apiserverPort}`,
+    server: topology.componentServer,
     adminServer: topology.server,
-    apiserverHosts: [
-      ...local,
-      hostname(),
-      ...service,
-      topology.kubernetesServiceIp,
-      ...(topology.containers === undefined ? [] : [topology.containers.hostAddress]),
-      ...addressesOf(options.listen),
-    ],
-    storeMembers: topology.storeEndpoints.map((_, i) => ({ name: `kv-${i + 1}`, hosts: [...local, `kv-${i + 1}`] })),
-    nodes: topology.nodeAddresses.map((address, i) => ({ name: nodeName(i + 1), number: i + 1, hosts: [address] })),
+    ...certificateSubjects({
+      hosts: [
+        ...localHosts,
+        hostname(),
+        topology.kubernetesServiceIp,
+        ...(topology.advertiseAddress === undefined ? [] : [topology.advertiseAddress]),
+        ...addressesOf(options.listen),
+      ],
+      kv: options.kv,
+      nodeAddresses: topology.nodeAddresses,
+    }),
     certificateValidityMs: options.certificateValidityMs,
   };
 }
@@ -190,6 +175,7 @@ async function up(context: CommandContext): Promise<number> {
       `invalid argument ${JSON.stringify(values.listen)} for "--listen" flag: must be an IPv4 address`,
     );
   const dataDir = resolve(context.cwd, values['data-dir']);
+  await refuseCompose(dataDir, 'run `docker compose up`');
   if (values.existing && !existsSync(join(dataDir, files.cluster)))
     throw new UsageError(`--existing: ${dataDir} holds no cluster`);
   const options: ClusterOptions = await resolveOptions(dataDir, {

@@ -1,13 +1,12 @@
-import { setTimeout as delay } from 'node:timers/promises';
 import { resolve } from 'node:path';
 import { HealthServer, parseFlags, parseHostPort, silentLogger, UsageError, type FlagTable } from '@naru/component';
-import { resolveOptions } from '../cluster-file.ts';
+import { findCluster, findComposeCluster } from '../find-cluster.ts';
 import type { ClusterEndpoints } from '../observer/cluster-access.ts';
+import { waitUntilReady, type Readiness } from '../observer/readiness.ts';
 import { StoreObserver } from '../observer/store-observer.ts';
-import { describeStore, type StoreView } from '../observer/store-view.ts';
+import { StoreReport } from '../observer/store-report.ts';
+import type { StoreView } from '../observer/store-view.ts';
 import { ControlClient } from '../supervisor/control-client.ts';
-import { HealthProbe } from '../supervisor/health.ts';
-import { describeCluster } from '../topology.ts';
 import { dataDirFlag, type Command, type CommandContext } from './command.ts';
 
 const watchFlags = {
@@ -21,50 +20,13 @@ const watchFlags = {
   'when-ready': { type: 'string', description: 'Printed once when all of it serves.' },
 } as const satisfies FlagTable;
 
-/** Waiting that lasts longer than this is worth a line. */
-const SAY_WHAT_IS_MISSING_MS = 5_000;
-const READY_POLL_MS = 250;
-
-/** Prints a line whenever the words for what is seen have changed. */
+/** Prints a line for each change of state. */
 export function printStore(print: (line: string) => void): (view: StoreView) => void {
-  let last: string | undefined;
+  const report = new StoreReport();
   return (view) => {
-    const text = describeStore(view);
-    if (text === last) return;
-    last = text;
-    print(`${new Date().toLocaleTimeString('en-GB')} ${text}`);
+    const text = report.next(view);
+    if (text !== undefined) print(`${new Date().toLocaleTimeString('en-GB')} ${text}`);
   };
-}
-
-/** What keeps the cluster from being ready; nothing: it is. */
-async function missingParts(endpoints: ClusterEndpoints, nodes: number): Promise<readonly string[]> {
-  await using probe = await HealthProbe.open(endpoints);
-  const members = await Promise.all(
-    endpoints.storeEndpoints.map(async (url, i) =>
-      (await probe.isHealthy({ role: 'kv', healthUrl: `${url}/health` })) ? [] : [`kv-${i + 1}`],
-    ),
-  );
-  const api = await probe.isHealthy({ role: 'apiserver', healthUrl: `${endpoints.server}/readyz` });
-  const missing = [...members.flat(), ...(api ? [] : ['the API'])];
-  const ready = missing.length === 0 ? await probe.readyNodes() : [];
-  return missing.length > 0 || ready.length >= nodes ? missing : [`${nodes - ready.length} of ${nodes} nodes`];
-}
-
-async function waitUntilReady(endpoints: ClusterEndpoints, nodes: number, context: CommandContext): Promise<void> {
-  let since = performance.now();
-  let said = '';
-  while (!context.signal.aborted) {
-    // The certificates may not be there yet.
-    const missing = await missingParts(endpoints, nodes).catch(() => ['the certificates']);
-    if (missing.length === 0) return;
-    const text = `waiting for ${missing.join(', ')}`;
-    if (performance.now() - since > SAY_WHAT_IS_MISSING_MS && text !== said) {
-      context.print(text);
-      said = text;
-      since = performance.now();
-    }
-    await delay(READY_POLL_MS, undefined, { signal: context.signal }).catch(() => undefined);
-  }
 }
 
 function healthServer(address: string | undefined, isReady: () => boolean): HealthServer | undefined {
@@ -80,33 +42,56 @@ function healthServer(address: string | undefined, isReady: () => boolean): Heal
   });
 }
 
+interface FollowOptions {
+  /** Default: the cluster is known to run. */
+  readonly waitFor?: Readiness;
+  readonly healthAddress: string | undefined;
+  readonly whenReady: string | undefined;
+  readonly json?: boolean;
+}
+
+/** Reports the state of the store until the signal aborts. @returns the exit status */
+export async function followCluster(
+  endpoints: ClusterEndpoints,
+  context: CommandContext,
+  { waitFor, healthAddress, whenReady, json = false }: FollowOptions,
+): Promise<number> {
+  let ready = false;
+  await using health = healthServer(healthAddress, () => ready);
+  await health?.start();
+  if (waitFor !== undefined) await waitUntilReady(endpoints, waitFor, context);
+  if (context.signal.aborted) return 0;
+  const print = json ? (view: StoreView) => context.print(JSON.stringify(view)) : printStore(context.print);
+  await using _observer = await StoreObserver.start(endpoints, print);
+  ready = true;
+  if (whenReady !== undefined) context.print(whenReady.trimEnd());
+  if (!context.signal.aborted)
+    await new Promise((done) => context.signal.addEventListener('abort', done, { once: true }));
+  return 0;
+}
+
 async function watch(context: CommandContext): Promise<number> {
   const values = parseFlags(watchFlags, context.argv);
   const dataDir = resolve(context.cwd, values['data-dir']);
   const { server, endpoints: storeEndpoints } = values;
   if ((server === undefined) !== (storeEndpoints.length === 0))
     throw new UsageError('--server and --endpoints are given together');
-  let ready = false;
-  await using health = healthServer(values['healthz-bind-address'], () => ready);
-  await health?.start();
-  let endpoints: ClusterEndpoints;
+  const options = {
+    healthAddress: values['healthz-bind-address'],
+    whenReady: values['when-ready'],
+    json: values.output === 'json',
+  };
   if (server === undefined) {
-    // Says that no cluster runs, if none does.
-    await new ControlClient(dataDir).status();
-    endpoints = describeCluster(await resolveOptions(dataDir, {}));
-  } else {
-    endpoints = { server, storeEndpoints, pki: resolve(context.cwd, values['pki-dir'] ?? dataDir) };
-    await waitUntilReady(endpoints, values.nodes, context);
+    // Throws if no cluster runs.
+    if ((await findComposeCluster(dataDir)) === undefined) await new ControlClient(dataDir).status();
+    return await followCluster(await findCluster(dataDir), context, options);
   }
-  if (context.signal.aborted) return 0;
-  const print =
-    values.output === 'json' ? (view: StoreView) => context.print(JSON.stringify(view)) : printStore(context.print);
-  await using _observer = await StoreObserver.start(endpoints, print);
-  ready = true;
-  if (values['when-ready'] !== undefined) context.print(values['when-ready'].trimEnd());
-  if (!context.signal.aborted)
-    await new Promise((done) => context.signal.addEventListener('abort', done, { once: true }));
-  return 0;
+  const processes = [
+    ...storeEndpoints.map((url, i) => ({ name: `kv-${i + 1}`, role: 'kv', healthUrl: `${url}/health` }) as const),
+    { name: 'the API', role: 'apiserver', healthUrl: `${server}/readyz` } as const,
+  ];
+  const endpoints = { server, storeEndpoints, pki: resolve(context.cwd, values['pki-dir'] ?? dataDir) };
+  return await followCluster(endpoints, context, { ...options, waitFor: { processes, nodes: values.nodes } });
 }
 
 export const watchCommand: Command = {

@@ -46,12 +46,14 @@ export const identityFiles = {
   authority: join(files.pki, 'ca.crt'),
 } as const;
 
+export const runFolderOf = (nodeName: string): string => `/run/naru-${nodeName}`;
+
 export function describeJoinedNode(options: JoinOptions): JoinedNode {
   const { dataDir, nodeName, nodeIp, labels, network } = options;
   const place = {
     bridge: 'naru0',
     folder: join(dataDir, 'containerd'),
-    runFolder: `/run/naru-${nodeName}`,
+    runFolder: runFolderOf(nodeName),
     cgroup: `/naru-${nodeName}`,
   };
   // It has the machine's own way out.

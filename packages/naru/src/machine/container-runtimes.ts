@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Readable } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { locateImage, UsageError } from '@naru/component';
@@ -16,7 +17,7 @@ const NAMESPACE = 'k8s.io';
 const SOCKET_POLL_MS = 50;
 
 /**
- * Imports an archive of `docker save` or of an OCI layout, a file's or a stream's, on a node. Rejects with ctr's words.
+ * Imports an archive of `docker save` or of an OCI layout, a file's or a stream's, on a node. Rejects with ctr's error message.
  * @returns the names of its images, in full, as CRI knows them: an OCI layout may say `busybox:1`
  */
 export async function importImages(runFolder: string, archive: string | Readable): Promise<readonly string[]> {
@@ -25,10 +26,11 @@ export async function importImages(runFolder: string, archive: string | Readable
   const options = (await run('ctr', ['images', 'import', '--help'])).stdout.includes('--local') ? ['--local'] : [];
   const running = run('ctr', [...images, 'import', ...options, typeof archive === 'string' ? archive : '-']);
   const { stdin } = running.child;
-  // It tells itself why it reads no further.
-  stdin?.on('error', () => undefined);
-  if (typeof archive !== 'string' && stdin !== null) archive.pipe(stdin);
-  const { stdout } = await running;
+  // If either end fails, ctr reports why.
+  if (typeof archive !== 'string' && stdin !== null) void pipeline(archive, stdin).catch(() => undefined);
+  const { stdout } = await running.catch((error: Error & { readonly stderr?: string }) => {
+    throw new Error(error.stderr?.trim() || error.message, { cause: error });
+  });
   const names: string[] = [];
   for (const [, name = ''] of stdout.matchAll(/^unpacking (\S+)/gmu)) {
     const { host, path } = locateImage(name);

@@ -1,7 +1,6 @@
 import { networkInterfaces } from 'node:os';
 import { formatIp, parseCidr, type Cidr } from '@naru/api';
-
-const ANY_ADDRESS = '0.0.0.0';
+import { ANY_ADDRESS } from '../placement.ts';
 
 /** This machine's addresses at which others reach it, with their networks. `listen`: one of them, or 0.0.0.0 for all. */
 export function networksOf(listen: string): readonly Cidr[] {

@@ -8,6 +8,7 @@ import {
   systemClock,
   type TlsMaterial,
 } from '@naru/component';
+import { NotRunningError } from '../errors.ts';
 import { files } from '../topology.ts';
 
 /** Where a cluster answers, and the folder of its certificates. */
@@ -29,7 +30,8 @@ export async function followIdentities(
   // It is beside the certificates, or above their folder.
   const folders = [pki, dirname(pki)];
   const kubeconfig = folders.map((each) => join(each, files.adminKubeconfig)).find((each) => existsSync(each));
-  if (kubeconfig === undefined) throw new Error(`there is no ${files.adminKubeconfig} in ${folders.join(' or ')}`);
+  if (kubeconfig === undefined)
+    throw new NotRunningError(`no cluster was found: there is no ${files.adminKubeconfig} in ${folders.join(' or ')}`);
   const readAdmin = async (): Promise<TlsMaterial> => await kubeconfigTls(kubeconfig, await readKubeconfig(kubeconfig));
   const cluster = new DynamicTls(await readAdmin(), readAdmin);
   const pair = join(pki, 'apiserver-etcd-client');

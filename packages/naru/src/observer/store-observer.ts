@@ -20,6 +20,8 @@ const WRITE_TIMEOUT_MS = 15_000;
 /** Writes are measured until they have been undisturbed for so long. */
 const SETTLED_MS = 2_000;
 
+const NO_API = 'no API server is reachable';
+
 /** The object that is written; it is there only while writes are measured. */
 const leases = '/apis/coordination.k8s.io/v1/namespaces/kube-system/leases';
 const leaseName = 'naru-watch';
@@ -106,9 +108,12 @@ export class StoreObserver implements AsyncDisposable {
       await delay(pauseMs, undefined, { signal: this.#wake.signal }).catch(() => undefined);
       if (this.#stop.signal.aborted) return;
       this.#wake = new AbortController();
-      const before = JSON.stringify(this.view);
+      const before = JSON.stringify(this.view.members);
       await this.#look();
-      if (JSON.stringify(this.view) !== before) this.#onChange(this.view);
+      if (JSON.stringify(this.view.members) === before) continue;
+      // A write that succeeded before this change says nothing about the store now.
+      if (this.#writes?.state === 'succeed') this.#writes = undefined;
+      this.#onChange(this.view);
     }
   }
 
@@ -117,7 +122,8 @@ export class StoreObserver implements AsyncDisposable {
     const isBusy = asked - this.#falseAlarmAt < FALSE_ALARM_MS;
     const slow = isBusy ? undefined : setTimeout(() => this.#suspect(asked), SLOW_ANSWER_MS);
     const wasWhole = this.#isWhole;
-    await Promise.all(this.#members.map(async (member) => (member.view = await this.#ask(member))));
+    const views = await Promise.all(this.#members.map(async (member) => await this.#ask(member)));
+    for (const [i, member] of this.#members.entries()) member.view = views[i] ?? member.view;
     clearTimeout(slow);
     const now = performance.now();
     if (!this.#members.some(({ view }) => view.leads)) this.#suspect(asked);
@@ -161,7 +167,8 @@ export class StoreObserver implements AsyncDisposable {
     }, WRITES_WAIT_MS);
     while (!this.#stop.signal.aborted && performance.now() - disturbedAt < SETTLED_MS) {
       const message = await this.#write();
-      if (this.#stop.signal.aborted) break;
+      // The API servers are stopped before the store, which is no fault of the store.
+      if (this.#stop.signal.aborted || (message === NO_API && this.#isWhole && this.#writes?.state !== 'fail')) break;
       const now = performance.now();
       if (message === undefined) {
         this.#longestGapMs = Math.max(this.#longestGapMs, now - lastSuccess);
@@ -195,7 +202,7 @@ export class StoreObserver implements AsyncDisposable {
       if (patched.code !== 404) return patched.message;
       return (await this.#call('POST', leases, { metadata: { name: leaseName }, spec })).message;
     } catch (error) {
-      return error instanceof Error ? error.message : String(error);
+      return (error as Error).name === 'TimeoutError' ? `no response within ${WRITE_TIMEOUT_MS / 1000} s` : NO_API;
     }
   }
 

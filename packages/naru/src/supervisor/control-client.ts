@@ -1,17 +1,8 @@
 import { existsSync } from 'node:fs';
 import { Client } from 'undici';
+import { NotRunningError, RefusedError } from '../errors.ts';
 import { controlSocketPath, type ControlAction } from './control-server.ts';
 import type { ClusterStatus } from './supervisor.ts';
-
-/** No supervisor answers for the data dir. */
-export class NotRunningError extends Error {
-  override readonly name = 'NotRunningError';
-}
-
-/** The supervisor refused the request. */
-export class RefusedError extends Error {
-  override readonly name = 'RefusedError';
-}
 
 const REQUEST_TIMEOUT_MS = 60_000;
 

@@ -1,4 +1,5 @@
 import { connect, type NetConnectOpts } from 'node:net';
+import type { Node as NodeObject } from '@naru/api';
 import { RenewedConnections } from '@naru/component';
 import { Agent, request } from 'undici';
 import { followIdentities, type ClusterEndpoints } from '../observer/cluster-access.ts';
@@ -12,6 +13,16 @@ export interface StoreStatus {
   readonly leader: boolean;
   readonly term: number;
   readonly revision: number;
+}
+
+/** The leader's name. A member that is cut off may still claim to lead, in an older term. */
+export function leaderOf(members: readonly StoreStatus[]): string | undefined {
+  return members.filter(({ leader }) => leader).toSorted((a, b) => b.term - a.term)[0]?.member;
+}
+
+interface NodeState {
+  readonly name: string;
+  readonly state: 'running' | 'not ready' | 'unavailable';
 }
 
 interface MaintenanceStatus {
@@ -75,28 +86,50 @@ export class HealthProbe implements AsyncDisposable {
     return answers.filter((each) => each !== undefined);
   }
 
-  async #get(path: string): Promise<unknown> {
+  async #get(path: string): Promise<string> {
     const { statusCode, body } = await request(`${this.#endpoints.server}/api/v1/${path}`, {
       dispatcher: this.#cluster.current,
       signal: AbortSignal.timeout(HEALTH_TIMEOUT_MS),
     });
-    const answer = await body.json();
+    const answer = await body.text();
     if (statusCode !== 200) throw new Error(`${path}: ${statusCode}`);
     return answer;
   }
 
-  /** Names of the nodes whose Ready condition is true: none as long as no pod can be made for them. */
+  async #succeeds(path: string): Promise<boolean> {
+    return (await this.#get(path).catch(() => undefined)) !== undefined;
+  }
+
+  async #nodes(): Promise<readonly NodeObject[]> {
+    const text = await this.#get('nodes').catch(() => undefined);
+    return text === undefined ? [] : (JSON.parse(text) as { readonly items: readonly NodeObject[] }).items;
+  }
+
+  /** Pods are refused until a controller has created the default ServiceAccount. */
+  async admitsPods(): Promise<boolean> {
+    return await this.#succeeds('namespaces/default/serviceaccounts/default');
+  }
+
+  /** Names of the nodes whose Ready condition is true; none while pods are refused. */
   async readyNodes(): Promise<string[]> {
-    try {
-      const list = (await this.#get('nodes')) as NodeList;
-      // A controller makes it, and pods are refused without it.
-      await this.#get('namespaces/default/serviceaccounts/default');
-      return list.items
-        .filter(({ status }) => status?.conditions?.some((each) => each.type === 'Ready' && each.status === 'True'))
-        .map(({ metadata }) => metadata.name);
-    } catch {
-      return [];
-    }
+    const ready = (await this.#nodes()).filter(isReady).map(({ metadata }) => metadata.name ?? '');
+    return (await this.admitsPods()) ? ready : [];
+  }
+
+  /** A Ready condition may date from before the cluster was stopped, so each kubelet must also answer through the API server. */
+  async nodeStates(): Promise<readonly NodeState[]> {
+    const nodes = await this.#nodes();
+    const addresses = nodes.map(({ status }) => status?.addresses?.find(({ type }) => type === 'InternalIP')?.address);
+    return await Promise.all(
+      nodes.map(async (node, i): Promise<NodeState> => {
+        const { name = '' } = node.metadata;
+        // After a restart, a node's last address may belong to another node.
+        const isUnique = addresses.filter((each) => each === addresses[i]).length === 1;
+        if (!isUnique || !(await this.#succeeds(`nodes/${name}/proxy/healthz`))) return { name, state: 'unavailable' };
+        const isTainted = node.spec?.taints?.some(({ key }) => notReadyTaints.includes(key)) === true;
+        return { name, state: isReady(node) && !isTainted ? 'running' : 'not ready' };
+      }),
+    );
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -124,7 +157,7 @@ export async function answers(healthUrl: string, dispatcher?: Agent): Promise<bo
   }
 }
 
-async function takesConnections(address: NetConnectOpts): Promise<boolean> {
+export async function takesConnections(address: NetConnectOpts): Promise<boolean> {
   const socket = connect({ ...address, timeout: HEALTH_TIMEOUT_MS });
   const answered = await new Promise<boolean>((resolve) => {
     socket.once('connect', () => resolve(true));
@@ -134,9 +167,7 @@ async function takesConnections(address: NetConnectOpts): Promise<boolean> {
   return answered;
 }
 
-interface NodeList {
-  readonly items: readonly {
-    readonly metadata: { readonly name: string };
-    readonly status?: { readonly conditions?: readonly { readonly type: string; readonly status: string }[] };
-  }[];
-}
+const notReadyTaints = ['node.kubernetes.io/not-ready', 'node.kubernetes.io/unreachable'];
+
+const isReady = ({ status }: NodeObject): boolean =>
+  status?.conditions?.some((each) => each.type === 'Ready' && each.status === 'True') === true;

@@ -5,7 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { Logger } from '@naru/component';
 import { files, type ProcessSpec } from '../topology.ts';
 import { processCommand, type ComponentCommand } from './component-command.ts';
-import type { StoreStatus } from './health.ts';
+import { leaderOf, type StoreStatus } from './health.ts';
 import { ManagedProcess, type ProcessStatus } from './managed-process.ts';
 import { processStartTime, writeProcessTable } from './process-table.ts';
 
@@ -179,10 +179,9 @@ export class Supervisor implements AsyncDisposable {
   }
 
   async #storeLeader(): Promise<string> {
-    const members = (await this.#probe?.storeStatus()) ?? [];
-    const leader = members.filter((each) => each.leader).toSorted((a, b) => b.term - a.term)[0];
+    const leader = leaderOf((await this.#probe?.storeStatus()) ?? []);
     if (leader === undefined) throw new UnknownProcessError('the store has no leader now');
-    return leader.member;
+    return leader;
   }
 
   /** Ends what a node's pods left running, by the kubelet's own record of them. */

@@ -1,0 +1,56 @@
+import { UsageError } from '@naru/component';
+import { describeCompose, FRONT_SERVICE, readComposeNodes } from '../compose/compose-cluster.ts';
+import { runComponent } from '../compose/component-service.ts';
+import { runFront } from '../compose/front-service.ts';
+import { runNode, runToken } from '../compose/node-service.ts';
+import { runRestore } from '../compose/restore-service.ts';
+import { addressesOf } from '../machine/own-addresses.ts';
+import { ANY_ADDRESS, LOOPBACK } from '../placement.ts';
+import { toArgs, type Topology } from '../topology.ts';
+import type { Command, CommandContext } from './command.ts';
+import { pkiCommand } from './pki.ts';
+
+/** Where docker-compose.yml mounts the volume `pki`. */
+const DATA_DIR = '/naru';
+
+async function runPki(topology: Topology, context: CommandContext): Promise<number> {
+  const { apiserverPort, kubernetesServiceIp, options } = topology;
+  // With process nodes this address is fixed, and pods may connect to it.
+  const advertised = options.runtime === 'process' ? [topology.advertiseAddress ?? LOOPBACK] : [];
+  const flags = toArgs({
+    'data-dir': DATA_DIR,
+    server: topology.componentServer,
+    'admin-server': `https://${LOOPBACK}:${context.env['NARU_API_PORT'] ?? apiserverPort}`,
+    hosts: [FRONT_SERVICE, 'apiserver', 'localhost', LOOPBACK, kubernetesServiceIp, ...advertised].join(','),
+    kv: String(options.kv),
+    'node-addresses': topology.nodeAddresses.join(','),
+    'keep-renewed': 'true',
+  });
+  return await pkiCommand.run({ ...context, argv: [...flags, ...context.argv] });
+}
+
+export const serviceCommand: Command = {
+  summary: 'run a service of docker-compose.yml; this is the entrypoint of its containers',
+  usage: 'naru service NAME [flags]',
+  flags: {},
+  async run(outer) {
+    const [name, ...flags] = outer.argv;
+    if (name === undefined) throw new UsageError(`usage: ${this.usage}`);
+    const variable = (outer.env['FLAGS'] ?? '').split(/\s+/u).filter((each) => each !== '');
+    const context = { ...outer, argv: [...flags, ...variable] };
+    // Nodes do not have the volume of the control plane.
+    const nodes = name === 'node' ? 'images' : await readComposeNodes(DATA_DIR);
+    if (nodes === undefined)
+      throw new UsageError(`${DATA_DIR} is not the volume of a compose cluster; start it with \`docker compose up\``);
+    const [address = LOOPBACK] = addressesOf(ANY_ADDRESS);
+    const topology = describeCompose({ dataDir: DATA_DIR, nodes, address });
+    if (name === 'node') return await runNode(topology.dnsServiceIp, context);
+    if (name === 'pki') return await runPki(topology, context);
+    if (name === 'token') return await runToken(topology, context);
+    if (name === 'restore') return await runRestore(topology, context);
+    if (name === FRONT_SERVICE) return await runFront(topology, context);
+    const spec = topology.processes.find((each) => each.name === name);
+    if (spec === undefined) throw new UsageError(`a cluster whose nodes run ${nodes} has no service ${name}`);
+    return await runComponent(topology, spec, context);
+  },
+};

@@ -1,0 +1,47 @@
+/** A compose service that is one component. */
+import { spawn } from 'node:child_process';
+import { randomInt } from 'node:crypto';
+import type { CommandContext } from '../commands/command.ts';
+import { LOOPBACK } from '../placement.ts';
+import { componentCommand, componentEnvironment } from '../supervisor/component-command.ts';
+import type { ProcessSpec, Topology } from '../topology.ts';
+import { KV_METRICS_PORT } from './compose-cluster.ts';
+import { declareHealthCheck, waitForFiles } from './service-files.ts';
+
+/** These connect to pods, so a kube-proxy runs beside them, as on a control-plane node. */
+const withProxy: readonly ProcessSpec['role'][] = ['apiserver', 'ingress'];
+
+/** The kube-proxy that runs in the container of this process, if any. */
+export function proxyBeside({ processes }: Topology, { role }: ProcessSpec): ProcessSpec | undefined {
+  return withProxy.includes(role) ? processes.find(({ name }) => name === 'kube-proxy') : undefined;
+}
+
+/** @returns the flags that the check needs */
+async function prepareHealthCheck({ apiserverPort }: Topology, spec: ProcessSpec): Promise<readonly string[]> {
+  if (spec.role !== 'apiserver') {
+    await declareHealthCheck(spec.role === 'kv' ? `http://${LOOPBACK}:${KV_METRICS_PORT}/health` : spec.healthUrl);
+    return [];
+  }
+  // Replicas may share a network namespace and a port, so each also listens on its own address. Plain HTTP gets status 400.
+  const own = `127.30.${randomInt(256)}.${randomInt(1, 255)}`;
+  await declareHealthCheck(`http://${own}:${apiserverPort}/`, 400);
+  return [`--bind-address=${own}`];
+}
+
+/** Replaces this process with the component, once the `pki` service has written its files. `context.argv` are further flags. */
+export async function runComponent(topology: Topology, spec: ProcessSpec, context: CommandContext): Promise<number> {
+  const proxy = proxyBeside(topology, spec);
+  const values = [...spec.args, ...(proxy?.args ?? [])].map((each) => each.slice(each.indexOf('=') + 1));
+  const needed = values.filter((each) => each.startsWith(`${topology.pki}/`));
+  const healthFlags = await prepareHealthCheck(topology, spec);
+  if (!(await waitForFiles(needed, context))) return 0;
+  const command = await componentCommand(context.print);
+  const env = componentEnvironment(context.env);
+  if (proxy !== undefined) {
+    const loop = ['-c', 'while :; do "$@"; sleep 1; done', 'sh'];
+    spawn('sh', [...loop, ...command(proxy.package), ...proxy.args, '--log-level=warn'], { env, stdio: 'inherit' });
+  }
+  const argv = [...command(spec.package), ...spec.args, ...healthFlags, ...context.argv];
+  if (process.execve === undefined) throw new Error('compose services run on Linux only');
+  return process.execve(process.execPath, argv, env);
+}

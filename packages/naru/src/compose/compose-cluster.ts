@@ -1,0 +1,98 @@
+/** The cluster of docker-compose.yml: where its services run. Their flags come from `topology.ts`. */
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { containerNetwork } from '../machine/container-network.ts';
+import { ANY_ADDRESS, LOOPBACK, loopbackNetwork, portOffsets, routedNetwork, type Placement } from '../placement.ts';
+import { defaultOptions, describePlacement, files, nodeName, type ProcessSpec, type Topology } from '../topology.ts';
+
+/** What the nodes run: images (docker-compose.yml), or processes (docker-compose.processes.yml). */
+export type ComposeNodes = 'images' | 'processes';
+
+/** The service that has the published ports. */
+export const FRONT_SERVICE = 'naru';
+/** The nodes of the compose files. Users may add more. */
+export const nodeNames = Array.from({ length: defaultOptions.nodes }, (_, i) => nodeName(i + 1));
+export const publishedNodePorts = { first: 30_080, last: 30_089 } as const;
+export const KV_METRICS_PORT = 2381;
+
+/** Stored in Services and Nodes of existing volumes, so it cannot change. */
+const LOOPBACK_BLOCK = 20;
+const LOOPBACK_API_ADDRESS = `127.${LOOPBACK_BLOCK}.0.1`;
+
+interface ComposeSettings {
+  readonly dataDir: string;
+  readonly nodes: ComposeNodes;
+  /** The address of the calling container in the compose network. Flags are right only for the process that runs there. */
+  readonly address: string;
+}
+
+/**
+ * With image nodes, each service has its own network namespace: after a restart the engine starts containers in any order, and one that
+ * shares the namespace of a stopped container fails for good. Process nodes must share one, because their pods have loopback addresses.
+ */
+function composePlacement({ dataDir, nodes, address }: ComposeSettings): Placement {
+  const { portBase, kv } = defaultOptions;
+  const apiserverPort = portBase + portOffsets.apiserver;
+  const options = { dataDir, portBase, kv, apiservers: 1, listen: ANY_ADDRESS, egress: true };
+  const common = {
+    pki: dataDir,
+    apiserverPort,
+    server: `https://${LOOPBACK}:${apiserverPort}`,
+    componentServer: `https://${FRONT_SERVICE}:${apiserverPort}`,
+    members: Array.from({ length: kv }, (_, i) => `kv-${i + 1}`).map((name) => ({
+      name,
+      clientUrl: `https://${name}:2379`,
+      peerUrl: `https://${name}:2380`,
+      listenClientUrl: `https://${ANY_ADDRESS}:2379`,
+      listenPeerUrl: `https://${ANY_ADDRESS}:2380`,
+      metricsUrl: `http://${LOOPBACK}:${KV_METRICS_PORT}`,
+    })),
+    containers: undefined,
+    publishedNodePorts: `${publishedNodePorts.first}-${publishedNodePorts.last}`,
+    volume: '/data',
+  };
+  const bindAddresses = { apiserver: [ANY_ADDRESS], ingress: ANY_ADDRESS, clusterDns: address, metricsServer: address };
+  if (nodes === 'images')
+    return {
+      ...common,
+      ...routedNetwork(containerNetwork({ portBase, nodes: 0 })),
+      options: { ...options, nodes: 0, runtime: 'containerd' },
+      expectsJoinedNodes: true,
+      bindAddresses: { ...bindAddresses, health: ANY_ADDRESS },
+      advertiseAddress: address,
+      hostProxy: { address, ownsFirewall: true },
+    };
+  const network = loopbackNetwork(LOOPBACK_BLOCK, nodeNames.length);
+  return {
+    ...common,
+    ...network,
+    options: { ...options, nodes: nodeNames.length, runtime: 'process' },
+    expectsJoinedNodes: false,
+    podResolver: network.dnsServiceIp,
+    bindAddresses: { ...bindAddresses, health: LOOPBACK },
+    advertiseAddress: LOOPBACK_API_ADDRESS,
+    hostProxy: undefined,
+  };
+}
+
+function serviceName({ name, role, node }: ProcessSpec): string {
+  return role === 'kv' || node !== undefined ? name : role;
+}
+
+/** The processes are named like their services, and their health URLs are those that the front service reaches. */
+export function describeCompose(settings: ComposeSettings): Topology {
+  const topology = describePlacement(composePlacement(settings));
+  const processes = topology.processes.map((spec) => {
+    const name = serviceName(spec);
+    const url = new URL(spec.healthUrl);
+    if (url.hostname === ANY_ADDRESS || url.hostname === settings.address) url.hostname = name;
+    return { ...spec, name, healthUrl: url.href };
+  });
+  return { ...topology, processes };
+}
+
+/** What scripts/preflight.sh has recorded; undefined if the directory is not the volume of a compose cluster. */
+export async function readComposeNodes(dataDir: string): Promise<ComposeNodes | undefined> {
+  const text = await readFile(join(dataDir, files.composeNodes), 'utf8').catch(() => '');
+  return (['images', 'processes'] as const).find((each) => each === text.trim());
+}

@@ -1,0 +1,68 @@
+/** The compose service `naru`: it has the published ports, and reports the state of the cluster. */
+import { rememberingLookup } from '@naru/component';
+import type { CommandContext } from '../commands/command.ts';
+import { followCluster } from '../commands/watch.ts';
+import { ANY_ADDRESS, LOOPBACK, portOffsets } from '../placement.ts';
+import type { ProcessSpec, Topology } from '../topology.ts';
+import { proxyBeside } from './component-service.ts';
+import { nodeNames, publishedNodePorts } from './compose-cluster.ts';
+import { declareHealthCheck } from './service-files.ts';
+import { TcpBalancer } from './tcp-balancer.ts';
+
+const HEALTH_ADDRESS = `${LOOPBACK}:10240`;
+
+/** Each published port, and the services that answer it. None with process nodes, whose services listen in this container's network. */
+export function forwardedPorts({
+  options,
+  apiserverPort,
+}: Topology): readonly { readonly port: number; readonly hosts: readonly string[] }[] {
+  if (options.runtime === 'process') return [];
+  const { first, last } = publishedNodePorts;
+  const proxies = ['kube-proxy', ...nodeNames];
+  return [
+    { port: apiserverPort, hosts: ['apiserver'] },
+    { port: options.portBase + portOffsets.ingressHttp, hosts: ['ingress'] },
+    { port: options.portBase + portOffsets.ingressHttps, hosts: ['ingress'] },
+    ...Array.from({ length: last - first + 1 }, (_, i) => ({ port: first + i, hosts: proxies })),
+  ];
+}
+
+/** The processes of the services, and the kube-proxies beside them. */
+function allProcesses(topology: Topology): readonly ProcessSpec[] {
+  return topology.processes.flatMap((spec) => {
+    const proxy = proxyBeside(topology, spec);
+    if (proxy === undefined) return [spec];
+    const url = new URL('/readyz', proxy.healthUrl);
+    url.hostname = spec.name;
+    return [spec, { ...proxy, name: spec.name, healthUrl: url.href }];
+  });
+}
+
+function banner({ options, apiserverPort }: Topology, env: NodeJS.ProcessEnv): string {
+  const api = env['NARU_API_PORT'] ?? apiserverPort;
+  const http = env['NARU_HTTP_PORT'] ?? options.portBase + portOffsets.ingressHttp;
+  return `
+The cluster is ready. In another terminal:
+
+  docker compose cp naru:/naru/admin.pem .
+  curl --cacert admin.pem --cert admin.pem https://127.0.0.1:${api}/api/v1/nodes
+
+  docker compose cp naru:/naru/admin.kubeconfig .
+  kubectl --kubeconfig admin.kubeconfig apply -f examples/hello.yaml -f examples/ingress.yaml
+  curl -H 'host: hello.example' http://127.0.0.1:${http}/
+
+  docker compose kill $(docker compose exec -T naru naru leader)     # the failover is shown here`;
+}
+
+export async function runFront(topology: Topology, context: CommandContext): Promise<number> {
+  await declareHealthCheck(`http://${HEALTH_ADDRESS}/readyz`);
+  await using balancers = new AsyncDisposableStack();
+  const lookup = rememberingLookup();
+  for (const { port, hosts } of forwardedPorts(topology))
+    await balancers.use(new TcpBalancer({ listen: { host: ANY_ADDRESS, port }, hosts, port, lookup })).start();
+  return await followCluster(topology, context, {
+    waitFor: { processes: allProcesses(topology), nodes: nodeNames.length },
+    healthAddress: HEALTH_ADDRESS,
+    whenReady: banner(topology, context.env),
+  });
+}

@@ -1,0 +1,78 @@
+/** The compose services that add nodes. A node joins as another machine would: with a token. */
+import { readFile, rename, writeFile } from 'node:fs/promises';
+import { hostname } from 'node:os';
+import { resolve } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { parseFlags } from '@naru/component';
+import type { CommandContext } from '../commands/command.ts';
+import { joinCommand } from '../commands/join.ts';
+import { tokenCommand } from '../commands/token.ts';
+import { runFolderOf } from '../joining/joined-node.ts';
+import { readJoinOptions } from '../joining/node-file.ts';
+import { importImages } from '../machine/container-runtimes.ts';
+import { LOOPBACK } from '../placement.ts';
+import { EVICTION_HARD, KUBELET_HEALTH_PORT, nodeLabels, toArgs, type Topology } from '../topology.ts';
+import { serveImageSocket, SOCKET_DIR } from './image-socket.ts';
+import { declareHealthCheck, JOIN_FILE, waitForFiles } from './service-files.ts';
+
+const RETRY_MS = 200;
+const TOKEN_TIMEOUT_MS = 300_000;
+const RESOLV_CONF = '/run/resolv.conf';
+
+/** Creates a join token as soon as the API answers. */
+export async function runToken(topology: Topology, context: CommandContext): Promise<number> {
+  const flags = toArgs({
+    'data-dir': topology.options.dataDir,
+    server: topology.componentServer,
+    'cluster-cidr': topology.podCidr,
+    'service-cluster-ip-range': topology.serviceCidr,
+    'load-balancer-cidr': topology.loadBalancerCidr,
+  });
+  const argv = ['create', ...flags, ...context.argv];
+  const deadline = performance.now() + TOKEN_TIMEOUT_MS;
+  let failure: unknown;
+  while (!context.signal.aborted && performance.now() < deadline)
+    try {
+      const lines: string[] = [];
+      await tokenCommand.run({ ...context, argv, print: (line) => lines.push(line), remark: () => undefined });
+      await writeFile(`${JOIN_FILE}.new`, `${lines.join('\n')}\n`);
+      await rename(`${JOIN_FILE}.new`, JOIN_FILE);
+      return 0;
+    } catch (error) {
+      failure = error;
+      await delay(RETRY_MS, undefined, { signal: context.signal }).catch(() => undefined);
+    }
+  context.remark(`no join token was created: ${String(failure)}; see \`docker compose logs apiserver\``);
+  return 1;
+}
+
+/** `naru join` in a container that scripts/node.sh has prepared. `context.argv` are its flags, with `--node-name`. */
+export async function runNode(dnsServiceIp: string, context: CommandContext): Promise<number> {
+  const values = parseFlags(joinCommand.flags, context.argv);
+  const name = String(values['node-name'] ?? hostname()).toLowerCase();
+  await declareHealthCheck(`http://${LOOPBACK}:${KUBELET_HEALTH_PORT}/healthz`);
+  // Pods cannot reach Docker's resolver; the cluster's DNS forwards to it.
+  await writeFile(RESOLV_CONF, `nameserver ${dnsServiceIp}\n`);
+  // A node that has joined needs no token.
+  const hasJoined = (await readJoinOptions(resolve(context.cwd, String(values['data-dir'])))) !== undefined;
+  if (!hasJoined && !(await waitForFiles([JOIN_FILE], context))) return 0;
+  const credentials = hasJoined ? [] : (await readFile(JOIN_FILE, 'utf8')).trim().split(' ').slice(2);
+  const [number] = /\d+$/u.exec(name) ?? [];
+  const defaults = toArgs({
+    ...(values['node-labels'] === undefined && number !== undefined
+      ? { 'node-labels': nodeLabels(Number(number)) }
+      : {}),
+    'extra-config': [
+      `kubelet.eviction-hard=${EVICTION_HARD}`,
+      // An image from `naru load` cannot be pulled again.
+      'kubelet.image-gc-high-threshold=100',
+      `kubelet.resolv-conf=${RESOLV_CONF}`,
+    ].join(','),
+  });
+  await using _images = await serveImageSocket(
+    SOCKET_DIR,
+    name,
+    async (archive) => await importImages(runFolderOf(name), archive),
+  );
+  return await joinCommand.run({ ...context, argv: [...credentials, ...defaults, ...context.argv] });
+}

@@ -1,0 +1,32 @@
+/** Files through which compose services coordinate. The engine may start them in any order, so each waits for what it needs. */
+import { existsSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
+import { setTimeout as delay } from 'node:timers/promises';
+import type { CommandContext } from '../commands/command.ts';
+
+/** The `naru join` command that the `token` service leaves for the nodes. */
+export const JOIN_FILE = '/token/join';
+/** Read by scripts/healthy.sh. */
+const HEALTH_FILE = '/run/health-check';
+const POLL_MS = 50;
+const REPORT_AFTER_POLLS = 200;
+
+/** @returns false if the signal aborted first */
+export async function waitForFiles(
+  paths: readonly string[],
+  { signal, print }: Pick<CommandContext, 'signal' | 'print'>,
+): Promise<boolean> {
+  for (let polls = 0; !signal.aborted; polls++) {
+    const missing = paths.filter((each) => !existsSync(each));
+    if (missing.length === 0) return true;
+    if (polls === REPORT_AFTER_POLLS) print(`waiting for ${missing.join(', ')}`);
+    await delay(POLL_MS, undefined, { signal }).catch(() => undefined);
+  }
+  return false;
+}
+
+/** The container is healthy while this plain HTTP URL answers with `status`. */
+export async function declareHealthCheck(url: string, status = 200): Promise<void> {
+  const { hostname, port, pathname } = new URL(url);
+  await writeFile(HEALTH_FILE, `${hostname} ${port} ${pathname} ${status}\n`);
+}

@@ -1,0 +1,85 @@
+import { once } from 'node:events';
+import { connect, createServer, type AddressInfo, type LookupFunction, type Server, type Socket } from 'node:net';
+
+/** A stopped container drops packets instead of refusing them. */
+const CONNECT_TIMEOUT_MS = 1000;
+const KEEP_ALIVE_MS = 15_000;
+const socketOptions = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS };
+
+interface BalancerOptions {
+  readonly listen: { readonly host: string; readonly port: number };
+  /** Host names, in order of preference. The addresses of one name take turns. */
+  readonly hosts: readonly string[];
+  readonly port: number;
+  readonly lookup: LookupFunction;
+}
+
+/** Forwards each TCP connection to the first backend that accepts it, and closes it if none does. */
+export class TcpBalancer implements AsyncDisposable {
+  readonly #options: BalancerOptions;
+  readonly #server: Server;
+  readonly #clients = new Set<Socket>();
+  #turn = 0;
+
+  constructor(options: BalancerOptions) {
+    this.#options = options;
+    this.#server = createServer({ ...socketOptions, pauseOnConnect: true }, (client) => void this.#forward(client));
+  }
+
+  /** @returns the port */
+  async start(): Promise<number> {
+    await once(this.#server.listen(this.#options.listen), 'listening');
+    // A failed accept, such as EMFILE, concerns one client.
+    this.#server.on('error', () => undefined);
+    return (this.#server.address() as AddressInfo).port;
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    const closed = new Promise((resolve) => this.#server.close(resolve));
+    for (const client of this.#clients) client.destroy();
+    await closed;
+  }
+
+  async #forward(client: Socket): Promise<void> {
+    this.#clients.add(client);
+    client.on('error', () => undefined).once('close', () => this.#clients.delete(client));
+    const backend = await this.#connect(client);
+    if (backend === undefined || client.destroyed) {
+      client.destroy();
+      backend?.destroy();
+      return;
+    }
+    for (const [from, to] of [[client, backend] as const, [backend, client] as const]) {
+      from.pipe(to);
+      // After an orderly close, `to` may still have data to send.
+      from.once('close', (hadError) => (hadError || !from.readableEnded ? to.destroy() : to.destroySoon()));
+    }
+  }
+
+  async #connect(client: Socket): Promise<Socket | undefined> {
+    const turn = this.#turn++;
+    for (const name of this.#options.hosts) {
+      const addresses = await this.#resolve(name);
+      const first = turn % addresses.length;
+      for (const host of [...addresses.slice(first), ...addresses.slice(0, first)]) {
+        if (client.destroyed) return undefined;
+        const socket = connect({ ...socketOptions, host, port: this.#options.port }).on('error', () => undefined);
+        try {
+          await once(socket, 'connect', { signal: AbortSignal.timeout(CONNECT_TIMEOUT_MS) });
+          return socket;
+        } catch {
+          socket.destroy();
+        }
+      }
+    }
+    return undefined;
+  }
+
+  async #resolve(name: string): Promise<readonly string[]> {
+    return await new Promise((resolve) => {
+      this.#options.lookup(name, { all: true, family: 4 }, (error, found) => {
+        resolve(error === null && Array.isArray(found) ? found.map(({ address }) => address).toSorted() : []);
+      });
+    });
+  }
+}

@@ -1,0 +1,134 @@
+/** Where the processes of a cluster run: addresses, ports and directories. `topology.ts` turns a placement into flags. Pure. */
+import { join } from 'node:path';
+import { containerNetwork, type ContainerNetwork } from './machine/container-network.ts';
+import type { ClusterOptions } from './topology.ts';
+
+/** Ports of one cluster, relative to its port base. Store member I uses `kv + 2 * (I - 1)` for clients and the next for peers. */
+export const portOffsets = {
+  metricsServer: 0,
+  metricsServerHealth: 1,
+  ingressHealth: 2,
+  apiserver: 3,
+  controllerManager: 4,
+  scheduler: 5,
+  clusterDns: 6,
+  clusterDnsHealth: 7,
+  ingressHttp: 8,
+  ingressHttps: 9,
+  kv: 10,
+} as const;
+
+export const LOOPBACK = '127.0.0.1';
+export const ANY_ADDRESS = '0.0.0.0';
+/** Hollow pods need many addresses: their nodes share the /15 of the cluster. */
+export const POD_CIDR_BITS = 15;
+
+export interface StoreMember {
+  readonly name: string;
+  readonly clientUrl: string;
+  readonly peerUrl: string;
+  readonly listenClientUrl: string;
+  readonly listenPeerUrl: string;
+  /** Serves /health and /metrics without TLS. */
+  readonly metricsUrl?: string;
+}
+
+export interface Placement {
+  readonly options: ClusterOptions;
+  /** Directory of the certificates. */
+  readonly pki: string;
+  readonly apiserverPort: number;
+  /** URL of the API for the naru command. */
+  readonly server: string;
+  /** URL of the API in the components' kubeconfigs. */
+  readonly componentServer: string;
+  readonly members: readonly StoreMember[];
+  /** Addresses of the nodes that are started with the cluster. Others join. */
+  readonly nodeAddresses: readonly string[];
+  readonly expectsJoinedNodes: boolean;
+  readonly serviceCidr: string;
+  readonly podCidr: string;
+  readonly loadBalancerCidr: string;
+  /** The `kubernetes` Service: first address of the service range. */
+  readonly kubernetesServiceIp: string;
+  /** The `kube-dns` Service: its tenth. */
+  readonly dnsServiceIp: string;
+  /** The resolver of pods that are processes; default: the DNS server's own address and port. */
+  readonly podResolver?: string;
+  /** Set where nodes are network namespaces of this machine. */
+  readonly containers: ContainerNetwork | undefined;
+  readonly bindAddresses: Readonly<Record<'clusterDns' | 'ingress' | 'metricsServer' | 'health', string>> & {
+    readonly apiserver: readonly string[];
+  };
+  /** The API server's address for pods; default: its first bind address. */
+  readonly advertiseAddress: string | undefined;
+  /** Node ports to allocate first, because only these are published. */
+  readonly publishedNodePorts?: string;
+  /** Data directory of each store member and kubelet, where each has its own file system; default: one by its name in the cluster's. */
+  readonly volume?: string;
+  /** A kube-proxy that connects the control plane to pods and Services, where those are in another network. */
+  readonly hostProxy: { readonly address: string; readonly ownsFirewall: boolean } | undefined;
+}
+
+/** Clusters whose port bases differ by a multiple of 100 below 6,200 get different blocks of 127.0.0.0/8. */
+const PORTS_PER_CLUSTER = 100;
+const LOOPBACK_BLOCKS = 62;
+
+/** The ranges of a cluster whose pods are processes: 127.BLOCK.0.0/14. */
+export function loopbackNetwork(block: number, nodes: number) {
+  return {
+    nodeAddresses: Array.from({ length: nodes }, (_, i) => nodeAddress(block, i + 1)),
+    serviceCidr: `127.${block + 1}.0.0/16`,
+    // Part of the nodes' range, above the nodes' addresses.
+    loadBalancerCidr: `127.${block}.240.0/20`,
+    podCidr: `127.${block + 2}.0.0/${POD_CIDR_BITS}`,
+    kubernetesServiceIp: `127.${block + 1}.0.1`,
+    dnsServiceIp: `127.${block + 1}.0.10`,
+  };
+}
+
+function nodeAddress(block: number, i: number): string {
+  return `127.${block}.${Math.floor(i / 250)}.${(i % 250) + 1}`;
+}
+
+/** The ranges of a cluster whose pods are containers. */
+export function routedNetwork(network: ContainerNetwork): ReturnType<typeof loopbackNetwork> {
+  const { nodes, serviceCidr, loadBalancerCidr, podCidr, kubernetesServiceIp, dnsServiceIp } = network;
+  const nodeAddresses = nodes.map(({ address }) => address);
+  return { nodeAddresses, serviceCidr, loadBalancerCidr, podCidr, kubernetesServiceIp, dnsServiceIp };
+}
+
+/** The placement of `naru up`: all processes on this machine. */
+export function machinePlacement(options: ClusterOptions): Placement {
+  const { portBase, listen } = options;
+  const block = 4 * (1 + (Math.floor(portBase / PORTS_PER_CLUSTER) % LOOPBACK_BLOCKS));
+  const apiserverPort = portBase + portOffsets.apiserver;
+  const containers = options.runtime === 'containerd' ? containerNetwork(options) : undefined;
+  // Nodes with their own network reach the machine at this address.
+  const hostAddress = containers?.hostAddress;
+  const members = Array.from({ length: options.kv }, (_, i): StoreMember => {
+    const url = (offset: number): string => `https://${LOOPBACK}:${portBase + portOffsets.kv + 2 * i + offset}`;
+    return { name: `kv-${i + 1}`, clientUrl: url(0), listenClientUrl: url(0), peerUrl: url(1), listenPeerUrl: url(1) };
+  });
+  return {
+    options,
+    pki: join(options.dataDir, 'pki'),
+    apiserverPort,
+    server: `https://${LOOPBACK}:${apiserverPort}`,
+    componentServer: `https://${hostAddress ?? LOOPBACK}:${apiserverPort}`,
+    members,
+    ...(containers === undefined ? loopbackNetwork(block, options.nodes) : routedNetwork(containers)),
+    expectsJoinedNodes: containers !== undefined && listen !== undefined,
+    containers,
+    bindAddresses: {
+      apiserver:
+        listen === ANY_ADDRESS ? [listen] : [LOOPBACK, hostAddress, listen].filter((each) => each !== undefined),
+      clusterDns: hostAddress ?? LOOPBACK,
+      ingress: LOOPBACK,
+      metricsServer: LOOPBACK,
+      health: LOOPBACK,
+    },
+    advertiseAddress: hostAddress,
+    hostProxy: hostAddress === undefined ? undefined : { address: hostAddress, ownsFirewall: false },
+  };
+}

@@ -1,0 +1,100 @@
+import { execFile } from 'node:child_process';
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import t from 'tap';
+import { decodeYaml } from '@naru/component/configuration';
+import { describeCompose, type ComposeNodes } from '../src/compose/compose-cluster.ts';
+import { forwardedPorts } from '../src/compose/front-service.ts';
+import { defaultOptions, describeCluster, type ProcessSpec, type Topology } from '../src/topology.ts';
+
+const root = join(import.meta.dirname, '..', '..', '..');
+
+interface Service {
+  readonly command?: readonly string[];
+  readonly ports?: readonly string[];
+  readonly profiles?: readonly string[];
+  readonly network_mode?: string;
+  readonly restart?: string;
+}
+
+async function servicesOf(file: string): Promise<Readonly<Record<string, Service>>> {
+  const text = (await readFile(join(root, file), 'utf8')).replaceAll('!reset ', '');
+  return (decodeYaml(text).value as { readonly services: Record<string, Service> }).services;
+}
+
+const base = await servicesOf('docker-compose.yml');
+const overrides = await servicesOf('docker-compose.processes.yml');
+const compose = (nodes: ComposeNodes): Topology => describeCompose({ dataDir: '/naru', nodes, address: '172.18.0.7' });
+const flagsOf = ({ args }: ProcessSpec): string[] => args.map((each) => each.slice(0, each.indexOf('=')));
+
+for (const [nodes, runtime] of [['images', 'containerd'] as const, ['processes', 'process'] as const]) {
+  await t.test(`${nodes}: the compose files have a service for each process, and no other`, async (t) => {
+    const names = new Set([...Object.keys(base), ...(nodes === 'images' ? [] : Object.keys(overrides))]);
+    const started = [...names]
+      .map((name) => ({ name, ...base[name], ...(nodes === 'images' ? {} : overrides[name]) }))
+      .filter(({ name, profiles }) => profiles === undefined && !/^(preflight|pki|naru|token|node-\d)$/u.test(name));
+    t.strictSame(
+      Object.fromEntries(started.map(({ name, command }) => [name, command])),
+      Object.fromEntries(compose(nodes).processes.map(({ name }) => [name, [name]])),
+    );
+  });
+
+  await t.test(
+    `${nodes}: each control-plane process of \`naru up\` has a service with at least its flags`,
+    async (t) => {
+      const { processes } = describeCluster({ ...defaultOptions, dataDir: '/data', runtime });
+      for (const spec of processes.filter(({ node }) => node === undefined)) {
+        const service = compose(nodes).processes.find(({ role }) => role === spec.role);
+        const flags = service === undefined ? [] : flagsOf(service);
+        t.strictSame(
+          flagsOf(spec).filter((each) => !flags.includes(each)),
+          [],
+          spec.name,
+        );
+      }
+    },
+  );
+}
+
+await t.test('the address ranges are those that existing volumes hold', async (t) => {
+  t.match(compose('images'), {
+    serviceCidr: '10.96.0.0/16',
+    podCidr: '10.244.0.0/16',
+    loadBalancerCidr: '10.160.0.0/22',
+  });
+  t.match(compose('processes'), {
+    serviceCidr: '127.21.0.0/16',
+    podCidr: '127.22.0.0/15',
+    loadBalancerCidr: '127.20.240.0/20',
+    nodeAddresses: ['127.20.0.2', '127.20.0.3'],
+  });
+});
+
+await t.test('every published port is forwarded', async (t) => {
+  const published = (base['naru']?.ports ?? []).flatMap((each) => {
+    const [first = 0, last = first] = (each.split(':').at(-1) ?? '').split('-').map(Number);
+    return Array.from({ length: last - first + 1 }, (_, i) => first + i);
+  });
+  t.strictSame(
+    published,
+    forwardedPorts(compose('images')).map(({ port }) => port),
+  );
+});
+
+await t.test('an engine can start the services in any order', async (t) => {
+  const sharing = Object.entries(base).filter(([, service]) => service.network_mode?.startsWith('service:') === true);
+  t.strictSame(sharing, [], "none needs another's network namespace");
+  const once = Object.keys(base).filter((name) => base[name]?.restart !== 'unless-stopped');
+  t.strictSame(once, ['preflight', 'token', 'restore']);
+});
+
+await t.test('a Windows checkout keeps LF line ends in scripts', async (t) => {
+  const dir = t.testdir({ '.gitattributes': await readFile(join(root, '.gitattributes')), 'a.sh': 'true\n' });
+  const git = async (...args: string[]): Promise<unknown> =>
+    await promisify(execFile)('git', ['-c', 'core.autocrlf=true', ...args], { cwd: dir });
+  await git('init');
+  await git('add', '.');
+  await git('checkout-index', '--all', '--prefix=windows/');
+  t.equal(await readFile(join(dir, 'windows', 'a.sh'), 'utf8'), 'true\n');
+});
