@@ -52,6 +52,12 @@ function usage(): string {
 
 async function main(argv: readonly string[]): Promise<number> {
   const [name, ...rest] = argv;
+  const command = name !== undefined && Object.hasOwn(commands, name) ? commands[name] : undefined;
+  // The reader has gone: `naru status | head`, or Ctrl-C in `naru up | tee log`.
+  process.stdout.on('error', (error: NodeJS.ErrnoException) => {
+    if (error.code !== 'EPIPE') throw error;
+    if (command?.supervises !== true) process.exit();
+  });
   if (name === undefined || name === '--help' || name === '-h' || name === 'help') {
     process.stdout.write(usage());
     return name === undefined ? 2 : 0;
@@ -60,7 +66,6 @@ async function main(argv: readonly string[]): Promise<number> {
     process.stdout.write(`naru ${version()}\n`);
     return 0;
   }
-  const command = Object.hasOwn(commands, name) ? commands[name] : undefined;
   if (command === undefined) throw new UsageError(`unknown command: ${name}\n\n${usage()}`);
   if (rest.includes('--help') || rest.includes('-h')) {
     process.stdout.write(helpText(command.usage.replace(' [flags]', ''), command.summary, command.flags));
@@ -90,12 +95,6 @@ async function main(argv: readonly string[]): Promise<number> {
     remark: (line) => process.stderr.write(`${line}\n`),
   });
 }
-
-// Whoever reads it has read enough: `naru status | head`.
-process.stdout.on('error', (error: NodeJS.ErrnoException) => {
-  if (error.code === 'EPIPE') process.exit();
-  throw error;
-});
 
 async function run(): Promise<void> {
   try {

@@ -24,6 +24,8 @@ export interface Command {
   readonly summary: string;
   readonly usage: string;
   readonly flags: FlagTable;
+  /** It manages processes, so it must not exit just because its output is no longer read. */
+  readonly supervises?: true;
   run(context: CommandContext): Promise<number>;
 }
 

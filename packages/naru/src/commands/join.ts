@@ -171,5 +171,6 @@ export const joinCommand: Command = {
   summary: 'make this machine a node of a cluster on another one',
   usage: 'naru join [SERVER] [flags]',
   flags: joinFlags,
+  supervises: true,
   run: joinMachine,
 };

@@ -226,5 +226,6 @@ export const upCommand: Command = {
   summary: 'start a cluster',
   usage: 'naru up [flags]',
   flags: upFlags,
+  supervises: true,
   run: up,
 };
