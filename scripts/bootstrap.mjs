@@ -71,7 +71,7 @@ function generate() {
   );
   const hasSchemas = existsSync(join(root, 'packages', 'api', 'generated', 'schemas.json'));
   if (hasSchemas && existsSync(stamp) && readFileSync(stamp, 'utf8') === digest) return;
-  process.stderr.write('naru: generating the API schemas and configuration validators…\n');
+  process.stderr.write('naru: generating the schemas of the API and of configuration files…\n');
   execFileSync(pinnedNode(), [join(root, 'scripts', 'generate.ts')], { cwd: root, stdio: ['ignore', 2, 2] });
   mkdirSync(dirname(stamp), { recursive: true });
   writeFileSync(stamp, digest);
