@@ -55,6 +55,11 @@ async function useCluster(
     await kubectl('wait', '--for=condition=Available', 'deployments', '--all', '--timeout=60s');
     await kubectl('wait', '--for=condition=Ready', 'pods', '--all', '--timeout=60s');
     t.equal(await kubectl('exec', 'deployment/hello', '--', 'echo', 'from inside'), 'from inside\n');
+    // A YAML body of this size is parsed by a worker thread, which is a bundle of its own.
+    await writeFile(join(cwd, 'large.yaml'), `metadata: { name: large }\ndata: { text: ${'x'.repeat(20_000)} }\n`);
+    const post = ['--cacert', '.naru/admin.pem', '--cert', '.naru/admin.pem', '-H', 'content-type: application/yaml'];
+    const url = `https://127.0.0.1:${PORT_BASE + 3}/api/v1/namespaces/default/configmaps`;
+    t.match(await run(cwd, 'curl', '-s', ...post, '--data-binary', '@large.yaml', url), /"text": ?"x{20000}"/u);
     t.match(await run(cwd, program, ...args, 'down'), /stopped/u);
   } finally {
     await run(cwd, program, ...args, 'reset');
