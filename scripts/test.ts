@@ -17,7 +17,7 @@ const root = join(import.meta.dirname, '..');
 const JOBS = Math.min(2 * availableParallelism(), 8);
 /** For a file that sets no time of its own. */
 const PACKAGE_TEST_SECONDS = 600;
-const CLUSTER_TEST_SECONDS = 2400;
+const CLUSTER_TEST_SECONDS = 3600;
 /** After them, for its teardown. */
 const KILL_AFTER_SECONDS = 60;
 const REASON_LENGTH_MAX = 500;

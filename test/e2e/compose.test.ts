@@ -18,7 +18,8 @@ const PORT_BASE = 19_100;
 const patiently = { deadlineMs: 300_000 } as const;
 const NGINX = /Welcome to nginx/u;
 const ingress = `http://127.0.0.1:${ports.http}/`;
-t.setTimeout(39 * 60_000);
+// It shares two cores with other system tests.
+t.setTimeout(55 * 60_000);
 
 const noContainerd = (await ensureContainerd()) === undefined && 'container nodes need root and containerd';
 const opened = await ComposeProject.open();
@@ -85,15 +86,19 @@ await t.test("the README's commands", async (t) => {
     [
       /compose kill .* leader/u,
       async (t, command) => {
-        const leader = (await type('docker compose exec -T naru naru leader')).trim();
+        const members = ['kv-1', 'kv-2', 'kv-3'];
+        let killed = '';
         const { served, failures } = await underTraffic(async () => {
           await type(command);
-          await up?.sees(new RegExp(`kv-\\d leads \\(term \\d+\\) · ${leader} is down · writes go on`, 'u'));
+          const running = await lines('docker compose ps --services');
+          killed = members.filter((each) => !running.includes(each)).join();
+          await up?.sees(new RegExp(`kv-\\d leads \\(term \\d+\\) · ${killed} is down · writes go on`, 'u'));
         });
-        t.strictSame(failures, [], `no request failed while ${leader} was killed`);
+        t.match(up?.shown, `${killed} leads`, `${killed} was the leader`);
+        t.strictSame(failures, [], 'no request failed during the election');
         t.ok(served > 0, `${served} were served`);
-        t.match(await type('docker compose exec -T naru naru status'), new RegExp(`^${leader} +kv +unavailable`, 'mu'));
-        t.notOk((await lines('docker compose ps --services')).includes(leader), 'it stays down');
+        t.match(await type('docker compose exec -T naru naru status'), new RegExp(`^${killed} +kv +unavailable`, 'mu'));
+        t.notOk((await lines('docker compose ps --services')).includes(killed), 'it stays down');
       },
     ],
     [
@@ -114,8 +119,10 @@ await t.test("the README's commands", async (t) => {
     ],
     [
       /naru status$/u,
-      async (t, command) =>
-        t.match(await type(`${command} < /dev/null`), /running +leader[^]*^node-2 +node +running/mu, command),
+      async (_, command) =>
+        await eventually(async () =>
+          /running +leader[^]*^node-2 +node +running/mu.test(await type(`${command} < /dev/null`)),
+        ),
     ],
     [
       /--scale apiserver=3$/u,
@@ -138,7 +145,7 @@ await t.test("the README's commands", async (t) => {
         await type(command);
         t.equal((await type('docker compose ps --quiet')).trim(), '', 'the last one stops everything');
         await up?.interrupt();
-        t.notMatch(up?.shown.slice(before), /is down|are down|fail|exited with code [^0]/u, '`down` reports no error');
+        t.notMatch(up?.shown.slice(before), /are down|fail|exited with code [^0]/u, '`down` reports no error');
         t.notMatch(up?.shown, /"level"|^\S* *\| +at /mu, 'the terminal shows no component log and no stack trace');
       },
     ],

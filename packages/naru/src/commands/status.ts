@@ -1,6 +1,7 @@
 /** `naru status` and `naru leader`. */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { nodeNames } from '../compose/compose-cluster.ts';
 import { RefusedError } from '../errors.ts';
 import { findCluster, findComposeCluster } from '../find-cluster.ts';
@@ -11,6 +12,10 @@ import { HealthProbe, leaderOf, type StoreStatus } from '../supervisor/health.ts
 import type { ProcessStatus } from '../supervisor/managed-process.ts';
 import { files, type Topology } from '../topology.ts';
 import { dataDirFlag, formatTable, parseWords, type Command } from './command.ts';
+
+/** Long enough for an election that is under way. */
+const ELECTION_WAIT_MS = 5000;
+const POLL_MS = 200;
 
 /** Resident memory in MiB, from /proc. */
 async function residentMiB(pid: number | undefined): Promise<number | undefined> {
@@ -89,9 +94,12 @@ export const leaderCommand: Command = {
   flags: dataDirFlag,
   async run(context) {
     const { dataDir } = parseWords(context, 0, this.usage);
-    const leader = leaderOf(await storeStatus(dataDir));
-    if (leader === undefined) throw new RefusedError('the store has no leader; `naru status` shows its members');
-    context.print(leader);
-    return 0;
+    for (const deadline = performance.now() + ELECTION_WAIT_MS; performance.now() < deadline; await delay(POLL_MS)) {
+      const leader = leaderOf(await storeStatus(dataDir));
+      if (leader === undefined) continue;
+      context.print(leader);
+      return 0;
+    }
+    throw new RefusedError('the store has no leader; `naru status` shows its members');
   },
 };

@@ -1,8 +1,10 @@
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type LookupFunction, type Server, type Socket } from 'node:net';
 
-/** A stopped container drops packets instead of refusing them. */
+/** A stopped container drops packets instead of refusing them, so the next backend is tried soon. */
 const CONNECT_TIMEOUT_MS = 1000;
+/** The last backend has no alternative, and may only be slow. */
+const LAST_CONNECT_TIMEOUT_MS = 10_000;
 const KEEP_ALIVE_MS = 15_000;
 const socketOptions = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS };
 
@@ -58,14 +60,19 @@ export class TcpBalancer implements AsyncDisposable {
 
   async #connect(client: Socket): Promise<Socket | undefined> {
     const turn = this.#turn++;
-    for (const name of this.#options.hosts) {
+    const { hosts } = this.#options;
+    for (const name of hosts) {
       const addresses = await this.#resolve(name);
       const first = turn % addresses.length;
-      for (const host of [...addresses.slice(first), ...addresses.slice(0, first)]) {
+      const ordered = [...addresses.slice(first), ...addresses.slice(0, first)];
+      for (const host of ordered) {
         if (client.destroyed) return undefined;
+        const isLast = name === hosts.at(-1) && host === ordered.at(-1);
         const socket = connect({ ...socketOptions, host, port: this.#options.port }).on('error', () => undefined);
         try {
-          await once(socket, 'connect', { signal: AbortSignal.timeout(CONNECT_TIMEOUT_MS) });
+          await once(socket, 'connect', {
+            signal: AbortSignal.timeout(isLast ? LAST_CONNECT_TIMEOUT_MS : CONNECT_TIMEOUT_MS),
+          });
           return socket;
         } catch {
           socket.destroy();
