@@ -5,7 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { getHeapStatistics } from 'node:v8';
 import { DynamicTls, runMain, systemClock, UsageError, type Logger } from '@naru/component';
 import { parseAuthToken } from './auth-token-flag.ts';
-import { restoreCommand } from './restore-command.ts';
+import { offlineCommands, type OfflineCommand } from './offline-commands.ts';
 import { openMember } from './driver/open-member.ts';
 import type { Member } from './driver/member.ts';
 import {
@@ -76,12 +76,11 @@ async function signedTokens(flag: string): Promise<SignedTokens | undefined> {
   }
 }
 
-/** `kv-raft restore`: no member, but a command that ends. */
-async function restore(argv: readonly string[]): Promise<void> {
+async function runOffline(name: string, command: OfflineCommand, argv: readonly string[]): Promise<void> {
   try {
-    await restoreCommand(argv, (line) => process.stdout.write(`${line}\n`));
+    await command(argv, (line) => process.stdout.write(`${line}\n`));
   } catch (error) {
-    process.stderr.write(`kv-raft restore: ${error instanceof Error ? error.message : String(error)}\n`);
+    process.stderr.write(`kv-raft ${name}: ${error instanceof Error ? error.message : String(error)}\n`);
     process.exit(error instanceof UsageError ? 2 : 1);
   }
   process.exit(0);
@@ -180,4 +179,6 @@ async function serve(): Promise<void> {
   });
 }
 
-void (process.argv[2] === 'restore' ? restore(process.argv.slice(3)) : serve());
+const [subcommand = '', ...rest] = process.argv.slice(2);
+const offline = offlineCommands.get(subcommand);
+void (offline === undefined ? serve() : runOffline(subcommand, offline, rest));
