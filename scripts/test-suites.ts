@@ -31,7 +31,7 @@ export const systemTests = [
     'packages/component/test/mounts',
     'packages/kubelet/test/memory-volume',
     // Kubernetes' own programs, etcd and etcdctl.
-    'test/interop/{*-differential,upstream,kube-apiserver,etcd-store}',
+    'test/interop/{*-differential,upstream,kube-apiserver,etcd-*}',
     'packages/kv-raft/test/cluster/{etcdctl*,reconfiguration}',
     'packages/kv-raft/test/server/{*differential,grpc-tls}',
     // curl.
