@@ -74,7 +74,7 @@ services:
     <<: *base
     command: [pki]
     environment: *ports
-    volumes: ['pki:/naru']
+    volumes: ['pki:/naru', 'store:/store']
     depends_on: *after-preflight
 
   # Forwards the published ports, reports the cluster's state, and has the command: `docker compose exec naru naru status`.
@@ -91,14 +91,14 @@ services:
       - 127.0.0.1:${NARU_HTTP_PORT:-${NARU_API_PORT:+1}6448}:6448
       - 127.0.0.1:${NARU_HTTPS_PORT:-${NARU_API_PORT:+1}6449}:6449
       - 127.0.0.1:${NARU_NODE_PORTS:-30080-30089}:30080-30089
-    volumes: ['pki:/naru', 'sockets:/sockets']
+    volumes: ['pki:/naru', 'store:/store', 'sockets:/sockets']
     dns_opt: ['timeout:1', 'attempts:1'] # Docker passes the names of stopped services to the upstream resolver.
     depends_on: [kv-1, kv-2, kv-3] # So it stops before the store, and reports no failure during `down`.
     healthcheck: { <<: *health, interval: 10s }
 
-  kv-1: { <<: *kv, command: [kv-1], volumes: ['pki:/naru:ro', 'kv-1:/data'] }
-  kv-2: { <<: *kv, command: [kv-2], volumes: ['pki:/naru:ro', 'kv-2:/data'] }
-  kv-3: { <<: *kv, command: [kv-3], volumes: ['pki:/naru:ro', 'kv-3:/data'] }
+  kv-1: { <<: *kv, command: [kv-1], volumes: ['pki:/naru:ro', 'store:/store', 'kv-1:/data'] }
+  kv-2: { <<: *kv, command: [kv-2], volumes: ['pki:/naru:ro', 'store:/store', 'kv-2:/data'] }
+  kv-3: { <<: *kv, command: [kv-3], volumes: ['pki:/naru:ro', 'store:/store', 'kv-3:/data'] }
 
   apiserver:
     <<: *routed
@@ -135,13 +135,14 @@ services:
     restart: 'no'
     command: [restore]
     profiles: [tools]
-    volumes: ['pki:/naru:ro', 'kv-1:/members/kv-1', 'kv-2:/members/kv-2', 'kv-3:/members/kv-3']
+    volumes: ['pki:/naru:ro', 'store:/store', 'kv-1:/members/kv-1', 'kv-2:/members/kv-2', 'kv-3:/members/kv-3']
     depends_on: []
 
 volumes:
   pki:
   token:
   sockets:
+  store: # Whether the store has been bootstrapped, and which members are being replaced.
   kv-1:
   kv-2:
   kv-3:

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
-import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { UsageError } from '@naru/component';
+import { writeDurably } from './durable-file.ts';
 import { readOptionsFile } from './options-file.ts';
 import { clusterFileSchema } from './options-file-schema.ts';
 import { defaultOptions, files, type ClusterOptions } from './topology.ts';
@@ -21,6 +21,7 @@ export async function resolveOptions(dataDir: string, chosen: Chosen): Promise<C
     dataDir,
     portBase: chosen.portBase ?? made?.portBase ?? defaultOptions.portBase,
     kv: chosen.kv ?? made?.kv ?? defaultOptions.kv,
+    etcd: chosen.etcd ?? made?.etcd,
     apiservers: chosen.apiservers ?? made?.apiservers ?? defaultOptions.apiservers,
     nodes: chosen.nodes ?? made?.nodes ?? defaultOptions.nodes,
     runtime: chosen.runtime ?? made?.runtime ?? defaultOptions.runtime,
@@ -46,6 +47,10 @@ export async function resolveOptions(dataDir: string, chosen: Chosen): Promise<C
 }
 
 export async function saveOptions({ dataDir, ...options }: ClusterOptions): Promise<void> {
-  await mkdir(dataDir, { recursive: true, mode: 0o700 });
-  await writeFile(join(dataDir, files.cluster), `${JSON.stringify(options, undefined, 2)}\n`);
+  await writeDurably(join(dataDir, files.cluster), `${JSON.stringify(options, undefined, 2)}\n`);
+}
+
+/** From its next start on, a cluster that ran on etcd uses its own members. */
+export async function useOwnStore(dataDir: string): Promise<void> {
+  await saveOptions({ ...(await resolveOptions(dataDir, {})), etcd: undefined });
 }

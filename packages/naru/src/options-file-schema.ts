@@ -10,6 +10,10 @@ export const clusterFileSchema = named(
     {
       portBase: integer({ minimum: 0, maximum: 65_535 }),
       kv: integer({ minimum: 1 }),
+      etcd: object(
+        { servers: strings, ca: nonEmptyString, cert: nonEmptyString, key: nonEmptyString },
+        { required: ['servers'], additionalProperties: true },
+      ),
       apiservers: integer({ minimum: 0 }),
       nodes: integer({ minimum: 0 }),
       runtime: enumOf(containerRuntimes),

@@ -43,6 +43,8 @@ export interface Placement {
   /** URL of the API in the components' kubeconfigs. */
   readonly componentServer: string;
   readonly members: readonly StoreMember[];
+  /** Directory of the store's record (`store/store-record.ts`). */
+  readonly recordDir: string;
   /** Addresses of the nodes that are started with the cluster. Others join. */
   readonly nodeAddresses: readonly string[];
   readonly expectsJoinedNodes: boolean;
@@ -106,7 +108,7 @@ export function machinePlacement(options: ClusterOptions): Placement {
   const containers = options.runtime === 'containerd' ? containerNetwork(options) : undefined;
   // Nodes with their own network reach the machine at this address.
   const hostAddress = containers?.hostAddress;
-  const members = Array.from({ length: options.kv }, (_, i): StoreMember => {
+  const members = Array.from({ length: options.etcd === undefined ? options.kv : 0 }, (_, i): StoreMember => {
     const url = (offset: number): string => `https://${LOOPBACK}:${portBase + portOffsets.kv + 2 * i + offset}`;
     return { name: `kv-${i + 1}`, clientUrl: url(0), listenClientUrl: url(0), peerUrl: url(1), listenPeerUrl: url(1) };
   });
@@ -117,6 +119,7 @@ export function machinePlacement(options: ClusterOptions): Placement {
     server: `https://${LOOPBACK}:${apiserverPort}`,
     componentServer: `https://${hostAddress ?? LOOPBACK}:${apiserverPort}`,
     members,
+    recordDir: join(options.dataDir, 'store'),
     ...(containers === undefined ? loopbackNetwork(block, options.nodes) : routedNetwork(containers)),
     expectsJoinedNodes: containers !== undefined && listen !== undefined,
     containers,

@@ -3,7 +3,7 @@
  * always describes the same cluster.
  */
 import { join } from 'node:path';
-import { formatHostPort } from '@naru/component';
+import { formatHostPort, type TlsFiles } from '@naru/component';
 import type { ContainerNode } from './machine/container-network.ts';
 import { containerdSocket } from './machine/containerd-config.ts';
 import { pauseImageName } from './machine/own-images.ts';
@@ -31,12 +31,19 @@ export type Role =
 export const containerRuntimes = ['process', 'hollow', 'containerd'] as const;
 type ContainerRuntime = (typeof containerRuntimes)[number];
 
+/** An etcd that is run by other means. The paths of the TLS files are absolute. */
+export interface EtcdOptions extends TlsFiles {
+  readonly servers: readonly string[];
+}
+
 export interface ClusterOptions {
   /** Absolute. Holds certificates, kubeconfigs, logs, the store's data and the nodes' state. */
   readonly dataDir: string;
   readonly portBase: number;
   /** Members of the store: 1 to 9. */
   readonly kv: number;
+  /** The store, in place of the cluster's own members. */
+  readonly etcd?: EtcdOptions | undefined;
   /** API servers; they share one port. */
   readonly apiservers: number;
   readonly nodes: number;
@@ -79,6 +86,7 @@ export interface ProcessSpec {
 
 export interface Topology extends Placement {
   readonly storeEndpoints: readonly string[];
+  readonly etcd: EtcdOptions | undefined;
   readonly processes: readonly ProcessSpec[];
 }
 
@@ -124,7 +132,8 @@ export function describePlacement(base: Placement): Topology {
   const hasNodes = options.nodes > 0 || base.expectsJoinedNodes;
   return {
     ...base,
-    storeEndpoints: members.map(({ clientUrl }) => clientUrl),
+    storeEndpoints: storeEndpointsOf(base),
+    etcd: options.etcd,
     processes: [
       ...members.map((member) => kvProcess(base, member)),
       ...Array.from({ length: options.apiservers }, (_, i) => apiserverProcess(base, i + 1)),
@@ -137,6 +146,21 @@ export function describePlacement(base: Placement): Topology {
       ...base.nodeAddresses.flatMap((address, i) => nodeProcesses(base, i + 1, address)),
     ].map((spec) => configure(spec, options.extraConfig ?? [])),
   };
+}
+
+function storeEndpointsOf({ options, members }: Placement): readonly string[] {
+  return options.etcd?.servers ?? members.map(({ clientUrl }) => clientUrl);
+}
+
+/** The identity of the API servers, and of the naru command, towards the store. */
+export function storeTlsFiles(pki: string, etcd: EtcdOptions | undefined): TlsFiles {
+  const pair = join(pki, 'apiserver-etcd-client');
+  return etcd ?? { ca: join(pki, 'etcd', 'ca.crt'), cert: `${pair}.crt`, key: `${pair}.key` };
+}
+
+/** The value of a flag that is written as `--NAME=VALUE`; the last one counts. */
+export function flagValue(args: readonly string[], name: string): string | undefined {
+  return args.findLast((each) => each.startsWith(`--${name}=`))?.slice(name.length + 3);
 }
 
 /** Components whose flags can be chosen. */
@@ -210,11 +234,11 @@ function nodePortAddresses({ options: { listen } }: Placement, ownAddress: strin
 
 function apiserverProcess(base: Placement, i: number): ProcessSpec {
   const { pki, advertiseAddress, publishedNodePorts } = base;
+  const { ca, cert, key } = storeTlsFiles(pki, base.options.etcd);
   const flags = {
-    'etcd-servers': base.members.map(({ clientUrl }) => clientUrl).join(','),
-    'etcd-cafile': join(pki, 'etcd', 'ca.crt'),
-    'etcd-certfile': join(pki, 'apiserver-etcd-client.crt'),
-    'etcd-keyfile': join(pki, 'apiserver-etcd-client.key'),
+    'etcd-servers': storeEndpointsOf(base).join(','),
+    ...(ca === undefined ? {} : { 'etcd-cafile': ca }),
+    ...(cert === undefined || key === undefined ? {} : { 'etcd-certfile': cert, 'etcd-keyfile': key }),
     'bind-address': base.bindAddresses.apiserver.join(','),
     ...(advertiseAddress === undefined ? {} : { 'advertise-address': advertiseAddress }),
     'secure-port': String(base.apiserverPort),

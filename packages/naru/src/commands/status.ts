@@ -6,6 +6,7 @@ import { nodeNames } from '../compose/compose-cluster.ts';
 import { RefusedError } from '../errors.ts';
 import { findCluster, findComposeCluster } from '../find-cluster.ts';
 import { readJoinOptions } from '../joining/node-file.ts';
+import { storeMembersOf } from '../observer/cluster-access.ts';
 import { firstEnd } from '../pki/certificate-ends.ts';
 import { ControlClient } from '../supervisor/control-client.ts';
 import { HealthProbe, leaderOf, type StoreStatus } from '../supervisor/health.ts';
@@ -44,7 +45,13 @@ async function supervisedRows(dataDir: string, isJoined: boolean): Promise<reado
     const mib = memory === undefined ? '-' : `${memory.toFixed(0)} MiB`;
     return [name, role, String(pid ?? '-'), state, String(restarts), mib, storeColumn(members, name)];
   };
-  return [['NAME', 'ROLE', 'PID', 'STATE', 'RESTARTS', 'MEMORY', 'STORE'], ...(await Promise.all(processes.map(row)))];
+  const topology = isJoined ? undefined : await findCluster(dataDir);
+  const external = (topology?.etcd === undefined ? [] : storeMembersOf(topology)).map(({ name }) => {
+    const store = storeColumn(members, name);
+    return [name, 'etcd', '-', store === '' ? 'unavailable' : 'running', '-', '-', store];
+  });
+  const header = ['NAME', 'ROLE', 'PID', 'STATE', 'RESTARTS', 'MEMORY', 'STORE'];
+  return [header, ...external, ...(await Promise.all(processes.map(row)))];
 }
 
 /** Only the engine knows pids and restarts; the state is that of each service's health check. */

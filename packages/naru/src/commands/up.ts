@@ -19,6 +19,7 @@ import { addressesOf } from '../machine/own-addresses.ts';
 import { missingForEgress } from '../machine/requirements.ts';
 import { describeTakenPort } from '../machine/taken-port.ts';
 import { StoreObserver } from '../observer/store-observer.ts';
+import { etcdFlags, parseEtcdFlags } from '../store/etcd-flags.ts';
 import { ControlClient } from '../supervisor/control-client.ts';
 import { HealthProbe } from '../supervisor/health.ts';
 import { killLeftovers } from '../supervisor/process-table.ts';
@@ -44,6 +45,7 @@ const upFlags = {
   existing: { type: 'boolean', default: false, description: 'Fail if the data dir holds no cluster; do not make one.' },
   nodes: { type: 'integer', min: 0, max: 500, description: 'Nodes, each a kubelet and a kube-proxy (default 2).' },
   kv: { type: 'integer', min: 1, max: 9, description: 'Members of the store (default 3).' },
+  ...etcdFlags,
   apiservers: { type: 'integer', min: 1, max: 16, description: 'API servers, on one port (default 2).' },
   'port-base': { type: 'integer', min: 1024, max: 65_000, description: 'First port; the API is at +3 (default 6440).' },
   runtime: { type: 'string', values: containerRuntimes, description: 'How pods run (default process).' },
@@ -103,7 +105,7 @@ function printReady(topology: Topology, values: UpFlags, status: ClusterStatus, 
     `  curl --cacert ${pem} --cert ${pem} ${topology.server}/api/v1/nodes`,
     `  export KUBECONFIG=${join(dataDir, files.adminKubeconfig)}`,
     `  kubectl apply -f ${join(root, 'examples', 'hello.yaml')}`,
-    `  ${typed('kill kv-leader', dataDir, context)}`,
+    `  ${typed(topology.etcd === undefined ? 'kill kv-leader' : 'status', dataDir, context)}`,
     '',
     ...runtimeNotice(topology.options, {
       lowestPort: lowestBindablePort(),
@@ -181,6 +183,7 @@ async function up(context: CommandContext): Promise<number> {
   const options: ClusterOptions = await resolveOptions(dataDir, {
     portBase: values['port-base'],
     kv: values.kv,
+    etcd: parseEtcdFlags(values, context.cwd),
     apiservers: values.apiservers,
     nodes: values.nodes,
     runtime: values.runtime as ClusterOptions['runtime'] | undefined,
@@ -191,6 +194,8 @@ async function up(context: CommandContext): Promise<number> {
     certificateValidityMs: values['certificate-validity-period'],
     extraConfig: values['extra-config'],
   });
+  if (options.etcd !== undefined && values.kv !== undefined)
+    throw new UsageError('--kv: a cluster that runs on etcd (--etcd-servers) has no store members of its own');
   if (options.egress === true && options.runtime !== 'containerd')
     throw new UsageError('--egress is for --runtime containerd: pods of others have the network of this machine');
   const missing = options.egress === true ? missingForEgress(context.env) : undefined;

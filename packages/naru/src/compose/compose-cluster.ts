@@ -47,6 +47,7 @@ function composePlacement({ dataDir, nodes, address }: ComposeSettings): Placeme
       listenPeerUrl: `https://${ANY_ADDRESS}:2380`,
       metricsUrl: `http://${LOOPBACK}:${KV_METRICS_PORT}`,
     })),
+    recordDir: '/store',
     containers: undefined,
     publishedNodePorts: `${publishedNodePorts.first}-${publishedNodePorts.last}`,
     volume: '/data',

@@ -9,7 +9,7 @@ import {
   type TlsMaterial,
 } from '@naru/component';
 import { NotRunningError } from '../errors.ts';
-import { files } from '../topology.ts';
+import { files, storeTlsFiles, type EtcdOptions } from '../topology.ts';
 
 /** Where a cluster answers, and the folder of its certificates. */
 export interface ClusterEndpoints {
@@ -17,6 +17,16 @@ export interface ClusterEndpoints {
   /** Client URLs of the store's members: kv-1, kv-2, … */
   readonly storeEndpoints: readonly string[];
   readonly pki: string;
+  /** Set if the store is not the cluster's own. */
+  readonly etcd?: EtcdOptions | undefined;
+}
+
+/** The members of the store. Those of an etcd are named by their addresses. */
+export function storeMembersOf({
+  storeEndpoints,
+  etcd,
+}: ClusterEndpoints): readonly { readonly name: string; readonly url: string }[] {
+  return storeEndpoints.map((url, i) => ({ name: etcd === undefined ? `kv-${i + 1}` : new URL(url).host, url }));
 }
 
 /**
@@ -24,9 +34,10 @@ export interface ClusterEndpoints {
  * renewed until the signal aborts.
  */
 export async function followIdentities(
-  pki: string,
+  source: ClusterEndpoints | string,
   signal: AbortSignal,
 ): Promise<{ readonly cluster: DynamicTls; readonly store: DynamicTls }> {
+  const { pki, etcd } = typeof source === 'string' ? { pki: source, etcd: undefined } : source;
   // It is beside the certificates, or above their folder.
   const folders = [pki, dirname(pki)];
   const kubeconfig = folders.map((each) => join(each, files.adminKubeconfig)).find((each) => existsSync(each));
@@ -34,8 +45,7 @@ export async function followIdentities(
     throw new NotRunningError(`no cluster was found: there is no ${files.adminKubeconfig} in ${folders.join(' or ')}`);
   const readAdmin = async (): Promise<TlsMaterial> => await kubeconfigTls(kubeconfig, await readKubeconfig(kubeconfig));
   const cluster = new DynamicTls(await readAdmin(), readAdmin);
-  const pair = join(pki, 'apiserver-etcd-client');
-  const store = await DynamicTls.ofFiles({ ca: join(pki, 'etcd', 'ca.crt'), cert: `${pair}.crt`, key: `${pair}.key` });
+  const store = await DynamicTls.ofFiles(storeTlsFiles(pki, etcd));
   for (const each of [cluster, store]) void each.follow({ clock: systemClock, logger: silentLogger() }, signal);
   return { cluster, store };
 }

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { rememberingLookup, RenewedConnections } from '@naru/component';
 import { Agent, buildConnector, Client, request } from 'undici';
-import { followIdentities, type ClusterEndpoints } from './cluster-access.ts';
+import { followIdentities, storeMembersOf, type ClusterEndpoints } from './cluster-access.ts';
 import type { MemberView, StoreView, WritesView } from './store-view.ts';
 
 /** How often members are asked: while all is well, and while it is not. */
@@ -61,7 +61,7 @@ export class StoreObserver implements AsyncDisposable {
     this.#api = new RenewedConnections(cluster, (connect) => new Agent({ pipelining: 0, connect }));
     this.#onChange = onChange;
     const lookup = rememberingLookup();
-    this.#members = endpoints.storeEndpoints.map((url, i) => {
+    this.#members = storeMembersOf(endpoints).map(({ name, url }) => {
       const client = new Client(url, {
         connect: (target, callback) => buildConnector({ ...store.current, lookup })(target, callback),
       });
@@ -69,14 +69,14 @@ export class StoreObserver implements AsyncDisposable {
         this.#longestGapMs = 0;
         this.#suspect(performance.now());
       });
-      return { client, view: { name: `kv-${i + 1}`, up: true, leads: false, term: 0 } };
+      return { client, view: { name, up: true, leads: false, term: 0 } };
     });
   }
 
   /** @param onChange is told what is seen, and again whenever that has changed */
   static async start(endpoints: ClusterEndpoints, onChange: (view: StoreView) => void): Promise<StoreObserver> {
     const stop = new AbortController();
-    const identities = await followIdentities(endpoints.pki, stop.signal);
+    const identities = await followIdentities(endpoints, stop.signal);
     const observer = new StoreObserver(endpoints, identities, onChange, stop);
     await observer.#look();
     onChange(observer.view);

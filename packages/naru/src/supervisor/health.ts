@@ -2,7 +2,7 @@ import { connect, type NetConnectOpts } from 'node:net';
 import type { Node as NodeObject } from '@naru/api';
 import { RenewedConnections } from '@naru/component';
 import { Agent, request } from 'undici';
-import { followIdentities, type ClusterEndpoints } from '../observer/cluster-access.ts';
+import { followIdentities, storeMembersOf, type ClusterEndpoints } from '../observer/cluster-access.ts';
 import type { ProcessSpec } from '../topology.ts';
 
 const HEALTH_TIMEOUT_MS = 2_000;
@@ -52,7 +52,7 @@ export class HealthProbe implements AsyncDisposable {
 
   static async open(endpoints: ClusterEndpoints): Promise<HealthProbe> {
     const stop = new AbortController();
-    return new HealthProbe(endpoints, await followIdentities(endpoints.pki, stop.signal), stop);
+    return new HealthProbe(endpoints, await followIdentities(endpoints, stop.signal), stop);
   }
 
   /** Whether the process answers its health check. */
@@ -63,7 +63,7 @@ export class HealthProbe implements AsyncDisposable {
   /** Each store member that answers. */
   async storeStatus(): Promise<StoreStatus[]> {
     const answers = await Promise.all(
-      this.#endpoints.storeEndpoints.map(async (endpoint, i): Promise<StoreStatus | undefined> => {
+      storeMembersOf(this.#endpoints).map(async ({ name, url: endpoint }): Promise<StoreStatus | undefined> => {
         try {
           const { body } = await request(`${endpoint}/v3/maintenance/status`, {
             method: 'POST',
@@ -73,7 +73,7 @@ export class HealthProbe implements AsyncDisposable {
           });
           const { header, leader } = (await body.json()) as MaintenanceStatus;
           return {
-            member: `kv-${i + 1}`,
+            member: name,
             leader: leader !== undefined && leader !== '0' && leader === header.member_id,
             term: Number(header.raft_term ?? 0),
             revision: Number(header.revision ?? 0),

@@ -1,0 +1,118 @@
+/**
+ * What is known about the store outside its members' directories. A member that finds its own directory empty cannot tell a new
+ * cluster from a lost disk; this record can. Each file is replaced atomically:
+ *
+ *   state             `new` until the store has had a leader, then `existing`
+ *   NAME.empty        the member has no data, and waits
+ *   NAME.replacement  a replacement is under way (JSON)
+ *   NAME.prepared     the replacement for which the member's old files have been set aside
+ */
+import { existsSync } from 'node:fs';
+import { readFile, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { writeDurably } from '../durable-file.ts';
+import type { Placement } from '../placement.ts';
+
+export interface Replacement {
+  /** The time of the request, as part of a file name. Identifies the replacement. */
+  readonly requestedAt: string;
+  /** ID of the member to remove, in hexadecimal; undefined if there is none. */
+  readonly oldId?: string | undefined;
+  /** The new member's `--initial-cluster`; set once it has been added. */
+  readonly initialCluster?: string | undefined;
+  /** Why the last step has not been completed. */
+  readonly waitingFor?: string | undefined;
+}
+
+export class StoreRecord {
+  readonly #dir: string;
+
+  constructor({ recordDir }: Pick<Placement, 'recordDir'>) {
+    this.#dir = recordDir;
+  }
+
+  /** Only a record that says so permits a bootstrap: a missing or damaged one means `existing`. */
+  async state(): Promise<'new' | 'existing'> {
+    return (await this.#read('state')) === 'new' ? 'new' : 'existing';
+  }
+
+  async setState(state: 'new' | 'existing'): Promise<void> {
+    await writeDurably(join(this.#dir, 'state'), `${state}\n`);
+  }
+
+  /** Creates the record if there is none. Earlier releases kept no record, so the caller judges by the cluster's other files. */
+  async initialize({ isNew }: { readonly isNew: boolean }): Promise<void> {
+    if (!existsSync(join(this.#dir, 'state'))) await this.setState(isNew ? 'new' : 'existing');
+  }
+
+  isEmpty(name: string): boolean {
+    return existsSync(join(this.#dir, `${name}.empty`));
+  }
+
+  async markEmpty(name: string): Promise<void> {
+    if (!this.isEmpty(name)) await writeDurably(join(this.#dir, `${name}.empty`), '');
+  }
+
+  async clearEmpty(name: string): Promise<void> {
+    await this.#remove(`${name}.empty`);
+  }
+
+  /** A damaged file counts as none; `naru member replace` writes it again. */
+  async replacement(name: string): Promise<Replacement | undefined> {
+    const text = await this.#read(`${name}.replacement`);
+    if (text === undefined) return undefined;
+    try {
+      const replacement = JSON.parse(text) as Replacement;
+      return /^\w+$/u.test(replacement.requestedAt.valueOf()) ? replacement : undefined;
+    } catch {
+      return undefined;
+    }
+  }
+
+  async requestReplacement(name: string, oldId: bigint | undefined): Promise<Replacement> {
+    const replacement = { requestedAt: new Date().toISOString().replaceAll(/\W/gu, ''), oldId: oldId?.toString(16) };
+    await writeDurably(join(this.#dir, `${name}.replacement`), JSON.stringify(replacement));
+    return replacement;
+  }
+
+  /** Does nothing if a later request has taken its place. */
+  async updateReplacement(name: string, replacement: Replacement): Promise<void> {
+    if ((await this.replacement(name))?.requestedAt === replacement.requestedAt)
+      await writeDurably(join(this.#dir, `${name}.replacement`), JSON.stringify(replacement));
+  }
+
+  async endReplacement(name: string): Promise<void> {
+    await this.#remove(`${name}.replacement`);
+  }
+
+  async isPrepared(name: string, { requestedAt }: Replacement): Promise<boolean> {
+    return (await this.#read(`${name}.prepared`)) === requestedAt;
+  }
+
+  async markPrepared(name: string, { requestedAt }: Replacement): Promise<void> {
+    await writeDurably(join(this.#dir, `${name}.prepared`), `${requestedAt}\n`);
+  }
+
+  async #read(file: string): Promise<string | undefined> {
+    try {
+      return (await readFile(join(this.#dir, file), 'utf8')).trim();
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
+      throw error;
+    }
+  }
+
+  async #remove(file: string): Promise<void> {
+    await rm(join(this.#dir, file), { force: true });
+  }
+}
+
+/** After a restore, every member has data of a new cluster, and unfinished replacements no longer apply. */
+export async function recordRestored(placement: Placement): Promise<void> {
+  const record = new StoreRecord(placement);
+  await record.setState('existing');
+  for (const { name } of placement.members) {
+    await record.endReplacement(name);
+    await record.clearEmpty(name);
+  }
+}
