@@ -28,3 +28,4 @@ export { mountsBelow, removeFolder, unmountBelow } from './mounts.ts';
 export { rememberingLookup } from './name-lookup.ts';
 export { attachmentNameOf, uniqueVolumeNameOf } from './volume-attachment.ts';
 export { TurnBarrier } from './turn-barrier.ts';
+export { onUpgrade, upgradeResponse } from './upgrades.ts';

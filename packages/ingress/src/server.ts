@@ -6,6 +6,7 @@ import {
   collectProcessMetrics,
   HealthServer,
   http,
+  onUpgrade,
   refusePlainHttp,
   systemClock,
   type Clock,
@@ -146,7 +147,7 @@ async function listen(
 function plainServer(proxy: IngressProxy): Closable {
   const options = { headersTimeout: HEAD_TIMEOUT_MS, requestTimeout: 0, keepAliveTimeout: KEEP_ALIVE_MS };
   const server = http.createServer(options, proxy.request);
-  server.on('upgrade', proxy.upgrade);
+  onUpgrade(server, proxy.upgrade);
   return server;
 }
 
@@ -164,7 +165,7 @@ async function tlsServer(
     SNICallback: (name, done) => done(null, options.certificateFor(name) ?? fallback),
   });
   server.on('request', proxy.request);
-  server.on('upgrade', proxy.upgrade);
+  onUpgrade(server, proxy.upgrade);
   refusePlainHttp(server as never);
   return server;
 }

@@ -4,7 +4,7 @@ import { connect as connectHttp2, createServer as createHttp2Server, type Client
 import { connect, type AddressInfo } from 'node:net';
 import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
-import { checkServerIdentity } from 'node:tls';
+import { checkServerIdentity, connect as connectTls } from 'node:tls';
 import { endpointSlices, ingressClasses, ingresses, secrets, services, type Ingress } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { silentLogger } from '@naru/component';
@@ -213,6 +213,22 @@ await t.test('WebSockets', async (t) => {
     socket.close();
   }
   sockets.close();
+});
+
+await t.test('an upgrade that is pipelined behind another request is answered after it', async (t) => {
+  const { server, port } = await serve((_request, response) =>
+    Readable.from(['x'.repeat(2 ** 22), 'last']).pipe(response),
+  );
+  server.on('upgrade', (_request, socket) => socket.end('HTTP/1.1 101 Switching Protocols\r\n\r\n'));
+  const host = await expose('pipelined', [port]);
+  const plain = connect(ingress.httpPort, '127.0.0.1');
+  const secure = connectTls({ host: '127.0.0.1', port: ingress.httpsPort, rejectUnauthorized: false });
+  const head = `GET / HTTP/1.1\r\nhost: ${host}\r\n`;
+  for (const socket of [plain, secure]) {
+    socket.write(`${head}\r\n${head}connection: upgrade\r\nupgrade: echo\r\n\r\n`);
+    const received = await text(socket);
+    t.same(received.match(/HTTP\/1.1 \d+|last/gu), ['HTTP/1.1 200', 'last', 'HTTP/1.1 101']);
+  }
 });
 
 await t.test('TLS: the certificate of the name, also after it has changed; HTTP/2 as well', async (t) => {

@@ -7,6 +7,7 @@ import { request } from 'node:https';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { connect as connectTls } from 'node:tls';
 import { deflateSync } from 'node:zlib';
 import { silentLogger, systemClock } from '@naru/component';
 import { eventually } from '@naru/testkit';
@@ -447,6 +448,26 @@ await t.test('refusals come instead of the upgrade', async (t) => {
     t.equal(answer.status, status, path);
     t.match(answer.text, text);
   }
+});
+
+await t.test('an upgrade that is pipelined behind another request is answered after it', async (t) => {
+  const socket = connectTls({ host: '127.0.0.1', port, rejectUnauthorized: false });
+  t.teardown(() => socket.destroy());
+  let received = '';
+  socket.setEncoding('latin1').on('data', (text: string) => (received += text));
+  const headers = [
+    'host: node-1',
+    'connection: upgrade',
+    'upgrade: websocket',
+    'sec-websocket-version: 13',
+    `sec-websocket-key: ${'A'.repeat(22)}==`,
+    'sec-websocket-protocol: v4.channel.k8s.io',
+  ];
+  socket.write(
+    `GET /absent HTTP/1.1\r\nhost: node-1\r\n\r\nGET ${execPath(['echo', 'ran'])} HTTP/1.1\r\n${headers.join('\r\n')}\r\n\r\n`,
+  );
+  await eventually(() => received.includes('ran\n'));
+  t.same(received.match(/HTTP\/1.1 \d+/gu), ['HTTP/1.1 404', 'HTTP/1.1 101']);
 });
 
 await t.test('hollow pods say why not', async (t) => {

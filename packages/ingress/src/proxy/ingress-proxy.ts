@@ -69,7 +69,6 @@ export class IngressProxy {
   };
 
   readonly upgrade = (request: IncomingMessage, socket: Duplex, head: Buffer): void => {
-    socket.on('error', () => socket.destroy());
     const serve = async (): Promise<void> => {
       const route = this.#routeOf(request);
       await this.#eachPod(route, request, async (endpoint) => {

@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import type { Socket } from 'node:net';
-import { http } from '@naru/component';
+import { onUpgrade, upgradeResponse } from '@naru/component';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { WebSocketServer, type WebSocket } from 'ws';
 import { portsOf, serveChannelPortForward } from './channel-port-forward.ts';
@@ -70,16 +70,11 @@ class Streaming {
   }
 
   addTo(app: FastifyInstance): void {
-    app.server.on('upgrade', (raw: IncomingMessage, socket: Socket, head: Buffer) => {
-      socket.on('error', () => socket.destroy());
+    onUpgrade(app.server, (raw, socket, head) => {
       socket.setKeepAlive(true, KEEP_ALIVE_MS);
       this.#upgrades.set(raw, { socket, head });
       // Authentication and routing are the same as of any request; a refusal is an answer like any other.
-      const response = new http.ServerResponse(raw);
-      response.shouldKeepAlive = false;
-      response.assignSocket(socket);
-      response.once('finish', () => socket.end());
-      app.routing(raw, response);
+      app.routing(raw, upgradeResponse(raw, socket));
     });
     for (const method of ['GET', 'POST'] as const) {
       app.route<ContainerRoute>({

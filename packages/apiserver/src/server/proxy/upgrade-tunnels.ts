@@ -4,7 +4,7 @@ import type { Socket } from 'node:net';
 import type { ConnectionOptions } from 'node:tls';
 import type { Duplex, Readable } from 'node:stream';
 import { newBadRequest, newInternalError, newStatusError } from '@naru/api';
-import { http, https, type DynamicTls } from '@naru/component';
+import { http, https, onUpgrade, upgradeResponse, type DynamicTls } from '@naru/component';
 import type { FastifyInstance } from 'fastify';
 import { WebSocketServer, type WebSocket } from 'ws';
 
@@ -12,8 +12,6 @@ import { WebSocketServer, type WebSocket } from 'ws';
 const TUNNELS_MAX = 1024;
 /** What a kubelet says instead of an upgrade is read this far. */
 const REFUSAL_BYTES_MAX = 16 * 1024;
-/** How long a client may take to close a connection whose upgrade was refused. */
-const LINGER_MS = 5000;
 /** How soon a connection is found out whose other side vanished. */
 const KEEP_ALIVE_MS = 30_000;
 
@@ -36,19 +34,9 @@ export function isUpgrade({ headers }: IncomingMessage): boolean {
 
 /** Sends requests for an upgrade the way of all requests; who handles one takes over the response's socket. */
 export function acceptUpgrades(app: FastifyInstance): void {
-  app.server.on('upgrade', (raw: IncomingMessage, socket: Socket, head: Buffer) => {
-    socket.on('error', () => socket.destroy());
+  onUpgrade(app.server, (raw, socket, head) => {
     if (head.length > 0) socket.unshift(head);
-    const response = new http.ServerResponse(raw);
-    response.shouldKeepAlive = false;
-    response.assignSocket(socket);
-    response.once('finish', () => {
-      // Who is refused may have sent more, which nobody reads: without that, the client's end would not be seen.
-      socket.end();
-      socket.resume();
-      socket.setTimeout(LINGER_MS, () => socket.destroy());
-    });
-    app.routing(raw, response);
+    app.routing(raw, upgradeResponse(raw, socket));
   });
 }
 
