@@ -4,6 +4,7 @@ import { MemberRemovedError, type Consensus } from './consensus.ts';
 import { ScratchFile } from './disk/scratch-file.ts';
 import { LazyGrpcServer } from './grpc/lazy-grpc-server.ts';
 import { VersionArchive } from './mvcc/version-archive.ts';
+import { ClientCredentials } from './server/client-credentials.ts';
 import { sharePort } from './server/shared-port.ts';
 import { createGateway, createMetricsServer, type GatewayOptions } from './server/gateway.ts';
 import { Replica, Services, type ServicesOptions } from './server/services.ts';
@@ -19,9 +20,9 @@ export interface ListenAddress {
 export interface ServerOptions extends Omit<ServicesOptions, 'clock'> {
   readonly listenClient: readonly ListenAddress[];
   readonly listenMetrics: readonly ListenAddress[];
-  /** For addresses with TLS. */
+  /** For addresses with TLS. With a `ca`, clients need a certificate signed by it. */
   readonly tls?: TlsMaterial | DynamicTls;
-  /** Whether clients there need a certificate of the CA. Default: no. */
+  /** Whether the common name of a client's certificate is its user. Default: no. */
   readonly clientCertAuth?: boolean;
   /** Starts this member's consensus over its state machine; resolves when what was durable is restored. */
   readonly startConsensus: (
@@ -123,10 +124,12 @@ export class Server implements Component {
 
   async #listen(address: ListenAddress, purpose: 'client' | 'metrics'): Promise<ListenAddress> {
     const { logger } = this.#options;
-    const options = this.#gatewayOptions(address);
+    const credentials = new ClientCredentials();
+    const options = this.#gatewayOptions(address, credentials);
     const app = purpose === 'metrics' ? createMetricsServer(options) : createGateway(options);
     this.#gateways.push(app);
     if (purpose === 'client') this.#addGrpc(app, options);
+    if (this.#options.clientCertAuth === true) credentials.acceptCertificates(app.server);
     await app.listen({ host: address.host, port: address.port });
     const bound = app.server.address();
     const port = typeof bound === 'object' && bound !== null ? bound.port : address.port;
@@ -141,7 +144,7 @@ export class Server implements Component {
       ...services,
       leaderMonitor: streams.leaderMonitor,
       requestBytesMax,
-      clientCertAuth: this.#options.clientCertAuth ?? false,
+      credentialsOf: options.credentialsOf,
       clock: this.#options.clock ?? systemClock,
       logger: this.#options.logger,
     });
@@ -152,7 +155,7 @@ export class Server implements Component {
     });
   }
 
-  #gatewayOptions(address: ListenAddress): GatewayOptions {
+  #gatewayOptions(address: ListenAddress, credentials: ClientCredentials): GatewayOptions {
     const { cluster, auth, guard, kv, lease, maintenance, metrics, proposer, replica, leaderMonitor } = this.#services;
     const { requestBytesMax, requestTimeoutMs, logger, clientCertAuth = false } = this.#options;
     const tls = DynamicTls.of(this.#options.tls ?? {});
@@ -162,9 +165,9 @@ export class Server implements Component {
       currentRevision: () => replica.machine.store.revision,
       fragmentBytesMax: requestBytesMax,
     };
-    const { cert, key } = tls.current;
-    const https =
-      address.tls && cert !== undefined && key !== undefined ? { tls, requestCert: clientCertAuth } : undefined;
+    const { ca, cert, key } = tls.current;
+    const requestCert = clientCertAuth || ca !== undefined;
+    const https = address.tls && cert !== undefined && key !== undefined ? { tls, requestCert } : undefined;
     return {
       cluster,
       auth,
@@ -172,6 +175,8 @@ export class Server implements Component {
       kv,
       lease,
       maintenance,
+      health: this.#services.health,
+      credentialsOf: credentials.of,
       streams: { lease, watch, guard, leaderMonitor },
       metrics: async () => await metrics.text(),
       requestBytesMax,

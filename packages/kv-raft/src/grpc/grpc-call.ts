@@ -96,6 +96,11 @@ export class GrpcCall implements StreamListener {
     else this.#onClosed.push(fn);
   }
 
+  /** Resolves when the call is over. A client that only ends its sending side does not end it. */
+  async untilClosed(): Promise<void> {
+    if (this.open) await new Promise<void>((resolve) => this.onClosed(resolve));
+  }
+
   /** Heeds the client's deadline. @throws EtcdError for one that is malformed */
   startDeadline(timeout: string | undefined): void {
     if (timeout === undefined) return;

@@ -1,8 +1,7 @@
 import type { Socket } from 'node:net';
-import { TLSSocket } from 'node:tls';
-import { readSubject, type Clock, type Logger } from '@naru/component';
+import type { Clock, Logger } from '@naru/component';
 import { EtcdError } from '@naru/etcd';
-import { credentialsOf } from '../server/auth-guard.ts';
+import type { CredentialsOf } from '../server/auth-guard.ts';
 import type { LeaderMonitor } from '../server/leader-monitor.ts';
 import { GrpcCall } from './grpc-call.ts';
 import { encodeHeaders } from './http2/hpack-encoder.ts';
@@ -22,8 +21,7 @@ const unsupportedMediaType = encodeHeaders([[':status', '415']]);
 export interface GrpcServerOptions extends GrpcServices {
   readonly requestBytesMax: number;
   readonly leaderMonitor: LeaderMonitor;
-  /** Take the common name of a client's certificate, which TLS has verified, for its user. */
-  readonly clientCertAuth: boolean;
+  readonly credentialsOf: CredentialsOf;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -47,7 +45,6 @@ export class GrpcServer implements AsyncDisposable {
       socket.destroy();
       return;
     }
-    const commonName = this.#options.clientCertAuth ? commonNameOf(socket) : undefined;
     let running = 0;
     const connection = new Http2Connection(socket, {
       streamsMax: STREAMS_MAX,
@@ -57,7 +54,7 @@ export class GrpcServer implements AsyncDisposable {
           return;
         }
         running++;
-        void this.#serve(stream, commonName).finally(() => running--);
+        void this.#serve(stream, socket).finally(() => running--);
       },
       onClosed: (error) => {
         if (error !== undefined) this.#options.logger.debug({ err: error }, 'http2 connection failed');
@@ -83,7 +80,7 @@ export class GrpcServer implements AsyncDisposable {
   }
 
   /** Never rejects. */
-  async #serve(stream: Http2Stream, commonName: string | undefined): Promise<void> {
+  async #serve(stream: Http2Stream, socket: Socket): Promise<void> {
     const { headers } = stream;
     const path = headers[':path'] ?? '';
     const { requestBytesMax, clock, logger } = this.#options;
@@ -91,7 +88,7 @@ export class GrpcServer implements AsyncDisposable {
       stream.sendHeaders(unsupportedMediaType, { endStream: true });
       return;
     }
-    const credentials = credentialsOf(headers, commonName);
+    const credentials = this.#options.credentialsOf({ headers, socket });
     const bytesMax = requestBytesMax + MESSAGE_OVERHEAD_BYTES;
     const call = new GrpcCall(stream, { bytesMax, clock, logger, path, credentials });
     this.#calls.add(call);
@@ -113,10 +110,4 @@ export class GrpcServer implements AsyncDisposable {
       call.fail(error);
     }
   }
-}
-
-function commonNameOf(socket: Socket): string | undefined {
-  if (!(socket instanceof TLSSocket) || !socket.authorized) return undefined;
-  const { commonName } = readSubject(socket.getPeerCertificate().subject);
-  return commonName === '' ? undefined : commonName;
 }

@@ -3,7 +3,10 @@ import { fileURLToPath } from 'node:url';
 import type * as Protobuf from 'protobufjs';
 import { EtcdError } from '@naru/etcd';
 
-const FILES = ['mvccpb/kv.proto', 'authpb/auth.proto', 'etcdserverpb/rpc.proto'].map((each) => `etcd/api/${each}`);
+const FILES = [
+  ...['mvccpb/kv.proto', 'authpb/auth.proto', 'etcdserverpb/rpc.proto'].map((each) => `etcd/api/${each}`),
+  'grpc/health/v1/health.proto',
+];
 
 /** etcd's messages in protobuf. Fields have the names of the .proto files. */
 export class Messages {

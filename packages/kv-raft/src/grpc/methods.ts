@@ -9,6 +9,7 @@ import type { LeaseServer } from '../server/lease-server.ts';
 import type { MaintenanceServer } from '../server/maintenance-server.ts';
 import { WatchSession, type WatchEncoding, type WatchSessionOptions } from '../server/watch-session.ts';
 import type { GrpcCall } from './grpc-call.ts';
+import { healthMethods } from './health-methods.ts';
 import type { Messages } from './messages.ts';
 import * as encode from './response-codec.ts';
 
@@ -57,7 +58,9 @@ export function createMethods(messages: Messages, services: GrpcServices): Reado
         await services.guard.checkAdmin(call.credentials);
         await method(call);
       });
-  for (const path of ['/etcdserverpb.Watch/Watch', '/etcdserverpb.Lease/LeaseKeepAlive']) {
+  const health = healthMethods(messages);
+  for (const [path, method] of health) methods.set(path, method);
+  for (const path of ['/etcdserverpb.Watch/Watch', '/etcdserverpb.Lease/LeaseKeepAlive', ...health.keys()]) {
     const stream = methods.get(path);
     methods.set(path, async (call) => {
       services.cluster.checkServes(path, {});
@@ -127,6 +130,8 @@ async function watch(call: GrpcCall, messages: Messages, services: GrpcServices)
   call.onDrained(() => session.drained());
   call.onClosed(() => session[Symbol.dispose]());
   for await (const bytes of call.messages()) await session.receive(messages.decode('WatchRequest', bytes));
+  // A client that has half-closed the stream still receives events.
+  await call.untilClosed();
 }
 
 async function snapshot(call: GrpcCall, messages: Messages, { maintenance }: GrpcServices): Promise<void> {

@@ -1,4 +1,5 @@
 import type { IncomingHttpHeaders } from 'node:http';
+import type { Socket } from 'node:net';
 import type { Clock } from '@naru/component';
 import { EtcdError, type ServerErrorCode } from '@naru/etcd';
 import type { AccessContext } from '../state-machine/access.ts';
@@ -13,11 +14,11 @@ export interface Credentials {
   readonly commonName?: string | undefined;
 }
 
-/** Of a request by its headers: gRPC's, or the gateway's. */
-export function credentialsOf(headers: IncomingHttpHeaders, commonName?: string): Credentials {
-  const token = headers['grpc-metadata-token'] ?? headers['token'] ?? headers.authorization;
-  return { token: Array.isArray(token) ? token[0] : token, commonName };
-}
+/** The credentials of a gRPC call or a gateway request. */
+export type CredentialsOf = (request: {
+  readonly headers: IncomingHttpHeaders;
+  readonly socket: Socket;
+}) => Credentials;
 
 /** How long a token may be ahead of what this member has applied, and how often that is looked at. */
 const TOKEN_WAIT_MS = 2000;

@@ -5,10 +5,12 @@ import { fastify, type FastifyInstance, type FastifyReply } from 'fastify';
 import * as etcd from '@naru/etcd';
 import { renewServer, withoutSchemas, type DynamicTls, type Logger } from '@naru/component';
 import { EtcdError, isEtcdError } from '@naru/etcd';
-import { credentialsOf, type AuthGuard, type Credentials } from './auth-guard.ts';
+import type { AuthGuard, Credentials, CredentialsOf } from './auth-guard.ts';
 import { adminOnly, authMethods, encodeAuthAnswer } from './auth-methods.ts';
 import type { AuthServer } from './auth-server.ts';
 import { clusterMethods, type ClusterServer } from './cluster-server.ts';
+import type { Health } from './health.ts';
+import { addHealthRoutes } from './health-routes.ts';
 import type { KvServer } from './kv-server.ts';
 import type { LeaseServer } from './lease-server.ts';
 import type { MaintenanceServer } from './maintenance-server.ts';
@@ -26,11 +28,13 @@ const CHECKS_PER_TIMEOUT = 10;
 export interface GatewayOptions {
   readonly auth: AuthServer;
   readonly guard: AuthGuard;
+  readonly credentialsOf: CredentialsOf;
+  readonly health: Health;
   readonly cluster: ClusterServer;
   readonly kv: KvServer;
   readonly lease: LeaseServer;
   readonly maintenance: MaintenanceServer;
-  readonly streams: Omit<StreamHandlers, 'connections'>;
+  readonly streams: Omit<StreamHandlers, 'connections' | 'credentialsOf'>;
   readonly metrics: () => Promise<{ readonly contentType: string; readonly text: string }>;
   readonly requestBytesMax: number;
   /** How long a client may take to send a whole request; streams have no end. Default: 5 minutes, as etcd has it. */
@@ -39,10 +43,10 @@ export interface GatewayOptions {
   readonly logger: Logger;
 }
 
-/** `/metrics` and `/health`, for whoever can reach them: nothing of what is stored. Not yet listening. */
+/** Serves only `/metrics` and the health endpoints. Not yet listening. */
 export function createMetricsServer(options: GatewayOptions): FastifyInstance {
   const app = newServer(options, new WeakSet());
-  addHealth(app, options);
+  addMonitoring(app, options);
   return app;
 }
 
@@ -105,25 +109,25 @@ export function createGateway(options: GatewayOptions): FastifyInstance {
     }
   });
   app.setErrorHandler((error, request, reply) => sendError(reply, error, options.logger, request.url));
-  const { guard } = options;
+  const { guard, credentialsOf } = options;
   app.addHook('onRoute', (route) => {
     if (!adminOnly.has(route.url)) return;
-    route.preHandler = async (request) => await guard.checkAdmin(credentialsOf(request.headers));
+    route.preHandler = async (request) => await guard.checkAdmin(credentialsOf(request));
   });
   app.addHook('preHandler', async (request) => {
     if (request.method === 'POST') options.cluster.checkServes(request.url, request.body);
   });
   addCalls(app, options);
-  addStreams(app, { ...options.streams, connections: streams }, options.requestBytesMax);
+  addStreams(app, { ...options.streams, credentialsOf, connections: streams }, options.requestBytesMax);
   addVersion(app);
-  addHealth(app, options);
+  addMonitoring(app, options);
   return app;
 }
 
 type Call = (body: unknown, credentials: Credentials) => Promise<string> | string;
 
 function addCalls(app: FastifyInstance, options: GatewayOptions): void {
-  const { kv, lease, maintenance } = options;
+  const { kv, lease, maintenance, credentialsOf } = options;
   const grant: Call = async (body, who) =>
     etcd.encodeLeaseGrantResponse(await lease.grant(etcd.decodeLeaseGrantRequest(body), who));
   const revoke: Call = async (body, who) =>
@@ -164,7 +168,7 @@ function addCalls(app: FastifyInstance, options: GatewayOptions): void {
     calls[gateway] = async (body) => etcd.encodeMemberChangeResponse(await run(body));
   for (const [path, call] of Object.entries(calls))
     app.post(path, async (request, reply) => {
-      const text = await call(request.body ?? {}, credentialsOf(request.headers));
+      const text = await call(request.body ?? {}, credentialsOf(request));
       // Past fastify: Node puts head and text into one write, where fastify's bytes would be a second one.
       reply.hijack();
       reply.raw.writeHead(200, { 'content-type': 'application/json', 'content-length': Buffer.byteLength(text) });
@@ -196,18 +200,8 @@ function addVersion(app: FastifyInstance): void {
   });
 }
 
-function addHealth(app: FastifyInstance, options: GatewayOptions): void {
-  app.get('/health', async (_request, reply) => {
-    void reply.type('text/plain; charset=utf-8');
-    try {
-      await options.maintenance.checkHealth();
-      return '{"health":"true"}';
-    } catch (error) {
-      options.logger.warn({ err: error }, 'health check failed');
-      void reply.code(503);
-      return '{"health":"false"}';
-    }
-  });
+function addMonitoring(app: FastifyInstance, options: GatewayOptions): void {
+  addHealthRoutes(app, options.health);
   app.get('/metrics', async (_request, reply) => {
     const { contentType, text } = await options.metrics();
     void reply.type(contentType);

@@ -19,10 +19,11 @@ import { ETCD_VERSION } from './version.ts';
 const MOVE_LEADER_TIMEOUT_MS = 5000;
 /** How long a client may take for one piece of a snapshot, which holds up compaction until it is sent. */
 const SNAPSHOT_STALL_MS = 60_000;
+/** etcd's database is never smaller than a page, and etcdctl 3.6 divides by its size. */
+const DB_BYTES_MIN = 4096;
 
 /** etcd's Maintenance service on one member. */
 export class MaintenanceServer {
-  readonly healthChecks = { succeeded: 0, failed: 0 };
   readonly #consensus: Consensus<CommandResult>;
   readonly #proposer: Proposer;
   readonly #machine: KvStateMachine;
@@ -47,8 +48,8 @@ export class MaintenanceServer {
     return {
       header: this.#proposer.header(store.revision),
       version: ETCD_VERSION,
-      dbSize: store.sizeBytes,
-      dbSizeInUse: store.sizeBytes,
+      dbSize: this.dbSize,
+      dbSizeInUse: this.dbSize,
       leader: status.leaderId,
       raftIndex: status.commitIndex,
       raftTerm: status.term,
@@ -91,6 +92,11 @@ export class MaintenanceServer {
     }
   }
 
+  /** The store's size in bytes, as status and metrics report it. */
+  get dbSize(): number {
+    return Math.max(this.#machine.store.sizeBytes, DB_BYTES_MIN);
+  }
+
   get hasLeader(): boolean {
     return this.#consensus.status().leaderId !== 0n;
   }
@@ -121,18 +127,6 @@ export class MaintenanceServer {
     const lifted = this.#machine.alarms.filter((each) => matches(each, memberId, alarm));
     for (const each of lifted) await this.#proposer.propose({ type: 'alarm', activate: false, ...each }, credentials);
     return { alarms: lifted };
-  }
-
-  /** What /health tells: no alarm, a leader, and a linearizable read that works. @throws Error with the reason */
-  async checkHealth(): Promise<void> {
-    try {
-      if (this.#machine.alarms.length > 0) throw new Error(`alarm ${this.#machine.alarms[0]?.alarm}`);
-      await this.#proposer.linearize();
-      this.healthChecks.succeeded++;
-    } catch (error) {
-      this.healthChecks.failed++;
-      throw error;
-    }
   }
 }
 

@@ -2,6 +2,7 @@ import { collectProcessMetrics } from '@naru/component';
 import { Counter, Gauge, Histogram, Registry } from 'prom-client';
 import type { Consensus } from '../consensus.ts';
 import type { WatchHub } from '../watch/watch-hub.ts';
+import type { Health } from './health.ts';
 import type { KvServer } from './kv-server.ts';
 import type { LeaseServer } from './lease-server.ts';
 import type { MaintenanceServer } from './maintenance-server.ts';
@@ -18,6 +19,7 @@ interface MetricsSources {
   readonly kv: KvServer;
   readonly lease: LeaseServer;
   readonly maintenance: MaintenanceServer;
+  readonly health: Health;
   readonly hub: WatchHub;
 }
 
@@ -61,6 +63,7 @@ export class Metrics {
           this.inc(read());
         },
       });
+    for (const each of sources.health.metrics) this.registry.registerMetric(each);
     const { memberId } = sources.consensus.status();
     for (const [name, label, value] of [
       ['etcd_server_id', 'server_id', memberId.toString(16)],
@@ -94,7 +97,7 @@ export class Metrics {
   }
 }
 
-function gauges({ consensus, machine, proposer, quota, hub }: MetricsSources): readonly Reading[] {
+function gauges({ consensus, machine, proposer, quota, maintenance, hub }: MetricsSources): readonly Reading[] {
   const { memberId } = consensus.status();
   const isLearner = (): boolean => consensus.status().members.find(({ id }) => id === memberId)?.isLearner ?? false;
   const gauge = (name: string, help: string, read: () => number): Reading => ({ name: `etcd_${name}`, help, read });
@@ -106,9 +109,9 @@ function gauges({ consensus, machine, proposer, quota, hub }: MetricsSources): r
     gauge('server_proposals_applied_total', 'Proposals applied.', () => consensus.status().appliedIndex),
     gauge('server_proposals_pending', 'Proposals that wait.', () => proposer.pending),
     gauge('server_quota_backend_bytes', "The store's quota in bytes.", () => quota.bytesMax),
-    gauge('mvcc_db_total_size_in_bytes', 'Size of the store in bytes.', () => machine.store.sizeBytes),
-    gauge('mvcc_db_total_size_in_use_in_bytes', 'Size in use in bytes.', () => machine.store.sizeBytes),
-    gauge('debugging_mvcc_db_total_size_in_bytes', 'Size of the store in bytes.', () => machine.store.sizeBytes),
+    gauge('mvcc_db_total_size_in_bytes', 'Size of the store in bytes.', () => maintenance.dbSize),
+    gauge('mvcc_db_total_size_in_use_in_bytes', 'Size in use in bytes.', () => maintenance.dbSize),
+    gauge('debugging_mvcc_db_total_size_in_bytes', 'Size of the store in bytes.', () => maintenance.dbSize),
     gauge('debugging_mvcc_keys_total', 'Number of keys.', () => machine.store.keyCount),
     gauge('debugging_mvcc_current_revision', 'The current revision.', () => machine.store.revision),
     gauge('debugging_mvcc_compact_revision', 'The compacted revision.', () => machine.store.compactRevision),
@@ -119,7 +122,7 @@ function gauges({ consensus, machine, proposer, quota, hub }: MetricsSources): r
   ];
 }
 
-function counters({ proposer, kv, lease, maintenance }: MetricsSources): readonly Reading[] {
+function counters({ proposer, kv, lease, health }: MetricsSources): readonly Reading[] {
   const counter = (name: string, help: string, read: () => number): Reading => ({ name: `etcd_${name}`, help, read });
   // Those of etcd's debugging metrics that got a name without it go by both.
   const seen = (name: string, read: () => number): readonly Reading[] =>
@@ -131,8 +134,8 @@ function counters({ proposer, kv, lease, maintenance }: MetricsSources): readonl
     ...seen('txn', () => kv.counters.txn),
     counter('server_proposals_failed_total', 'Proposals that failed.', () => proposer.failed),
     counter('server_read_indexes_failed_total', 'Linearizable reads that failed.', () => proposer.readIndexesFailed),
-    counter('server_health_success', 'Health checks that succeeded.', () => maintenance.healthChecks.succeeded),
-    counter('server_health_failures', 'Health checks that failed.', () => maintenance.healthChecks.failed),
+    counter('server_health_success', 'Health checks that succeeded.', () => health.counters.succeeded),
+    counter('server_health_failures', 'Health checks that failed.', () => health.counters.failed),
     counter('debugging_lease_granted_total', 'Leases granted by this member.', () => lease.counters.granted),
     counter('debugging_lease_revoked_total', 'Leases revoked by this member.', () => lease.counters.revoked),
     counter('debugging_lease_renewed_total', 'Leases renewed by this member.', () => lease.counters.renewed),

@@ -36,21 +36,25 @@ export class Quota {
   /** @throws EtcdError noSpace */
   async check(operation: Operation): Promise<void> {
     if (this.#machine.store.sizeBytes + costOf(operation) <= this.bytesMax) return;
-    if (!this.#raised()) await this.#alarm(true);
+    if (!this.#raised()) await this.#alarm({ activate: true, memberId: this.#memberId });
     throw new EtcdError('noSpace' satisfies ServerErrorCode);
   }
 
-  /** Lifts this member's alarm if there is room again. */
-  async lift(): Promise<void> {
-    if (this.#raised() && this.#machine.store.sizeBytes <= this.bytesMax * LIFT_SHARE) await this.#alarm(false);
+  /** If there is room again, lifts this member's alarm. The leader lifts all: the member that raised one may be down or removed. */
+  async lift({ isLeader }: { readonly isLeader: boolean }): Promise<void> {
+    if (this.#machine.store.sizeBytes > this.bytesMax * LIFT_SHARE) return;
+    const lifted = this.#machine.alarms.filter(
+      ({ alarm, memberId }) => alarm === 'NOSPACE' && (isLeader || memberId === this.#memberId),
+    );
+    for (const { memberId } of lifted) await this.#alarm({ activate: false, memberId });
   }
 
   #raised(): boolean {
     return this.#machine.alarms.some((each) => each.alarm === 'NOSPACE' && each.memberId === this.#memberId);
   }
 
-  async #alarm(activate: boolean): Promise<void> {
-    await this.#proposer.propose({ type: 'alarm', activate, memberId: this.#memberId, alarm: 'NOSPACE' }, 'cluster');
+  async #alarm(change: { readonly activate: boolean; readonly memberId: bigint }): Promise<void> {
+    await this.#proposer.propose({ type: 'alarm', ...change, alarm: 'NOSPACE' }, 'cluster');
   }
 }
 

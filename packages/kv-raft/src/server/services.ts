@@ -10,6 +10,7 @@ import { ClusterServer } from './cluster-server.ts';
 import { Compactor } from './compactor.ts';
 import { CorruptionChecker, type CorruptionCheckOptions } from './corruption-checker.ts';
 import { every } from './every.ts';
+import { Health } from './health.ts';
 import { KvServer } from './kv-server.ts';
 import { LeaderMonitor } from './leader-monitor.ts';
 import { LeaseServer } from './lease-server.ts';
@@ -102,6 +103,7 @@ export class Services implements Disposable {
   readonly kv: KvServer;
   readonly lease: LeaseServer;
   readonly maintenance: MaintenanceServer;
+  readonly health: Health;
   readonly leaderMonitor: LeaderMonitor;
   readonly metrics: Metrics;
   readonly #autoCompactor: AutoCompactor | undefined;
@@ -146,10 +148,11 @@ export class Services implements Disposable {
       logger,
     });
     this.maintenance = new MaintenanceServer({ consensus, proposer, machine, clock });
-    const { lease, maintenance } = this;
+    this.health = new Health({ maintenance: this.maintenance, proposer, machine, logger });
+    const { lease, maintenance, health } = this;
     const { electionTimeoutMs } = options;
     this.leaderMonitor = new LeaderMonitor({ hasLeader: () => maintenance.hasLeader, electionTimeoutMs, clock });
-    this.metrics = new Metrics({ consensus, machine, proposer, quota, kv, lease, maintenance, hub });
+    this.metrics = new Metrics({ consensus, machine, proposer, quota, kv, lease, maintenance, health, hub });
     const auto = options.autoCompaction;
     if (auto !== undefined) {
       const compact = async (revision: number): Promise<unknown> => await kv.compact({ revision }, 'cluster');
@@ -169,7 +172,9 @@ export class Services implements Disposable {
     if (consensus.isLeader) this.#leadershipChanged(consensus.status().term);
     this.#cancelHousekeeping = every(clock, HOUSEKEEPING_MS, () => {
       hub.notifyProgress();
-      quota.lift().catch((error: unknown) => logger.warn({ err: error }, 'lifting the quota alarm failed'));
+      quota
+        .lift({ isLeader: consensus.isLeader })
+        .catch((error: unknown) => logger.warn({ err: error }, 'lifting the quota alarm failed'));
     });
   }
 

@@ -2,7 +2,7 @@ import type { ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { EtcdError, decodeLeaseRequest, encodeLeaseKeepAliveResponse, grpcCodes, isEtcdError } from '@naru/etcd';
-import { credentialsOf, type AuthGuard } from './auth-guard.ts';
+import type { AuthGuard, CredentialsOf } from './auth-guard.ts';
 import { JsonSplitter } from './json-splitter.ts';
 import type { LeaderMonitor } from './leader-monitor.ts';
 import type { LeaseServer } from './lease-server.ts';
@@ -12,6 +12,7 @@ export interface StreamHandlers {
   readonly lease: LeaseServer;
   readonly watch: Omit<WatchSessionOptions, 'output' | 'encoding' | 'access'>;
   readonly guard: AuthGuard;
+  readonly credentialsOf: CredentialsOf;
   readonly leaderMonitor: LeaderMonitor;
   /** Gets the connections that carry a stream. */
   readonly connections: WeakSet<Socket>;
@@ -51,7 +52,7 @@ export function addStreams(app: FastifyInstance, handlers: StreamHandlers, reque
         ...handlers.watch,
         output: reply.raw,
         encoding: jsonLines,
-        access: { guard: handlers.guard, credentials: credentialsOf(request.headers) },
+        access: { guard: handlers.guard, credentials: handlers.credentialsOf(request) },
       });
       reply.raw.on('drain', () => session.drained());
       reply.raw.once('close', () => session[Symbol.dispose]());

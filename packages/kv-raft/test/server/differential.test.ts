@@ -104,7 +104,12 @@ await t.test('metrics have the names and types of etcd’s', async (t) => {
   };
   const expected = await types(etcd.clientUrl);
   const actual = await types(ours.url);
-  for (const [name, type] of actual) if (name.startsWith('etcd_')) t.equal(expected.get(name), type, name);
+  const sinceEtcd35 = new Map([
+    ['etcd_server_healthcheck', 'gauge'],
+    ['etcd_server_healthchecks_total', 'counter'],
+  ]);
+  for (const [name, type] of actual)
+    if (name.startsWith('etcd_')) t.equal(expected.get(name) ?? sinceEtcd35.get(name), type, name);
   t.same(
     [...expected.keys()].filter((name) => !actual.has(name) && !lacking.test(name)),
     [],

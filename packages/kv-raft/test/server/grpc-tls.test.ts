@@ -56,7 +56,7 @@ await t.test(
     t.equal(await etcdctl(...certificate, 'get', 'a'), 'a\nb\n');
     t.equal(await etcdctl(...certificate, 'put', 'a', 'c'), 'failed');
     t.equal(await etcdctl(...certificate, '--user=root:r', 'put', 'a', 'c'), 'OK\n', 'a token counts for more');
-    await t.rejects(client.range({ key: Buffer.from('a') }), /user name is empty/u, 'as in etcd not by the gateway');
+    t.equal((await client.range({ key: Buffer.from('a') })).count, 1, 'unlike etcd, through the gateway too');
     const chosen = await new Promise((resolve) => {
       const socket = connectTls(
         { port: Number(new URL(url).port), host: '127.0.0.1', ...tls, ALPNProtocols: ['h2', 'http/1.1'] },

@@ -48,7 +48,7 @@ async function answerOf(stream: ClientHttp2Stream): Promise<Answer> {
 function open(session: ClientHttp2Session, path: string, headers: Record<string, string> = {}): ClientHttp2Stream {
   const stream = session.request({
     ':method': 'POST',
-    ':path': `/etcdserverpb.${path}`,
+    ':path': path.startsWith('/') ? path : `/etcdserverpb.${path}`,
     'content-type': 'application/grpc',
     te: 'trailers',
     ...headers,
@@ -136,6 +136,60 @@ await t.test('a server ends, whoever connects while it waits for its last calls'
   await Promise.all(late.map(async (each) => await eventually(() => each.destroyed || each.readableEnded)));
   for (const each of [stubborn, ...late]) each.destroy();
   t.pass('and leaves no connection open');
+});
+
+/** The messages of a stream so far, decoded. */
+function collect(stream: ClientHttp2Stream, type: string): () => readonly unknown[] {
+  let bytes = Buffer.alloc(0);
+  stream.on('data', (chunk: Buffer) => (bytes = Buffer.concat([bytes, chunk])));
+  return () => {
+    const decoded: unknown[] = [];
+    for (let at = 0; at < bytes.length; at += 5 + bytes.readUInt32BE(at + 1))
+      decoded.push(messages.decode(type, bytes.subarray(at + 5, at + 5 + bytes.readUInt32BE(at + 1))));
+    return decoded;
+  };
+}
+
+await t.test('a half-closed watch goes on until the client cancels it', async (t) => {
+  const session = connect(server.url);
+  t.teardown(() => session.destroy());
+  const stream = open(session, 'Watch/Watch');
+  const received = collect(stream, 'WatchResponse');
+  stream.end(frame(messages.encode('WatchRequest', { create_request: { key: Buffer.from('half') } })));
+  await eventually(() => received().length === 1);
+  await call('KV/Put', put('half', Buffer.from('closed')));
+  await eventually(() => received().length === 2);
+  t.match(received(), [{ created: true }, { events: [{ kv: { value: Buffer.from('closed') } }] }]);
+  t.notOk(stream.closed);
+  stream.close(constants.NGHTTP2_CANCEL);
+  await eventually(async () => (await (await fetch(`${server.url}/metrics`)).text()).includes('watcher_total 0\n'));
+});
+
+await t.test('a half-closed keep-alive stream answers each request, then ends', async (t) => {
+  await using client = new EtcdClient({ endpoints: [server.url] });
+  const { id } = await client.leaseGrant({ ttl: 100 });
+  const request = frame(messages.encode('LeaseKeepAliveRequest', { ID: String(id) }));
+  const one = await call('Lease/LeaseKeepAlive', request);
+  t.match(messages.decode('LeaseKeepAliveResponse', one.body.subarray(5)), { TTL: '100' });
+  const two = await call('Lease/LeaseKeepAlive', Buffer.concat([request, request]));
+  t.same([two.status, two.body.length], [grpcCodes.OK, 2 * one.body.length]);
+});
+
+await t.test('the gRPC health service knows the empty service name only', async (t) => {
+  const request = (service: string): Buffer => frame(messages.encode('grpc.health.v1.HealthCheckRequest', { service }));
+  const serving = await call('/grpc.health.v1.Health/Check', request(''));
+  t.same([serving.status, serving.body.toString('hex')], [grpcCodes.OK, '00000000020801']);
+  t.match(await call('/grpc.health.v1.Health/Check', request('other')), { status: grpcCodes.NotFound });
+  const session = connect(server.url);
+  t.teardown(() => session.destroy());
+  for (const [service, status] of Object.entries({ '': 1, other: 3 })) {
+    const stream = open(session, '/grpc.health.v1.Health/Watch');
+    const received = collect(stream, 'grpc.health.v1.HealthCheckResponse');
+    stream.end(request(service));
+    await eventually(() => received().length === 1);
+    await new Promise((resolve) => session.ping(resolve));
+    t.same([received(), stream.closed], [[{ status }], false]);
+  }
 });
 
 await t.test('a deadline ends a call that waits', async (t) => {
