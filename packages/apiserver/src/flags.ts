@@ -18,7 +18,7 @@ export const apiserverFlags = {
   'etcd-compaction-interval': {
     type: 'duration',
     default: 300_000,
-    description: "How often the store's history is compacted; 0: never.",
+    description: "How often the store's history is compacted. A full store is compacted at once. 0: never.",
   },
   'encryption-provider-config': {
     type: 'string',
