@@ -2,6 +2,7 @@ import { Client, Pool, type Dispatcher } from 'undici';
 import { DynamicTls, RenewedConnections, rememberingLookup, type TlsMaterial } from '@naru/component';
 import { EtcdError } from '@naru/etcd';
 import { SilenceWatch } from './silence-watch.ts';
+import { EndpointRefusal } from './wire-error.ts';
 
 /** `cert` and `key` are the client's own, for mutual TLS. */
 export type EtcdTls = TlsMaterial | DynamicTls;
@@ -10,6 +11,16 @@ export type EtcdTls = TlsMaterial | DynamicTls;
 const CONNECT_TIMEOUT_MS = 2000;
 /** How long a member may take to say that it is there while requests wait for it. */
 const HUNG_MS = 3000;
+
+/** Errors of a TLS handshake in which the server's certificate was rejected. */
+export const untrustedServerCodes: ReadonlySet<string> = new Set([
+  'DEPTH_ZERO_SELF_SIGNED_CERT',
+  'SELF_SIGNED_CERT_IN_CHAIN',
+  'UNABLE_TO_VERIFY_LEAF_SIGNATURE',
+  'UNABLE_TO_GET_ISSUER_CERT_LOCALLY',
+  'CERT_HAS_EXPIRED',
+  'ERR_TLS_CERT_ALTNAME_INVALID',
+]);
 
 /** Errors of a connection that was never made: nothing was sent, so even a write may go to another endpoint. */
 const notConnected: ReadonlySet<string> = new Set([
@@ -20,16 +31,12 @@ const notConnected: ReadonlySet<string> = new Set([
   'ENETUNREACH',
   'EADDRNOTAVAIL',
   'UND_ERR_CONNECT_TIMEOUT',
-  'DEPTH_ZERO_SELF_SIGNED_CERT',
-  'SELF_SIGNED_CERT_IN_CHAIN',
-  'UNABLE_TO_VERIFY_LEAF_SIGNATURE',
-  'UNABLE_TO_GET_ISSUER_CERT_LOCALLY',
-  'CERT_HAS_EXPIRED',
-  'ERR_TLS_CERT_ALTNAME_INVALID',
+  ...untrustedServerCodes,
 ]);
 
-/** True when `error` says that no connection was made, hence that no request was sent. */
+/** True when `error` says that the request never reached the store: no connection was made, or the endpoint refuses all requests. */
 export function isNotConnected(error: unknown): boolean {
+  if (error instanceof EndpointRefusal) return true;
   return error instanceof Error && notConnected.has(String((error as NodeJS.ErrnoException).code));
 }
 

@@ -1,5 +1,6 @@
 import type { Dispatcher } from 'undici';
 import type { SilenceWatch } from './silence-watch.ts';
+import { refusalOf } from './wire-error.ts';
 
 interface Post {
   readonly path: string;
@@ -21,7 +22,7 @@ const headers = ['content-type', 'application/json'];
 /**
  * Posts JSON and reads the whole answer. It takes the answer from the dispatcher as it comes: `request`, with a stream for
  * each body, costs twice the CPU.
- * @throws what the dispatcher does, or the signal's reason.
+ * @throws what the dispatcher does, an EndpointRefusal, or the signal's reason.
  */
 export async function post(dispatcher: Dispatcher, { path, body, signal, timeoutMs, silence }: Post): Promise<Answer> {
   const options = {
@@ -61,7 +62,10 @@ export async function post(dispatcher: Dispatcher, { path, body, signal, timeout
         settle();
         const [first] = chunks;
         const whole = chunks.length === 1 && first !== undefined ? first : Buffer.concat(chunks);
-        resolve({ statusCode, text: whole.toString() });
+        const text = whole.toString();
+        const refusal = refusalOf(text, statusCode);
+        if (refusal === undefined) resolve({ statusCode, text });
+        else reject(refusal);
       },
       onResponseError: (_controller, error) => {
         settle();

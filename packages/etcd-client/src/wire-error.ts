@@ -10,3 +10,26 @@ export function errorOf(value: unknown, statusCode: number): EtcdError {
     return new EtcdError('protocol', { message: `etcdclient: HTTP ${statusCode} without an etcd error` });
   return EtcdError.fromWire(code, message);
 }
+
+/** The same for a body that may not be JSON. */
+export function errorOfText(text: string, statusCode: number): EtcdError {
+  try {
+    return errorOf(JSON.parse(text), statusCode);
+  } catch {
+    return errorOf(undefined, statusCode);
+  }
+}
+
+/** An endpoint refused a request without looking at it, so another endpoint may get it, even if it is a write. */
+export class EndpointRefusal extends Error {
+  override readonly name = 'EndpointRefusal';
+}
+
+/** The refusal in an answer from a learner, or from a port without a usable JSON gateway. */
+export function refusalOf(text: string, statusCode: number): EndpointRefusal | undefined {
+  if (statusCode < 400) return undefined;
+  const { code, message } = errorOfText(text, statusCode);
+  if (code === 'notSupportedForLearner') return new EndpointRefusal(message);
+  const lacksGateway = code === 'protocol' && (statusCode === 404 || statusCode === 415);
+  return lacksGateway ? new EndpointRefusal(`no JSON gateway (HTTP ${statusCode})`) : undefined;
+}

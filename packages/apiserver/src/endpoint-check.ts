@@ -1,0 +1,41 @@
+import { UsageError, type Clock, type Logger } from '@naru/component';
+import { checkEndpoint, type EndpointProblem } from '@naru/etcd-client';
+import type { ApiserverConfig } from './config.ts';
+
+/** The pause between checks of an endpoint that is not up yet. */
+const RECHECK_MS = 5000;
+
+/** Causes that only another URL or a change to etcd removes. Certificates are reloaded, and users can be added at any time. */
+const fatalCauses: ReadonlySet<EndpointProblem['cause']> = new Set(['certificateUsers', 'grpcOnly', 'noGateway']);
+const passingCauses: ReadonlySet<EndpointProblem['cause']> = new Set(['unreachable', 'unavailable', 'learner']);
+
+interface EndpointCheckOptions {
+  readonly config: Pick<ApiserverConfig, 'etcdServers' | 'etcdTls' | 'etcdPrefix'>;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/**
+ * Logs why an endpoint of `--etcd-servers` cannot be used, with the remedy. Each is checked until it works or never will.
+ * @throws UsageError if none has a usable JSON gateway; the signal's reason
+ */
+export async function checkStoreEndpoints(options: EndpointCheckOptions, signal: AbortSignal): Promise<void> {
+  const fatal = await Promise.all(options.config.etcdServers.map(async (url) => await follow(url, options, signal)));
+  if (!fatal.includes(undefined)) throw new UsageError(`--etcd-servers: ${fatal.join('\n')}`);
+}
+
+/** @returns the message of a fatal problem; undefined once the endpoint works */
+async function follow(url: string, options: EndpointCheckOptions, signal: AbortSignal): Promise<string | undefined> {
+  const { config, clock, logger } = options;
+  let logged: string | undefined;
+  for (;;) {
+    const problem = await checkEndpoint(url, { tls: config.etcdTls, prefix: config.etcdPrefix, signal });
+    if (problem === undefined) return undefined;
+    const { cause, message } = problem;
+    if (message !== logged)
+      logger[passingCauses.has(cause) ? 'warn' : 'error']({ cause, problem: message }, 'store endpoint cannot be used');
+    logged = message;
+    if (fatalCauses.has(cause)) return message;
+    await clock.sleep(RECHECK_MS, { signal });
+  }
+}

@@ -1,0 +1,128 @@
+import { Client } from 'undici';
+import { DynamicTls } from '@naru/component';
+import { encodeRangeRequest, type EtcdErrorCode } from '@naru/etcd';
+import { untrustedServerCodes, type EtcdTls } from './endpoints.ts';
+import { errorOfText } from './wire-error.ts';
+
+/** How long an endpoint may take to answer. */
+const CHECK_TIMEOUT_MS = 5000;
+/** The answer is one empty range or an error. */
+const ANSWER_BYTES_MAX = 64 * 1024;
+
+/** Why a client cannot use an endpoint. */
+export interface EndpointProblem {
+  /** `unreachable`, `unavailable` and `learner` may pass by themselves; the others need a change of configuration. */
+  readonly cause:
+    | 'unreachable'
+    | 'unavailable'
+    | 'learner'
+    | 'tls'
+    | 'unauthorized'
+    | 'certificateUsers'
+    | 'grpcOnly'
+    | 'noGateway';
+  /** One line with the URL, the cause and the remedy. */
+  readonly message: string;
+}
+
+interface CheckOptions {
+  readonly tls?: EtcdTls | undefined;
+  /** The keys that the client will use. Default `/registry`. */
+  readonly prefix?: string | undefined;
+  readonly signal?: AbortSignal | undefined;
+}
+
+const unauthorizedCodes: ReadonlySet<EtcdErrorCode> = new Set(['userEmpty', 'userNotFound', 'permissionDenied']);
+
+const grpcOnly: EndpointProblem = {
+  cause: 'grpcOnly',
+  message:
+    "the port serves only gRPC, and naru needs the JSON gateway. Use the URL in etcd's --listen-client-http-urls",
+};
+
+/**
+ * Makes one linearizable read through the endpoint's JSON gateway. Resolves within CHECK_TIMEOUT_MS, to undefined if the read
+ * worked. Rejects only with the signal's reason.
+ */
+export async function checkEndpoint(url: string, options: CheckOptions = {}): Promise<EndpointProblem | undefined> {
+  const { tls = {}, prefix = '/registry', signal } = options;
+  const timeout = AbortSignal.timeout(CHECK_TIMEOUT_MS);
+  const stop = signal === undefined ? timeout : AbortSignal.any([timeout, signal]);
+  let client: Client | undefined;
+  let problem: EndpointProblem | undefined;
+  try {
+    const connect = { ...DynamicTls.of(tls).current, signal: stop };
+    client = new Client(new URL(url).origin, { connect, maxResponseSize: ANSWER_BYTES_MAX });
+    const { statusCode, body } = await client.request({
+      method: 'POST',
+      path: '/v3/kv/range',
+      headers: { 'content-type': 'application/json', 'grpc-metadata-hasleader': 'true' },
+      body: encodeRangeRequest({ key: Buffer.from(`${prefix.replace(/\/$/u, '')}/health`) }),
+      signal: stop,
+    });
+    problem = problemOfAnswer(statusCode, await body.text(), prefix);
+  } catch (error) {
+    signal?.throwIfAborted();
+    problem = problemOfFailure(timeout.aborted ? new Error('no answer in time') : (error as Error), url);
+  } finally {
+    await client?.destroy();
+  }
+  return problem === undefined ? undefined : { ...problem, message: `etcd endpoint ${url}: ${problem.message}` };
+}
+
+function problemOfAnswer(statusCode: number, text: string, prefix: string): EndpointProblem | undefined {
+  if (statusCode === 200 && /^\{\s*"header":/u.test(text)) return undefined;
+  if (statusCode === 415) return grpcOnly;
+  if (text.startsWith('CommonName of client'))
+    return {
+      cause: 'certificateUsers',
+      message:
+        "etcd has authentication enabled, and its JSON gateway rejects client certificates as users. Run 'etcdctl auth disable' and restrict access with --client-cert-auth and a CA used only for etcd",
+    };
+  const { code, message } = errorOfText(text, statusCode);
+  if (code === 'notSupportedForLearner')
+    return { cause: 'learner', message: 'the member is a learner. Promote it, or name a voting member too' };
+  if (unauthorizedCodes.has(code))
+    return {
+      cause: 'unauthorized',
+      message: `the store has authentication enabled and refuses this client (${message}). On kv-raft, set --client-cert-auth and give --etcd-certfile the common name of a user who may read and write ${prefix}, such as root. On etcd, run 'etcdctl auth disable'`,
+    };
+  // The gateway is a gRPC client of its own server, and presents the server's certificate.
+  if (/\b(?:tls|x509): /u.test(message))
+    return {
+      cause: 'tls',
+      message: `etcd's JSON gateway cannot connect to its own gRPC server (${message}). etcd's --cert-file must be signed by --trusted-ca-file and allow client authentication`,
+    };
+  if (code === 'protocol' && statusCode < 500)
+    return {
+      cause: 'noGateway',
+      message: `there is no etcd JSON gateway (HTTP ${statusCode}). Use a client URL, not a peer or metrics URL, and start etcd with --enable-grpc-gateway; in a --config-file, set enable-grpc-gateway: true`,
+    };
+  return { cause: 'unavailable', message: `the member cannot serve reads (${message}). Check its log and its quorum` };
+}
+
+function problemOfFailure(error: NodeJS.ErrnoException, url: string): EndpointProblem {
+  const { code = '' } = error;
+  // A gRPC server opens with an HTTP/2 SETTINGS frame.
+  if (error.name === 'HTTPParserError' && (error as { readonly data?: string }).data?.startsWith('\0') === true)
+    return grpcOnly;
+  if (untrustedServerCodes.has(code))
+    return {
+      cause: 'tls',
+      message: `its certificate is not trusted (${code}). Check --etcd-cafile, and that the certificate is valid for this host`,
+    };
+  if (/^ERR_SSL_.*ALERT_.*(?:CERTIFICATE|UNKNOWN_CA|HANDSHAKE_FAILURE)/u.test(code))
+    return {
+      cause: 'tls',
+      message: `it requires a trusted client certificate (${code}). Set --etcd-certfile and --etcd-keyfile to one signed by the store's --trusted-ca-file`,
+    };
+  const isRejected = code === 'UND_ERR_SOCKET' || code === 'ECONNRESET' || code.startsWith('ERR_SSL_');
+  const secure = 'Check that the port serves HTTPS, and that the store trusts --etcd-certfile';
+  const remedy = url.startsWith('https:') ? secure : 'If the port serves TLS, use https://';
+  return {
+    cause: 'unreachable',
+    message: isRejected
+      ? `the connection was closed without an answer (${code}). ${remedy}`
+      : `cannot be reached (${code === '' ? error.message : code}). Check the URL, and that the member is running`,
+  };
+}
