@@ -33,7 +33,8 @@ export const flags = {
     type: 'string',
     default: 'new',
     values: ['new', 'existing'],
-    description: 'Whether the cluster is being made, or is there and this member was added to it.',
+    description:
+      "For a member without a log. 'new': found the cluster once a majority confirms that it is new. 'existing': only join.",
   },
   'strict-reconfig-check': {
     type: 'boolean',

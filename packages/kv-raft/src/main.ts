@@ -1,5 +1,4 @@
-import { readFile } from 'node:fs/promises';
-import { existsSync } from 'node:fs';
+import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { getHeapStatistics } from 'node:v8';
@@ -19,7 +18,8 @@ import {
   unsupportedFlags,
   type Flags,
 } from './flags.ts';
-import { clusterClient, fetchHash } from './peer/cluster-client.ts';
+import { fetchHash } from './peer/cluster-client.ts';
+import { HttpDiscovery } from './peer/http-discovery.ts';
 import { HttpTransport } from './peer/http-transport.ts';
 import { Server } from './server.ts';
 import { SignedTokens } from './server/signed-tokens.ts';
@@ -112,9 +112,15 @@ async function serve(): Promise<void> {
       const initialCluster = parseInitialCluster(values);
       const autoCompaction = parseAutoCompaction(values);
       const dataDir = values['data-dir'] ?? `${values.name}.etcd`;
-      if (!existsSync(join(dataDir, 'member', 'wal'))) checkInitialCluster(values, initialCluster);
+      const segments = await readdir(join(dataDir, 'member', 'wal')).catch(() => []);
+      if (segments.length === 0) checkInitialCluster(values, initialCluster);
       const tls = await readTls(values);
       for (const each of [tls.client, tls.peer]) void each.follow({ clock: systemClock, logger }, signal);
+      const peerPort = {
+        listenUrls: values['listen-peer-urls'],
+        tls: tls.peer,
+        clientCertAuth: values['peer-client-cert-auth'],
+      };
       let member: Member<CommandResult> | undefined;
       return await Server.start({
         listenClient: parseUrls('listen-client-urls', values['listen-client-urls']),
@@ -147,7 +153,8 @@ async function serve(): Promise<void> {
               dataDir,
               initialCluster,
               initialClusterState: values['initial-cluster-state'] === 'existing' ? 'existing' : 'new',
-              fetchCluster: clusterClient(tls.peer),
+              discovery: new HttpDiscovery(peerPort),
+              signal,
               strictReconfigCheck: values['strict-reconfig-check'],
               initialClusterToken: values['initial-cluster-token'],
               advertiseClientUrls: values['advertise-client-urls'],
@@ -158,10 +165,8 @@ async function serve(): Promise<void> {
               transport: (ids) =>
                 new HttpTransport({
                   ids,
-                  listenUrls: values['listen-peer-urls'],
+                  ...peerPort,
                   advertiseUrls: values['initial-advertise-peer-urls'],
-                  tls: tls.peer,
-                  clientCertAuth: values['peer-client-cert-auth'],
                   hashKv: async (revision) => await hashKeySpace(stateMachine.store, revision),
                   logger,
                 }),

@@ -1,11 +1,6 @@
-import type { RemoteCluster } from '../peer/cluster-client.ts';
+import type { RemoteCluster } from '../peer/discovery.ts';
 import type { WalMetadata } from '../wal/record.ts';
 import type { InitialMember } from './membership.ts';
-
-/** The peer URLs of the others. */
-export function remotePeerUrls(members: readonly InitialMember[], name: string): readonly string[] {
-  return members.filter((member) => member.name !== name).flatMap(({ peerUrls }) => peerUrls);
-}
 
 function urlsKey(urls: readonly string[]): string {
   return urls.toSorted().join();
@@ -28,20 +23,5 @@ export function joinCluster(members: readonly InitialMember[], name: string, rem
       );
   const own = byUrls.get(urlsKey(members.find((each) => each.name === name)?.peerUrls ?? []));
   if (own === undefined) throw new Error(`couldn't find local name "${name}" in the initial cluster configuration`);
-  const ids = { memberId: own.id, clusterId: remote.clusterId };
-  checkNotBootstrapped(ids, remote);
-  return ids;
-}
-
-/**
- * A member that has run before and comes with an empty data dir has forgotten its vote and its log, on which the others rely:
- * it has to be removed and added again.
- * @throws Error
- */
-export function checkNotBootstrapped(ids: WalMetadata, remote: RemoteCluster): void {
-  const known = remote.members.find(({ id }) => id === ids.memberId);
-  if (remote.clusterId === ids.clusterId && known !== undefined && known.name !== '')
-    throw new Error(
-      `member ${ids.memberId.toString(16)} has already been bootstrapped; its data dir is lost: remove the member and add it again`,
-    );
+  return { memberId: own.id, clusterId: remote.clusterId };
 }

@@ -20,6 +20,7 @@ import type { Wal } from '../wal/wal.ts';
 import { Applier } from './applier.ts';
 import { encodeAttributes, encodeCommand, type RequestId } from './envelope.ts';
 import { proposalOf, type Membership } from './membership.ts';
+import { peerReportOf } from './peer-report.ts';
 import { PendingReads } from './pending-reads.ts';
 import { ConfChangePendingError, PendingProposals } from './proposals.ts';
 import { checkReconfiguration } from './reconfiguration.ts';
@@ -79,6 +80,8 @@ export class Member<R> implements Consensus<R> {
   readonly #reads: PendingReads;
   readonly #applier: Applier<R>;
   readonly #stop = new AbortController();
+  /** Members whose votes or acknowledgements have arrived: each of them had a log. */
+  readonly #heardFrom = new Set<bigint>();
   #fail!: (error: Error) => void;
   #failure: Error | undefined;
   #cancelTick: Cancel | undefined;
@@ -131,6 +134,7 @@ export class Member<R> implements Consensus<R> {
       isRemoved: (id) => this.#options.membership.isRemoved(id),
       removed: () => this.#removed(),
       members: () => this.#options.membership.members,
+      report: () => peerReportOf(this.#options, this.#heardFrom),
     });
     this.#membershipChanged();
     this.#tickLater();
@@ -279,7 +283,11 @@ export class Member<R> implements Consensus<R> {
   }
 
   #step(message: Message): void {
-    if (this.#isStopped || this.#options.membership.isRemoved(message.from)) return;
+    const { membership } = this.#options;
+    const { type, from } = message;
+    if (this.#isStopped || membership.isRemoved(from)) return;
+    const isPromise = type === 'MsgAppResp' || type === 'MsgVoteResp' || type === 'MsgVote';
+    if (isPromise && membership.get(from) !== undefined) this.#heardFrom.add(from);
     try {
       this.#raft.step(message);
     } catch (error) {

@@ -3,7 +3,7 @@ import { systemClock, type Logger } from '@naru/component';
 import type { StateMachine } from '../consensus.ts';
 import type { Disk } from '../disk/disk.ts';
 import { nodeDisk } from '../disk/node-disk.ts';
-import type { FetchCluster } from '../peer/cluster-client.ts';
+import type { Discovery } from '../peer/discovery.ts';
 import type { Transport } from '../peer/transport.ts';
 import { emptyConfState, encodeConfChange } from '../raft/conf-change.ts';
 import type { Entry, HardState, SnapshotMetadata } from '../raft/message.ts';
@@ -12,9 +12,11 @@ import { SnapshotStore } from '../snapshot/snapshot-store.ts';
 import type { SnapshotMark, WalMetadata } from '../wal/record.ts';
 import { replayWal, type WalReplay } from '../wal/replay.ts';
 import { Wal } from '../wal/wal.ts';
-import { checkNotBootstrapped, joinCluster, remotePeerUrls } from './join-cluster.ts';
+import { LostLogError, type Applicant } from './admission.ts';
+import { awaitAdmission } from './await-admission.ts';
 import { Member, type MemberPorts } from './member.ts';
 import { encodeConfChangeContext, Membership, clusterIdOf, memberIdOf, type InitialMember } from './membership.ts';
+import { FOUNDING_TERM } from './peer-report.ts';
 
 export interface OpenMemberOptions<R> {
   /** Upstream's `--name`: one of `initialCluster`. */
@@ -22,10 +24,12 @@ export interface OpenMemberOptions<R> {
   readonly dataDir: string;
   /** The members of a cluster that is being made or joined, this one among them. Ignored when the data dir has a log. */
   readonly initialCluster: readonly InitialMember[];
-  /** `existing`: the member was added to a cluster, which it joins. Ignored when the data dir has a log. Default `new`. */
+  /** `existing`: the member never bootstraps, it only joins. Ignored when the data dir has a log. Default `new`. */
   readonly initialClusterState?: 'new' | 'existing';
-  /** Needed for who joins. Of a new cluster, refuses to begin anew as a member that has lost its data dir. */
-  readonly fetchCluster?: FetchCluster;
+  /** Needed when the data dir has no log and `initialCluster` has other members. */
+  readonly discovery?: Discovery;
+  /** Ends the wait for peers of a member without a log. */
+  readonly signal?: AbortSignal;
   /** Default `etcd-cluster`. */
   readonly initialClusterToken?: string;
   readonly advertiseClientUrls: readonly string[];
@@ -60,8 +64,9 @@ const INFLIGHT = { messagesMax: 256, bytesMax: 16 << 20 };
 const UNCOMMITTED_BYTES_MAX = 64 << 20;
 
 /**
- * Opens a member: from its data dir, or as a first member of a new cluster. It is started, and may not know a leader yet.
- * @throws WalCorruptError, or Error when the data dir is in use, belongs to another member, or has no usable snapshot
+ * Opens a member from its data dir. Without a log it first waits until its peers admit it (`admission.ts`). It is started, and
+ * may not know a leader yet.
+ * @throws WalCorruptError, LostLogError, or Error when the data dir is in use, belongs to another member, or has no usable snapshot
  */
 export async function openMember<R>(options: OpenMemberOptions<R>): Promise<Member<R>> {
   const disk = options.disk ?? nodeDisk;
@@ -152,37 +157,40 @@ async function openLog<R>(options: OpenMemberOptions<R>, disk: Disk, after: numb
     monotonic: () => clock.monotonic(),
   };
   const found = await Wal.open(walOptions, after);
-  if (found === undefined) {
-    if (options.initialClusterState === 'existing') {
-      const wal = await Wal.create(walOptions, await idsOfJoining(options));
-      return { wal, replay: { hardState: { term: 0, vote: 0n, commit: 0 }, entries: [], marks: [] } };
-    }
-    const { metadata } = newCluster(options);
-    const remote = await options.fetchCluster?.(remotePeerUrls(options.initialCluster, options.name));
-    if (remote !== undefined) checkNotBootstrapped(metadata, remote);
-    return await bootstrap(options, await Wal.create(walOptions, metadata));
+  if (found !== undefined) {
+    const { wal, replay } = found;
+    if (replay.tornBytes > 0) options.logger.warn({ bytes: replay.tornBytes }, 'torn tail of the log cut off');
+    // A crash came before the first write, or the log was truncated: either way it counts as no log.
+    const isEmpty = replay.lastIndex === 0 && replay.marks.length === 0 && replay.hardState.term === 0;
+    if (!isEmpty) return found;
+    await wal.close();
   }
-  const { wal, replay } = found;
-  if (replay.tornBytes > 0) options.logger.warn({ bytes: replay.tornBytes }, 'torn tail of the log cut off');
-  // A crash may have come between the folder and its first entries. Who joins gets these from the leader.
-  const isEmpty = replay.entries.length === 0 && replay.marks.length === 0 && replay.hardState.term === 0;
-  return isEmpty && isOfNewCluster(options, wal.metadata) ? await bootstrap(options, wal) : found;
-}
-
-async function idsOfJoining<R>(options: OpenMemberOptions<R>): Promise<WalMetadata> {
-  const { initialCluster, name, fetchCluster } = options;
-  const remote = await fetchCluster?.(remotePeerUrls(initialCluster, name));
-  if (remote === undefined)
-    throw new Error(
-      'cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs',
+  if (after > 0)
+    throw new LostLogError(
+      `data directory ${options.dataDir} has snapshots but no log: move it aside, remove the member and add it again`,
     );
-  return joinCluster(initialCluster, name, remote);
+  const { type, ids } = await awaitAdmission({
+    applicant: applicantOf(options),
+    name: options.name,
+    initialCluster: options.initialCluster,
+    discovery: options.discovery,
+    clock,
+    logger: options.logger,
+    signal: options.signal ?? new AbortController().signal,
+  });
+  const wal = await Wal.create(walOptions, ids);
+  // The term marks the log as begun, also for a member that gets its entries from the leader.
+  const entries = type === 'bootstrap' ? foundingEntries(options) : [];
+  const hardState: HardState = { term: FOUNDING_TERM, vote: 0n, commit: entries.length };
+  await wal.append({ entries, hardState });
+  return { wal, replay: { hardState, entries, marks: [] } };
 }
 
-function isOfNewCluster<R>(options: OpenMemberOptions<R>, { memberId, clusterId }: WalMetadata): boolean {
-  if (options.initialClusterState === 'existing') return false;
-  const { metadata } = newCluster(options);
-  return metadata.memberId === memberId && metadata.clusterId === clusterId;
+function applicantOf<R>(options: OpenMemberOptions<R>): Applicant {
+  const { initialClusterState, name, initialCluster } = options;
+  if (initialClusterState === 'existing') return { state: 'existing', name, initialCluster };
+  const { metadata, members } = newCluster(options);
+  return { state: 'new', ids: metadata, founderIds: members.map(({ id }) => id) };
 }
 
 function newCluster<R>(options: OpenMemberOptions<R>): {
@@ -202,17 +210,13 @@ function newCluster<R>(options: OpenMemberOptions<R>): {
  * The log of a new cluster begins, on each first member alike, with committed entries that add these members: so whoever
  * joins later learns of them in the same way.
  */
-async function bootstrap<R>(options: OpenMemberOptions<R>, wal: Wal): Promise<OpenLog> {
-  const { members } = newCluster(options);
-  const entries = members.map(({ id, peerUrls }, i): Entry => {
+function foundingEntries<R>(options: OpenMemberOptions<R>): Entry[] {
+  return newCluster(options).members.map(({ id, peerUrls }, i): Entry => {
     const member = { id, name: '', peerUrls, clientUrls: [], isLearner: false };
     const context = encodeConfChangeContext({ id: { instance: 0n, request: 0 }, member });
     const data = encodeConfChange({ transition: 'auto', changes: [{ type: 'add-voter', id }], context });
-    return { index: i + 1, term: 1, type: 'conf-change', data };
+    return { index: i + 1, term: FOUNDING_TERM, type: 'conf-change', data };
   });
-  const hardState: HardState = { term: 1, vote: 0n, commit: entries.length };
-  await wal.append({ entries, hardState });
-  return { wal, replay: { hardState, entries, marks: [] } };
 }
 
 /** Fills state machine and members from the newest snapshot that is in the log and not damaged. */

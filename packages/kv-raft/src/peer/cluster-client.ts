@@ -1,79 +1,38 @@
 import type { IncomingMessage } from 'node:http';
 import { http, https, type DynamicTls } from '@naru/component';
 import { EtcdError, grpcCodes } from '@naru/etcd';
-import type { MemberInfo } from '../consensus.ts';
-import { CLUSTER_HEADER, HASH_PATH, MEMBERS_PATH } from './peer-protocol.ts';
-
-/** A cluster as one of its members tells it. */
-export interface RemoteCluster {
-  readonly clusterId: bigint;
-  readonly members: readonly MemberInfo[];
-}
-
-/** Asks the members behind the URLs, one after the other, for their cluster; undefined when none answers. */
-export type FetchCluster = (peerUrls: readonly string[]) => Promise<RemoteCluster | undefined>;
+import type { PeerReport } from './discovery.ts';
+import { CLUSTER_HEADER, HASH_PATH, MEMBERS_PATH, REPORT_PATH } from './peer-protocol.ts';
+import { decodeId, decodeMembers, decodeReport } from './report-codec.ts';
 
 const FETCH_TIMEOUT_MS = 2000;
 /** To hash gigabytes takes seconds. */
 const HASH_TIMEOUT_MS = 60_000;
 const RESPONSE_BYTES_MAX = 1 << 20;
 
-/** A member as `GET /members` tells it: ids in hexadecimal. */
-interface MemberJson {
-  readonly id: string;
-  readonly name: string;
-  readonly peerURLs: readonly string[];
-  readonly clientURLs: readonly string[];
-  readonly isLearner: boolean;
-}
-
-export function encodeMembers(members: readonly MemberInfo[]): string {
-  const json = members.map(({ id, name, peerUrls, clientUrls, isLearner }): MemberJson => ({
-    id: id.toString(16),
-    name,
-    peerURLs: peerUrls,
-    clientURLs: clientUrls,
-    isLearner,
-  }));
-  return JSON.stringify(json);
-}
-
-/** @throws Error for what is no list of members */
-function decodeMembers(text: string): readonly MemberInfo[] {
-  const json = JSON.parse(text) as unknown;
-  if (!Array.isArray(json)) throw new TypeError('not a list of members');
-  return json.map((each: Partial<MemberJson>) => {
-    const { id, name, peerURLs, clientURLs, isLearner } = each;
-    if (typeof id !== 'string' || typeof name !== 'string' || !isTexts(peerURLs) || !isTexts(clientURLs))
-      throw new TypeError('not a list of members');
-    return { id: BigInt(`0x${id}`), name, peerUrls: peerURLs, clientUrls: clientURLs, isLearner: isLearner === true };
-  });
-}
-
-function isTexts(value: unknown): value is readonly string[] {
-  return Array.isArray(value) && value.every((each) => typeof each === 'string');
-}
-
-/** Asks members for their cluster by way of their peer port. */
-export function clusterClient(tls: DynamicTls): FetchCluster {
-  return async (peerUrls) => {
-    for (const url of peerUrls) {
-      try {
-        return await fetchFrom(url, tls);
-      } catch {
-        // The next one may be up.
-      }
-    }
-    return undefined;
+/** Asks a peer for its report. For a peer of an older release it is derived from its member list. @throws Error when there is none */
+export async function fetchReport(
+  peerUrl: string,
+  tls: DynamicTls,
+  { signal }: { readonly signal: AbortSignal },
+): Promise<PeerReport> {
+  const limits = { timeoutMs: FETCH_TIMEOUT_MS, signal };
+  const report = await get(new URL(REPORT_PATH, peerUrl), tls, limits);
+  if (report.status === 200) return decodeReport(report.body);
+  if (report.status !== 404) throw new Error(`peer answered ${report.status}`);
+  const { status, headers, body } = await get(new URL(MEMBERS_PATH, peerUrl), tls, limits);
+  if (status !== 200) throw new Error(`peer answered ${status}`);
+  const members = decodeMembers(body);
+  const participants = members.filter(({ name }) => name !== '').map(({ id }) => id);
+  return {
+    clusterId: decodeId(headers[CLUSTER_HEADER]),
+    memberId: members.find(({ peerUrls }) => peerUrls.includes(peerUrl))?.id ?? 0n,
+    phase: participants.length > 0 ? 'running' : 'unknown',
+    members,
+    participants,
+    isReconfiguring: false,
+    lastEntry: undefined,
   };
-}
-
-async function fetchFrom(peerUrl: string, tls: DynamicTls): Promise<RemoteCluster> {
-  const { status, headers, body } = await get(new URL(MEMBERS_PATH, peerUrl), tls, FETCH_TIMEOUT_MS);
-  const clusterId = headers[CLUSTER_HEADER];
-  if (status !== 200 || typeof clusterId !== 'string' || !/^[0-9a-f]{1,16}$/u.test(clusterId))
-    throw new Error(`peer answered ${status}`);
-  return { clusterId: BigInt(`0x${clusterId}`), members: decodeMembers(body) };
 }
 
 /** A member's answer to the question for its hash: of what it says is not true of other revisions, see KeySpaceHash. */
@@ -88,7 +47,7 @@ export async function fetchHash(peerUrls: readonly string[], revision: number, t
   const [peerUrl] = peerUrls;
   if (peerUrl === undefined) throw new Error('the member has no peer URL');
   const url = new URL(`${HASH_PATH}?revision=${revision}`, peerUrl);
-  const { status, body } = await get(url, tls, HASH_TIMEOUT_MS);
+  const { status, body } = await get(url, tls, { timeoutMs: HASH_TIMEOUT_MS });
   if (status === 400) throw EtcdError.fromWire(grpcCodes.OutOfRange, body);
   const answer = status === 200 ? (JSON.parse(body) as Partial<HashAnswer>) : {};
   const { hash, revision: at, compactRevision } = answer;
@@ -101,14 +60,14 @@ export async function fetchHash(peerUrls: readonly string[], revision: number, t
 function get(
   url: URL,
   tls: DynamicTls,
-  timeoutMs: number,
+  { timeoutMs, signal }: { readonly timeoutMs: number; readonly signal?: AbortSignal },
 ): Promise<{
   readonly status: number | undefined;
   readonly headers: IncomingMessage['headers'];
   readonly body: string;
 }> {
   return new Promise((resolve, reject) => {
-    const options = { agent: false, signal: AbortSignal.timeout(timeoutMs) } as const;
+    const options = { agent: false, ...(signal === undefined ? {} : { signal }) } as const;
     const onResponse = (response: IncomingMessage): void => {
       const parts: Buffer[] = [];
       let length = 0;
@@ -127,6 +86,8 @@ function get(
       url.protocol === 'https:'
         ? https.get(url, { ...options, ...tls.current }, onResponse)
         : http.get(url, options, onResponse);
+    const timer = setTimeout(() => request.destroy(new Error('the peer did not answer in time')), timeoutMs).unref();
+    request.on('close', () => clearTimeout(timer));
     request.on('error', reject);
   });
 }

@@ -7,6 +7,8 @@
  *                          response: 204 when the snapshot is on the receiver's disk
  *
  *   GET /members           response: the members as JSON, and the cluster's id as a header; for who joins
+ *   GET /members/report    response: a PeerReport as JSON, for a member without a log. Older releases answer 404. A founder
+ *                          that waits to bootstrap serves only this route, and answers 503 on the others
  *   GET /members/hashkv?revision=R    response: the hash of the keys at R as JSON; 400 with etcd's error otherwise
  *
  * The first two carry the headers below. 400: malformed; 409: the receiver is another member; 410: the sender was removed;
@@ -15,6 +17,7 @@
 export const STREAM_PATH = '/raft/stream';
 export const SNAPSHOT_PATH = '/raft/snapshot';
 export const MEMBERS_PATH = '/members';
+export const REPORT_PATH = '/members/report';
 export const HASH_PATH = '/members/hashkv';
 export const CLUSTER_HEADER = 'x-etcd-cluster-id';
 export const FROM_HEADER = 'x-server-from';

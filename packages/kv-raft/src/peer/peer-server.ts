@@ -1,10 +1,10 @@
-import type { IncomingMessage, RequestListener, Server, ServerResponse } from 'node:http';
-import type { AddressInfo, Socket } from 'node:net';
-import { http, https, renewServer, type DynamicTls, type Logger } from '@naru/component';
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Logger } from '@naru/component';
 import type { MsgSnap } from '../raft/message.ts';
 import type { WalMetadata } from '../wal/record.ts';
-import { encodeMembers, type HashAnswer } from './cluster-client.ts';
+import type { HashAnswer } from './cluster-client.ts';
 import { decodeMessage, FRAME_BYTES_MAX, FrameDecoder } from './message-codec.ts';
+import { PeerListener, type PeerListenerOptions } from './peer-listener.ts';
 import {
   CLUSTER_HEADER,
   FROM_HEADER,
@@ -12,19 +12,16 @@ import {
   KEEPALIVE_TIMEOUT_MS,
   MEMBERS_PATH,
   PEER_URLS_HEADER,
+  REPORT_PATH,
   SNAPSHOT_PATH,
   STREAM_PATH,
   TO_HEADER,
 } from './peer-protocol.ts';
+import { encodeMembers, encodeReport } from './report-codec.ts';
 import type { TransportHandlers } from './transport.ts';
 
-interface PeerServerOptions {
+interface PeerServerOptions extends PeerListenerOptions {
   readonly ids: WalMetadata;
-  /** Upstream's `--listen-peer-urls`. */
-  readonly listenUrls: readonly string[];
-  readonly tls: DynamicTls;
-  /** Accept only clients with a certificate of the CA. */
-  readonly clientCertAuth: boolean;
   readonly logger: Logger;
   readonly isRemoved: (id: bigint) => boolean;
   /** The hash of this member's keys at a revision. @throws EtcdError */
@@ -37,60 +34,25 @@ interface PeerServerOptions {
 export class PeerServer implements AsyncDisposable {
   readonly #options: PeerServerOptions;
   readonly #handlers: TransportHandlers;
-  readonly #servers: Server[] = [];
-  readonly #sockets = new Set<Socket>();
+  readonly #listener: PeerListener;
   /** One stream of each member: a new one means that the old one is dead. */
   readonly #streams = new Map<string, IncomingMessage>();
 
   constructor(options: PeerServerOptions, handlers: TransportHandlers) {
     this.#options = options;
     this.#handlers = handlers;
+    this.#listener = new PeerListener(options, (request, response) => this.#handle(request, response));
   }
 
   /** Binds and logs one `listening` line per URL. Returns the ports. */
   async start(): Promise<readonly number[]> {
-    const { listenUrls, logger } = this.#options;
-    const ports: number[] = [];
-    for (const listenUrl of listenUrls) {
-      const url = new URL(listenUrl);
-      const server = this.#createServer(url.protocol === 'https:');
-      this.#servers.push(server);
-      const host = url.hostname.replace(/^\[|\]$/gu, '');
-      await new Promise<void>((done, fail) => {
-        server.once('error', fail);
-        server.listen({ host, port: Number(url.port === '' ? 2380 : url.port) }, () => done());
-      });
-      const { port } = server.address() as AddressInfo;
-      ports.push(port);
-      logger.info({ host, port, purpose: 'peer' }, 'listening');
-    }
-    return ports;
-  }
-
-  #createServer(secure: boolean): Server {
-    // A stream is one request that never ends: only its silence is a reason to give it up.
-    const limits = { requestTimeout: 0, noDelay: true };
-    const listener = (request: IncomingMessage, response: ServerResponse): void => this.#handle(request, response);
-    const server = secure ? this.#createSecure(limits, listener) : http.createServer(limits, listener);
-    server.on(secure ? 'secureConnection' : 'connection', (socket: Socket) => {
-      this.#sockets.add(socket);
-      socket.on('close', () => this.#sockets.delete(socket));
-    });
-    return server;
-  }
-
-  #createSecure(limits: object, listener: RequestListener): Server {
-    const { tls, clientCertAuth } = this.#options;
-    const asks = { requestCert: clientCertAuth, rejectUnauthorized: clientCertAuth };
-    const server = https.createServer({ ...limits, ...tls.current, ...asks }, listener);
-    renewServer(server, [tls], () => tls.current);
-    return server;
+    const addresses = await this.#listener.start();
+    for (const address of addresses) this.#options.logger.info({ ...address, purpose: 'peer' }, 'listening');
+    return addresses.map(({ port }) => port);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    const closed = this.#servers.map((server) => new Promise<void>((done) => server.close(() => done())));
-    for (const socket of this.#sockets) socket.destroy();
-    await Promise.all(closed);
+    await this.#listener[Symbol.asyncDispose]();
   }
 
   /** Cuts off members that were removed: when they try again they are told so. */
@@ -115,6 +77,10 @@ export class PeerServer implements AsyncDisposable {
     const headers = { 'content-type': 'application/json', [CLUSTER_HEADER]: idText(ids.clusterId) };
     if (path === MEMBERS_PATH) {
       response.writeHead(200, headers).end(encodeMembers(this.#handlers.members()));
+      return true;
+    }
+    if (path === REPORT_PATH) {
+      response.writeHead(200, headers).end(encodeReport(this.#handlers.report()));
       return true;
     }
     const [, revision] = /^\/members\/hashkv\?revision=(\d{1,15})$/u.exec(path) ?? [];

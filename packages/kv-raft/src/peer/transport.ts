@@ -1,4 +1,5 @@
 import type { MemberInfo } from '../consensus.ts';
+import type { PeerReport } from './discovery.ts';
 import type { Message, MsgSnap } from '../raft/message.ts';
 
 /** Where a member listens for the others. */
@@ -22,6 +23,8 @@ export interface TransportHandlers {
   removed(): void;
   /** What this member knows of the cluster, for those who join. */
   members(): readonly MemberInfo[];
+  /** What this member tells a member that starts without a log. */
+  report(): PeerReport;
 }
 
 /**

@@ -155,6 +155,12 @@ export class RaftLog {
     return this.#entries.slice(start, end);
   }
 
+  /** The configuration changes with which the log begins: they add the founders. */
+  foundingEntries(): readonly Entry[] {
+    const end = this.#entries.findIndex(({ type }) => type !== 'conf-change');
+    return this.#compactedIndex > 0 ? [] : this.#entries.slice(0, end === -1 ? undefined : end);
+  }
+
   /** Whether an entry in [from, to] changes the configuration. */
   hasConfChange(from: number, to: number): boolean {
     for (let index = Math.max(from, this.firstIndex); index <= to; index++)

@@ -7,7 +7,7 @@ interface JointVoters {
   readonly votersOutgoing: ReadonlySet<bigint>;
 }
 
-function majority(size: number): number {
+export function majority(size: number): number {
   return Math.floor(size / 2) + 1;
 }
 

@@ -156,6 +156,18 @@ export class Raft {
     return this.#state.log.applied;
   }
 
+  /** The entries after the applied index, committed or not; undefined while a snapshot is being restored. */
+  get unappliedEntries(): readonly Entry[] | undefined {
+    const { log } = this.#state;
+    return log.applied < log.compactedIndex ? undefined : log.slice(log.applied + 1, Number.POSITIVE_INFINITY);
+  }
+
+  /** The last entry on this member's disk; term 0 while a snapshot replaces it. */
+  get lastStableEntry(): { readonly term: number; readonly index: number } {
+    const { log } = this.#state;
+    return { term: log.term(log.stableIndex) ?? 0, index: log.stableIndex };
+  }
+
   get term(): number {
     return this.#state.term;
   }

@@ -50,7 +50,10 @@ function sendAppend(state: RaftState, to: bigint, progress: Progress): boolean {
   const index = progress.next - 1;
   const logTerm = state.log.term(index);
   if (logTerm === undefined) return sendSnapshot(state, to, progress);
-  const entries = state.log.slice(progress.next, state.options.messageBytesMax);
+  // In one message: with only the first of them, the founder that it adds would take itself for the only voter.
+  const founding = index === 0 ? state.log.foundingEntries() : [];
+  const batch = state.log.slice(progress.next, state.options.messageBytesMax);
+  const entries = batch.length < founding.length ? founding : batch;
   progress.sent(entries);
   send(state, to, progress, { index, logTerm, entries });
   return progress.state === 'replicate';

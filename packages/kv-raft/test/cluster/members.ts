@@ -53,6 +53,10 @@ export interface MemberProcess {
   output: string;
 }
 
+interface MemberList {
+  readonly members: readonly { readonly ID: string; readonly peerURLs: readonly string[] }[];
+}
+
 export interface MembersOptions {
   readonly flags?: readonly string[];
   /** How many members begin; default 3. */
@@ -120,6 +124,27 @@ export class Members implements AsyncDisposable {
   /** Starts a member that was added, which must know of all `members`. */
   joinMember(member: MemberProcess, members: readonly MemberProcess[]): void {
     this.startMember(member, ['--initial-cluster-state=existing', `--initial-cluster=${clusterOf(members)}`]);
+  }
+
+  /** Removes a member and adds it again at its peer URL, through a running one. Resolves with the new ID. */
+  async addAgain(member: MemberProcess, options: { readonly isLearner: boolean }): Promise<string> {
+    const idIn = ({ members }: MemberList): string | undefined =>
+      members.find(({ peerURLs }) => peerURLs.includes(member.peerUrl))?.ID;
+    const ID = idIn(await this.changeMembers('list', {}, member));
+    await this.changeMembers('remove', { ID }, member);
+    return idIn(await this.changeMembers('add', { peerURLs: [member.peerUrl], ...options }, member)) ?? '';
+  }
+
+  /** Calls the Cluster service of a running member other than `subject`, until the call is accepted. */
+  async changeMembers(method: string, body: object, subject: MemberProcess): Promise<MemberList> {
+    const other = this.members.find((each) => each !== subject && each.child !== undefined);
+    const call = async (): Promise<MemberList> => {
+      const url = `${other?.clientUrl}/v3/cluster/member/${method}`;
+      const response = await fetch(url, { method: 'POST', body: JSON.stringify(body) });
+      if (!response.ok) throw new Error(await response.text());
+      return (await response.json()) as MemberList;
+    };
+    return await eventually(call, { deadlineMs: 60_000 });
   }
 
   startMember(member: MemberProcess, flags: readonly string[] = []): void {

@@ -6,7 +6,7 @@ import { DynamicTls, silentLogger } from '@naru/component';
 import { eventually } from '@naru/testkit';
 import type { Member } from '../../src/driver/member.ts';
 import { openMember } from '../../src/driver/open-member.ts';
-import { clusterClient } from '../../src/peer/cluster-client.ts';
+import { HttpDiscovery } from '../../src/peer/http-discovery.ts';
 import { HttpTransport } from '../../src/peer/http-transport.ts';
 import type { Message } from '../../src/raft/message.ts';
 import { ListMachine } from './list-machine.ts';
@@ -93,7 +93,7 @@ export class LocalCluster implements AsyncDisposable {
       dataDir: join(this.directory, name),
       initialCluster: (joining ?? this.firstNames).map((each) => ({ name: each, peerUrls: [this.urlOf(each)] })),
       initialClusterState: joining === undefined ? 'new' : 'existing',
-      fetchCluster: clusterClient(new DynamicTls({})),
+      discovery: new HttpDiscovery({ listenUrls: [url], tls: new DynamicTls({}), clientCertAuth: false }),
       advertiseClientUrls: [`http://client.${name}`],
       heartbeatIntervalMs: 50,
       electionTimeoutMs: 1000,

@@ -1,8 +1,9 @@
 // A member over a ListMachine as a process of its own, driven by lines of JSON on stdin: {put} and {list}.
 import { createInterface } from 'node:readline';
-import { silentLogger } from '@naru/component';
+import { DynamicTls, silentLogger } from '@naru/component';
 import { ConsensusError } from '../../src/consensus.ts';
 import { openMember } from '../../src/driver/open-member.ts';
+import { HttpDiscovery } from '../../src/peer/http-discovery.ts';
 import { HttpTransport } from '../../src/peer/http-transport.ts';
 import { ListMachine } from './list-machine.ts';
 
@@ -18,6 +19,7 @@ const member = await openMember({
   name,
   dataDir,
   initialCluster: urls.map((url, i) => ({ name: `m${i + 1}`, peerUrls: [url] })),
+  discovery: new HttpDiscovery({ listenUrls: [urls[at] ?? ''], tls: new DynamicTls({}), clientCertAuth: false }),
   advertiseClientUrls: [],
   heartbeatIntervalMs: 20,
   electionTimeoutMs: 200,

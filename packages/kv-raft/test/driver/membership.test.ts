@@ -3,7 +3,7 @@ import t from 'tap';
 import { ConsensusError, MemberRemovedError, type MemberInfo, type MembershipChange } from '../../src/consensus.ts';
 import { joinCluster } from '../../src/driver/join-cluster.ts';
 import { checkReconfiguration, HEALTH_INTERVAL_MS } from '../../src/driver/reconfiguration.ts';
-import type { RemoteCluster } from '../../src/peer/cluster-client.ts';
+import type { RemoteCluster } from '../../src/peer/discovery.ts';
 import type { Message } from '../../src/raft/message.ts';
 import { LocalCluster } from './local-cluster.ts';
 
@@ -272,7 +272,6 @@ await t.test('who joins must be told of, and must tell all members', (t) => {
     { name: 'b', peerUrls: ['http://b1', 'http://b2'] },
   ];
   t.strictSame(joinCluster(initial, 'b', remote), { memberId: 2n, clusterId: 9n });
-  t.throws(() => joinCluster(initial, 'a', remote), { message: /has already been bootstrapped/u });
   t.throws(() => joinCluster(initial.slice(1), 'b', remote), { message: /member count is unequal/u });
   t.end();
 });

@@ -4,6 +4,7 @@ import type { AddressInfo } from 'node:net';
 import t from 'tap';
 import { silentLogger } from '@naru/component';
 import { eventually, VirtualClock } from '@naru/testkit';
+import { emptyReport } from '../../src/peer/discovery.ts';
 import { HttpTransport } from '../../src/peer/http-transport.ts';
 import { emptyConfState } from '../../src/raft/conf-change.ts';
 
@@ -15,6 +16,7 @@ const handlers = {
   isRemoved: () => false,
   removed: () => undefined,
   members: () => [],
+  report: () => emptyReport({ memberId: 1n, clusterId: 9n }),
 };
 
 await t.test('a snapshot whose receiver does not answer is given up, so that another can be sent', async (t) => {

@@ -182,6 +182,8 @@ export class Faults {
     // Where members come and go, two lost disks may be two of three votes.
     const most = enabled.has('membership') ? 1 : (hosts().length - 1) / 2;
     if (host.isRotten || host.running === undefined || rotten + 1 > most) return;
+    // Members that have no log yet cannot make up for the loss: they need the others to join.
+    if (hosts().some(({ hasServed }) => !hasServed)) return;
     if (host.running.member.status().members.filter(({ isLearner }) => !isLearner).length < 3) return;
     const place = random.pick(recordsOf(host, random));
     if (place === undefined) return;

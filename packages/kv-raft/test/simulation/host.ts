@@ -2,8 +2,7 @@ import { silentLogger } from '@naru/component';
 import { SimulatedDisk, type SeededRandom, type VirtualClock } from '@naru/testkit';
 import type { CommandEntry, StateMachine } from '../../src/consensus.ts';
 import type { Member } from '../../src/driver/member.ts';
-import { openMember, type OpenMemberOptions } from '../../src/driver/open-member.ts';
-import type { RemoteCluster } from '../../src/peer/cluster-client.ts';
+import { openMember } from '../../src/driver/open-member.ts';
 import type { Message } from '../../src/raft/message.ts';
 import { newArchive } from '../mvcc/memory-scratch.ts';
 import { Replica, Services } from '../../src/server/services.ts';
@@ -11,8 +10,8 @@ import type { CommandResult, KvStateMachine } from '../../src/state-machine/stat
 import { inspect, isDeepStrictEqual } from 'node:util';
 import { resultInModelWords } from './model-words.ts';
 import type { Oracle } from './oracle.ts';
-import { hostNameOf } from './reconfigurations.ts';
 import { MachineClock, ProcessClock } from './process-clock.ts';
+import { SimulatedDiscovery } from './simulated-discovery.ts';
 import { SimulatedTransport, type MemberNetwork } from './simulated-transport.ts';
 
 const ELECTION_TIMEOUT_MS = 1000;
@@ -68,10 +67,8 @@ class WatchedMachine implements StateMachine<CommandResult> {
 
 export interface HostOptions {
   readonly name: string;
-  /** Of the cluster that is being made; undefined: the member was added to one that is there. */
-  readonly firstNames: readonly string[] | undefined;
-  /** The cluster as a member that runs tells it. */
-  readonly fetchCluster: () => RemoteCluster | undefined;
+  /** The member's `--initial-cluster` and `--initial-cluster-state`, asked for at each start. */
+  readonly initialCluster: () => { readonly names: readonly string[]; readonly state: 'new' | 'existing' };
   readonly clock: VirtualClock;
   readonly random: SeededRandom;
   readonly network: MemberNetwork;
@@ -133,10 +130,13 @@ export class Host {
     this.#clock = clock;
     const replica = new Replica(clock, { newArchive: () => newArchive() });
     const machine = new WatchedMachine(name, replica.machine, oracle);
+    const { names, state } = this.#options.initialCluster();
     const opened = openMember<CommandResult>({
       name,
       dataDir: `/${name}`,
-      ...this.#initialCluster(),
+      initialCluster: names.map((each) => ({ name: each, peerUrls: [`http://${each}`] })),
+      initialClusterState: state,
+      discovery: new SimulatedDiscovery({ name, life, network: this.#options.network, clock }),
       advertiseClientUrls: [`http://client.${name}`],
       electionTimeoutMs: ELECTION_TIMEOUT_MS,
       snapshotCount,
@@ -171,15 +171,6 @@ export class Host {
       },
       (error: unknown) => this.#ended(life, error),
     );
-  }
-
-  #initialCluster(): Pick<OpenMemberOptions<CommandResult>, 'initialCluster' | 'initialClusterState' | 'fetchCluster'> {
-    const { firstNames, fetchCluster } = this.#options;
-    if (firstNames !== undefined)
-      return { initialCluster: firstNames.map((each) => ({ name: each, peerUrls: [`http://${each}`] })) };
-    const remote = fetchCluster();
-    const members = (remote?.members ?? []).map(({ peerUrls }) => ({ name: hostNameOf({ peerUrls }), peerUrls }));
-    return { initialCluster: members, initialClusterState: 'existing', fetchCluster: async () => remote };
   }
 
   #serve(replica: Replica, member: Member<CommandResult>): Services {

@@ -1,6 +1,7 @@
 import type { Clock } from '@naru/component';
 import type { SimulatedNetwork } from '@naru/testkit';
 import { ByteWriter } from '../../src/codec/bytes.ts';
+import type { PeerReport } from '../../src/peer/discovery.ts';
 import { FrameDecoder, writeFrame } from '../../src/peer/message-codec.ts';
 import type { Peer, Transport, TransportHandlers } from '../../src/peer/transport.ts';
 import type { Message, MsgSnap } from '../../src/raft/message.ts';
@@ -10,7 +11,10 @@ type Payload =
   | { readonly type: 'snapshot'; readonly id: number; readonly message: MsgSnap; readonly bytes: Buffer }
   | { readonly type: 'answer'; readonly id: number; readonly ok: boolean }
   /** As a peer's status 410: the receiver is no member any more. */
-  | { readonly type: 'removed' };
+  | { readonly type: 'removed' }
+  /** Between a member without a log and its peers: see SimulatedDiscovery. */
+  | { readonly type: 'question'; readonly id: number }
+  | { readonly type: 'report'; readonly id: number; readonly report: PeerReport };
 
 export type MemberNetwork = SimulatedNetwork<Payload>;
 
@@ -124,6 +128,12 @@ export class SimulatedTransport implements Transport {
         return;
       case 'removed':
         this.#handlers?.removed();
+        return;
+      case 'question':
+        if (this.#handlers !== undefined)
+          this.#network.send(this.#name, from, { type: 'report', id: payload.id, report: this.#handlers.report() });
+        return;
+      case 'report':
         return;
       default:
         payload satisfies never;

@@ -1,5 +1,4 @@
 import { SeededRandom, SimulatedNetwork, VirtualClock } from '@naru/testkit';
-import type { RemoteCluster } from '../../src/peer/cluster-client.ts';
 import { Clients, REQUEST_TIMEOUT_MS } from './clients.ts';
 import { Faults, faultNames, QUICK_SYNC_MS, type FaultName } from './faults.ts';
 import { Host } from './host.ts';
@@ -117,8 +116,10 @@ export class Simulation {
     return (name, firstNames) =>
       new Host({
         name,
-        firstNames,
-        fetchCluster: () => this.#cluster(name),
+        initialCluster: () =>
+          firstNames === undefined
+            ? { names: this.#namesWith(name), state: 'existing' }
+            : { names: firstNames, state: 'new' },
         clock: this.#clock,
         random: random.fork(),
         network,
@@ -136,13 +137,10 @@ export class Simulation {
       });
   }
 
-  /** What a member that knows of `name` tells of the cluster. */
-  #cluster(name: string): RemoteCluster | undefined {
-    for (const { running } of this.#hosts) {
-      const status = running?.member.status();
-      if (status?.members.some((member) => hostNameOf(member) === name) === true) return status;
-    }
-    return undefined;
+  /** The members, according to one that knows of `name`. */
+  #namesWith(name: string): readonly string[] {
+    const lists = this.#hosts.map(({ running }) => running?.member.status().members.map(hostNameOf) ?? []);
+    return lists.find((names) => names.includes(name)) ?? [name];
   }
 
   #join(name: string): void {

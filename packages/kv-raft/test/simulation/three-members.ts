@@ -22,15 +22,15 @@ export class ThreeMembers implements Disposable {
     const network: MemberNetwork = new SimulatedNetwork({ clock, random: random.fork() });
     network.faults.delayMs = [0, 2];
     const oracle = new Oracle({ now: () => clock.monotonic(), clockRateMax: 1 });
-    const firstNames = ['m1', 'm2', 'm3'];
-    const shared = { firstNames, clock, network, oracle, snapshotCount: 1000, batchBytesMax: 1 << 20, clockRate: 1 };
-    this.hosts = firstNames.map(
+    const names = ['m1', 'm2', 'm3'];
+    const shared = { clock, network, oracle, snapshotCount: 1000, batchBytesMax: 1 << 20, clockRate: 1 };
+    this.hosts = names.map(
       (name) =>
         new Host({
           ...shared,
           name,
           random: random.fork(),
-          fetchCluster: () => undefined,
+          initialCluster: () => ({ names, state: 'new' }),
           syncMs: [Math.floor(syncMs * 0.8), Math.ceil(syncMs * 1.2)],
           quotaBackendBytes: 1 << 30,
           onSend: () => undefined,

@@ -1,0 +1,143 @@
+/*
+ * Decides what a member without a log may do. It may have lost its log, and with it its vote and the entries that it
+ * acknowledged; if it then voted under the same ID, it could elect a leader that lacks committed entries.
+ */
+import type { MemberInfo } from '../consensus.ts';
+import type { LogPosition, PeerReport, RemoteCluster } from '../peer/discovery.ts';
+import { idText } from '../peer/peer-protocol.ts';
+import { majority } from '../raft/quorum.ts';
+import type { WalMetadata } from '../wal/record.ts';
+import { joinCluster } from './join-cluster.ts';
+import type { InitialMember } from './membership.ts';
+
+/** How long founders that are a majority wait for the others: one that is only slow to start may know of earlier history. */
+export const ABSENT_FOUNDER_WAIT_MS = 2000;
+
+export type Applicant =
+  /** `--initial-cluster-state=new`: the IDs follow from the flags. */
+  | { readonly state: 'new'; readonly ids: WalMetadata; readonly founderIds: readonly bigint[] }
+  /** `--initial-cluster-state=existing`: the cluster assigned the ID. */
+  | { readonly state: 'existing'; readonly name: string; readonly initialCluster: readonly InitialMember[] };
+
+/** `bootstrap`: write the founding entries. `join`: start with an empty log, which the leader fills. */
+export interface Admitted {
+  readonly type: 'bootstrap' | 'join';
+  readonly ids: WalMetadata;
+}
+
+export type Verdict = Admitted | { readonly type: 'wait'; readonly reason: string };
+
+/** The member had a log and has lost it. */
+export class LostLogError extends Error {
+  override readonly name = 'LostLogError';
+}
+
+/** One start's decision, made from successive rounds of peer reports. */
+export class Admission {
+  readonly #applicant: Applicant;
+  #majoritySinceMs: number | undefined;
+  /** The most up-to-date log among the first witnesses. It holds every entry that was committed before this start. */
+  #target: LogPosition | undefined;
+
+  constructor(applicant: Applicant) {
+    this.#applicant = applicant;
+  }
+
+  /** @throws LostLogError, or Error when the flags do not fit the cluster */
+  decide(answers: readonly PeerReport[], nowMs: number): Verdict {
+    const applicant = this.#applicant;
+    // Two URLs may lead to one member.
+    const reports = [...new Map(answers.map((each) => [each.memberId, each])).values()];
+    if (applicant.state === 'existing')
+      return this.#join(reports, (cluster) => joinCluster(applicant.initialCluster, applicant.name, cluster));
+
+    const { ids, founderIds } = applicant;
+    const ofCluster = reports.filter(({ clusterId }) => clusterId === ids.clusterId);
+    refuseParticipant(ids, ofCluster);
+    const verdict = ofCluster.some(({ phase }) => phase === 'running')
+      ? undefined
+      : this.#found(ids, founderIds, ofCluster, nowMs);
+    if (verdict?.type === 'bootstrap') return verdict;
+    // Peers of older releases never confirm a new cluster, so a founder joins them.
+    if (verdict === undefined || ofCluster.some(({ phase }) => phase === 'unknown'))
+      return this.#join(ofCluster, (cluster) => founderIn(cluster, ids));
+    if (ofCluster.length === reports.length) return verdict;
+    return { type: 'wait', reason: 'a peer belongs to another cluster: check --initial-cluster and its token' };
+  }
+
+  #found(ids: WalMetadata, founderIds: readonly bigint[], reports: readonly PeerReport[], nowMs: number): Verdict {
+    const peers = reports.filter(({ memberId }) => memberId !== ids.memberId && founderIds.includes(memberId));
+    const confirmed = 1 + peers.filter(({ phase }) => phase === 'new').length;
+    const needed = majority(founderIds.length);
+    if (confirmed < needed)
+      return { type: 'wait', reason: `${needed} members must confirm that the cluster is new, ${confirmed} did` };
+    this.#majoritySinceMs ??= nowMs;
+    if (1 + peers.length < founderIds.length && nowMs - this.#majoritySinceMs < ABSENT_FOUNDER_WAIT_MS)
+      return {
+        type: 'wait',
+        reason: 'a majority confirms that the cluster is new; the other members may still answer',
+      };
+    return { type: 'bootstrap', ids };
+  }
+
+  #join(reports: readonly PeerReport[], idsIn: (cluster: RemoteCluster) => WalMetadata): Verdict {
+    const witnesses = witnessesOf(reports);
+    const [cluster] = witnesses;
+    if (cluster === undefined)
+      return { type: 'wait', reason: 'at least half of the voting members must answer and agree on the member list' };
+    const ids = idsIn(cluster);
+    refuseParticipant(ids, reports);
+    const voters = votersOf(cluster);
+    // A learner's acknowledgements never counted. With an even number of voters any two quorums share a second member.
+    if (voters.length % 2 === 0 || !voters.some(({ id }) => id === ids.memberId)) return { type: 'join', ids };
+    // The member may have acknowledged entries just before it lost its log, and no peer may remember that. Its vote is
+    // harmless once a majority without it has those entries.
+    const target = (this.#target ??= witnesses
+      .map(({ lastEntry }) => lastEntry ?? { term: 0, index: 0 })
+      .reduce((a, b) => (isAtLeast(a, b) ? a : b)));
+    const caughtUp = witnesses.filter(({ lastEntry }) => lastEntry === undefined || isAtLeast(lastEntry, target));
+    if (caughtUp.length >= majority(voters.length)) return { type: 'join', ids };
+    return { type: 'wait', reason: `a majority of the members must catch up to index ${target.index}` };
+  }
+}
+
+/**
+ * Voters that agree on the member list and overlap every quorum of it; empty when there are too few. Their list is the
+ * current one, and whatever was committed is in the log of at least one of them.
+ */
+function witnessesOf(reports: readonly PeerReport[]): readonly PeerReport[] {
+  const settled = reports.filter(
+    (report) => !report.isReconfiguring && votersOf(report).some(({ id }) => id === report.memberId),
+  );
+  const groups = [...Map.groupBy(settled, configurationKey).values()].filter((group) =>
+    group.every((report) => group.length >= votersOf(report).length / 2),
+  );
+  // Peers of older releases do not report pending changes, so two groups of them can disagree for a moment.
+  return groups.length === 1 ? groups.flat() : [];
+}
+
+function configurationKey({ clusterId, members }: RemoteCluster): string {
+  return `${clusterId} ${members.map(({ id, isLearner, peerUrls }) => `${id}/${isLearner}/${peerUrls.join()}`).join(' ')}`;
+}
+
+function votersOf({ members }: RemoteCluster): readonly MemberInfo[] {
+  return members.filter(({ isLearner }) => !isLearner);
+}
+
+function isAtLeast(a: LogPosition, b: LogPosition): boolean {
+  return a.term > b.term || (a.term === b.term && a.index >= b.index);
+}
+
+function founderIn(cluster: RemoteCluster, ids: WalMetadata): WalMetadata {
+  if (cluster.members.some(({ id }) => id === ids.memberId)) return ids;
+  throw new Error(
+    `member ${idText(ids.memberId)} was removed from the cluster: add it again, and start it with --initial-cluster-state=existing`,
+  );
+}
+
+function refuseParticipant({ clusterId, memberId }: WalMetadata, reports: readonly PeerReport[]): void {
+  if (reports.some((report) => report.clusterId === clusterId && report.participants.includes(memberId)))
+    throw new LostLogError(
+      `member ${idText(memberId)} has already been bootstrapped, but its data directory has no log: remove the member and add it again`,
+    );
+}

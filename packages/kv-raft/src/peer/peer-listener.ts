@@ -1,0 +1,67 @@
+import type { RequestListener, Server } from 'node:http';
+import type { AddressInfo, Socket } from 'node:net';
+import { http, https, renewServer, type DynamicTls } from '@naru/component';
+
+export interface PeerListenerOptions {
+  /** Upstream's `--listen-peer-urls`. */
+  readonly listenUrls: readonly string[];
+  readonly tls: DynamicTls;
+  /** Accept only clients with a certificate of the CA. */
+  readonly clientCertAuth: boolean;
+}
+
+/** The peer port's HTTP and HTTPS servers. */
+export class PeerListener implements AsyncDisposable {
+  readonly #options: PeerListenerOptions;
+  readonly #listener: RequestListener;
+  readonly #servers: Server[] = [];
+  readonly #sockets = new Set<Socket>();
+
+  constructor(options: PeerListenerOptions, listener: RequestListener) {
+    this.#options = options;
+    this.#listener = listener;
+  }
+
+  /** Binds each URL. Returns the bound addresses. */
+  async start(): Promise<readonly { readonly host: string; readonly port: number }[]> {
+    const addresses = [];
+    for (const listenUrl of this.#options.listenUrls) {
+      const url = new URL(listenUrl);
+      const server = this.#createServer(url);
+      this.#servers.push(server);
+      const host = url.hostname.replace(/^\[|\]$/gu, '');
+      await new Promise<void>((done, fail) => {
+        server.once('error', fail);
+        server.listen({ host, port: Number(url.port === '' ? 2380 : url.port) }, () => done());
+      });
+      addresses.push({ host, port: (server.address() as AddressInfo).port });
+    }
+    return addresses;
+  }
+
+  #createServer(url: URL): Server {
+    // A stream is one request that never ends: only its silence is a reason to give it up.
+    const limits = { requestTimeout: 0, noDelay: true };
+    const server = url.protocol === 'https:' ? this.#createSecure(limits) : http.createServer(limits, this.#listener);
+    // The TCP socket, so that a connection in the middle of its handshake cannot hold up the close.
+    server.on('connection', (socket: Socket) => {
+      this.#sockets.add(socket);
+      socket.on('close', () => this.#sockets.delete(socket));
+    });
+    return server;
+  }
+
+  #createSecure(limits: object): Server {
+    const { tls, clientCertAuth } = this.#options;
+    const asks = { requestCert: clientCertAuth, rejectUnauthorized: clientCertAuth };
+    const server = https.createServer({ ...limits, ...tls.current, ...asks }, this.#listener);
+    renewServer(server, [tls], () => tls.current);
+    return server;
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    const closed = this.#servers.map((server) => new Promise<void>((done) => server.close(() => done())));
+    for (const socket of this.#sockets) socket.destroy();
+    await Promise.all(closed);
+  }
+}

@@ -1,0 +1,133 @@
+// Member processes that start without their log.
+import { cp, readdir, rm, truncate } from 'node:fs/promises';
+import { join } from 'node:path';
+import { EtcdClient } from '@naru/etcd-client';
+import { eventually } from '@naru/testkit';
+import t from 'tap';
+import { readWhole } from '../../src/disk/disk.ts';
+import { nodeDisk } from '../../src/disk/node-disk.ts';
+import { recordAt } from '../../src/wal/record.ts';
+import { Members, type MemberProcess } from './members.ts';
+
+t.setTimeout(300_000);
+
+const DEADLINE = { deadlineMs: 60_000 };
+const options = {
+  ports: { from: 22_240, to: 22_259 },
+  flags: ['--election-timeout=500', '--heartbeat-interval=50'],
+};
+const key = Buffer.from('precious');
+
+async function put(member: MemberProcess, value: string): Promise<void> {
+  await using client = new EtcdClient({ endpoints: [member.clientUrl] });
+  await eventually(async () => await client.put({ key, value: Buffer.from(value) }), DEADLINE);
+}
+
+async function get(member: MemberProcess): Promise<string | undefined> {
+  await using client = new EtcdClient({ endpoints: [member.clientUrl] });
+  const { kvs } = await eventually(async () => await client.range({ key }), DEADLINE);
+  return kvs[0]?.value.toString();
+}
+
+async function says(member: MemberProcess, pattern: RegExp): Promise<void> {
+  await eventually(() => pattern.test(member.output), DEADLINE);
+}
+
+async function exitCode(member: MemberProcess): Promise<number | null | undefined> {
+  await eventually(() => member.child?.exitCode !== null && member.child?.stdout?.readableEnded === true, DEADLINE);
+  return member.child?.exitCode;
+}
+
+async function killAll(cluster: Members): Promise<void> {
+  await Promise.all(cluster.members.map(async (each) => await cluster.stopMember(each, 'SIGKILL')));
+  for (const member of cluster.members) member.output = '';
+}
+
+await t.test('a write that one member missed survives the loss of another member’s directory', async (t) => {
+  await using cluster = await Members.startWith(options);
+  const directory = ({ name }: MemberProcess, suffix = ''): string => join(cluster.dataDir, name + suffix);
+  const copyAll = async (from: string, to: string): Promise<void> => {
+    for (const member of cluster.members) {
+      await rm(directory(member, to), { recursive: true, force: true });
+      await cp(directory(member, from), directory(member, to), { recursive: true });
+    }
+  };
+  for (const lagging of cluster.members) {
+    const others = cluster.members.filter((each) => each !== lagging);
+    for (const member of cluster.members) await put(member, 'before');
+    await cluster.stopMember(lagging, 'SIGKILL');
+    for (const member of others) await put(member, `missed by ${lagging.name}`);
+    await killAll(cluster);
+    await copyAll('', '.saved');
+    for (const wiped of others)
+      for (const state of ['new', 'existing'])
+        await t.test(`${lagging.name} lags, ${wiped.name} is wiped, --initial-cluster-state=${state}`, async (t) => {
+          const flags = [`--initial-cluster-state=${state}`];
+          await rm(directory(wiped), { recursive: true });
+          // The worst order: no peer answers at first, and then only the one that lacks the write.
+          cluster.startMember(wiped, flags);
+          await says(wiped, /waiting for peers|"purpose":"client"/u);
+          cluster.startMember(lagging, flags);
+          await says(lagging, /"purpose":"client"/u);
+          for (const intact of others) if (intact !== wiped) cluster.startMember(intact, flags);
+          t.equal(await get(lagging), `missed by ${lagging.name}`);
+          t.equal(await exitCode(wiped), 1);
+          t.match(wiped.output, /has already been bootstrapped.*remove the member and add it again/u);
+          t.same(await readdir(join(directory(wiped), 'member', 'wal')), []);
+          await killAll(cluster);
+          await copyAll('.saved', '');
+        });
+    await cluster.startAll();
+  }
+});
+
+await t.test('founders may start at any time', async (t) => {
+  await using cluster = await Members.prepare({ ...options, flags: [...options.flags, '--snapshot-count=5'] });
+  const [a, b, c] = cluster.members as [MemberProcess, MemberProcess, MemberProcess];
+  const memberDirectory = join(cluster.dataDir, 'c', 'member');
+
+  await t.test('one alone waits, says what for, and stops on SIGTERM', async (t) => {
+    cluster.startMember(a);
+    await says(a, /waiting for peers/u);
+    t.match(a.output, /2 members must confirm that the cluster is new/u);
+    t.match(a.output, b.peerUrl);
+    t.equal(await cluster.stopMember(a, 'SIGTERM'), 0);
+  });
+
+  await t.test('a majority founds the cluster, and the last founder joins it later', async (t) => {
+    for (const member of [a, b]) cluster.startMember(member);
+    for (let i = 0; i < 8; i++) await put(a, 'early');
+    for (const state of ['new', 'existing']) {
+      cluster.startMember(c, [`--initial-cluster-state=${state}`]);
+      t.equal(await get(c), 'early', state);
+      if (state === 'existing') break;
+      // As `naru member replace` does it: the same name and URL, a new ID.
+      await cluster.stopMember(c, 'SIGKILL');
+      await rm(memberDirectory, { recursive: true });
+      await cluster.addAgain(c, { isLearner: true });
+    }
+  });
+
+  await t.test('a log that was cut down to its header, or deleted, is refused while snapshots remain', async (t) => {
+    await eventually(async () => (await readdir(join(memberDirectory, 'snap'))).some((each) => each.endsWith('.snap')));
+    await cluster.stopMember(c, 'SIGKILL');
+    const [name = ''] = await readdir(join(memberDirectory, 'wal'));
+    const segment = join(memberDirectory, 'wal', name);
+    await truncate(segment, recordAt(await readWhole(nodeDisk, segment), 0)?.end);
+    for (const remove of [[], ['wal']]) {
+      for (const each of remove) await rm(join(memberDirectory, each), { recursive: true });
+      c.output = '';
+      cluster.startMember(c);
+      t.equal(await exitCode(c), 1);
+      t.match(c.output, /has snapshots but no log/u);
+    }
+  });
+});
+
+await t.test('a cluster of one never begins again with --initial-cluster-state=existing', async (t) => {
+  await using cluster = await Members.prepare({ ...options, size: 1 });
+  const [only] = cluster.members as [MemberProcess];
+  cluster.startMember(only, ['--initial-cluster-state=existing']);
+  t.equal(await exitCode(only), 1);
+  t.match(only.output, /no other member to ask; restore a backup/u);
+});
