@@ -1,8 +1,9 @@
 import { helpText, parseFlags, UsageError, type FlagTable } from '@naru/component';
 import { flags as memberFlags, parseInitialCluster, checkInitialCluster } from './flags.ts';
+import { snapshotFlags } from './snapshot-flags.ts';
 import { restoreBackup } from './backup/restore.ts';
 
-/** etcdutl's flags of `snapshot restore`, by their names. */
+/** etcdutl's flags of `snapshot restore`, by their names, and two for migrations. */
 const restoreFlags = {
   name: memberFlags.name,
   'data-dir': memberFlags['data-dir'],
@@ -20,10 +21,10 @@ const restoreFlags = {
     default: false,
     description: 'Count all revisions before the new latest one as compacted; needs --bump-revision.',
   },
-  'skip-hash-check': { type: 'boolean', default: false, description: 'Ignore the checksum of the snapshot.' },
+  ...snapshotFlags,
 } as const satisfies FlagTable;
 
-const SUMMARY = 'Makes the data dir of a member of a new cluster out of a file of `etcdctl snapshot save`.';
+const SUMMARY = 'Makes the data dir of a member of a new cluster out of a snapshot of kv-raft or of etcd.';
 
 /**
  * `kv-raft restore FILE [flags]`. Prints what was made, or the help.
@@ -39,19 +40,24 @@ export async function restoreCommand(argv: readonly string[], print: (line: stri
   const values = parseFlags(restoreFlags, rest);
   const [bumpRevision, markCompacted] = [values['bump-revision'], values['mark-compacted']];
   if (bumpRevision > 0 !== markCompacted) throw new UsageError('--bump-revision and --mark-compacted go together');
+  const bumpRevisionTo = values['bump-revision-to'];
+  if (bumpRevisionTo !== undefined && !markCompacted)
+    throw new UsageError('--bump-revision-to needs --bump-revision and --mark-compacted');
   const initialCluster = parseInitialCluster(values);
   checkInitialCluster(values, initialCluster);
   const dataDir = values['data-dir'] ?? `${values.name}.etcd`;
-  const { memberId, clusterId, revision } = await restoreBackup({
+  const { memberId, clusterId, revision, warnings } = await restoreBackup({
     file,
     dataDir,
     name: values.name,
     initialCluster,
     initialClusterToken: values['initial-cluster-token'],
     bumpRevision,
+    bumpRevisionTo,
     markCompacted,
+    disableAuth: values['disable-auth'],
     skipHashCheck: values['skip-hash-check'],
   });
   const ids = { cluster: clusterId.toString(16), member: memberId.toString(16) };
-  print(JSON.stringify({ ...ids, name: values.name, dataDir, revision, msg: 'restored' }));
+  print(JSON.stringify({ ...ids, name: values.name, dataDir, revision, warnings, msg: 'restored' }));
 }

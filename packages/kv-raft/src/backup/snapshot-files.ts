@@ -1,0 +1,99 @@
+/** Backups as files, in kv-raft's format and in etcd's. */
+import { createHash } from 'node:crypto';
+import { readSync, writeSync } from 'node:fs';
+import { open, rename, rm, writeFile, type FileHandle } from 'node:fs/promises';
+import { dirname } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { AuthStore } from '../auth/auth-store.ts';
+import { nodeDisk } from '../disk/node-disk.ts';
+import type { VersionArchive } from '../mvcc/version-archive.ts';
+import { readSnapshot } from '../state-machine/snapshot-stream.ts';
+import { encodeBackup, hasChecksum, openBackup, verifyChecksum, type BackupSource } from './backup-file.ts';
+import { isBolt, type BoltSource } from './bolt-reader.ts';
+import { writeBolt } from './bolt-writer.ts';
+import { exportEtcd } from './etcd-export.ts';
+import { importEtcd } from './etcd-import.ts';
+import { snapshotOf, type StoreState } from './store-state.ts';
+
+const READ_BYTES = 64 << 10;
+
+function sourceOf({ fd }: FileHandle, size: number): BackupSource & BoltSource {
+  const readAt = (position: number, length: number): Buffer => {
+    const bytes = Buffer.allocUnsafe(length);
+    for (let filled = 0; filled < length;) {
+      const count = readSync(fd, bytes, filled, length - filled, position + filled);
+      if (count === 0) throw new Error('the file was truncated while it was read');
+      filled += count;
+    }
+    return bytes;
+  };
+  async function* read(start: number, end: number): AsyncGenerator<Uint8Array> {
+    for (let at = start; at < end; at += READ_BYTES) {
+      yield readAt(at, Math.min(READ_BYTES, end - at));
+      // The archive writes meanwhile.
+      await nextTurn();
+    }
+  }
+  return { size, readAt, read };
+}
+
+/**
+ * Reads a snapshot of kv-raft or of etcd. Without `keepHistory` superseded versions may be left out.
+ * @throws Error when it is neither, or damaged
+ */
+export async function readSnapshotFile(
+  path: string,
+  options: { readonly skipHashCheck: boolean; readonly keepHistory: boolean; readonly archive?: VersionArchive },
+): Promise<StoreState> {
+  await using file = await open(path, 'r');
+  const source = sourceOf(file, (await file.stat()).size);
+  if (!isBolt(source)) {
+    const { store, header } = await readSnapshot(await openBackup(source, options), options.archive);
+    return { store, auth: header.auth === undefined ? new AuthStore() : AuthStore.decode(header.auth) };
+  }
+  if (!options.skipHashCheck) {
+    if (!hasChecksum(source.size))
+      throw new Error(
+        "the etcd snapshot has no checksum: it is truncated, or a copy of a member's database, which needs --skip-hash-check",
+      );
+    await verifyChecksum(source);
+  }
+  return await importEtcd(source, options);
+}
+
+/** Writes the state with its history, as `etcdctl snapshot save` gets it from a member. */
+export async function writeKvRaftSnapshot(path: string, state: StoreState): Promise<void> {
+  const { revision, compactRevision } = state.store;
+  await writeAtomically(path, async (file) => {
+    await writeFile(file, encodeBackup(snapshotOf(state, { appliedIndex: 0, revision, compactRevision })));
+  });
+}
+
+/** Writes a snapshot for etcd's restore, compacted at `revision`, which is above the store's. */
+export async function writeEtcdSnapshot(path: string, state: StoreState, revision: number): Promise<void> {
+  const buckets = await exportEtcd(state, revision);
+  await writeAtomically(path, async (file) => {
+    const write = (bytes: Buffer, position: number): void => {
+      for (let at = 0; at < bytes.length;) at += writeSync(file.fd, bytes, at, bytes.length - at, position + at);
+    };
+    const size = writeBolt(buckets, write);
+    const hash = createHash('sha256');
+    for await (const piece of sourceOf(file, size).read(0, size)) hash.update(piece);
+    write(hash.digest(), size);
+  });
+}
+
+/** The file appears complete or not at all. Only its owner may read it: it holds secrets. */
+async function writeAtomically(path: string, write: (file: FileHandle) => Promise<void>): Promise<void> {
+  const unfinished = `${path}.part`;
+  await rm(unfinished, { force: true });
+  await using file = await open(unfinished, 'wx+', 0o600);
+  try {
+    await write(file);
+    await file.sync();
+    await rename(unfinished, path);
+    await nodeDisk.syncDirectory(dirname(path));
+  } finally {
+    await rm(unfinished, { force: true });
+  }
+}

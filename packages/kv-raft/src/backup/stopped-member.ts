@@ -1,0 +1,113 @@
+/** Reads the data directory of a stopped member, and changes nothing in it. */
+import { join } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { decodeEnvelope } from '../driver/envelope.ts';
+import { decodeConfChangeContext, Membership } from '../driver/membership.ts';
+import { decodeConfChange } from '../raft/conf-change.ts';
+import type { Entry } from '../raft/message.ts';
+import { SnapshotStore } from '../snapshot/snapshot-store.ts';
+import { KvStateMachine } from '../state-machine/state-machine.ts';
+import type { SnapshotMark, WalMetadata } from '../wal/record.ts';
+import { replayWal, type WalReplay } from '../wal/replay.ts';
+import { readOnlyDisk as disk } from './read-only-disk.ts';
+import { scratchArchive } from './store-state.ts';
+
+/** After so many bytes of entries the archive gets a turn to write. */
+const TURN_BYTES = 64 << 10;
+
+export interface MemberLog extends WalMetadata {
+  readonly dataDir: string;
+  /** The last entry, committed or not. */
+  readonly last: SnapshotMark;
+  /** The snapshot files that the log refers to, newest first. */
+  readonly snapshots: readonly SnapshotMark[];
+}
+
+/** Raft's order of logs (thesis, 3.6.1): the most up-to-date comes first. */
+export const byRecency = (a: SnapshotMark, b: SnapshotMark): number => b.term - a.term || b.index - a.index;
+
+const snapshotStore = (dataDir: string): SnapshotStore =>
+  new SnapshotStore({ disk, directory: join(dataDir, 'member', 'snap') });
+
+const replayAfter = async (dataDir: string, index: number): Promise<WalReplay> =>
+  await replayWal(disk, join(dataDir, 'member', 'wal'), index);
+
+async function listSnapshots(dataDir: string): Promise<readonly SnapshotMark[]> {
+  try {
+    return await snapshotStore(dataDir).list();
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
+    throw error;
+  }
+}
+
+/** Checks the log and finds its end. @throws Error when it is missing or damaged */
+export async function inspectLog(dataDir: string): Promise<MemberLog> {
+  const files = await listSnapshots(dataDir);
+  const skipped = files[0]?.index ?? 0;
+  let replay = await replayAfter(dataDir, skipped);
+  // The newest file may have been written just before a crash, and be unknown to the log.
+  const marked = Math.max(0, ...replay.marks.map(({ index }) => index));
+  if (marked < skipped) replay = await replayAfter(dataDir, marked);
+  const { metadata, marks, entries, hardState } = replay;
+  const [last] = [...marks, ...entries.slice(-1)].toSorted(byRecency);
+  if (metadata === undefined || last === undefined) throw new Error('its log is empty');
+  if (hardState.commit > last.index)
+    throw new Error(`its log ends at entry ${last.index}, but entry ${hardState.commit} was committed`);
+  const snapshots = files.filter((file) => marks.some((mark) => byRecency(mark, file) === 0));
+  return { ...metadata, dataDir, last: { index: last.index, term: last.term }, snapshots };
+}
+
+/**
+ * Applies the whole log, as the member would if it were elected. The commit index is no limit: it is written lazily, and a follower
+ * learns it only after the write was acknowledged.
+ * @throws Error when no intact snapshot connects to the log
+ */
+export async function loadMember(
+  log: MemberLog,
+): Promise<{ readonly machine: KvStateMachine; readonly membership: Membership }> {
+  const ignore = (): void => {};
+  const events = { changed: ignore, compacted: ignore, restored: ignore, leadershipChanged: ignore };
+  const machine = new KvStateMachine({ now: () => 0, events, newArchive: scratchArchive });
+  const membership = new Membership();
+  try {
+    const index = await restoreNewest(log, machine, membership);
+    const { entries } = await replayAfter(log.dataDir, index);
+    if (index < log.last.index && entries[0]?.index !== index + 1)
+      throw new Error('its snapshot is damaged or missing, and its log does not reach back far enough');
+    let bytes = 0;
+    for (const entry of entries) {
+      apply(entry, machine, membership);
+      for (bytes += entry.data.length; bytes > TURN_BYTES; bytes -= TURN_BYTES) await nextTurn();
+    }
+    return { machine, membership };
+  } catch (error) {
+    machine.store[Symbol.dispose]();
+    throw error;
+  }
+}
+
+/** @returns the index of the newest intact snapshot; 0 if there is none */
+async function restoreNewest(log: MemberLog, machine: KvStateMachine, membership: Membership): Promise<number> {
+  for (const mark of log.snapshots)
+    try {
+      const { header, chunks } = await snapshotStore(log.dataDir).open(mark);
+      await machine.restore(chunks);
+      membership.restore(header.context);
+      return mark.index;
+    } catch {
+      // An older snapshot and more of the log give the same state; the caller checks that they do.
+    }
+  return 0;
+}
+
+function apply({ type, index, term, data }: Entry, machine: KvStateMachine, membership: Membership): void {
+  if (type === 'conf-change') {
+    const change = decodeConfChange(data);
+    const context = decodeConfChangeContext(change.context);
+    if (membership.refusal(change, context) === undefined) membership.applyConfChange(change, context);
+  } else if (data.length > 0) {
+    const envelope = decodeEnvelope(data);
+    if (envelope.type === 'command') machine.apply([{ index, term, data: envelope.command }]);
+  }
+}

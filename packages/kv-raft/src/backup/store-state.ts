@@ -1,0 +1,44 @@
+import { randomUUID } from 'node:crypto';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { silentLogger } from '@naru/component';
+import type { AuthStore } from '../auth/auth-store.ts';
+import { ScratchFile } from '../disk/scratch-file.ts';
+import type { MvccStore } from '../mvcc/store.ts';
+import { VersionArchive } from '../mvcc/version-archive.ts';
+import { writeSnapshot } from '../state-machine/snapshot-stream.ts';
+import type { SnapshotHeader } from '../state-machine/snapshot.ts';
+
+/** What a backup carries, whatever its format: keys, leases, users and roles. Members and alarms stay behind. */
+export interface StoreState {
+  readonly store: MvccStore;
+  readonly auth: AuthStore;
+}
+
+/** Keeps superseded versions out of the heap, as a member does, in an unlinked temporary file. */
+export function scratchArchive(): VersionArchive {
+  return new VersionArchive(new ScratchFile(join(tmpdir(), `kv-raft-${randomUUID()}`), silentLogger()));
+}
+
+/** The state as a snapshot stream of kv-raft. */
+export function snapshotOf(
+  { store, auth }: StoreState,
+  at: Pick<SnapshotHeader, 'appliedIndex' | 'revision' | 'compactRevision'>,
+): AsyncGenerator<Uint8Array, void, undefined> {
+  const leases = Array.from(store.leases.values(), ({ id, ttl, renewedIndex }) => ({ id, ttl, renewedIndex }));
+  return writeSnapshot(store, { ...at, leases, alarms: [], auth: auth.encode() }, store.pin());
+}
+
+export interface RevisionBump {
+  /** Added to the revision, unless `bumpRevisionTo` applies. */
+  readonly bumpRevision: number;
+  /** The new revision, if it is above the old one. */
+  readonly bumpRevisionTo?: number | undefined;
+}
+
+/** @throws Error when the result is too large to be a revision */
+export function bumpedRevision(revision: number, { bumpRevision, bumpRevisionTo = 0 }: RevisionBump): number {
+  const bumped = bumpRevisionTo > revision ? bumpRevisionTo : revision + bumpRevision;
+  if (!Number.isSafeInteger(bumped)) throw new Error(`revision ${bumped} is above the limit of 2^53 - 1`);
+  return bumped;
+}
