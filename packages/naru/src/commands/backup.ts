@@ -1,160 +1,131 @@
 /** `naru backup` and `naru restore`: all that the store of a cluster holds, as a file. */
-import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { open, rename, rm, writeFile } from 'node:fs/promises';
+import { stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import { createInterface } from 'node:readline';
-import { pipeline } from 'node:stream/promises';
-import { promisify } from 'node:util';
-import { UsageError } from '@naru/component';
-import { Agent, request } from 'undici';
+import { parseFlags, UsageError, type FlagTable, type FlagValues } from '@naru/component';
+import { useOwnStore } from '../cluster-file.ts';
 import { RefusedError } from '../errors.ts';
-import { findCluster, refuseCompose } from '../find-cluster.ts';
-import { followIdentities } from '../observer/cluster-access.ts';
-import { componentCommand, componentEnvironment } from '../supervisor/component-command.ts';
+import { findCluster, findComposeCluster, refuseCompose } from '../find-cluster.ts';
+import { KEPT, restoreMembers, type MemberPaths } from '../store/restore-members.ts';
+import { takeBackup } from '../store/take-backup.ts';
 import { ControlClient } from '../supervisor/control-client.ts';
-import { type ProcessSpec, type Topology } from '../topology.ts';
-import { dataDirFlag, parseWords, type Command, type CommandContext } from './command.ts';
+import { describeCluster, flagValue, type ProcessSpec } from '../topology.ts';
+import { dataDirFlag, splitArguments, type Command, type CommandContext } from './command.ts';
 
-const run = promisify(execFile);
-/** What the store had before a restore stays beside it under this name. */
-export const KEPT = 'before-restore';
-/** More than any cluster writes between a backup and its restore: who watches never sees a revision twice. */
-const BUMP_REVISION = 1_000_000_000;
+export const disableAuthFlag = {
+  'disable-auth': {
+    type: 'boolean',
+    default: false,
+    description: "Disable the store's own authentication: kv-raft and etcd cannot verify each other's passwords.",
+  },
+} as const satisfies FlagTable;
 
-/** The pieces of a snapshot, from the first member that answers. */
-async function openSnapshot({ storeEndpoints }: Topology, dispatcher: Agent): Promise<NodeJS.ReadableStream> {
-  let failure: unknown;
-  for (const endpoint of storeEndpoints)
-    try {
-      const { statusCode, body } = await request(`${endpoint}/v3/maintenance/snapshot`, {
-        method: 'POST',
-        body: '{}',
-        dispatcher,
-      });
-      if (statusCode === 200) return body;
-      failure = new Error(`${endpoint}: status ${statusCode}: ${await body.text()}`);
-    } catch (error) {
-      failure = error;
+export const formatFlags = {
+  format: {
+    type: 'string',
+    default: 'native',
+    values: ['native', 'etcd'],
+    description: "native: the store's own snapshot; etcd: one for etcd's `snapshot restore`, with a bumped revision.",
+  },
+  ...disableAuthFlag,
+} as const satisfies FlagTable;
+
+const backupFlags = { ...formatFlags, ...dataDirFlag } as const;
+const restoreFlags = {
+  'to-kv-raft': { type: 'boolean', default: false, description: 'Move a cluster that runs on etcd to its own store.' },
+  ...disableAuthFlag,
+  ...dataDirFlag,
+} as const satisfies FlagTable;
+
+/** @returns undefined for the native format. @throws UsageError */
+export function parseFormat(values: FlagValues<typeof formatFlags>): { readonly disableAuth: boolean } | undefined {
+  if (values.format === 'etcd') return { disableAuth: values['disable-auth'] };
+  if (values['disable-auth']) throw new UsageError('--disable-auth needs --format etcd');
+  return undefined;
+}
+
+/** @throws UsageError */
+export function refuseTerminal({ stdout }: CommandContext): void {
+  if (stdout.isTTY === true)
+    throw new UsageError('a backup is binary: redirect stdout to a file, and give `docker compose` the flag -T');
+}
+
+/** Parses `FILE FLAG…`, or `FLAG… FILE`. @throws UsageError */
+function parseFileAndFlags<const T extends FlagTable>(
+  table: T,
+  argv: readonly string[],
+  usage: string,
+): { readonly name: string; readonly values: FlagValues<T> } {
+  const words: string[] = [];
+  const flags: string[] = [];
+  for (let i = 0; i < argv.length; i++) {
+    const argument = argv[i] ?? '';
+    if (splitArguments([argument]).words.length > 0) words.push(argument);
+    else {
+      const type = table[argument.replace(/^--?/u, '')]?.type;
+      flags.push(argument, ...(type === undefined || type === 'boolean' ? [] : argv.slice(++i, i + 1)));
     }
-  throw new RefusedError(`no member of the store gives a backup: ${String(failure)}`);
+  }
+  const values = parseFlags(table, flags);
+  const [name] = words;
+  if (name === undefined || words.length > 1) throw new UsageError(`usage: ${usage}`);
+  return { name, values };
 }
 
-/** The bytes of a backup. */
-async function* snapshotOf(topology: Topology): AsyncGenerator<Buffer> {
-  const stop = new AbortController();
-  const { store } = await followIdentities(topology.pki, stop.signal);
-  const dispatcher = new Agent({ connect: store.current });
-  try {
-    for await (const line of createInterface({ input: await openSnapshot(topology, dispatcher) })) {
-      const { result } = JSON.parse(line) as { readonly result?: { readonly blob?: string } };
-      if (result === undefined) throw new RefusedError(`the store ended the backup early: ${line}`);
-      yield Buffer.from(result.blob ?? '', 'base64');
-    }
-  } finally {
-    await dispatcher.destroy();
-    stop.abort();
-  }
-}
-
-/** Writes the whole file or none. @returns its size */
-async function writeBackup(file: string, content: AsyncIterable<Buffer>): Promise<number> {
-  const unfinished = `${file}.part`;
-  // It holds the cluster's secrets.
-  const handle = await open(unfinished, 'w', 0o600).catch((error: Error) => {
-    throw new RefusedError(`cannot write ${file}: ${error.message}`);
-  });
-  try {
-    await writeFile(handle, content);
-    await handle.sync();
-    await rename(unfinished, file);
-    return (await handle.stat()).size;
-  } finally {
-    await handle.close();
-    await rm(unfinished, { force: true });
-  }
-}
+const dataDirOf = ({ args }: ProcessSpec): string => flagValue(args, 'data-dir') ?? '';
 
 export const backupCommand: Command = {
-  summary: "write a snapshot of the store's data to a file (- is stdout)",
-  usage: 'naru backup FILE|- [--data-dir D]',
-  flags: dataDirFlag,
+  summary: "write a snapshot of the store's data to a file (- is stdout), from a running or stopped cluster",
+  usage: 'naru backup FILE|- [--format etcd] [--data-dir D]',
+  flags: backupFlags,
   async run(context) {
-    const { dataDir, words } = parseWords(context, 1, this.usage);
-    const [name = ''] = words;
-    const content = snapshotOf(await findCluster(dataDir));
-    if (name === '-') {
-      if (context.stdout.isTTY === true)
-        throw new UsageError(
-          'a backup is binary: redirect stdout to a file, and give `docker compose exec` the flag -T',
-        );
-      await pipeline(content, context.stdout, { end: false });
-      return 0;
-    }
-    const file = resolve(context.cwd, name);
-    context.print(`${file}: ${((await writeBackup(file, content)) / 2 ** 20).toFixed(1)} MiB`);
+    const { name, values } = parseFileAndFlags(backupFlags, context.argv, this.usage);
+    const forEtcd = parseFormat(values);
+    const dataDir = resolve(context.cwd, values['data-dir']);
+    const topology = await findCluster(dataDir);
+    const file = name === '-' ? undefined : resolve(context.cwd, name);
+    if (file === undefined) refuseTerminal(context);
+    const stopped =
+      (await findComposeCluster(dataDir)) !== undefined
+        ? { advice: 'run `docker compose run --rm -T backup > FILE`' }
+        : topology.etcd !== undefined
+          ? { advice: 'etcd must be running for a backup' }
+          : { dataDirs: topology.processes.filter(({ role }) => role === 'kv').map(dataDirOf) };
+    await takeBackup({ topology, file, stopped, forEtcd }, context);
+    if (file !== undefined) context.print(`${file}: ${((await stat(file)).size / 2 ** 20).toFixed(1)} MiB`);
     return 0;
   },
 };
 
-/** A member's flag, as it is started with. */
-const flagOf = ({ args }: ProcessSpec, name: string): string =>
-  args.find((each) => each.startsWith(`--${name}=`))?.slice(name.length + 3) ?? '';
-
-/** Writes the data of each member, as one of a new cluster, into an empty directory. @throws RefusedError */
-export async function restoreMembers(
-  file: string,
-  { processes }: Topology,
-  directoryOf: (member: ProcessSpec) => string,
-  context: CommandContext,
-): Promise<void> {
-  const [program, ...first] = (await componentCommand(context.print))('kv-raft');
-  const shared = [
-    `--initial-cluster-token=restored-${Date.now()}`,
-    `--bump-revision=${BUMP_REVISION}`,
-    '--mark-compacted',
-  ];
-  for (const member of processes.filter(({ role }) => role === 'kv')) {
-    const own = ['name', 'initial-cluster', 'initial-advertise-peer-urls'].map(
-      (name) => `--${name}=${flagOf(member, name)}`,
-    );
-    const args = [...first, 'restore', file, `--data-dir=${directoryOf(member)}`, ...own, ...shared];
-    await run(program, args, { env: componentEnvironment(context.env) }).catch(
-      (error: Error & { readonly stderr?: string }) => {
-        throw new RefusedError(`nothing is changed: ${error.stderr?.trim() ?? error.message}`);
-      },
-    );
-  }
+function pathsOf(member: ProcessSpec): MemberPaths {
+  const current = dataDirOf(member);
+  return { current, staging: `${current}.restoring`, staged: `${current}.restoring` };
 }
 
 export const restoreCommand: Command = {
-  summary: 'make the store of a stopped cluster what it was when a backup was written',
-  usage: 'naru restore FILE [--data-dir D]',
-  flags: dataDirFlag,
+  summary: "replace the store's data in a stopped cluster by a backup, or by a snapshot of etcd",
+  usage: 'naru restore FILE [--to-kv-raft] [--data-dir D]',
+  flags: restoreFlags,
   async run(context) {
-    const { dataDir, words } = parseWords(context, 1, this.usage);
-    const file = resolve(context.cwd, words[0] ?? '');
+    const { name, values } = parseFileAndFlags(restoreFlags, context.argv, this.usage);
+    const dataDir = resolve(context.cwd, values['data-dir']);
+    const file = resolve(context.cwd, name);
     await refuseCompose(dataDir, 'run `docker compose down`, then `docker compose run --rm -T restore < FILE`');
-    const topology = await findCluster(dataDir);
+    const { options } = await findCluster(dataDir);
     if (!existsSync(file)) throw new UsageError(`there is no ${file}`);
+    if (options.etcd !== undefined && !values['to-kv-raft'])
+      throw new RefusedError(
+        "this cluster runs on etcd, which naru does not manage: restore it with etcd's `snapshot restore`, or pass --to-kv-raft to move the cluster to its own store",
+      );
     if (await new ControlClient(dataDir).isRunning()) throw new RefusedError('the cluster runs: `naru down` stops it');
-    const directoryOf = (member: ProcessSpec): string => flagOf(member, 'data-dir');
-    const folders = topology.processes.filter(({ role }) => role === 'kv').map(directoryOf);
-    for (const folder of folders)
-      if (existsSync(folder)) {
-        await rm(`${folder}.${KEPT}`, { recursive: true, force: true });
-        await rename(folder, `${folder}.${KEPT}`);
-      }
-    try {
-      await restoreMembers(file, topology, directoryOf, context);
-    } catch (error) {
-      for (const folder of folders) {
-        await rm(folder, { recursive: true, force: true });
-        if (existsSync(`${folder}.${KEPT}`)) await rename(`${folder}.${KEPT}`, folder);
-      }
-      throw error;
-    }
+    const topology = describeCluster({ ...options, etcd: undefined });
+    const finish = async (): Promise<void> => {
+      if (options.etcd !== undefined) await useOwnStore(dataDir);
+    };
+    const flags = [`--disable-auth=${values['disable-auth']}`];
+    await restoreMembers({ file, topology, pathsOf, flags, finish }, context);
     context.print(`restored; what was there is in ${join(dataDir, `kv-*.${KEPT}`)}. \`naru up\` starts the cluster.`);
+    if (options.etcd !== undefined) context.print('The cluster no longer uses etcd, whose data is unchanged.');
     return 0;
   },
 };

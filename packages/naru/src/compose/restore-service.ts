@@ -1,46 +1,45 @@
-/** The compose service `restore`, which has the volumes of all store members. */
-import { createWriteStream, existsSync } from 'node:fs';
-import { rename, rm } from 'node:fs/promises';
+/** The compose services `backup` and `restore`, which have the volumes of all store members. */
+import { createWriteStream } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import { UsageError } from '@naru/component';
-import { KEPT, restoreMembers } from '../commands/backup.ts';
+import { parseFlags, UsageError } from '@naru/component';
+import { disableAuthFlag, formatFlags, parseFormat, refuseTerminal } from '../commands/backup.ts';
 import type { CommandContext } from '../commands/command.ts';
 import { RefusedError } from '../errors.ts';
+import { KEPT, restoreMembers, type MemberPaths } from '../store/restore-members.ts';
+import { takeBackup } from '../store/take-backup.ts';
 import { takesConnections } from '../supervisor/health.ts';
 import type { Topology } from '../topology.ts';
 
-const volumeOf = (member: string): string => join('/members', member);
-const stagingOf = (member: string): string => join(volumeOf(member), 'restoring');
+const volumeOf = ({ name }: { readonly name: string }): string => join('/members', name);
 
-/** Restores the backup on stdin. The members' data is replaced only after every member has been restored beside it. */
+function pathsOf(member: { readonly name: string }): MemberPaths {
+  const staging = join(volumeOf(member), 'restoring');
+  return { current: join(volumeOf(member), 'member'), staging, staged: join(staging, 'member') };
+}
+
+/** Writes a backup of the running or stopped cluster to stdout. */
+export async function runBackup(topology: Topology, context: CommandContext): Promise<number> {
+  const forEtcd = parseFormat(parseFlags(formatFlags, context.argv));
+  refuseTerminal(context);
+  const stopped = { dataDirs: topology.members.map(volumeOf) };
+  await takeBackup({ topology, file: undefined, stopped, forEtcd }, context);
+  return 0;
+}
+
+/** Restores the backup on stdin. */
 export async function runRestore(topology: Topology, context: CommandContext): Promise<number> {
-  if (context.argv.length > 0 || (context.stdin as { readonly isTTY?: boolean }).isTTY === true)
-    throw new UsageError('usage: docker compose run --rm -T restore < FILE');
+  const hasFile = context.argv[0]?.startsWith('-') === false;
+  if (hasFile || (context.stdin as { readonly isTTY?: boolean }).isTTY === true)
+    throw new UsageError('usage: docker compose run --rm -T restore [--disable-auth] < FILE');
+  const flags = [`--disable-auth=${parseFlags(disableAuthFlag, context.argv)['disable-auth']}`];
   for (const { name, clientUrl } of topology.members)
     if (await takesConnections({ host: name, port: Number(new URL(clientUrl).port) }))
       throw new RefusedError(`${name} is running; stop the cluster with \`docker compose down\` first`);
   const file = join(tmpdir(), 'backup.db');
   await pipeline(context.stdin, createWriteStream(file, { mode: 0o600 }));
-  const names = topology.members.map(({ name }) => name);
-  const removeStaging = async (): Promise<void> => {
-    for (const name of names) await rm(stagingOf(name), { recursive: true, force: true });
-  };
-  await removeStaging();
-  try {
-    await restoreMembers(file, topology, ({ name }) => stagingOf(name), context);
-    for (const name of names) {
-      const data = join(volumeOf(name), 'member');
-      if (existsSync(data)) {
-        await rm(`${data}.${KEPT}`, { recursive: true, force: true });
-        await rename(data, `${data}.${KEPT}`);
-      }
-      await rename(join(stagingOf(name), 'member'), data);
-    }
-  } finally {
-    await removeStaging();
-  }
+  await restoreMembers({ file, topology, pathsOf, flags }, context);
   context.print(`restored; each member's volume keeps its previous data in member.${KEPT}. Run \`docker compose up\`.`);
   return 0;
 }

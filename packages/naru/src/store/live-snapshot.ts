@@ -1,0 +1,122 @@
+/** The snapshot of a running store, kv-raft or etcd. */
+import { createHash } from 'node:crypto';
+import { request, type Dispatcher } from 'undici';
+import { RefusedError } from '../errors.ts';
+
+/** Longer than a leader election takes. */
+const PROBE_TIMEOUT_MS = 5000;
+const CHECKSUM_BYTES = 32;
+
+interface Member {
+  readonly name: string;
+  readonly url: string;
+}
+
+export interface LiveMember extends Member {
+  /** It has served a linearizable read, so it has applied every write that was acknowledged before. */
+  readonly isUpToDate: boolean;
+  readonly isCorrupt: boolean;
+  readonly revision: number;
+}
+
+interface Status {
+  readonly header: { readonly member_id: string; readonly revision?: string };
+  readonly errors?: readonly string[];
+}
+
+const reasonOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
+
+async function post(
+  url: string,
+  body: object,
+  options: { readonly dispatcher: Dispatcher; readonly signal: AbortSignal },
+): Promise<Dispatcher.ResponseData['body']> {
+  const response = await request(url, { method: 'POST', body: JSON.stringify(body), ...options });
+  if (response.statusCode !== 200)
+    throw new Error(`status ${response.statusCode}: ${(await response.body.text()).trim()}`);
+  return response.body;
+}
+
+async function probe(member: Member, dispatcher: Dispatcher): Promise<LiveMember> {
+  const ask = async (path: string, body: object): Promise<unknown> => {
+    const signal = AbortSignal.timeout(PROBE_TIMEOUT_MS);
+    return await (await post(`${member.url}/v3/${path}`, body, { dispatcher, signal })).json();
+  };
+  const [status, isUpToDate] = await Promise.all([
+    ask('maintenance/status', {}),
+    ask('kv/range', { key: 'AA==', count_only: true }).then(
+      () => true,
+      () => false,
+    ),
+  ]);
+  const { header, errors = [] } = status as Status;
+  const isCorrupt = errors.some((each) => each.includes(`memberID:${header.member_id} `) && each.includes('CORRUPT'));
+  return { ...member, isUpToDate, isCorrupt, revision: Number(header.revision ?? 0) };
+}
+
+/** The members that answer, the best source of a backup first, and why the others do not. */
+export async function rankMembers(
+  members: readonly Member[],
+  dispatcher: Dispatcher,
+): Promise<{ readonly live: readonly LiveMember[]; readonly failures: readonly string[] }> {
+  const results = await Promise.allSettled(members.map(async (member) => await probe(member, dispatcher)));
+  const live = results
+    .flatMap((each) => (each.status === 'fulfilled' ? [each.value] : []))
+    .toSorted(
+      (a, b) =>
+        Number(a.isCorrupt) - Number(b.isCorrupt) ||
+        Number(b.isUpToDate) - Number(a.isUpToDate) ||
+        b.revision - a.revision,
+    );
+  const failures = results.flatMap((each, i) =>
+    each.status === 'rejected' ? [`${members[i]?.name}: ${reasonOf(each.reason)}`] : [],
+  );
+  return { live, failures };
+}
+
+/** The snapshot of the first member that begins one. @throws RefusedError, also from `content` when it is incomplete */
+export async function openSnapshot(
+  members: readonly LiveMember[],
+  options: { readonly dispatcher: Dispatcher; readonly signal: AbortSignal },
+): Promise<{ readonly member: LiveMember; readonly content: AsyncIterable<Buffer> }> {
+  const failures: string[] = [];
+  for (const member of members)
+    try {
+      return { member, content: verified(member, await post(`${member.url}/v3/maintenance/snapshot`, {}, options)) };
+    } catch (error) {
+      failures.push(`${member.name}: ${reasonOf(error)}`);
+    }
+  throw new RefusedError(['no member of the store sends a snapshot', ...failures].join('\n'));
+}
+
+/** Unlike readline, this reads no further than its consumer: a line can be more than a megabyte. */
+async function* linesOf(body: AsyncIterable<Buffer>): AsyncGenerator<string> {
+  let rest = '';
+  for await (const chunk of body) {
+    const lines = chunk.toString('latin1').split('\n');
+    lines[0] = rest + (lines[0] ?? '');
+    rest = lines.pop() ?? '';
+    yield* lines;
+  }
+  if (rest !== '') yield rest;
+}
+
+/** Decodes the gateway's stream, whose last bytes are the SHA-256 of the others. */
+async function* verified({ name }: Member, body: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  const hash = createHash('sha256');
+  let tail = Buffer.alloc(0);
+  try {
+    for await (const line of linesOf(body)) {
+      const { result } = JSON.parse(line) as { readonly result?: { readonly blob?: string } };
+      if (result === undefined) throw new Error(line);
+      const piece = Buffer.from(result.blob ?? '', 'base64');
+      const unhashed = Buffer.concat([tail, piece]);
+      hash.update(unhashed.subarray(0, -CHECKSUM_BYTES));
+      tail = unhashed.subarray(-CHECKSUM_BYTES);
+      yield piece;
+    }
+    if (!hash.digest().equals(tail)) throw new Error('its checksum does not match');
+  } catch (cause) {
+    throw new RefusedError(`the snapshot from ${name} is incomplete: ${reasonOf(cause)}`, { cause });
+  }
+}

@@ -1,0 +1,40 @@
+/** kv-raft's subcommands that work on files. */
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
+import type { CommandContext } from '../commands/command.ts';
+import { RefusedError } from '../errors.ts';
+import { componentCommand, componentEnvironment } from '../supervisor/component-command.ts';
+
+/** More than any store writes: 100,000 a second. */
+const REVISIONS_PER_MS = 100;
+/** Applies only when the clock is behind the backup's revision. */
+const BUMP_REVISION = 1_000_000_000;
+
+/**
+ * Flags that move the revision past every one that a client has seen. A fixed bump would repeat revisions when one backup is restored
+ * twice, or an older one after a newer one, so the new revision follows the clock.
+ */
+export function bumpFlags(): readonly string[] {
+  return [`--bump-revision=${BUMP_REVISION}`, `--bump-revision-to=${Date.now() * REVISIONS_PER_MS}`];
+}
+
+interface Outcome {
+  /** What `backup` has read. */
+  readonly source?: string;
+  readonly warnings: readonly string[];
+}
+
+/** @throws RefusedError with kv-raft's message */
+export async function runOffline(
+  args: readonly string[],
+  { cwd, env, remark, signal }: CommandContext,
+): Promise<Outcome> {
+  const [program, ...first] = (await componentCommand(remark))('kv-raft');
+  try {
+    const options = { cwd, env: componentEnvironment(env), signal };
+    return JSON.parse((await promisify(execFile)(program, [...first, ...args], options)).stdout) as Outcome;
+  } catch (cause) {
+    const { stderr = '', message } = cause as Error & { readonly stderr?: string };
+    throw new RefusedError(stderr.trim().replace(/^kv-raft \w+: /u, '') || message, { cause });
+  }
+}

@@ -1,0 +1,112 @@
+/** Replaces the data of all members of the store by a backup. */
+import { existsSync } from 'node:fs';
+import { open, rename, rm } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import type { CommandContext } from '../commands/command.ts';
+import { writeDurably } from '../durable-file.ts';
+import { RefusedError } from '../errors.ts';
+import type { Placement } from '../placement.ts';
+import { flagValue, type ProcessSpec, type Topology } from '../topology.ts';
+import { bumpFlags, runOffline } from './offline-command.ts';
+import { recordRestored } from './store-record.ts';
+
+/** The suffix under which a member's previous data stays. */
+export const KEPT = 'before-restore';
+
+export interface MemberPaths {
+  /** The directory that is replaced. */
+  readonly current: string;
+  /** The data directory that kv-raft restores into, on the same file system. */
+  readonly staging: string;
+  /** The part of `staging` that becomes `current`. */
+  readonly staged: string;
+}
+
+interface RestoreOptions {
+  readonly file: string;
+  readonly topology: Topology;
+  readonly pathsOf: (member: ProcessSpec) => MemberPaths;
+  /** Further flags of `kv-raft restore`. */
+  readonly flags: readonly string[];
+  /** The last step: if it does not complete, the restore counts as interrupted. */
+  readonly finish?: () => Promise<void>;
+}
+
+/** Exists from the first change to a member until the last. */
+const markerOf = ({ recordDir }: Pick<Placement, 'recordDir'>): string => join(recordDir, 'restoring');
+
+/** @throws RefusedError while the members are neither all old nor all restored */
+export function refuseInterruptedRestore(placement: Pick<Placement, 'recordDir'>): void {
+  if (existsSync(markerOf(placement)))
+    throw new RefusedError(`a restore was interrupted: run it again. The previous data is kept as *.${KEPT}`);
+}
+
+const remove = async (path: string): Promise<void> => await rm(path, { recursive: true, force: true });
+
+async function syncParent(path: string): Promise<void> {
+  await using directory = await open(dirname(path));
+  await directory.sync();
+}
+
+/**
+ * Restores every member beside its data, then swaps the directories. A crash at any point loses nothing, and a second run completes the
+ * job. Old and restored members are never in place at the same time.
+ * @throws RefusedError
+ */
+export async function restoreMembers(options: RestoreOptions, context: CommandContext): Promise<void> {
+  const { topology, pathsOf } = options;
+  const members = topology.processes.filter(({ role }) => role === 'kv');
+  const paths = members.map(pathsOf);
+  try {
+    for (const warning of await stage(members, options, context)) context.remark(`warning: ${warning}`);
+    const marker = markerOf(topology);
+    if (!existsSync(marker)) {
+      for (const { current } of paths.filter((each) => existsSync(each.current))) {
+        await remove(`${current}.${KEPT}`);
+        await syncParent(current);
+      }
+      await writeDurably(marker, '');
+    }
+    for (const { current } of paths.filter((each) => existsSync(each.current))) {
+      // If the interrupted run has kept the previous data, this directory is one that it restored.
+      const aside = `${current}.${existsSync(`${current}.${KEPT}`) ? 'interrupted-restore' : KEPT}`;
+      await remove(aside);
+      await rename(current, aside);
+      await syncParent(current);
+    }
+    for (const { staged, current } of paths) {
+      await rename(staged, current);
+      await syncParent(current);
+    }
+    await recordRestored(topology);
+    await options.finish?.();
+    await rm(marker);
+    await syncParent(marker);
+  } finally {
+    for (const { staging } of paths) await remove(staging);
+  }
+}
+
+/** @returns kv-raft's warnings */
+async function stage(
+  members: readonly ProcessSpec[],
+  { file, pathsOf, flags }: RestoreOptions,
+  context: CommandContext,
+): Promise<ReadonlySet<string>> {
+  const shared = [`--initial-cluster-token=restored-${Date.now()}`, ...bumpFlags(), '--mark-compacted', ...flags];
+  const warnings = new Set<string>();
+  for (const member of members) {
+    const { staging } = pathsOf(member);
+    const own = ['name', 'initial-cluster', 'initial-advertise-peer-urls'].map(
+      (name) => `--${name}=${flagValue(member.args, name) ?? ''}`,
+    );
+    await remove(staging);
+    const outcome = await runOffline(['restore', file, `--data-dir=${staging}`, ...own, ...shared], context).catch(
+      (cause: Error) => {
+        throw new RefusedError(`nothing is changed: ${cause.message}`, { cause });
+      },
+    );
+    for (const warning of outcome.warnings) warnings.add(warning);
+  }
+  return warnings;
+}

@@ -1,0 +1,110 @@
+/** A backup of the store, whether it runs or not. */
+import { createReadStream } from 'node:fs';
+import { mkdtemp, open, rename, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { dirname, join, relative, resolve } from 'node:path';
+import { pipeline } from 'node:stream/promises';
+import { Agent } from 'undici';
+import type { CommandContext } from '../commands/command.ts';
+import { RefusedError } from '../errors.ts';
+import { followIdentities, storeMembersOf } from '../observer/cluster-access.ts';
+import type { Topology } from '../topology.ts';
+import { openSnapshot, rankMembers, type LiveMember } from './live-snapshot.ts';
+import { bumpFlags, runOffline } from './offline-command.ts';
+
+interface BackupOptions {
+  readonly topology: Topology;
+  /** Undefined: stdout. */
+  readonly file: string | undefined;
+  /** The members' data directories, which are read when no member answers; or what to tell the user if they are out of reach. */
+  readonly stopped: { readonly dataDirs: readonly string[] } | { readonly advice: string };
+  /** Set to convert the snapshot to etcd's format. */
+  readonly forEtcd: { readonly disableAuth: boolean } | undefined;
+}
+
+/** Writes the whole file or none. Only its owner may read it: it holds the cluster's secrets. */
+async function writeWhole(file: string, content: AsyncIterable<Buffer>): Promise<void> {
+  const unfinished = `${file}.part`;
+  await using handle = await open(unfinished, 'w', 0o600).catch((error: Error) => {
+    throw new RefusedError(`cannot write ${file}: ${error.message}`);
+  });
+  try {
+    await writeFile(handle, content);
+    await handle.sync();
+    await rename(unfinished, file);
+  } finally {
+    await rm(unfinished, { force: true });
+  }
+}
+
+async function withTemporaryFile(use: (file: string) => Promise<void>): Promise<void> {
+  const directory = await mkdtemp(resolve(tmpdir(), 'naru-backup-'));
+  try {
+    await use(join(directory, 'snapshot.db'));
+  } finally {
+    await rm(directory, { recursive: true, force: true });
+  }
+}
+
+/** Runs `kv-raft backup` on `input`. @returns what it has read */
+async function writeOffline(
+  input: readonly string[],
+  options: BackupOptions,
+  context: CommandContext,
+): Promise<string> {
+  const { file, forEtcd } = options;
+  const format =
+    forEtcd === undefined ? [] : ['--format=etcd', ...bumpFlags(), `--disable-auth=${forEtcd.disableAuth}`];
+  let read = '';
+  const write = async (target: string): Promise<void> => {
+    const { source = '', warnings } = await runOffline(['backup', target, ...input, ...format], context);
+    for (const warning of warnings) context.remark(`warning: ${warning}`);
+    read = source;
+  };
+  if (file !== undefined) await write(file);
+  else
+    await withTemporaryFile(async (temporary) => {
+      await write(temporary);
+      await pipeline(createReadStream(temporary), context.stdout, { end: false });
+    });
+  return read;
+}
+
+function warnAbout({ name, isCorrupt, isUpToDate }: LiveMember, { topology }: BackupOptions): readonly string[] {
+  const advice = topology.etcd === undefined ? ". A backup of the stopped cluster reads all members' logs" : '';
+  const stale = `${name} has no quorum to confirm that it is up to date: the backup may lack the latest writes${advice}`;
+  return [...(isCorrupt ? [`${name} has a CORRUPT alarm: its keys may be wrong`] : []), ...(isUpToDate ? [] : [stale])];
+}
+
+/** Takes the backup from the best running member, or else from the members' directories. @throws RefusedError */
+export async function takeBackup(options: BackupOptions, context: CommandContext): Promise<void> {
+  const { topology, file, stopped } = options;
+  const stop = new AbortController();
+  const { store } = await followIdentities(topology, stop.signal);
+  const dispatcher = new Agent({ connect: store.current });
+  try {
+    const { live, failures } = await rankMembers(storeMembersOf(topology), dispatcher);
+    if (live.length === 0) {
+      if ('advice' in stopped)
+        throw new RefusedError([`no member of the store answers: ${stopped.advice}`, ...failures].join('\n'));
+      // Relative paths read as the members' names, and a comma in the parent's path does not split the list.
+      const cwd = dirname(stopped.dataDirs[0] ?? '');
+      const input = stopped.dataDirs.map((each) => `--data-dir=${relative(cwd, each)}`);
+      const source = await writeOffline(input, options, { ...context, cwd });
+      context.remark(`the store is stopped; the backup is from the files of ${source}`);
+      return;
+    }
+    const { member, content } = await openSnapshot(live, { dispatcher, signal: context.signal });
+    for (const warning of warnAbout(member, options)) context.remark(`warning: ${warning}`);
+    if (options.forEtcd !== undefined)
+      await withTemporaryFile(async (temporary) => {
+        await writeWhole(temporary, content);
+        await writeOffline([`--snapshot=${temporary}`], options, context);
+      });
+    else if (file === undefined) await pipeline(content, context.stdout, { end: false });
+    else await writeWhole(file, content);
+  } finally {
+    await dispatcher.destroy();
+    stop.abort();
+  }
+}
