@@ -108,11 +108,12 @@ await t.test('members of different clusters are refused', async (t) => {
 });
 
 await t.test('the flags are checked', async (t) => {
-  const refused = async (expected: RegExp, ...argv: readonly string[]): Promise<void> =>
-    void (await t.rejects(
+  const refused = async (expected: RegExp, ...argv: readonly string[]): Promise<void> => {
+    await t.rejects(
       backupCommand(argv, () => {}),
       expected,
-    ));
+    );
+  };
   await refused(/the file to write/u, '--data-dir=a');
   await refused(/either --data-dir or --snapshot/u, 'f');
   await refused(/either --data-dir or --snapshot/u, 'f', '--data-dir=a', '--snapshot=b');

@@ -72,7 +72,7 @@ async function toEtcd(...flags: readonly string[]): Promise<string> {
 async function contentOf(cluster: Members, revision = 0): Promise<unknown> {
   await using client = clientOf(cluster);
   const leases = [];
-  for (const { id } of (await client.leaseLeases()).leases) {
+  for (const id of (await client.leaseLeases()).leases) {
     const { grantedTtl, keys } = await client.leaseTimeToLive({ id, keys: true });
     leases.push(`${id} ${grantedTtl} ${keys.map(String).toSorted().join()}`);
   }
@@ -107,6 +107,7 @@ await t.test("kv-raft restores etcd's snapshot with its keys, history, leases an
   await toKvRaft();
   t.equal(await revisionOf(kvRaft), await revisionOf(etcd));
   for (const revision of [0, 20, 32]) t.same(await contentOf(kvRaft, revision), await contentOf(etcd, revision));
+  t.match(await contentOf(kvRaft), { leases: ['5 600 ', '6 600 ', new RegExp(`^${LEASE} 600 .+,k1$`, 'u')] });
   await t.rejects(contentOf(kvRaft, 19), /compacted/u);
 });
 
