@@ -2,7 +2,7 @@ import { Client } from 'undici';
 import { DynamicTls } from '@naru/component';
 import { encodeRangeRequest, type EtcdErrorCode } from '@naru/etcd';
 import { untrustedServerCodes, type EtcdTls } from './endpoints.ts';
-import { errorOfText } from './wire-error.ts';
+import { errorOfText, isHttp2Answer } from './wire-error.ts';
 
 /** How long an endpoint may take to answer. */
 const CHECK_TIMEOUT_MS = 5000;
@@ -88,10 +88,10 @@ function problemOfAnswer(statusCode: number, text: string, prefix: string): Endp
       message: `the store has authentication enabled and refuses this client (${message}). On kv-raft, set --client-cert-auth and give --etcd-certfile the common name of a user who may read and write ${prefix}, such as root. On etcd, run 'etcdctl auth disable'`,
     };
   // The gateway is a gRPC client of its own server, and presents the server's certificate.
-  if (/\b(?:tls|x509): /u.test(message))
+  if (/\b(?:tls|x509|transport): |connection (?:closed|reset)|broken pipe/u.test(message))
     return {
       cause: 'tls',
-      message: `etcd's JSON gateway cannot connect to its own gRPC server (${message}). etcd's --cert-file must be signed by --trusted-ca-file and allow client authentication`,
+      message: `etcd's JSON gateway cannot connect to its own gRPC server (${message}). With --trusted-ca-file, etcd's --cert-file must be signed by that CA and allow client authentication`,
     };
   if (code === 'protocol' && statusCode < 500)
     return {
@@ -103,9 +103,7 @@ function problemOfAnswer(statusCode: number, text: string, prefix: string): Endp
 
 function problemOfFailure(error: NodeJS.ErrnoException, url: string): EndpointProblem {
   const { code = '' } = error;
-  // A gRPC server opens with an HTTP/2 SETTINGS frame.
-  if (error.name === 'HTTPParserError' && (error as { readonly data?: string }).data?.startsWith('\0') === true)
-    return grpcOnly;
+  if (isHttp2Answer(error)) return grpcOnly;
   if (untrustedServerCodes.has(code))
     return {
       cause: 'tls',

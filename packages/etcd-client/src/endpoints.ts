@@ -2,7 +2,7 @@ import { Client, Pool, type Dispatcher } from 'undici';
 import { DynamicTls, RenewedConnections, rememberingLookup, type TlsMaterial } from '@naru/component';
 import { EtcdError } from '@naru/etcd';
 import { SilenceWatch } from './silence-watch.ts';
-import { EndpointRefusal } from './wire-error.ts';
+import { EndpointRefusal, isHttp2Answer } from './wire-error.ts';
 
 /** `cert` and `key` are the client's own, for mutual TLS. */
 export type EtcdTls = TlsMaterial | DynamicTls;
@@ -36,7 +36,7 @@ const notConnected: ReadonlySet<string> = new Set([
 
 /** True when `error` says that the request never reached the store: no connection was made, or the endpoint refuses all requests. */
 export function isNotConnected(error: unknown): boolean {
-  if (error instanceof EndpointRefusal) return true;
+  if (error instanceof EndpointRefusal || isHttp2Answer(error)) return true;
   return error instanceof Error && notConnected.has(String((error as NodeJS.ErrnoException).code));
 }
 

@@ -33,3 +33,9 @@ export function refusalOf(text: string, statusCode: number): EndpointRefusal | u
   const lacksGateway = code === 'protocol' && (statusCode === 404 || statusCode === 415);
   return lacksGateway ? new EndpointRefusal(`no JSON gateway (HTTP ${statusCode})`) : undefined;
 }
+
+/** Whether an HTTP/1.1 request failed because the server opened with an HTTP/2 frame, as a gRPC-only port does. */
+export function isHttp2Answer(error: unknown): boolean {
+  if (!(error instanceof Error) || error.name !== 'HTTPParserError') return false;
+  return (error as { readonly data?: string }).data?.startsWith('\0') === true;
+}

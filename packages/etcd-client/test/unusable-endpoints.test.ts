@@ -26,11 +26,18 @@ const answering = async (status: number, body: string): Promise<string> =>
 const learnerError = '{"code":14,"message":"etcdserver: rpc not supported for learner"}';
 const learner = await answering(503, learnerError);
 const noGateway = await answering(404, '404 page not found\n');
+const grpcOnly = await listen(createHttp2Server());
 const grpcOverTls = await answering(415, '');
 const key = Buffer.from('a');
 
 await t.test('reads and writes skip a learner and a port without a gateway', async (t) => {
-  for (const first of [learner, await answering(503, `{"error":${learnerError}}\n`), noGateway, grpcOverTls]) {
+  for (const first of [
+    learner,
+    await answering(503, `{"error":${learnerError}}\n`),
+    noGateway,
+    grpcOnly,
+    grpcOverTls,
+  ]) {
     const options = { endpoints: [first, store.clientUrl], random: () => 0 };
     await using writer = new EtcdClient(options);
     await using reader = new EtcdClient(options);
@@ -55,9 +62,14 @@ await t.test('checkEndpoint names the cause and the remedy', async (t) => {
     [noGateway, 'noGateway', /--enable-grpc-gateway/u],
     [await answering(200, '<html>'), 'noGateway', /Use a client URL/u],
     [grpcOverTls, 'grpcOnly', /--listen-client-http-urls/u],
-    [await listen(createHttp2Server()), 'grpcOnly', /--listen-client-http-urls/u],
+    [grpcOnly, 'grpcOnly', /--listen-client-http-urls/u],
     [await answering(400, certificateUsers), 'certificateUsers', /etcdctl auth disable/u],
     [await answering(503, '{"code":14,"message":"etcdserver: no leader"}'), 'unavailable', /no leader/u],
+    [
+      await answering(503, '{"code":14,"message":"write: connection reset by peer"}'),
+      'tls',
+      /allow client authentication/u,
+    ],
     [await answering(502, 'Bad Gateway'), 'unavailable', /HTTP 502/u],
     [await answering(200, 'x'.repeat(2 ** 20)), 'unreachable', /EXCEEDED_MAX_SIZE/u],
     [closed, 'unreachable', /ECONNREFUSED/u],
