@@ -21,7 +21,7 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   'cluster-dns': ['api', 'client', 'component'],
   ingress: ['api', 'client', 'component'],
   'metrics-server': ['api', 'client', 'component'],
-  naru: ['api', 'client', 'component', 'etcd'],
+  naru: ['api', 'client', 'component', 'etcd', 'etcd-client'],
 };
 
 /**

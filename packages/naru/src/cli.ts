@@ -13,6 +13,7 @@ import type { Command } from './commands/command.ts';
 import { joinCommand } from './commands/join.ts';
 import { loadCommand } from './commands/load.ts';
 import { logsCommand } from './commands/logs.ts';
+import { memberCommand } from './commands/member.ts';
 import { pkiCommand } from './commands/pki.ts';
 import { serviceCommand } from './commands/service.ts';
 import { leaderCommand, statusCommand } from './commands/status.ts';
@@ -27,6 +28,7 @@ const commands: Readonly<Record<string, Command>> = {
   down: downCommand,
   status: statusCommand,
   leader: leaderCommand,
+  member: memberCommand,
   watch: watchCommand,
   load: loadCommand,
   token: tokenCommand,

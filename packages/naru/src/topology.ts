@@ -188,9 +188,20 @@ export function configure(spec: ProcessSpec, extraConfig: readonly string[]): Pr
   if (spec.role === 'kube-proxy' && spec.node === undefined) return spec;
   const chosen = extraConfig.filter((each) => parseExtraConfig(each)?.role === spec.role);
   if (chosen.length === 0) return spec;
-  const flags = new Set(chosen.map((each) => parseExtraConfig(each)?.flag));
-  const kept = spec.args.filter((each) => !flags.has(/^--([^=]+)=/u.exec(each)?.[1]));
-  return { ...spec, args: [...kept, ...chosen.map((each) => `--${each.slice(spec.role.length + 1)}`)] };
+  return {
+    ...spec,
+    args: overrideFlags(
+      spec.args,
+      chosen.map((each) => `--${each.slice(spec.role.length + 1)}`),
+    ),
+  };
+}
+
+/** Adds `--NAME=VALUE` flags in place of those of the same names; a list flag that is repeated would be extended. */
+export function overrideFlags(args: readonly string[], overrides: readonly string[]): readonly string[] {
+  const nameOf = (arg: string): string | undefined => /^--([^=]+)=/u.exec(arg)?.[1];
+  const names = new Set(overrides.map(nameOf));
+  return [...args.filter((each) => !names.has(nameOf(each))), ...overrides];
 }
 
 const stateDir = ({ volume, options }: Placement, name: string): string => volume ?? join(options.dataDir, name);
@@ -221,7 +232,9 @@ function kvProcess(base: Placement, member: StoreMember): ProcessSpec {
     'peer-client-cert-auth': 'true',
     'peer-trusted-ca-file': join(pki, 'ca.crt'),
   };
-  return { name, role: 'kv', package: 'kv-raft', args: toArgs(flags), healthUrl: `${client}/health` };
+  // A store with an alarm must start too: only then can objects be deleted, or a member be replaced.
+  const healthUrl = `${client}/health?exclude=NOSPACE&exclude=CORRUPT`;
+  return { name, role: 'kv', package: 'kv-raft', args: toArgs(flags), healthUrl };
 }
 
 /** Where a node answers on its NodePorts; `ownAddress` is its own. */

@@ -1,3 +1,5 @@
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import { UsageError } from '@naru/component';
 import { describeCompose, FRONT_SERVICE, readComposeNodes } from '../compose/compose-cluster.ts';
 import { runComponent } from '../compose/component-service.ts';
@@ -6,6 +8,7 @@ import { runNode, runToken } from '../compose/node-service.ts';
 import { runRestore } from '../compose/restore-service.ts';
 import { addressesOf } from '../machine/own-addresses.ts';
 import { ANY_ADDRESS, LOOPBACK } from '../placement.ts';
+import { StoreRecord } from '../store/store-record.ts';
 import { toArgs, type Topology } from '../topology.ts';
 import type { Command, CommandContext } from './command.ts';
 import { pkiCommand } from './pki.ts';
@@ -15,6 +18,8 @@ const DATA_DIR = '/naru';
 
 async function runPki(topology: Topology, context: CommandContext): Promise<number> {
   const { apiserverPort, kubernetesServiceIp, options } = topology;
+  // Before the certificates, for which the members wait.
+  await new StoreRecord(topology).initialize({ isNew: !existsSync(join(topology.pki, 'ca.crt')) });
   // With process nodes this address is fixed, and pods may connect to it.
   const advertised = options.runtime === 'process' ? [topology.advertiseAddress ?? LOOPBACK] : [];
   const flags = toArgs({

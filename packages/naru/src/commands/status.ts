@@ -8,11 +8,14 @@ import { findCluster, findComposeCluster } from '../find-cluster.ts';
 import { readJoinOptions } from '../joining/node-file.ts';
 import { storeMembersOf } from '../observer/cluster-access.ts';
 import { firstEnd } from '../pki/certificate-ends.ts';
+import { describeCorruption, describeDegraded } from '../store/store-advice.ts';
+import { describeStatus, leaderOf, quorumOf, type StoreStatus } from '../store/store-status.ts';
 import { ControlClient } from '../supervisor/control-client.ts';
-import { HealthProbe, leaderOf, type StoreStatus } from '../supervisor/health.ts';
+import { HealthProbe } from '../supervisor/health.ts';
 import type { ProcessStatus } from '../supervisor/managed-process.ts';
 import { files, type Topology } from '../topology.ts';
-import { dataDirFlag, formatTable, parseWords, type Command } from './command.ts';
+import { dataDirFlag, formatTable, parseWords, type Command, type CommandContext } from './command.ts';
+import { storeCommands } from './store-commands.ts';
 
 /** Long enough for an election that is under way. */
 const ELECTION_WAIT_MS = 5000;
@@ -28,8 +31,7 @@ async function residentMiB(pid: number | undefined): Promise<number | undefined>
 
 function storeColumn(members: readonly StoreStatus[], name: string): string {
   const member = members.find((each) => each.member === name);
-  if (member === undefined) return '';
-  return `${member.leader ? 'leader' : 'follower'}, term ${member.term}, revision ${member.revision}`;
+  return member === undefined ? '' : describeStatus(member);
 }
 
 async function storeStatus(dataDir: string): Promise<readonly StoreStatus[]> {
@@ -37,15 +39,16 @@ async function storeStatus(dataDir: string): Promise<readonly StoreStatus[]> {
   return await probe.storeStatus();
 }
 
-async function supervisedRows(dataDir: string, isJoined: boolean): Promise<readonly (readonly string[])[]> {
-  const { processes } = await new ControlClient(dataDir).status();
-  const members = isJoined ? [] : await storeStatus(dataDir);
+async function supervisedRows(
+  processes: readonly ProcessStatus[],
+  topology: Topology | undefined,
+  members: readonly StoreStatus[],
+): Promise<readonly (readonly string[])[]> {
   const row = async ({ name, role, pid, state, restarts }: ProcessStatus): Promise<readonly string[]> => {
     const memory = await residentMiB(pid);
     const mib = memory === undefined ? '-' : `${memory.toFixed(0)} MiB`;
     return [name, role, String(pid ?? '-'), state, String(restarts), mib, storeColumn(members, name)];
   };
-  const topology = isJoined ? undefined : await findCluster(dataDir);
   const external = (topology?.etcd === undefined ? [] : storeMembersOf(topology)).map(({ name }) => {
     const store = storeColumn(members, name);
     return [name, 'etcd', '-', store === '' ? 'unavailable' : 'running', '-', '-', store];
@@ -55,10 +58,12 @@ async function supervisedRows(dataDir: string, isJoined: boolean): Promise<reado
 }
 
 /** Only the engine knows pids and restarts; the state is that of each service's health check. */
-async function composeRows(topology: Topology): Promise<readonly (readonly string[])[]> {
+async function composeRows(
+  topology: Topology,
+  members: readonly StoreStatus[],
+): Promise<readonly (readonly string[])[]> {
   await using probe = await HealthProbe.open(topology);
-  const [members, nodes, healthy] = await Promise.all([
-    probe.storeStatus(),
+  const [nodes, healthy] = await Promise.all([
     probe.nodeStates(),
     Promise.all(topology.processes.map(async (each) => await probe.isHealthy(each))),
   ]);
@@ -76,6 +81,19 @@ async function composeRows(topology: Topology): Promise<readonly (readonly strin
   ];
 }
 
+/** What the cluster's own store needs from the user. */
+function storeAdvice(topology: Topology, members: readonly StoreStatus[], context: CommandContext): readonly string[] {
+  const total = topology.members.length;
+  if (total === 0) return [];
+  const commands = storeCommands(topology, context);
+  const down = topology.members.map(({ name }) => name).filter((name) => storeColumn(members, name) === '');
+  const isDegraded = down.length > 0 && members.length >= quorumOf(total);
+  return [
+    isDegraded ? describeDegraded(down, total, commands) : undefined,
+    describeCorruption(members, total, commands),
+  ].filter((each) => each !== undefined);
+}
+
 export const statusCommand: Command = {
   summary: "show each process, and the store's leader and term",
   usage: 'naru status [--data-dir D]',
@@ -84,10 +102,16 @@ export const statusCommand: Command = {
     const { dataDir } = parseWords(context, 0, this.usage);
     const compose = await findComposeCluster(dataDir);
     const isJoined = (await readJoinOptions(dataDir)) !== undefined;
-    const rows = compose === undefined ? await supervisedRows(dataDir, isJoined) : await composeRows(compose);
+    // Throws if no cluster runs.
+    const processes = compose === undefined ? (await new ControlClient(dataDir).status()).processes : [];
+    const topology = isJoined ? undefined : await findCluster(dataDir);
+    const members = isJoined ? [] : await storeStatus(dataDir);
+    const rows =
+      compose === undefined ? await supervisedRows(processes, topology, members) : await composeRows(compose, members);
     for (const line of formatTable(rows)) context.print(line);
-    // The kubelet of a joined node renews its certificates itself.
-    if (isJoined) return 0;
+    // A joined node has no store, and its kubelet renews its certificates itself.
+    if (topology === undefined) return 0;
+    for (const text of storeAdvice(topology, members, context)) context.remark(text);
     context.remark(
       `the first certificate ends on ${await firstEnd(compose?.pki ?? join(dataDir, files.pki), dataDir)}`,
     );

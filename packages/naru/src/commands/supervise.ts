@@ -6,25 +6,32 @@ import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { createLogger, type Logger } from '@naru/component';
 import { commandFile, invocation } from '../installation.ts';
+import type { StoreKeeper, StoreKeeperOptions } from '../store/store-keeper.ts';
+import { quorumOf } from '../store/store-status.ts';
 import { componentCommand, componentEnvironment } from '../supervisor/component-command.ts';
 import { ControlClient } from '../supervisor/control-client.ts';
 import { ControlServer } from '../supervisor/control-server.ts';
+import type { Prepare } from '../supervisor/managed-process.ts';
 import { killLeftovers } from '../supervisor/process-table.ts';
 import { Supervisor, type ClusterStatus, type Probe } from '../supervisor/supervisor.ts';
 import { files, type ProcessSpec, type Role } from '../topology.ts';
 import { dataDirFlag, type CommandContext } from './command.ts';
 
-interface Supervised {
+export interface Supervised {
   readonly dataDir: string;
   readonly processes: readonly ProcessSpec[];
   /** How long to wait until all of them serve. */
   readonly timeoutMs: number;
+  /** Printed if the time is up and too many store members keep exiting. */
+  readonly noQuorumAdvice?: string;
 }
 
 const PROGRESS_POLL_MS = 100;
 /** Nobody looks at a silent terminal for longer. */
 const SAY_WHAT_IS_MISSING_MS = 5_000;
 const NAMED_MAX = 5;
+/** Share of the timeout after which a cluster that serves is reported as degraded, rather than stopped. */
+const DEGRADED_TIMEOUT_SHARE = 0.75;
 const DELETION_POLL_MS = 2000;
 
 /** What each process is a part of; in the order in which they become ready, as each needs those before. */
@@ -44,7 +51,7 @@ const phaseOf = {
 /** Prints a line for each phase that is done, and for whom it waits where that takes long. @returns whether all are in time */
 async function showProgress(
   status: () => Promise<ClusterStatus>,
-  { processes, timeoutMs }: Pick<Supervised, 'processes' | 'timeoutMs'>,
+  { processes, timeoutMs, noQuorumAdvice }: Omit<Supervised, 'dataDir'>,
   { print, signal }: Pick<CommandContext, 'print' | 'signal'>,
 ): Promise<boolean> {
   const started = performance.now();
@@ -67,8 +74,11 @@ async function showProgress(
     for (let next = waiting[0]; next !== undefined; next = waiting[0]) {
       const missing = next.all.filter(({ name }) => !running.has(name)).map(({ name }) => name);
       const isLast = waiting.length === 1;
-      if (missing.length === 0 && (!isLast || now.ready)) {
-        say(`  ${next.what} ready (${seconds()})`);
+      const up = next.all.length - missing.length;
+      // The other members mostly follow at once, so a quorum is reported only when the cluster is ready without them.
+      const isDegraded = next.what === phaseOf.kv && up >= quorumOf(next.all.length) && now.ready;
+      if ((missing.length === 0 || isDegraded) && (!isLast || now.ready)) {
+        say(`  ${next.what} ready${missing.length === 0 ? '' : ` without ${names(missing)}`} (${seconds()})`);
         waiting.shift();
         continue;
       }
@@ -82,8 +92,14 @@ async function showProgress(
   if (signal.aborted) return false;
   const missing = (await status()).processes.filter(({ state }) => state !== 'running');
   print(
-    `not ready after ${seconds()}: ${names(missing.map(({ name, exit }) => `${name} (${exit ?? 'no answer'})`)) || 'nodes'}`,
+    `not ready after ${seconds()}: ${names(missing.map(({ name, state, exit }) => `${name} (${state === 'waiting' ? 'no data' : (exit ?? 'no answer')})`)) || 'nodes'}`,
   );
+  const members = processes.filter(({ role }) => role === 'kv').length;
+  const failed = missing.filter(
+    ({ role, state, exit }) => role === 'kv' && (state === 'waiting' || exit !== undefined),
+  );
+  if (noQuorumAdvice !== undefined && failed.length > 0 && members - failed.length < quorumOf(members))
+    print(noQuorumAdvice);
   return false;
 }
 
@@ -93,11 +109,18 @@ export function typed(command: string, dataDir: string, context: CommandContext)
   return `${invocation(context)} ${command}${isDefault ? '' : ` --data-dir ${dataDir}`}`;
 }
 
+export interface SupervisedStore {
+  readonly prepare: (spec: ProcessSpec) => Prepare | undefined;
+  readonly keeper: (ports: Pick<StoreKeeperOptions, 'print' | 'restart'>) => StoreKeeper;
+}
+
 interface SupervisedHere extends Supervised {
   /** The file in the data dir that says what runs there. */
   readonly optionsFile: string;
   readonly probe: Probe;
   readonly logger: Logger;
+  /** Set if the cluster has store members of its own. */
+  readonly store?: SupervisedStore | undefined;
   /** Called once all serve; what it gives is ended before them. */
   readonly onReady: (status: ClusterStatus) => Promise<AsyncDisposable | undefined>;
 }
@@ -119,16 +142,32 @@ export async function supervise(
   { env, print }: CommandContext,
   stop: AbortController,
 ): Promise<number> {
-  const { dataDir, processes, probe, logger, onReady } = options;
+  const { dataDir, processes, probe, logger, store, onReady } = options;
   const command = await componentCommand(print);
-  await using supervisor = new Supervisor({ dataDir, processes, command, env: componentEnvironment(env), logger });
+  await using supervisor = new Supervisor({
+    dataDir,
+    processes,
+    command,
+    env: componentEnvironment(env),
+    logger,
+    prepare: store?.prepare,
+  });
   await using control = new ControlServer({ supervisor, dataDir, onStop: () => stop.abort() });
   // Without the data dir no command can find these processes again, and they would hold their ports for ever.
   using _deletion = onDeletion(join(dataDir, options.optionsFile), () => {
     print(`${options.optionsFile} is gone from ${dataDir}`);
     stop.abort();
   });
-  await supervisor.start(probe);
+  await using keeper = store?.keeper({
+    print: (text) => {
+      print(text);
+      supervisor.addNotice(text);
+    },
+    restart: async (name) => await supervisor.restart(name),
+  });
+  const deadlineMs = DEGRADED_TIMEOUT_SHARE * options.timeoutMs;
+  await supervisor.start(probe, { isBusy: () => keeper?.isBusy === true, deadlineMs });
+  keeper?.start();
   await control.start();
   const { signal } = stop;
   const ready = await showProgress(() => Promise.resolve(supervisor.status()), options, { print, signal });
@@ -184,9 +223,15 @@ export async function superviseInBackground(
   child.once('exit', (code, signal) => (exit = signal ?? `exit status ${code}`));
   const client = new ControlClient(dataDir);
   const starting: ClusterStatus = { supervisorPid: child.pid ?? 0, ready: false, readyNodes: 0, processes: [] };
+  let printed = 0;
   const status = async (): Promise<ClusterStatus> => {
     if (exit !== undefined) throw new Error(`the supervisor ended with ${exit}; see ${logFile}`);
-    return await client.status().catch(() => starting);
+    const now = await client.status().catch(() => starting);
+    for (const text of now.notices?.slice(printed) ?? []) {
+      context.print(text);
+      printed++;
+    }
+    return now;
   };
   if (await showProgress(status, supervised, context)) return await client.status();
   // It may not listen yet.

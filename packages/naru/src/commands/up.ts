@@ -20,6 +20,10 @@ import { missingForEgress } from '../machine/requirements.ts';
 import { describeTakenPort } from '../machine/taken-port.ts';
 import { StoreObserver } from '../observer/store-observer.ts';
 import { etcdFlags, parseEtcdFlags } from '../store/etcd-flags.ts';
+import { prepareMember } from '../store/member-launch.ts';
+import { describeDegraded, describeFailedQuorum } from '../store/store-advice.ts';
+import { StoreKeeper } from '../store/store-keeper.ts';
+import { StoreRecord } from '../store/store-record.ts';
 import { ControlClient } from '../supervisor/control-client.ts';
 import { HealthProbe } from '../supervisor/health.ts';
 import { killLeftovers } from '../supervisor/process-table.ts';
@@ -36,7 +40,9 @@ import {
   type CommandContext,
 } from './command.ts';
 import { runtimeNotice } from './runtime-notice.ts';
-import { supervise, superviseInBackground, typed } from './supervise.ts';
+import { checkStore, openStoreRecord } from './store-preflight.ts';
+import { storeCommands } from './store-commands.ts';
+import { supervise, superviseInBackground, typed, type Supervised, type SupervisedStore } from './supervise.ts';
 import { printStore } from './watch.ts';
 
 const upFlags = {
@@ -94,6 +100,10 @@ function pkiOptions(topology: Topology): ClusterPkiOptions {
 
 function printReady(topology: Topology, values: UpFlags, status: ClusterStatus, context: CommandContext): void {
   const { dataDir } = topology.options;
+  const down = status.processes
+    .filter(({ role, state }) => role === 'kv' && state !== 'running')
+    .map(({ name }) => name);
+  if (down.length > 0) context.print(describeDegraded(down, topology.members.length, storeCommands(topology, context)));
   if (values['when-ready'] !== undefined) {
     context.print(values['when-ready'].trimEnd());
     return;
@@ -116,13 +126,18 @@ function printReady(topology: Topology, values: UpFlags, status: ClusterStatus, 
   for (const line of lines) context.print(line);
 }
 
+function supervisedOf(topology: Topology, values: UpFlags, context: CommandContext): Supervised {
+  const { processes, options } = topology;
+  const noQuorumAdvice = describeFailedQuorum(storeCommands(topology, context));
+  return { dataDir: options.dataDir, processes, timeoutMs: values.timeout, noQuorumAdvice };
+}
+
 async function superviseHere(
   topology: Topology,
   values: UpFlags,
   context: CommandContext,
   renew: typeof keepRenewed,
 ): Promise<number> {
-  const { dataDir } = topology.options;
   const stop = new AbortController();
   context.signal.addEventListener('abort', () => stop.abort(), { once: true });
   const logger = createLogger({ name: 'naru', level: 'warn' });
@@ -140,19 +155,25 @@ async function superviseHere(
     context.print('Ctrl-C stops the cluster; the next start carries on with its data.');
     return await StoreObserver.start(topology, printStore(context.print));
   };
-  const { processes } = topology;
+  const { members } = topology;
+  const record = new StoreRecord(topology);
+  const commands = storeCommands(topology, context);
+  const store: SupervisedStore = {
+    prepare: (spec) => (spec.role === 'kv' ? async (options) => await prepareMember(spec, record, options) : undefined),
+    keeper: (ports) => new StoreKeeper({ ...ports, members, record, admin: probe.store, commands }),
+  };
+  const supervised = { ...supervisedOf(topology, values, context), optionsFile: files.cluster };
   return await supervise(
-    { dataDir, optionsFile: files.cluster, processes, probe, timeoutMs: values.timeout, logger, onReady },
+    { ...supervised, probe, logger, store: members.length === 0 ? undefined : store, onReady },
     context,
     stop,
   );
 }
 
 async function superviseDetached(topology: Topology, values: UpFlags, context: CommandContext): Promise<number> {
-  const { processes, options } = topology;
-  const timeoutMs = values.timeout;
+  const { options } = topology;
   const status = await superviseInBackground(
-    { command: ['up', '--existing'], dataDir: options.dataDir, processes, timeoutMs },
+    { ...supervisedOf(topology, values, context), command: ['up', '--existing'] },
     context,
   );
   if (status === undefined) return 1;
@@ -216,7 +237,9 @@ async function up(context: CommandContext): Promise<number> {
     context.print(taken);
     return 1;
   }
+  await checkStore(topology, context);
   await saveOptions(options);
+  await openStoreRecord(topology);
   if (!existsSync(join(dataDir, files.adminPem))) context.print('making certificates');
   // Loaded only here: the X.509 library is large, and the other commands do not need it.
   const { ensureClusterPki, keepRenewed } = await import('../pki/cluster-pki.ts');

@@ -3,6 +3,8 @@ import { spawn } from 'node:child_process';
 import { randomInt } from 'node:crypto';
 import type { CommandContext } from '../commands/command.ts';
 import { LOOPBACK } from '../placement.ts';
+import { prepareMember } from '../store/member-launch.ts';
+import { StoreRecord } from '../store/store-record.ts';
 import { componentCommand, componentEnvironment } from '../supervisor/component-command.ts';
 import type { ProcessSpec, Topology } from '../topology.ts';
 import { KV_METRICS_PORT } from './compose-cluster.ts';
@@ -28,6 +30,25 @@ async function prepareHealthCheck({ apiserverPort }: Topology, spec: ProcessSpec
   return [`--bind-address=${own}`];
 }
 
+/** @returns undefined if the signal aborted first */
+async function memberArgs(
+  topology: Topology,
+  spec: ProcessSpec,
+  context: CommandContext,
+): Promise<readonly string[] | undefined> {
+  const { signal } = context;
+  const onWait = (): void => context.print(`${spec.name} has no data, but the cluster exists; waiting to be replaced`);
+  try {
+    return await prepareMember(spec, new StoreRecord(topology), {
+      signal,
+      onWait,
+    });
+  } catch (error) {
+    if (signal.aborted) return undefined;
+    throw error;
+  }
+}
+
 /** Replaces this process with the component, once the `pki` service has written its files. `context.argv` are further flags. */
 export async function runComponent(topology: Topology, spec: ProcessSpec, context: CommandContext): Promise<number> {
   const proxy = proxyBeside(topology, spec);
@@ -35,13 +56,16 @@ export async function runComponent(topology: Topology, spec: ProcessSpec, contex
   const needed = values.filter((each) => each.startsWith(`${topology.pki}/`));
   const healthFlags = await prepareHealthCheck(topology, spec);
   if (!(await waitForFiles(needed, context))) return 0;
+  const given = [...spec.args, ...healthFlags, ...context.argv];
+  const args = spec.role === 'kv' ? await memberArgs(topology, { ...spec, args: given }, context) : given;
+  if (args === undefined) return 0;
   const command = await componentCommand(context.print);
   const env = componentEnvironment(context.env);
   if (proxy !== undefined) {
     const loop = ['-c', 'while :; do "$@"; sleep 1; done', 'sh'];
     spawn('sh', [...loop, ...command(proxy.package), ...proxy.args, '--log-level=warn'], { env, stdio: 'inherit' });
   }
-  const argv = [...command(spec.package), ...spec.args, ...healthFlags, ...context.argv];
+  const argv = [...command(spec.package), ...args];
   if (process.execve === undefined) throw new Error('compose services run on Linux only');
   return process.execve(process.execPath, argv, env);
 }

@@ -1,12 +1,17 @@
 /** The compose service `naru`: it has the published ports, and reports the state of the cluster. */
+import { join } from 'node:path';
 import { rememberingLookup } from '@naru/component';
 import type { CommandContext } from '../commands/command.ts';
 import { followCluster } from '../commands/watch.ts';
 import { ANY_ADDRESS, LOOPBACK, portOffsets } from '../placement.ts';
-import type { ProcessSpec, Topology } from '../topology.ts';
+import { composeCommands, describeDegraded } from '../store/store-advice.ts';
+import { StoreKeeper } from '../store/store-keeper.ts';
+import { StoreRecord } from '../store/store-record.ts';
+import { HealthProbe } from '../supervisor/health.ts';
+import { files, type ProcessSpec, type Topology } from '../topology.ts';
 import { proxyBeside } from './component-service.ts';
 import { nodeNames, publishedNodePorts } from './compose-cluster.ts';
-import { declareHealthCheck } from './service-files.ts';
+import { declareHealthCheck, waitForFiles } from './service-files.ts';
 import { TcpBalancer } from './tcp-balancer.ts';
 
 const HEALTH_ADDRESS = `${LOOPBACK}:10240`;
@@ -60,8 +65,24 @@ export async function runFront(topology: Topology, context: CommandContext): Pro
   const lookup = rememberingLookup();
   for (const { port, hosts } of forwardedPorts(topology))
     await balancers.use(new TcpBalancer({ listen: { host: ANY_ADDRESS, port }, hosts, port, lookup })).start();
+  // It is the last file that the service `pki` writes.
+  if (!(await waitForFiles([join(topology.pki, files.adminPem)], context))) return 0;
+  await using probe = await HealthProbe.open(topology);
+  const { members } = topology;
+  await using keeper = new StoreKeeper({
+    members,
+    record: new StoreRecord(topology),
+    admin: probe.store,
+    commands: composeCommands,
+    print: context.print,
+    // A removed member exits, and the engine starts its container again.
+    restart: async () => await Promise.resolve(),
+  });
+  keeper.start();
+  const onDegraded = (down: readonly string[]): void =>
+    context.print(describeDegraded(down, members.length, composeCommands));
   return await followCluster(topology, context, {
-    waitFor: { processes: allProcesses(topology), nodes: nodeNames.length },
+    waitFor: { processes: allProcesses(topology), nodes: nodeNames.length, onDegraded },
     healthAddress: HEALTH_ADDRESS,
     whenReady: banner(topology, context.env),
   });

@@ -9,6 +9,7 @@ import {
   type TlsMaterial,
 } from '@naru/component';
 import { NotRunningError } from '../errors.ts';
+import type { MemberEndpoint } from '../store/store-admin.ts';
 import { files, storeTlsFiles, type EtcdOptions } from '../topology.ts';
 
 /** Where a cluster answers, and the folder of its certificates. */
@@ -22,10 +23,7 @@ export interface ClusterEndpoints {
 }
 
 /** The members of the store. Those of an etcd are named by their addresses. */
-export function storeMembersOf({
-  storeEndpoints,
-  etcd,
-}: ClusterEndpoints): readonly { readonly name: string; readonly url: string }[] {
+export function storeMembersOf({ storeEndpoints, etcd }: ClusterEndpoints): readonly MemberEndpoint[] {
   return storeEndpoints.map((url, i) => ({ name: etcd === undefined ? `kv-${i + 1}` : new URL(url).host, url }));
 }
 

@@ -1,27 +1,48 @@
 /** Waits until a cluster that no supervisor manages can run pods. */
 import { setTimeout as delay } from 'node:timers/promises';
+import { quorumOf } from '../store/store-status.ts';
 import { HealthProbe } from '../supervisor/health.ts';
+import { MEMBER_GRACE_MS } from '../supervisor/supervisor.ts';
 import type { ProcessSpec } from '../topology.ts';
 import type { ClusterEndpoints } from './cluster-access.ts';
 
 export interface Readiness {
   readonly processes: readonly Pick<ProcessSpec, 'name' | 'role' | 'healthUrl'>[];
   readonly nodes: number;
+  /** Called if the cluster serves without a minority of the store's members. */
+  readonly onDegraded?: (down: readonly string[]) => void;
 }
 
 /** Waiting that lasts longer than this is reported. */
 const REPORT_AFTER_MS = 5_000;
 const POLL_MS = 250;
 
+interface Missing {
+  /** What the cluster cannot serve without. */
+  readonly required: readonly string[];
+  /** Store members that are down while the others have a quorum. */
+  readonly members: readonly string[];
+}
+
 /** The store and the API first, since everything else waits for them. */
-async function missingParts(endpoints: ClusterEndpoints, { processes, nodes }: Readiness): Promise<readonly string[]> {
+async function findMissing(endpoints: ClusterEndpoints, { processes, nodes }: Readiness): Promise<Missing> {
   await using probe = await HealthProbe.open(endpoints);
-  const isBasic = ({ role }: Pick<ProcessSpec, 'role'>): boolean => role === 'kv' || role === 'apiserver';
-  for (const group of [processes.filter(isBasic), processes.filter((each) => !isBasic(each))]) {
+  const unhealthy = async (group: Readiness['processes']): Promise<readonly string[]> => {
     const healthy = await Promise.all(group.map(async (each) => await probe.isHealthy(each)));
-    const missing = new Set(group.filter((_, i) => healthy[i] !== true).map(({ name }) => name));
-    if (missing.size > 0) return [...missing];
-  }
+    return [...new Set(group.filter((_, i) => healthy[i] !== true).map(({ name }) => name))];
+  };
+  const store = processes.filter(({ role }) => role === 'kv');
+  const [members, api] = await Promise.all([
+    unhealthy(store),
+    unhealthy(processes.filter(({ role }) => role === 'apiserver')),
+  ]);
+  if (store.length - members.length < quorumOf(store.length)) return { required: [...members, ...api], members: [] };
+  if (api.length > 0) return { required: api, members };
+  const others = await unhealthy(processes.filter(({ role }) => role !== 'kv' && role !== 'apiserver'));
+  return { required: others.length > 0 ? others : await missingNodes(probe, nodes), members };
+}
+
+async function missingNodes(probe: HealthProbe, nodes: number): Promise<readonly string[]> {
   const ready = (await probe.nodeStates()).filter(({ state }) => state === 'running').length;
   if (ready < nodes) return [`${nodes - ready} of ${nodes} nodes`];
   return nodes === 0 || (await probe.admitsPods()) ? [] : ['the default ServiceAccount'];
@@ -34,11 +55,19 @@ export async function waitUntilReady(
 ): Promise<void> {
   let since = performance.now();
   let said = '';
+  let servingSince: number | undefined;
   while (!signal.aborted) {
     // The certificates may not exist yet.
-    const missing = await missingParts(endpoints, readiness).catch(() => ['the certificates']);
-    if (missing.length === 0) return;
-    const text = `waiting for ${missing.join(', ')}`;
+    const { required, members } = await findMissing(endpoints, readiness).catch(() => ({
+      required: ['the certificates'],
+      members: [],
+    }));
+    if (required.length === 0) {
+      if (members.length === 0) return;
+      servingSince ??= performance.now();
+      if (performance.now() - servingSince > MEMBER_GRACE_MS) return readiness.onDegraded?.(members);
+    }
+    const text = `waiting for ${[...members, ...required].join(', ')}`;
     if (performance.now() - since > REPORT_AFTER_MS && text !== said) {
       print(text);
       said = text;

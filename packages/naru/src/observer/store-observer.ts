@@ -1,6 +1,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { rememberingLookup, RenewedConnections } from '@naru/component';
+import { decodeStatusResponse } from '@naru/etcd';
 import { Agent, buildConnector, Client, request } from 'undici';
+import { storeStatusOf } from '../store/store-status.ts';
 import { followIdentities, storeMembersOf, type ClusterEndpoints } from './cluster-access.ts';
 import type { MemberView, StoreView, WritesView } from './store-view.ts';
 
@@ -25,11 +27,6 @@ const NO_API = 'no API server is reachable';
 /** The object that is written; it is there only while writes are measured. */
 const leases = '/apis/coordination.k8s.io/v1/namespaces/kube-system/leases';
 const leaseName = 'naru-watch';
-
-interface MaintenanceStatus {
-  readonly header: { readonly member_id: string; readonly raft_term?: string };
-  readonly leader?: string;
-}
 
 /**
  * Follows a store's members, and measures writes through the API while one is missing or none leads. Costs next to nothing as
@@ -137,16 +134,19 @@ export class StoreObserver implements AsyncDisposable {
 
   async #ask({ view, client }: { readonly view: MemberView; readonly client: Client }): Promise<MemberView> {
     try {
-      const { body } = await client.request({
+      const { statusCode, body } = await client.request({
         method: 'POST',
         path: '/v3/maintenance/status',
         body: '{}',
         signal: AbortSignal.any([this.#stop.signal, AbortSignal.timeout(ANSWER_TIMEOUT_MS)]),
       });
-      const { header, leader } = (await body.json()) as MaintenanceStatus;
-      return { ...view, up: true, leads: leader === header.member_id, term: Number(header.raft_term ?? 0) };
+      const answer = await body.json();
+      if (statusCode !== 200) throw new Error(`status ${statusCode}`);
+      const { name } = view;
+      const { leader, term, alarms } = storeStatusOf(name, decodeStatusResponse(answer));
+      return { name, up: true, leads: leader, term, ...(alarms.length === 0 ? {} : { alarms }) };
     } catch {
-      return this.#stop.signal.aborted ? view : { ...view, up: false, leads: false };
+      return this.#stop.signal.aborted ? view : { name: view.name, up: false, leads: false, term: view.term };
     }
   }
 

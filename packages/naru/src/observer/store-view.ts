@@ -1,4 +1,5 @@
 /** What is seen of a cluster's store, and the words for it. Pure. */
+import { listNames } from '../store/store-advice.ts';
 
 export interface MemberView {
   readonly name: string;
@@ -6,6 +7,8 @@ export interface MemberView {
   readonly up: boolean;
   readonly leads: boolean;
   readonly term: number;
+  /** The alarms that are raised for this member, if there are any. */
+  readonly alarms?: readonly string[];
 }
 
 /** What becomes of writes through the API; measured while the store is disturbed. */
@@ -25,11 +28,6 @@ export interface StoreView {
 
 /** A gap that is worth a word. */
 const FELT_MS = 100;
-
-function listNames(names: readonly string[]): string {
-  const [last = '', ...others] = names.toReversed();
-  return others.length === 0 ? last : `${others.toReversed().join(', ')} and ${last}`;
-}
 
 function describeWrites({ state, longestGapMs, message }: WritesView): string {
   if (state === 'wait') return 'writes wait';
@@ -51,6 +49,7 @@ export function describeStore({ members, writes }: StoreView): string {
     down.length === 0
       ? `${members.length} of ${members.length} members are up`
       : `${listNames(down)} ${down.length === 1 ? 'is' : 'are'} down`,
+    ...members.flatMap(({ name, alarms = [] }) => alarms.map((alarm) => `${name} has the ${alarm} alarm`)),
     ...(writes === undefined ? [] : [describeWrites(writes)]),
   ].join(' · ');
 }

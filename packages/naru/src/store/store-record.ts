@@ -40,9 +40,13 @@ export class StoreRecord {
     await writeDurably(join(this.#dir, 'state'), `${state}\n`);
   }
 
+  exists(): boolean {
+    return existsSync(join(this.#dir, 'state'));
+  }
+
   /** Creates the record if there is none. Earlier releases kept no record, so the caller judges by the cluster's other files. */
   async initialize({ isNew }: { readonly isNew: boolean }): Promise<void> {
-    if (!existsSync(join(this.#dir, 'state'))) await this.setState(isNew ? 'new' : 'existing');
+    if (!this.exists()) await this.setState(isNew ? 'new' : 'existing');
   }
 
   isEmpty(name: string): boolean {

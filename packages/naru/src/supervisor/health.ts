@@ -3,35 +3,20 @@ import type { Node as NodeObject } from '@naru/api';
 import { RenewedConnections } from '@naru/component';
 import { Agent, request } from 'undici';
 import { followIdentities, storeMembersOf, type ClusterEndpoints } from '../observer/cluster-access.ts';
+import { StoreAdmin } from '../store/store-admin.ts';
+import type { StoreStatus } from '../store/store-status.ts';
 import type { ProcessSpec } from '../topology.ts';
 
 const HEALTH_TIMEOUT_MS = 2_000;
-
-/** What the store's leader answers about itself. */
-export interface StoreStatus {
-  readonly member: string;
-  readonly leader: boolean;
-  readonly term: number;
-  readonly revision: number;
-}
-
-/** The leader's name. A member that is cut off may still claim to lead, in an older term. */
-export function leaderOf(members: readonly StoreStatus[]): string | undefined {
-  return members.filter(({ leader }) => leader).toSorted((a, b) => b.term - a.term)[0]?.member;
-}
 
 interface NodeState {
   readonly name: string;
   readonly state: 'running' | 'not ready' | 'unavailable';
 }
 
-interface MaintenanceStatus {
-  readonly header: { readonly member_id: string; readonly raft_term?: string; readonly revision?: string };
-  readonly leader?: string;
-}
-
 /** Asks the processes of a cluster how they are, with the cluster's own certificates. */
 export class HealthProbe implements AsyncDisposable {
+  readonly store: StoreAdmin;
   readonly #endpoints: ClusterEndpoints;
   readonly #cluster: RenewedConnections<Agent>;
   readonly #store: RenewedConnections<Agent>;
@@ -47,6 +32,7 @@ export class HealthProbe implements AsyncDisposable {
     // No connection is kept: behind the shared port, each request must be able to reach another apiserver.
     this.#cluster = new RenewedConnections(cluster, (connect) => new Agent({ ...options, pipelining: 0, connect }));
     this.#store = new RenewedConnections(store, (connect) => new Agent({ ...options, connect }));
+    this.store = new StoreAdmin(storeMembersOf(endpoints), () => this.#store.current);
     this.#stop = stop;
   }
 
@@ -62,28 +48,7 @@ export class HealthProbe implements AsyncDisposable {
 
   /** Each store member that answers. */
   async storeStatus(): Promise<StoreStatus[]> {
-    const answers = await Promise.all(
-      storeMembersOf(this.#endpoints).map(async ({ name, url: endpoint }): Promise<StoreStatus | undefined> => {
-        try {
-          const { body } = await request(`${endpoint}/v3/maintenance/status`, {
-            method: 'POST',
-            body: '{}',
-            dispatcher: this.#store.current,
-            signal: AbortSignal.timeout(HEALTH_TIMEOUT_MS),
-          });
-          const { header, leader } = (await body.json()) as MaintenanceStatus;
-          return {
-            member: name,
-            leader: leader !== undefined && leader !== '0' && leader === header.member_id,
-            term: Number(header.raft_term ?? 0),
-            revision: Number(header.revision ?? 0),
-          };
-        } catch {
-          return undefined;
-        }
-      }),
-    );
-    return answers.filter((each) => each !== undefined);
+    return await this.store.statuses();
   }
 
   async #get(path: string): Promise<string> {

@@ -5,8 +5,8 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { backoffMs, type Logger } from '@naru/component';
 import type { ProcessSpec } from '../topology.ts';
 
-/** `exited` waits for its restart; `killed` and `stopped` stay so until asked to start. */
-type ProcessState = 'starting' | 'running' | 'paused' | 'exited' | 'killed' | 'stopped';
+/** `waiting` is held back by its `prepare`; `exited` waits for its restart; `killed` and `stopped` stay so until asked to start. */
+type ProcessState = 'waiting' | 'starting' | 'running' | 'paused' | 'exited' | 'killed' | 'stopped';
 
 export interface ProcessStatus {
   readonly name: string;
@@ -19,10 +19,17 @@ export interface ProcessStatus {
   readonly startedAt?: string;
 }
 
+/** Runs before each start, and calls `onWait` if it holds the process back. @returns the arguments, in place of the spec's */
+export type Prepare = (options: {
+  readonly signal: AbortSignal;
+  readonly onWait: () => void;
+}) => Promise<readonly string[]>;
+
 interface ManagedProcessOptions {
   readonly spec: ProcessSpec;
   /** Program and its first arguments; the spec's follow. */
   readonly command: readonly string[];
+  readonly prepare?: Prepare | undefined;
   readonly env: NodeJS.ProcessEnv;
   readonly cwd: string;
   readonly logFile: string;
@@ -43,6 +50,7 @@ export class ManagedProcess {
   /** The one that `#child` takes over from. */
   #former: ChildProcess | undefined;
   #exited: Promise<void> = Promise.resolve();
+  #preparing: Promise<void> | undefined;
   #state: ProcessState = 'stopped';
   #restarts = 0;
   #failures = 0;
@@ -78,13 +86,36 @@ export class ManagedProcess {
 
   /** Starts it unless it runs; also ends a wait for the next restart. */
   start(): void {
-    if (this.#child !== undefined) return;
+    if (this.#child !== undefined || this.#preparing !== undefined) return;
     this.#retry.abort();
     this.#retry = new AbortController();
+    const { prepare } = this.#options;
+    if (prepare === undefined) this.#spawn(this.spec.args);
+    else
+      this.#preparing = this.#prepareAndSpawn(prepare, this.#retry.signal).finally(() => (this.#preparing = undefined));
+  }
+
+  async #prepareAndSpawn(prepare: Prepare, signal: AbortSignal): Promise<void> {
+    this.#startedAt = Date.now();
+    this.#setState('starting');
+    const onWait = (): void => {
+      if (!signal.aborted) this.#setState('waiting');
+    };
+    try {
+      const args = await prepare({ signal, onWait });
+      if (!signal.aborted) this.#spawn(args);
+    } catch (error) {
+      if (signal.aborted) return;
+      this.#exit = (error as Error).message;
+      this.#afterExit();
+    }
+  }
+
+  #spawn(args: readonly string[]): void {
     const log = openSync(this.#options.logFile, 'a');
     const [program = '', ...prefix] = this.#options.command;
     // Its own process group: a Ctrl-C in the terminal reaches the supervisor only, which stops all in order.
-    const child = spawn(program, [...prefix, ...this.spec.args], {
+    const child = spawn(program, [...prefix, ...args], {
       cwd: this.#options.cwd,
       env: this.#options.env,
       stdio: ['ignore', log, log],
@@ -109,7 +140,7 @@ export class ManagedProcess {
 
   /** Called when its health check answered. */
   markRunning(): void {
-    if (this.#state === 'starting') this.#setState('running');
+    if (this.#state === 'starting' && this.#child !== undefined) this.#setState('running');
   }
 
   /** SIGKILL; it stays dead until `start`. */
@@ -167,6 +198,7 @@ export class ManagedProcess {
     this.#setState(state);
     this.#former?.kill('SIGKILL');
     this.#child?.kill(signal);
+    await this.#preparing;
     await this.#exited;
   }
 

@@ -3,10 +3,10 @@ import { copyFile, mkdir, stat, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Logger } from '@naru/component';
+import { leaderOf, quorumOf, type StoreStatus } from '../store/store-status.ts';
 import { files, type ProcessSpec } from '../topology.ts';
 import { processCommand, type ComponentCommand } from './component-command.ts';
-import { leaderOf, type StoreStatus } from './health.ts';
-import { ManagedProcess, type ProcessStatus } from './managed-process.ts';
+import { ManagedProcess, type Prepare, type ProcessStatus } from './managed-process.ts';
 import { processStartTime, writeProcessTable } from './process-table.ts';
 
 /** How the processes are, and what became of them. */
@@ -23,6 +23,16 @@ interface SupervisorOptions {
   readonly command: ComponentCommand;
   readonly env: NodeJS.ProcessEnv;
   readonly logger: Logger;
+  /** What runs before each start of a process, if anything. */
+  readonly prepare?: ((spec: ProcessSpec) => Prepare | undefined) | undefined;
+}
+
+/** When a cluster whose store has a quorum, but not all members, counts as ready. */
+export interface StoreGrace {
+  /** Whether members are being replaced. */
+  readonly isBusy: () => boolean;
+  /** The time from the start after which the missing members are not waited for at all. */
+  readonly deadlineMs: number;
 }
 
 export interface ClusterStatus {
@@ -32,6 +42,8 @@ export interface ClusterStatus {
   readonly readySeconds?: number;
   readonly readyNodes: number;
   readonly processes: readonly ProcessStatus[];
+  /** What the supervisor has printed about the store before the cluster was ready. */
+  readonly notices?: readonly string[];
 }
 
 /** What a request to the supervisor can be refused for. */
@@ -40,6 +52,8 @@ export class UnknownProcessError extends Error {
 }
 
 const HEALTH_POLL_MS = 100;
+/** How long a cluster that serves waits for store members that are still starting or being replaced. */
+export const MEMBER_GRACE_MS = 15_000;
 const STOP_GRACE_MS = 10_000;
 /** Longer than a kube-proxy takes to know all Services. */
 const PROXY_OVERLAP_MS = 2000;
@@ -66,6 +80,7 @@ export class Supervisor implements AsyncDisposable {
   readonly #processes: ReadonlyMap<string, ManagedProcess>;
   readonly #stop = new AbortController();
   #probe: Probe | undefined;
+  readonly #notices: string[] = [];
   #readyNodes = 0;
   #readySeconds: number | undefined;
   #tableWrite: Promise<void> = Promise.resolve();
@@ -84,6 +99,7 @@ export class Supervisor implements AsyncDisposable {
         new ManagedProcess({
           spec,
           command: processCommand(spec, command),
+          prepare: options.prepare?.(spec),
           env,
           cwd: dataDir,
           logFile: this.logFile(spec.name),
@@ -98,12 +114,12 @@ export class Supervisor implements AsyncDisposable {
   }
 
   /** Starts every process; they wait for each other by themselves. `status().ready` tells when all serve. */
-  async start(probe: Probe): Promise<void> {
+  async start(probe: Probe, grace?: StoreGrace): Promise<void> {
     this.#probe = probe;
     await mkdir(join(this.#options.dataDir, files.logs), { recursive: true, mode: 0o700 });
     const started = performance.now();
     for (const each of this.#processes.values()) each.start();
-    this.#loops = [this.#watchHealth(probe, started), this.#boundLogs()];
+    this.#loops = [this.#watchHealth(probe, started, grace), this.#boundLogs()];
   }
 
   logFile(name: string): string {
@@ -117,7 +133,13 @@ export class Supervisor implements AsyncDisposable {
       ...(this.#readySeconds === undefined ? {} : { readySeconds: this.#readySeconds }),
       readyNodes: this.#readyNodes,
       processes: [...this.#processes.values()].map((each) => each.status()),
+      notices: this.#notices,
     };
+  }
+
+  /** Keeps a line for the command that waits for this supervisor to be ready. */
+  addNotice(text: string): void {
+    if (this.#readySeconds === undefined) this.#notices.push(text);
   }
 
   /** SIGKILL. A node's name stands for its kubelet, kube-proxy and pods, as if the machine lost power. @returns the names */
@@ -199,9 +221,18 @@ export class Supervisor implements AsyncDisposable {
     if (code !== 0) this.#options.logger.error({ node: spec.node, code }, 'pods of the node were not cleaned up');
   }
 
-  async #watchHealth(probe: Probe, started: number): Promise<void> {
+  /** Only a minority of the store may be missing. */
+  #canServeWithout(missing: readonly ManagedProcess[]): boolean {
+    const members = this.#options.processes.filter(({ role }) => role === 'kv').length;
+    return (
+      missing.every(({ spec }) => spec.role === 'kv') && missing.length <= Math.max(0, members - quorumOf(members))
+    );
+  }
+
+  async #watchHealth(probe: Probe, started: number, grace: StoreGrace | undefined): Promise<void> {
     const { processes } = this.#options;
     const nodes = processes.flatMap(({ role, node }) => (role === 'kubelet' && node !== undefined ? [node] : []));
+    let servingSince: number | undefined;
     while (!this.#stop.signal.aborted) {
       const starting = [...this.#processes.values()].filter((each) => each.state === 'starting');
       if (starting.length === 0 && this.#readySeconds !== undefined) {
@@ -213,11 +244,17 @@ export class Supervisor implements AsyncDisposable {
           if (await probe.isHealthy(each.spec)) each.markRunning();
         }),
       );
-      const running = [...this.#processes.values()].every((each) => each.state === 'running');
-      if (this.#readySeconds === undefined && running) {
+      const missing = [...this.#processes.values()].filter((each) => each.state !== 'running');
+      if (this.#readySeconds === undefined && this.#canServeWithout(missing)) {
         const ready = new Set(await probe.readyNodes());
         this.#readyNodes = nodes.filter((each) => ready.has(each)).length;
-        if (this.#readyNodes === nodes.length) this.#readySeconds = (performance.now() - started) / 1000;
+        const now = performance.now();
+        if (this.#readyNodes === nodes.length) {
+          servingSince ??= now;
+          const isSettled = grace?.isBusy() !== true && missing.every((each) => each.status().exit !== undefined);
+          if (isSettled || now - servingSince > MEMBER_GRACE_MS || now - started > (grace?.deadlineMs ?? Infinity))
+            this.#readySeconds = (now - started) / 1000;
+        }
       }
       await delay(HEALTH_POLL_MS, undefined, { signal: this.#stop.signal }).catch(() => undefined);
     }

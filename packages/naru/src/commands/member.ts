@@ -1,0 +1,137 @@
+/** `naru member list` and `naru member replace`. */
+import { resolve } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { parseFlags, UsageError, type FlagTable } from '@naru/component';
+import { NotRunningError, RefusedError } from '../errors.ts';
+import { findCluster, findComposeCluster } from '../find-cluster.ts';
+import { entryOf, findObstacle } from '../store/replacement-plan.ts';
+import type { StoreAdmin, StoreState } from '../store/store-admin.ts';
+import { listNames, type StoreCommands } from '../store/store-advice.ts';
+import { StoreRecord } from '../store/store-record.ts';
+import { describeStatus } from '../store/store-status.ts';
+import { ControlClient } from '../supervisor/control-client.ts';
+import { HealthProbe } from '../supervisor/health.ts';
+import type { Topology } from '../topology.ts';
+import { dataDirFlag, formatTable, splitArguments, type Command, type CommandContext } from './command.ts';
+import { storeCommands } from './store-commands.ts';
+
+const memberFlags = {
+  ...dataDirFlag,
+  timeout: { type: 'duration', default: 120_000, description: 'How long `replace` waits for the new member.' },
+} as const satisfies FlagTable;
+
+const POLL_MS = 200;
+/** Long enough for an election that is under way. */
+const ELECTION_WAIT_MS = 5000;
+/** The store's own checks hold a change up for five seconds; only a longer wait is reported. */
+const REPORT_AFTER_MS = 10_000;
+
+async function list(topology: Topology, admin: StoreAdmin, context: CommandContext): Promise<number> {
+  const { statuses, members: confirmed } = await admin.state();
+  const [answering] = statuses;
+  if (answering === undefined) throw new NotRunningError('no member of the store answers');
+  if (confirmed === undefined) context.remark(`the store has no quorum; this is what ${answering.member} knows`);
+  const members =
+    confirmed ??
+    (await admin.knownMembers(answering.member).catch((error: Error) => {
+      throw new RefusedError(`${answering.member}: ${error.message}`);
+    }));
+  const rows = members.map((entry) => {
+    const status = statuses.find(({ id }) => id === entry.id);
+    const name = topology.members.find((each) => entryOf(each, members) === entry)?.name ?? (entry.name || '-');
+    const isAsked =
+      topology.etcd === undefined || entry.clientUrls.some((url) => topology.storeEndpoints.includes(url));
+    const silent = entry.name === '' ? 'unstarted' : isAsked ? 'down' : 'unknown';
+    const state = status === undefined ? silent : describeStatus(status);
+    return [name, entry.id.toString(16), entry.isLearner ? 'learner' : 'voter', entry.peerUrls.join(), state];
+  });
+  const removed = topology.members.filter((each) => entryOf(each, members) === undefined);
+  rows.push(...removed.map(({ name, peerUrl }) => [name, '-', '-', peerUrl, 'removed']));
+  const sorted = rows.toSorted(([a = ''], [b = '']) => a.localeCompare(b));
+  for (const line of formatTable([['NAME', 'ID', 'ROLE', 'PEER URL', 'STATE'], ...sorted])) context.print(line);
+  return 0;
+}
+
+/** @throws RefusedError */
+async function safeState(
+  names: readonly string[],
+  { members }: Topology,
+  admin: StoreAdmin,
+  commands: StoreCommands,
+): Promise<StoreState> {
+  for (const deadline = performance.now() + ELECTION_WAIT_MS; ; await delay(POLL_MS)) {
+    const state = await admin.state();
+    const obstacle = findObstacle(names, members, state);
+    if (obstacle === undefined) return state;
+    if (performance.now() < deadline) continue;
+    const advice =
+      state.members === undefined
+        ? `. If the other members cannot be started, stop the cluster and rebuild the store:\n  ${commands.recover}`
+        : '';
+    throw new RefusedError(`cannot replace ${listNames(names)}, because ${obstacle}${advice}`);
+  }
+}
+
+/** The supervisor, or compose's service `naru`, does the work; it goes on if this command ends. @throws RefusedError */
+async function waitForReplacements(
+  names: readonly string[],
+  record: StoreRecord,
+  { timeoutMs, print, signal }: Pick<CommandContext, 'print' | 'signal'> & { readonly timeoutMs: number },
+): Promise<void> {
+  const started = performance.now();
+  const said = new Set<string>();
+  for (;;) {
+    const pending = (await Promise.all(names.map(async (name) => await record.replacement(name)))).filter(
+      (each) => each !== undefined,
+    );
+    if (pending.length === 0) return;
+    const elapsedMs = performance.now() - started;
+    const reasons = pending.flatMap(({ waitingFor }) => waitingFor ?? []);
+    if (elapsedMs > timeoutMs || signal.aborted)
+      throw new RefusedError(
+        `the replacement is not finished${reasons.length === 0 ? '' : ` (${reasons.join('; ')})`}; it continues while the cluster runs`,
+      );
+    for (const reason of elapsedMs > REPORT_AFTER_MS ? reasons : []) {
+      if (!said.has(reason)) print(`waiting: ${reason}`);
+      said.add(reason);
+    }
+    await delay(POLL_MS);
+  }
+}
+
+export const memberCommand: Command = {
+  summary: "list the store's members, or replace one whose data is lost or damaged",
+  usage: 'naru member list|replace NAME… [flags]',
+  flags: memberFlags,
+  async run(context) {
+    const { words, flags } = splitArguments(context.argv);
+    const values = parseFlags(memberFlags, flags);
+    const [action, ...rest] = words;
+    const names = [...new Set(rest)];
+    if (action !== (names.length === 0 ? 'list' : 'replace')) throw new UsageError(`usage: ${this.usage}`);
+    const dataDir = resolve(context.cwd, values['data-dir']);
+    const topology = await findCluster(dataDir);
+    await using probe = await HealthProbe.open(topology);
+    if (action === 'list') return await list(topology, probe.store, context);
+    if (topology.etcd !== undefined)
+      throw new UsageError('this cluster runs on etcd: replace its members with `etcdctl member`');
+    const known = topology.members.map(({ name }) => name);
+    const unknown = names.find((name) => !known.includes(name));
+    if (unknown !== undefined) throw new UsageError(`the store has no member ${unknown}; it has ${listNames(known)}`);
+    // Throws if no cluster runs.
+    if ((await findComposeCluster(dataDir)) === undefined) await new ControlClient(dataDir).status();
+    const state = await safeState(names, topology, probe.store, storeCommands(topology, context));
+    const record = new StoreRecord(topology);
+    for (const member of topology.members.filter(({ name }) => names.includes(name))) {
+      const { requestedAt } = await record.requestReplacement(member.name, entryOf(member, state.members)?.id);
+      context.print(`replacing ${member.name}; any old files stay in its directory as member.replaced-${requestedAt}`);
+    }
+    await waitForReplacements(names, record, {
+      print: context.print,
+      signal: context.signal,
+      timeoutMs: values.timeout,
+    });
+    context.print(`replaced ${listNames(names)}`);
+    return 0;
+  },
+};

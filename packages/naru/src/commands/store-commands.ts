@@ -1,0 +1,9 @@
+import { composeCommands, machineCommands, type StoreCommands } from '../store/store-advice.ts';
+import type { Topology } from '../topology.ts';
+import type { CommandContext } from './command.ts';
+import { typed } from './supervise.ts';
+
+/** The commands that repair this cluster's store, as its user types them. */
+export function storeCommands({ volume, options }: Topology, context: CommandContext): StoreCommands {
+  return volume === undefined ? machineCommands((each) => typed(each, options.dataDir, context)) : composeCommands;
+}

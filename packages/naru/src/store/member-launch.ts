@@ -1,0 +1,63 @@
+/** What happens before each start of a store member, under `naru up` and under compose. */
+import { existsSync, readdirSync } from 'node:fs';
+import { open, rename } from 'node:fs/promises';
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { flagValue, overrideFlags, toArgs, type ProcessSpec } from '../topology.ts';
+import type { Replacement, StoreRecord } from './store-record.ts';
+
+const POLL_MS = 200;
+
+const memberDirOf = (args: readonly string[]): string => join(flagValue(args, 'data-dir') ?? '', 'member');
+
+/** Whether the member's directory has a Raft log. One that cannot be read counts: the member reports the error itself. */
+export function hasLog({ args }: Pick<ProcessSpec, 'args'>): boolean {
+  try {
+    return readdirSync(join(memberDirOf(args), 'wal')).some((name) => name.endsWith('.wal'));
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code !== 'ENOENT';
+  }
+}
+
+async function setAside(memberDir: string, { requestedAt }: Replacement): Promise<void> {
+  if (!existsSync(memberDir)) return;
+  await rename(memberDir, `${memberDir}.replaced-${requestedAt}`);
+  await using parent = await open(join(memberDir, '..'));
+  await parent.sync();
+}
+
+/**
+ * The arguments with which the member starts. A member of an existing cluster that has no log is not started, because it has also
+ * lost its vote: this waits until it has been added under a new ID, or its files are back.
+ * @throws the signal's reason
+ */
+export async function prepareMember(
+  member: Pick<ProcessSpec, 'name' | 'args'>,
+  record: StoreRecord,
+  { signal, onWait }: { readonly signal: AbortSignal; readonly onWait: () => void },
+): Promise<readonly string[]> {
+  const { name, args } = member;
+  try {
+    for (let isFirst = true; ; isFirst = false) {
+      const replacement = await record.replacement(name);
+      const state = await record.state();
+      signal.throwIfAborted();
+      if (replacement?.initialCluster !== undefined) {
+        if (!(await record.isPrepared(name, replacement))) {
+          await setAside(memberDirOf(args), replacement);
+          await record.markPrepared(name, replacement);
+        }
+        return overrideFlags(
+          args,
+          toArgs({ 'initial-cluster-state': 'existing', 'initial-cluster': replacement.initialCluster }),
+        );
+      }
+      if (state === 'new' || hasLog(member)) return overrideFlags(args, toArgs({ 'initial-cluster-state': state }));
+      await record.markEmpty(name);
+      if (isFirst) onWait();
+      await delay(POLL_MS, undefined, { signal });
+    }
+  } finally {
+    await record.clearEmpty(name);
+  }
+}

@@ -1,0 +1,58 @@
+/** Whether members may be replaced, and the next step of a replacement. Pure. */
+import type { Member } from '@naru/etcd';
+import type { StoreMember } from '../placement.ts';
+import type { StoreState } from './store-admin.ts';
+import type { Replacement } from './store-record.ts';
+import { quorumOf } from './store-status.ts';
+
+export type ManagedMember = Pick<StoreMember, 'name' | 'peerUrl'>;
+
+/** A member keeps its peer URL through a replacement; its ID changes, and it has no name until it has started. */
+export function entryOf({ peerUrl }: ManagedMember, members: readonly Member[] = []): Member | undefined {
+  return members.find(({ peerUrls }) => peerUrls.includes(peerUrl));
+}
+
+/** Why the named members must not be replaced now; undefined if all other voters are healthy and enough of them remain. */
+export function findObstacle(
+  names: readonly string[],
+  managed: readonly ManagedMember[],
+  { statuses, members }: StoreState,
+): string | undefined {
+  if (members === undefined) return 'the store has no quorum';
+  const others = managed.filter((each) => !names.includes(each.name) && entryOf(each, members)?.isLearner === false);
+  for (const { name } of others) {
+    const status = statuses.find(({ member }) => member === name);
+    if (status?.hasLeader !== true) return `${name} is down too`;
+    if (status.alarms.includes('CORRUPT')) return `${name} has the CORRUPT alarm`;
+  }
+  const voters = members.filter(({ isLearner }) => !isLearner);
+  const named = managed.filter((each) => names.includes(each.name) && entryOf(each, voters) !== undefined);
+  const left = voters.length - named.length;
+  if (left === 0) return 'no other member has the data';
+  return named.length > 1 && left < quorumOf(voters.length) ? 'a majority of the members must remain' : undefined;
+}
+
+export type Step =
+  | { readonly type: 'remove' | 'promote'; readonly id: bigint }
+  | { readonly type: 'start'; readonly initialCluster: string }
+  | { readonly type: 'add' | 'wait' | 'done' };
+
+/** Derived from the membership alone, so a step whose outcome is unknown, or a restart in between, does no harm. */
+export function nextStep(
+  member: ManagedMember,
+  { oldId, initialCluster }: Replacement,
+  cluster: { readonly managed: readonly ManagedMember[]; readonly members: readonly Member[] },
+): Step {
+  const entry = entryOf(member, cluster.members);
+  if (entry === undefined) return { type: 'add' };
+  if (entry.id.toString(16) === oldId) return { type: 'remove', id: entry.id };
+  if (entry.name !== '') return entry.isLearner ? { type: 'promote', id: entry.id } : { type: 'done' };
+  const current = cluster.members
+    .flatMap(({ id, name, peerUrls }) => {
+      const known = cluster.managed.find(({ peerUrl }) => peerUrls.includes(peerUrl))?.name;
+      return peerUrls.map((url) => `${known ?? (name || id.toString(16))}=${url}`);
+    })
+    .toSorted()
+    .join(',');
+  return current === initialCluster ? { type: 'wait' } : { type: 'start', initialCluster: current };
+}

@@ -1,0 +1,91 @@
+/** Status and membership requests to the members of a store, over the JSON gateway. */
+import { decodeMemberListResponse, decodeStatusResponse, type Member } from '@naru/etcd';
+import { request, type Dispatcher } from 'undici';
+import { storeStatusOf, type StoreStatus } from './store-status.ts';
+
+const STATUS_TIMEOUT_MS = 2000;
+/** Longer than the store's own limit for a proposal. */
+const MEMBERSHIP_TIMEOUT_MS = 10_000;
+
+export interface MemberEndpoint {
+  readonly name: string;
+  readonly url: string;
+}
+
+export interface StoreState {
+  /** Of each member that answers. */
+  readonly statuses: readonly StoreStatus[];
+  /** The membership as a quorum confirms it; undefined without a quorum. */
+  readonly members: readonly Member[] | undefined;
+}
+
+export class StoreAdmin {
+  readonly #endpoints: readonly MemberEndpoint[];
+  readonly #dispatcher: () => Dispatcher;
+
+  constructor(endpoints: readonly MemberEndpoint[], dispatcher: () => Dispatcher) {
+    this.#endpoints = endpoints;
+    this.#dispatcher = dispatcher;
+  }
+
+  /** The status of each member that answers. */
+  async statuses(): Promise<StoreStatus[]> {
+    const answers = this.#endpoints.map(async ({ name, url }) => {
+      try {
+        const answer = await this.#post(`${url}/v3/maintenance/status`, {}, STATUS_TIMEOUT_MS);
+        return [storeStatusOf(name, decodeStatusResponse(answer))];
+      } catch {
+        return [];
+      }
+    });
+    return (await Promise.all(answers)).flat();
+  }
+
+  async state(): Promise<StoreState> {
+    const statuses = await this.statuses();
+    const members = await this.#cluster(statuses, 'list', { linearizable: true }).catch(() => undefined);
+    return { statuses, members };
+  }
+
+  /** The membership as one member knows it, which may be out of date. @throws Error */
+  async knownMembers(name: string): Promise<readonly Member[]> {
+    return await this.#clusterAt(name, 'list', {});
+  }
+
+  /** @throws Error with the store's reason; the change may have been applied all the same */
+  async addLearner({ statuses }: StoreState, peerUrl: string): Promise<void> {
+    await this.#cluster(statuses, 'add', { peerURLs: [peerUrl], isLearner: true });
+  }
+
+  /** @throws Error with the store's reason; the change may have been applied all the same */
+  async change({ statuses }: StoreState, change: 'remove' | 'promote', id: bigint): Promise<void> {
+    await this.#cluster(statuses, change, { ID: String(id) });
+  }
+
+  /** Only the leader knows whether a learner has caught up. */
+  async #cluster(statuses: readonly StoreStatus[], method: string, body: object): Promise<readonly Member[]> {
+    const voters = statuses.filter(({ hasLeader, isLearner }) => hasLeader && !isLearner);
+    const [best] = voters.toSorted((a, b) => b.term - a.term || Number(b.leader) - Number(a.leader));
+    if (best === undefined) throw new Error('the store has no leader');
+    return await this.#clusterAt(best.member, method, body);
+  }
+
+  async #clusterAt(name: string, method: string, body: object): Promise<readonly Member[]> {
+    const url = this.#endpoints.find((each) => each.name === name)?.url;
+    const answer = await this.#post(`${url}/v3/cluster/member/${method}`, body, MEMBERSHIP_TIMEOUT_MS);
+    return decodeMemberListResponse(answer).members;
+  }
+
+  async #post(url: string, body: object, timeoutMs: number): Promise<unknown> {
+    const answer = await request(url, {
+      method: 'POST',
+      body: JSON.stringify(body),
+      dispatcher: this.#dispatcher(),
+      headersTimeout: timeoutMs,
+      signal: AbortSignal.timeout(timeoutMs),
+    });
+    const json = (await answer.body.json()) as { readonly message?: string };
+    if (answer.statusCode !== 200) throw new Error(json.message ?? `status ${answer.statusCode}`);
+    return json;
+  }
+}

@@ -1,0 +1,69 @@
+/** What users are told about a store that needs their help. Pure. */
+import type { StoreStatus } from './store-status.ts';
+
+/** The commands of this kind of cluster, as they are typed. */
+export interface StoreCommands {
+  readonly replace: (names: readonly string[]) => string;
+  readonly logs: (name: string) => string;
+  /** Rebuilds the store from the members that are left. */
+  readonly recover: string;
+  /** Deletes the cluster. */
+  readonly reset: string;
+}
+
+export const composeCommands: StoreCommands = {
+  replace: (names) => `docker compose exec naru naru member replace ${names.join(' ')}`,
+  logs: (name) => `docker compose logs ${name}`,
+  recover:
+    'docker compose down && docker compose run --rm -T backup > cluster.db && docker compose run --rm -T restore < cluster.db',
+  reset: 'docker compose down --volumes',
+};
+
+/** @param typed turns `status` into `naru status` with the data directory */
+export function machineCommands(typed: (command: string) => string): StoreCommands {
+  return {
+    replace: (names) => typed(`member replace ${names.join(' ')}`),
+    logs: (name) => typed(`logs ${name}`),
+    recover: `${typed('backup cluster.db')} && ${typed('restore cluster.db')}`,
+    reset: typed('reset'),
+  };
+}
+
+export function listNames(names: readonly string[]): string {
+  const [last = '', ...others] = names.toReversed();
+  return others.length === 0 ? last : `${others.toReversed().join(', ')} and ${last}`;
+}
+
+export function describeDegraded(down: readonly string[], total: number, commands: StoreCommands): string {
+  const [first = ''] = down;
+  return [
+    `degraded: ${total - down.length} of ${total} store members are up; ${listNames(down)} ${down.length === 1 ? 'is' : 'are'} down.`,
+    `  To see why: ${commands.logs(first)}`,
+    `  If the data is lost or damaged: ${commands.replace(down)}`,
+  ].join('\n');
+}
+
+/** For members without data that are too many for a quorum. */
+export function describeLostQuorum(empty: readonly string[], total: number, commands: StoreCommands): string {
+  const lost = `${listNames(empty)} ${empty.length === 1 ? 'has' : 'have'} no data`;
+  return empty.length < total
+    ? `${lost}, so the store has no quorum. To rebuild it from the remaining data:\n  ${commands.recover}`
+    : `${lost}, but this cluster has run before. Restore a backup, or delete the cluster:\n  ${commands.reset}`;
+}
+
+/** For members that exit, and are too many for a quorum. */
+export function describeFailedQuorum({ logs, recover }: StoreCommands): string {
+  return `The store has no quorum.\n  To see why: ${logs('NAME')}\n  If data is damaged, rebuild the store from the remaining members: ${recover}`;
+}
+
+/** Undefined if no member has the CORRUPT alarm. */
+export function describeCorruption(
+  statuses: readonly StoreStatus[],
+  total: number,
+  commands: StoreCommands,
+): string | undefined {
+  const names = statuses.filter(({ alarms }) => alarms.includes('CORRUPT')).map(({ member }) => member);
+  if (names.length === 0) return undefined;
+  const remedy = 2 * names.length < total ? commands.replace(names) : 'restore a backup';
+  return `the store refuses writes, because the CORRUPT alarm is raised for ${listNames(names)}. To clear it:\n  ${remedy}`;
+}

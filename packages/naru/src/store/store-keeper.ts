@@ -1,0 +1,159 @@
+/** Records the founding of the store and carries out member replacements. One runs per cluster: in the supervisor, or in compose's `naru`. */
+import { setTimeout as delay } from 'node:timers/promises';
+import { entryOf, findObstacle, nextStep, type ManagedMember } from './replacement-plan.ts';
+import type { StoreAdmin, StoreState } from './store-admin.ts';
+import { describeCorruption, describeLostQuorum, listNames, type StoreCommands } from './store-advice.ts';
+import type { Replacement, StoreRecord } from './store-record.ts';
+import { quorumOf } from './store-status.ts';
+
+const IDLE_POLL_MS = 1000;
+const BUSY_POLL_MS = 200;
+const ALARM_POLL_MS = 5000;
+/** While a cluster starts, the other members are down for a moment; only a longer obstacle is reported. */
+const REPORT_OBSTACLE_AFTER_MS = 10_000;
+
+export interface StoreKeeperOptions {
+  readonly members: readonly ManagedMember[];
+  readonly record: StoreRecord;
+  readonly admin: Pick<StoreAdmin, 'statuses' | 'state' | 'addLearner' | 'change'>;
+  readonly commands: StoreCommands;
+  readonly print: (text: string) => void;
+  /** Starts the member's process again, where that is possible. */
+  readonly restart: (name: string) => Promise<unknown>;
+}
+
+export class StoreKeeper implements AsyncDisposable {
+  readonly #options: StoreKeeperOptions;
+  readonly #stop = new AbortController();
+  /** A member that loses its data again points to a fault that a replacement does not cure. */
+  readonly #replacedAutomatically = new Set<string>();
+  /** The last text of each topic, so that it is printed once. */
+  readonly #said = new Map<string, string | undefined>();
+  #emptySinceMs: number | undefined;
+  #alarmsCheckedMs = performance.now();
+  #isBusy = true;
+  #loop: Promise<void> | undefined;
+
+  constructor(options: StoreKeeperOptions) {
+    this.#options = options;
+  }
+
+  /** Whether the founding is not yet recorded, or a replacement is under way or about to begin. */
+  get isBusy(): boolean {
+    return this.#isBusy;
+  }
+
+  start(): void {
+    this.#loop = this.#run();
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#stop.abort();
+    await this.#loop;
+  }
+
+  /** One pass over the record and the store. */
+  async reconcile(nowMs: number): Promise<void> {
+    const { members, record, admin, commands } = this.#options;
+    if ((await record.state()) === 'new') {
+      if (!(await admin.statuses()).some(({ hasLeader }) => hasLeader)) return;
+      await record.setState('existing');
+    }
+    const replacements = await Promise.all(members.map(async ({ name }) => await record.replacement(name)));
+    const empty = members.filter(({ name }, i) => replacements[i] === undefined && record.isEmpty(name));
+    const isReplacing = replacements.some((each) => each !== undefined);
+    this.#emptySinceMs = empty.length === 0 ? undefined : (this.#emptySinceMs ?? nowMs);
+    if (empty.length === 0) this.#say('empty', undefined);
+    const isPatient = nowMs - (this.#emptySinceMs ?? -Infinity) < REPORT_OBSTACLE_AFTER_MS;
+    this.#isBusy = isReplacing || isPatient;
+    if (isReplacing || empty.length > 0) {
+      const state = await admin.state();
+      for (const [i, member] of members.entries()) {
+        const replacement = replacements[i];
+        if (replacement !== undefined) await this.#advance(member, replacement, state);
+      }
+      const obstacle = empty.length === 0 ? undefined : await this.#replaceEmpty(empty, state);
+      if (obstacle !== undefined && !isPatient) this.#say('empty', obstacle);
+    }
+    if (nowMs - this.#alarmsCheckedMs < ALARM_POLL_MS) return;
+    this.#alarmsCheckedMs = nowMs;
+    this.#say('alarm', describeCorruption(await admin.statuses(), members.length, commands));
+  }
+
+  async #run(): Promise<void> {
+    const { signal } = this.#stop;
+    while (!signal.aborted) {
+      await this.reconcile(performance.now()).then(
+        () => this.#say('error', undefined),
+        (error: Error) => this.#say('error', `cannot update the store's record: ${error.message}`),
+      );
+      await delay(this.#isBusy ? BUSY_POLL_MS : IDLE_POLL_MS, undefined, { signal }).catch(() => undefined);
+    }
+  }
+
+  /** Requests a replacement for members that have no data. @returns what to tell the user if that is not safe */
+  async #replaceEmpty(empty: readonly ManagedMember[], state: StoreState): Promise<string | undefined> {
+    const { members, record, commands, print } = this.#options;
+    const names = empty.map(({ name }) => name);
+    if (state.members === undefined && members.length - names.length < quorumOf(members.length))
+      return describeLostQuorum(names, members.length, commands);
+    // It was added by hand, or is a founder that starts late: it joins under the ID that it has.
+    const unstarted = empty.filter((each) => entryOf(each, state.members)?.name === '');
+    for (const { name } of unstarted) await record.requestReplacement(name, undefined);
+    if (unstarted.length > 0) return undefined;
+    const isRepeated = names.some((name) => this.#replacedAutomatically.has(name));
+    const obstacle = isRepeated ? 'that has been done once already' : findObstacle(names, members, state);
+    if (obstacle !== undefined)
+      return `no data in ${listNames(names)}; not replaced automatically, because ${obstacle}. To replace:\n  ${commands.replace(names)}`;
+    for (const member of empty) {
+      this.#replacedAutomatically.add(member.name);
+      await record.requestReplacement(member.name, entryOf(member, state.members)?.id);
+      print(`${member.name} has lost its data; replacing it with a new member`);
+    }
+    this.#isBusy = true;
+    return undefined;
+  }
+
+  async #advance(member: ManagedMember, replacement: Replacement, state: StoreState): Promise<void> {
+    const { record } = this.#options;
+    // The store refuses a change until all voters have been connected for five seconds, and a promotion until the learner has caught up.
+    const waitingFor = await this.#step(member, replacement, state).catch((error: Error) => error.message);
+    const now = await record.replacement(member.name);
+    if (now?.requestedAt === replacement.requestedAt && now.waitingFor !== waitingFor)
+      await record.updateReplacement(member.name, { ...now, waitingFor });
+  }
+
+  /** @returns what the replacement waits for */
+  async #step(member: ManagedMember, replacement: Replacement, state: StoreState): Promise<string | undefined> {
+    const { members: managed, record, admin, restart, print } = this.#options;
+    const { name, peerUrl } = member;
+    if (state.members === undefined) return 'the store has no quorum';
+    const step = nextStep(member, replacement, { managed, members: state.members });
+    switch (step.type) {
+      case 'remove':
+      case 'promote':
+        await admin.change(state, step.type, step.id);
+        return undefined;
+      case 'add':
+        await admin.addLearner(state, peerUrl);
+        return undefined;
+      case 'start':
+        await record.updateReplacement(name, { ...replacement, initialCluster: step.initialCluster });
+        await restart(name);
+        return undefined;
+      case 'wait':
+        return `${name} has not started`;
+      case 'done':
+        await record.endReplacement(name);
+        if (replacement.oldId !== undefined) print(`${name} has been replaced, and is a voter again`);
+        return undefined;
+      default:
+        return step satisfies never;
+    }
+  }
+
+  #say(topic: string, text: string | undefined): void {
+    if (text !== undefined && text !== this.#said.get(topic)) this.#options.print(text);
+    this.#said.set(topic, text);
+  }
+}

@@ -1,0 +1,37 @@
+/** What a member of the store reports about itself. Pure. */
+import type { StatusResponse } from '@naru/etcd';
+
+export interface StoreStatus {
+  readonly member: string;
+  readonly id: bigint;
+  readonly leader: boolean;
+  readonly hasLeader: boolean;
+  readonly isLearner: boolean;
+  readonly term: number;
+  readonly revision: number;
+  /** The alarms that are raised for this member: NOSPACE, CORRUPT. */
+  readonly alarms: readonly string[];
+}
+
+export function storeStatusOf(member: string, { header, leader, isLearner, errors }: StatusResponse): StoreStatus {
+  const alarms = errors.flatMap((each) => {
+    const [, id, alarm] = /^memberID:(\d+) +alarm:(\w+)/u.exec(each) ?? [];
+    return alarm !== undefined && id === String(header.memberId) ? [alarm] : [];
+  });
+  const hasLeader = leader !== 0n;
+  const { memberId: id, raftTerm: term, revision } = header;
+  return { member, id, leader: hasLeader && leader === id, hasLeader, isLearner, term, revision, alarms };
+}
+
+/** The leader's name. A member that is cut off may still claim to lead, in an older term. */
+export function leaderOf(members: readonly StoreStatus[]): string | undefined {
+  return members.filter(({ leader }) => leader).toSorted((a, b) => b.term - a.term)[0]?.member;
+}
+
+export const quorumOf = (members: number): number => Math.floor(members / 2) + 1;
+
+/** `leader, term 3, revision 812`, and any alarms. */
+export function describeStatus({ leader, isLearner, term, revision, alarms }: StoreStatus): string {
+  const role = leader ? 'leader' : isLearner ? 'learner' : 'follower';
+  return [role, `term ${term}`, `revision ${revision}`, ...alarms.map((each) => `alarm ${each}`)].join(', ');
+}

@@ -1,0 +1,136 @@
+// Store members of `naru up` whose data is damaged or lost, and `naru member`.
+import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import t from 'tap';
+import { eventually, ProcessCluster } from '@naru/testkit';
+import { Agent, request } from 'undici';
+import { allRunning, processes, storeMembers, wholeStore } from './cluster-status.ts';
+
+const root = join(import.meta.dirname, '..', '..');
+const PORT_BASE = 28_700;
+const patiently = { deadlineMs: 120_000 } as const;
+t.setTimeout(15 * 60_000);
+
+const cluster = await ProcessCluster.start({ root, portBase: PORT_BASE, flags: ['--nodes=0', '--apiservers=1'] });
+t.teardown(async () => await cluster[Symbol.asyncDispose]());
+const path = (...parts: readonly string[]): string => join(cluster.dataDir, ...parts);
+const idOf = async (name: string): Promise<string> =>
+  (await storeMembers(cluster)).find((each) => each.name === name)?.id ?? '';
+const supervisorLog = (): string => readFileSync(path('logs', 'supervisor.log'), 'utf8');
+const configMaps = async (): Promise<string> => await cluster.kubectl('get', 'configmap', '-o', 'name');
+
+/** A request to kv-2, as etcdctl would send it; retried while the store refuses it. */
+async function askStore(method: string, body: object): Promise<unknown> {
+  const [ca, cert, key] = ['etcd/ca.crt', 'apiserver-etcd-client.crt', 'apiserver-etcd-client.key'].map((each) =>
+    readFileSync(path('pki', each)),
+  );
+  await using dispatcher = new Agent({ connect: { ca, cert, key } });
+  return await eventually(async () => {
+    const url = `https://127.0.0.1:${PORT_BASE + 12}/v3/${method}`;
+    const answer = await request(url, { method: 'POST', body: JSON.stringify(body), dispatcher });
+    const json = await answer.body.json();
+    if (answer.statusCode !== 200) throw new Error(JSON.stringify(json));
+    return json;
+  }, patiently);
+}
+
+function damage(name: string): { readonly file: string; readonly bytes: Buffer } {
+  const file = readdirSync(path(name, 'member', 'wal')).find((each) => each.endsWith('.wal')) ?? '';
+  const bytes = readFileSync(path(name, 'member', 'wal', file)).fill('X', 9000, 9008);
+  writeFileSync(path(name, 'member', 'wal', file), bytes);
+  return { file, bytes };
+}
+
+await t.test('with a damaged member the cluster starts degraded, and `member replace` repairs it', async (t) => {
+  await cluster.kubectl('create', 'configmap', 'first');
+  const oldId = await idOf('kv-1');
+  await cluster.naru('down');
+  const { file, bytes } = damage('kv-1');
+  const output = await cluster.up();
+  t.match(output, /degraded: 2 of 3 store members are up; kv-1 is down[^]*member replace kv-1 --data-dir/u);
+  t.match(await storeMembers(cluster), [{ name: 'kv-1', id: oldId, state: 'down' }]);
+  await cluster.kubectl('create', 'configmap', 'while-degraded');
+  t.match(await cluster.naru('backup', path('degraded.db')), /MiB/u);
+  await t.rejects(cluster.naru('member', 'replace', 'kv-2'), /cannot replace kv-2, because kv-1 is down too/u);
+  await t.rejects(cluster.naru('member', 'replace', 'kv-4'), /status 2[^]*no member kv-4; it has kv-1, kv-2 and kv-3/u);
+  await t.rejects(cluster.naru('member', 'replace'), /status 2[^]*usage/u);
+
+  const [aside = ''] = /member\.replaced-\w+/u.exec(await cluster.naru('member', 'replace', 'kv-1')) ?? [];
+  t.ok(readFileSync(path('kv-1', aside, 'wal', file)).equals(bytes), 'the damaged log is kept as it was');
+  t.not((await wholeStore(cluster))[0]?.id, oldId);
+  await allRunning(cluster);
+  await cluster.naru('kill', 'kv-2');
+  await eventually(async () => /first[^]*while-degraded/u.test(await configMaps()), patiently);
+  await cluster.naru('restart', 'kv-2');
+});
+
+await t.test('the leader is replaced, and a replacement survives a restart of the cluster', async (t) => {
+  await wholeStore(cluster);
+  const leader = (await cluster.naru('leader')).trim();
+  const oldId = await idOf(leader);
+  await t.rejects(cluster.naru('member', 'replace', leader, '--timeout=1ms'), /continues while the cluster runs/u);
+  await eventually(async () => (await idOf(leader)) !== oldId, patiently);
+  await cluster.naru('down');
+  await t.rejects(cluster.naru('member', 'replace', leader), /no cluster runs/u);
+  await cluster.up();
+  t.notOk((await wholeStore(cluster)).some(({ id }) => id === oldId));
+  t.match(await configMaps(), /first/u);
+});
+
+await t.test('a member that was removed and added by hand joins under its new ID', async (t) => {
+  await askStore('cluster/member/remove', { ID: String(BigInt(`0x${await idOf('kv-1')}`)) });
+  await eventually(async () => (await storeMembers(cluster))[0]?.state === 'removed');
+  const added = await askStore('cluster/member/add', { peerURLs: [`https://127.0.0.1:${PORT_BASE + 11}`] });
+  await cluster.naru('kill', 'kv-1');
+  rmSync(path('kv-1'), { recursive: true });
+  await cluster.naru('restart', 'kv-1');
+  t.equal((await wholeStore(cluster))[0]?.id, BigInt((added as { member: { ID: string } }).member.ID).toString(16));
+});
+
+await t.test(
+  'a cluster with the CORRUPT alarm starts and names the member; replacing it clears the alarm',
+  async (t) => {
+    const memberID = String(BigInt(`0x${await idOf('kv-3')}`));
+    await askStore('maintenance/alarm', { action: 'ACTIVATE', alarm: 'CORRUPT', memberID });
+    await cluster.naru('down');
+    await cluster.up();
+    t.match((await processes(cluster))[2]?.store, /alarm CORRUPT/u);
+    await eventually(() => /kv-3 has the CORRUPT alarm/u.test(supervisorLog()));
+    await eventually(() => /refuses writes[^]*member replace kv-3/u.test(supervisorLog()));
+    await t.rejects(cluster.naru('member', 'replace', 'kv-1'), /because kv-3 has the CORRUPT alarm/u);
+    await cluster.naru('member', 'replace', 'kv-3');
+    await cluster.kubectl('create', 'configmap', 'after-alarm');
+  },
+);
+
+await t.test('a member is replaced automatically only once', async (t) => {
+  const wipe = async (): Promise<void> => {
+    await cluster.naru('kill', 'kv-2');
+    rmSync(path('kv-2'), { recursive: true });
+    await cluster.naru('restart', 'kv-2');
+  };
+  await wipe();
+  await eventually(() => supervisorLog().includes('kv-2 has been replaced'), patiently);
+  const id = await idOf('kv-2');
+  await wipe();
+  await eventually(() => /not replaced automatically[^]*member replace kv-2/u.test(supervisorLog()), patiently);
+  t.equal(await idOf('kv-2'), id);
+  t.equal((await processes(cluster))[1]?.state, 'waiting');
+  t.notOk(existsSync(path('kv-2')), 'it has not bootstrapped');
+});
+
+await t.test('without a quorum, `up` changes nothing and prints the commands that recover', async (t) => {
+  await cluster.naru('down');
+  damage('kv-3');
+  await t.rejects(cluster.up(['--timeout=15s']), /no quorum[^]*backup cluster\.db.* && .*restore cluster\.db/u);
+  await cluster.naru('down').catch(() => undefined);
+  rmSync(path('kv-3'), { recursive: true });
+  await t.rejects(cluster.up(), /kv-2 and kv-3 have no data[^]*backup cluster\.db.* && .*restore cluster\.db/u);
+  await cluster.naru('backup', path('survivor.db'));
+  await cluster.naru('restore', path('survivor.db'));
+  t.notMatch(await cluster.up(), /degraded|replac/u);
+  t.match(await configMaps(), /after-alarm[^]*first[^]*while-degraded/u);
+  await cluster.naru('down');
+  for (const name of ['kv-1', 'kv-2', 'kv-3']) rmSync(path(name), { recursive: true });
+  await t.rejects(cluster.up(), /have no data, but this cluster has run before[^]*reset/u);
+});
