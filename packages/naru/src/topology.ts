@@ -232,10 +232,11 @@ function kvProcess(base: Placement, member: StoreMember): ProcessSpec {
     'peer-client-cert-auth': 'true',
     'peer-trusted-ca-file': join(pki, 'ca.crt'),
   };
-  // A store with an alarm must start too: only then can objects be deleted, or a member be replaced.
-  const healthUrl = `${client}/health?exclude=NOSPACE&exclude=CORRUPT`;
-  return { name, role: 'kv', package: 'kv-raft', args: toArgs(flags), healthUrl };
+  return { name, role: 'kv', package: 'kv-raft', args: toArgs(flags), healthUrl: memberHealthUrl(client) };
 }
+
+/** A store with an alarm counts as serving: only in a cluster that starts can objects be deleted, or a member be replaced. */
+export const memberHealthUrl = (clientUrl: string): string => `${clientUrl}/health?exclude=NOSPACE&exclude=CORRUPT`;
 
 /** Where a node answers on its NodePorts; `ownAddress` is its own. */
 function nodePortAddresses({ options: { listen } }: Placement, ownAddress: string, isForMachine: boolean): string {

@@ -89,10 +89,12 @@ export const resetCommand: Command = {
       context.print(`nothing to delete: ${dataDir} holds no cluster`);
       return 0;
     }
+    const { etcd } = await resolveOptions(dataDir, {}).catch(() => ({ etcd: undefined }));
     await installation.release();
     // Pods of a cluster that was killed may still have folders of the machine mounted there.
     removeFolder(dataDir);
     context.print(`deleted ${dataDir}`);
+    if (etcd !== undefined) context.print(`the cluster's objects remain in etcd (${etcd.servers.join(', ')})`);
     return 0;
   },
 };

@@ -1,10 +1,12 @@
 /** What `naru up` checks of the store before it starts or changes anything. */
+import { resolveOptions } from '../cluster-file.ts';
 import { RefusedError } from '../errors.ts';
+import { checkEtcd } from '../store/etcd-preflight.ts';
 import { hasLog } from '../store/member-launch.ts';
 import { describeLostQuorum } from '../store/store-advice.ts';
 import { StoreRecord } from '../store/store-record.ts';
 import { quorumOf } from '../store/store-status.ts';
-import type { ProcessSpec, Topology } from '../topology.ts';
+import { describeCluster, type ProcessSpec, type Topology } from '../topology.ts';
 import type { CommandContext } from './command.ts';
 import { storeCommands } from './store-commands.ts';
 
@@ -16,12 +18,26 @@ export async function openStoreRecord(topology: Topology): Promise<void> {
     await new StoreRecord(topology).initialize({ isNew: !membersOf(topology).some(hasLog) });
 }
 
-/** @throws RefusedError if the store cannot serve */
+/** Whether the data directory's cluster has stored objects in its own members. Earlier releases kept no record. */
+async function isFounded(topology: Topology): Promise<boolean> {
+  const record = new StoreRecord(topology);
+  return record.exists() ? (await record.state()) === 'existing' : membersOf(topology).some(hasLog);
+}
+
+/** Call it before the options are saved. @throws RefusedError if the store cannot serve */
 export async function checkStore(topology: Topology, context: CommandContext): Promise<void> {
+  const { etcd, options } = topology;
+  if (etcd !== undefined) {
+    const before = await resolveOptions(options.dataDir, {});
+    const isMoving =
+      before.etcd === undefined
+        ? await isFounded(describeCluster(before))
+        : before.etcd.servers.join() !== etcd.servers.join();
+    return await checkEtcd(topology, etcd, { isMoving, print: context.print });
+  }
+  if (!(await isFounded(topology))) return;
   const members = membersOf(topology);
   const record = new StoreRecord(topology);
-  const isExisting = record.exists() ? (await record.state()) === 'existing' : members.some(hasLog);
-  if (members.length === 0 || !isExisting) return;
   const empty: string[] = [];
   // A member that is being replaced may no longer count for the quorum.
   for (const member of members)

@@ -7,6 +7,7 @@ import { StoreObserver } from '../observer/store-observer.ts';
 import { StoreReport } from '../observer/store-report.ts';
 import type { StoreView } from '../observer/store-view.ts';
 import { ControlClient } from '../supervisor/control-client.ts';
+import { memberHealthUrl } from '../topology.ts';
 import { dataDirFlag, type Command, type CommandContext } from './command.ts';
 
 const watchFlags = {
@@ -87,7 +88,7 @@ async function watch(context: CommandContext): Promise<number> {
     return await followCluster(await findCluster(dataDir), context, options);
   }
   const processes = [
-    ...storeEndpoints.map((url, i) => ({ name: `kv-${i + 1}`, role: 'kv', healthUrl: `${url}/health` }) as const),
+    ...storeEndpoints.map((url, i) => ({ name: `kv-${i + 1}`, role: 'kv', healthUrl: memberHealthUrl(url) }) as const),
     { name: 'the API', role: 'apiserver', healthUrl: `${server}/readyz` } as const,
   ];
   const endpoints = { server, storeEndpoints, pki: resolve(context.cwd, values['pki-dir'] ?? dataDir) };

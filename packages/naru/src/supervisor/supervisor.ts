@@ -201,6 +201,8 @@ export class Supervisor implements AsyncDisposable {
   }
 
   async #storeLeader(): Promise<string> {
+    if (!this.#options.processes.some(({ role }) => role === 'kv'))
+      throw new UnknownProcessError('no member of the store runs here');
     const leader = leaderOf((await this.#probe?.storeStatus()) ?? []);
     if (leader === undefined) throw new UnknownProcessError('the store has no leader now');
     return leader;

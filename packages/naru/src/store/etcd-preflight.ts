@@ -1,0 +1,59 @@
+/** What `naru up` checks of an etcd before it starts or changes anything. */
+import { createSecureContext } from 'node:tls';
+import { readTlsFiles, UsageError, type TlsMaterial } from '@naru/component';
+import { prefixRangeEnd } from '@naru/etcd';
+import { checkEndpoint, EtcdClient, type EndpointProblem } from '@naru/etcd-client';
+import { RefusedError } from '../errors.ts';
+import { flagValue, type EtcdOptions, type Topology } from '../topology.ts';
+
+/** These pass without a change of configuration. */
+const transient: readonly EndpointProblem['cause'][] = ['unreachable', 'unavailable', 'learner'];
+
+async function readTls(etcd: EtcdOptions): Promise<TlsMaterial> {
+  try {
+    const tls = await readTlsFiles(etcd);
+    createSecureContext(tls);
+    return tls;
+  } catch (error) {
+    throw new UsageError(`--etcd-cafile, --etcd-certfile or --etcd-keyfile: ${(error as Error).message}`, {
+      cause: error,
+    });
+  }
+}
+
+async function hasObjects(
+  etcd: EtcdOptions,
+  { tls, prefix }: { readonly tls: TlsMaterial; readonly prefix: string },
+): Promise<boolean> {
+  const key = Buffer.from(`${prefix.replace(/\/$/u, '')}/namespaces/`);
+  await using client = new EtcdClient({ endpoints: etcd.servers, tls });
+  const { count } = await client
+    .range({ key, rangeEnd: prefixRangeEnd(key), countOnly: true })
+    .catch((error: Error) => {
+      throw new RefusedError(`cannot read from etcd: ${error.message}`);
+    });
+  return count > 0;
+}
+
+/**
+ * @param options.isMoving whether the cluster has run on another store so far. On an empty one its kubelets would stop all pods.
+ * @throws RefusedError, UsageError
+ */
+export async function checkEtcd(
+  topology: Topology,
+  etcd: EtcdOptions,
+  { isMoving, print }: { readonly isMoving: boolean; readonly print: (line: string) => void },
+): Promise<void> {
+  const args = topology.processes.find(({ role }) => role === 'apiserver')?.args ?? [];
+  const access = { tls: await readTls(etcd), prefix: flagValue(args, 'etcd-prefix') ?? '/registry' };
+  const answers = await Promise.all(etcd.servers.map(async (url) => await checkEndpoint(url, access)));
+  const problems = answers.filter((each) => each !== undefined);
+  if (problems.length === answers.length || problems.some(({ cause }) => !transient.includes(cause)))
+    throw new RefusedError(problems.map(({ message }) => message).join('\n'));
+  for (const { message } of problems) print(`degraded: ${message}`);
+  if (isMoving && !(await hasObjects(etcd, access)))
+    throw new RefusedError(
+      `this etcd holds no cluster, and the objects of the cluster in ${topology.options.dataDir} would be left behind. ` +
+        'Move them first (docs/backup.md, "Move to etcd"), or choose another --data-dir',
+    );
+}
