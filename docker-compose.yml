@@ -130,13 +130,16 @@ services:
     volumes: ['node-2:/naru', 'token:/token:ro', 'sockets:/sockets', '/lib/modules:/lib/modules:ro']
 
   # docker compose run --rm -T restore < FILE
-  restore:
+  restore: &tool
     <<: *base
     restart: 'no'
-    command: [restore]
+    entrypoint: [/opt/naru/scripts/service.sh, restore]
     profiles: [tools]
     volumes: ['pki:/naru:ro', 'store:/store', 'kv-1:/members/kv-1', 'kv-2:/members/kv-2', 'kv-3:/members/kv-3']
     depends_on: []
+
+  # docker compose run --rm -T backup > FILE
+  backup: { <<: *tool, entrypoint: [/opt/naru/scripts/service.sh, backup] }
 
 volumes:
   pki:

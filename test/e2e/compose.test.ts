@@ -8,6 +8,7 @@ import t, { type Test } from 'tap';
 import { eventually, ProcessCluster } from '@naru/testkit';
 import { request } from 'undici';
 import { ensureContainerd } from '../../scripts/programs.ts';
+import { wholeStore } from './cluster-status.ts';
 import { ComposeProject, ports } from './compose-project.ts';
 import { killComponents, reboot } from './misfortunes.ts';
 import { readmeCommands, type Terminal } from './shell-session.ts';
@@ -206,17 +207,43 @@ await t.test('a port that is taken is named before anything starts, with its var
   }
 });
 
-await t.test('a second start keeps the data, and is ready only when the nodes run', async (t) => {
-  await type('docker compose up --detach $(docker compose config --services | grep -v node-)');
-  await eventually(
-    async () => (await type('docker compose logs naru')).includes('waiting for 2 of 2 nodes'),
-    patiently,
-  );
-  t.notMatch(await type('docker compose logs naru'), /is ready/u, 'the stored Ready conditions do not count');
-  await type('docker compose up --detach --wait');
+const inCompose = {
+  naru: async (...args: readonly string[]): Promise<string> =>
+    await type(`docker compose exec -T naru naru ${args.join(' ')} < /dev/null`),
+};
+const terminal = async (): Promise<string> => await type('docker compose logs naru');
+
+await t.test(
+  'a second start keeps the data, replaces a lost member, and is ready only when the nodes run',
+  async (t) => {
+    // Earlier releases had no volume `store`.
+    await type('docker volume rm naru-test_kv-1 naru-test_store');
+    await type('docker compose up --detach $(docker compose config --services | grep -v node-)');
+    await eventually(
+      async () => (await type('docker compose logs naru')).includes('waiting for 2 of 2 nodes'),
+      patiently,
+    );
+    t.notMatch(await type('docker compose logs naru'), /is ready/u, 'the stored Ready conditions do not count');
+    await type('docker compose up --detach --wait');
+    await ready();
+    t.match(await type('k $API/api/v1/namespaces/default/pods/ferry'), /"kind": ?"Pod"/u);
+    await allReady(1 + 2);
+    await wholeStore(inCompose);
+    t.match(await terminal(), /kv-1 has lost its data; replacing it[^]*kv-1 has been replaced/u);
+  },
+);
+
+await t.test('a damaged member leaves the cluster degraded until the printed command replaces it', async (t) => {
+  const [, before] = await wholeStore(inCompose);
+  const damage = 'printf XXXXXXXX | dd of=$(ls /data/member/wal/*.wal | head -1) bs=1 seek=9000 conv=notrunc';
+  await type(`docker compose exec -T kv-2 bash -c '${damage}' < /dev/null 2>&1`);
+  await type('docker compose restart kv-2 naru');
   await ready();
-  t.match(await type('k $API/api/v1/namespaces/default/pods/ferry'), /"kind": ?"Pod"/u);
-  await allReady(1 + 2);
+  const [, command = 'false'] =
+    /degraded: 2 of 3[^]*: (docker compose exec .* replace kv-2)/u.exec(await terminal()) ?? [];
+  t.match(await type(`${command} < /dev/null`), /replaced kv-2/u, command);
+  t.not((await wholeStore(inCompose))[1]?.id, before?.id);
+  t.match(await type('docker compose exec -T kv-2 ls /data < /dev/null'), /^member\.replaced-/mu);
 });
 
 await t.test('the host reaches what it reaches with `naru up`', async (t) => {
@@ -313,6 +340,8 @@ await t.test('an application from loaded images survives a lost node, a restore 
   await type('kubectl create configmap after-backup');
   t.match(await failure('docker compose run --rm -T restore < cluster.db'), /kv-1 is running/u);
   await type('docker compose down');
+  await type('docker compose run --rm -T backup < /dev/null > stopped.db');
+  await type('grep -q after-backup stopped.db && docker compose run --rm -T restore < stopped.db');
   t.match(await failure('head -c 100000 cluster.db | docker compose run --rm -T restore'), /nothing is changed/u);
   await type('docker compose run --rm -T restore < cluster.db');
   await upAndReady();

@@ -24,7 +24,7 @@ async function askStore(method: string, body: object): Promise<unknown> {
   const [ca, cert, key] = ['etcd/ca.crt', 'apiserver-etcd-client.crt', 'apiserver-etcd-client.key'].map((each) =>
     readFileSync(path('pki', each)),
   );
-  await using dispatcher = new Agent({ connect: { ca, cert, key } });
+  const dispatcher = new Agent({ pipelining: 0, connect: { ca, cert, key } });
   return await eventually(async () => {
     const url = `https://127.0.0.1:${PORT_BASE + 12}/v3/${method}`;
     const answer = await request(url, { method: 'POST', body: JSON.stringify(body), dispatcher });

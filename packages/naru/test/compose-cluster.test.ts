@@ -86,7 +86,7 @@ await t.test('an engine can start the services in any order', async (t) => {
   const sharing = Object.entries(base).filter(([, service]) => service.network_mode?.startsWith('service:') === true);
   t.strictSame(sharing, [], "none needs another's network namespace");
   const once = Object.keys(base).filter((name) => base[name]?.restart !== 'unless-stopped');
-  t.strictSame(once, ['preflight', 'token', 'restore']);
+  t.strictSame(once, ['preflight', 'token', 'restore', 'backup']);
 });
 
 await t.test('a Windows checkout keeps LF line ends in scripts', async (t) => {

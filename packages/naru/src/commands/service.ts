@@ -5,7 +5,7 @@ import { describeCompose, FRONT_SERVICE, readComposeNodes } from '../compose/com
 import { runComponent } from '../compose/component-service.ts';
 import { runFront } from '../compose/front-service.ts';
 import { runNode, runToken } from '../compose/node-service.ts';
-import { runRestore } from '../compose/restore-service.ts';
+import { runBackup, runRestore } from '../compose/restore-service.ts';
 import { addressesOf } from '../machine/own-addresses.ts';
 import { ANY_ADDRESS, LOOPBACK } from '../placement.ts';
 import { StoreRecord } from '../store/store-record.ts';
@@ -52,6 +52,7 @@ export const serviceCommand: Command = {
     if (name === 'node') return await runNode(topology.dnsServiceIp, context);
     if (name === 'pki') return await runPki(topology, context);
     if (name === 'token') return await runToken(topology, context);
+    if (name === 'backup') return await runBackup(topology, context);
     if (name === 'restore') return await runRestore(topology, context);
     if (name === FRONT_SERVICE) return await runFront(topology, context);
     const spec = topology.processes.find((each) => each.name === name);

@@ -3,6 +3,7 @@ import { resolveOptions } from '../cluster-file.ts';
 import { RefusedError } from '../errors.ts';
 import { checkEtcd } from '../store/etcd-preflight.ts';
 import { hasLog } from '../store/member-launch.ts';
+import { refuseInterruptedRestore } from '../store/restore-members.ts';
 import { describeLostQuorum } from '../store/store-advice.ts';
 import { StoreRecord } from '../store/store-record.ts';
 import { quorumOf } from '../store/store-status.ts';
@@ -26,6 +27,7 @@ async function isFounded(topology: Topology): Promise<boolean> {
 
 /** Call it before the options are saved. @throws RefusedError if the store cannot serve */
 export async function checkStore(topology: Topology, context: CommandContext): Promise<void> {
+  refuseInterruptedRestore(topology);
   const { etcd, options } = topology;
   if (etcd !== undefined) {
     const before = await resolveOptions(options.dataDir, {});

@@ -4,6 +4,7 @@ import { randomInt } from 'node:crypto';
 import type { CommandContext } from '../commands/command.ts';
 import { LOOPBACK } from '../placement.ts';
 import { prepareMember } from '../store/member-launch.ts';
+import { refuseInterruptedRestore } from '../store/restore-members.ts';
 import { StoreRecord } from '../store/store-record.ts';
 import { componentCommand, componentEnvironment } from '../supervisor/component-command.ts';
 import type { ProcessSpec, Topology } from '../topology.ts';
@@ -36,6 +37,7 @@ async function memberArgs(
   spec: ProcessSpec,
   context: CommandContext,
 ): Promise<readonly string[] | undefined> {
+  refuseInterruptedRestore(topology);
   const { signal } = context;
   const onWait = (): void => context.print(`${spec.name} has no data, but the cluster exists; waiting to be replaced`);
   try {

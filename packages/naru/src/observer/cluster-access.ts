@@ -32,10 +32,9 @@ export function storeMembersOf({ storeEndpoints, etcd }: ClusterEndpoints): read
  * renewed until the signal aborts.
  */
 export async function followIdentities(
-  source: ClusterEndpoints | string,
+  { pki, etcd }: ClusterEndpoints,
   signal: AbortSignal,
 ): Promise<{ readonly cluster: DynamicTls; readonly store: DynamicTls }> {
-  const { pki, etcd } = typeof source === 'string' ? { pki: source, etcd: undefined } : source;
   // It is beside the certificates, or above their folder.
   const folders = [pki, dirname(pki)];
   const kubeconfig = folders.map((each) => join(each, files.adminKubeconfig)).find((each) => existsSync(each));
