@@ -6,7 +6,7 @@ import { dirname, join, relative, resolve } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { Agent } from 'undici';
 import type { CommandContext } from '../commands/command.ts';
-import { RefusedError } from '../errors.ts';
+import { NotRunningError, RefusedError } from '../errors.ts';
 import { followIdentities, storeMembersOf } from '../observer/cluster-access.ts';
 import type { Topology } from '../topology.ts';
 import { openSnapshot, rankMembers, type LiveMember } from './live-snapshot.ts';
@@ -80,10 +80,20 @@ function warnAbout({ name, isCorrupt, isUpToDate }: LiveMember, { topology }: Ba
 export async function takeBackup(options: BackupOptions, context: CommandContext): Promise<void> {
   const { topology, file, stopped } = options;
   const stop = new AbortController();
-  const { store } = await followIdentities(topology, stop.signal);
-  const dispatcher = new Agent({ connect: store.current });
+  const tls = await followIdentities(topology, stop.signal).then(
+    ({ store }) => store.current,
+    (error: Error) => {
+      if (error instanceof NotRunningError) throw error;
+      // The members' files can be read without certificates.
+      return error;
+    },
+  );
+  const dispatcher = new Agent(tls instanceof Error ? {} : { connect: tls });
   try {
-    const { live, failures } = await rankMembers(storeMembersOf(topology), dispatcher);
+    const { live, failures } =
+      tls instanceof Error
+        ? { live: [], failures: [tls.message] }
+        : await rankMembers(storeMembersOf(topology), dispatcher);
     if (live.length === 0) {
       if ('advice' in stopped)
         throw new RefusedError([`no member of the store answers: ${stopped.advice}`, ...failures].join('\n'));
