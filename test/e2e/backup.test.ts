@@ -68,6 +68,7 @@ await t.test('an interrupted restore blocks the start, and a second run keeps th
   rmSync(obstacle, { recursive: true });
   // As if it had ended earlier, in the middle of the swap.
   renameSync(inDataDir('kv-3'), inDataDir('kv-3.restoring'));
+  await t.rejects(cluster.up(flags), /a restore was interrupted: run it again/u);
   await cluster.naru('restore', file);
   for (const [i, log] of before.entries()) t.ok(log.equals(readFileSync(logOf(`kv-${i + 1}.before-restore`))));
   await cluster.up(flags);

@@ -2,6 +2,7 @@ export { eventually } from './eventually.ts';
 export { FakeApiServer, type FakeReactor, type FakeRequest } from './fake-api-server.ts';
 export { VirtualClock } from './virtual-clock.ts';
 export { startRealEtcd, type RealEtcd } from './real-etcd.ts';
+export { RealEtcdCluster } from './real-etcd-cluster.ts';
 export { startStore, type Store, type StoreKind } from './test-store.ts';
 export { componentMain } from './component-main.ts';
 export { ProcessCluster, runProgram, type Result } from './process-cluster.ts';
