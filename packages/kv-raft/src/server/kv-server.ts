@@ -12,7 +12,7 @@ import {
   type TxnResponse,
 } from '@naru/etcd';
 import { refuseOperation } from '../state-machine/access.ts';
-import type { Operation, TxnOperation } from '../mvcc/operation.ts';
+import type { Operation, OperationResult, TxnOperation, TxnResult } from '../mvcc/operation.ts';
 import { executeRange } from '../mvcc/range.ts';
 import {
   checkRequest,
@@ -27,6 +27,7 @@ import { executeTxn } from '../mvcc/txn.ts';
 import type { AuthGuard, Credentials } from './auth-guard.ts';
 import type { Proposer } from './proposer.ts';
 import type { Quota } from './quota.ts';
+import { responseSizeError, resultBytes, type WireFormat } from './response-size.ts';
 import { deleteRangeResponse, putResponse, rangeResponse, txnResponse } from './results.ts';
 import type { KvStateMachine } from '../state-machine/state-machine.ts';
 
@@ -66,7 +67,7 @@ export class KvServer {
     };
   }
 
-  async range(request: RangeRequest, credentials?: Credentials): Promise<RangeResponse> {
+  async range(request: RangeRequest, credentials?: Credentials, format?: WireFormat): Promise<RangeResponse> {
     const operation = rangeOperation(request);
     this.#check(operation);
     this.counters.range++;
@@ -74,6 +75,7 @@ export class KvServer {
     if (this.#guard.enabled) await this.#checkAccess(operation, credentials);
     const result = executeRange(this.#machine.store, operation);
     if (result.type === 'error') throw new EtcdError(result.code);
+    checkSize(result, format);
     return rangeResponse(result, this.#proposer.header(result.revision));
   }
 
@@ -86,21 +88,27 @@ export class KvServer {
     return putResponse(result, this.#proposer.header(result.revision));
   }
 
-  async deleteRange(request: DeleteRangeRequest, credentials?: Credentials): Promise<DeleteRangeResponse> {
+  async deleteRange(
+    request: DeleteRangeRequest,
+    credentials?: Credentials,
+    format?: WireFormat,
+  ): Promise<DeleteRangeResponse> {
     const operation = deleteRangeOperation(request);
     this.#check(operation);
     this.counters.delete++;
     const result = await this.#proposer.propose<'deleteRange'>(operation, credentials);
+    checkSize(result, format);
     return deleteRangeResponse(result, this.#proposer.header(result.revision));
   }
 
-  async txn(request: TxnRequest, credentials?: Credentials): Promise<TxnResponse> {
+  async txn(request: TxnRequest, credentials?: Credentials, format?: WireFormat): Promise<TxnResponse> {
     const operation = txnOperation(request);
     this.#check(operation);
     this.counters.txn++;
-    if (isReadOnly(operation)) return await this.#readTxn(request, operation, credentials);
-    if (mayPut(operation)) await this.#quota.check(operation);
-    const result = await this.#proposer.propose<'txn'>(operation, credentials);
+    const result = await (isReadOnly(operation)
+      ? this.#readTxn(request, operation, credentials)
+      : this.#writeTxn(operation, credentials));
+    checkSize(result, format);
     return txnResponse(result, this.#proposer.header(result.revision));
   }
 
@@ -117,12 +125,17 @@ export class KvServer {
     request: TxnRequest,
     operation: TxnOperation,
     credentials: Credentials | undefined,
-  ): Promise<TxnResponse> {
+  ): Promise<TxnResult> {
     if (!isSerializable(request)) await this.#proposer.linearize();
     if (this.#guard.enabled) await this.#checkAccess(operation, credentials);
     const result = executeTxn(this.#machine.store, operation);
     if (result.type === 'error') throw new EtcdError(result.code);
-    return txnResponse(result, this.#proposer.header(result.revision));
+    return result;
+  }
+
+  async #writeTxn(operation: TxnOperation, credentials: Credentials | undefined): Promise<TxnResult> {
+    if (mayPut(operation)) await this.#quota.check(operation);
+    return await this.#proposer.propose<'txn'>(operation, credentials);
   }
 
   async #checkAccess(operation: Operation, credentials: Credentials | undefined): Promise<void> {
@@ -133,6 +146,12 @@ export class KvServer {
     const code = checkRequest(operation, this.#limits);
     if (code !== undefined) throw new EtcdError(code);
   }
+}
+
+/** As in etcd, a write whose response is too large has been applied. @throws EtcdError */
+function checkSize(result: OperationResult, format: WireFormat = 'protobuf'): void {
+  const error = responseSizeError(resultBytes(result, format), format);
+  if (error !== undefined) throw error;
 }
 
 /** True if every range of a read-only txn may be stale. */

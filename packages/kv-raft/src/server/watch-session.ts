@@ -11,6 +11,7 @@ import {
 import { NO_END, type KeyRange } from '../mvcc/operation.ts';
 import type { EventBatch, HubEvent, WatchHub, WatchSink, WatchStreamState } from '../watch/watch-hub.ts';
 import type { AuthGuard, Credentials } from './auth-guard.ts';
+import { encodedBytes, responseSizeError, type WireFormat } from './response-size.ts';
 import { keyValue } from './results.ts';
 
 /** A stream with more than this waiting in its socket gets no events until it is drained. */
@@ -57,6 +58,8 @@ export class WatchSession<E extends string | Uint8Array> implements WatchSink, D
   readonly #options: WatchSessionOptions<E>;
   readonly #stream: WatchStreamState;
   readonly #fragmented = new Set<number>();
+  /** Fragments that are encoded as the client reads them, and the responses that must follow them. */
+  #backlog: Iterator<E>[] = [];
   #closed = false;
 
   constructor(options: WatchSessionOptions<E>) {
@@ -79,16 +82,34 @@ export class WatchSession<E extends string | Uint8Array> implements WatchSink, D
 
   /** The client reads again. */
   drained(): void {
-    this.#options.hub.drained(this.#stream);
+    this.#sendBacklog();
+    if (this.#backlog.length === 0) this.#options.hub.drained(this.#stream);
   }
 
   get writable(): boolean {
+    return this.#backlog.length === 0 && this.#hasRoom;
+  }
+
+  get #hasRoom(): boolean {
     const { output } = this.#options;
     return output.writable && output.writableLength < SEND_BUFFER_BYTES_MAX;
   }
 
   events(watchId: number, batch: EventBatch): void {
-    if (this.#fragmented.has(watchId) && this.#sendFragments(watchId, batch)) return;
+    const format: WireFormat = this.#options.encoding.name === jsonLines.name ? 'json' : 'protobuf';
+    const bytes = batchBytes(batch, format);
+    if (this.#fragmented.has(watchId) && bytes > this.#options.fragmentBytesMax) {
+      this.#backlog.push(this.#fragments(watchId, batch));
+      this.#sendBacklog();
+      return;
+    }
+    const error = responseSizeError(bytes, format);
+    if (error !== undefined) {
+      const cancelReason = `${error.message}; create the watch with fragment`;
+      this.#send({ watchId, revision: this.#options.currentRevision(), canceled: true, cancelReason });
+      this.#options.hub.cancel(this.#stream, watchId);
+      return;
+    }
     const key = `${this.#options.encoding.name}/response/${watchId}`;
     let response = batch.cache.get(key) as Buffer | undefined;
     if (response === undefined) {
@@ -110,6 +131,7 @@ export class WatchSession<E extends string | Uint8Array> implements WatchSink, D
 
   [Symbol.dispose](): void {
     this.#closed = true;
+    this.#backlog = [];
     this.#options.hub.close(this.#stream);
   }
 
@@ -163,28 +185,35 @@ export class WatchSession<E extends string | Uint8Array> implements WatchSink, D
     this.#send({ watchId, revision: this.#options.currentRevision(), canceled: true });
   }
 
-  /** False if the batch is small enough for one response. */
-  #sendFragments(watchId: number, batch: EventBatch): boolean {
-    const events = this.#encodedEvents(batch);
-    const max = this.#options.fragmentBytesMax;
-    if (events.reduce((sum, each) => sum + each.length, 0) <= max) return false;
-    let from = 0;
+  *#fragments(watchId: number, { revision, events }: EventBatch): Generator<E> {
+    const { encoding, fragmentBytesMax } = this.#options;
+    let fragment: E[] = [];
     let bytes = 0;
-    for (const [i, event] of events.entries()) {
-      if (bytes > 0 && bytes + event.length > max) {
-        const fragment = { watchId, revision: batch.revision, fragment: true };
-        this.#options.output.write(this.#response(fragment, events.slice(from, i)));
-        from = i;
+    for (const each of events) {
+      const event = encoding.event(watchEvent(each));
+      if (bytes > 0 && bytes + event.length > fragmentBytesMax) {
+        yield this.#response({ watchId, revision, fragment: true }, fragment);
+        fragment = [];
         bytes = 0;
       }
+      fragment.push(event);
       bytes += event.length;
     }
-    this.#options.output.write(this.#response({ watchId, revision: batch.revision }, events.slice(from)));
-    return true;
+    yield this.#response({ watchId, revision }, fragment);
+  }
+
+  #sendBacklog(): void {
+    for (let first = this.#backlog[0]; first !== undefined && this.#hasRoom; first = this.#backlog[0]) {
+      const next = first.next();
+      if (next.done === true) this.#backlog.shift();
+      else this.#options.output.write(next.value);
+    }
   }
 
   #send(fields: ResponseFields): void {
-    this.#options.output.write(this.#response(fields, []));
+    const response = this.#response(fields, []);
+    if (this.#backlog.length === 0) this.#options.output.write(response);
+    else this.#backlog.push([response].values());
   }
 
   #response(fields: ResponseFields, events: readonly E[]): E {
@@ -225,6 +254,19 @@ const emptyResponse = {
   fragment: false,
   events: [],
 } as const;
+
+function batchBytes({ events, cache }: EventBatch, format: WireFormat): number {
+  const key = `${format}/bytes`;
+  let bytes = cache.get(key) as number | undefined;
+  if (bytes === undefined) {
+    bytes = events.reduce(
+      (sum, each) => sum + encodedBytes(each.change, format) + encodedBytes(each.previous, format),
+      0,
+    );
+    cache.set(key, bytes);
+  }
+  return bytes;
+}
 
 function watchEvent({ change, previous }: HubEvent): WatchEvent {
   return {

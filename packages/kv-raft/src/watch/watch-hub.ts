@@ -315,6 +315,8 @@ export class WatchHub {
       watcher.active = true;
       stream.sink.events(watcher.id, { revision: upTo, events, cache: new Map() });
     }
+    // The sink cancels a watcher whose events it cannot send.
+    if (stream.watchers.get(watcher.id) !== watcher) return;
     if (watcher.next > store.revision) this.#joinGroup(watcher);
     else stream.lagging.add(watcher);
   }
