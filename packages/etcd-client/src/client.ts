@@ -24,6 +24,7 @@ import type {
 } from '@naru/etcd';
 import { Endpoints, isNotConnected, type EtcdTls } from './endpoints.ts';
 import { post } from './post.ts';
+import { withResponseLimit } from './response-limit.ts';
 import { WatchStream } from './watch-stream.ts';
 import { errorOf } from './wire-error.ts';
 
@@ -41,9 +42,11 @@ export interface EtcdClientOptions {
 
 export interface CallOptions {
   readonly signal?: AbortSignal | undefined;
+  /** A larger response body is aborted; see `isResponseTooLarge`. Default for a range of keys: 500 MiB. */
+  readonly responseBytesMax?: number | undefined;
 }
 
-export interface WatchOptions extends CallOptions {
+export interface WatchOptions extends Pick<CallOptions, 'signal'> {
   /** A quiet stream is probed with a progress request after this time, and given up after twice of it. Default 10 s. */
   readonly keepAliveMs?: number | undefined;
 }
@@ -61,6 +64,8 @@ type Effect = 'read' | 'write';
 
 const CONNECTIONS_MAX = 64;
 const REQUEST_TIMEOUT_MS = 10_000;
+/** A response is parsed as one string, and V8's longest is just under 512 MiB. */
+const RANGE_RESPONSE_BYTES_MAX = 500 * 1024 * 1024;
 
 /** Answers to a write that leave open whether it was applied. */
 const fateUnknown: ReadonlySet<EtcdErrorCode> = new Set([
@@ -91,7 +96,9 @@ export class EtcdClient implements AsyncDisposable {
   }
 
   async range(request: RangeRequest, options: CallOptions = {}): Promise<RangeResponse> {
-    const answer = await this.#call('/v3/kv/range', etcd.encodeRangeRequest(request), 'read', options);
+    const { responseBytesMax = request.rangeEnd === undefined ? undefined : RANGE_RESPONSE_BYTES_MAX } = options;
+    const body = etcd.encodeRangeRequest(request);
+    const answer = await this.#call('/v3/kv/range', body, 'read', { ...options, responseBytesMax });
     return etcd.decodeRangeResponse(answer);
   }
 
@@ -210,7 +217,9 @@ export class EtcdClient implements AsyncDisposable {
   }
 
   async #send(index: number, path: string, body: string, options: CallOptions): Promise<unknown> {
-    const answer = await post(this.#endpoints.pool(index), {
+    const pool = this.#endpoints.pool(index);
+    const { responseBytesMax } = options;
+    const answer = await post(responseBytesMax === undefined ? pool : withResponseLimit(pool, responseBytesMax), {
       path,
       body,
       signal: options.signal,

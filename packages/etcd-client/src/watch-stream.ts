@@ -6,7 +6,7 @@ import { EtcdError } from '@naru/etcd';
 import type { WatchCreateRequest, WatchRequest, WatchResponse } from '@naru/etcd';
 import { encodeWatchRequest } from '@naru/etcd';
 import { decodeWatchResponse } from '@naru/etcd';
-import { errorOf } from './wire-error.ts';
+import { errorOf, errorOfText, refusalOf } from './wire-error.ts';
 
 const KEEP_ALIVE_MS = 10_000;
 /** The largest response line that is read: a revision's events with previous values, base64. */
@@ -83,7 +83,6 @@ export class WatchStream implements AsyncIterable<WatchResponse>, Disposable {
       const opened = await this.#open();
       const { answer } = opened;
       ({ client, index: endpoint } = opened);
-      if (answer.statusCode !== 200) throw errorOf(JSON.parse(await answer.body.text()) as unknown, answer.statusCode);
       keepAlive = this.#startKeepAlive(client);
       for await (const line of linesOf(answer.body, (reading) => this.#onReading(reading))) {
         const message = JSON.parse(line.toString()) as { readonly result?: unknown };
@@ -143,6 +142,10 @@ export class WatchStream implements AsyncIterable<WatchResponse>, Disposable {
           reset: true,
           signal: this.#abort.signal,
         });
+        if (answer.statusCode !== 200) {
+          const text = await answer.body.text();
+          throw refusalOf(text, answer.statusCode) ?? errorOfText(text, answer.statusCode);
+        }
         this.#unsent = undefined;
         return { client, answer, index };
       } catch (error) {
