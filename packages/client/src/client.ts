@@ -26,6 +26,8 @@ export interface ListOptions extends NamespaceOptions {
   readonly limit?: number;
   readonly continue?: string;
   readonly resourceVersion?: string;
+  /** Asks for type meta and metadata only. A server may still send whole objects. */
+  readonly metadataOnly?: boolean;
 }
 
 export interface WatchOptions extends ListOptions {

@@ -10,6 +10,8 @@ export interface InformerOptions<T extends KubeObject> {
   readonly namespace?: string;
   readonly labelSelector?: string;
   readonly fieldSelector?: string;
+  /** Asks the server for type meta and metadata only. */
+  readonly metadataOnly?: boolean;
   /** Secondary indexes: each maps an object to the keys under which `byIndex` finds it. */
   readonly indexers?: Readonly<Record<string, (object: T) => readonly string[]>>;
   /** Reduces an object before it is cached, to save memory. */

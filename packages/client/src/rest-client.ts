@@ -33,6 +33,7 @@ import type {
   WatchEvent,
   WatchOptions,
 } from './client.ts';
+import { parseList } from './list-parser.ts';
 import { splitLines } from './split-lines.ts';
 
 export interface RestClientOptions {
@@ -75,6 +76,18 @@ const BOOKMARK_TIMEOUT_MS = 45_000;
 const WATCH_LINE_BYTES_MAX = 16 * 1024 * 1024;
 /** What a watch without `timeoutSeconds` may be silent for: upstream's longest default timeout. */
 const WATCH_TIMEOUT_SECONDS_MAX = 3600;
+
+const metadataAccept = (kind: string): string => `application/json;as=${kind};g=meta.k8s.io;v=v1,application/json`;
+const METADATA_ACCEPT = metadataAccept('PartialObjectMetadata');
+const METADATA_LIST_ACCEPT = metadataAccept('PartialObjectMetadataList');
+
+interface RequestOptions extends CallOptions {
+  readonly body?: unknown;
+  readonly contentType?: string;
+  readonly accept?: string | undefined;
+  /** Reads a successful response's body. Default: as JSON or text, by its content type. */
+  readonly read?: (body: AsyncIterable<Buffer>) => Promise<unknown>;
+}
 
 /** The Client over HTTP/1.1: keep-alive connections for calls, one connection per watch. */
 export class RestClient implements Client, AsyncDisposable {
@@ -125,13 +138,9 @@ export class RestClient implements Client, AsyncDisposable {
 
   async list<T extends KubeObject>(resource: Resource<T>, options: ListOptions = {}): Promise<KubeList<T>> {
     const path = `${pathOf(resource, { namespace: options.namespace })}${queryOf(listQuery(options))}`;
-    const list = (await this.#call('GET', path, options)) as KubeList<T>;
-    // Items of typed lists come without their type meta; callers may count on it.
-    const apiVersion = apiVersionOf(resource);
-    for (const item of list.items) {
-      item.apiVersion ??= apiVersion;
-      item.kind ??= resource.kind;
-    }
+    const accept = options.metadataOnly === true ? METADATA_LIST_ACCEPT : undefined;
+    const list = (await this.#call('GET', path, { ...options, accept, read: parseList })) as KubeList<T>;
+    for (const item of list.items) setTypeMeta(item, resource);
     return list;
   }
 
@@ -153,7 +162,7 @@ export class RestClient implements Client, AsyncDisposable {
       origin: this.#origin,
       path: `${this.#prefix}${pathOf(resource, { namespace: options.namespace })}${query}`,
       method: 'GET',
-      headers: await this.#headersNow(),
+      headers: { ...(await this.#headersNow()), ...(options.metadataOnly === true ? { accept: METADATA_ACCEPT } : {}) },
       headersTimeout: this.#options.requestTimeoutMs ?? READ_TIMEOUT_MS,
       bodyTimeout: isKeptAlive ? bookmarkMs : endsMs,
       ...(options.signal === undefined ? {} : { signal: options.signal }),
@@ -163,6 +172,7 @@ export class RestClient implements Client, AsyncDisposable {
       for await (const line of splitLines(body, WATCH_LINE_BYTES_MAX)) {
         const event = JSON.parse(line) as { readonly type: string; readonly object: unknown };
         if (event.type === 'ERROR') throw new StatusError(event.object as Status);
+        if (options.metadataOnly === true) setTypeMeta(event.object as KubeObject, resource);
         yield event as WatchEvent<T>;
       }
     } catch (error) {
@@ -228,7 +238,8 @@ export class RestClient implements Client, AsyncDisposable {
     options: ListOptions & { readonly body?: DeleteOptions } = {},
   ): Promise<void> {
     const path = `${pathOf(resource, { namespace: options.namespace })}${queryOf(listQuery(options))}`;
-    await this.#call('DELETE', path, options);
+    // The response lists the deleted objects, which the caller does not get.
+    await this.#call('DELETE', path, { ...options, accept: METADATA_LIST_ACCEPT, read: discard });
   }
 
   async raw(method: string, path: string, options: CallOptions & { readonly body?: unknown } = {}): Promise<unknown> {
@@ -239,17 +250,14 @@ export class RestClient implements Client, AsyncDisposable {
     await Promise.all([this.#calls[Symbol.asyncDispose](), this.#watches[Symbol.asyncDispose]()]);
   }
 
-  async #call(
-    method: string,
-    path: string,
-    options: CallOptions & { readonly body?: unknown; readonly contentType?: string },
-  ): Promise<unknown> {
+  async #call(method: string, path: string, options: RequestOptions): Promise<unknown> {
     const { requestTimeoutMs, timeoutMs } = this.#options;
     const silentMs = requestTimeoutMs ?? (method === 'GET' ? READ_TIMEOUT_MS : REQUEST_TIMEOUT_MS);
     const deadline = timeoutMs === undefined ? undefined : AbortSignal.timeout(timeoutMs);
     const signals = [deadline, options.signal].filter((each) => each !== undefined);
     const headers = {
       ...(await this.#headersNow()),
+      ...(options.accept === undefined ? {} : { accept: options.accept }),
       ...(options.body === undefined ? {} : { 'content-type': options.contentType ?? 'application/json' }),
     };
     const agent = this.#calls.current;
@@ -267,9 +275,11 @@ export class RestClient implements Client, AsyncDisposable {
         ...(signals.length === 0 ? {} : { signal: signals.length === 1 ? signals[0] : AbortSignal.any(signals) }),
       });
       const { statusCode } = answer;
+      const succeeded = statusCode >= 200 && statusCode <= 299;
+      if (succeeded && options.read !== undefined) return await options.read(answer.body);
       const text = await answer.body.text();
       if (statusCode >= 500 && this.#options.leavesFailingServer === true) this.#calls.renew(agent);
-      if (statusCode < 200 || statusCode > 299) throw statusErrorOf(statusCode, text, answer.headers['retry-after']);
+      if (!succeeded) throw statusErrorOf(statusCode, text, answer.headers['retry-after']);
       return String(answer.headers['content-type'] ?? '').startsWith('application/json') ? JSON.parse(text) : text;
     } catch (error) {
       // The other connections may lead to the same server, which hangs, and each call would have to find out for itself.
@@ -277,6 +287,18 @@ export class RestClient implements Client, AsyncDisposable {
       throw error;
     }
   }
+}
+
+/** Items of typed lists come without type meta, and metadata comes with its own; callers count on the resource's. */
+function setTypeMeta(object: KubeObject, resource: Resource): void {
+  if (object.kind === 'PartialObjectMetadata' && resource.kind !== object.kind)
+    Object.assign(object, { apiVersion: apiVersionOf(resource), kind: resource.kind });
+  object.apiVersion ??= apiVersionOf(resource);
+  object.kind ??= resource.kind;
+}
+
+async function discard(body: AsyncIterable<Buffer>): Promise<void> {
+  for await (const _chunk of body);
 }
 
 /** The failure that a body tells, or one made of the code where it tells none. */

@@ -45,7 +45,7 @@ export class SharedInformerFactory implements InformerFactory {
 
 function informerKey<T extends KubeObject>(
   { group, version, resource }: Resource<T>,
-  { namespace = '', labelSelector = '', fieldSelector = '' }: InformerOptions<T>,
+  { namespace = '', labelSelector = '', fieldSelector = '', metadataOnly = false }: InformerOptions<T>,
 ): string {
-  return JSON.stringify([group, version, resource, namespace, labelSelector, fieldSelector]);
+  return JSON.stringify([group, version, resource, namespace, labelSelector, fieldSelector, metadataOnly]);
 }

@@ -29,6 +29,18 @@ function isUnserved(error: unknown): boolean {
   return isNotFound(error) && isStatusError(error) && (error.status.details?.name ?? '') === '';
 }
 
+/** The watch cannot pass an unreadable object; only a list shows what became of it. */
+function isStorageReadError(error: unknown): boolean {
+  return isStatusError(error) && error.reason === 'StorageReadError';
+}
+
+/** The server has not reached the revision asked for, as after a restore of its store. */
+function isTooLargeResourceVersion(error: unknown): boolean {
+  return isStatusError(error) && (error.status.details?.causes ?? []).some(isTooLargeCause);
+}
+
+const isTooLargeCause = ({ reason }: { readonly reason?: string }): boolean => reason === 'ResourceVersionTooLarge';
+
 /** The Informer over a Client: a reflector's loop and an indexed cache. */
 export class SharedInformer<T extends KubeObject> implements Informer<T> {
   readonly resource: Resource<T>;
@@ -124,8 +136,9 @@ export class SharedInformer<T extends KubeObject> implements Informer<T> {
         if (!this.#hasSynced && isUnserved(error)) this.#beEmpty();
         // What happened since is lost to the watch: the list's difference to the cache makes up for it. A list at the
         // expired revision could be refused again, so it asks for the newest.
-        if (gone) this.#resourceVersion = '';
-        if (gone || (isStatusError(error) && error.code < 500 && error.code !== 429)) listed = false;
+        if (gone || (!listed && isTooLargeResourceVersion(error))) this.#resourceVersion = '';
+        if (gone || isStorageReadError(error) || (isStatusError(error) && error.code < 500 && error.code !== 429))
+          listed = false;
         const delayMs = Math.max(
           backoffMs(this.#failures++, { ...backoff, ...(random === undefined ? {} : { random }) }),
           isUnserved(error) ? UNSERVED_RETRY_MS : 0,
@@ -207,12 +220,13 @@ export class SharedInformer<T extends KubeObject> implements Informer<T> {
     else throw new Error('the watch ended at once');
   }
 
-  #selection(): Pick<InformerOptions<T>, 'namespace' | 'labelSelector' | 'fieldSelector'> {
-    const { namespace, labelSelector, fieldSelector } = this.#options;
+  #selection(): Pick<InformerOptions<T>, 'namespace' | 'labelSelector' | 'fieldSelector' | 'metadataOnly'> {
+    const { namespace, labelSelector, fieldSelector, metadataOnly } = this.#options;
     return {
       ...(namespace === undefined ? {} : { namespace }),
       ...(labelSelector === undefined ? {} : { labelSelector }),
       ...(fieldSelector === undefined ? {} : { fieldSelector }),
+      ...(metadataOnly === undefined ? {} : { metadataOnly }),
     };
   }
 

@@ -27,9 +27,10 @@ import {
 } from '@naru/component';
 import { Registry } from 'prom-client';
 import { readSigningOptions } from './certificates/signing-flags.ts';
-import type { ControllerContext, ControlLoop } from './controller-context.ts';
+import type { ControllerContext } from './controller-context.ts';
 import { selectControllers } from './controllers.ts';
 import type { controllerManagerFlags } from './flags.ts';
+import { LoopStarter } from './loop-starter.ts';
 import type { ControllerManagerOptions } from './options.ts';
 
 type Values = FlagValues<typeof controllerManagerFlags>;
@@ -117,17 +118,14 @@ async function runControllers(
       return recorder;
     },
   };
-  const loops = make.map((each) => each(context)).filter((loop): loop is ControlLoop => loop !== undefined);
-  for (const loop of loops) stack.use(loop);
-  informers.start(signal);
+  const starter = new LoopStarter(context);
+  for (const each of make) stack.use(starter.add(each));
   try {
-    await informers.synced({ signal });
+    await starter.start(signal);
   } catch (error) {
     if (signal.aborted) return;
     throw error;
   }
-  logger.info({ controllers: loops.length }, 'caches synced, controllers started');
-  for (const loop of loops) loop.start(signal);
   await new Promise((resolve) => {
     if (signal.aborted) resolve(undefined);
     else signal.addEventListener('abort', resolve, { once: true });

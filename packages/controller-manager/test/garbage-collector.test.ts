@@ -153,6 +153,39 @@ await t.test('a uid that is given to another name, kind or namespace', async (t)
   });
 });
 
+await t.test('while a resource cannot be listed, the garbage collector deletes but does not orphan', async (t) => {
+  let isBroken = true;
+  await using running = await Running.start(
+    (context) => [new GarbageCollector(context)],
+    {},
+    (server) => {
+      serveDiscovery(server, [configMaps, secrets]);
+      const discovery = server.reactor;
+      server.reactor = (request, response) =>
+        isBroken && request.path === '/api/v1/secrets'
+          ? response.writeHead(500).end().writableEnded
+          : (discovery?.(request, response) ?? false);
+    },
+  );
+  const { client, clock } = running;
+  const create = async (name: string, metadata: ObjectMeta): Promise<unknown> =>
+    await client.create(configMaps, {
+      apiVersion: 'v1',
+      kind: 'ConfigMap',
+      metadata: { name, namespace: 'default', ...metadata },
+    });
+  const left = async (): Promise<string> => {
+    await clock.advance(1000);
+    return (await client.list(configMaps)).items.map(({ metadata }) => metadata.name).join();
+  };
+  await create('dependent', { ownerReferences: [{ apiVersion: 'v1', kind: 'ConfigMap', name: 'gone', uid: 'gone' }] });
+  await create('orphaning', { finalizers: ['orphan'] });
+  await client.delete(configMaps, 'orphaning', { namespace: 'default' });
+  await eventually(async () => (await left()) === 'orphaning');
+  isBroken = false;
+  await t.resolves(eventually(async () => (await left()) === ''));
+});
+
 await t.test('the garbage collector', async (t) => {
   const resources = [configMaps, namespaces, secrets];
   await using running = await Running.start(

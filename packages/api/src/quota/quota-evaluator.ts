@@ -18,6 +18,8 @@ import { claimMeets, podMeets, scopesOf, type ScopeRequirement } from './quota-s
 type GroupResource = Pick<Resource, 'group' | 'resource'>;
 
 export interface QuotaEvaluator {
+  /** Usage does not depend on what an object holds beyond its metadata. */
+  readonly countsOnly?: boolean;
   readonly resource: GroupResource;
   /** Whether quota must be asked before this write. */
   handles(operation: string, subresource: string): boolean;
@@ -68,6 +70,7 @@ function objectCountEvaluator(resource: GroupResource): QuotaEvaluator {
   const names = new Set([countName(resource), ...(plain === undefined ? [] : [plain])]);
   return {
     resource,
+    countsOnly: true,
     handles: (operation, subresource) => operation === 'CREATE' && subresource === '',
     matchingResources: (wanted) => [...wanted].filter((name) => names.has(name)),
     meets: () => false,

@@ -25,7 +25,7 @@ export class DependencyWatcher implements AsyncDisposable {
   /** By group and kind. */
   readonly #byKind = new Map<string, Resource>();
   readonly #own = new Map<string, SharedInformer<KubeObject>>();
-  readonly #shared = new Set<string>();
+  readonly #shared = new Map<string, Informer<KubeObject>>();
   readonly #definitions: Informer<KubeObject>;
   #signal: AbortSignal | undefined;
   #cancel: (() => void) | undefined;
@@ -38,10 +38,18 @@ export class DependencyWatcher implements AsyncDisposable {
     this.#definitions.addHandlers({ added: changed, updated: changed, deleted: changed });
   }
 
-  /** Resolves when all resources are listed. */
+  /** Starts to watch all resources. */
   async start(signal: AbortSignal): Promise<void> {
     this.#signal = signal;
     await this.#discover(signal);
+  }
+
+  /** Resolves when all watched resources are listed. */
+  async synced(signal: AbortSignal): Promise<void> {
+    // An informer rejects when it is disposed of because its resource is gone.
+    const informers = [...this.#own.values(), ...this.#shared.values()];
+    await Promise.allSettled(informers.map(async (informer) => await informer.synced({ signal })));
+    signal.throwIfAborted();
   }
 
   /** The resource of an owner reference's kind, whatever the version that it names. */
@@ -87,24 +95,22 @@ export class DependencyWatcher implements AsyncDisposable {
       this.#context.logger.warn({ failures }, 'some API groups cannot be discovered');
       this.#scheduleDiscovery(REDISCOVER_RETRY_MS);
     }
-    const synced: Promise<void>[] = [];
     for (const [name, resource] of wanted) {
       if (this.#own.has(name) || this.#shared.has(name)) continue;
       const shared = this.#context.informers.find(resource);
       if (shared !== undefined) {
-        this.#shared.add(name);
+        this.#shared.set(name, shared);
         this.#watch(resource, shared);
         continue;
       }
       const informer = new SharedInformer<KubeObject>(
         resource,
-        { transform: metadataOnly },
+        { metadataOnly: true, transform: metadataOnly },
         { client: this.#context.client, clock: this.#context.clock, logger: this.#context.logger },
       );
       this.#own.set(name, informer);
       this.#watch(resource, informer);
       informer.start(signal);
-      synced.push(informer.synced({ signal }));
     }
     // What is no longer served is no longer watched, unless its group could just not be asked.
     if (failures.length === 0)
@@ -113,7 +119,6 @@ export class DependencyWatcher implements AsyncDisposable {
           this.#own.delete(name);
           await informer[Symbol.asyncDispose]();
         }
-    await Promise.all(synced);
   }
 
   #watch(resource: Resource, informer: Informer<KubeObject>): void {

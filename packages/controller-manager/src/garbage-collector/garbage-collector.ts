@@ -16,6 +16,8 @@ import { planDependent, type OwnerState } from './plan.ts';
 
 /** Time between two tries to start while the server cannot be asked for its resources. */
 const START_RETRY_MS = 2000;
+/** How long deletion waits for resources that cannot be listed, as upstream. */
+const INITIAL_SYNC_MS = 30_000;
 
 /**
  * Deletes objects whose owners are gone, finishes deletions in the foreground, and orphans dependents where that was
@@ -69,13 +71,21 @@ export class GarbageCollector implements ControlLoop {
     await this.#watcher[Symbol.asyncDispose]();
   }
 
-  /** Nothing is deleted before all resources are listed: dependents might be missing in the graph. */
+  /**
+   * Until all resources are listed, dependents may be missing in the graph. Deletion goes ahead after a while, since it confirms
+   * each owner's absence. Orphaning does not: a dependent that it missed would be deleted later.
+   */
   async #start(signal: AbortSignal): Promise<void> {
     const { clock, logger } = this.#context;
     while (!signal.aborted) {
       try {
         await this.#watcher.start(signal);
+        const synced = this.#watcher.synced(signal);
+        const late = Promise.withResolvers<void>();
+        const cancel = clock.after(INITIAL_SYNC_MS, () => late.resolve());
+        await Promise.race([synced, late.promise]).finally(cancel);
         this.#attemptToDelete.start(signal);
+        await synced;
         this.#attemptToOrphan.start(signal);
         return;
       } catch (error) {

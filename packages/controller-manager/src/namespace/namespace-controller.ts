@@ -113,7 +113,8 @@ export class NamespaceController extends KeyedLoop {
   async #deleteAll(resource: Resource, namespace: string, signal: AbortSignal): Promise<Remaining | undefined> {
     const { client } = this.context;
     const body = { propagationPolicy: 'Background' };
-    const list = async (): Promise<KubeObject[]> => (await listAll(client, resource, { namespace, signal })).items;
+    const list = async (): Promise<KubeObject[]> =>
+      (await listAll(client, resource, { namespace, metadataOnly: true, signal })).items;
     const present = await list();
     if (present.length === 0) return undefined;
     const pending = present.filter(({ metadata }) => metadata.deletionTimestamp === undefined);

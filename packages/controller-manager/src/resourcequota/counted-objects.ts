@@ -1,4 +1,4 @@
-import { builtInResources, type KubeObject, type Resource } from '@naru/api';
+import { builtInResources, quotaEvaluator, type KubeObject, type Resource } from '@naru/api';
 import { SharedInformer, type Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { discover } from '../discovery.ts';
@@ -51,7 +51,8 @@ export class CountedObjects implements AsyncDisposable {
 
   #newInformer(resource: Resource, signal: AbortSignal): Informer<KubeObject> {
     const { client, clock, logger } = this.#context;
-    const informer = new SharedInformer<KubeObject>(resource, {}, { client, clock, logger });
+    const metadataOnly = quotaEvaluator(resource).countsOnly === true;
+    const informer = new SharedInformer<KubeObject>(resource, { metadataOnly }, { client, clock, logger });
     this.#own.push(informer);
     informer.start(signal);
     return informer;

@@ -1,0 +1,56 @@
+import type { Informer, InformerFactory } from '@naru/client';
+import type { KubeObject } from '@naru/api';
+import type { ControlLoop, ControllerContext } from './controller-context.ts';
+
+/** How long all controllers wait for all caches. After that, each waits for its own only. */
+export const SYNC_WAIT_MS = 10_000;
+
+/** Starts control loops when their caches are filled, so that a resource that cannot be listed stops only its own controllers. */
+export class LoopStarter {
+  readonly #context: ControllerContext;
+  readonly #loops = new Map<ControlLoop, readonly Informer<KubeObject>[]>();
+
+  constructor(context: ControllerContext) {
+    this.#context = context;
+  }
+
+  /** Makes a loop and notes the informers that it asks for. */
+  add(make: (context: ControllerContext) => ControlLoop | undefined): ControlLoop | undefined {
+    const shared = this.#context.informers;
+    const used: Informer<KubeObject>[] = [];
+    const informers: InformerFactory = {
+      informer(resource, options) {
+        const informer = shared.informer(resource, options);
+        used.push(informer);
+        return informer;
+      },
+      find: (resource) => shared.find(resource),
+      start: (signal) => shared.start(signal),
+      synced: async (options) => await shared.synced(options),
+      // The shared factory's owner disposes of it.
+      [Symbol.asyncDispose]: async () => {},
+    };
+    const loop = make({ ...this.#context, informers });
+    if (loop !== undefined) this.#loops.set(loop, used);
+    return loop;
+  }
+
+  /** Resolves when all loops are started. @throws the signal's reason. */
+  async start(signal: AbortSignal): Promise<void> {
+    const { informers, clock, logger } = this.#context;
+    informers.start(signal);
+    const late = Promise.withResolvers<void>();
+    const cancel = clock.after(SYNC_WAIT_MS, () => late.resolve());
+    await Promise.race([informers.synced({ signal }), late.promise]).finally(cancel);
+    const waiting = [...this.#loops.values()].flat().filter(({ hasSynced }) => !hasSynced);
+    const resources = [...new Set(waiting.map(({ resource }) => resource.resource))];
+    if (resources.length > 0) logger.warn({ resources }, 'controllers that need these resources wait for them');
+    await Promise.all(
+      [...this.#loops].map(async ([loop, used]) => {
+        await Promise.all(used.map(async (informer) => await informer.synced({ signal })));
+        loop.start(signal);
+      }),
+    );
+    logger.info({ controllers: this.#loops.size }, 'caches synced, controllers started');
+  }
+}
