@@ -5,7 +5,16 @@ import t from 'tap';
 const packages = join(import.meta.dirname, '..', '..', 'packages');
 const files = [
   'etcd-client/test/client',
-  ...['object-store', 'api', 'server', 'limits', 'encryption'].map((name) => `apiserver/test/${name}`),
+  ...[
+    'object-store',
+    'api',
+    'server',
+    'limits',
+    'encryption',
+    'stale-cache',
+    'unreadable-objects',
+    'large-objects',
+  ].map((name) => `apiserver/test/${name}`),
 ];
 const env = { ...process.env, NARU_TEST_STORE: 'etcd' };
 

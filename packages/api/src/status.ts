@@ -22,6 +22,7 @@ export const statusReasons = {
   InternalError: 500,
   ServiceUnavailable: 503,
   ServerTimeout: 500,
+  StorageReadError: 500,
   Timeout: 504,
 } as const satisfies Record<string, number>;
 

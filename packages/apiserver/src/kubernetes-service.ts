@@ -101,7 +101,10 @@ export class KubernetesService {
   async #liveServers(): Promise<{ readonly address: string; readonly port: number }[]> {
     const range = { key: Buffer.from(this.#prefix), rangeEnd: Buffer.from(prefixEnd(this.#prefix)) };
     const { kvs } = await this.#options.client.range(range);
-    return kvs.map(({ value }) => JSON.parse(value.toString()) as { readonly address: string; readonly port: number });
+    // kube-apiserver's leases, at ADDRESS without an ID, hold an Endpoints object and no port.
+    return kvs
+      .filter(({ key }) => key.includes('/', Buffer.byteLength(this.#prefix)))
+      .map(({ value }) => JSON.parse(value.toString()) as { readonly address: string; readonly port: number });
   }
 
   async #ensureService(): Promise<void> {

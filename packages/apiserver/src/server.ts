@@ -23,8 +23,11 @@ import { createComponentStatuses } from './registry/component-statuses.ts';
 import { bootstrapObjects } from './registry/bootstrap-objects.ts';
 import type { ObjectObserver } from './cache/object-observer.ts';
 import { registrationFor, ResourceStack } from './registry/resource-stack.ts';
+import { toStoredJson } from './registry/stored-formats.ts';
 import { runCompactor } from './storage/compactor.ts';
+import { isUnreadable } from './storage/corrupt-object.ts';
 import { ObjectStore } from './storage/object-store.ts';
+import { isStoreFull } from './storage/storage-errors.ts';
 import { createAccessControl, createIdentity, type Identity } from './security.ts';
 import { serveResources } from './served-resources.ts';
 import { CacheReads } from './server/handlers/cache-reads.ts';
@@ -104,7 +107,7 @@ export class ApiServer implements Component {
     this.#options = options;
     const { config, logger, clock, random } = options;
     this.#client = new EtcdClient({ endpoints: config.etcdServers, tls: config.etcdTls });
-    const store = new ObjectStore(this.#client, config.encryption);
+    const store = new ObjectStore(this.#client, config.encryption, toStoredJson);
     this.#allocation = createServiceAllocation({
       store,
       clusterIpRange: config.serviceClusterIpRange,
@@ -287,22 +290,35 @@ export class ApiServer implements Component {
       try {
         await this.#stack.feed.waitFor(0);
         await this.#custom.settled();
-        await createBootstrapObjects(this.#stack, [...bootstrapObjects(), this.#allocation.defaultCidr], {
-          clock,
-          logger,
-        });
-        await this.#flowControl.bootstrap();
-        await this.#publishAuthentication();
+        const objects = [...bootstrapObjects(), this.#allocation.defaultCidr];
+        await this.#unlessUnreadable(createBootstrapObjects(this.#stack, objects, { clock, logger }));
+        await this.#unlessUnreadable(this.#flowControl.bootstrap());
+        await this.#unlessUnreadable(this.#publishAuthentication());
         this.#bootstrapped = true;
         this.#ready.resolve();
         return;
       } catch (error) {
         abort?.throwIfAborted();
+        // Only deletes can make room, and they need this server: serve, and keep retrying.
+        if (isStoreFull(error)) {
+          this.#bootstrapped = true;
+          this.#ready.resolve();
+        }
         logger.warn({ err: error }, 'waiting for the store');
         const delay = backoffMs(failures, { baseMs: 100, maxMs: 2000 });
         await clock.sleep(delay, abort === undefined ? {} : { signal: abort }).catch(() => undefined);
         abort?.throwIfAborted();
       }
+    }
+  }
+
+  /** An unreadable object must not keep the server from starting: it is deleted through the server. */
+  async #unlessUnreadable(step: Promise<void>): Promise<void> {
+    try {
+      await step;
+    } catch (error) {
+      if (!isUnreadable(error)) throw error;
+      this.#options.logger.error({ err: error }, 'skipped a bootstrap step because of an unreadable object');
     }
   }
 
@@ -363,14 +379,21 @@ export class ApiServer implements Component {
     if (endpoint === 'livez') return checks;
     checks.set('informer-sync', () => fail(this.#stack.feed.synced, 'the caches are not filled'));
     checks.set('poststarthook/start-bootstrap', () => fail(this.#bootstrapped, 'bootstrap objects are missing'));
-    if (endpoint === 'readyz') checks.set('shutdown', () => fail(!this.#shutdown.signal.aborted, 'shutting down'));
+    if (endpoint === 'healthz') return checks;
+    // The wait of a consistent read, for the revision that the etcd check has just seen.
+    const { feed, store } = this.#stack;
+    checks.set('watch-cache', async () => {
+      fail(feed.synced, 'the caches are not filled');
+      await feed.waitFor(store.seenRevision);
+    });
+    checks.set('shutdown', () => fail(!this.#shutdown.signal.aborted, 'shutting down'));
     return checks;
   }
 
   async #checkStore(): Promise<void> {
     const late = Promise.withResolvers<never>();
     const cancel = this.#options.clock.after(STORE_CHECK_MS, () => late.reject(new Error('the store does not answer')));
-    await Promise.race([this.#stack.store.currentRevision(), late.promise]).finally(cancel);
+    await Promise.race([this.#stack.feed.storeRevision(), late.promise]).finally(cancel);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -25,13 +25,13 @@ void t.test('every provider opens what it sealed, and nothing that was changed',
     const changed = Buffer.from(sealed);
     changed[changed.length - 1] = (changed[changed.length - 1] ?? 0) ^ 1;
     if (name === 'aescbc') t.ok(changed, 'CBC alone does not tell');
-    else t.throws(() => encryption.open(at, changed), { code: 500 });
+    else t.throws(() => encryption.open(at, changed), { message: /unable to authenticate|cannot be decrypted/u });
     t.same(encryption.seal('/registry/configmaps/default/c', value), value, 'other resources stay as they are');
   }
   const gcm = parseEncryptionConfig(config([provider('aesgcm', 'key1', 1)]), '/registry');
   t.throws(
     () => gcm.open('/registry/secrets/default/other', gcm.seal(at, value)),
-    { code: 500 },
+    { message: /unable to authenticate/u },
     'it belongs elsewhere',
   );
   t.throws(() => gcm.open(at, value), { message: /no matching prefix found/u });

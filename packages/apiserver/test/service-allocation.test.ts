@@ -30,7 +30,7 @@ class MemoryStore implements AllocationStore {
     const items = [...this.keys]
       .filter(([key]) => key >= start && key < end)
       .map(([key, { value, modRevision }]) => ({ key, value, modRevision }));
-    return Promise.resolve({ items });
+    return Promise.resolve({ items, more: false, count: items.length, revision: this.#revision, bytes: 0 });
   }
 
   get allocated(): string[] {

@@ -1,67 +1,20 @@
-/** Writes while the watch cache lags behind the store. */
-import { once } from 'node:events';
-import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
+/** Requests while the watch cache does not follow the store: it lags, or the store was restored. */
 import t from 'tap';
-import { ApiFixture, startStore, type Answer, type Store } from './api-fixture.ts';
+import { EtcdClient } from '@naru/etcd-client';
+import { eventually } from '@naru/testkit';
+import { scanRange } from '../src/storage/range-scan.ts';
+import { ObjectStore } from '../src/storage/object-store.ts';
+import { ApiFixture, startStore, type Answer } from './api-fixture.ts';
+import { StoreProxy } from './store-proxy.ts';
 
-/** A store behind a proxy that can hold back what its watches tell. */
-class LaggingStore implements Store {
-  readonly #watches = new Set<Socket>();
-  readonly #server = createServer((client) => this.#join(client));
-  readonly #target: URL;
-  #isHeld = false;
+t.setTimeout(120_000);
 
-  constructor(target: Store) {
-    this.#target = new URL(target.clientUrl);
-  }
-
-  get clientUrl(): string {
-    return `http://127.0.0.1:${(this.#server.address() as AddressInfo).port}`;
-  }
-
-  async listen(): Promise<this> {
-    this.#server.listen(0, '127.0.0.1');
-    await once(this.#server, 'listening');
-    return this;
-  }
-
-  hold(): void {
-    this.#isHeld = true;
-    for (const each of this.#watches) each.pause();
-  }
-
-  release(): void {
-    this.#isHeld = false;
-    for (const each of this.#watches) each.resume();
-  }
-
-  #join(client: Socket): void {
-    const upstream = connect(Number(this.#target.port), this.#target.hostname);
-    client.on('data', (bytes: Buffer) => {
-      if (bytes.includes('POST /v3/watch')) this.#watches.add(upstream);
-      upstream.write(bytes);
-      if (this.#isHeld && this.#watches.has(upstream)) upstream.pause();
-    });
-    upstream.on('data', (bytes) => client.write(bytes));
-    const end = (): void => {
-      this.#watches.delete(upstream);
-      client.destroy();
-      upstream.destroy();
-    };
-    for (const socket of [client, upstream]) socket.on('error', end).on('close', end);
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    this.#server.close();
-    await once(this.#server, 'close');
-  }
-}
+const configMaps = '/api/v1/namespaces/default/configmaps';
 
 await t.test('a change back to what the cache still has is written', async (t) => {
   await using store = await startStore('kv-raft');
-  await using lagging = await new LaggingStore(store).listen();
+  await using lagging = await new StoreProxy(store).listen();
   await using api = await ApiFixture.start(lagging);
-  const configMaps = '/api/v1/namespaces/default/configmaps';
   const set = async (value: string, query = ''): Promise<Answer> =>
     await api.request('PATCH', `${configMaps}/a${query}`, {
       type: 'application/merge-patch+json',
@@ -81,3 +34,50 @@ await t.test('a change back to what the cache still has is written', async (t) =
   lagging.release();
   t.match((await api.request('GET', `${configMaps}/a`)).body, { data: { key: 'old' } });
 });
+
+await t.test('a server whose cache has stalled is alive but not ready', async (t) => {
+  await using store = await startStore();
+  await using lagging = await new StoreProxy(store).listen();
+  await using api = await ApiFixture.start(lagging);
+  await api.request('GET', configMaps);
+  lagging.hold();
+  await api.request('POST', configMaps, { body: { metadata: { name: 'a' } } });
+  t.match(await api.request('GET', '/readyz'), { status: 500, text: /\[\+\]etcd ok[\s\S]*\[-\]watch-cache failed/u });
+  t.equal((await api.request('GET', '/livez')).text, 'ok');
+  lagging.release();
+  t.equal((await api.request('GET', '/readyz')).text, 'ok');
+  lagging.redirect(store);
+  await eventually(
+    async () => (await api.request('POST', configMaps, { body: { metadata: { generateName: 'b' } } })).status === 201,
+  );
+  t.equal((await api.request('GET', '/readyz')).text, 'ok', 'a watch that merely reconnects is no stall');
+});
+
+for (const hasPassed of [false, true])
+  await t.test(`after a restore whose revision is ${hasPassed ? 'above' : 'below'} the old one`, async (t) => {
+    await using original = await startStore();
+    await using restored = await startStore();
+    await using proxy = await new StoreProxy(original).listen();
+    await using api = await ApiFixture.start(proxy, { reconcilesEndpoints: false });
+    await using from = new EtcdClient({ endpoints: [original.clientUrl] });
+    await using to = new EtcdClient({ endpoints: [restored.clientUrl] });
+    for await (const { items } of scanRange(new ObjectStore(from), '/registry/namespaces/'))
+      for (const { key, value } of items) await to.put({ key: Buffer.from(key), value: value as Buffer });
+    const undone = await api.request('POST', configMaps, { body: { metadata: { name: 'undone' } } });
+    const oldRevision = Number(undone.body.metadata.resourceVersion);
+    const watch = api.watch(`${configMaps}?watch=true`);
+    t.match((await watch.next()).value, { type: 'ADDED' });
+    if (hasPassed) for (let i = 0; i < oldRevision + 50; i++) await to.put({ key: Buffer.from('pad') });
+
+    proxy.redirect(restored);
+    t.match((await watch.next()).value, { type: 'ERROR', object: { code: 410 } }, 'watchers must list again');
+    await eventually(async () => (await api.request('GET', '/readyz')).status === 200);
+    t.equal((await api.request('POST', configMaps, { body: { metadata: { name: 'new' } } })).status, 201);
+    t.equal((await api.request('GET', `${configMaps}/new`)).status, 200);
+    t.equal((await api.request('GET', `${configMaps}/undone`)).status, 404);
+    const resumed = await api.request(
+      'GET',
+      `${configMaps}?watch=true&timeoutSeconds=5&resourceVersion=${oldRevision}`,
+    );
+    t.match(resumed.text, /"code":410/u, 'so must one that resumes from the old history');
+  });

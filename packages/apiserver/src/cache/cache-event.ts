@@ -73,7 +73,7 @@ export class CacheEvent {
 
   /** Bytes that the event keeps from being freed. */
   get size(): number {
-    return this.object.bytes.length;
+    return Math.max(this.object.bytes.length, this.previous?.bytes.length ?? 0);
   }
 
   /** The event for a watch that sees it as `type`; `encoder` is for forms other than the object itself. */

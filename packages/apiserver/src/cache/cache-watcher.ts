@@ -1,5 +1,5 @@
 import type { Writable } from 'node:stream';
-import { newExpired } from '@naru/api';
+import { newExpired, type StatusError } from '@naru/api';
 import { encodeFrame, encodeOther, type CacheEvent, type CacheEventType, type FrameEncoder } from './cache-event.ts';
 import type { CachedObject } from './cached-object.ts';
 import { FrameJoiner } from './frame-joiner.ts';
@@ -142,7 +142,11 @@ export class CacheWatcher {
     if (this.#queue.length <= queueEventsMax && this.#queueBytes <= queueBytesMax) return;
     this.#queue = [];
     this.#queueBytes = 0;
-    const { status } = newExpired('too old resource version: the client reads too slowly');
+    this.fail(newExpired('too old resource version: the client reads too slowly'));
+  }
+
+  /** Ends the watch with an ERROR event. */
+  fail({ status }: StatusError): void {
     this.end(encodeOther('ERROR', status, this.#options.encoder));
   }
 

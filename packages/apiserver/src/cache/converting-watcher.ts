@@ -1,10 +1,9 @@
 import { isStatusError, newExpired, newInternalError } from '@naru/api';
-import { encodeOther, type CacheEvent, type FrameEncoder } from './cache-event.ts';
+import type { CacheEvent } from './cache-event.ts';
 import { CacheWatcher, WATCH_QUEUE_EVENTS_MAX, type CacheWatcherOptions } from './cache-watcher.ts';
 
 interface ConvertingWatcherOptions extends CacheWatcherOptions {
   readonly convert: (event: CacheEvent) => Promise<CacheEvent>;
-  readonly encoder?: FrameEncoder | undefined;
 }
 
 /** A watch whose events are converted first, in their order; what waits for that is bounded as what waits for the client. */
@@ -34,7 +33,7 @@ export class ConvertingWatcher extends CacheWatcher {
     this.#pending.push(what);
     if (this.#pending.length > (this.#options.queueEventsMax ?? WATCH_QUEUE_EVENTS_MAX)) {
       this.#pending = [];
-      this.#fail(newExpired('too old resource version: conversion is too slow'));
+      this.fail(newExpired('too old resource version: conversion is too slow'));
     } else if (!this.#working) void this.#work();
   }
 
@@ -49,15 +48,9 @@ export class ConvertingWatcher extends CacheWatcher {
         }
       }
     } catch (error) {
-      this.#fail(error);
+      this.fail(isStatusError(error) ? error : newInternalError('unexpected error', { cause: error }));
     } finally {
       this.#working = false;
     }
-  }
-
-  /** Ends the watch: the client lists anew, and is told there what is wrong. */
-  #fail(error: unknown): void {
-    const { status } = isStatusError(error) ? error : newInternalError('unexpected error', { cause: error });
-    this.end(encodeOther('ERROR', status, this.#options.encoder));
   }
 }

@@ -1,18 +1,20 @@
 /**
- * Keeps the caches of all resources in step with the store: one paged list of everything at one revision, then one watch of
+ * Keeps the caches of all resources in step with the store: a paged list of each at one revision, then one watch of
  * everything from there. As every write to the store is an event of this watch, its last event tells the revision that all
  * caches have reached: a consistent read compares that with the store's revision and needs no progress notification.
+ *
+ * A restored store has another history than the caches. That shows in one of three ways, and each causes a relist: another cluster
+ * ID, a revision below the caches', or another event at the caches' revision, which every new watch replays for that purpose.
  */
 import { backoffMs, type Clock, type Logger } from '@naru/component';
-import { isEtcdError, type WatchEvent } from '@naru/etcd';
+import { isEtcdError, type ResponseHeader, type WatchEvent } from '@naru/etcd';
 import type { EtcdClient } from '@naru/etcd-client';
-import { newStatusError } from '@naru/api';
+import { newExpired, newStatusError } from '@naru/api';
+import type { CorruptObjectError } from '../storage/corrupt-object.ts';
 import type { ObjectStore } from '../storage/object-store.ts';
-import { prefixEnd } from '../storage/keys.ts';
+import { scanRange } from '../storage/range-scan.ts';
 import type { WatchCache } from './watch-cache.ts';
 
-/** Keys per page of the first list. */
-const LIST_PAGE_KEYS = 1000;
 /** How long a read waits for the caches to reach its revision. */
 const WAIT_MS = 3000;
 /** Fewer watchers get each change at once. */
@@ -22,25 +24,11 @@ const PAUSE_MS_MAX = 25;
 
 export interface StoreFeedOptions {
   readonly client: Pick<EtcdClient, 'watch'>;
-  readonly store: Pick<ObjectStore, 'range'> & Partial<Pick<ObjectStore, 'open'>>;
+  readonly store: Pick<ObjectStore, 'range' | 'open' | 'readHeader' | 'currentHeader'>;
   readonly clock: Clock;
   readonly logger: Logger;
   /** `--etcd-prefix`; default /registry. */
   readonly etcdPrefix?: string;
-}
-
-/** A cache that is being filled while the watch goes on. */
-interface Filling {
-  /** Changes since before it was listed. */
-  events: WatchEvent[];
-  /** Changes went unseen: it must be listed anew. */
-  broken: boolean;
-}
-
-interface StoredItem {
-  readonly key: string;
-  readonly value: Buffer;
-  readonly modRevision: number;
 }
 
 interface Waiter {
@@ -53,10 +41,18 @@ export class StoreFeed {
   readonly #prefix: string;
   /** By prefix; a key's prefix is its first two or three segments. */
   readonly #caches = new Map<string, WatchCache>();
-  /** By prefix. */
-  readonly #filling = new Map<string, Filling>();
+  /** By prefix: the changes that arrive while a new cache is being listed. */
+  readonly #filling = new Map<string, WatchEvent[]>();
   #revision = 0;
   #synced = false;
+  #whenSynced = Promise.withResolvers<void>();
+  /** Aborts when the caches stop being in sync; each list starts a new one. */
+  #generation = new AbortController();
+  #clusterId = 0n;
+  /** The first event of the newest revision that the watch delivered. */
+  #lastEvent: WatchEvent | undefined;
+  /** The highest revision that was served from a history that the store no longer has. */
+  #discardedRevision = 0;
   #waiters: Waiter[] = [];
   /** Caches whose watchers have something to be written to them. */
   readonly #touched = new Set<WatchCache>();
@@ -80,17 +76,19 @@ export class StoreFeed {
   async fill(cache: WatchCache, signal: AbortSignal): Promise<void> {
     const { prefix } = cache;
     for (;;) {
-      const filling: Filling = { events: [], broken: false };
-      this.#filling.set(prefix, filling);
+      await this.untilSynced(signal);
+      const generation = this.#generation.signal;
+      const events: WatchEvent[] = [];
+      this.#filling.set(prefix, events);
       try {
-        const { items, revision } = await this.#read(prefix, signal);
+        const { revision } = await this.#options.store.readHeader({ signal });
+        await this.#load(cache, revision, signal);
         // What the watch still tells of the time before the list would set the cache back.
         await this.waitFor(revision);
-        if (filling.broken) continue;
+        if (generation.aborted) continue;
         this.#caches.get(prefix)?.endWatches();
-        cache.replace(items, revision);
         this.#caches.set(prefix, cache);
-        for (const event of filling.events) if (event.kv.modRevision > revision) applyTo(cache, event);
+        for (const event of events) if (event.kv.modRevision > revision) this.#applyTo(cache, event);
         return;
       } finally {
         this.#filling.delete(prefix);
@@ -111,6 +109,61 @@ export class StoreFeed {
 
   get synced(): boolean {
     return this.#synced;
+  }
+
+  /** Resolves when the caches are filled, however long that takes. @throws the signal's reason. */
+  async untilSynced(signal: AbortSignal): Promise<void> {
+    signal.throwIfAborted();
+    if (this.#synced) return;
+    const aborted = Promise.withResolvers<never>();
+    const onAbort = (): void => aborted.reject(signal.reason);
+    signal.addEventListener('abort', onAbort, { once: true });
+    await Promise.race([this.#whenSynced.promise, aborted.promise]).finally(() =>
+      signal.removeEventListener('abort', onAbort),
+    );
+  }
+
+  /** The store's revision, by a linearizable read. Starts a relist if it shows that the store was restored. */
+  async storeRevision(): Promise<number> {
+    return await this.#checkedRevision(async () => await this.#options.store.currentHeader());
+  }
+
+  async #checkedRevision(read: () => Promise<ResponseHeader>): Promise<number> {
+    // The store had this revision before the read began, so a linearizable read cannot be older.
+    const reached = this.#revision;
+    const generation = this.#synced ? this.#generation.signal : undefined;
+    const { revision, clusterId } = await read();
+    if (generation?.aborted !== false) return revision;
+    if (clusterId !== this.#clusterId) this.#discardHistory('the cluster ID changed');
+    else if (revision < reached) this.#discardHistory('the revision went back');
+    return revision;
+  }
+
+  #discardHistory(reason: string): void {
+    if (!this.#synced) return;
+    this.#options.logger.warn({ reason, revision: this.#revision }, 'the store was restored, rebuilding the caches');
+    this.#discardedRevision = Math.max(this.#discardedRevision, this.#revision);
+    this.#loseSync();
+  }
+
+  #loseSync(): void {
+    if (!this.#synced) return;
+    this.#synced = false;
+    this.#whenSynced = Promise.withResolvers();
+    this.#generation.abort();
+    for (const cache of this.#caches.values()) cache.expire();
+  }
+
+  /**
+   * Resolves when a watch can start from `revision`.
+   * @throws StatusError Expired for a revision from before a restore: the watch would silently skip all changes up to it.
+   */
+  async checkWatchStart(revision: number): Promise<void> {
+    await this.waitFor(0);
+    if (revision <= this.#revision || revision > this.#discardedRevision) return;
+    const current = await this.storeRevision();
+    await this.waitFor(0);
+    if (revision > current) throw newExpired(`resource version ${revision} is from before the store was restored`);
   }
 
   /**
@@ -137,15 +190,16 @@ export class StoreFeed {
 
   /** Lists and watches until the signal aborts, through every failure of the store. */
   async run(signal: AbortSignal): Promise<void> {
-    const { clock, logger } = this.#options;
+    const { clock, logger, store } = this.#options;
     let failures = 0;
     while (!signal.aborted) {
       try {
+        if (this.#synced) await this.#checkedRevision(async () => await store.readHeader({ signal }));
         if (!this.#synced) await this.#list(signal);
-        await this.#watch(signal, () => (failures = 0));
+        await this.#watch(AbortSignal.any([signal, this.#generation.signal]), () => (failures = 0));
       } catch (error) {
         if (signal.aborted) break;
-        if (isEtcdError(error, 'compacted')) this.#synced = false;
+        if (isEtcdError(error, 'compacted')) this.#loseSync();
         logger.warn({ err: error, revision: this.#revision }, 'store watch ended');
       }
       if (signal.aborted) break;
@@ -157,76 +211,70 @@ export class StoreFeed {
   }
 
   async #list(signal: AbortSignal): Promise<void> {
-    const { logger } = this.#options;
-    const byCache = new Map<WatchCache, StoredItem[]>();
-    const { items: all, revision } = await this.#read(this.#prefix, signal, (key) => this.#cacheOf(key) !== undefined);
-    for (const item of all) {
-      const cache = this.#cacheOf(item.key);
-      if (cache === undefined) continue;
-      const items = byCache.get(cache);
-      if (items === undefined) byCache.set(cache, [item]);
-      else items.push(item);
+    const { logger, store } = this.#options;
+    const { revision, clusterId } = await store.readHeader({ signal });
+    let count = 0;
+    for (const cache of this.#caches.values()) {
+      await this.#load(cache, revision, signal);
+      count += cache.size;
     }
-    for (const filling of this.#filling.values()) filling.broken = true;
-    for (const cache of this.#caches.values()) cache.replace(byCache.get(cache) ?? [], revision);
+    this.#clusterId = clusterId;
+    this.#lastEvent = undefined;
+    this.#generation = new AbortController();
     this.#synced = true;
+    this.#whenSynced.resolve();
     // Not only forward: a store that was restored from a backup counts from there.
     this.#revision = revision;
     this.#advance(revision);
-    logger.info({ revision, count: all.length }, 'listed the store');
+    logger.info({ revision, count }, 'listed the store');
   }
 
-  /** What there is below a prefix, at one revision. */
-  async #read(
-    prefix: string,
-    signal: AbortSignal,
-    wants: (key: string) => boolean = () => true,
-  ): Promise<{ readonly items: StoredItem[]; readonly revision: number }> {
-    const { store } = this.#options;
-    const end = prefixEnd(prefix);
-    const items: StoredItem[] = [];
-    let start = prefix;
-    let revision = 0;
-    for (;;) {
-      const page = await store.range(start, end, { limit: LIST_PAGE_KEYS, revision, signal });
-      if (revision === 0) revision = page.revision;
-      for (const item of page.items) if (wants(item.key)) items.push(item);
-      const last = page.items.at(-1);
-      if (!page.more || last === undefined) return { items, revision };
-      start = `${last.key}\0`;
-    }
+  async #load(cache: WatchCache, revision: number, signal: AbortSignal): Promise<void> {
+    const loader = cache.load();
+    for await (const { items } of scanRange(this.#options.store, cache.prefix, { revision, signal })) loader.add(items);
+    loader.finish(revision);
+    for (const error of cache.readErrors({ namespace: '' })) this.#logUnreadable(error);
+  }
+
+  #logUnreadable({ key, description }: CorruptObjectError): void {
+    this.#options.logger.error({ key, reason: description }, 'cannot read a stored object');
   }
 
   async #watch(signal: AbortSignal, onProgress: () => void): Promise<void> {
+    const everything = { key: Buffer.from([0]), rangeEnd: Buffer.from([0]) };
     const stream = this.#options.client.watch(
-      { key: Buffer.from([0]), rangeEnd: Buffer.from([0]), startRevision: this.#revision + 1, progressNotify: true },
+      { ...everything, startRevision: this.#revision, progressNotify: true, fragment: true },
       { signal },
     );
-    let pending: WatchEvent[] = [];
+    let expected = this.#lastEvent?.kv.modRevision === this.#revision ? this.#lastEvent : undefined;
+    let pending: readonly WatchEvent[] = [];
     for await (const response of stream) {
+      if (signal.aborted) return;
       if (response.canceled) {
-        if (response.compactRevision > 0) this.#synced = false;
+        if (response.compactRevision > 0) this.#loseSync();
         throw new Error(`watch canceled: ${response.cancelReason}`);
       }
+      // A proxy may leave the ID out.
+      const { clusterId } = response.header;
+      if (clusterId !== 0n && clusterId !== this.#clusterId) return this.#discardHistory('the cluster ID changed');
       onProgress();
-      if (response.fragment) {
-        pending.push(...response.events);
+      const events = pending.length === 0 ? response.events : pending.concat(response.events);
+      const [first] = events;
+      // A response without events is the answer to `created`, whose revision says nothing, or a notification of progress.
+      if (first === undefined) {
+        if (!response.created && response.watchId !== -1) this.#advance(response.header.revision);
         continue;
       }
-      const events = pending.length === 0 ? response.events : [...pending, ...response.events];
-      pending = [];
-      // A response without events is the answer to `created`, whose revision says nothing, or a notification of progress.
-      if (events.length === 0) {
-        if (!response.created && response.watchId !== -1) this.#advance(response.header.revision);
-      } else this.apply(events.map((event) => this.#opened(event)));
+      if (expected !== undefined && !isSameEvent(first, expected)) return this.#discardHistory('the history differs');
+      expected = undefined;
+      // etcd fragments a backlog of many revisions; only the last of them may continue in the next response.
+      const complete = response.fragment ? lastRevisionStart(events) : events.length;
+      pending = events.slice(complete);
+      if (complete === 0) continue;
+      const whole = events.slice(0, complete);
+      this.#lastEvent = whole[lastRevisionStart(whole)];
+      this.apply(whole);
     }
-  }
-
-  #opened(event: WatchEvent): WatchEvent {
-    const { kv } = event;
-    if (event.type === 'DELETE') return event;
-    const value = this.#options.store.open?.(kv.key.toString(), kv.value) ?? kv.value;
-    return value === kv.value ? event : { ...event, kv: { ...kv, value } };
   }
 
   /** Applies changes in the order of their revisions; the last one's revision is reached with it. */
@@ -239,11 +287,18 @@ export class StoreFeed {
       if (this.#filling.size > 0) this.#keep(key, event);
       const cache = this.#cacheOf(key);
       if (cache === undefined) continue;
-      applyTo(cache, event, key);
+      this.#applyTo(cache, event, key);
       this.#touched.add(cache);
     }
     this.#advance(revision);
     this.#flush();
+  }
+
+  #applyTo(cache: WatchCache, { type, kv }: WatchEvent, key = kv.key.toString()): void {
+    if (type === 'DELETE') return cache.delete(key, kv.modRevision);
+    cache.put(key, this.#options.store.open(key, kv), kv.modRevision);
+    const error = cache.readError(key);
+    if (error !== undefined) this.#logUnreadable(error);
   }
 
   /**
@@ -268,7 +323,7 @@ export class StoreFeed {
   }
 
   #keep(key: string, event: WatchEvent): void {
-    for (const [prefix, filling] of this.#filling) if (key.startsWith(prefix)) filling.events.push(event);
+    for (const [prefix, events] of this.#filling) if (key.startsWith(prefix)) events.push(event);
   }
 
   #advance(revision: number): void {
@@ -291,9 +346,15 @@ export class StoreFeed {
   }
 }
 
-function applyTo(cache: WatchCache, { type, kv }: WatchEvent, key = kv.key.toString()): void {
-  if (type === 'DELETE') cache.delete(key, kv.modRevision);
-  else cache.put(key, kv.value, kv.modRevision);
+/** Index of the first event that has the last event's revision. */
+function lastRevisionStart(events: readonly WatchEvent[]): number {
+  const revision = events.at(-1)?.kv.modRevision;
+  return events.findLastIndex(({ kv }) => kv.modRevision !== revision) + 1;
+}
+
+function isSameEvent({ type, kv }: WatchEvent, other: WatchEvent): boolean {
+  const { key, value, modRevision } = other.kv;
+  return type === other.type && kv.modRevision === modRevision && kv.key.equals(key) && kv.value.equals(value);
 }
 
 /** The 504 of a read that asks for a revision that is not reached in time. */

@@ -1,15 +1,20 @@
 /**
  * The cache of one resource: every object's bytes by key, and a bounded window of changes from which watches resume.
  * Inputs are changes in the order of their revisions; everything is synchronous and in memory.
+ *
+ * An unreadable value is neither served nor taken for a deletion: lists and watches that cover its key fail until it is deleted or
+ * overwritten. `get` and `lastReadable` keep its last readable version for the server's own use, as an informer would.
  */
 import { newExpired, type UnstructuredObject } from '@naru/api';
 import sortedBtree from 'sorted-btree';
-import { decodeObject, spliceRevision } from '../storage/object-codec.ts';
+import { CorruptObjectError, newStorageReadError } from '../storage/corrupt-object.ts';
+import { readObject, spliceRevision } from '../storage/object-codec.ts';
 import { prefixEnd } from '../storage/keys.ts';
+import type { RangeItem } from '../storage/range-scan.ts';
 import { atRevision, CacheEvent, encodePut, type CacheEventType } from './cache-event.ts';
 import { newCachedObject, type CachedObject, type SelectableFields } from './cached-object.ts';
 import type { CacheWatcher } from './cache-watcher.ts';
-import { WatcherIndex, type WatchScope } from './watcher-index.ts';
+import { covers, WatcherIndex, type WatchScope } from './watcher-index.ts';
 
 // The package is CommonJS: its default export is a property of the module.
 const BTree = sortedBtree.default;
@@ -55,6 +60,15 @@ export interface PageOptions {
   /** 0: no limit. */
   readonly limit: number;
   readonly matches?: ((object: CachedObject) => boolean) | undefined;
+  /** The only name that `matches` accepts, if there is one: unreadable objects of other names do not fail the page. */
+  readonly name?: string | undefined;
+}
+
+/** Replaces a cache's contents page by page, so that old and new are never both in memory. */
+export interface CacheLoader {
+  add(items: Iterable<RangeItem>): void;
+  /** Drops what was not added; the cache is then the store's state at `revision`. */
+  finish(revision: number): void;
 }
 
 interface KeptSnapshot {
@@ -71,7 +85,8 @@ export class WatchCache {
   readonly #historyBytesMax: number;
   readonly #onChange: WatchCacheOptions['onChange'];
   readonly #objects = new Map<string, CachedObject>();
-  #tree: Tree = new BTree(undefined, compareKeys);
+  readonly #tree: Tree = new BTree(undefined, compareKeys);
+  readonly #unreadable = new Map<string, CorruptObjectError>();
   readonly #parsed = new WeakMap<CachedObject, UnstructuredObject>();
   /** Invariant: holds every change after #windowStart, in order. */
   #history: (CacheEvent | undefined)[] = [];
@@ -105,8 +120,19 @@ export class WatchCache {
     return this.#watchers.size;
   }
 
+  /** The last readable version of the object. */
   get(key: string): CachedObject | undefined {
     return this.#objects.get(key);
+  }
+
+  /** Why the key's current value cannot be read; undefined if it can, or does not exist. */
+  readError(key: string): CorruptObjectError | undefined {
+    return this.#unreadable.get(key);
+  }
+
+  /** The unreadable objects in a scope. */
+  readErrors(scope: WatchScope): CorruptObjectError[] {
+    return [...this.#unreadable.values()].filter(({ key }) => covers(scope, placeOf(this.prefix, key)));
   }
 
   /** The object parsed, kept as long as the object is: for kinds that the server itself reads often. Never change it. */
@@ -119,59 +145,103 @@ export class WatchCache {
     return parsed;
   }
 
-  /** Begins anew with what the store holds at `revision`. Watches end: the changes up to here were not seen. */
-  replace(
-    items: Iterable<{ readonly key: string; readonly value: Buffer; readonly modRevision: number }>,
-    revision: number,
-  ): void {
-    this.#watchers.endAll();
-    const gone = new Map(this.#onChange === undefined ? [] : this.#objects);
-    this.#objects.clear();
-    this.#tree = new BTree(undefined, compareKeys);
+  /** Begins anew with what the store holds at `revision`. */
+  replace(items: Iterable<RangeItem>, revision: number): void {
+    const loader = this.load();
+    loader.add(items);
+    loader.finish(revision);
+  }
+
+  /** Begins to replace the contents. Lists and watches must not be served until the loader has finished. */
+  load(): CacheLoader {
+    this.expire();
+    const gone = new Set(this.#objects.keys());
+    this.#unreadable.clear();
+    return {
+      add: (items) => {
+        for (const item of items) {
+          gone.delete(item.key);
+          this.#set(item, (value) => spliceRevision(value, item.modRevision));
+        }
+      },
+      finish: (revision) => {
+        for (const key of gone) this.#remove(key);
+        this.#clearHistory(revision);
+      },
+    };
+  }
+
+  /** Changes were missed, or the store's history is another one: watches end with 410, so that their clients list again. */
+  expire(): void {
+    this.#watchers.fail(newExpired('too old resource version: the watch cache is being rebuilt'));
     this.#snapshots.clear();
+  }
+
+  /** Watches cannot resume from before `revision`. */
+  #clearHistory(revision: number): void {
     this.#marks = [];
     this.#history = [];
     this.#historyStart = 0;
     this.#historyBytes = 0;
     this.#windowStart = revision;
     this.#changedRevision = revision;
-    for (const { key, value, modRevision } of items) {
-      const { object, parsed } = this.#newObject(key, modRevision, value, spliceRevision(value, modRevision));
+  }
+
+  /** Caches the object, or records that it is unreadable. `encode` gives its bytes with the resourceVersion. */
+  #set(item: RangeItem, encode: (value: Buffer) => Buffer): CachedObject | CorruptObjectError {
+    const { key, value, modRevision } = item;
+    const previous = this.#objects.get(key);
+    try {
+      if (value instanceof CorruptObjectError) throw value;
+      const parsed = readObject(key, item);
+      const object = newCachedObject(key, modRevision, encode(value), parsed, this.#selectable);
       this.#objects.set(key, object);
+      this.#onChange?.(previous === undefined ? 'ADDED' : 'MODIFIED', parsed);
       this.#tree.set(key, object);
-      this.#onChange?.(gone.delete(key) ? 'MODIFIED' : 'ADDED', parsed);
+      return object;
+    } catch (error) {
+      // Indexes and observers throw on an object whose fields have the wrong types.
+      const corrupt =
+        error instanceof CorruptObjectError ? error : new CorruptObjectError(item, 'undecodable', String(error));
+      if (previous === undefined) this.#objects.delete(key);
+      else this.#objects.set(key, previous);
+      this.#unreadable.set(key, corrupt);
+      return corrupt;
     }
-    for (const object of gone.values()) this.#onChange?.('DELETED', parseBytes(object));
   }
 
-  #newObject(
-    key: string,
-    revision: number,
-    stored: Buffer,
-    bytes: Buffer,
-  ): { readonly object: CachedObject; readonly parsed: UnstructuredObject } {
-    const parsed = decodeObject(stored, revision);
-    return { object: newCachedObject(key, revision, bytes, parsed, this.#selectable), parsed };
-  }
-
-  put(key: string, value: Buffer, revision: number): void {
+  #remove(key: string): CachedObject | undefined {
     const previous = this.#objects.get(key);
-    const type = previous === undefined ? 'ADDED' : 'MODIFIED';
-    const { frame, bytes } = encodePut(type, value, revision);
-    const { object, parsed } = this.#newObject(key, revision, value, bytes);
-    this.#objects.set(key, object);
-    this.#tree.set(key, object);
-    this.#onChange?.(type, parsed);
-    this.#publish(new CacheEvent(type, object, previous, frame));
-  }
-
-  delete(key: string, revision: number): void {
-    const previous = this.#objects.get(key);
-    if (previous === undefined) return;
+    if (previous === undefined) return undefined;
     this.#objects.delete(key);
     this.#tree.delete(key);
     this.#onChange?.('DELETED', parseBytes(previous));
-    this.#publish(new CacheEvent('DELETED', atRevision(previous, revision), previous));
+    return previous;
+  }
+
+  put(key: string, value: RangeItem['value'], revision: number): void {
+    const previous = this.#objects.get(key);
+    const type = previous === undefined ? 'ADDED' : 'MODIFIED';
+    const wasUnreadable = this.#unreadable.delete(key);
+    let frame: Buffer | undefined;
+    const object = this.#set({ key, value, modRevision: revision }, (stored) => {
+      const encoded = encodePut(type, stored, revision);
+      ({ frame } = encoded);
+      return encoded.bytes;
+    });
+    if (object instanceof CorruptObjectError) {
+      this.#changedRevision = revision;
+      const place = placeOf(this.prefix, key);
+      this.#watchers.fail(newStorageReadError([object]), (scope) => covers(scope, place));
+    } else if (wasUnreadable) this.#clearHistory(revision);
+    else this.#publish(new CacheEvent(type, object, previous, frame));
+  }
+
+  delete(key: string, revision: number): void {
+    const previous = this.#remove(key);
+    // No watch covers an unreadable object, and there is no event to resume over: its clients must list again.
+    if (this.#unreadable.delete(key)) this.#clearHistory(revision);
+    else if (previous !== undefined) this.#publish(new CacheEvent('DELETED', atRevision(previous, revision), previous));
   }
 
   #publish(event: CacheEvent): void {
@@ -222,18 +292,32 @@ export class WatchCache {
     this.#watchers.bookmark(revision);
   }
 
-  endWatches(last?: Buffer): void {
-    this.#watchers.endAll(last);
+  endWatches(): void {
+    this.#watchers.endAll();
   }
 
-  /** A page of the current state. */
+  /** A page of the current state. @throws StatusError StorageReadError, even if the unreadable object is on a later page. */
   page(options: PageOptions): CachePage {
+    this.checkReadable(options);
     return pageOf(this.#tree, this.prefix, options);
+  }
+
+  /** @throws StatusError StorageReadError if the scope covers an unreadable object. Selectors cannot be evaluated on one. */
+  checkReadable(scope: WatchScope): void {
+    if (this.#unreadable.size === 0) return;
+    const errors = this.readErrors(scope);
+    if (errors.length > 0) throw newStorageReadError(errors);
+  }
+
+  /** The last readable version of each object in a namespace ('': in all). */
+  lastReadable(namespace: string): readonly CachedObject[] {
+    return pageOf(this.#tree, this.prefix, { namespace, limit: 0 }).objects;
   }
 
   /** Keeps the current state, which is the store's at `revision`, for the next pages of a limited list. */
   keepSnapshot(revision: number): void {
-    if (this.#snapshots.has(revision)) return;
+    // A snapshot has no record of unreadable objects: such pages come from the store.
+    if (this.#snapshots.has(revision) || this.#unreadable.size > 0) return;
     this.#snapshots.set(revision, { tree: this.#tree.clone() });
     if (this.#snapshots.size <= SNAPSHOTS_MAX) return;
     const [oldest] = this.#snapshots.keys();
@@ -250,9 +334,10 @@ export class WatchCache {
 
   /**
    * Adds a watcher; it first gets the changes after `fromRevision`.
-   * @throws StatusError Expired when the window no longer reaches back that far.
+   * @throws StatusError Expired when the window no longer reaches back that far, or StorageReadError.
    */
   watch(watcher: CacheWatcher, scope: WatchScope, fromRevision: number): () => void {
+    this.checkReadable(scope);
     if (fromRevision < this.#windowStart)
       throw newExpired(`too old resource version: ${fromRevision} (${this.#windowStart})`);
     watcher.startAt(fromRevision);
@@ -278,6 +363,13 @@ export class WatchCache {
 
 function parseBytes(object: CachedObject): UnstructuredObject {
   return JSON.parse(object.bytes.toString()) as UnstructuredObject;
+}
+
+/** The namespace and name in a key below `prefix`. */
+export function placeOf(prefix: string, key: string): { readonly namespace: string; readonly name: string } {
+  const slash = key.indexOf('/', prefix.length);
+  if (slash === -1) return { namespace: '', name: key.slice(prefix.length) };
+  return { namespace: key.slice(prefix.length, slash), name: key.slice(slash + 1) };
 }
 
 function inScope(object: CachedObject, scope: WatchScope): boolean {

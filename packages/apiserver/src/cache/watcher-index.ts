@@ -1,3 +1,4 @@
+import type { StatusError } from '@naru/api';
 import type { CacheEvent } from './cache-event.ts';
 import type { CacheWatcher } from './cache-watcher.ts';
 import { FrameJoiner } from './frame-joiner.ts';
@@ -12,19 +13,26 @@ export interface WatchScope {
   readonly trigger?: { readonly field: string; readonly value: string } | undefined;
 }
 
+/** Whether an object of this name could be in the scope, whatever it holds. */
+export function covers(scope: WatchScope, object: { readonly namespace: string; readonly name: string }): boolean {
+  return (
+    (scope.namespace === '' || scope.namespace === object.namespace) && (scope.name ?? object.name) === object.name
+  );
+}
+
 /** Watchers by what can concern them, so that an event meets only those. */
 export class WatcherIndex {
   readonly #triggerFields: readonly string[];
   readonly #buckets = new Map<string, Set<CacheWatcher>>();
   readonly #dirty = new Set<CacheWatcher>();
-  #size = 0;
+  readonly #scopes = new Map<CacheWatcher, WatchScope>();
 
   constructor(triggerFields: readonly string[]) {
     this.#triggerFields = triggerFields;
   }
 
   get size(): number {
-    return this.#size;
+    return this.#scopes.size;
   }
 
   /** Returns what removes it. */
@@ -33,10 +41,10 @@ export class WatcherIndex {
     let bucket = this.#buckets.get(key);
     if (bucket === undefined) this.#buckets.set(key, (bucket = new Set()));
     bucket.add(watcher);
-    this.#size++;
+    this.#scopes.set(watcher, scope);
     return () => {
       if (!bucket.delete(watcher)) return;
-      this.#size--;
+      this.#scopes.delete(watcher);
       this.#dirty.delete(watcher);
       if (bucket.size === 0 && this.#buckets.get(key) === bucket) this.#buckets.delete(key);
     };
@@ -50,7 +58,7 @@ export class WatcherIndex {
   }
 
   deliver(event: CacheEvent): void {
-    if (this.#size === 0) return;
+    if (this.size === 0) return;
     const { object, previous } = event;
     this.#deliverTo('all', event);
     if (object.namespace !== '') {
@@ -86,7 +94,12 @@ export class WatcherIndex {
     for (const bucket of this.#buckets.values()) for (const watcher of bucket) watcher.bookmark(revision);
   }
 
-  endAll(last?: Buffer): void {
-    for (const bucket of this.#buckets.values()) for (const watcher of bucket) watcher.end(last);
+  endAll(): void {
+    for (const watcher of this.#scopes.keys()) watcher.end();
+  }
+
+  /** Ends with an error the watches whose scope is selected. */
+  fail(error: StatusError, selects: (scope: WatchScope) => boolean = () => true): void {
+    for (const [watcher, scope] of this.#scopes) if (selects(scope)) watcher.fail(error);
   }
 }

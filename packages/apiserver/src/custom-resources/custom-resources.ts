@@ -114,6 +114,8 @@ export class CustomResources {
       if (signal.aborted) break;
       for (const name of this.#dirty) {
         try {
+          // Names are accepted by comparison with all other definitions.
+          await this.#options.stack.feed.untilSynced(signal);
           // What changes from here on marks it again.
           this.#dirty.delete(name);
           await this.#reconcile(name, signal);

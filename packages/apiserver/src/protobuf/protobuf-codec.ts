@@ -24,6 +24,10 @@ const FRAME_HEAD_BYTES = 4;
 const TAG_ONE = 0x0a;
 const TAG_TWO = 0x12;
 
+export function isProtobuf(bytes: Buffer): boolean {
+  return bytes.subarray(0, magic.length).equals(magic);
+}
+
 interface Loaded {
   readonly messages: ProtobufMessages;
   readonly reader: ProtobufReader;
@@ -48,16 +52,20 @@ class ProtobufCodec {
     return this.#load().messages.ofKind(apiVersion, kind) !== undefined;
   }
 
-  /** The object in a body as JSON would have it, with its type meta. @throws Error in words for the client. */
-  decode(body: Buffer): Record<string, unknown> {
-    if (!body.subarray(0, magic.length).equals(magic))
+  /**
+   * The object in a body as JSON would have it, with its type meta. `aliases` maps an apiVersion to the one to read it as.
+   * @throws Error in words for the client.
+   */
+  decode(body: Buffer, aliases?: ReadonlyMap<string, string>): Record<string, unknown> {
+    if (!isProtobuf(body))
       throw new Error('provided data does not appear to be a protobuf message, expected prefix "k8s\\0"');
     const { messages, reader } = this.#load();
     const { typeMeta, raw } = reader.read(this.#unknown(messages), body.subarray(magic.length)) as {
       readonly typeMeta?: { readonly apiVersion?: string; readonly kind?: string };
       readonly raw?: string;
     };
-    const { apiVersion = '', kind = '' } = typeMeta ?? {};
+    const { apiVersion: given = '', kind = '' } = typeMeta ?? {};
+    const apiVersion = aliases?.get(given) ?? given;
     const type = messages.ofKind(apiVersion, kind);
     if (type === undefined)
       throw new Error(`no kind ${JSON.stringify(kind)} is registered for version ${JSON.stringify(apiVersion)}`);
@@ -86,20 +94,20 @@ class ProtobufCodec {
     return writer.write(type, object);
   }
 
-  /** The body of a list of objects whose bare messages are there; in parts, for it may be large. */
+  /** A list item, as it stands in the list's message. */
+  encodeItem(object: Json): Buffer {
+    const message = this.encodeMessage(object);
+    return Buffer.concat([lengthPrefix(TAG_TWO, message.length), message]);
+  }
+
+  /** What precedes and follows the items in the body of a list; `itemBytes` is their total size. */
   encodeList(
     list: { readonly apiVersion: string; readonly kind: string; readonly metadata: object },
-    items: readonly Buffer[],
-  ): Buffer[] {
-    const head = this.encodeMessage({ ...list });
-    let length = head.length;
-    const parts: Buffer[] = [];
-    for (const item of items) {
-      const prefix = lengthPrefix(TAG_TWO, item.length);
-      parts.push(prefix, item);
-      length += prefix.length + item.length;
-    }
-    return [envelopeHead(list.apiVersion, list.kind, length), head, ...parts, unknownTail];
+    itemBytes: number,
+  ): { readonly head: Buffer; readonly tail: Buffer } {
+    const metadata = this.encodeMessage({ ...list });
+    const envelope = envelopeHead(list.apiVersion, list.kind, metadata.length + itemBytes);
+    return { head: Buffer.concat([envelope, metadata]), tail: unknownTail };
   }
 
   /** One event of a watch; `body` is what `encode` made of its object. */

@@ -24,7 +24,7 @@ import type { AdmissionAttributes, AdmissionPlugin } from './admission.ts';
 import type { CachedObject } from '../cache/cached-object.ts';
 import type { WatchCache } from '../cache/watch-cache.ts';
 import { objectKey } from '../storage/keys.ts';
-import { decodeObject, encodeObject, spliceRevision } from '../storage/object-codec.ts';
+import { decodeObject, encodeObject, readObject, spliceRevision } from '../storage/object-codec.ts';
 import type { ObjectStore, StoredValue, WriteResult } from '../storage/object-store.ts';
 import {
   ensureNamespace,
@@ -112,9 +112,12 @@ export class GenericRegistry {
     return objectKey(this.cache.prefix, namespace, name);
   }
 
-  /** From the cache; the caller has waited for the revision that it wants. @throws StatusError NotFound. */
+  /** From the cache; the caller has waited for the revision that it wants. @throws StatusError NotFound, CorruptObjectError. */
   get(namespace: string, name: string): CachedObject {
-    const object = this.cache.get(this.keyOf(namespace, name));
+    const key = this.keyOf(namespace, name);
+    const error = this.cache.readError(key);
+    if (error !== undefined) throw error;
+    const object = this.cache.get(key);
     if (object === undefined) throw newNotFound(this.resource, name);
     return object;
   }
@@ -166,7 +169,7 @@ export class GenericRegistry {
     const value = encodeObject(await this.#toStored(object, transition));
     if (context.dryRun) {
       await transition?.rollback();
-      if (this.cache.get(key) !== undefined) throw newAlreadyExists(resource, name);
+      if ((this.cache.get(key) ?? this.cache.readError(key)) !== undefined) throw newAlreadyExists(resource, name);
       return await this.#dryWritten(object, value, undefined);
     }
     const result = await this.#write(transition, async () =>
@@ -192,15 +195,14 @@ export class GenericRegistry {
   }
 
   /** A stored object as the registry has it. */
-  async #fromStored(value: Buffer, revision: number): Promise<UnstructuredObject> {
-    const object = decodeObject(value, revision);
+  async #fromStored(object: UnstructuredObject): Promise<UnstructuredObject> {
     return (await this.#options.storageVersion?.fromStored(object)) ?? object;
   }
 
   /** What clients are told of a write: what a read would say. */
   async #written(object: UnstructuredObject, value: Buffer, revision: number): Promise<WrittenObject> {
     if (this.#options.storageVersion === undefined) return written(object, value, revision);
-    const stored = await this.#fromStored(value, revision);
+    const stored = await this.#fromStored(decodeObject(value, revision));
     return { object: stored, bytes: Buffer.from(JSON.stringify(stored)) };
   }
 
@@ -209,7 +211,7 @@ export class GenericRegistry {
     const { storageVersion } = this.#options;
     if (storageVersion === undefined)
       return { object, bytes: revision === undefined ? value : spliceRevision(value, revision) };
-    const stored = await this.#fromStored(value, revision ?? 0);
+    const stored = await this.#fromStored(decodeObject(value, revision ?? 0));
     if (revision === undefined) delete stored.metadata.resourceVersion;
     return { object: stored, bytes: Buffer.from(JSON.stringify(stored)) };
   }
@@ -243,7 +245,7 @@ export class GenericRegistry {
     for (let tries = 0; tries < UPDATE_TRIES_MAX; tries++) {
       if (current === undefined) throw newNotFound(this.resource, name);
       const stored: StoredValue = current;
-      const old = await this.#fromStored(stored.value, stored.modRevision);
+      const old = await this.#fromStored(readObject(key, stored));
       try {
         const done = await this.#tryUpdate(key, old, stored, context, step);
         if ('current' in done) {

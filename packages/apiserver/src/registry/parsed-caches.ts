@@ -1,10 +1,20 @@
-import { newModifiedConflict, newNotFound, type KubeObject, type Resource, type UnstructuredObject } from '@naru/api';
+import {
+  limitRanges,
+  newModifiedConflict,
+  resourceQuotas,
+  newNotFound,
+  type KubeObject,
+  type Resource,
+  type UnstructuredObject,
+} from '@naru/api';
 import type { Clock } from '@naru/component';
 import type { StoredObjects } from '../cache/stored-objects.ts';
 import type { WatchCache } from '../cache/watch-cache.ts';
-import { objectKey, prefixEnd, resourcePrefix } from '../storage/keys.ts';
-import { decodeObject, encodeObject } from '../storage/object-codec.ts';
+import { newStorageReadError } from '../storage/corrupt-object.ts';
+import { objectKey, resourcePrefix } from '../storage/keys.ts';
+import { encodeObject, readObject } from '../storage/object-codec.ts';
 import type { ObjectStore } from '../storage/object-store.ts';
+import { scanRange } from '../storage/range-scan.ts';
 import { builtInVersions } from './kind-versions.ts';
 import { ownFieldManager } from '../request/request-context.ts';
 import { trackFields } from './track-fields.ts';
@@ -14,7 +24,15 @@ const UPDATE_TRIES_MAX = 64;
 /** Objects that one list from the store reads. */
 const LIST_MAX = 500;
 
-/** The caches as admission and authorization read them: typed objects, parsed once. */
+/** Kinds that restrict requests: to overlook one of their objects would admit what it forbids. */
+function isPolicy(resource: Resource): boolean {
+  return resource.group === 'admissionregistration.k8s.io' || resource === limitRanges || resource === resourceQuotas;
+}
+
+/**
+ * The caches as admission and authorization read them: typed objects, parsed once. An object that has become unreadable is
+ * read in its last readable version. If there is none, `get` throws, and `list` throws for policies and omits other kinds.
+ */
 export class ParsedCaches implements StoredObjects {
   readonly #caches: ReadonlyMap<string, WatchCache>;
   readonly #store: ObjectStore;
@@ -35,14 +53,21 @@ export class ParsedCaches implements StoredObjects {
 
   get<T extends KubeObject>(resource: Resource<T>, namespace: string, name: string): T | undefined {
     const cache = this.#cacheOf(resource);
-    const object = cache.get(objectKey(cache.prefix, resource.namespaced ? namespace : '', name));
-    return object === undefined ? undefined : (cache.parsed(object) as unknown as T);
+    const key = objectKey(cache.prefix, resource.namespaced ? namespace : '', name);
+    const object = cache.get(key);
+    if (object !== undefined) return cache.parsed(object) as unknown as T;
+    const error = cache.readError(key);
+    if (error !== undefined) throw error;
+    return undefined;
   }
 
   list<T extends KubeObject>(resource: Resource<T>, namespace = ''): readonly T[] {
     const cache = this.#cacheOf(resource);
-    const { objects } = cache.page({ namespace, limit: 0 });
-    return objects.map((object) => cache.parsed(object) as unknown as T);
+    if (isPolicy(resource)) {
+      const unknown = cache.readErrors({ namespace }).filter(({ key }) => cache.get(key) === undefined);
+      if (unknown.length > 0) throw newStorageReadError(unknown);
+    }
+    return cache.lastReadable(namespace).map((object) => cache.parsed(object) as unknown as T);
   }
 
   changedRevision(resource: Resource): number {
@@ -54,17 +79,19 @@ export class ParsedCaches implements StoredObjects {
     namespace: string,
     name: string,
   ): Promise<T | undefined> {
-    const stored = await this.#store.get(
-      objectKey(resourcePrefix(resource, this.#etcdPrefix), resource.namespaced ? namespace : '', name),
-    );
-    return stored === undefined ? undefined : (decodeObject(stored.value, stored.modRevision) as unknown as T);
+    const key = objectKey(resourcePrefix(resource, this.#etcdPrefix), resource.namespaced ? namespace : '', name);
+    const stored = await this.#store.get(key);
+    return stored === undefined ? undefined : (readObject(key, stored) as unknown as T);
   }
 
   async listConsistent<T extends KubeObject>(resource: Resource<T>, namespace: string): Promise<readonly T[]> {
     const prefix = resourcePrefix(resource, this.#etcdPrefix);
-    const start = namespace === '' ? prefix : `${prefix}${namespace}/`;
-    const { items } = await this.#store.range(start, prefixEnd(start), { limit: LIST_MAX, revision: 0 });
-    return items.map(({ value, modRevision }) => decodeObject(value, modRevision) as unknown as T);
+    const objects: T[] = [];
+    for await (const { items } of scanRange(this.#store, namespace === '' ? prefix : `${prefix}${namespace}/`)) {
+      for (const item of items) objects.push(readObject(item.key, item) as unknown as T);
+      if (objects.length >= LIST_MAX) break;
+    }
+    return objects.slice(0, LIST_MAX);
   }
 
   async guaranteedUpdate<T extends KubeObject>(
@@ -83,7 +110,7 @@ export class ParsedCaches implements StoredObjects {
         isFresh = true;
         if (current === undefined) return undefined;
       }
-      const object = decodeObject(current.value, current.modRevision) as unknown as T;
+      const object = readObject(key, current) as unknown as T;
       let changed: T;
       try {
         changed = change(object);

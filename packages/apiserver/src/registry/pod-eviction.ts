@@ -20,6 +20,7 @@ import { deleteObject } from './deletion.ts';
 import { checkPreconditions, type GenericRegistry } from './generic-registry.ts';
 import { ownFieldManager, type RequestContext } from '../request/request-context.ts';
 import { trackFields } from './track-fields.ts';
+import { refuseUnsafeDelete } from './unsafe-deletion.ts';
 
 /** Evictions that the disruption controller has not confirmed; more are refused until it has. */
 const DISRUPTED_PODS_MAX = 2000;
@@ -37,6 +38,7 @@ export async function evictPod(
   options: DeleteOptions,
   context: RequestContext,
 ): Promise<void> {
+  refuseUnsafeDelete(options, 'pod eviction');
   const { namespace } = context;
   const pod = pods.cache.parsed(pods.get(namespace, name)) as Pod;
   if (isBeyondBudgets(pod)) {

@@ -4,6 +4,7 @@
  * prefix and no object is parsed or encoded anew for that.
  */
 import type { ObjectMeta, UnstructuredObject } from '@naru/api';
+import { CorruptObjectError } from './corrupt-object.ts';
 
 const metadataStart = Buffer.from('"metadata":{');
 const openQuote = 0x22;
@@ -81,9 +82,34 @@ function isEscaped(bytes: Buffer, at: number): boolean {
   return backslashes % 2 === 1;
 }
 
-/** The object that stored bytes are, with its resourceVersion. */
+/** The object that stored bytes are, with its resourceVersion. For bytes known to be an object; else see `readObject`. */
 export function decodeObject(stored: Buffer, revision: number): UnstructuredObject {
-  const object = JSON.parse(stored.toString()) as UnstructuredObject;
+  const object = parseObject(stored);
   object.metadata.resourceVersion = String(revision);
   return object;
+}
+
+/** The object in a value from the store. @throws CorruptObjectError */
+export function readObject(
+  key: string,
+  { value, modRevision }: { readonly value: Buffer | CorruptObjectError; readonly modRevision: number },
+): UnstructuredObject {
+  if (value instanceof CorruptObjectError) throw value;
+  try {
+    return decodeObject(value, modRevision);
+  } catch (error) {
+    throw new CorruptObjectError({ key, modRevision }, 'undecodable', (error as Error).message);
+  }
+}
+
+/** @throws Error that does not quote the bytes, which may be a secret. */
+export function parseObject(bytes: Buffer): UnstructuredObject {
+  let value: { readonly metadata?: { readonly name?: unknown } | null } | null;
+  try {
+    value = JSON.parse(bytes.toString()) as typeof value;
+  } catch {
+    throw new Error('the value is neither JSON nor Kubernetes protobuf');
+  }
+  if (typeof value?.metadata?.name !== 'string') throw new Error('the value is not an object with metadata.name');
+  return value as UnstructuredObject;
 }

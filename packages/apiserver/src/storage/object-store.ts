@@ -17,13 +17,17 @@ import {
   type RangeRequest,
   type RangeResponse,
   type RequestOp,
+  type ResponseHeader,
   type TxnRequest,
   type TxnResponse,
 } from '@naru/etcd';
 import type { CallOptions, EtcdClient } from '@naru/etcd-client';
+import { CorruptObjectError } from './corrupt-object.ts';
 import { CreationHistory } from './creation-history.ts';
 import type { Encryption } from './encryption/encryption-config.ts';
+import { isEncrypted } from './encryption/transformers.ts';
 import { QuorumMonitor } from './quorum-monitor.ts';
+import type { RangeOptions, RangePage } from './range-scan.ts';
 
 export interface StoredValue {
   readonly value: Buffer;
@@ -34,15 +38,6 @@ export interface StoredValue {
 export type WriteResult =
   | { readonly succeeded: true; readonly revision: number }
   | { readonly succeeded: false; readonly current: StoredValue | undefined };
-
-interface RangePage {
-  readonly items: readonly { readonly key: string; readonly value: Buffer; readonly modRevision: number }[];
-  readonly more: boolean;
-  /** Keys in the range, from its start on. */
-  readonly count: number;
-  /** The store's revision when it answered. */
-  readonly revision: number;
-}
 
 /** A key that is not there: reading it is the cheapest consistent read of the store's revision. */
 const revisionProbe = Buffer.from('/registry/.revision');
@@ -59,35 +54,56 @@ const RESEND_PAUSE_MS = 100;
 export class ObjectStore {
   readonly #client: EtcdClient;
   readonly #encryption: Encryption | undefined;
+  readonly #toJson: (value: Buffer) => Buffer;
   readonly #history: CreationHistory;
   readonly #quorum: QuorumMonitor;
   /** The fence's modRevision, as last heard of. */
   #fence = 0;
   /** What is sent from now on is applied after this revision. */
   #seenRevision = 0;
-  #revisionRead: Promise<number> | undefined;
-  #nextRevisionRead: Promise<number> | undefined;
+  #revisionRead: Promise<ResponseHeader> | undefined;
+  #nextRevisionRead: Promise<ResponseHeader> | undefined;
 
-  constructor(client: EtcdClient, encryption?: Encryption) {
+  /** `toJson` transcodes a decrypted value that another program wrote, or throws. */
+  constructor(client: EtcdClient, encryption?: Encryption, toJson = (value: Buffer): Buffer => value) {
+    this.#toJson = toJson;
     this.#client = client;
     this.#history = new CreationHistory(client);
     this.#quorum = new QuorumMonitor(async () => await client.countMembers(), systemClock);
     this.#encryption = encryption;
   }
 
+  /** The revision in the store's last response. */
+  get seenRevision(): number {
+    return this.#seenRevision;
+  }
+
+  /** @throws CorruptObjectError */
   async get(key: string, options: CallOptions = {}): Promise<StoredValue | undefined> {
     const { kvs } = await this.#read({ key: Buffer.from(key) }, options);
     return this.#opened(key, kvs[0]);
   }
 
-  /** The value that stored bytes are: decrypted, where they are encrypted. @throws StatusError InternalError. */
-  open(key: string, stored: Buffer): Buffer {
-    return this.#encryption?.open(key, stored) ?? stored;
+  /** A stored value, decrypted and as JSON; or why it cannot be read. */
+  open(key: string, { value, modRevision }: StoredValue): Buffer | CorruptObjectError {
+    let problem: 'untransformable' | 'undecodable' = 'untransformable';
+    try {
+      const plain = this.#encryption?.open(key, value) ?? value;
+      if (isEncrypted(plain)) throw new Error('--encryption-provider-config has no provider for this resource');
+      problem = 'undecodable';
+      return this.#toJson(plain);
+    } catch (error) {
+      // A JSON parser's message quotes its input.
+      const detail = error instanceof SyntaxError ? 'a field holds invalid JSON' : (error as Error).message;
+      return new CorruptObjectError({ key, modRevision }, problem, detail);
+    }
   }
 
   #opened(key: string, stored: StoredValue | undefined): StoredValue | undefined {
-    if (stored === undefined || this.#encryption === undefined) return stored;
-    return { value: this.open(key, stored.value), modRevision: stored.modRevision };
+    if (stored === undefined) return undefined;
+    const value = this.open(key, stored);
+    if (value instanceof CorruptObjectError) throw value;
+    return { value, modRevision: stored.modRevision };
   }
 
   /** Whether the value is to be written though nothing in it changes: it is encrypted otherwise than it should be. */
@@ -97,34 +113,31 @@ export class ObjectStore {
     return kvs[0] !== undefined && this.#encryption.isStale(key, kvs[0].value);
   }
 
-  /** Puts the key if it is not there. */
+  /** Puts the key if it is not there. A value in the way is not opened: it may be unreadable. */
   async create(
     key: string,
     value: Buffer,
     options: { readonly lease?: bigint | undefined } = {},
   ): Promise<WriteResult> {
-    return await this.update(key, 0, value, options);
+    const put = this.#putOf(key, value, options.lease);
+    return await this.#quorum.guard('write', async () => await this.#create(put));
   }
 
-  /** Puts the key if its modRevision is the expected one (0: it is not there). */
+  /** Puts the key if its modRevision is the expected one. @throws CorruptObjectError for an unreadable value in the way. */
   async update(
     key: string,
     expectedRevision: number,
     value: Buffer,
     options: { readonly lease?: bigint | undefined } = {},
   ): Promise<WriteResult> {
+    const put = this.#putOf(key, value, options.lease);
+    const write = async (): Promise<WriteResult> => await this.#write(put.key, expectedRevision, { requestPut: put });
+    return this.#openedResult(key, await this.#quorum.guard('write', write));
+  }
+
+  #putOf(key: string, value: Buffer, lease: bigint | undefined): { readonly key: Buffer; readonly value: Buffer } {
     const sealed = this.#encryption?.seal(key, value) ?? value;
-    const put = {
-      key: Buffer.from(key),
-      value: sealed,
-      ...(options.lease === undefined ? {} : { lease: options.lease }),
-    };
-    const result = await this.#quorum.guard('write', async () =>
-      expectedRevision === 0
-        ? await this.#create(put)
-        : await this.#write(put.key, expectedRevision, { requestPut: put }),
-    );
-    return this.#openedResult(key, result);
+    return { key: Buffer.from(key), value: sealed, ...(lease === undefined ? {} : { lease }) };
   }
 
   /** Deletes the key if its modRevision is the expected one. */
@@ -207,51 +220,49 @@ export class ObjectStore {
     }
   }
 
-  /** A page of [start, end) at `revision` (0: the newest). @throws EtcdError `compacted`. */
-  async range(
-    start: string,
-    end: string,
-    options: { readonly limit: number; readonly revision: number; readonly signal?: AbortSignal },
-  ): Promise<RangePage> {
-    const { signal, ...rest } = options;
-    const response = await this.#read({ key: Buffer.from(start), rangeEnd: Buffer.from(end), ...rest }, { signal });
-    return {
-      items: response.kvs.map(({ key, value, modRevision }) => {
-        const name = key.toString();
-        return { key: name, value: this.open(name, value), modRevision };
-      }),
-      more: response.more,
-      count: response.count,
-      revision: response.header.revision,
-    };
+  /** One request for [start, end); `scanRange` chooses limits that bound its size. @throws EtcdError, such as `compacted`. */
+  async range(start: string, end: string, { limit, revision, ...call }: RangeOptions): Promise<RangePage> {
+    const request = { key: Buffer.from(start), rangeEnd: Buffer.from(end), limit, revision };
+    const { kvs, more, count, header } = await this.#read(request, call);
+    const items = kvs.map((kv) => {
+      const key = kv.key.toString();
+      return { key, value: this.open(key, kv), modRevision: kv.modRevision };
+    });
+    return { items, more, count, revision: header.revision, bytes: kvs.reduce((sum, kv) => sum + kv.value.length, 0) };
   }
 
-  /**
-   * The store's revision, at least as new as any write acknowledged before the call. Calls that come while one is on its
-   * way share the one after it.
-   */
+  /** The store's revision, at least as new as any write acknowledged before the call. */
   async currentRevision(): Promise<number> {
+    return (await this.currentHeader()).revision;
+  }
+
+  /** As `readHeader`, but calls that come while one is on its way share the one after it. */
+  async currentHeader(): Promise<ResponseHeader> {
     if (this.#revisionRead === undefined) {
-      this.#revisionRead = this.#readRevision();
+      this.#revisionRead = this.#readShared();
       return await this.#revisionRead;
     }
     this.#nextRevisionRead ??= this.#revisionRead
       .catch(() => undefined)
       .then(async () => {
         this.#nextRevisionRead = undefined;
-        this.#revisionRead = this.#readRevision();
+        this.#revisionRead = this.#readShared();
         return await this.#revisionRead;
       });
     return await this.#nextRevisionRead;
   }
 
-  async #readRevision(): Promise<number> {
+  async #readShared(): Promise<ResponseHeader> {
     try {
-      const { header } = await this.#read({ key: revisionProbe, countOnly: true });
-      return header.revision;
+      return await this.readHeader();
     } finally {
       if (this.#nextRevisionRead === undefined) this.#revisionRead = undefined;
     }
+  }
+
+  /** The store's revision and cluster ID, by a linearizable read. */
+  async readHeader(options: CallOptions = {}): Promise<ResponseHeader> {
+    return (await this.#read({ key: revisionProbe, countOnly: true }, options)).header;
   }
 }
 

@@ -29,9 +29,19 @@ function storageStatusError(error: EtcdError): StatusError {
       );
     case 'requestTooLarge':
       return newStatusError('RequestEntityTooLarge', error.message, {}, { cause: error });
+    case 'noSpace':
+      return newInternalError(
+        `${error.message}. The store is full and accepts only deletes that remove an object at once: delete large objects that have no finalizers, and pods with --force`,
+        { cause: error },
+      );
     default:
       return newInternalError(error.message, { cause: error });
   }
+}
+
+/** Whether the store refused a write because it is at its quota. */
+export function isStoreFull(error: unknown): boolean {
+  return isEtcdError(error, 'noSpace') || (error instanceof Error && isEtcdError(error.cause, 'noSpace'));
 }
 
 /** Errors of the store become the client's; others stay what they are. */

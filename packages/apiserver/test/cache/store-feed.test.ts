@@ -1,7 +1,7 @@
 import { Writable } from 'node:stream';
 import t from 'tap';
 import { silentLogger } from '@naru/component';
-import type { KeyValue, WatchEvent, WatchResponse } from '@naru/etcd';
+import type { KeyValue, ResponseHeader, WatchEvent, WatchResponse } from '@naru/etcd';
 import { EtcdError } from '@naru/etcd';
 import { VirtualClock } from '@naru/testkit';
 import { CacheWatcher } from '../../src/cache/cache-watcher.ts';
@@ -43,10 +43,11 @@ class ScriptedStore {
   readonly starts: number[] = [];
   lists = 0;
   readonly #scripts: readonly (readonly (WatchResponse | Error)[])[];
-  readonly #listRevision: number;
+  /** What a linearizable read says. */
+  header: ResponseHeader;
 
   constructor(listRevision: number, scripts: readonly (readonly (WatchResponse | Error)[])[]) {
-    this.#listRevision = listRevision;
+    this.header = { ...header, revision: listRevision };
     this.#scripts = scripts;
   }
 
@@ -60,18 +61,23 @@ class ScriptedStore {
         return this.#play(this.#scripts[this.starts.length - 1] ?? [], signal);
       },
     } as unknown as StoreFeedOptions['client'];
+    const readHeader = async (): Promise<ResponseHeader> => await Promise.resolve(this.header);
     const store: StoreFeedOptions['store'] = {
-      range: async (_start, _end, { revision }) => {
+      readHeader,
+      currentHeader: readHeader,
+      open: (_key, { value }) => value,
+      range: async (start, _end, { revision }) => {
         this.lists++;
-        // Two pages, the second of which must be read at the first one's revision.
-        const isFirst = revision === 0;
-        if (!isFirst) t.equal(revision, this.#listRevision);
+        // Two pages, both of which must be read at the list's revision.
+        const isFirst = start === '/registry/pods/';
+        t.equal(revision, this.header.revision);
         const name = isFirst ? 'x' : 'y';
         return Promise.resolve({
           items: [{ key: `/registry/pods/a/${name}`, value: object(name), modRevision: 1 }],
           more: isFirst,
           count: 2,
-          revision: isFirst ? this.#listRevision : this.#listRevision + 50,
+          bytes: 0,
+          revision: this.header.revision + 50,
         });
       },
     };
@@ -110,14 +116,14 @@ async function runFeed(
   }
 }
 
-await t.test('it lists at one revision and watches from the next', async (t) => {
+await t.test('it lists at one revision and watches from there', async (t) => {
   const store = new ScriptedStore(10, [[response({ created: true, header: { ...header, revision: 99 } })]]);
   await runFeed(store, async (feed, cache, clock) => {
     await feed.waitFor(10);
     await clock.advance(1);
     t.equal(feed.revision, 10, 'the revision of a created watch says nothing');
     t.equal(cache.size, 2);
-    t.strictSame(store.starts, [11]);
+    t.strictSame(store.starts, [10]);
   });
 });
 
@@ -151,9 +157,10 @@ await t.test('a lost watch goes on where it was, and events that come twice coun
   const stop = new AbortController();
   const running = feed.run(stop.signal);
   await feed.waitFor(11);
+  store.header = { ...header, revision: 12 };
   await clock.advance(100);
   await feed.waitFor(12);
-  t.strictSame(store.starts, [11, 12]);
+  t.strictSame(store.starts, [10, 11]);
   t.equal(store.lists, 2, 'it does not list again');
   t.strictSame(changes, ['ADDED x', 'ADDED y', 'ADDED z', 'ADDED w']);
   stop.abort();
@@ -171,6 +178,52 @@ await t.test('fragments of a revision are applied as one', async (t) => {
   await runFeed(store, async (feed, cache) => {
     await feed.waitFor(11);
     t.equal(cache.size, 4);
+  });
+});
+
+await t.test('complete revisions of a fragmented backlog are applied before it ends', async (t) => {
+  const events = [put('/registry/pods/a/p', 11), put('/registry/pods/a/q', 12)];
+  await runFeed(new ScriptedStore(10, [[response({ fragment: true, events })]]), async (feed, cache) => {
+    await feed.waitFor(11);
+    t.equal(feed.revision, 11, 'revision 12 may continue in the next fragment');
+    t.equal(cache.size, 3);
+  });
+});
+
+const restores: Readonly<Record<string, { header: ResponseHeader; replayed: WatchEvent[] }>> = {
+  'a lower revision': { header: { ...header, revision: 5 }, replayed: [] },
+  'another cluster ID': { header: { ...header, clusterId: 2n, revision: 20 }, replayed: [] },
+  'another event at the last revision': {
+    header: { ...header, revision: 20 },
+    replayed: [put('/registry/pods/a/other', 11)],
+  },
+};
+for (const [sign, restored] of Object.entries(restores))
+  await t.test(`${sign} makes it list again`, async (t) => {
+    const store = new ScriptedStore(10, [
+      [response({ events: [put('/registry/pods/a/z', 11)] }), new EtcdError('unavailable')],
+      restored.replayed.length === 0 ? [] : [response({ events: restored.replayed })],
+    ]);
+    await runFeed(store, async (feed, cache, clock) => {
+      await feed.waitFor(11);
+      store.header = restored.header;
+      await clock.advance(200);
+      t.equal(feed.revision, restored.header.revision);
+      t.equal(cache.get('/registry/pods/a/z'), undefined, 'what the restore undid is gone');
+    });
+  });
+
+await t.test('a read notices a restore while the watch stays open', async (t) => {
+  const store = new ScriptedStore(10, [[]]);
+  await runFeed(store, async (feed, _cache, clock) => {
+    await feed.waitFor(10);
+    store.header = { ...header, revision: 5 };
+    t.equal(await feed.storeRevision(), 5);
+    t.notOk(feed.synced);
+    await clock.advance(100);
+    t.strictSame(store.starts, [10, 5]);
+    await t.rejects(feed.checkWatchStart(9), { code: 410 }, 'a revision of the old history');
+    await t.resolves(feed.checkWatchStart(5));
   });
 });
 
@@ -226,7 +279,7 @@ await t.test('a watch that was compacted away lists anew', async (t) => {
     await feed.waitFor(10);
     await clock.advance(100);
     t.equal(store.lists, 4);
-    t.strictSame(store.starts, [11, 11]);
+    t.strictSame(store.starts, [10, 10]);
   });
 });
 

@@ -1,5 +1,8 @@
 import type { Service } from '@naru/api';
 import type { Clock, Logger } from '@naru/component';
+import { objectKey } from '../../storage/keys.ts';
+import { readObject } from '../../storage/object-codec.ts';
+import { scanRange } from '../../storage/range-scan.ts';
 import type { AllocationStore } from './allocation-store.ts';
 import { ipToNumber } from './ip-range.ts';
 import type { NumberAllocator } from './number-allocator.ts';
@@ -15,7 +18,6 @@ interface AllocationRepairOptions {
 
 const REPAIR_INTERVAL_MS = 180_000;
 const servicePrefix = '/registry/services/specs/';
-const servicePrefixEnd = '/registry/services/specs0';
 
 /**
  * Undoes what a crash between an allocation and the write of its Service leaves behind: allocations that no Service uses are
@@ -53,28 +55,43 @@ export class AllocationRepair {
     // Allocations first: one that is newer than this list of Services is then not among them.
     const held = [...(await addresses.list()), ...(await ports.list())];
     const used = new Set<string>();
-    const { items } = await store.range(servicePrefix, servicePrefixEnd, { limit: 0, revision: 0 });
-    for (const { value } of items) {
-      const { metadata, spec = {} } = JSON.parse(value.toString()) as Service;
-      const owner = { namespace: metadata.namespace ?? '', name: metadata.name ?? '' };
-      for (const address of addressesOf(spec)) {
-        used.add(`${owner.namespace}/${owner.name}/${address}`);
-        const number = ipToNumber(address);
-        if (number !== undefined && addresses.contains(number))
-          await addresses.allocate(number, owner, { dryRun: false });
+    const unreadable = new Set<string>();
+    for await (const { items } of scanRange(store, servicePrefix))
+      for (const item of items) {
+        let service: Service;
+        try {
+          service = readObject(item.key, item);
+        } catch {
+          // The watch cache reports it. Its allocations may still be in use.
+          unreadable.add(item.key);
+          continue;
+        }
+        await this.#claim(service, used);
       }
-      for (const port of nodePortsOf(spec)) {
-        used.add(`${owner.namespace}/${owner.name}/${port}`);
-        if (ports.contains(port)) await ports.allocate(port, owner, { dryRun: false });
-      }
-    }
     const suspects = new Map<string, number>();
     for (const { key, number, modRevision, owner } of held) {
       if (owner === undefined || used.has(`${owner.namespace}/${owner.name}/${number}`)) continue;
+      if (unreadable.has(objectKey(servicePrefix, owner.namespace, owner.name))) continue;
       if (this.#suspects.get(key) !== modRevision) suspects.set(key, modRevision);
       else if ((await store.delete(key, modRevision)).succeeded)
         logger.info({ key, namespace: owner.namespace, name: owner.name }, 'released a leaked service allocation');
     }
     this.#suspects = suspects;
+  }
+
+  /** Allocates what the Service uses, unless it is taken, and adds it to `used`. */
+  async #claim({ metadata, spec = {} }: Service, used: Set<string>): Promise<void> {
+    const { addresses, ports } = this.#options;
+    const owner = { namespace: metadata.namespace ?? '', name: metadata.name ?? '' };
+    for (const address of addressesOf(spec)) {
+      used.add(`${owner.namespace}/${owner.name}/${address}`);
+      const number = ipToNumber(address);
+      if (number !== undefined && addresses.contains(number))
+        await addresses.allocate(number, owner, { dryRun: false });
+    }
+    for (const port of nodePortsOf(spec)) {
+      used.add(`${owner.namespace}/${owner.name}/${port}`);
+      if (ports.contains(port)) await ports.allocate(port, owner, { dryRun: false });
+    }
   }
 }

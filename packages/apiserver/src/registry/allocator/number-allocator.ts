@@ -1,3 +1,5 @@
+import { CorruptObjectError } from '../../storage/corrupt-object.ts';
+import { scanRange, type RangeItem } from '../../storage/range-scan.ts';
 import type { AllocationStore } from './allocation-store.ts';
 
 export interface NumberRange {
@@ -25,6 +27,13 @@ interface NumberAllocatorOptions {
 export interface Owner {
   readonly namespace: string;
   readonly name: string;
+}
+
+interface Allocation {
+  readonly key: string;
+  readonly number: string;
+  readonly modRevision: number;
+  readonly owner: Owner | undefined;
 }
 
 /** Random numbers to try before the store is asked for all that are taken. */
@@ -119,32 +128,32 @@ export class NumberAllocator {
 
   /** Gives a number back, if the owner has it. */
   async release(number: number, owner: Owner): Promise<void> {
-    const { store, ownerOf } = this.#options;
+    const { store } = this.#options;
     const stored = await store.get(this.#key(number));
     if (stored === undefined) return;
-    const holder = ownerOf(stored.value);
+    const holder = this.#ownerOf(stored.value);
     if (holder?.namespace !== owner.namespace || holder.name !== owner.name) return;
     await store.delete(this.#key(number), stored.modRevision);
   }
 
   /** All allocations. */
-  async list(): Promise<
-    readonly {
-      readonly key: string;
-      readonly number: string;
-      readonly modRevision: number;
-      readonly owner: Owner | undefined;
-    }[]
-  > {
-    const { store, prefix, ownerOf } = this.#options;
-    const end = prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1);
-    const { items } = await store.range(prefix, end, { limit: 0, revision: 0 });
-    return items.map(({ key, value, modRevision }) => ({
-      key,
-      number: key.slice(prefix.length),
-      modRevision,
-      owner: ownerOf(value),
-    }));
+  async list(): Promise<readonly Allocation[]> {
+    const { store, prefix } = this.#options;
+    const allocations: Allocation[] = [];
+    for await (const { items } of scanRange(store, prefix))
+      for (const { key, value, modRevision } of items)
+        allocations.push({ key, number: key.slice(prefix.length), modRevision, owner: this.#ownerOf(value) });
+    return allocations;
+  }
+
+  /** An unreadable allocation has no known owner, so it stays taken. */
+  #ownerOf(value: RangeItem['value']): Owner | undefined {
+    if (value instanceof CorruptObjectError) return undefined;
+    try {
+      return this.#options.ownerOf(value) ?? undefined;
+    } catch {
+      return undefined;
+    }
   }
 
   #key(number: number): string {

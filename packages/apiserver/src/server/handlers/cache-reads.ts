@@ -1,15 +1,15 @@
 /** Reads from a watch cache at the revision that a request asks for. */
-import { newExpired } from '@naru/api';
+import { newBadRequest, newExpired } from '@naru/api';
 import { isEtcdError } from '@naru/etcd';
 import type { CachedObject, SelectableFields } from '../../cache/cached-object.ts';
 import { newCachedObject } from '../../cache/cached-object.ts';
 import type { StoreFeed } from '../../cache/store-feed.ts';
-import type { CachePage, PageOptions, WatchCache } from '../../cache/watch-cache.ts';
-import { prefixEnd } from '../../storage/keys.ts';
-import { decodeObject, spliceRevision } from '../../storage/object-codec.ts';
+import { placeOf, type CachePage, type PageOptions, type WatchCache } from '../../cache/watch-cache.ts';
+import { CorruptObjectError, newStorageReadError } from '../../storage/corrupt-object.ts';
+import { readObject, spliceRevision } from '../../storage/object-codec.ts';
 import type { ObjectStore } from '../../storage/object-store.ts';
+import { scanRange, type RangeItem } from '../../storage/range-scan.ts';
 import { decodeContinue, encodeContinue, expiredContinue, predicateOf, type ListOptions } from './list-options.ts';
-import { newBadRequest } from '@naru/api';
 import type { ObjectConverter } from '../negotiation/object-converter.ts';
 
 export interface ListResult {
@@ -19,9 +19,6 @@ export interface ListResult {
   /** Undefined where it cannot be told, as with selectors. */
   readonly remainingItemCount: number | undefined;
 }
-
-/** Keys per request when a list is read from the store itself. */
-const STORE_PAGE_KEYS = 500;
 
 export class CacheReads {
   readonly #feed: StoreFeed;
@@ -38,7 +35,12 @@ export class CacheReads {
    */
   async waitFor(resourceVersion: number | undefined): Promise<void> {
     if (resourceVersion === 0 && this.#feed.synced) return;
-    await this.#feed.waitFor(resourceVersion ?? (await this.#store.currentRevision()));
+    await this.#feed.waitFor(resourceVersion ?? (await this.#feed.storeRevision()));
+  }
+
+  /** Resolves when a watch can resume from the revision. @throws StatusError Expired. */
+  async checkWatchStart(resourceVersion: number): Promise<void> {
+    await this.#feed.checkWatchStart(resourceVersion);
   }
 
   get revision(): number {
@@ -52,24 +54,25 @@ export class CacheReads {
     selectable: SelectableFields,
   ): Promise<ListResult> {
     const matches = predicateOf(options, '');
+    const name = options.fieldSelector?.requiresExactMatch('metadata.name');
     // As upstream: whoever takes any revision gets everything at once, for it is in memory.
     const limit = options.resourceVersion === 0 && options.continue === '' ? 0 : options.limit;
+    const page = { namespace, name, limit, matches };
     if (options.continue !== '') {
       if (options.resourceVersion !== undefined && options.resourceVersion !== 0)
         throw newBadRequest('specifying resource version is not allowed when using continue');
       const { revision, startKey } = decodeContinue(options.continue, cache.prefix);
-      return await this.#listAt(cache, revision, { namespace, limit, matches, startKey }, selectable);
+      return await this.#listAt(cache, revision, { ...page, startKey }, selectable);
     }
     if (isExact(options)) {
       const revision = options.resourceVersion ?? 0;
       await this.waitFor(revision);
-      if (revision < cache.changedRevision)
-        return await this.#listAt(cache, revision, { namespace, limit, matches }, selectable);
+      if (revision < cache.changedRevision) return await this.#listAt(cache, revision, page, selectable);
       // Nothing changed since: the current state is the state at that revision.
-      return this.#result(cache, cache.page({ namespace, limit, matches }), revision, { matches });
+      return this.#result(cache, cache.page(page), revision, { matches });
     }
     await this.waitFor(options.resourceVersion);
-    return this.#result(cache, cache.page({ namespace, limit, matches }), this.#feed.revision, { matches });
+    return this.#result(cache, cache.page(page), this.#feed.revision, { matches });
   }
 
   /** A list of a version that must be converted: selectors are about what the client sees. */
@@ -144,29 +147,39 @@ export class CacheReads {
   ): Promise<CachePage> {
     const scope = options.namespace === '' ? cache.prefix : `${cache.prefix}${options.namespace}/`;
     const objects: CachedObject[] = [];
-    let start = options.startKey !== undefined && options.startKey > scope ? options.startKey : scope;
+    const start = options.startKey !== undefined && options.startKey > scope ? options.startKey : scope;
     try {
-      for (;;) {
-        const wanted = options.limit === 0 ? STORE_PAGE_KEYS : options.limit - objects.length;
-        const page = await this.#store.range(start, prefixEnd(scope), { limit: wanted, revision });
-        for (const { key, value, modRevision } of page.items) {
-          const bytes = spliceRevision(value, modRevision);
-          const object = newCachedObject(key, modRevision, bytes, decodeObject(value, modRevision), selectable);
-          if (options.matches === undefined || options.matches(object)) objects.push(object);
+      for await (const { items, count } of scanRange(this.#store, scope, { start, revision })) {
+        for (const [i, item] of items.entries()) {
+          if (options.name !== undefined && placeOf(cache.prefix, item.key).name !== options.name) continue;
+          const object = pastObject(cache, item, selectable);
+          if (options.matches !== undefined && !options.matches(object)) continue;
+          objects.push(object);
+          const remaining = count - i - 1;
+          if (objects.length === options.limit && remaining > 0)
+            return { objects, nextKey: `${item.key}\0`, remaining };
         }
-        const last = page.items.at(-1);
-        if (!page.more || last === undefined) return { objects, nextKey: undefined, remaining: 0 };
-        start = `${last.key}\0`;
-        if (options.limit > 0 && objects.length >= options.limit)
-          return { objects, nextKey: start, remaining: page.count - page.items.length };
       }
+      return { objects, nextKey: undefined, remaining: 0 };
     } catch (error) {
-      if (!isEtcdError(error, 'compacted')) throw error;
+      if (error instanceof CorruptObjectError) throw newStorageReadError([error]);
+      // A future revision is one from before a restore.
+      if (!isEtcdError(error, 'compacted') && !isEtcdError(error, 'futureRevision')) throw error;
       throw options.startKey === undefined
         ? newExpired(`The resourceVersion for the provided list is too old.`)
         : expiredContinue();
     }
   }
+}
+
+/** An object from the store's history. One that has not changed since is the cached one, so that the list holds no copy. */
+function pastObject(cache: WatchCache, item: RangeItem, selectable: SelectableFields): CachedObject {
+  const { key, value, modRevision } = item;
+  if (value instanceof CorruptObjectError) throw value;
+  const cached = cache.get(key);
+  if (cached?.revision === modRevision) return cached;
+  const parsed = readObject(key, item);
+  return newCachedObject(key, modRevision, spliceRevision(value, modRevision), parsed, selectable);
 }
 
 /** Whether a list is of one revision exactly: so it is with a limit and a resourceVersion but no match rule, too. */

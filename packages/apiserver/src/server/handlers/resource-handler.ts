@@ -10,6 +10,7 @@ import {
   newConflict,
   statusReasons,
   type DeleteOptions,
+  type ObjectMeta,
   type Resource,
   type Status,
   type UnstructuredObject,
@@ -17,10 +18,17 @@ import {
 import type { Clock } from '@naru/component';
 import type { FrameEncoder } from '../../cache/cache-event.ts';
 import { answersWithObject, deleteObject, validateDeleteOptions } from '../../registry/deletion.ts';
-import { checkUid, type GenericRegistry, type UpdatedObject } from '../../registry/generic-registry.ts';
+import { checkUid, type GenericRegistry } from '../../registry/generic-registry.ts';
 import { builtInVersions } from '../../registry/kind-versions.ts';
 import type { RequestContext } from '../../request/request-context.ts';
 import { trackFields } from '../../registry/track-fields.ts';
+import {
+  deleteUnreadable,
+  isUnsafeDelete,
+  refuseUnsafeDelete,
+  UNSAFE_DELETE_OPTION,
+  UNSAFE_DELETE_VERB,
+} from '../../registry/unsafe-deletion.ts';
 import { requestContextOf, requiredBody, warn, type ApiRequest, type ApiResponse } from '../api-request.ts';
 import { mediaTypeFor } from '../api-responder.ts';
 import type { CacheReads, ListResult } from './cache-reads.ts';
@@ -311,19 +319,28 @@ export class ResourceHandler {
   async #delete(request: ApiRequest, served: StoredResource): Promise<ApiResponse> {
     const { registry, view, resource } = served;
     const options = deleteOptionsOf(request);
-    warnOfOrphans(request, registry, options);
     const base = inScope(requestContextOf(request), resource);
+    if (isUnsafeDelete(options)) {
+      const { name } = request.info;
+      request.audit?.annotate('apiserver.k8s.io/unsafe-delete-ignore-read-error', '');
+      await request.authorize(UNSAFE_DELETE_VERB);
+      const given = base.dryRun ? { ...options, dryRun: ['All'] } : options;
+      await deleteUnreadable(registry, { namespace: base.namespace, name }, given);
+      return { type: 'value', code: 200, value: deletedStatus(resource, { name }) };
+    }
+    warnOfOrphans(request, registry, options);
     const context = { ...base, dryRun: base.dryRun || (options.dryRun ?? []).length > 0 };
     const result = await deleteObject(registry, request.info.name, options, context);
     const code = result.effect !== 'removed' && options.orphanDependents === false ? 202 : 200;
     if (answersWithObject(resource, result)) return { type: 'object', code, bytes: result.bytes, registry, view };
-    return { type: 'value', code, value: deletedStatus(resource, result) };
+    return { type: 'value', code, value: deletedStatus(resource, result.object.metadata) };
   }
 
   async #deleteCollection(request: ApiRequest, served: StoredResource): Promise<ApiResponse> {
     const { info, query } = request;
     const { registry } = served;
     const options = deleteOptionsOf(request);
+    refuseUnsafeDelete(options, 'DELETECOLLECTION');
     warnOfOrphans(request, registry, options);
     const base = requestContextOf(request);
     const context = { ...base, dryRun: base.dryRun || (options.dryRun ?? []).length > 0 };
@@ -372,6 +389,7 @@ function deleteOptionsOf(request: ApiRequest): DeleteOptions {
     const orphan = booleanParameter(query, 'orphanDependents');
     const propagationPolicy = query.get('propagationPolicy');
     options = {
+      ...(booleanParameter(query, UNSAFE_DELETE_OPTION) === true ? { [UNSAFE_DELETE_OPTION]: true } : {}),
       ...(grace === undefined ? {} : { gracePeriodSeconds: grace }),
       ...(orphan === undefined ? {} : { orphanDependents: orphan }),
       ...(propagationPolicy === null || propagationPolicy === '' ? {} : { propagationPolicy }),
@@ -388,13 +406,17 @@ function warnOfOrphans(request: ApiRequest, { strategy }: GenericRegistry, optio
     warn(request, orphanWarning);
 }
 
-function deletedStatus(resource: Resource, result: UpdatedObject): Status {
-  const { name = '', uid = '' } = result.object.metadata;
+function deletedStatus(resource: Resource, { name = '', uid }: ObjectMeta): Status {
   return {
     kind: 'Status',
     apiVersion: 'v1',
     metadata: {},
     status: 'Success',
-    details: { name, ...(resource.group === '' ? {} : { group: resource.group }), kind: resource.resource, uid },
+    details: {
+      name,
+      ...(resource.group === '' ? {} : { group: resource.group }),
+      kind: resource.resource,
+      ...(uid === undefined ? {} : { uid }),
+    },
   };
 }

@@ -48,7 +48,7 @@ export async function serveWatch(
   // Without a resourceVersion, or with 0, a watch begins with the objects there are, unless told otherwise.
   const wantsInitial = sendInitialEvents ?? (resourceVersion === undefined || resourceVersion === 0);
   const startsNow = wantsInitial || resourceVersion === undefined || resourceVersion === 0;
-  if (startsNow) await reads.waitFor(resourceVersion);
+  await (startsNow ? reads.waitFor(resourceVersion) : reads.checkWatchStart(resourceVersion));
   if (response.destroyed) return;
   response.statusCode = 200;
   response.setHeader('content-type', request.contentType);
@@ -93,7 +93,7 @@ export async function serveWatch(
   let remove: (() => void) | undefined;
   try {
     const revision = startsNow ? reads.revision : (resourceVersion ?? 0);
-    const page = { namespace, limit: 0, matches: converter === undefined ? matches : undefined };
+    const page = { namespace, name: scope.name, limit: 0, matches: converter === undefined ? matches : undefined };
     const initial = wantsInitial ? cache.page(page).objects : undefined;
     remove = cache.watch(watcher, scope, revision);
     const converted = initial === undefined ? undefined : await converter?.objects(initial);
@@ -102,7 +102,7 @@ export async function serveWatch(
     });
   } catch (error) {
     if (!isStatusError(error)) throw error;
-    watcher.end(encodeOther('ERROR', error.status, request.encoder));
+    watcher.fail(error);
   }
 }
 

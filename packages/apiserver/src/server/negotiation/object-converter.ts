@@ -5,6 +5,9 @@ import { CacheEvent } from '../../cache/cache-event.ts';
 import { newCachedObject, type CachedObject, type SelectableFields } from '../../cache/cached-object.ts';
 import { parseCached } from './table.ts';
 
+/** Bytes of objects in one ConversionReview; a single larger object goes alone. */
+const REVIEW_BYTES_MAX = 8 * 1024 * 1024;
+
 interface ObjectConverterOptions {
   readonly resource: Resource;
   readonly selectableFields: SelectableFields;
@@ -34,21 +37,18 @@ export class ObjectConverter {
 
   /** In their order. @throws StatusError of the conversion. */
   async objects(objects: readonly CachedObject[]): Promise<readonly CachedObject[]> {
-    const result = objects.map((each) => (this.#isOwn(each) ? each : this.#converted.get(each)));
-    const missing = objects.filter((_each, i) => result[i] === undefined);
-    if (missing.length === 0) return result as CachedObject[];
     const { read, selectableFields } = this.#options;
-    const parsed = (await read(missing.map(({ bytes }) => parseCached(bytes)))).values();
-    return objects.map((each, i) => {
-      const known = result[i];
-      if (known !== undefined) return known;
-      const object = parsed.next().value;
-      if (object === undefined) return each;
-      const bytes = Buffer.from(JSON.stringify(object));
-      const converted = newCachedObject(each.key, each.revision, bytes, object, selectableFields);
-      this.#converted.set(each, converted);
-      return converted;
-    });
+    const missing = objects.filter((each) => !this.#isOwn(each) && !this.#converted.has(each));
+    for (const batch of batchesOf(missing)) {
+      const parsed = await read(batch.map(({ bytes }) => parseCached(bytes)));
+      for (const [i, each] of batch.entries()) {
+        const object = parsed[i];
+        if (object === undefined) continue;
+        const bytes = Buffer.from(JSON.stringify(object));
+        this.#converted.set(each, newCachedObject(each.key, each.revision, bytes, object, selectableFields));
+      }
+    }
+    return objects.map((each) => this.#converted.get(each) ?? each);
   }
 
   #isOwn({ bytes }: CachedObject): boolean {
@@ -67,4 +67,19 @@ export class ObjectConverter {
     const [now = object, before] = await this.objects(previous === undefined ? [object] : [object, previous]);
     return new CacheEvent(type, now, before);
   }
+}
+
+function* batchesOf(objects: readonly CachedObject[]): Generator<readonly CachedObject[]> {
+  let batch: CachedObject[] = [];
+  let bytes = 0;
+  for (const object of objects) {
+    if (batch.length > 0 && bytes + object.bytes.length > REVIEW_BYTES_MAX) {
+      yield batch;
+      batch = [];
+      bytes = 0;
+    }
+    batch.push(object);
+    bytes += object.bytes.length;
+  }
+  if (batch.length > 0) yield batch;
 }

@@ -1,16 +1,21 @@
 /** Lists and watches in Kubernetes protobuf. */
 import { setImmediate } from 'node:timers/promises';
-import { apiVersionOf, type Resource, type UnstructuredObject } from '@naru/api';
+import { apiVersionOf, type Resource } from '@naru/api';
 import type { FrameEncoder } from '../../cache/cache-event.ts';
+import type { CachedObject } from '../../cache/cached-object.ts';
 import { protobufCodec } from '../../protobuf/protobuf-codec.ts';
 import type { ListResult } from '../handlers/cache-reads.ts';
 import { listKindOf, listMetadata, type ListBody } from '../handlers/list-response.ts';
 import type { MediaType } from './negotiation.ts';
-import { parseCached, partialMetadata } from './table.ts';
+import { concatChunks, parseCached, partialMetadataChunks } from './table.ts';
 import type { ReadView } from './version-view.ts';
 
 /** Objects that are encoded before others get their turn. */
 const OBJECTS_PER_TURN = 256;
+/** The same bound in bytes. */
+const BYTES_PER_TURN = 1024 * 1024;
+/** Encoded items that one list keeps in memory. */
+const KEPT_BYTES_MAX = 32 * 1024 * 1024;
 
 interface ProtobufForm {
   readonly resource: Resource;
@@ -19,28 +24,40 @@ interface ProtobufForm {
 }
 
 function shownObject({ view, as }: ProtobufForm, bytes: Buffer): Record<string, unknown> {
-  const object: UnstructuredObject = parseCached(bytes);
-  if (as === 'metadata') return partialMetadata(object) as Record<string, unknown>;
+  if (as === 'metadata') return parseCached(concatChunks(partialMetadataChunks({ bytes })));
+  const object = parseCached(bytes);
   return view?.fromStored(object) ?? object;
 }
 
-/** The list; its length stands in front of it, so that it is made as a whole. */
-export async function protobufListBody(form: ProtobufForm, result: ListResult): Promise<ListBody> {
-  const items: Buffer[] = [];
-  for (const { bytes } of result.objects) {
-    items.push(protobufCodec.encodeMessage(shownObject(form, bytes)));
-    if (items.length % OBJECTS_PER_TURN === 0) await setImmediate();
+/** The list. Its length precedes it, so all items are encoded first; those beyond `keptBytesMax` are encoded again when sent. */
+export async function protobufListBody(
+  form: ProtobufForm,
+  result: ListResult,
+  keptBytesMax = KEPT_BYTES_MAX,
+): Promise<ListBody> {
+  const encode = ({ bytes }: CachedObject): Buffer => protobufCodec.encodeItem(shownObject(form, bytes));
+  const kept: Buffer[] = [];
+  let itemBytes = 0;
+  let turnBytes = 0;
+  for (const [i, object] of result.objects.entries()) {
+    const item = encode(object);
+    itemBytes += item.length;
+    if (itemBytes <= keptBytesMax) kept.push(item);
+    turnBytes += object.bytes.length;
+    if (turnBytes < BYTES_PER_TURN && (i + 1) % OBJECTS_PER_TURN !== 0) continue;
+    turnBytes = 0;
+    await setImmediate();
+  }
+  function* items(): Generator<Buffer> {
+    for (const [i, object] of result.objects.entries()) yield kept[i] ?? encode(object);
   }
   const { resource, as } = form;
   const typeMeta =
     as === 'metadata'
       ? { apiVersion: 'meta.k8s.io/v1', kind: 'PartialObjectMetadataList' }
       : { apiVersion: apiVersionOf(resource), kind: listKindOf(resource) };
-  const parts = protobufCodec.encodeList({ ...typeMeta, metadata: listMetadata(result) }, items);
-  let length = 0;
-  for (const part of parts) length += part.length;
-  const [head = Buffer.alloc(0), ...rest] = parts;
-  return { head, items: rest.slice(0, -1), tail: rest.at(-1) ?? Buffer.alloc(0), length };
+  const { head, tail } = protobufCodec.encodeList({ ...typeMeta, metadata: listMetadata(result) }, itemBytes);
+  return { head, items: items(), tail, length: head.length + itemBytes + tail.length };
 }
 
 /** Frames of a watch. */

@@ -34,7 +34,7 @@ export function concatChunks(chunks: readonly (string | Buffer)[]): Buffer {
 const partialHead = '{"kind":"PartialObjectMetadata","apiVersion":"meta.k8s.io/v1","metadata":';
 
 /** `partialMetadata` of a cached object as JSON, without parsing it. */
-export function partialMetadataChunks({ bytes }: CachedObject): readonly (string | Buffer)[] {
+export function partialMetadataChunks({ bytes }: Pick<CachedObject, 'bytes'>): readonly (string | Buffer)[] {
   return [partialHead, metadataOf(bytes), '}'];
 }
 

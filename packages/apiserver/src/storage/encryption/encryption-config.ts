@@ -1,9 +1,9 @@
 /** `--encryption-provider-config`: an EncryptionConfiguration (apiserver.config.k8s.io/v1). */
-import { builtInResources, newInternalError, type Resource } from '@naru/api';
+import { builtInResources, type Resource } from '@naru/api';
 import { fieldError, parseConfiguration, type ValueOf } from '@naru/component/configuration';
 import { resourcePrefix } from '../keys.ts';
 import { encryptionConfigSchema, type provider } from './encryption-config-schema.ts';
-import { aescbc, aesgcm, identity, secretbox, type ValueTransformer } from './transformers.ts';
+import { aescbc, aesgcm, identity, isEncrypted, secretbox, type ValueTransformer } from './transformers.ts';
 
 const FLAG = 'encryption-provider-config';
 const invalid = (field: string, why: string): Error => fieldError(`--${FLAG}`, field, why);
@@ -40,7 +40,7 @@ export class Encryption {
     return first === undefined ? value : Buffer.concat([first.prefix, first.seal(value, key)]);
   }
 
-  /** The value that was stored. @throws StatusError InternalError where no provider can open it. */
+  /** The value that was stored. @throws Error where no provider can open it. */
   open(key: string, value: Buffer): Buffer {
     const transformers = this.#transformersAt(key);
     if (transformers === undefined) return value;
@@ -54,8 +54,7 @@ export class Encryption {
         failure ??= error;
       }
     }
-    const why = failure instanceof Error ? failure.message : 'no matching prefix found';
-    throw newInternalError(`unable to transform key ${JSON.stringify(key)}: ${why}`, { cause: failure });
+    throw failure instanceof Error ? failure : new Error('no matching prefix found');
   }
 
   /** Whether a stored value is not as it would be stored today. */
@@ -63,7 +62,7 @@ export class Encryption {
     const [first] = this.#transformersAt(key) ?? [];
     if (first === undefined) return false;
     const { prefix } = first;
-    if (prefix.length === 0) return value.subarray(0, 8).toString() === 'k8s:enc:';
+    if (prefix.length === 0) return isEncrypted(value);
     return !value.subarray(0, prefix.length).equals(prefix);
   }
 

@@ -80,13 +80,16 @@ export function secretbox(name: string, secret: Buffer): ValueTransformer {
   };
 }
 
+export function isEncrypted(value: Buffer): boolean {
+  return value.subarray(0, ENCRYPTED_PREFIX.length).equals(ENCRYPTED_PREFIX);
+}
+
 /** Values as they are. */
 export const identity: ValueTransformer = {
   prefix: Buffer.alloc(0),
   seal: (value) => value,
   open(value) {
-    if (value.subarray(0, ENCRYPTED_PREFIX.length).equals(ENCRYPTED_PREFIX))
-      throw new Error('identity transformer tried to read encrypted data');
+    if (isEncrypted(value)) throw new Error('identity transformer tried to read encrypted data');
     return value;
   },
 };

@@ -1,0 +1,86 @@
+/**
+ * Reads a key range in pages that are bounded in bytes. etcd limits a range by keys only, so the number of keys starts small and
+ * follows the size of the values seen. A page that turns out too large is aborted and requested again with fewer keys.
+ */
+import { isEtcdError } from '@naru/etcd';
+import { isResponseTooLarge } from '@naru/etcd-client';
+import type { CorruptObjectError } from './corrupt-object.ts';
+import { prefixEnd } from './keys.ts';
+
+/** Keys of the first page: at etcd's default limit of 1.5 MiB per value, 32 MiB of JSON. */
+export const PAGE_KEYS_FIRST = 16;
+/** Bounds what the store must assemble where large values follow small ones. */
+export const PAGE_KEYS_MAX = 256;
+/** The size of values that a page aims at. */
+const PAGE_BYTES = 4 * 1024 * 1024;
+/** A larger response is aborted, unless it is for a single key. */
+const RESPONSE_BYTES_MAX = 48 * 1024 * 1024;
+
+export interface RangeItem {
+  readonly key: string;
+  /** Decrypted and transcoded to JSON, or why that failed. */
+  readonly value: Buffer | CorruptObjectError;
+  readonly modRevision: number;
+}
+
+export interface RangePage {
+  readonly items: readonly RangeItem[];
+  readonly more: boolean;
+  /** Keys in the range, from the start of this page on. */
+  readonly count: number;
+  /** The store's revision when it answered. */
+  readonly revision: number;
+  /** Size of the values as they are stored. */
+  readonly bytes: number;
+}
+
+export interface RangeOptions {
+  readonly limit: number;
+  /** 0: the newest. */
+  readonly revision: number;
+  readonly responseBytesMax?: number | undefined;
+  readonly signal?: AbortSignal | undefined;
+}
+
+export interface RangeReader {
+  range(start: string, end: string, options: RangeOptions): Promise<RangePage>;
+}
+
+interface ScanOptions {
+  /** Default: the prefix itself. */
+  readonly start?: string | undefined;
+  /** Default: the store's revision at the first page. */
+  readonly revision?: number | undefined;
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** The keys below a prefix in order, all at one revision. @throws EtcdError, such as `compacted`. */
+export async function* scanRange(
+  store: RangeReader,
+  prefix: string,
+  options: ScanOptions = {},
+): AsyncGenerator<RangePage, void, undefined> {
+  const end = prefixEnd(prefix);
+  let { start = prefix, revision = 0 } = options;
+  let limit = PAGE_KEYS_FIRST;
+  for (;;) {
+    let page: RangePage;
+    try {
+      const responseBytesMax = limit === 1 ? undefined : RESPONSE_BYTES_MAX;
+      page = await store.range(start, end, { limit, revision, responseBytesMax, signal: options.signal });
+    } catch (error) {
+      // etcd may need longer than the request timeout to assemble a huge page.
+      const mayBeTooSlow = limit > PAGE_KEYS_FIRST && isEtcdError(error, 'unavailable');
+      if (limit === 1 || !(mayBeTooSlow || isResponseTooLarge(error))) throw error;
+      limit = limit > PAGE_KEYS_FIRST ? PAGE_KEYS_FIRST : 1;
+      continue;
+    }
+    if (revision === 0) ({ revision } = page);
+    yield page;
+    const last = page.items.at(-1);
+    if (!page.more || last === undefined) return;
+    start = `${last.key}\0`;
+    const fitting = Math.floor((PAGE_BYTES * page.items.length) / Math.max(1, page.bytes));
+    limit = Math.max(1, Math.min(fitting, limit * 2, PAGE_KEYS_MAX));
+  }
+}
