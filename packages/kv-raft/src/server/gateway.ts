@@ -136,11 +136,12 @@ function addCalls(app: FastifyInstance, options: GatewayOptions): void {
     etcd.encodeLeaseTimeToLiveResponse(await lease.timeToLive(etcd.decodeLeaseRequest(body), who));
   const leases: Call = async () => etcd.encodeLeaseLeasesResponse(await lease.leases());
   const calls: Record<string, Call> = {
-    '/v3/kv/range': async (body, who) => etcd.encodeRangeResponse(await kv.range(etcd.decodeRangeRequest(body), who)),
+    '/v3/kv/range': async (body, who) =>
+      etcd.encodeRangeResponse(await kv.range(etcd.decodeRangeRequest(body), who, 'json')),
     '/v3/kv/put': async (body, who) => etcd.encodePutResponse(await kv.put(etcd.decodePutRequest(body), who)),
     '/v3/kv/deleterange': async (body, who) =>
-      etcd.encodeDeleteRangeResponse(await kv.deleteRange(etcd.decodeDeleteRangeRequest(body), who)),
-    '/v3/kv/txn': async (body, who) => etcd.encodeTxnResponse(await kv.txn(etcd.decodeTxnRequest(body), who)),
+      etcd.encodeDeleteRangeResponse(await kv.deleteRange(etcd.decodeDeleteRangeRequest(body), who, 'json')),
+    '/v3/kv/txn': async (body, who) => etcd.encodeTxnResponse(await kv.txn(etcd.decodeTxnRequest(body), who, 'json')),
     '/v3/kv/compaction': async (body, who) =>
       etcd.encodeHeaderResponse(await kv.compact(etcd.decodeCompactionRequest(body), who)),
     '/v3/lease/grant': grant,
