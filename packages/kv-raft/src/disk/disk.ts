@@ -16,7 +16,13 @@ export interface Disk {
   remove(path: string): Promise<void>;
   syncDirectory(path: string): Promise<void>;
   /** Takes the folder for this process alone. @throws Error when another has it; a dead process holds nothing */
-  lock(path: string): Promise<AsyncDisposable>;
+  lock(path: string): Promise<DirectoryLock>;
+}
+
+/** Held until it is disposed of, or the process ends. */
+export interface DirectoryLock extends AsyncDisposable {
+  /** Why the lock holds only within this network namespace; undefined when it holds across them. */
+  readonly limitation?: string | undefined;
 }
 
 export interface OpenOptions {

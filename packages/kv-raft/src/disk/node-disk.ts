@@ -1,9 +1,7 @@
-import { createHash } from 'node:crypto';
 import fs from 'node:fs';
-import { mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
-import net from 'node:net';
-import { tmpdir } from 'node:os';
-import { dirname, join, resolve } from 'node:path';
+import { mkdir, open, readdir, rename, rm } from 'node:fs/promises';
+import { dirname, resolve } from 'node:path';
+import { lockDirectory } from './directory-lock.ts';
 import type { Disk, DiskFile, OpenOptions } from './disk.ts';
 
 const { O_CREAT, O_DSYNC, O_RDWR, O_TRUNC, O_WRONLY } = fs.constants;
@@ -22,7 +20,7 @@ export const nodeDisk: Disk = {
   rename: (from, to) => rename(from, to),
   remove: (path) => rm(path, { force: true }),
   syncDirectory,
-  lock: lockDirectory,
+  lock: (path) => lockDirectory(path),
 };
 
 /**
@@ -112,48 +110,4 @@ class NodeFile implements DiskFile {
       fs.close(this.#fd, (error) => (error === null || error === undefined ? done() : fail(error)));
     });
   }
-}
-
-/**
- * Node has no flock, so the lock is a listening socket that is named after the folder's device and inode: the kernel gives
- * the name to one process, and takes it back when that process ends, however it ends.
- */
-async function lockDirectory(path: string): Promise<AsyncDisposable> {
-  const { dev, ino } = await stat(path);
-  const name = `naru-kv-raft-${createHash('sha256').update(`${dev}:${ino}`).digest('hex').slice(0, 16)}`;
-  // Only Linux has names that live outside the file system; elsewhere a dead process leaves its file behind.
-  const address = process.platform === 'linux' ? `\0${name}` : join(tmpdir(), `${name}.sock`);
-  const server = net.createServer((socket) => socket.destroy());
-  try {
-    await listen(server, address);
-  } catch (cause) {
-    if ((cause as NodeJS.ErrnoException).code !== 'EADDRINUSE') throw cause;
-    if (process.platform === 'linux' || (await answers(address)))
-      throw new Error(`data directory ${path} is in use by another process`, { cause });
-    await rm(address, { force: true });
-    await listen(server, address);
-  }
-  server.unref();
-  return {
-    async [Symbol.asyncDispose]() {
-      await new Promise<void>((done) => server.close(() => done()));
-    },
-  };
-}
-
-function listen(server: net.Server, address: string): Promise<void> {
-  return new Promise((done, fail) => {
-    server.once('error', fail);
-    server.listen(address, () => done());
-  });
-}
-
-function answers(address: string): Promise<boolean> {
-  return new Promise((done) => {
-    const socket = net.connect(address, () => {
-      socket.destroy();
-      done(true);
-    });
-    socket.on('error', () => done(false));
-  });
 }

@@ -72,6 +72,8 @@ export async function openMember<R>(options: OpenMemberOptions<R>): Promise<Memb
   const disk = options.disk ?? nodeDisk;
   await disk.makeDirectory(join(options.dataDir, 'member'));
   const lock = await disk.lock(join(options.dataDir, 'member'));
+  if (lock.limitation !== undefined)
+    options.logger.warn({ reason: lock.limitation }, 'data directory is not locked against other containers');
   try {
     const member = await openLocked(options, disk, lock);
     await member.start();

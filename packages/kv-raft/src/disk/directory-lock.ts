@@ -1,0 +1,123 @@
+import { spawn } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import { once } from 'node:events';
+import { constants } from 'node:fs';
+import { open, rm, stat } from 'node:fs/promises';
+import net from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import type { DirectoryLock } from './disk.ts';
+
+/** Where util-linux and BusyBox install `flock`, then whatever the PATH has. */
+const FLOCK_PROGRAMS = ['/usr/bin/flock', '/bin/flock', 'flock'];
+
+/**
+ * Locks a directory for this process. Neither lock leaves a file behind or depends on the path, so the directory can be copied.
+ * @throws Error when another process holds it
+ */
+export async function lockDirectory(
+  path: string,
+  flockPrograms: readonly string[] = FLOCK_PROGRAMS,
+): Promise<DirectoryLock> {
+  const socket = await lockBySocket(path);
+  try {
+    const flock = process.platform === 'linux' ? await lockByFlock(path, flockPrograms) : undefined;
+    return {
+      limitation: flock?.limitation,
+      async [Symbol.asyncDispose]() {
+        await flock?.[Symbol.asyncDispose]();
+        await socket[Symbol.asyncDispose]();
+      },
+    };
+  } catch (error) {
+    await socket[Symbol.asyncDispose]();
+    throw error;
+  }
+}
+
+function inUse(path: string, options?: ErrorOptions): Error {
+  return new Error(`data directory ${path} is in use by another process`, options);
+}
+
+/**
+ * flock(2) on the directory, which holds across namespaces and containers. Node has no binding for it, but such a lock belongs
+ * to the open file description: the flock program takes it on an inherited descriptor and exits, and this process keeps it.
+ */
+async function lockByFlock(path: string, programs: readonly string[]): Promise<DirectoryLock> {
+  const directory = await open(path, constants.O_RDONLY | constants.O_DIRECTORY);
+  try {
+    const outcome = await runFlock(directory.fd, programs);
+    // Status 1 without a message is how both implementations report a lock that is held.
+    if (outcome?.code === 1 && outcome.message === '') throw inUse(path);
+    const failure = outcome === undefined ? 'the flock program is not installed' : `flock failed: ${outcome.message}`;
+    return {
+      limitation: outcome?.code === 0 ? undefined : failure,
+      [Symbol.asyncDispose]: async () => await directory.close(),
+    };
+  } catch (error) {
+    await directory.close();
+    throw error;
+  }
+}
+
+/** Runs the first of `programs` that exists; undefined when none does. */
+async function runFlock(
+  fd: number,
+  programs: readonly string[],
+): Promise<{ readonly code: number | null; readonly message: string } | undefined> {
+  for (const program of programs) {
+    const child = spawn(program, ['-n', '-x', '3'], { stdio: ['ignore', 'ignore', 'pipe', fd] });
+    try {
+      const [message] = await Promise.all([child.stderr === null ? '' : text(child.stderr), once(child, 'close')]);
+      if (child.signalCode !== null) throw new Error(`${program} was ended by ${child.signalCode}`);
+      return { code: child.exitCode, message: message.trim() };
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
+    }
+  }
+  return undefined;
+}
+
+/**
+ * A listening socket that is named after the directory's device and inode. On Linux the name belongs to the network namespace.
+ * Older releases take only this lock.
+ */
+async function lockBySocket(path: string): Promise<AsyncDisposable> {
+  const { dev, ino } = await stat(path);
+  const name = `naru-kv-raft-${createHash('sha256').update(`${dev}:${ino}`).digest('hex').slice(0, 16)}`;
+  // Only Linux has names that live outside the file system; elsewhere a dead process leaves its file behind.
+  const address = process.platform === 'linux' ? `\0${name}` : join(tmpdir(), `${name}.sock`);
+  const server = net.createServer((socket) => socket.destroy());
+  try {
+    await listen(server, address);
+  } catch (cause) {
+    if ((cause as NodeJS.ErrnoException).code !== 'EADDRINUSE') throw cause;
+    if (process.platform === 'linux' || (await answers(address))) throw inUse(path, { cause });
+    await rm(address, { force: true });
+    await listen(server, address);
+  }
+  server.unref();
+  return {
+    async [Symbol.asyncDispose]() {
+      await new Promise<void>((done) => server.close(() => done()));
+    },
+  };
+}
+
+function listen(server: net.Server, address: string): Promise<void> {
+  return new Promise((done, fail) => {
+    server.once('error', fail);
+    server.listen(address, () => done());
+  });
+}
+
+function answers(address: string): Promise<boolean> {
+  return new Promise((done) => {
+    const socket = net.connect(address, () => {
+      socket.destroy();
+      done(true);
+    });
+    socket.on('error', () => done(false));
+  });
+}
