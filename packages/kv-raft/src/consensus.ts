@@ -94,6 +94,8 @@ export interface Consensus<R> extends AsyncDisposable {
    */
   changeMembership(change: MembershipChange, options: { readonly signal: AbortSignal }): Promise<MemberInfo>;
   status(): ConsensusStatus;
+  /** Whether this member has applied the removal of member `id`. */
+  wasRemoved?(id: bigint): boolean;
   readonly isLeader: boolean;
   /** Rejects when the member cannot go on (disk failed, log corrupt), or with MemberRemovedError when it was removed. */
   readonly failed: Promise<never>;

@@ -155,6 +155,10 @@ export class Member<R> implements Consensus<R> {
     return { memberId, clusterId, leaderId, term, commitIndex, appliedIndex, members: membership.members };
   }
 
+  wasRemoved(id: bigint): boolean {
+    return this.#options.membership.isRemoved(id);
+  }
+
   get #isStopped(): boolean {
     return this.#failure !== undefined || this.#stop.signal.aborted;
   }
@@ -320,7 +324,8 @@ export class Member<R> implements Consensus<R> {
   #submit(): void {
     this.#proposals.keepTerm(this.#raft.isLeader ? this.#raft.term : undefined);
     this.#proposals.submit((proposals, context) => this.#raft.propose(proposals, context), this.#raft.term);
-    if (this.#raft.leaderId !== NONE) this.#reads.submit((context) => this.#raft.readIndex(context));
+    if (this.#raft.leaderId !== NONE)
+      this.#reads.submit(this.#raft.commitIndex, (context) => this.#raft.readIndex(context));
   }
 
   #carryOut(ready: Ready): void {
@@ -413,6 +418,8 @@ export class Member<R> implements Consensus<R> {
     const changed = before.leaderId !== leaderId || before.term !== term;
     if (changed) {
       this.#reads.leaderChanged();
+      // The answer shows whether the new leader has all that is committed here, even if it never appends another entry.
+      if (leaderId !== NONE && !leading) this.#reads.add(this.#stop.signal).catch(() => undefined);
       const leader = leaderId === NONE ? undefined : leaderId.toString(16);
       this.#options.logger.info({ leader, term, role }, 'leader changed');
     }

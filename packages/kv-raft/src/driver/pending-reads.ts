@@ -1,4 +1,5 @@
 import { ConsensusError, type ConsensusErrorCode } from '../consensus.ts';
+import { checkReadIndex } from '../raft/divergence.ts';
 import type { ReadState } from '../raft/state.ts';
 import { AbortGroups } from './abort-groups.ts';
 
@@ -19,6 +20,8 @@ interface Reader {
 interface Round {
   readonly readers: Reader[];
   readonly tick: number;
+  /** This member's commit index when it asked. */
+  readonly committed: number;
 }
 
 /**
@@ -56,19 +59,21 @@ export class PendingReads {
   }
 
   /** Opens a round for all that wait, if there is a leader to ask. */
-  submit(readIndex: (context: number) => void): void {
+  submit(committed: number, readIndex: (context: number) => void): void {
     if (this.#waiting.length === 0 || this.#rounds.size >= ROUNDS_MAX) return;
     const readers = this.#waiting.filter((reader) => !reader.settled);
     this.#waiting = [];
     if (readers.length === 0) return;
     const context = ++this.#context;
-    this.#rounds.set(context, { readers, tick: this.#tick });
+    this.#rounds.set(context, { readers, tick: this.#tick, committed });
     readIndex(context);
   }
 
+  /** @throws LogConflictError */
   answered(state: ReadState, applied: number): void {
     const round = this.#rounds.get(state.context);
     if (round === undefined) return;
+    checkReadIndex({ committed: round.committed, answered: state.index });
     this.#rounds.delete(state.context);
     if (state.index <= applied) for (const reader of round.readers) this.#settle(reader);
     else this.#applying.push({ index: state.index, readers: round.readers });

@@ -1,3 +1,4 @@
+import { checkCommitted } from './divergence.ts';
 import { entryBytes } from './log.ts';
 import type { Entry, MsgApp, MsgAppResp, MsgHeartbeat, MsgHeartbeatResp, Proposal } from './message.ts';
 import type { Progress } from './progress.ts';
@@ -93,7 +94,9 @@ function sendSnapshot(state: RaftState, to: bigint, progress: Progress): boolean
 export function handleAppend(state: RaftState, message: MsgApp): void {
   const { log } = state;
   const answer = { type: 'MsgAppResp', from: state.id, to: message.from, term: state.term } as const;
+  checkCommitted(log, { index: message.index, term: message.logTerm });
   if (message.index < log.committed) {
+    for (const entry of message.entries) checkCommitted(log, entry);
     state.send({ ...answer, index: log.committed, reject: false, rejectHint: 0, logTerm: 0 });
     return;
   }

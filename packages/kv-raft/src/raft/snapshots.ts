@@ -1,4 +1,5 @@
 import { configOf } from './conf-change.ts';
+import { checkCommitted } from './divergence.ts';
 import type { MsgSnap } from './message.ts';
 import type { RaftState } from './state.ts';
 
@@ -7,6 +8,7 @@ export function handleSnapshot(state: RaftState, message: MsgSnap): void {
   const { log } = state;
   const { snapshot } = message;
   const answer = { type: 'MsgAppResp', from: state.id, to: message.from, term: state.term } as const;
+  checkCommitted(log, snapshot);
   if (snapshot.index > log.committed) {
     if (log.matches(snapshot.index, snapshot.term)) {
       // All of it is in the log already: only the commit index is news.

@@ -6,7 +6,9 @@ import { eventually } from '@naru/testkit';
 import t from 'tap';
 import { readWhole } from '../../src/disk/disk.ts';
 import { nodeDisk } from '../../src/disk/node-disk.ts';
+import type { Entry } from '../../src/raft/message.ts';
 import { recordAt } from '../../src/wal/record.ts';
+import { replayWal } from '../../src/wal/replay.ts';
 import { Members, type MemberProcess } from './members.ts';
 
 t.setTimeout(300_000);
@@ -79,6 +81,38 @@ await t.test('a write that one member missed survives the loss of another member
         });
     await cluster.startAll();
   }
+});
+
+await t.test('a member whose committed log conflicts with the leader’s stops and keeps its files', async (t) => {
+  await using cluster = await Members.startWith(options);
+  const [a, b, c] = cluster.members as [MemberProcess, MemberProcess, MemberProcess];
+  await put(c, 'only here');
+  await cluster.stopMember(c, 'SIGTERM');
+  await killAll(cluster);
+  // A majority loses its directories, which no member can detect: they found the cluster again.
+  for (const member of [a, b]) {
+    await rm(join(cluster.dataDir, member.name), { recursive: true });
+    cluster.startMember(member);
+  }
+  await cluster.leader();
+  const walDirectory = join(cluster.dataDir, 'c', 'member', 'wal');
+  const committed = async (): Promise<readonly Entry[]> => {
+    const { entries, hardState } = await replayWal(nodeDisk, walDirectory);
+    return entries.filter(({ index }) => index <= hardState.commit);
+  };
+  const before = await committed();
+  // The others reach a later term, so that this member cannot win an election.
+  for (let i = 0; i < 3; i++) {
+    const leader = await cluster.leader();
+    await cluster.stopMember(leader, 'SIGKILL');
+    cluster.startMember(leader);
+  }
+  await cluster.leader();
+  cluster.startMember(c);
+  t.equal(await exitCode(c), 1);
+  t.match(c.output, /committed log conflicts with the leader's.*keep its data directory/u);
+  t.strictSame(await committed(), before);
+  t.ok(before.some(({ data }) => Buffer.from(data).includes('only here')));
 });
 
 await t.test('founders may start at any time', async (t) => {

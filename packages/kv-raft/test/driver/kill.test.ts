@@ -87,6 +87,8 @@ await t.test(
       await rm(scratch, { recursive: true });
     });
     for (const name of names) start(name);
+    // A founder without a log needs both others to join.
+    await eventually(() => [...members.values()].every(({ isReady }) => isReady));
     const leader = async (): Promise<MemberProcess> =>
       await eventually(() => [...members.values()].find((member) => member.leads) ?? false);
 
