@@ -96,8 +96,9 @@ export const flags = {
   },
   'experimental-corrupt-check-time': {
     type: 'duration',
-    default: 0,
-    description: "How often the leader compares the members' keys in any case. 0: never.",
+    default: 60_000,
+    description:
+      "How often the leader compares the members' key-space hashes; less often if hashing would take over 1% of the time. 0: never.",
   },
   'max-txn-ops': { type: 'integer', default: 128, min: 1, description: 'Operations permitted in a transaction.' },
   'max-request-bytes': {
@@ -106,23 +107,30 @@ export const flags = {
     min: 1,
     description: 'Maximum size of a request in bytes.',
   },
-  'listen-metrics-urls': { type: 'list', default: [], description: 'More URLs for /metrics and /health.' },
+  'listen-metrics-urls': {
+    type: 'list',
+    default: [],
+    description: 'More URLs for /metrics, /health, /livez and /readyz.',
+  },
   'cert-file': { type: 'string', description: "The client server's certificate." },
   'key-file': { type: 'string', description: "The client server's key." },
   'client-cert-auth': {
     type: 'boolean',
     default: false,
-    description: 'Accept only clients with a certificate of the trusted CA.',
+    description: "Makes the common name of a client's certificate its user. Needs --trusted-ca-file.",
   },
-  'trusted-ca-file': { type: 'string', description: "The CA of clients' certificates." },
+  'trusted-ca-file': { type: 'string', description: 'Clients need a certificate signed by this CA.' },
   'peer-cert-file': { type: 'string', description: "This member's certificate towards other members." },
   'peer-key-file': { type: 'string', description: "This member's key towards other members." },
   'peer-client-cert-auth': {
     type: 'boolean',
     default: false,
-    description: 'Accept only members with a certificate of the trusted CA.',
+    description: 'Require certificates on the peer port. Needs --peer-trusted-ca-file, which also implies it.',
   },
-  'peer-trusted-ca-file': { type: 'string', description: "The CA of members' certificates." },
+  'peer-trusted-ca-file': {
+    type: 'string',
+    description: 'Peers need a certificate signed by this CA, as clients and as servers.',
+  },
   'auth-token': {
     type: 'string',
     default: 'simple',

@@ -23,7 +23,7 @@ import { HttpDiscovery } from './peer/http-discovery.ts';
 import { HttpTransport } from './peer/http-transport.ts';
 import { Server } from './server.ts';
 import { SignedTokens } from './server/signed-tokens.ts';
-import { hashKeySpace } from './state-machine/key-space-hash.ts';
+import { hashForPeer } from './state-machine/key-space-hash.ts';
 import type { CommandResult } from './state-machine/state-machine.ts';
 
 /** How long a leader that is asked to stop waits for another member to take over. */
@@ -119,7 +119,8 @@ async function serve(): Promise<void> {
       const peerPort = {
         listenUrls: values['listen-peer-urls'],
         tls: tls.peer,
-        clientCertAuth: values['peer-client-cert-auth'],
+        // As in etcd, a trusted CA alone requires certificates. `--peer-client-cert-auth` is refused without one.
+        clientCertAuth: values['peer-trusted-ca-file'] !== undefined,
       };
       let member: Member<CommandResult> | undefined;
       return await Server.start({
@@ -167,7 +168,7 @@ async function serve(): Promise<void> {
                   ids,
                   ...peerPort,
                   advertiseUrls: values['initial-advertise-peer-urls'],
-                  hashKv: async (revision) => await hashKeySpace(stateMachine.store, revision),
+                  hashKv: async (revision) => await hashForPeer(stateMachine.store, revision),
                   logger,
                 }),
               logger,

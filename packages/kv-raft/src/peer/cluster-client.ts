@@ -40,6 +40,8 @@ export interface HashAnswer {
   readonly hash: number;
   readonly revision: number;
   readonly compactRevision: number;
+  /** Older releases do not send it. */
+  readonly hashVersion?: number;
 }
 
 /** Asks a member for the hash of its keys. @throws EtcdError when it has no such hash, Error when it does not answer */
@@ -50,10 +52,10 @@ export async function fetchHash(peerUrls: readonly string[], revision: number, t
   const { status, body } = await get(url, tls, { timeoutMs: HASH_TIMEOUT_MS });
   if (status === 400) throw EtcdError.fromWire(grpcCodes.OutOfRange, body);
   const answer = status === 200 ? (JSON.parse(body) as Partial<HashAnswer>) : {};
-  const { hash, revision: at, compactRevision } = answer;
+  const { hash, revision: at, compactRevision, hashVersion } = answer;
   if (hash === undefined || at === undefined || compactRevision === undefined)
     throw new Error(`peer answered ${status} to the question for its hash`);
-  return { hash, revision: at, compactRevision };
+  return { hash, revision: at, compactRevision, ...(hashVersion === undefined ? {} : { hashVersion }) };
 }
 
 /** A small answer of a member's peer port. @throws Error when there is none */

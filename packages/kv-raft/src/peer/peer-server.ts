@@ -86,8 +86,7 @@ export class PeerServer implements AsyncDisposable {
     const [, revision] = /^\/members\/hashkv\?revision=(\d{1,15})$/u.exec(path) ?? [];
     if (revision === undefined || hashKv === undefined) return false;
     hashKv(Number(revision)).then(
-      ({ hash, revision: at, compactRevision }) =>
-        response.writeHead(200, headers).end(JSON.stringify({ hash, revision: at, compactRevision })),
+      (answer) => response.writeHead(200, headers).end(JSON.stringify(answer)),
       (error: unknown) => response.writeHead(400).end(error instanceof Error ? error.message : String(error)),
     );
     return true;

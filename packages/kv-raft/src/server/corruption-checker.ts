@@ -1,9 +1,11 @@
 import type { Cancel, Clock, Logger } from '@naru/component';
 import { isEtcdError } from '@naru/etcd';
 import type { Consensus, MemberInfo } from '../consensus.ts';
+import { majority } from '../raft/quorum.ts';
 import { every } from './every.ts';
-import { hashKeySpace, type KeySpaceHash } from '../state-machine/key-space-hash.ts';
+import { hashForPeer, type ComparableHash } from '../state-machine/key-space-hash.ts';
 import type { Proposer } from './proposer.ts';
+import type { Alarm } from '../state-machine/snapshot.ts';
 import type { CommandResult, KvStateMachine } from '../state-machine/state-machine.ts';
 
 /** Time for the others to apply what this member has applied, before they are asked for their hash of it; and between tries. */
@@ -12,6 +14,12 @@ const SETTLE_MS = 500;
 const ATTEMPTS_MAX = 10;
 /** How often a member that starts looks whether it has caught up. */
 const CAUGHT_UP_POLL_MS = 1000;
+/** The share of the time that periodic checks may spend on hashing: a large store is checked less often. */
+export const HASHING_SHARE_MAX = 0.01;
+/** How often the leader looks for alarms of removed members. */
+const REMOVED_POLL_MS = 250;
+/** The member ID of an alarm for a difference that no majority attributes to one member. */
+const UNKNOWN_MEMBER = 0n;
 
 export interface CorruptionCheckOptions {
   /** Upstream's `--experimental-initial-corrupt-check`. */
@@ -21,7 +29,7 @@ export interface CorruptionCheckOptions {
   /** Upstream's `--experimental-corrupt-check-time`; 0: never. */
   readonly intervalMs: number;
   /** Asks another member for its hash. @throws Error when it does not answer, or cannot */
-  readonly peerHash: (peer: MemberInfo, revision: number) => Promise<KeySpaceHash>;
+  readonly peerHash: (peer: MemberInfo, revision: number) => Promise<ComparableHash>;
 }
 
 interface CorruptionCheckerOptions extends CorruptionCheckOptions {
@@ -32,27 +40,37 @@ interface CorruptionCheckerOptions extends CorruptionCheckOptions {
   readonly logger: Logger;
 }
 
-export interface MemberHash extends KeySpaceHash {
+export interface MemberHash extends ComparableHash {
   readonly id: bigint;
+  /** A learner may have copied its state from a corrupt member, so it does not count towards a majority. */
+  readonly isLearner?: boolean;
+}
+
+function isComparable(a: ComparableHash, b: ComparableHash): boolean {
+  const sameVersion = (a.hashVersion ?? 1) === (b.hashVersion ?? 1);
+  return sameVersion && a.revision === b.revision && a.compactRevision === b.compactRevision;
 }
 
 /**
- * The members whose key space differs from what a majority of `memberCount` has; 0n when there is a difference, but no
- * majority. Hashes of another compact revision than the first's say nothing.
+ * The members whose key space differs from that of a majority of `voterCount`; 0n when there is a difference, but no majority.
+ * Only hashes with the first one's revision, compaction revision and hash version are compared.
  */
-export function differingMembers(hashes: readonly MemberHash[], memberCount: number): readonly bigint[] {
-  const compactRevision = hashes[0]?.compactRevision;
-  const comparable = hashes.filter((each) => each.compactRevision === compactRevision);
+export function differingMembers(hashes: readonly MemberHash[], voterCount: number): readonly bigint[] {
+  const [first] = hashes;
+  const comparable = hashes.filter((each) => first !== undefined && isComparable(each, first));
   const byHash = Map.groupBy(comparable, ({ hash }) => hash);
   if (byHash.size <= 1) return [];
-  const quorum = Math.floor(memberCount / 2) + 1;
-  const right = [...byHash.values()].find((each) => each.length >= quorum);
-  return right === undefined ? [0n] : comparable.filter((each) => !right.includes(each)).map(({ id }) => id);
+  const right = [...byHash.values()].find(
+    (group) => group.filter(({ isLearner }) => isLearner !== true).length >= majority(voterCount),
+  );
+  if (right === undefined) return [UNKNOWN_MEMBER];
+  return comparable.filter((each) => !right.includes(each)).map(({ id }) => id);
 }
 
 /**
  * Compares the key space with the other members': this member's when it starts, all members' while it leads, after
  * compactions and by time. Where one differs, the CORRUPT alarm is raised for it, and no member takes writes any more.
+ * The leader disarms the alarms of a member that was removed.
  */
 export class CorruptionChecker implements Disposable {
   readonly #options: CorruptionCheckerOptions;
@@ -60,6 +78,9 @@ export class CorruptionChecker implements Disposable {
   readonly #timers: Cancel[] = [];
   #checkedCompactRevision: number;
   #running = false;
+  #disarming = false;
+  /** No periodic check begins before this time. */
+  #restUntilMs = 0;
 
   constructor(options: CorruptionCheckerOptions) {
     this.#options = options;
@@ -77,7 +98,12 @@ export class CorruptionChecker implements Disposable {
         }),
       );
     if (intervalMs > 0)
-      this.#timers.push(every(clock, intervalMs, () => void (consensus.isLeader ? this.check() : undefined)));
+      this.#timers.push(
+        every(clock, intervalMs, () => {
+          if (consensus.isLeader && clock.monotonic() >= this.#restUntilMs) void this.check();
+        }),
+      );
+    this.#timers.push(every(clock, REMOVED_POLL_MS, () => void this.#disarmRemoved()));
   }
 
   [Symbol.dispose](): void {
@@ -92,14 +118,41 @@ export class CorruptionChecker implements Disposable {
     const { logger } = this.#options;
     try {
       const hashes = await this.#hashes();
-      const { members } = this.#options.consensus.status();
-      for (const id of differingMembers(hashes, members.length)) await this.#alarm(id, hashes);
+      const voters = this.#options.consensus.status().members.filter(({ isLearner }) => !isLearner);
+      const differing = differingMembers(hashes, voters.length);
+      for (const id of differing) await this.#alarm(id, hashes);
+      // With the hashes of all voters, a difference that could not be attributed is now either attributed or gone.
+      const isComplete = voters.length > 1 && voters.every(({ id }) => hashes.some((each) => each.id === id));
+      if (isComplete && !differing.includes(UNKNOWN_MEMBER))
+        await this.#disarm(({ memberId, alarm }) => memberId === UNKNOWN_MEMBER && alarm === 'CORRUPT');
       return true;
     } catch (error) {
       if (!this.#stop.signal.aborted) logger.warn({ err: error }, 'key spaces could not be compared');
       return false;
     } finally {
       this.#running = false;
+    }
+  }
+
+  async #disarmRemoved(): Promise<void> {
+    const { consensus, machine, logger } = this.#options;
+    if (this.#disarming || !consensus.isLeader || machine.alarms.length === 0) return;
+    this.#disarming = true;
+    try {
+      await this.#disarm(({ memberId }) => consensus.wasRemoved?.(memberId) === true);
+    } catch (error) {
+      if (!this.#stop.signal.aborted) logger.warn({ err: error }, 'alarm of a removed member not disarmed');
+    } finally {
+      this.#disarming = false;
+    }
+  }
+
+  /** By a command in the log, which members of older releases apply in the same way. */
+  async #disarm(matches: (alarm: Alarm) => boolean): Promise<void> {
+    const { machine, proposer, logger } = this.#options;
+    for (const { memberId, alarm } of machine.alarms.filter(matches)) {
+      await proposer.propose({ type: 'alarm', activate: false, memberId, alarm }, 'cluster');
+      logger.info({ member: memberId.toString(16), alarm }, 'alarm disarmed');
     }
   }
 
@@ -119,16 +172,19 @@ export class CorruptionChecker implements Disposable {
   }
 
   async #hashes(): Promise<readonly MemberHash[]> {
-    const { consensus, machine } = this.#options;
+    const { consensus, machine, clock } = this.#options;
     const { memberId, members } = consensus.status();
-    const own = await hashKeySpace(machine.store, 0);
+    const startedMs = clock.monotonic();
+    const own = await hashForPeer(machine.store, machine.store.revision);
+    this.#restUntilMs = startedMs + (clock.monotonic() - startedMs) / HASHING_SHARE_MAX;
+    const isLearner = members.some((each) => each.id === memberId && each.isLearner);
     const others = members.filter(({ id, name }) => id !== memberId && name !== '');
     const hashes = await Promise.all(others.map(async (each) => await this.#hashOf(each, own)));
-    return [{ id: memberId, ...own }, ...hashes.filter((each) => each !== undefined)];
+    return [{ id: memberId, isLearner, ...own }, ...hashes.filter((each) => each !== undefined)];
   }
 
-  /** Undefined: the member is down, behind for too long, or has compacted beyond `own` already. */
-  async #hashOf(peer: MemberInfo, own: KeySpaceHash): Promise<MemberHash | undefined> {
+  /** Undefined: the member is down, behind for too long, or its hash cannot be compared with `own`. */
+  async #hashOf(peer: MemberInfo, own: ComparableHash): Promise<MemberHash | undefined> {
     const { peerHash, clock, logger } = this.#options;
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       await clock.sleep(SETTLE_MS, { signal: this.#stop.signal });
@@ -136,7 +192,7 @@ export class CorruptionChecker implements Disposable {
         const answer = await peerHash(peer, own.revision);
         // It has the revision, but not yet the compaction that this member has.
         if (answer.compactRevision < own.compactRevision) continue;
-        return { id: peer.id, ...answer };
+        return isComparable(answer, own) ? { id: peer.id, isLearner: peer.isLearner, ...answer } : undefined;
       } catch (error) {
         if (isEtcdError(error, 'futureRevision')) continue;
         logger.debug({ err: error, peer: peer.id.toString(16) }, 'no hash of the member');

@@ -1,3 +1,4 @@
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { EtcdError, type StatusResponse } from '@naru/etcd';
 import { EtcdClient } from '@naru/etcd-client';
@@ -29,6 +30,14 @@ await t.test('a majority tells who is wrong', (t) => {
   t.same(differingMembers([hash(1, 7), hash(2, 8)], 2), [0n]);
   t.same(differingMembers([hash(1, 7), hash(2, 8, 4), hash(3, 7)], 3), [], 'compacted elsewhere: nothing to compare');
   t.same(differingMembers([hash(1, 7), hash(2, 8), hash(3, 9)], 3), [0n]);
+  t.same(differingMembers([hash(1, 7), { ...hash(2, 8), revision: 10 }], 3), [], 'another revision');
+  t.same(differingMembers([hash(1, 7), { ...hash(2, 8), hashVersion: 2 }], 3), [], 'another hash version');
+  t.same(differingMembers([{ ...hash(1, 7), hashVersion: 1 }, hash(2, 8), hash(3, 7)], 3), [2n], 'no version is 1');
+  t.same(
+    differingMembers([hash(1, 7), hash(2, 8), { ...hash(3, 8), isLearner: true }], 2),
+    [0n],
+    'learners do not vote',
+  );
   t.end();
 });
 
@@ -45,47 +54,82 @@ async function tamper(dataDir: string): Promise<void> {
   await snapshots.save(header, writeSnapshot(store, kv, store.pin()));
 }
 
-await t.test('a member whose keys differ is found, after a compaction and when it starts', async (t) => {
-  await using cluster = await Members.startWith({
-    ports: { from: 21_090, to: 21_099 },
-    flags: ['--snapshot-count=20', '--experimental-compact-hash-check-time=500ms'],
-  });
-  const [a, b, c] = cluster.members as [MemberProcess, MemberProcess, MemberProcess];
-  await using client = new EtcdClient({ endpoints: [a.clientUrl, b.clientUrl] });
-  await using ofC = new EtcdClient({ endpoints: [c.clientUrl] });
-  await client.put({ key: bytes('kept'), value: bytes('good') });
-  for (let i = 0; i < 45; i++) await client.put({ key: bytes('k'), value: bytes(`${i}`) });
-  const compact = async (): Promise<void> => {
-    const { header } = await client.put({ key: bytes('k') });
-    await client.compact({ revision: header.revision - 1 });
-  };
-  const errors = async (): Promise<readonly string[]> => (await client.status()).errors;
-  const { header } = await eventually(async () => await ofC.status(), DEADLINE);
-  const corrupt = `memberID:${header.memberId} alarm:CORRUPT `;
-  await compact();
+await t.test(
+  'a member whose keys differ is found, after a compaction, when it starts and periodically, and is replaced',
+  async (t) => {
+    await using cluster = await Members.startWith({
+      ports: { from: 21_090, to: 21_099 },
+      flags: ['--snapshot-count=20', '--experimental-compact-hash-check-time=500ms'],
+    });
+    const [a, b, c] = cluster.members as [MemberProcess, MemberProcess, MemberProcess];
+    await using client = new EtcdClient({ endpoints: [a.clientUrl, b.clientUrl] });
+    await using ofC = new EtcdClient({ endpoints: [c.clientUrl] });
+    await client.put({ key: bytes('kept'), value: bytes('good') });
+    for (let i = 0; i < 45; i++) await client.put({ key: bytes('k'), value: bytes(`${i}`) });
+    const compact = async (): Promise<void> => {
+      const { header } = await client.put({ key: bytes('k') });
+      await client.compact({ revision: header.revision - 1 });
+    };
+    const errors = async (): Promise<readonly string[]> => (await client.status()).errors;
+    const { header } = await eventually(async () => await ofC.status(), DEADLINE);
+    const corrupt = `memberID:${header.memberId} alarm:CORRUPT `;
+    await compact();
 
-  await cluster.stopMember(c, 'SIGTERM');
-  await tamper(join(cluster.dataDir, 'c'));
-  cluster.startMember(c, ['--experimental-initial-corrupt-check=false']);
-  const caughtUp = async (): Promise<StatusResponse> => {
-    const [own, other] = [await ofC.status(), await client.status()];
-    if (own.raftAppliedIndex < other.raftAppliedIndex) throw new Error('behind');
-    return own;
-  };
-  await eventually(caughtUp, DEADLINE);
-  t.equal((await ofC.range({ key: bytes('kept'), serializable: true })).kvs[0]?.value.toString(), 'bad');
-  // The compaction before is compared again, too: the alarm may come before the next one.
-  await compact().catch((error: unknown) => {
-    if (!(error instanceof EtcdError && error.code === 'corrupt')) throw error;
-  });
-  await eventually(async () => (await errors()).includes(corrupt), DEADLINE);
-  await t.rejects(client.put({ key: bytes('x') }), { code: 'corrupt', message: 'etcdserver: corrupt cluster' });
+    await cluster.stopMember(c, 'SIGTERM');
+    await tamper(join(cluster.dataDir, 'c'));
+    cluster.startMember(c, ['--experimental-initial-corrupt-check=false']);
+    const caughtUp = async (): Promise<StatusResponse> => {
+      const [own, other] = [await ofC.status(), await client.status()];
+      if (own.raftAppliedIndex < other.raftAppliedIndex) throw new Error('behind');
+      return own;
+    };
+    await eventually(caughtUp, DEADLINE);
+    t.equal((await ofC.range({ key: bytes('kept'), serializable: true })).kvs[0]?.value.toString(), 'bad');
+    // The compaction before is compared again, too: the alarm may come before the next one.
+    await compact().catch((error: unknown) => {
+      if (!(error instanceof EtcdError && error.code === 'corrupt')) throw error;
+    });
+    await eventually(async () => (await errors()).includes(corrupt), DEADLINE);
+    await t.rejects(client.put({ key: bytes('x') }), { code: 'corrupt', message: 'etcdserver: corrupt cluster' });
 
-  const disarm = { action: 'DEACTIVATE', memberID: `${header.memberId}`, alarm: 'CORRUPT' };
-  const disarmed = await fetch(`${a.clientUrl}/v3/maintenance/alarm`, { method: 'POST', body: JSON.stringify(disarm) });
-  t.match(await disarmed.json(), { alarms: [{ memberID: `${header.memberId}`, alarm: 'CORRUPT' }] });
-  await cluster.stopMember(c, 'SIGTERM');
-  cluster.startMember(c);
-  await eventually(async () => (await errors()).includes(corrupt), DEADLINE);
-  await eventually(() => c.output.includes('key space of a member differs'), DEADLINE);
-});
+    const disarm = { action: 'DEACTIVATE', memberID: `${header.memberId}`, alarm: 'CORRUPT' };
+    const disarmed = await fetch(`${a.clientUrl}/v3/maintenance/alarm`, {
+      method: 'POST',
+      body: JSON.stringify(disarm),
+    });
+    t.match(await disarmed.json(), { alarms: [{ memberID: `${header.memberId}`, alarm: 'CORRUPT' }] });
+    await cluster.stopMember(c, 'SIGTERM');
+    cluster.startMember(c);
+    await eventually(async () => (await errors()).includes(corrupt), DEADLINE);
+    await eventually(() => c.output.includes('key space of a member differs'), DEADLINE);
+
+    // Neither a start nor a compaction: only the periodic check is left to find it.
+    for (const member of cluster.members) await cluster.stopMember(member, 'SIGTERM');
+    for (const member of cluster.members)
+      cluster.startMember(member, [
+        '--experimental-initial-corrupt-check=false',
+        '--experimental-compact-hash-check-enabled=false',
+        '--experimental-corrupt-check-time=500ms',
+      ]);
+    await cluster.leader();
+    const again = await fetch(`${a.clientUrl}/v3/maintenance/alarm`, { method: 'POST', body: JSON.stringify(disarm) });
+    t.equal(again.status, 200, await again.text());
+    await eventually(async () => (await errors()).includes(corrupt), DEADLINE);
+
+    await cluster.stopMember(c, 'SIGTERM');
+    await rm(join(cluster.dataDir, 'c'), { recursive: true });
+    const ID = await cluster.addAgain(c, { isLearner: true });
+    await eventually(async () => (await errors()).length === 0, DEADLINE);
+    await client.put({ key: bytes('x') });
+    // Membership changes do not depend on the alarm being gone.
+    const arm = { action: 'ACTIVATE', memberID: '77', alarm: 'CORRUPT' };
+    await fetch(`${a.clientUrl}/v3/maintenance/alarm`, { method: 'POST', body: JSON.stringify(arm) });
+    await cluster.changeMembers('remove', { ID }, c);
+    const { members } = await cluster.changeMembers('add', { peerURLs: [c.peerUrl], isLearner: true }, c);
+    cluster.joinMember(c, cluster.members);
+    await cluster.changeMembers('promote', { ID: members.find(({ peerURLs }) => peerURLs.includes(c.peerUrl))?.ID }, c);
+    const repaired = await eventually(async () => await ofC.range({ key: bytes('kept') }), DEADLINE);
+    t.equal(repaired.kvs[0]?.value.toString(), 'good');
+    t.same(await errors(), ['memberID:77 alarm:CORRUPT '], 'an alarm of another ID stays');
+  },
+);

@@ -1,7 +1,7 @@
 import t from 'tap';
 import { LeaseStore } from '../../src/lease/lease-store.ts';
 import { MvccStore } from '../../src/mvcc/store.ts';
-import { hashKeySpace } from '../../src/state-machine/key-space-hash.ts';
+import { hashForPeer, hashKeySpace } from '../../src/state-machine/key-space-hash.ts';
 
 const KEYS = 5000;
 
@@ -34,6 +34,22 @@ await t.test('the hash at a revision is the same, whatever has come after it', a
 
   put(behind, 'key/1', 'changed');
   t.not((await hashKeySpace(behind, 0)).hash, expected.hash);
+});
+
+await t.test('version 1 is what the releases compute: another hash needs another version', async (t) => {
+  const store = filled();
+  put(store, 'key/1', 'changed');
+  store.deleteRange({ type: 'deleteRange', key: 'key/2', end: 'key/3', prevKv: false });
+  store.commit();
+  store.compact(100);
+  t.match(await hashForPeer(store, store.revision), { hashVersion: 1, hash: 2_271_144_107 });
+});
+
+await t.test('members compare the compacted revision, too', async (t) => {
+  const store = filled();
+  store.compact(store.revision);
+  t.equal((await hashForPeer(store, store.revision)).hash, (await hashKeySpace(store, 0)).hash);
+  await t.rejects(hashForPeer(store, store.revision - 1), { code: 'compacted' });
 });
 
 await t.test('and while more comes', async (t) => {
