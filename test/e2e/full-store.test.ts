@@ -58,3 +58,29 @@ await t.test('a full store can be emptied, across restarts, and then takes write
     await api[Symbol.asyncDispose]();
   }
 });
+
+await t.test('an API server that cannot write its bootstrap objects serves deletes meanwhile', async (t) => {
+  const ports = { from: 23_960, to: 23_968 };
+  const port = 23_969;
+  await using members = await Members.startWith({ size: 1, ports, flags: ['--quota-backend-bytes=5000000'] });
+  const store = { clientUrl: members.urls.join(), [Symbol.asyncDispose]: async () => {} };
+  const role = '/apis/rbac.authorization.k8s.io/v1/clusterroles/view';
+  {
+    await using first = await ApiFixture.start(store);
+    for (let i = 0; i < 30; i++) {
+      const body = { metadata: { name: `fill-${i}` }, data: { a: 'x'.repeat(200_000) } };
+      await first.request('POST', `${NS}/configmaps`, { body });
+    }
+    t.equal((await first.request('DELETE', role)).status, 200);
+  }
+  const starting = ApiFixture.start(store, { port });
+  const emptied = async (): Promise<boolean> => {
+    const options = { method: 'DELETE', headers: { authorization: 'Bearer admin' } };
+    const answer = await fetch(`http://127.0.0.1:${port}${NS}/configmaps`, options);
+    await answer.arrayBuffer();
+    return answer.ok;
+  };
+  await eventually(emptied, { deadlineMs: 30_000 });
+  await using api = await starting;
+  t.equal((await api.request('GET', role)).status, 200);
+});

@@ -75,7 +75,12 @@ for (const store of ['etcd', 'kv-raft'])
     const key = Buffer.from('a');
     await using writer = new EtcdClient(options);
     const { header } = await writer.put({ key });
-    t.ok(header.revision > 1);
+    await using watcher = new EtcdClient(options);
+    for await (const { events } of watcher.watch({ key, startRevision: header.revision })) {
+      if (events.length === 0) continue;
+      t.equal(events[0]?.kv.modRevision, header.revision);
+      break;
+    }
   });
 
 await t.test('a full etcd is compacted; defragmenting and disarming bring writes back', async (t) => {
