@@ -104,7 +104,7 @@ await t.test('a trusted CA alone requires client certificates on the client, met
     if (ports.size === 3) break;
   }
   child.stdout.resume();
-  for (const [purpose, path] of Object.entries({ client: '/livez', metrics: '/livez' })) {
+  for (const [purpose, path] of Object.entries({ client: '/livez', metrics: '/livez', peer: '/members' })) {
     const url = `${ports.get(purpose)}${path}`;
     t.match(await ask(url, root), /^200 /u, purpose);
     await t.rejects(ask(url, { ca }), `${purpose}: no certificate`);
