@@ -13,6 +13,7 @@ t.setTimeout(300_000);
 await using cluster = await ProcessCluster.start({ root, portBase: PORT_BASE, flags });
 const inDataDir = (...parts: readonly string[]): string => join(cluster.dataDir, ...parts);
 const file = inDataDir('backup.db');
+const forEtcd = inDataDir('for-etcd.db');
 const main = join(root, 'packages', 'naru', 'src', 'main.ts');
 
 async function naru(...args: readonly string[]): Promise<Result> {
@@ -44,6 +45,9 @@ await t.test('a cluster is what it was when its backup was written', async (t) =
   t.match(await naru('backup', file), { stdout: /backup\.db: \d+\.\d MiB/u, stderr: /^$/u });
   t.equal(statSync(file).mode & 0o777, 0o600);
   await cluster.naru('restart', 'kv-1');
+  await cluster.naru('backup', '--format', 'etcd', forEtcd);
+  t.equal(readFileSync(forEtcd).toString('hex', 16, 20), 'edda0ced', "bbolt's magic number");
+  t.ok(readFileSync(forEtcd).includes('/registry/configmaps/default/before'));
   await create('after');
   await t.rejects(cluster.naru('restore', file), /the cluster runs: `naru down` stops it/u);
   await cluster.naru('down');
@@ -64,7 +68,7 @@ await t.test('an interrupted restore blocks the start, and a second run keeps th
   // The record cannot be written, so the restore ends after the swap.
   const obstacle = inDataDir('store', 'kv-3.empty');
   mkdirSync(obstacle);
-  t.not((await naru('restore', file)).code, 0);
+  t.not((await naru('restore', forEtcd)).code, 0);
   rmSync(obstacle, { recursive: true });
   // As if it had ended earlier, in the middle of the swap.
   renameSync(inDataDir('kv-3'), inDataDir('kv-3.restoring'));

@@ -28,7 +28,15 @@ export async function readStoppedCluster(dataDirs: readonly string[]): Promise<S
         warnings.push(`skipped ${dataDir}: it has no log`);
         continue;
       }
-      locks.push(await nodeDisk.lock(join(dataDir, 'member')));
+      // A system error means that the directory is unreadable; any other, that its member is running.
+      const lock = await nodeDisk.lock(join(dataDir, 'member')).catch((error: NodeJS.ErrnoException) => {
+        if (error.code === undefined) throw error;
+        warnings.push(`skipped ${dataDir}: ${error.message}`);
+      });
+      if (lock === undefined) continue;
+      locks.push(lock);
+      if (lock.limitation !== undefined)
+        warnings.push(`cannot tell whether another container uses ${dataDir}: ${lock.limitation}`);
       try {
         logs.push(await inspectLog(dataDir));
       } catch (error) {
@@ -55,7 +63,7 @@ async function loadBest(logs: readonly MemberLog[], warnings: string[]): Promise
       warnings.push(`skipped ${dataDir}: ${reasonOf(error)}`);
     });
     if (loaded === undefined) continue;
-    const { machine, membership } = loaded;
+    const { machine, membership, lacks } = loaded;
     const usable = logs.slice(i).map(({ memberId }) => memberId);
     const corrupt = machine.alarms.filter(({ alarm }) => alarm === 'CORRUPT').map(({ memberId }) => memberId);
     if (corrupt.includes(log.memberId) && usable.some((id) => !corrupt.includes(id))) {
@@ -65,6 +73,11 @@ async function loadBest(logs: readonly MemberLog[], warnings: string[]): Promise
     }
     if (corrupt.includes(log.memberId) || corrupt.includes(0n))
       warnings.push(`${dataDir} has a CORRUPT alarm: its keys may be wrong`);
+    for (const other of logs.slice(i + 1))
+      if (other.committed !== undefined && lacks(other.committed))
+        warnings.push(
+          `the store has split: ${other.dataDir} has committed entry ${other.committed.index}, which is not in this backup of ${dataDir}`,
+        );
     const voters = membership.members.filter(({ isLearner }) => !isLearner);
     const count = voters.filter(({ id }) => usable.includes(id)).length;
     if (count <= voters.length / 2)

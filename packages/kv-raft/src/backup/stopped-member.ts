@@ -19,12 +19,17 @@ export interface MemberLog extends WalMetadata {
   readonly dataDir: string;
   /** The last entry, committed or not. */
   readonly last: SnapshotMark;
+  /** The entry at the commit index, unless a snapshot has replaced it. */
+  readonly committed: SnapshotMark | undefined;
   /** The snapshot files that the log refers to, newest first. */
   readonly snapshots: readonly SnapshotMark[];
 }
 
 /** Raft's order of logs (thesis, 3.6.1): the most up-to-date comes first. */
 export const byRecency = (a: SnapshotMark, b: SnapshotMark): number => b.term - a.term || b.index - a.index;
+
+/** Without an entry's data, which keeps a part of the log in memory. */
+const markOf = ({ index, term }: SnapshotMark): SnapshotMark => ({ index, term });
 
 const snapshotStore = (dataDir: string): SnapshotStore =>
   new SnapshotStore({ disk, directory: join(dataDir, 'member', 'snap') });
@@ -55,7 +60,15 @@ export async function inspectLog(dataDir: string): Promise<MemberLog> {
   if (hardState.commit > last.index)
     throw new Error(`its log ends at entry ${last.index}, but entry ${hardState.commit} was committed`);
   const snapshots = files.filter((file) => marks.some((mark) => byRecency(mark, file) === 0));
-  return { ...metadata, dataDir, last: { index: last.index, term: last.term }, snapshots };
+  const committed = [...marks, ...entries].find(({ index }) => index === hardState.commit);
+  return { ...metadata, dataDir, last: markOf(last), committed: committed && markOf(committed), snapshots };
+}
+
+interface LoadedMember {
+  readonly machine: KvStateMachine;
+  readonly membership: Membership;
+  /** True if the log ends before `entry` or has another in its place. Entries that a snapshot has replaced cannot be compared. */
+  readonly lacks: (entry: SnapshotMark) => boolean;
 }
 
 /**
@@ -63,9 +76,7 @@ export async function inspectLog(dataDir: string): Promise<MemberLog> {
  * learns it only after the write was acknowledged.
  * @throws Error when no intact snapshot connects to the log
  */
-export async function loadMember(
-  log: MemberLog,
-): Promise<{ readonly machine: KvStateMachine; readonly membership: Membership }> {
+export async function loadMember(log: MemberLog): Promise<LoadedMember> {
   const ignore = (): void => {};
   const events = { changed: ignore, compacted: ignore, restored: ignore, leadershipChanged: ignore };
   const machine = new KvStateMachine({ now: () => 0, events, newArchive: scratchArchive });
@@ -80,7 +91,10 @@ export async function loadMember(
       apply(entry, machine, membership);
       for (bytes += entry.data.length; bytes > TURN_BYTES; bytes -= TURN_BYTES) await nextTurn();
     }
-    return { machine, membership };
+    const terms = entries.map(({ term }) => term);
+    const lacks = (entry: SnapshotMark): boolean =>
+      entry.index > index && terms[entry.index - index - 1] !== entry.term;
+    return { machine, membership, lacks };
   } catch (error) {
     machine.store[Symbol.dispose]();
     throw error;

@@ -81,6 +81,14 @@ await t.test("a later term outranks a deposed leader's longer log", async (t) =>
   });
 });
 
+await t.test('a committed entry that the backup lacks is reported', async (t) => {
+  const dataDirs = await membersWith(t.testdir({}), [[[2, put('split')]], [[3, put('a')]], [[3, put('a')]]]);
+  const opened = await Wal.open({ disk, directory: join(dataDirs[0] ?? '', 'member', 'wal') });
+  await opened?.wal.append({ hardState: { term: 3, vote: 0n, commit: 4 } });
+  await opened?.wal.close();
+  t.match(await read(dataDirs), { keys: 'a', warnings: /^the store has split: .*m1 has committed entry 4/u });
+});
+
 await t.test('damaged members are skipped, a minority is reported, and no file changes', async (t) => {
   const log: Log = [[2, put('a')]];
   const dataDirs = await membersWith(t.testdir({}), [log, log, log]);
