@@ -101,10 +101,12 @@ export class StoreKeeper implements AsyncDisposable {
     const unstarted = empty.filter((each) => entryOf(each, state.members)?.name === '');
     for (const { name } of unstarted) await record.requestReplacement(name, undefined);
     if (unstarted.length > 0) return undefined;
-    const isRepeated = names.some((name) => this.#replacedAutomatically.has(name));
-    const obstacle = isRepeated ? 'that has been done once already' : findObstacle(names, members, state);
+    const command = commands.replace(names);
+    if (names.some((name) => this.#replacedAutomatically.has(name)))
+      return `no data in ${listNames(names)} again; check its disk. It is not replaced automatically a second time:\n  ${command}`;
+    const obstacle = findObstacle(names, members, state);
     if (obstacle !== undefined)
-      return `no data in ${listNames(names)}; not replaced automatically, because ${obstacle}. To replace:\n  ${commands.replace(names)}`;
+      return `no data in ${listNames(names)}, and ${obstacle}. The replacement begins when all other members are healthy, or with:\n  ${command}`;
     for (const member of empty) {
       this.#replacedAutomatically.add(member.name);
       await record.requestReplacement(member.name, entryOf(member, state.members)?.id);
