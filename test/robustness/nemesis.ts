@@ -1,8 +1,9 @@
 import { statSync } from 'node:fs';
-import { open } from 'node:fs/promises';
+import { open, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { eventually, type SeededRandom } from '@naru/testkit';
+import { recordAt } from '../../packages/kv-raft/src/wal/record.ts';
 import { ask, type Cluster, type Member } from './cluster.ts';
 import type { Direction } from './network.ts';
 import type { Traffic } from './traffic.ts';
@@ -22,7 +23,7 @@ export interface NemesisContext {
 /** Does harm, and for a while lets it work. What it does not heal itself, `Cluster.heal` does. */
 export type Fault = (context: NemesisContext) => Promise<void>;
 
-const EXIT_DEADLINE_MS = 30_000;
+const EXIT_DEADLINE_MS = 60_000;
 /** Kept when compacting, so that late watchers find something. */
 const HISTORY_KEPT = 60;
 
@@ -49,7 +50,7 @@ async function pause(context: NemesisContext, members: readonly Member[]): Promi
 }
 
 /** Ends by itself, says why, and is started again. */
-async function awaitEnd(context: NemesisContext, member: Member, reason: RegExp): Promise<void> {
+async function awaitEnd(context: Pick<NemesisContext, 'cluster'>, member: Member, reason: RegExp): Promise<void> {
   const { cluster } = context;
   await eventually(
     async () => {
@@ -69,6 +70,83 @@ async function failDisk(context: NemesisContext, member: Member): Promise<void> 
   await awaitEnd(context, member, /EIO/u);
   await delay(context.durationMs());
   cluster.startMember(member);
+}
+
+/** Stops all members in order, and starts them again in a random one. */
+async function restartAll({ cluster, random, durationMs }: NemesisContext): Promise<void> {
+  await Promise.all(cluster.members.map(async (each) => await cluster.stopMember(each, 'SIGTERM')));
+  for (const stopped = [...cluster.members]; stopped.length > 0;) {
+    for (const member of stopped.splice(random.integer(0, stopped.length - 1), 1)) cluster.startMember(member);
+    await delay(durationMs() / cluster.members.length);
+  }
+}
+
+/** Starts a member whose files were damaged or deleted. It is expected to end. */
+function startDamaged(cluster: Cluster, member: Member): void {
+  member.output = '';
+  cluster.startMember(member);
+  member.mayEnd = true;
+}
+
+/** Flips a bit in the middle of a member's log. It must refuse to start, and is replaced. */
+async function corruptLog(context: NemesisContext): Promise<void> {
+  const { cluster, random } = context;
+  await cluster.leader();
+  const member = random.pick(cluster.members);
+  // A linearizable read: the member has caught up, so its log has many records.
+  await eventually(async () => await revisionAt(member));
+  await cluster.stopMember(member, 'SIGKILL');
+  const directory = join(member.dataDir, 'data', 'member', 'wal');
+  const segment = join(directory, (await readdir(directory)).toSorted()[0] ?? '');
+  const bytes = await readFile(segment);
+  const record = recordAt(bytes, 0);
+  // The second record, which is never the last one: damage to the last one is taken for a torn write.
+  const offset = random.integer(record?.end ?? 0, (recordAt(bytes, record?.end ?? 0)?.end ?? 0) - 1);
+  bytes.writeUInt8(bytes.readUInt8(offset) ^ 1, offset);
+  await writeFile(segment, bytes);
+  startDamaged(cluster, member);
+  await awaitEnd(context, member, /is corrupt at offset/u);
+  await cluster.replace(member);
+}
+
+async function revisionAt(member: Member): Promise<number> {
+  const answer = await ask(member, '/v3/kv/range', { key: 'AA==' });
+  return Number((answer as { header: { revision: string } }).header.revision);
+}
+
+/**
+ * One member misses writes, the cluster stops, and another member loses its data directory. These two start first: they must not
+ * form a quorum. The wiped member must refuse to start, and is replaced.
+ */
+export async function wipeMember(context: Pick<NemesisContext, 'cluster' | 'random' | 'traffic'>): Promise<void> {
+  const { cluster, random, traffic } = context;
+  await cluster.leader();
+  const lagging = random.pick(cluster.members);
+  const wiped = random.pick(cluster.members.filter((each) => each !== lagging));
+  await eventually(async () => {
+    const { members } = (await ask(lagging, '/v3/cluster/member/list', {})) as { members: { name?: string }[] };
+    return members.some(({ name }) => name === wiped.name);
+  });
+  await cluster.stopMember(lagging, 'SIGKILL');
+  const missed = await eventually(async () => await revisionAt(wiped));
+  await eventually(() => traffic.revision > missed);
+  await Promise.all(cluster.members.map(async (each) => await cluster.stopMember(each, 'SIGKILL')));
+  const acknowledged = traffic.revision;
+  await rm(join(wiped.dataDir, 'data'), { recursive: true });
+  startDamaged(cluster, wiped);
+  await eventually(() => /waiting for peers|"purpose":"client"/u.test(wiped.output));
+  cluster.startMember(lagging);
+  if (wiped.output.includes('"purpose":"client"')) {
+    const revision = await eventually(async () => await revisionAt(lagging));
+    throw new Error(
+      `split: ${wiped.name} and ${lagging.name} serve revision ${revision}, after ${acknowledged} was acknowledged`,
+    );
+  }
+  await eventually(async () => await ask(lagging, '/v3/maintenance/status', {}));
+  for (const member of cluster.members) if (member !== wiped && member !== lagging) cluster.startMember(member);
+  // The flags of a member that joined may be outdated by later replacements.
+  await awaitEnd(context, wiped, /has already been bootstrapped|error validating peerURLs|cannot fetch cluster info/u);
+  await cluster.replace(wiped);
 }
 
 /** Fills the file system of a folder to the last byte. */
@@ -148,6 +226,9 @@ export const processFaults: Readonly<Record<string, Fault>> = {
     await kill(context, members.slice(0, Math.floor(members.length / 2) + 1));
   },
   killAll: async (context) => await kill(context, [...context.cluster.members]),
+  restartAll,
+  wipeMember,
+  corruptLog,
   pauseLeader: async (context) => await pause(context, [await leaderOrAny(context)]),
   pauseFollower: async (context) => await pause(context, [await followerOf(context)]),
   pauseAllInTurn: async (context) => {

@@ -1,5 +1,10 @@
+import { SeededRandom } from '@naru/testkit';
 import t from 'tap';
+import { Cluster } from './cluster.ts';
+import { wipeMember } from './nemesis.ts';
 import { runScenario } from './scenario.ts';
+import { Traffic } from './traffic.ts';
+import { Undo } from './undo.ts';
 
 // Bugs that are planted in the members on purpose: were one not found, the robustness tests would prove nothing. Others:
 // `npm run robustness -- --plant NAME`.
@@ -31,3 +36,16 @@ for (const [plant, { finds, faults, budget }] of Object.entries(hunts))
     t.match(problems.join('\n'), finds, `seed ${seed}`);
     t.comment(`seed ${seed}: ${problems.find((each) => finds.test(each))?.slice(0, 800)}`);
   });
+
+// Without the rest of a scenario, which would wait in vain for the split cluster to recover.
+await t.test('bootstrap-again-after-a-wipe splits the cluster', async (t) => {
+  const plant = 'bootstrap-again-after-a-wipe';
+  await using cluster = await Cluster.start({ size: 3, namespaces: false, plant }, new Undo());
+  const load = { clients: 2, grpcClients: 0, readers: 0, keys: 5, pauseMs: 25 };
+  const traffic = new Traffic({ seed: 1, urls: () => cluster.urls, ...load });
+  try {
+    await t.rejects(wipeMember({ cluster, traffic, random: new SeededRandom(1) }), { message: /^split: /u });
+  } finally {
+    await traffic.stop();
+  }
+});

@@ -25,3 +25,10 @@ await t.test('members that are killed, stopped, restarted, slow, moved and repla
     ],
   });
 });
+
+await t.test(
+  'members that lose their directory or have a corrupt log, and restarts of the whole cluster',
+  async (t) => {
+    await survive(t, { faults: ['wipeMember', 'restartAll', 'corruptLog'] });
+  },
+);

@@ -124,6 +124,13 @@ export class SimulatedDisk {
       if (offset < bytes.length) bytes[offset] = (bytes[offset] ?? 0) ^ 1;
   }
 
+  /** Deletes every file under `directory` for good, as when a volume is lost. */
+  wipe(directory: string): void {
+    for (const change of this.#nameChanges.splice(0)) change.apply(this.#durableNames);
+    for (const names of [this.#names, this.#durableNames])
+      for (const path of names.keys()) if (path.startsWith(`${directory}/`)) names.delete(path);
+  }
+
   contents(path: string): Buffer {
     return Buffer.from(this.#inode(path).cached);
   }

@@ -11,7 +11,7 @@ import { recordAt } from '../../src/wal/record.ts';
 import { replayWal } from '../../src/wal/replay.ts';
 import { Members, type MemberProcess } from './members.ts';
 
-t.setTimeout(300_000);
+t.setTimeout(600_000);
 
 const DEADLINE = { deadlineMs: 60_000 };
 const options = {

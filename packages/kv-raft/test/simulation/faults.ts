@@ -26,6 +26,9 @@ export const faultNames = [
   'transfer',
   'membership',
   'small-quota',
+  'snapshot-rot',
+  'wipe',
+  'restart-all',
 ] as const;
 export type FaultName = (typeof faultNames)[number];
 
@@ -40,6 +43,11 @@ const moments = [
   'bit-rot',
   'pause',
   'transfer',
+  'snapshot-rot',
+  // Twice, because it often finds the cluster in no state to lose a member.
+  'wipe',
+  'wipe',
+  'restart-all',
 ] as const satisfies readonly FaultName[];
 
 /** Bounds of a sync's duration on a disk that is well. */
@@ -53,6 +61,7 @@ export interface FaultsOptions {
   readonly hosts: () => readonly Host[];
   /** Starts a host's process again, if that is allowed. */
   readonly restart: (host: Host) => void;
+  readonly onWipe: (memberId: bigint) => void;
   readonly note: (text: string) => void;
 }
 
@@ -60,6 +69,7 @@ export interface FaultsOptions {
 export class Faults {
   readonly #options: FaultsOptions;
   readonly #moments: readonly (typeof moments)[number][];
+  readonly #heldUntilMs = new Map<Host, number>();
   #active = true;
 
   constructor(options: FaultsOptions) {
@@ -96,6 +106,12 @@ export class Faults {
         return this.#diskFault(host);
       case 'bit-rot':
         return this.#rot(host);
+      case 'snapshot-rot':
+        return this.#rotSnapshot(host);
+      case 'wipe':
+        return random.chance(0.2) ? this.#wipe(host) : this.#restartAll(host);
+      case 'restart-all':
+        return this.#restartAll(undefined);
       case 'pause':
         return host.pause(random.integer(10, 5000));
       case 'transfer':
@@ -175,20 +191,77 @@ export class Faults {
     });
   }
 
-  /** Flips a bit of the log, but not of its last record, which is taken for torn; of a minority, or data must be lost. */
-  #rot(host: Host): void {
-    const { random, hosts, enabled } = this.#options;
-    const rotten = hosts().filter(({ isRotten }) => isRotten).length;
+  /** Whether the cluster can survive the loss of this member's files: only a minority may lose them. */
+  #mayDamage(host: Host): boolean {
+    const { hosts, enabled } = this.#options;
+    const damaged = hosts().filter(({ damage }) => damage !== undefined).length;
     // Where members come and go, two lost disks may be two of three votes.
     const most = enabled.has('membership') ? 1 : (hosts().length - 1) / 2;
-    if (host.isRotten || host.running === undefined || rotten + 1 > most) return;
-    // Members that have no log yet cannot make up for the loss: they need the others to join.
-    if (hosts().some(({ hasServed }) => !hasServed)) return;
-    if (host.running.member.status().members.filter(({ isLearner }) => !isLearner).length < 3) return;
+    if (host.damage !== undefined || host.running === undefined || damaged + 1 > most) return false;
+    const { members, memberId } = host.running.member.status();
+    if (members.filter(({ isLearner }) => !isLearner).length < 3) return false;
+    // Members that have not taken part yet cannot make up for the loss: they cannot join, or take the cluster for new.
+    const haveStarted = members.every(({ id, name }) => id === memberId || name !== '');
+    return haveStarted && hosts().every(({ hasSeenElection }) => hasSeenElection);
+  }
+
+  /** The member loses its data directory, or only its log, and is started again. */
+  #wipe(host: Host): void {
+    const { random, note, onWipe } = this.#options;
+    if (host.running === undefined || !this.#mayDamage(host)) return;
+    onWipe(host.running.member.status().memberId);
+    this.#end(host, 'kill', random.integer(0, 200));
+    const directory = random.chance(0.8) ? `/${host.name}` : join(`/${host.name}`, 'member', 'wal');
+    note(`${directory} is wiped`);
+    host.damage = 'wiped';
+    host.disk.wipe(directory);
+  }
+
+  /**
+   * One member stops early and misses writes, then all others stop. They start again in any order; with `wiped`, that member
+   * loses its files, and it and the lagging one are alone for a while.
+   */
+  #restartAll(wiped: Host | undefined): void {
+    const { random, hosts, clock } = this.#options;
+    if (wiped !== undefined && !this.#mayDamage(wiped)) return;
+    const lagMs = random.integer(100, 600);
+    this.#stopFor(random.pick(hosts().filter((each) => each !== wiped)), lagMs + random.integer(200, 600));
+    clock.after(lagMs, () => {
+      if (!this.#active) return;
+      if (wiped !== undefined) this.#wipe(wiped);
+      const downMsMin = wiped === undefined ? 0 : 1500;
+      for (const host of hosts()) if (host.isUp) this.#stopFor(host, random.integer(downMsMin, 3000));
+    });
+  }
+
+  /** Kills a member, which nothing else may start before its time. */
+  #stopFor(host: Host, downMs: number): void {
+    this.#heldUntilMs.set(host, this.#options.clock.monotonic() + downMs);
+    this.#end(host, 'kill', downMs);
+  }
+
+  isHeldDown(host: Host): boolean {
+    return this.#options.clock.monotonic() < (this.#heldUntilMs.get(host) ?? 0);
+  }
+
+  /** Flips a bit of the newest snapshot. The member falls back to an older one, or refuses to start. */
+  #rotSnapshot(host: Host): void {
+    const { random } = this.#options;
+    const path = host.disk.paths().findLast((each) => each.endsWith('.snap'));
+    if (path === undefined || !this.#mayDamage(host)) return;
+    this.#end(host, 'kill', random.integer(0, 500));
+    host.damage = 'snapshot';
+    host.disk.rot(path, random.integer(0, host.disk.contents(path).length - 1));
+  }
+
+  /** Flips a bit of the log, but not of its last record, which is taken for torn. */
+  #rot(host: Host): void {
+    const { random } = this.#options;
+    if (!this.#mayDamage(host)) return;
     const place = random.pick(recordsOf(host, random));
     if (place === undefined) return;
     this.#end(host, 'kill', random.integer(0, 500));
-    host.isRotten = true;
+    host.damage = 'log';
     host.disk.rot(place.path, place.offset);
   }
 }

@@ -105,12 +105,14 @@ export class Host {
   life = 0;
   /** The process was started and has not ended, though it may not serve yet. */
   isUp = false;
-  /** A bit of its disk was flipped. */
-  isRotten = false;
+  /** What was done to its files: a flipped bit in the log or in a snapshot, or the loss of the log or of everything. */
+  damage: 'log' | 'snapshot' | 'wiped' | undefined;
   /** It will not serve again, for the damage of its disk. */
   isRefused = false;
   /** It has served before. */
   hasServed = false;
+  /** Its log shows that the cluster has held an election. */
+  hasSeenElection = false;
 
   constructor(options: HostOptions) {
     this.name = options.name;
@@ -149,7 +151,11 @@ export class Host {
           name,
           network: this.#options.network,
           clock,
-          onSend: (message) => this.#options.onSend(this, message),
+          onSend: (message) => {
+            // Both are sent only when their term is on disk.
+            if (message.type === 'MsgAppResp' || message.type === 'MsgVote') this.hasSeenElection = true;
+            this.#options.onSend(this, message);
+          },
         }),
       logger: silentLogger(),
       disk: this.disk,

@@ -34,10 +34,10 @@ export async function huntPlants(
   return hunts;
 }
 
-async function huntPlant({ name, budget, test }: Plant): Promise<Hunt> {
+async function huntPlant({ name, budget, test, faults }: Plant): Promise<Hunt> {
   const start = performance.now();
   const where = test === undefined ? ['--seed', '1', '--runs', String(budget)] : ['--test', test];
-  const args = [main, '--plant', name, ...where];
+  const args = [main, '--plant', name, ...where, ...(faults === undefined ? [] : ['--faults', faults.join()])];
   const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'pipe'] });
   let output = '';
   let errors = '';

@@ -15,6 +15,7 @@ const flags = parseFlags(
     forever: { type: 'boolean', default: false, description: 'Run seeds until one fails, or until it is stopped.' },
     'keep-going': { type: 'boolean', default: false, description: 'Go on after a seed that fails.' },
     members: { type: 'integer', min: 1, description: 'Members; default: three to five, by the seed.' },
+    faults: { type: 'list', description: 'Faults to inject; default: some, by the seed.' },
     trace: { type: 'boolean', default: false, description: 'Print everything that happens.' },
     plants: { type: 'boolean', default: false, description: 'Run with each planted bug, until it is found.' },
     jobs: { type: 'integer', default: 2, min: 1, description: 'Processes that look for planted bugs at once.' },
@@ -53,7 +54,13 @@ async function simulate(): Promise<void> {
   const until = performance.now() + (flags.forever ? Number.POSITIVE_INFINITY : (flags.minutes ?? 0) * 60_000);
   const trace = flags.trace ? (line: string): void => void process.stdout.write(line) : undefined;
   for (let seed = first; isTimed ? performance.now() < until : seed < first + flags.runs; seed++) {
-    const simulation = new Simulation({ seed, members: flags.members, durationMs: flags.duration, trace });
+    const simulation = new Simulation({
+      seed,
+      members: flags.members,
+      faults: flags.faults,
+      durationMs: flags.duration,
+      trace,
+    });
     try {
       process.stdout.write(`${JSON.stringify(await simulation.run())}\n`);
     } catch (error) {

@@ -1,3 +1,5 @@
+import type { FaultName } from './faults.ts';
+
 /** A bug that was planted on purpose: one snippet of one source file, and what takes its place. */
 export interface Plant {
   readonly name: string;
@@ -10,6 +12,8 @@ export interface Plant {
   readonly budget: number;
   /** Under packages/kv-raft/test: finds it instead: whole members come there never, or in too few seeds. */
   readonly test?: string;
+  /** The only faults to inject, where the others would mostly keep the bug from showing. */
+  readonly faults?: readonly FaultName[];
 }
 
 /** Each must be found by the simulation: one that is not shows that the simulation is too weak. */
@@ -216,6 +220,7 @@ export const plants: readonly Plant[] = [
     find: 'if (hasRecordAfter(await readWhole(disk, path), end, replay.sequence))',
     replace: 'if (size < 0)',
     budget: 15,
+    faults: ['bit-rot'],
   },
   {
     name: 'trust-the-cache-after-a-failed-sync',
@@ -223,6 +228,23 @@ export const plants: readonly Plant[] = [
     find: 'if (replay.lastRecord !== undefined) await',
     replace: 'if (replay.sequence < 0) await',
     budget: 100,
+  },
+  {
+    // As the releases did: an empty member bootstraps unless the first peer that answers knows its name.
+    name: 'bootstrap-again-after-a-wipe',
+    file: 'driver/admission.ts',
+    find: 'refuseParticipant(ids, ofCluster);',
+    replace: "refuseParticipant(ids, ofCluster.slice(0, 1));\n    return { type: 'bootstrap', ids };",
+    budget: 15,
+    faults: ['wipe'],
+  },
+  {
+    name: 'join-on-the-word-of-one-peer',
+    file: 'driver/admission.ts',
+    find: 'group.length >= votersOf(report).length / 2',
+    replace: 'group.length >= 1',
+    budget: 1,
+    test: 'driver/admission.test.ts',
   },
   {
     name: 'compaction-drops-live-versions',

@@ -28,6 +28,13 @@ await t.test('under faults of a fixed set of seeds no promise is broken, and the
   t.ok(sum(({ refused }) => refused) > 0, 'and damaged logs are refused');
 });
 
+await t.test('a member that has lost its files is refused and replaced, and no write is lost', async (t) => {
+  for (const seed of [1, 2]) {
+    const report = await new Simulation({ seed, members: 3, faults: ['wipe'], durationMs: 4000 }).run();
+    t.ok(report.wiped > 0, `seed ${seed}`);
+  }
+});
+
 await t.test('nor under those of a fresh seed', async (t) => {
   const seed = Math.floor(Math.random() * 2 ** 32);
   t.comment(`seed ${seed}`);

@@ -1,7 +1,7 @@
 import { SeededRandom, SimulatedNetwork, VirtualClock } from '@naru/testkit';
 import { Clients, REQUEST_TIMEOUT_MS } from './clients.ts';
 import { Faults, faultNames, QUICK_SYNC_MS, type FaultName } from './faults.ts';
-import { Host } from './host.ts';
+import { Host, type HostOptions } from './host.ts';
 import { Oracle } from './oracle.ts';
 import { hostNameOf, Reconfigurations } from './reconfigurations.ts';
 import type { MemberNetwork } from './simulated-transport.ts';
@@ -12,6 +12,8 @@ export interface SimulationOptions {
   readonly seed: number;
   /** Default: three to five, by the seed. */
   readonly members?: number | undefined;
+  /** Default: some, by the seed. */
+  readonly faults?: readonly string[] | undefined;
   /** Virtual time under faults; default 10 s. */
   readonly durationMs?: number | undefined;
   /** Told of everything that happens. */
@@ -34,7 +36,9 @@ export interface SimulationReport {
   /** Of the members. */
   readonly changes: number;
   readonly snapshotsRestored: number;
+  /** Members that refused to start on damaged or lost files, and those of them that were wiped. */
   readonly refused: number;
+  readonly wiped: number;
   /** Of everything that happened, in order: the same for the same seed and code. */
   readonly digest: string;
 }
@@ -45,6 +49,16 @@ const LEASE_CLIENTS = 2;
 const WATCHERS = 4;
 const SMALL_QUOTA_BYTES = 60_000;
 const CLOCK_RATE = { min: 0.8, max: 1.2 };
+/** Share of the seeds in which faults begin while the cluster is still being founded. */
+const EARLY_FAULTS_SHARE = 0.25;
+const FOUNDING_MS_MAX = 10_000;
+
+/** How a member may end for each kind of damage to its files. */
+const refusals = {
+  log: /^WalCorruptError/u,
+  snapshot: /no usable snapshot|entries are missing/u,
+  wiped: /^LostLogError|was removed from the cluster|entries are missing/u,
+} as const satisfies Record<NonNullable<Host['damage']>, RegExp>;
 
 /**
  * Whole members (core, driver, log, snapshots, store, leases, watches) in one process on simulated disk, network and clock.
@@ -67,6 +81,7 @@ export class Simulation {
   readonly #watchers: readonly Watcher[];
   #restarts = 0;
   #refused = 0;
+  #wiped = 0;
 
   constructor(options: SimulationOptions) {
     this.#seed = options.seed;
@@ -74,7 +89,9 @@ export class Simulation {
     const random = new SeededRandom(options.seed);
     this.#random = random;
     const share = random.pick([0.2, 0.4, 0.6]);
-    const enabled = new Set(faultNames.filter(() => random.chance(share)));
+    const unknown = options.faults?.find((name) => !faultNames.some((each) => each === name));
+    if (unknown !== undefined) throw new Error(`no fault ${unknown}; there are: ${faultNames.join(', ')}`);
+    const enabled = new Set(faultNames.filter((name) => options.faults?.includes(name) ?? random.chance(share)));
     this.#enabled = enabled;
     this.#oracle = new Oracle({
       now: () => this.#clock.monotonic(),
@@ -94,6 +111,7 @@ export class Simulation {
       network,
       random: random.fork(),
       restart: (host) => this.#restart(host),
+      onWipe: (id) => this.#wire.forgetVotes(id),
       note: (text) => this.#oracle.note(text),
     });
     this.#reconfigurations = new Reconfigurations({
@@ -116,10 +134,7 @@ export class Simulation {
     return (name, firstNames) =>
       new Host({
         name,
-        initialCluster: () =>
-          firstNames === undefined
-            ? { names: this.#namesWith(name), state: 'existing' }
-            : { names: firstNames, state: 'new' },
+        initialCluster: () => this.#initialCluster(name, firstNames),
         clock: this.#clock,
         random: random.fork(),
         network,
@@ -135,6 +150,13 @@ export class Simulation {
         },
         onFailure: (host, error) => this.#ended(host, error),
       });
+  }
+
+  /** A founder keeps its flags, or is told that the cluster exists once it has served, as under `naru up`. */
+  #initialCluster(name: string, firstNames: readonly string[] | undefined): ReturnType<HostOptions['initialCluster']> {
+    if (firstNames === undefined) return { names: this.#namesWith(name), state: 'existing' };
+    const host = this.#hosts.find((each) => each.name === name);
+    return { names: firstNames, state: host?.hasServed === true && this.#random.chance(0.3) ? 'existing' : 'new' };
   }
 
   /** The members, according to one that knows of `name`. */
@@ -158,6 +180,7 @@ export class Simulation {
 
   async run(): Promise<SimulationReport> {
     for (const host of this.#hosts) host.start();
+    if (!this.#random.chance(EARLY_FAULTS_SHARE)) await this.#founding();
     this.#clients.start({ clients: CLIENTS, leaseClients: LEASE_CLIENTS });
     for (const watcher of this.#watchers) watcher.start();
     const end = this.#clock.monotonic() + this.#durationMs;
@@ -172,6 +195,11 @@ export class Simulation {
     return this.#report();
   }
 
+  async #founding(): Promise<void> {
+    const isFounded = (): boolean => this.#hosts.every(({ hasServed }) => hasServed);
+    while (!isFounded() && this.#clock.monotonic() < FOUNDING_MS_MAX) await this.#advance(20);
+  }
+
   async #advance(ms: number): Promise<void> {
     const end = this.#clock.monotonic() + ms;
     // In short steps: what is wrong is told before it has consequences.
@@ -179,8 +207,8 @@ export class Simulation {
       await this.#clock.advance(Math.min(50, end - this.#clock.monotonic()));
       const { breach } = this.#oracle;
       if (breach !== undefined) throw new Error(`seed ${this.#seed} ${breach.message}`, { cause: breach });
-      for (const { isRotten, running, name } of this.#hosts)
-        if (isRotten && running !== undefined) this.#oracle.fail(`${name} serves with a damaged log`);
+      for (const { damage, running, name } of this.#hosts)
+        if (damage === 'log' && running !== undefined) this.#oracle.fail(`${name} serves with a damaged log`);
       for (const { isRefused, name } of this.#hosts) if (isRefused && this.#isRemoved(name)) this.#drop(name);
     }
   }
@@ -196,10 +224,10 @@ export class Simulation {
       return;
     }
     // The members whom it asks may not know of it yet.
-    if (!host.hasServed && /peerURLs|peer urls|local name/u.test(reason.message)) return;
-    if (!host.isRotten) this.#oracle.fail(`${host.name} ends: ${reason.stack}`);
-    if (reason.name !== 'WalCorruptError')
-      this.#oracle.fail(`${host.name} ends, but not for its damaged log: ${reason.stack}`);
+    if ((!host.hasServed || host.damage === 'wiped') && /peerURLs|peer urls|local name/u.test(reason.message)) return;
+    if (host.damage === undefined || !refusals[host.damage].test(`${reason.name}: ${reason.message}`))
+      this.#oracle.fail(`${host.name} ends: ${reason.stack}`);
+    if (host.damage === 'wiped') this.#wiped++;
     host.isRefused = true;
     this.#refused++;
   }
@@ -213,7 +241,7 @@ export class Simulation {
   }
 
   #restart(host: Host): void {
-    if (host.isUp || host.isRefused || !this.#hosts.includes(host)) return;
+    if (host.isUp || host.isRefused || this.#faults.isHeldDown(host) || !this.#hosts.includes(host)) return;
     this.#restarts++;
     host.start();
   }
@@ -282,6 +310,7 @@ export class Simulation {
       changes: this.#reconfigurations.counts.changes,
       snapshotsRestored: this.#oracle.counts.restores,
       refused: this.#refused,
+      wiped: this.#wiped,
       digest: this.#oracle.digest,
     };
   }

@@ -54,6 +54,11 @@ export class WireOracle {
     }
   }
 
+  /** The member has lost its files. It cannot know its votes any more; what may come of that is still checked. */
+  forgetVotes(id: bigint): void {
+    for (const key of this.#votes.keys()) if (key.endsWith(`/${id}`)) this.#votes.delete(key);
+  }
+
   /** Election safety (Raft thesis, 3.2): one leader in a term. */
   #leads(id: bigint, term: number): Term {
     let known = this.#terms.get(term);
