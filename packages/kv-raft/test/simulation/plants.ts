@@ -256,11 +256,11 @@ export const plants: readonly Plant[] = [
   {
     name: 'compare-before-the-proposal',
     file: 'server/kv-server.ts',
-    find: "const result = await this.#proposer.propose<'txn'>(operation",
+    find: "return await this.#proposer.propose<'txn'>(operation",
     replace:
       'const { succeeded } = executeTxn(this.#machine.store, { ...operation, success: [], failure: [] });\n' +
       '    const taken = succeeded ? operation.success : operation.failure;\n' +
-      "    const result = await this.#proposer.propose<'txn'>({ ...operation, compare: [], success: taken }",
+      "    return await this.#proposer.propose<'txn'>({ ...operation, compare: [], success: taken }",
     budget: 40,
   },
   {
