@@ -17,6 +17,8 @@ import type { WatchCache } from './watch-cache.ts';
 
 /** How long a read waits for the caches to reach its revision. */
 const WAIT_MS = 3000;
+/** Watches in a row that deliver nothing of a backlog before the caches are listed instead: etcd may never assemble a huge one. */
+const STALLED_WATCHES_MAX = 3;
 /** Fewer watchers get each change at once. */
 const PAUSE_WATCHERS_MIN = 64;
 /** How long events may wait for others at most. */
@@ -53,6 +55,8 @@ export class StoreFeed {
   #lastEvent: WatchEvent | undefined;
   /** The highest revision that was served from a history that the store no longer has. */
   #discardedRevision = 0;
+  /** Watches that were started at this revision while the store was ahead. */
+  #attempts = { revision: 0, count: 0 };
   #waiters: Waiter[] = [];
   /** Caches whose watchers have something to be written to them. */
   readonly #touched = new Set<WatchCache>();
@@ -190,11 +194,11 @@ export class StoreFeed {
 
   /** Lists and watches until the signal aborts, through every failure of the store. */
   async run(signal: AbortSignal): Promise<void> {
-    const { clock, logger, store } = this.#options;
+    const { clock, logger } = this.#options;
     let failures = 0;
     while (!signal.aborted) {
       try {
-        if (this.#synced) await this.#checkedRevision(async () => await store.readHeader({ signal }));
+        if (this.#synced) await this.#checkResumable(signal);
         if (!this.#synced) await this.#list(signal);
         await this.#watch(AbortSignal.any([signal, this.#generation.signal]), () => (failures = 0));
       } catch (error) {
@@ -208,6 +212,18 @@ export class StoreFeed {
         .catch(() => undefined);
     }
     for (const cache of this.#caches.values()) cache.endWatches();
+  }
+
+  /** Starts a relist if a watch cannot bring the caches up to date. */
+  async #checkResumable(signal: AbortSignal): Promise<void> {
+    const { store, logger } = this.#options;
+    const current = await this.#checkedRevision(async () => await store.readHeader({ signal }));
+    const revision = this.#revision;
+    if (current <= revision) return;
+    this.#attempts = { revision, count: this.#attempts.revision === revision ? this.#attempts.count + 1 : 1 };
+    if (this.#attempts.count <= STALLED_WATCHES_MAX) return;
+    logger.warn({ revision, current }, 'the watch does not catch up, rebuilding the caches');
+    this.#loseSync();
   }
 
   async #list(signal: AbortSignal): Promise<void> {

@@ -213,6 +213,19 @@ for (const [sign, restored] of Object.entries(restores))
     });
   });
 
+await t.test('a backlog that several watches fail to deliver is listed instead', async (t) => {
+  const store = new ScriptedStore(
+    10,
+    Array.from({ length: 4 }, () => [new EtcdError('unavailable')]),
+  );
+  await runFeed(store, async (feed, _cache, clock) => {
+    await feed.waitFor(10);
+    store.header = { ...header, revision: 500 };
+    await clock.advance(2000);
+    t.strictSame(store.starts, [10, 10, 10, 10, 500]);
+  });
+});
+
 await t.test('a read notices a restore while the watch stays open', async (t) => {
   const store = new ScriptedStore(10, [[]]);
   await runFeed(store, async (feed, _cache, clock) => {

@@ -22,6 +22,8 @@ import {
 
 /** Bytes gathered into one write. */
 const WRITE_BYTES = 128 * 1024;
+/** Other requests get a turn after this long: small items, such as table rows, may come from large objects. */
+const TURN_MS = 50;
 /** Smaller answers are not worth compressing, as upstream has it. */
 const GZIP_BYTES_MIN = 128 * 1024;
 
@@ -169,7 +171,13 @@ export async function writeList(
 async function writeChunks(output: Writable, body: ListBody): Promise<void> {
   let chunks: Buffer[] = [body.head];
   let size = body.head.length;
+  let turnEndsMs = performance.now() + TURN_MS;
   for (const item of body.items) {
+    if (performance.now() > turnEndsMs) {
+      await setImmediate();
+      if (output.destroyed || output.writableEnded) return;
+      turnEndsMs = performance.now() + TURN_MS;
+    }
     chunks.push(item);
     size += item.length;
     if (size < WRITE_BYTES) continue;
