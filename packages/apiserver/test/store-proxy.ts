@@ -7,7 +7,7 @@ export class StoreProxy implements Store {
   readonly #watches = new Set<Socket>();
   readonly #clients = new Set<Socket>();
   readonly #server = createServer((client) => this.#join(client));
-  #target: URL | undefined;
+  #target: URL;
   #isHeld = false;
 
   constructor(target: Store) {
@@ -34,17 +34,13 @@ export class StoreProxy implements Store {
     for (const each of this.#watches) each.resume();
   }
 
-  /** Cuts all connections; new ones go to `target`, or are cut too if there is none. */
-  redirect(target: Store | undefined): void {
-    this.#target = target === undefined ? undefined : new URL(target.clientUrl);
+  /** Cuts all connections; new ones go to `target`. */
+  redirect(target: Store): void {
+    this.#target = new URL(target.clientUrl);
     for (const each of this.#clients) each.destroy();
   }
 
   #join(client: Socket): void {
-    if (this.#target === undefined) {
-      client.destroy();
-      return;
-    }
     this.#clients.add(client);
     const upstream = connect(Number(this.#target.port), this.#target.hostname);
     client.on('data', (bytes: Buffer) => {

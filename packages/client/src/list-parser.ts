@@ -31,6 +31,14 @@ function parse(parts: readonly Buffer[]): unknown {
   return JSON.parse(Buffer.concat(parts).toString());
 }
 
+/** Index of the next quote or backslash, or the chunk's length. Large lists are mostly long strings. */
+function endOfPlainText(chunk: Buffer, from: number): number {
+  const { length } = chunk;
+  let i = from;
+  while (i < length && chunk[i] !== QUOTE && chunk[i] !== BACKSLASH) i++;
+  return i;
+}
+
 /** Separates the items of a list from the text around them by tracking depth and strings; JSON.parse checks the rest. */
 class ItemSplitter {
   readonly #items: unknown[] = [];
@@ -48,7 +56,8 @@ class ItemSplitter {
       const byte = chunk[i];
       if (this.#escaped) this.#escaped = false;
       else if (byte === QUOTE) this.#inString = !this.#inString;
-      else if (this.#inString) this.#escaped = byte === BACKSLASH;
+      else if (this.#inString && byte === BACKSLASH) this.#escaped = true;
+      else if (this.#inString) i = endOfPlainText(chunk, i) - 1;
       else if (byte === OPEN_BRACE || byte === OPEN_BRACKET) {
         this.#depth++;
         if (this.#depth === ITEMS_DEPTH && byte === OPEN_BRACKET) {

@@ -1,7 +1,7 @@
 import { Writable } from 'node:stream';
 import t from 'tap';
 import { silentLogger } from '@naru/component';
-import type { KeyValue, ResponseHeader, WatchEvent, WatchResponse } from '@naru/etcd';
+import type { KeyValue, ResponseHeader, WatchCreateRequest, WatchEvent, WatchResponse } from '@naru/etcd';
 import { EtcdError } from '@naru/etcd';
 import { VirtualClock } from '@naru/testkit';
 import { CacheWatcher } from '../../src/cache/cache-watcher.ts';
@@ -54,9 +54,10 @@ class ScriptedStore {
   options(clock: VirtualClock): StoreFeedOptions {
     const client = {
       watch: (
-        { startRevision = 0 }: { startRevision?: number | undefined },
+        { startRevision = 0, fragment }: WatchCreateRequest,
         { signal }: { signal?: AbortSignal | undefined } = {},
       ) => {
+        t.equal(fragment, true, 'etcd sends a backlog as one response otherwise');
         this.starts.push(startRevision);
         return this.#play(this.#scripts[this.starts.length - 1] ?? [], signal);
       },

@@ -1,0 +1,32 @@
+// Real sizes: more Secrets than one JavaScript string can hold, for a server that starts and for a client that lists.
+import t from 'tap';
+import { secrets } from '@naru/api';
+import { RestClient } from '@naru/client';
+import { EtcdClient } from '@naru/etcd-client';
+import { ApiFixture, startStore } from '../../packages/apiserver/test/api-fixture.ts';
+
+t.setTimeout(600_000);
+
+/** 547 MB of JSON; V8's longest string has 537 million characters. */
+const COUNT = 410;
+const data = { value: Buffer.alloc(1_000_000).toString('base64') };
+
+await t.test(`${COUNT} Secrets of 1 MB on etcd`, async (t) => {
+  await using store = await startStore('etcd');
+  await using etcd = new EtcdClient({ endpoints: [store.clientUrl] });
+  for (let i = 0; i < COUNT; i++) {
+    const secret = { kind: 'Secret', apiVersion: 'v1', metadata: { name: `s${i}`, namespace: 'default' }, data };
+    await etcd.put({
+      key: Buffer.from(`/registry/secrets/default/s${i}`),
+      value: Buffer.from(JSON.stringify(secret)),
+    });
+  }
+  await using api = await ApiFixture.start(store);
+  await using client = new RestClient({ server: api.url, bearerToken: 'admin' });
+  const { items } = await client.list(secrets);
+  t.equal(
+    items.filter((each) => each.data?.['value'] === data.value).length,
+    COUNT,
+    'a new server starts and lists them',
+  );
+});
