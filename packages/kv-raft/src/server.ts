@@ -1,4 +1,4 @@
-import { DynamicTls, systemClock, type Clock, type Component, type TlsMaterial } from '@naru/component';
+import { DynamicTls, systemClock, type Clock, type Component, type Logger, type TlsMaterial } from '@naru/component';
 import type { FastifyInstance } from 'fastify';
 import { MemberRemovedError, type Consensus } from './consensus.ts';
 import { ScratchFile } from './disk/scratch-file.ts';
@@ -6,7 +6,8 @@ import { LazyGrpcServer } from './grpc/lazy-grpc-server.ts';
 import { VersionArchive } from './mvcc/version-archive.ts';
 import { ClientCredentials } from './server/client-credentials.ts';
 import { sharePort } from './server/shared-port.ts';
-import { createGateway, createMetricsServer, type GatewayOptions } from './server/gateway.ts';
+import { createGateway, createMetricsServer, type GatewayOptions, type MonitoringOptions } from './server/gateway.ts';
+import { startingHealth } from './server/health.ts';
 import { Replica, Services, type ServicesOptions } from './server/services.ts';
 import type { CommandResult, KvStateMachine } from './state-machine/state-machine.ts';
 
@@ -56,6 +57,44 @@ async function drain(app: FastifyInstance): Promise<void> {
   }
 }
 
+/** @returns the address with its real port */
+async function listen(
+  app: FastifyInstance,
+  address: ListenAddress,
+  purpose: 'client' | 'metrics',
+  logger: Logger,
+): Promise<ListenAddress> {
+  await app.listen({ host: address.host, port: address.port });
+  const bound = app.server.address();
+  const port = typeof bound === 'object' && bound !== null ? bound.port : address.port;
+  logger.info({ host: address.host, port, purpose }, 'listening');
+  return { ...address, port };
+}
+
+/** `services` gives undefined until the member has started. */
+function monitoringOptions(
+  options: ServerOptions,
+  address: ListenAddress,
+  services: () => Services | undefined,
+): MonitoringOptions {
+  const { requestBytesMax, requestTimeoutMs, logger, clientCertAuth = false } = options;
+  const tls = DynamicTls.of(options.tls ?? {});
+  const { ca, cert, key } = tls.current;
+  const requestCert = clientCertAuth || ca !== undefined;
+  const https = address.tls && cert !== undefined && key !== undefined ? { tls, requestCert } : undefined;
+  return {
+    health: {
+      overall: async (query) => await (services()?.health ?? startingHealth).overall(query),
+      check: async (type, name) => await (services()?.health ?? startingHealth).check(type, name),
+    },
+    metrics: async () => (await services()?.metrics.text()) ?? { contentType: 'text/plain', text: '' },
+    requestBytesMax,
+    requestTimeoutMs,
+    ...(https === undefined ? {} : { https }),
+    logger,
+  };
+}
+
 /** A running member: the store over its consensus, served by the gateway. */
 export class Server implements Component {
   readonly #options: ServerOptions;
@@ -77,18 +116,26 @@ export class Server implements Component {
     const newArchive =
       scratchPath === undefined ? undefined : () => new VersionArchive(new ScratchFile(scratchPath, logger));
     const replica = new Replica(clock, { authTokenTtlMs, newArchive });
-    // The log is there before what counts its syncs.
-    const syncs = { note: (_ms: number): void => {} };
-    const consensus = await options.startConsensus(replica.machine, { onSync: (ms) => syncs.note(ms) });
-    const services = new Services(replica, consensus, { ...options, clock });
-    syncs.note = (ms) => services.metrics.walSynced(ms);
-    const server = new Server(options, consensus, services);
+    let services: Services | undefined;
+    const monitors: FastifyInstance[] = [];
+    let server: Server | undefined;
     try {
-      for (const address of options.listenClient) server.#clientAddresses.push(await server.#listen(address, 'client'));
-      for (const address of options.listenMetrics) await server.#listen(address, 'metrics');
+      // First, so that a liveness probe does not kill a member that takes long to start. Clients are better refused: they fail over.
+      for (const address of options.listenMetrics) {
+        const app = createMetricsServer(monitoringOptions(options, address, () => services));
+        monitors.push(app);
+        await listen(app, address, 'metrics', logger);
+      }
+      const consensus = await options.startConsensus(replica.machine, {
+        onSync: (ms) => services?.metrics.walSynced(ms),
+      });
+      services = new Services(replica, consensus, { ...options, clock });
+      server = new Server(options, consensus, services);
+      server.#gateways.push(...monitors);
+      for (const address of options.listenClient) server.#clientAddresses.push(await server.#listen(address));
       return server;
     } catch (error) {
-      await server[Symbol.asyncDispose]();
+      await (server?.[Symbol.asyncDispose]() ?? Promise.all(monitors.map(drain)));
       throw error;
     }
   }
@@ -122,19 +169,14 @@ export class Server implements Component {
     this.#services.replica.machine.store[Symbol.dispose]();
   }
 
-  async #listen(address: ListenAddress, purpose: 'client' | 'metrics'): Promise<ListenAddress> {
-    const { logger } = this.#options;
+  async #listen(address: ListenAddress): Promise<ListenAddress> {
     const credentials = new ClientCredentials();
     const options = this.#gatewayOptions(address, credentials);
-    const app = purpose === 'metrics' ? createMetricsServer(options) : createGateway(options);
+    const app = createGateway(options);
     this.#gateways.push(app);
-    if (purpose === 'client') this.#addGrpc(app, options);
+    this.#addGrpc(app, options);
     if (this.#options.clientCertAuth === true) credentials.acceptCertificates(app.server);
-    await app.listen({ host: address.host, port: address.port });
-    const bound = app.server.address();
-    const port = typeof bound === 'object' && bound !== null ? bound.port : address.port;
-    logger.info({ host: address.host, port, purpose }, 'listening');
-    return { ...address, port };
+    return await listen(app, address, 'client', this.#options.logger);
   }
 
   #addGrpc(app: FastifyInstance, options: GatewayOptions): void {
@@ -156,33 +198,23 @@ export class Server implements Component {
   }
 
   #gatewayOptions(address: ListenAddress, credentials: ClientCredentials): GatewayOptions {
-    const { cluster, auth, guard, kv, lease, maintenance, metrics, proposer, replica, leaderMonitor } = this.#services;
-    const { requestBytesMax, requestTimeoutMs, logger, clientCertAuth = false } = this.#options;
-    const tls = DynamicTls.of(this.#options.tls ?? {});
+    const { cluster, auth, guard, kv, lease, maintenance, proposer, replica, leaderMonitor } = this.#services;
     const watch = {
       hub: replica.hub,
       header: (revision: number) => proposer.header(revision),
       currentRevision: () => replica.machine.store.revision,
-      fragmentBytesMax: requestBytesMax,
+      fragmentBytesMax: this.#options.requestBytesMax,
     };
-    const { ca, cert, key } = tls.current;
-    const requestCert = clientCertAuth || ca !== undefined;
-    const https = address.tls && cert !== undefined && key !== undefined ? { tls, requestCert } : undefined;
     return {
+      ...monitoringOptions(this.#options, address, () => this.#services),
       cluster,
       auth,
       guard,
       kv,
       lease,
       maintenance,
-      health: this.#services.health,
       credentialsOf: credentials.of,
       streams: { lease, watch, guard, leaderMonitor },
-      metrics: async () => await metrics.text(),
-      requestBytesMax,
-      requestTimeoutMs,
-      ...(https === undefined ? {} : { https }),
-      logger,
     };
   }
 }

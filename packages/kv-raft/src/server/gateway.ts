@@ -9,7 +9,7 @@ import type { AuthGuard, Credentials, CredentialsOf } from './auth-guard.ts';
 import { adminOnly, authMethods, encodeAuthAnswer } from './auth-methods.ts';
 import type { AuthServer } from './auth-server.ts';
 import { clusterMethods, type ClusterServer } from './cluster-server.ts';
-import type { Health } from './health.ts';
+import type { HealthChecks } from './health.ts';
 import { addHealthRoutes } from './health-routes.ts';
 import type { KvServer } from './kv-server.ts';
 import type { LeaseServer } from './lease-server.ts';
@@ -25,16 +25,19 @@ const REQUEST_TIMEOUT_MS = 300_000;
 /** Requests that are late are looked for this often, in parts of their time. */
 const CHECKS_PER_TIMEOUT = 10;
 
-export interface GatewayOptions {
+export interface GatewayOptions extends MonitoringOptions {
   readonly auth: AuthServer;
   readonly guard: AuthGuard;
   readonly credentialsOf: CredentialsOf;
-  readonly health: Health;
   readonly cluster: ClusterServer;
   readonly kv: KvServer;
   readonly lease: LeaseServer;
   readonly maintenance: MaintenanceServer;
   readonly streams: Omit<StreamHandlers, 'connections' | 'credentialsOf'>;
+}
+
+export interface MonitoringOptions {
+  readonly health: HealthChecks;
   readonly metrics: () => Promise<{ readonly contentType: string; readonly text: string }>;
   readonly requestBytesMax: number;
   /** How long a client may take to send a whole request; streams have no end. Default: 5 minutes, as etcd has it. */
@@ -44,14 +47,14 @@ export interface GatewayOptions {
 }
 
 /** Serves only `/metrics` and the health endpoints. Not yet listening. */
-export function createMetricsServer(options: GatewayOptions): FastifyInstance {
+export function createMetricsServer(options: MonitoringOptions): FastifyInstance {
   const app = newServer(options, new WeakSet());
   addMonitoring(app, options);
   return app;
 }
 
 /** A server without routes. `streams` are connections whose request may go on. */
-function newServer(options: GatewayOptions, streams: WeakSet<Socket>): FastifyInstance {
+function newServer(options: MonitoringOptions, streams: WeakSet<Socket>): FastifyInstance {
   const bodyLimit = Math.ceil((options.requestBytesMax * 4) / 3) + BODY_OVERHEAD_BYTES;
   const { requestTimeoutMs = REQUEST_TIMEOUT_MS } = options;
   const limits = {
@@ -85,7 +88,7 @@ function newServer(options: GatewayOptions, streams: WeakSet<Socket>): FastifyIn
 function newSecureServer(
   base: object,
   limits: object,
-  { tls, requestCert }: NonNullable<GatewayOptions['https']>,
+  { tls, requestCert }: NonNullable<MonitoringOptions['https']>,
 ): FastifyInstance {
   const context = (): SecureContextOptions => ({ ...tls.current, minVersion: 'TLSv1.2' });
   const asks = { ALPNProtocols: [...alpnProtocols], requestCert, rejectUnauthorized: requestCert };
@@ -201,7 +204,7 @@ function addVersion(app: FastifyInstance): void {
   });
 }
 
-function addMonitoring(app: FastifyInstance, options: GatewayOptions): void {
+function addMonitoring(app: FastifyInstance, options: MonitoringOptions): void {
   addHealthRoutes(app, options.health);
   app.get('/metrics', async (_request, reply) => {
     const { contentType, text } = await options.metrics();

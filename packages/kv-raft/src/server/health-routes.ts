@@ -1,5 +1,5 @@
 import type { FastifyInstance } from 'fastify';
-import { probeChecks, type CheckName, type Health, type Probe } from './health.ts';
+import { probeChecks, type CheckName, type HealthChecks, type Probe } from './health.ts';
 
 interface Answer {
   readonly isHealthy: boolean;
@@ -7,7 +7,7 @@ interface Answer {
 }
 
 /** Serves `/health`, `/livez`, `/readyz` and each check below the last two, with the parameters and bodies of etcd 3.6. */
-export function addHealthRoutes(app: FastifyInstance, health: Health): void {
+export function addHealthRoutes(app: FastifyInstance, health: HealthChecks): void {
   addRoute(app, '/health', async (query) => {
     const serializable = query.get('serializable') === 'true';
     const reason = await health.overall({ exclude: query.getAll('exclude'), serializable });

@@ -30,6 +30,16 @@ interface HealthQuery {
   readonly serializable: boolean;
 }
 
+export type HealthChecks = Pick<Health, 'overall' | 'check'>;
+
+const STARTING = 'the member is starting';
+
+/** While a member reads its log, or waits for its peers because it has none, it is alive but not ready. */
+export const startingHealth: HealthChecks = {
+  overall: async ({ serializable }) => await Promise.resolve(serializable ? undefined : STARTING),
+  check: async (type) => await Promise.resolve(type === 'livez' ? undefined : STARTING),
+};
+
 /** The checks behind `/health`, `/livez` and `/readyz`. Each resolves to the reason of its failure, or to undefined. */
 export class Health {
   /** Results of `/health`. */

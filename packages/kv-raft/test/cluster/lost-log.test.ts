@@ -121,8 +121,12 @@ await t.test('founders may start at any time', async (t) => {
   const memberDirectory = join(cluster.dataDir, 'c', 'member');
 
   await t.test('one alone waits, says what for, and stops on SIGTERM', async (t) => {
-    cluster.startMember(a);
+    cluster.startMember(a, ['--listen-metrics-urls=http://127.0.0.1:0']);
     await says(a, /waiting for peers/u);
+    const port = /"port":(\d+),"purpose":"metrics"/u.exec(a.output)?.[1];
+    const probes = { '/livez': 200, '/health?serializable=true': 200, '/readyz': 503, '/health': 503 };
+    for (const [path, status] of Object.entries(probes))
+      t.equal((await fetch(`http://127.0.0.1:${port}${path}`, { method: 'HEAD' })).status, status, path);
     t.match(a.output, /2 members must confirm that the cluster is new/u);
     t.match(a.output, b.peerUrl);
     t.equal(await cluster.stopMember(a, 'SIGTERM'), 0);
