@@ -17,7 +17,8 @@ const NODES = 3;
 const DEADLINE_MS = 180_000;
 const TIMEOUT_MS = 10_000;
 const PERIOD_MS = 250;
-t.setTimeout(15 * 60_000);
+// Its images are built while the compose test builds its own.
+t.setTimeout(30 * 60_000);
 
 if ((await ensureContainerd()) === undefined) {
   t.plan(0, 'container nodes need root and containerd');
