@@ -217,7 +217,7 @@ await t.test(
   'a second start keeps the data, replaces a lost member, and is ready only when the nodes run',
   async (t) => {
     // Earlier releases had no volume `store`.
-    await type('docker volume rm naru-test_kv-1 naru-test_store');
+    await type('docker compose down && docker volume rm naru-test_kv-1 naru-test_store');
     await type('docker compose up --detach $(docker compose config --services | grep -v node-)');
     await eventually(
       async () => (await type('docker compose logs naru')).includes('waiting for 2 of 2 nodes'),

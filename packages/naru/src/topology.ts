@@ -3,7 +3,7 @@
  * always describes the same cluster.
  */
 import { join } from 'node:path';
-import { formatHostPort, type TlsFiles } from '@naru/component';
+import { formatHostPort } from '@naru/component';
 import type { ContainerNode } from './machine/container-network.ts';
 import { containerdSocket } from './machine/containerd-config.ts';
 import { pauseImageName } from './machine/own-images.ts';
@@ -32,8 +32,11 @@ export const containerRuntimes = ['process', 'hollow', 'containerd'] as const;
 type ContainerRuntime = (typeof containerRuntimes)[number];
 
 /** An etcd that is run by other means. The paths of the TLS files are absolute. */
-export interface EtcdOptions extends TlsFiles {
+export interface EtcdOptions {
   readonly servers: readonly string[];
+  readonly ca?: string | undefined;
+  readonly cert?: string | undefined;
+  readonly key?: string | undefined;
 }
 
 export interface ClusterOptions {
@@ -153,7 +156,7 @@ function storeEndpointsOf({ options, members }: Placement): readonly string[] {
 }
 
 /** The identity of the API servers, and of the naru command, towards the store. */
-export function storeTlsFiles(pki: string, etcd: EtcdOptions | undefined): TlsFiles {
+export function storeTlsFiles(pki: string, etcd: EtcdOptions | undefined): Omit<EtcdOptions, 'servers'> {
   const pair = join(pki, 'apiserver-etcd-client');
   return etcd ?? { ca: join(pki, 'etcd', 'ca.crt'), cert: `${pair}.crt`, key: `${pair}.key` };
 }
