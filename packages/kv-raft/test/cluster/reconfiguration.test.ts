@@ -37,8 +37,9 @@ async function etcdctl(endpoints: readonly MemberProcess[], argv: readonly strin
   const urls = endpoints.map(({ clientUrl }) => clientUrl).join();
   const { status, output } = await new Promise<Answer>((resolve) => {
     const env = { ...process.env, ETCDCTL_API: '3' };
-    const options = { env, timeout: 20_000 };
-    execFile('etcdctl', [`--endpoints=${urls}`, '--command-timeout=8s', ...argv], options, (error, stdout, stderr) => {
+    // etcdctl retries a learner's refusal for seconds before it prints it.
+    const options = { env, timeout: 40_000 };
+    execFile('etcdctl', [`--endpoints=${urls}`, '--command-timeout=30s', ...argv], options, (error, stdout, stderr) => {
       const code = error === null ? 0 : typeof error.code === 'number' ? error.code : -1;
       resolve({ status: code, output: stdout + stderr });
     });
@@ -111,6 +112,7 @@ async function tour(cluster: Members, note: (what: string, answer: unknown) => v
   await tell(['member', 'promote', dId]);
   cluster.joinMember(d, cluster.members);
   await started(d);
+  await until(async () => (await ask(d, '/v3/maintenance/status')).ok);
   await tell(['get', 'before'], [d]);
   const before = Buffer.from('before').toString('base64');
   await until(async () => {
