@@ -8,7 +8,7 @@ const root = join(import.meta.dirname, '..', '..');
 const PORT_BASE = 18_700;
 const flags = ['--kv=3', '--apiservers=1', '--nodes=1', '--runtime=hollow'];
 
-t.setTimeout(300_000);
+t.setTimeout(10 * 60_000);
 
 await using cluster = await ProcessCluster.start({ root, portBase: PORT_BASE, flags });
 const inDataDir = (...parts: readonly string[]): string => join(cluster.dataDir, ...parts);

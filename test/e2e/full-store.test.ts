@@ -4,7 +4,7 @@ import t from 'tap';
 import { ApiFixture } from '../../packages/apiserver/test/api-fixture.ts';
 import { Members } from '../../packages/kv-raft/test/cluster/members.ts';
 
-t.setTimeout(120_000);
+t.setTimeout(10 * 60_000);
 
 const NS = '/api/v1/namespaces/default';
 

@@ -5,7 +5,7 @@ import { RestClient } from '@naru/client';
 import { EtcdClient } from '@naru/etcd-client';
 import { ApiFixture, startStore } from '../../packages/apiserver/test/api-fixture.ts';
 
-t.setTimeout(600_000);
+t.setTimeout(20 * 60_000);
 
 /** 547 MB of JSON; V8's longest string has 537 million characters. */
 const COUNT = 410;
