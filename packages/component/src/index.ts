@@ -24,7 +24,17 @@ export { collectProcessMetrics } from './process-metrics.ts';
 export { readTlsFiles, trustedAuthorities, type TlsFiles, type TlsMaterial } from './tls.ts';
 export { TokenFile } from './token-file.ts';
 export { cgroupControllers, limitCgroup, removeCgroup, type CgroupLimits } from './cgroups.ts';
-export { mountsBelow, removeFolder, unmountBelow } from './mounts.ts';
+export { writeDurably } from './durable-file.ts';
+export {
+  isMountPoint,
+  mountsAt,
+  mountsBelow,
+  readMounts,
+  unmountBelow,
+  unmountTree,
+  type MountEntry,
+} from './mounts.ts';
+export { removeFolder, removeTree } from './remove-tree.ts';
 export { rememberingLookup } from './name-lookup.ts';
 export { attachmentNameOf, uniqueVolumeNameOf } from './volume-attachment.ts';
 export { TurnBarrier } from './turn-barrier.ts';

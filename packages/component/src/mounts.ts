@@ -1,32 +1,106 @@
-import { execFileSync } from 'node:child_process';
-import { existsSync, readFileSync, realpathSync, rmSync } from 'node:fs';
+/** The mount table, and unmounting that never reaches mounts outside the directory it was asked for. */
+import { execFile, execFileSync } from 'node:child_process';
+import { existsSync, readFileSync, realpathSync } from 'node:fs';
+import { basename, dirname, join, resolve } from 'node:path';
+import { promisify } from 'node:util';
 
-/** The mount points below a folder, the innermost first. */
-export function mountsBelow(folder: string): readonly string[] {
-  if (!existsSync('/proc/self/mountinfo') || !existsSync(folder)) return [];
-  // The kernel knows no symbolic links.
-  const real = realpathSync(folder);
-  return readFileSync('/proc/self/mountinfo', 'utf8')
-    .split('\n')
-    .map((line) => line.split(' ')[4] ?? '')
-    .map((path) => path.replaceAll(/\\([0-7]{3})/gu, (_, octal: string) => String.fromCharCode(parseInt(octal, 8))))
-    .filter((path) => path.startsWith(`${real}/`))
-    .map((path) => `${folder}${path.slice(real.length)}`)
-    .toSorted((a, b) => b.length - a.length);
+const MOUNTINFO = '/proc/self/mountinfo';
+
+/** One line of mountinfo, see proc(5). */
+export interface MountEntry {
+  readonly id: string;
+  readonly parentId: string;
+  /** `major:minor` of the file system. */
+  readonly device: string;
+  /** The directory of the file system that is mounted: `/`, unless it is a bind mount. */
+  readonly root: string;
+  readonly path: string;
+  readonly type: string;
+  /** Whether mounts and unmounts below it propagate to its peers. */
+  readonly isShared: boolean;
 }
 
-/** What was mounted stays where it is. @throws Error for the first that cannot be unmounted */
-export function unmountBelow(folder: string): void {
-  for (const path of mountsBelow(folder)) execFileSync('umount', [path], { stdio: ['ignore', 'ignore', 'pipe'] });
+const decode = (field = ''): string =>
+  field.replaceAll(/\\([0-7]{3})/gu, (_, octal: string) => String.fromCharCode(parseInt(octal, 8)));
+
+/** The mounts of this process's namespace; empty on systems other than Linux. */
+export function readMounts(): readonly MountEntry[] {
+  if (!existsSync(MOUNTINFO)) return [];
+  return readFileSync(MOUNTINFO, 'utf8')
+    .split('\n')
+    .filter((line) => line !== '')
+    .map((line) => {
+      const [id = '', parentId = '', device = '', root, path, , ...rest] = line.split(' ');
+      const separator = rest.indexOf('-');
+      const isShared = rest.slice(0, separator).some((field) => field.startsWith('shared:'));
+      return {
+        id,
+        parentId,
+        device,
+        root: decode(root),
+        path: decode(path),
+        type: rest[separator + 1] ?? '',
+        isShared,
+      };
+    });
 }
 
 /**
- * Deletes a folder. What is mounted in it is unmounted first and so stays; if that fails nothing is deleted.
- * @throws Error that says what is still mounted
+ * The mounts at and below `path`, innermost and topmost first. A symbolic link at `path` is not followed, and `path` itself is not
+ * accessed: it may be a dead network or FUSE mount.
  */
-export function removeFolder(folder: string): void {
-  unmountBelow(folder);
-  const [left] = mountsBelow(folder);
-  if (left !== undefined) throw new Error(`${left} is still mounted: ${folder} is not deleted`);
-  rmSync(folder, { recursive: true, force: true });
+export function mountsAt(path: string): readonly MountEntry[] {
+  const parent = dirname(resolve(path));
+  return existsSync(parent) ? mountsWithin(join(realpathSync(parent), basename(resolve(path))), path) : [];
+}
+
+/** `real` is the kernel's name for `path`; the result uses the caller's. */
+function mountsWithin(real: string, path: string): readonly MountEntry[] {
+  return readMounts()
+    .filter((mount) => mount.path === real || mount.path.startsWith(`${real}/`))
+    .map((mount) => Object.assign(mount, { path: `${path}${mount.path.slice(real.length)}` }))
+    .toReversed()
+    .toSorted((a, b) => b.path.length - a.path.length);
+}
+
+function entriesBelow(directory: string): readonly MountEntry[] {
+  if (!existsSync(directory)) return [];
+  return mountsWithin(realpathSync(directory), directory).filter(({ path }) => path !== directory);
+}
+
+/** The mount points below a directory, innermost first. */
+export function mountsBelow(directory: string): readonly string[] {
+  return entriesBelow(directory).map(({ path }) => path);
+}
+
+/** Whether something is mounted at `path`, bind mounts within one file system included. */
+export function isMountPoint(path: string): boolean {
+  return mountsAt(path).some((mount) => mount.path === path);
+}
+
+/**
+ * The commands that unmount what `list` returns. A bind mount of a shared host directory receives the host's later mounts, and
+ * unmounting such a copy would unmount the original too. So a mount with children is made private first.
+ */
+function* unmountCommands(list: () => readonly MountEntry[]): Generator<readonly [string, ...string[]]> {
+  const sharedParents = (mounts: readonly MountEntry[]): readonly MountEntry[] =>
+    mounts.filter(({ id, isShared }) => isShared && mounts.some(({ parentId }) => parentId === id));
+  for (const { path } of sharedParents(list())) yield ['mount', '--make-private', path];
+  const mounts = list();
+  // A mount that another one covers cannot be addressed.
+  const [covered] = sharedParents(mounts);
+  if (covered !== undefined)
+    throw new Error(`cannot unmount ${covered.path}: the mount on top of it would also be unmounted at its source`);
+  for (const { path } of mounts) yield ['umount', path];
+}
+
+/** Unmounts everything at and below `path`. The mounted files stay. @throws Error for the first mount that is busy */
+export async function unmountTree(path: string): Promise<void> {
+  for (const [program, ...args] of unmountCommands(() => mountsAt(path))) await promisify(execFile)(program, args);
+}
+
+/** Like `unmountTree`, but synchronous, and a mount at `directory` itself stays. */
+export function unmountBelow(directory: string): void {
+  for (const [program, ...args] of unmountCommands(() => entriesBelow(directory)))
+    execFileSync(program, args, { stdio: ['ignore', 'ignore', 'pipe'] });
 }

@@ -3,7 +3,8 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, w
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
-import { mountsBelow, removeFolder, unmountBelow } from '../src/mounts.ts';
+import { mountsBelow, unmountBelow } from '../src/mounts.ts';
+import { removeFolder } from '../src/remove-tree.ts';
 
 const skip = process.getuid?.() !== 0 && 'only root can mount';
 

@@ -13,7 +13,7 @@ import {
 } from '@naru/api';
 import type { Client } from '@naru/client';
 import { LocalVolumes } from '../src/node/local-volumes.ts';
-import { findClaimedVolume, locateVolume } from '../src/pod/claimed-volumes.ts';
+import { findClaimedVolume, locateVolume } from '../src/volume/claimed-volumes.ts';
 import { devicesOf } from '../src/pod/container-mounts.ts';
 import { TestNode } from './support/test-node.ts';
 

@@ -10,8 +10,8 @@ import t from 'tap';
 import type { CsiVolumes } from '../src/csi/csi-volumes.ts';
 import type { DownwardFacts } from '../src/plan/downward-api.ts';
 import { ObjectCache } from '../src/pod/object-cache.ts';
-import { PodVolumes } from '../src/pod/pod-volumes.ts';
-import { ServiceAccountTokens } from '../src/pod/service-account-token.ts';
+import { PodVolumes } from '../src/volume/pod-volumes.ts';
+import { ServiceAccountTokens } from '../src/volume/service-account-token.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'kubelet-memory-volume-'));
 t.teardown(() => rmSync(folder, { recursive: true, force: true, maxRetries: 20, retryDelay: 50 }));

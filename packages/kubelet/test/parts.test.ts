@@ -25,7 +25,7 @@ import { LogManager, removeLogs } from '../src/log/log-manager.ts';
 import { readLog, type LogOptions } from '../src/log/log-reader.ts';
 import { ImageGCManager } from '../src/node/image-gc-manager.ts';
 import { sortRuntimePod, type RuntimePod } from '../src/plan/runtime-pod.ts';
-import { writeAtomically } from '../src/pod/atomic-writer.ts';
+import { writeAtomically } from '../src/volume/atomic-writer.ts';
 import { readTerminationMessage, terminationMessageMount } from '../src/pod/termination-message.ts';
 import { ProbeManager } from '../src/probe/probe-manager.ts';
 import { Prober, type Probed } from '../src/probe/prober.ts';

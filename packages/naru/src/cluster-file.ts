@@ -1,7 +1,6 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { UsageError } from '@naru/component';
-import { writeDurably } from './durable-file.ts';
+import { UsageError, writeDurably } from '@naru/component';
 import { readOptionsFile } from './options-file.ts';
 import { clusterFileSchema } from './options-file-schema.ts';
 import { defaultOptions, files, type ClusterOptions } from './topology.ts';

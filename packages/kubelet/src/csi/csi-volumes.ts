@@ -4,8 +4,8 @@ import { dirname, join } from 'node:path';
 import { csiDrivers, formatTime, isNotFound, secrets, volumeAttachments, type CSIDriver, type Pod } from '@naru/api';
 import type { Client } from '@naru/client';
 import { attachmentNameOf, removeFolder, uniqueVolumeNameOf, type Clock } from '@naru/component';
-import type { ServiceAccountTokens } from '../pod/service-account-token.ts';
-import { belongsToGroup, giveToGroup } from '../pod/volume-ownership.ts';
+import type { ServiceAccountTokens } from '../volume/service-account-token.ts';
+import { belongsToGroup, giveToGroup } from '../volume/volume-ownership.ts';
 import type { CsiDriver } from './csi-driver.ts';
 import type { CsiDrivers } from './csi-drivers.ts';
 import {

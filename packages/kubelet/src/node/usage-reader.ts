@@ -5,7 +5,7 @@ import { hollowUsage } from '../plan/hollow-life.ts';
 import { allContainerStatuses } from '../plan/pod-spec.ts';
 import type { Amounts, ContainerUsage, NodeUsage, PodUsage, Usage } from '../plan/usage.ts';
 import type { ContainerStats, RuntimeService } from '../runtime/runtime-service.ts';
-import type { ClaimPlace } from '../pod/claimed-volumes.ts';
+import type { ClaimPlace } from '../volume/claimed-volumes.ts';
 import { readVolumeUsage } from './volume-usage.ts';
 
 /** How far apart two readings are for the cores at work between them. */

@@ -2,7 +2,7 @@ import { stat, statfs } from 'node:fs/promises';
 import type { Pod } from '@naru/api';
 import { Gauge, type Registry } from 'prom-client';
 import type { VolumeUsage } from '../plan/usage.ts';
-import type { ClaimPlace } from '../pod/claimed-volumes.ts';
+import type { ClaimPlace } from '../volume/claimed-volumes.ts';
 
 /** How full the file systems behind claims are. Devices have none. */
 export async function readVolumeUsage(places: readonly ClaimPlace[]): Promise<readonly VolumeUsage[]> {

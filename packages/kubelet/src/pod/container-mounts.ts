@@ -5,7 +5,7 @@ import { StartError } from '../errors.ts';
 import { expand } from '../plan/expansion.ts';
 import { isRecursivelyReadOnly } from '../plan/runtime-features.ts';
 import type { Device, ImageSpec, Mount } from '../runtime/runtime-service.ts';
-import { mountSubPath } from './mounts.ts';
+import { mountSubPath } from '../volume/sub-path.ts';
 
 interface MountSources {
   /** Where each volume is on the host. */

@@ -25,7 +25,7 @@ import {
 import type { ContainerKiller } from './container-killer.ts';
 import { devicesOf, mountsOf } from './container-mounts.ts';
 import { hookFailure } from './lifecycle-hooks.ts';
-import { readFileWithin } from './mounts.ts';
+import { readFileWithin } from '../volume/sub-path.ts';
 import { containerFieldPath, podFolder, podLabels, runtimePod, sandboxConfig, type PodContext } from './pod-context.ts';
 import { terminationMessageMount } from './termination-message.ts';
 

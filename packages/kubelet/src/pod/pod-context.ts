@@ -19,7 +19,7 @@ import type { ImagePuller } from './image-puller.ts';
 import type { LifecycleHooks } from './lifecycle-hooks.ts';
 import type { LinuxPods } from './linux-pods.ts';
 import type { ObjectCache } from './object-cache.ts';
-import type { PodVolumes } from './pod-volumes.ts';
+import type { PodVolumes } from '../volume/pod-volumes.ts';
 import type { StatusManager } from './status-manager.ts';
 
 /** What every pod's worker works with; one per kubelet. */

@@ -2,8 +2,8 @@
 import { existsSync } from 'node:fs';
 import { open, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { writeDurably } from '@naru/component';
 import type { CommandContext } from '../commands/command.ts';
-import { writeDurably } from '../durable-file.ts';
 import { RefusedError } from '../errors.ts';
 import type { Placement } from '../placement.ts';
 import { flagValue, type ProcessSpec, type Topology } from '../topology.ts';

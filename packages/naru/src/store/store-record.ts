@@ -10,7 +10,7 @@
 import { existsSync } from 'node:fs';
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { writeDurably } from '../durable-file.ts';
+import { writeDurably } from '@naru/component';
 import type { Placement } from '../placement.ts';
 
 export interface Replacement {

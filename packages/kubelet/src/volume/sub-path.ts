@@ -19,14 +19,6 @@ const O_PATH = 0o10000000;
 /** What a program says goes into the error that is thrown when it fails. */
 const quiet = { stdio: ['ignore', 'ignore', 'pipe'] } as const satisfies ExecFileSyncOptions;
 
-/** A folder in memory, which counts as its pod's. Returns whether it was none before. */
-export function mountMemory(folder: string, sizeBytes: number | undefined): boolean {
-  if (mountsBelow(dirname(folder)).includes(folder)) return false;
-  const size = sizeBytes === undefined ? [] : [`size=${sizeBytes}`];
-  execFileSync('mount', ['-t', 'tmpfs', '-o', ['mode=0777', ...size].join(','), 'tmpfs', folder], quiet);
-  return true;
-}
-
 /**
  * Mounts a part of a volume at `target`, anew if it was. Links are followed as long as they stay in the volume; then each step of the
  * way is opened by itself, so that a container that writes to the volume cannot lead it elsewhere meanwhile. What is missing is

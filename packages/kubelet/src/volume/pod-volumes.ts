@@ -19,8 +19,8 @@ import { allContainers, specOf } from '../plan/pod-spec.ts';
 import { isWritten, writeAtomically, type ProjectedFile } from './atomic-writer.ts';
 import { findClaimedVolume, locateVolume, type ClaimedVolume, type ClaimPlace } from './claimed-volumes.ts';
 import { setUpHostPath } from './host-path.ts';
-import { mountMemory } from './mounts.ts';
-import type { ObjectCache } from './object-cache.ts';
+import { mountMemory } from './tmpfs.ts';
+import type { ObjectCache } from '../pod/object-cache.ts';
 import type { ServiceAccountTokens } from './service-account-token.ts';
 import { belongsToGroup, giveToGroup } from './volume-ownership.ts';
 
@@ -143,6 +143,11 @@ export class PodVolumes {
     await this.#options.csi.unmountPod(podUid);
     for (const key of this.#found.keys()) if (key.startsWith(`${podUid}/`)) this.#found.delete(key);
     for (const folder of ['volumes', 'volume-subpaths']) removeFolder(join(this.#options.podsFolder, podUid, folder));
+  }
+
+  /** For a node that stops: unpublishes and unstages a stopped pod's CSI volumes. Its emptyDir volumes stay. */
+  async suspend(podUid: string): Promise<void> {
+    await this.#options.csi.unmountPod(podUid);
   }
 
   /** Deletes the pod's folder with all that is in it. */
