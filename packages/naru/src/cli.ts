@@ -1,20 +1,14 @@
 // The naru command: `naru up`, `naru status`, …
 import { helpText, UsageError } from '@naru/component';
 import { backupCommand, restoreCommand } from './commands/backup.ts';
-import {
-  downCommand,
-  killCommand,
-  pauseCommand,
-  resetCommand,
-  restartCommand,
-  resumeCommand,
-} from './commands/control.ts';
+import { downCommand, killCommand, pauseCommand, restartCommand, resumeCommand } from './commands/control.ts';
 import type { Command } from './commands/command.ts';
 import { joinCommand } from './commands/join.ts';
 import { loadCommand } from './commands/load.ts';
 import { logsCommand } from './commands/logs.ts';
 import { memberCommand } from './commands/member.ts';
 import { pkiCommand } from './commands/pki.ts';
+import { resetCommand } from './commands/reset.ts';
 import { serviceCommand } from './commands/service.ts';
 import { leaderCommand, statusCommand } from './commands/status.ts';
 import { tokenCommand } from './commands/token.ts';

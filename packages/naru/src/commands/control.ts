@@ -1,7 +1,6 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { removeFolder } from '@naru/component';
 import { resolveOptions } from '../cluster-file.ts';
 import { NotRunningError } from '../errors.ts';
 import { refuseCompose } from '../find-cluster.ts';
@@ -33,7 +32,7 @@ async function stopSupervisor(client: ControlClient): Promise<void> {
 }
 
 /** What a data dir holds, and how this machine gets back what it has taken of it; undefined: nothing. */
-async function findInstallation(
+export async function findInstallation(
   dataDir: string,
   { print }: CommandContext,
 ): Promise<{ readonly processes: readonly ProcessSpec[]; readonly release: () => Promise<void> } | undefined> {
@@ -49,7 +48,7 @@ async function findInstallation(
 }
 
 /** Stops what runs on a data dir, also where its supervisor was killed. @returns whether anything ran */
-async function stopAll(dataDir: string, context: CommandContext): Promise<boolean> {
+export async function stopAll(dataDir: string, context: CommandContext): Promise<boolean> {
   const client = new ControlClient(dataDir);
   if (await client.isRunning()) {
     await stopSupervisor(client);
@@ -72,29 +71,6 @@ export const downCommand: Command = {
     await refuseCompose(dataDir, 'run `docker compose down`');
     if (!(await stopAll(dataDir, context))) throw new NotRunningError(`no cluster runs on ${dataDir}`);
     context.print('stopped');
-    return 0;
-  },
-};
-
-export const resetCommand: Command = {
-  summary: 'stop the cluster if it runs, and delete its data dir',
-  usage: 'naru reset [--data-dir D]',
-  flags: dataDirFlag,
-  async run(context) {
-    const { dataDir } = parseWords(context, 0, this.usage);
-    await refuseCompose(dataDir, 'run `docker compose down --volumes`');
-    await stopAll(dataDir, context);
-    const installation = await findInstallation(dataDir, context);
-    if (installation === undefined) {
-      context.print(`nothing to delete: ${dataDir} holds no cluster`);
-      return 0;
-    }
-    const { etcd } = await resolveOptions(dataDir, {}).catch(() => ({ etcd: undefined }));
-    await installation.release();
-    // Pods of a cluster that was killed may still have folders of the machine mounted there.
-    removeFolder(dataDir);
-    context.print(`deleted ${dataDir}`);
-    if (etcd !== undefined) context.print(`the cluster's objects remain in etcd (${etcd.servers.join(', ')})`);
     return 0;
   },
 };
