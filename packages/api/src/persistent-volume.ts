@@ -5,6 +5,9 @@ import type { Node, PersistentVolume, PersistentVolumeClaim, Pod, StorageClass, 
 import { claimNameOf } from './pod-references.ts';
 import { parseQuantity, type Quantity } from './quantity.ts';
 
+/** The built-in provisioner, whose volumes are directories on nodes. */
+export const LOCAL_PROVISIONER = 'naru.dev/local';
+
 export const volumeAnnotations = {
   /** On a claim: it was bound once. */
   bindCompleted: 'pv.kubernetes.io/bind-completed',

@@ -11,10 +11,11 @@ import {
   type PersistentVolumeClaim,
   type Pod,
   type StorageClass,
+  LOCAL_PROVISIONER,
 } from '@naru/api';
 import { EphemeralVolumeController } from '../src/ephemeral-volume/ephemeral-volume-controller.ts';
 import { LocalVolumeProvisioner } from '../src/local-volume/local-volume-provisioner.ts';
-import { LOCAL_PROVISIONER, planDeletion, planExpansion, planProvision } from '../src/local-volume/plan.ts';
+import { planDeletion, planExpansion, planProvision } from '../src/local-volume/plan.ts';
 import { PersistentVolumeBinderController } from '../src/persistentvolume/persistent-volume-binder-controller.ts';
 import { planClaim, planVolume, reclaimFailure } from '../src/persistentvolume/plan.ts';
 import { PersistentVolumeExpanderController } from '../src/volume-expand/persistent-volume-expander-controller.ts';

@@ -16,7 +16,7 @@ import { DeviceManager } from './devices/device-manager.ts';
 import { CsiNodeRecord } from './csi/csi-node-record.ts';
 import { CsiVolumes } from './csi/csi-volumes.ts';
 import { LogManager } from './log/log-manager.ts';
-import { LocalVolumes } from './node/local-volumes.ts';
+import { LOCAL_VOLUMES_DIRECTORY, LocalVolumes } from './node/local-volumes.ts';
 import { EvictionManager, type EvictionPolicy } from './node/eviction-manager.ts';
 import { observeMachine, readMachine } from './node/machine.ts';
 import { ImageGCManager, type ImageGCPolicy } from './node/image-gc-manager.ts';
@@ -127,6 +127,7 @@ export class Kubelet implements AsyncDisposable {
   readonly #podInformer: Informer<Pod>;
   readonly #nodeInformer: Informer<Node>;
   readonly #opened: OpenedRuntime;
+  readonly #localVolumes: LocalVolumes;
   readonly #recorder: EventRecorder;
   readonly #context: PodContext;
   readonly #prober: Prober;
@@ -152,6 +153,10 @@ export class Kubelet implements AsyncDisposable {
     this.#podInformer = this.#informers.informer(pods, { fieldSelector: `spec.nodeName=${nodeName}` });
     this.#nodeInformer = this.#informers.informer(nodes, { fieldSelector: `metadata.name=${nodeName}` });
     this.#opened = openRuntime(options.runtime, { ...options, clock: this.#clock, runtimeVersion });
+    this.#localVolumes = new LocalVolumes({
+      folder: join(options.rootDir, LOCAL_VOLUMES_DIRECTORY),
+      isHollow: this.#opened.isHollow,
+    });
     this.#recorder = new EventRecorder({ client, component: 'kubelet', host: nodeName, logger, clock: this.#clock });
     this.#prober = new Prober({ runtime: this.#opened.runtime, userAgent });
     this.#csiDrivers = new CsiDrivers(new CsiNodeRecord({ client, nodeName }));
@@ -396,7 +401,16 @@ export class Kubelet implements AsyncDisposable {
       statuses: new StatusManager({ client, clock, logger, signal }),
       probes: isHollow ? new HollowProbes({ clock, onChange: probed }) : this.#newProbeManager(probed),
       hooks: new LifecycleHooks({ runtime, clock, userAgent }),
-      volumes: new PodVolumes({ podsFolder, client, objects, tokens, clock, isolates, csi }),
+      volumes: new PodVolumes({
+        podsFolder,
+        client,
+        objects,
+        tokens,
+        clock,
+        isolates,
+        csi,
+        localVolumes: this.#localVolumes,
+      }),
       services: this.#informers.informer(services),
       directApiAccess: this.#options.directApiAccess,
       node: () => this.#nodeAgent?.node,
@@ -503,7 +517,7 @@ export class Kubelet implements AsyncDisposable {
       pods: () => [...this.#workers.workers].map((worker) => worker.pod),
       usage: async () => await this.#usage.read(),
       machine: () => readMachine(rootDir),
-      localVolumes: new LocalVolumes({ folder: join(rootDir, 'local-volumes'), isHollow: this.#opened.isHollow }),
+      localVolumes: this.#localVolumes,
       systemLogFolder: this.#options.systemLogFolder,
       streamTargets: new StreamTargets({
         runtime: this.#opened.runtime,

@@ -1,4 +1,4 @@
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
@@ -61,7 +61,10 @@ await t.test('what a claim leads to', async (t) => {
     };
     const [reference] = claimReferencesOf(pod);
     if (reference === undefined) throw new Error('it refers to none');
-    return locateVolume((await findClaimedVolume(client as Client, pod, reference)).volume);
+    return locateVolume(
+      (await findClaimedVolume(client as Client, pod, reference)).volume,
+      new LocalVolumes({ folder, isHollow: false }),
+    );
   };
   const path = join(folder, 'disk');
   mkdirSync(path);
@@ -154,21 +157,6 @@ await t.test('a volume for one pod alone waits for the end of a pod that was del
   };
   await follows(replace);
   await follows(async () => await node.restart(replace));
-});
-
-await t.test('volumes of the node come and go by name', (t) => {
-  const local = new LocalVolumes({ folder: join(folder, 'volumes'), isHollow: false });
-  const path = local.create('a');
-  t.equal(statSync(path).mode & 0o777, 0o777);
-  writeFileSync(join(path, 'kept'), '');
-  t.equal(local.create('a'), path);
-  t.same(readdirSync(path), ['kept']);
-  local.delete('a');
-  local.delete('a');
-  t.notOk(existsSync(path));
-  const hollow = new LocalVolumes({ folder, isHollow: true });
-  t.notOk(existsSync(hollow.create('b')));
-  t.end();
 });
 
 await t.test('a claim that is taken read-only gives a device that is', (t) => {

@@ -32,6 +32,7 @@ await t.test('a volume in memory is there again after the node was started anew'
     clock,
     isolates: true,
     csi: csi as CsiVolumes,
+    localVolumes: { pathOf: () => '' },
   });
   const pod: Pod = {
     apiVersion: 'v1',

@@ -2,6 +2,7 @@ import {
   isAlreadyExists,
   isNotFound,
   keyOf,
+  LOCAL_PROVISIONER,
   nodes,
   persistentVolumeClaims,
   persistentVolumes,
@@ -22,7 +23,6 @@ import { messageOf } from '../message-of.ts';
 import { unlessGone } from '../unless-gone.ts';
 import {
   isLocalVolume,
-  LOCAL_PROVISIONER,
   newLocalVolume,
   planDeletion,
   planExpansion,

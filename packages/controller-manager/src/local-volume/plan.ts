@@ -1,5 +1,6 @@
 /** Volumes that are folders of a node: who gets one, and what it looks like. */
 import {
+  LOCAL_PROVISIONER,
   storageClassNameOf,
   storageOf,
   volumeAnnotations,
@@ -9,7 +10,6 @@ import {
   type StorageClass,
 } from '@naru/api';
 
-export const LOCAL_PROVISIONER = 'naru.dev/local';
 /** Keeps a volume until its data is gone: the name that upstream's library for provisioners gives it. */
 export const PROVISIONER_FINALIZER = 'external-provisioner.volume.kubernetes.io/finalizer';
 const HOSTNAME_LABEL = 'kubernetes.io/hostname';

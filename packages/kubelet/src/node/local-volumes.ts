@@ -1,8 +1,12 @@
 import { chmodSync, mkdirSync } from 'node:fs';
-import { join } from 'node:path';
-import { removeFolder } from '@naru/component';
+import { basename, dirname, join } from 'node:path';
+import { LOCAL_PROVISIONER, volumeAnnotations, type PersistentVolume } from '@naru/api';
+import { removeTree } from '@naru/component';
 
-/** Volumes that are folders of this node. They stay until they are deleted by name, whatever becomes of pods and the kubelet. */
+/** The directory, in the kubelet's root directory, that holds the provisioned volumes. */
+export const LOCAL_VOLUMES_DIRECTORY = 'local-volumes';
+
+/** The directories of dynamically provisioned volumes. They outlive pods and the kubelet, until they are deleted by name. */
 export class LocalVolumes {
   readonly #folder: string;
   readonly #isHollow: boolean;
@@ -13,18 +17,31 @@ export class LocalVolumes {
     this.#isHollow = options.isHollow;
   }
 
-  /** Makes an empty volume, unless it is there. Returns its path. */
+  /** Creates an empty volume, unless it exists. Returns its path. */
   create(name: string): string {
     const path = join(this.#folder, name);
     if (this.#isHollow) return path;
     mkdirSync(path, { recursive: true });
-    // Whoever a container runs as may write.
+    // Containers may run as any user.
     chmodSync(path, 0o777);
     return path;
   }
 
-  /** Deletes a volume with all its data. Idempotent. @throws Error when something in it is mounted for good */
-  delete(name: string): void {
-    if (!this.#isHollow) removeFolder(join(this.#folder, name));
+  /**
+   * Where a volume with `spec.local` is on this node; the path need not exist. `spec.local.path` is immutable, so for a provisioned
+   * volume it names the kubelet's root directory at the time of provisioning, which may since have been moved or copied. Such a volume
+   * is looked up in the present root directory only. Any other volume is at the path its author gave.
+   */
+  pathOf({ metadata, spec }: PersistentVolume): string {
+    const path = spec?.local?.path ?? '';
+    const isProvisioned =
+      metadata.annotations?.[volumeAnnotations.provisionedBy] === LOCAL_PROVISIONER &&
+      basename(dirname(path)) === LOCAL_VOLUMES_DIRECTORY;
+    return isProvisioned ? join(this.#folder, basename(path)) : path;
+  }
+
+  /** Deletes a volume with all its data. Idempotent. @throws Error, deleting nothing, if something is mounted in it */
+  async delete(name: string): Promise<void> {
+    if (!this.#isHollow) await removeTree(join(this.#folder, name));
   }
 }

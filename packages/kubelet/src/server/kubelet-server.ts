@@ -118,20 +118,20 @@ export class KubeletServer implements AsyncDisposable {
   /** Not upstream's: how the provisioner of local volumes makes and deletes them. */
   #serveLocalVolumes(): void {
     const { localVolumes } = this.#options;
-    const serve = (method: 'PUT' | 'DELETE', run: (name: string) => object): void => {
+    const serve = (method: 'PUT' | 'DELETE', run: (name: string) => object | Promise<object>): void => {
       this.#app.route<{ Params: { name: string } }>({
         method,
         url: '/localVolumes/:name',
         handler: async ({ params: { name } }, reply) => {
           const [problem] = isDns1123Subdomain(name);
-          if (problem === undefined) return run(name);
+          if (problem === undefined) return await run(name);
           return await reply.code(400).type('text/plain; charset=utf-8').send(`invalid name of a volume: ${problem}`);
         },
       });
     };
     serve('PUT', (name) => ({ path: localVolumes.create(name) }));
-    serve('DELETE', (name) => {
-      localVolumes.delete(name);
+    serve('DELETE', async (name) => {
+      await localVolumes.delete(name);
       return {};
     });
   }

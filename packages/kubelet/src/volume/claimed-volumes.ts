@@ -10,6 +10,7 @@ import {
 } from '@naru/api';
 import type { Client } from '@naru/client';
 import { messageOf } from '../errors.ts';
+import type { LocalVolumes } from '../node/local-volumes.ts';
 import { allContainers } from '../plan/pod-spec.ts';
 import { setUpHostPath } from './host-path.ts';
 
@@ -77,10 +78,14 @@ function checkMode(pod: Pod, volumeName: string, { spec }: PersistentVolume): vo
 }
 
 /** Where a volume is that needs no driver, and whether its files may be given to the pod's group. @throws Error */
-export function locateVolume({ spec = {} }: PersistentVolume): { readonly path: string; readonly isOwned: boolean } {
+export function locateVolume(
+  volume: PersistentVolume,
+  localVolumes: Pick<LocalVolumes, 'pathOf'>,
+): { readonly path: string; readonly isOwned: boolean } {
+  const { spec = {} } = volume;
   if (spec.hostPath !== undefined) return { path: setUpHostPath(spec.hostPath), isOwned: false };
   if (spec.local === undefined) throw new Error('no volume plugin matched');
-  const { path } = spec.local;
+  const path = localVolumes.pathOf(volume);
   const stat: Stats | undefined = statSync(path, { throwIfNoEntry: false });
   if (stat === undefined) throw new Error(`path "${path}" does not exist`);
   const isBlock = spec.volumeMode === 'Block';

@@ -14,6 +14,7 @@ import { removeFolder, type Clock } from '@naru/component';
 import { ephemeralCsiVolume, persistentCsiVolume, type CsiVolume } from '../csi/csi-volume.ts';
 import type { CsiVolumes } from '../csi/csi-volumes.ts';
 import { messageOf } from '../errors.ts';
+import type { LocalVolumes } from '../node/local-volumes.ts';
 import { fieldValue, resourceValue, type DownwardFacts } from '../plan/downward-api.ts';
 import { allContainers, specOf } from '../plan/pod-spec.ts';
 import { isWritten, writeAtomically, type ProjectedFile } from './atomic-writer.ts';
@@ -36,6 +37,7 @@ interface PodVolumesOptions {
   /** Whether containers run as the users and groups that pods name; else all files are the kubelet's own user's. */
   readonly isolates: boolean;
   readonly csi: CsiVolumes;
+  readonly localVolumes: Pick<LocalVolumes, 'pathOf'>;
 }
 
 /** A volume outside of the pod's folder that was found as it should be. */
@@ -266,7 +268,7 @@ export class PodVolumes {
   }
 
   #place(pod: Pod, volume: PersistentVolume, { readOnly }: { readonly readOnly: boolean }): string {
-    const { path, isOwned } = locateVolume(volume);
+    const { path, isOwned } = locateVolume(volume, this.#options.localVolumes);
     const fsGroup = this.#fsGroup(pod);
     if (isOwned && fsGroup !== undefined && !readOnly)
       if (!onlyOnMismatch(pod) || !belongsToGroup(path, fsGroup)) giveToGroup(path, fsGroup, { readOnly: false });

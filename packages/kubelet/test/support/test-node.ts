@@ -25,6 +25,7 @@ import { LifecycleHooks } from '../../src/pod/lifecycle-hooks.ts';
 import type { LinuxPods } from '../../src/pod/linux-pods.ts';
 import { ObjectCache } from '../../src/pod/object-cache.ts';
 import type { PodContext } from '../../src/pod/pod-context.ts';
+import { LocalVolumes } from '../../src/node/local-volumes.ts';
 import { PodVolumes } from '../../src/volume/pod-volumes.ts';
 import { PodWorkers } from '../../src/pod/pod-workers.ts';
 import { ServiceAccountTokens } from '../../src/volume/service-account-token.ts';
@@ -323,6 +324,7 @@ export class TestNode implements AsyncDisposable {
         clock,
         isolates: this.#isolates,
         csi,
+        localVolumes: new LocalVolumes({ folder: join(folder, 'local-volumes'), isHollow: false }),
       }),
       objects,
       services: { list: () => [], get: () => undefined, byIndex: () => [] },
