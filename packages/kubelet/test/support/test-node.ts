@@ -54,9 +54,17 @@ const noLinuxPods: Partial<LinuxPods> = {
   hostsMount: () => undefined,
 };
 
+/** Virtual time stands still while a file system call is in flight, so tests do not depend on the disk's speed. */
+class FileSystemClock extends VirtualClock {
+  override async settle(): Promise<void> {
+    do await super.settle();
+    while (process.getActiveResourcesInfo().some((type) => /^(?:FSReq|CloseReq)/u.test(type)));
+  }
+}
+
 /** The pods' part of a kubelet on a clock that tests advance, with a runtime that they script and an API in memory. */
 export class TestNode implements AsyncDisposable {
-  readonly clock = new VirtualClock();
+  readonly clock = new FileSystemClock();
   readonly runtime: ScriptedRuntime;
   readonly folder: string;
   readonly events: string[] = [];
