@@ -17,7 +17,7 @@ if [ -e /naru/ca.crt ]; then
     exit 1
   fi
 fi
-echo "$nodes" > /naru/compose-nodes.new && mv /naru/compose-nodes.new /naru/compose-nodes || exit 1
+echo "$nodes" > /naru/compose-nodes.new && sync /naru/compose-nodes.new && mv /naru/compose-nodes.new /naru/compose-nodes || exit 1
 
 # The service `naru` holds this lock: then the ports are its own. Docker's error for a port in use does not name the variable.
 if [ -e /naru/running ] && ! flock --nonblock /naru/running true; then exit 0; fi

@@ -24,7 +24,7 @@ export { collectProcessMetrics } from './process-metrics.ts';
 export { readTlsFiles, trustedAuthorities, type TlsFiles, type TlsMaterial } from './tls.ts';
 export { TokenFile } from './token-file.ts';
 export { cgroupControllers, limitCgroup, removeCgroup, type CgroupLimits } from './cgroups.ts';
-export { writeDurably } from './durable-file.ts';
+export { syncDirectory, writeDurably, writeDurablySync } from './durable-file.ts';
 export {
   isMountPoint,
   mountsAt,

@@ -16,6 +16,7 @@ import { DeviceManager } from './devices/device-manager.ts';
 import { CsiNodeRecord } from './csi/csi-node-record.ts';
 import { CsiVolumes } from './csi/csi-volumes.ts';
 import { LogManager } from './log/log-manager.ts';
+import { POD_LOGS_DIRECTORY } from './log/log-path.ts';
 import { LOCAL_VOLUMES_DIRECTORY, LocalVolumes } from './node/local-volumes.ts';
 import { EvictionManager, type EvictionPolicy } from './node/eviction-manager.ts';
 import { observeMachine, readMachine } from './node/machine.ts';
@@ -416,7 +417,7 @@ export class Kubelet implements AsyncDisposable {
       node: () => this.#nodeAgent?.node,
       startBackoff: new CrashLoopBackoff(),
       hostIP: nodeIP,
-      podLogsFolder: join(rootDir, 'pod-logs'),
+      podLogsFolder: join(rootDir, POD_LOGS_DIRECTORY),
       podsFolder,
       devices: this.#devices,
       admit: (pod) => this.#admit(pod),

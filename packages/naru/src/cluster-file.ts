@@ -1,11 +1,13 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { UsageError, writeDurably } from '@naru/component';
-import { readOptionsFile } from './options-file.ts';
+import { UsageError } from '@naru/component';
+import { readLastGood, readOptionsFile, writeOptionsFile } from './options-file.ts';
 import { clusterFileSchema } from './options-file-schema.ts';
 import { defaultOptions, files, type ClusterOptions } from './topology.ts';
 
 type Chosen = { readonly [K in keyof Omit<ClusterOptions, 'dataDir'>]?: ClusterOptions[K] | undefined };
+
+const REMEDY = 'delete it and run `naru up` with the flags that the cluster was created with';
 
 /**
  * The options of a data dir's cluster: what was chosen now, else what it was made with, else the defaults. What the data
@@ -15,8 +17,29 @@ type Chosen = { readonly [K in keyof Omit<ClusterOptions, 'dataDir'>]?: ClusterO
 export async function resolveOptions(dataDir: string, chosen: Chosen): Promise<ClusterOptions> {
   if (existsSync(join(dataDir, files.joinedNode)))
     throw new UsageError(`--data-dir: ${dataDir} holds a node that has joined a cluster on another machine`);
-  const made = await readOptionsFile(join(dataDir, files.cluster), clusterFileSchema);
-  const options = {
+  const made = await readOptionsFile(join(dataDir, files.cluster), clusterFileSchema, REMEDY);
+  const options = merge(dataDir, chosen, made);
+  for (const [flag, key] of [
+    ['port-base', 'portBase'] as const,
+    ['kv', 'kv'] as const,
+    ['runtime', 'runtime'] as const,
+  ]) {
+    if (made !== undefined && made[key] !== options[key])
+      throw new UsageError(
+        `--${flag}: the cluster in ${dataDir} was made with ${made[key]}; choose another --data-dir, or reset it first`,
+      );
+  }
+  return options;
+}
+
+/** For stopping and deleting: if cluster.json is damaged, the options of the last start; undefined if there are none. */
+export async function lastGoodOptions(dataDir: string): Promise<ClusterOptions | undefined> {
+  const made = await readLastGood(join(dataDir, files.cluster), clusterFileSchema);
+  return made === undefined ? undefined : merge(dataDir, {}, made);
+}
+
+function merge(dataDir: string, chosen: Chosen, made: Chosen | undefined): ClusterOptions {
+  return {
     dataDir,
     portBase: chosen.portBase ?? made?.portBase ?? defaultOptions.portBase,
     kv: chosen.kv ?? made?.kv ?? defaultOptions.kv,
@@ -32,21 +55,10 @@ export async function resolveOptions(dataDir: string, chosen: Chosen): Promise<C
     certificateValidityMs: chosen.certificateValidityMs ?? made?.certificateValidityMs,
     extraConfig: chosen.extraConfig ?? made?.extraConfig,
   };
-  for (const [flag, key] of [
-    ['port-base', 'portBase'] as const,
-    ['kv', 'kv'] as const,
-    ['runtime', 'runtime'] as const,
-  ]) {
-    if (made !== undefined && made[key] !== options[key])
-      throw new UsageError(
-        `--${flag}: the cluster in ${dataDir} was made with ${made[key]}; choose another --data-dir, or reset it first`,
-      );
-  }
-  return options;
 }
 
-export async function saveOptions({ dataDir, ...options }: ClusterOptions): Promise<void> {
-  await writeDurably(join(dataDir, files.cluster), `${JSON.stringify(options, undefined, 2)}\n`);
+export async function saveOptions(options: ClusterOptions): Promise<void> {
+  await writeOptionsFile(join(options.dataDir, files.cluster), options);
 }
 
 /** From its next start on, a cluster that ran on etcd uses its own members. */

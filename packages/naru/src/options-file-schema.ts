@@ -8,6 +8,7 @@ export const clusterFileSchema = named(
   'cluster-file',
   object(
     {
+      dataDir: nonEmptyString,
       portBase: integer({ minimum: 0, maximum: 65_535 }),
       kv: integer({ minimum: 1 }),
       etcd: object(
@@ -38,6 +39,7 @@ export const nodeFileSchema = named(
   'node-file',
   object(
     {
+      dataDir: nonEmptyString,
       server: nonEmptyString,
       nodeName: nonEmptyString,
       nodeIp: nonEmptyString,

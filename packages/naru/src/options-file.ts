@@ -1,9 +1,53 @@
+/** cluster.json and node.json: the options that a data directory was last started with. */
+import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
-import { UsageError } from '@naru/component';
+import { dirname } from 'node:path';
+import { UsageError, writeDurably } from '@naru/component';
 import { validate, type NamedSchema } from '@naru/component/configuration';
 
-/** A JSON file of a data dir; undefined if it does not exist. @throws UsageError that names the file and the field. */
-export async function readOptionsFile<T>(path: string, schema: NamedSchema<T>): Promise<T | undefined> {
+/** The copy that each start leaves of an options file. Users edit the file itself, and `down` and `reset` must work regardless. */
+const lastGoodOf = (path: string): string => `${path}.last-good`;
+
+interface Saved {
+  /** The data directory at the time of saving. */
+  readonly dataDir?: string;
+}
+
+export async function writeOptionsFile(path: string, options: Required<Saved>): Promise<void> {
+  const text = `${JSON.stringify(options, undefined, 2)}\n`;
+  await writeDurably(path, text);
+  await writeDurably(lastGoodOf(path), text);
+}
+
+/**
+ * The options in a file; undefined if it does not exist. Paths into the data directory follow it when it is moved or copied.
+ * @param remedy what to do about a damaged file that has no good copy
+ * @throws UsageError that names the file, the field and the remedy
+ */
+export async function readOptionsFile<T extends Saved>(
+  path: string,
+  schema: NamedSchema<T>,
+  remedy: string,
+): Promise<T | undefined> {
+  try {
+    return await read(path, schema);
+  } catch (error) {
+    // A file that cannot be read, such as another user's, is not damaged.
+    if (((error as Error).cause as NodeJS.ErrnoException | undefined)?.code !== undefined) throw error;
+    const copy = lastGoodOf(path);
+    const hasCopy = (await read(copy, schema).catch(() => undefined)) !== undefined;
+    const advice = hasCopy ? `restore the options of the last start: cp ${copy} ${path}` : remedy;
+    throw new UsageError(`${(error as Error).message}\nCorrect the file, or ${advice}`, { cause: error });
+  }
+}
+
+/** As `readOptionsFile`, but a damaged file is replaced by its copy; undefined if that is damaged too. */
+export async function readLastGood<T extends Saved>(path: string, schema: NamedSchema<T>): Promise<T | undefined> {
+  if (!existsSync(path)) return undefined;
+  return await read(path, schema).catch(async () => await read(lastGoodOf(path), schema).catch(() => undefined));
+}
+
+async function read<T extends Saved>(path: string, schema: NamedSchema<T>): Promise<T | undefined> {
   let value: unknown;
   try {
     value = JSON.parse(await readFile(path, 'utf8'));
@@ -12,5 +56,18 @@ export async function readOptionsFile<T>(path: string, schema: NamedSchema<T>): 
     if (code === 'ENOENT' || code === 'ENOTDIR') return undefined;
     throw new UsageError(`${path}: ${message}`, { cause: error });
   }
-  return validate(schema, value, { source: path });
+  const options = validate(schema, value, { source: path });
+  return options.dataDir === undefined ? options : relocate(options, { from: options.dataDir, to: dirname(path) });
+}
+
+/** Rewrites the paths below `from`, as whole values or after the `=` of a flag. */
+function relocate<T>(options: T, { from, to }: { readonly from: string; readonly to: string }): T {
+  const rewrite = (_key: string, value: unknown): unknown => {
+    if (typeof value !== 'string') return value;
+    const start = value.startsWith('/') ? 0 : value.indexOf('=') + 1;
+    return `${value}/`.startsWith(`${from}/`, start)
+      ? value.slice(0, start) + to + value.slice(start + from.length)
+      : value;
+  };
+  return JSON.parse(JSON.stringify(options), rewrite) as T;
 }

@@ -38,7 +38,6 @@ export function planProvision(claim: PersistentVolumeClaim, storageClass: Storag
   if (spec?.selector !== undefined) return refuse('claim.spec.selector is not supported');
   if (spec?.dataSource !== undefined || spec?.dataSourceRef !== undefined)
     return refuse('a folder is made empty: dataSource is not supported');
-  if ((storageClass.mountOptions ?? []).length > 0) return refuse('a folder is not mounted with options');
   if (Object.keys(storageClass.parameters ?? {}).length > 0)
     return refuse(`unknown parameter "${Object.keys(storageClass.parameters ?? {})[0]}"`);
   return { kind: 'provision', nodeName, volumeName: `pvc-${metadata.uid}` };
@@ -49,7 +48,7 @@ export function newLocalVolume(
   storageClass: StorageClass,
   at: { readonly name: string; readonly path: string; readonly node: Node },
 ): PersistentVolume {
-  const { reclaimPolicy = 'Delete' } = storageClass;
+  const { reclaimPolicy = 'Delete', mountOptions = [] } = storageClass;
   const hostname = at.node.metadata.labels?.[HOSTNAME_LABEL] ?? at.node.metadata.name ?? '';
   const { name = '', namespace = '', uid = '', resourceVersion = '' } = claim.metadata;
   const storageClassName = storageClassNameOf(claim);
@@ -66,6 +65,7 @@ export function newLocalVolume(
       capacity: { storage: storageOf(claim.spec?.resources?.requests).toString() },
       claimRef: { apiVersion: 'v1', kind: 'PersistentVolumeClaim', namespace, name, uid, resourceVersion },
       local: { path: at.path },
+      ...(mountOptions.length === 0 ? {} : { mountOptions }),
       nodeAffinity: {
         required: {
           nodeSelectorTerms: [{ matchExpressions: [{ key: HOSTNAME_LABEL, operator: 'In', values: [hostname] }] }],

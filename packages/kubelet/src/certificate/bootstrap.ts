@@ -1,8 +1,9 @@
 import { existsSync } from 'node:fs';
-import { rename, writeFile } from 'node:fs/promises';
+import { readFile } from 'node:fs/promises';
+import { basename, dirname, resolve } from 'node:path';
 import { RestClient, loadKubeconfig } from '@naru/client';
-import { backoffMs, type Clock, type Logger } from '@naru/component';
-import { lifeOf, type CertificateStore } from './certificate-store.ts';
+import { backoffMs, readKubeconfig, writeDurably, type Clock, type Logger } from '@naru/component';
+import { isPair, lifeOf, type CertificateStore } from './certificate-store.ts';
 import { obtainCertificate } from './obtain-certificate.ts';
 
 const retry = { baseMs: 1000, maxMs: 30_000, jitter: 0.1 } as const;
@@ -23,7 +24,8 @@ interface BootstrapOptions {
  * that leads to it. Does nothing where the kubeconfig is good.
  */
 export async function bootstrapIdentity(options: BootstrapOptions): Promise<void> {
-  const { kubeconfig, bootstrapKubeconfig, nodeName, store, clock, logger, signal } = options;
+  const { bootstrapKubeconfig, nodeName, store, clock, logger, signal } = options;
+  await repairKubeconfig(options);
   if (await isUsable(options)) return;
   const api = await loadKubeconfig(bootstrapKubeconfig);
   await using client = new RestClient({ ...api, userAgent: 'kubelet' });
@@ -37,6 +39,40 @@ export async function bootstrapIdentity(options: BootstrapOptions): Promise<void
       logger.warn({ err: error }, 'no identity for this node yet, trying again');
       await clock.sleep(backoffMs(failures, retry), { signal });
     }
+  await writeKubeconfig(options, api);
+}
+
+/**
+ * The kubeconfig names the certificate by its absolute path. After the directory was moved or copied, it is pointed at this kubelet's
+ * own; if it is damaged, it is rebuilt around the certificate. Neither needs the bootstrap token, which has usually expired.
+ */
+async function repairKubeconfig(options: BootstrapOptions): Promise<void> {
+  const { kubeconfig, bootstrapKubeconfig, store, logger } = options;
+  if (!existsSync(kubeconfig) || !existsSync(store.current)) return;
+  const found = await readKubeconfig(kubeconfig).catch(() => undefined);
+  if (found === undefined) {
+    logger.warn({ path: kubeconfig }, 'damaged kubeconfig is rebuilt');
+    return await writeKubeconfig(options, await loadKubeconfig(bootstrapKubeconfig));
+  }
+  const recorded = found.user['client-certificate'] ?? '';
+  if (
+    basename(recorded) !== basename(store.current) ||
+    resolve(dirname(kubeconfig), recorded) === resolve(store.current)
+  )
+    return;
+  const text = await readFile(kubeconfig, 'utf8');
+  const quoted = (path: string): string => JSON.stringify(path).slice(1, -1);
+  await writeDurably(
+    kubeconfig,
+    text.replaceAll(quoted(recorded), () => quoted(resolve(store.current))),
+    { mode: 0o600 },
+  );
+}
+
+async function writeKubeconfig(
+  { kubeconfig, store }: BootstrapOptions,
+  api: Awaited<ReturnType<typeof loadKubeconfig>>,
+): Promise<void> {
   const name = 'default-auth';
   const user = { 'client-certificate': store.current, 'client-key': store.current };
   const cluster = {
@@ -55,16 +91,21 @@ export async function bootstrapIdentity(options: BootstrapOptions): Promise<void
     ],
     'current-context': 'default-context',
   };
-  await writeFile(`${kubeconfig}.new`, `${JSON.stringify(config, undefined, 2)}\n`, { mode: 0o600 });
-  await rename(`${kubeconfig}.new`, kubeconfig);
+  await writeDurably(kubeconfig, `${JSON.stringify(config, undefined, 2)}\n`, { mode: 0o600 });
 }
 
 /** Whether the kubeconfig's certificate is good. What cannot be read is made anew. */
-async function isUsable({ kubeconfig, clock, logger }: BootstrapOptions): Promise<boolean> {
+async function isUsable({ kubeconfig, store, clock, logger }: BootstrapOptions): Promise<boolean> {
   if (!existsSync(kubeconfig)) return false;
   try {
     const { cert, key } = (await loadKubeconfig(kubeconfig)).tls;
-    return cert !== undefined && key !== undefined && lifeOf({ cert, key }).endMs > clock.now();
+    if (cert === undefined || key === undefined) return false;
+    if (isPair({ cert, key })) return lifeOf({ cert, key }).endMs > clock.now();
+    logger.error(
+      { path: store.current },
+      'client certificate is damaged; requesting a new one, which needs a valid bootstrap token',
+    );
+    return false;
   } catch (error) {
     logger.warn({ err: error }, 'the kubeconfig is made anew');
     return false;

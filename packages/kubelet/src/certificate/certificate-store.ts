@@ -1,6 +1,7 @@
-import { X509Certificate } from 'node:crypto';
-import { mkdir, readFile, rename, symlink, writeFile } from 'node:fs/promises';
+import { createPrivateKey, X509Certificate } from 'node:crypto';
+import { mkdir, readFile, rename, rm, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
+import { syncDirectory, writeDurably } from '@naru/component';
 
 /** Texts for node:tls: both are the whole file, of which each takes what it needs. */
 export interface StoredPair {
@@ -12,6 +13,15 @@ export interface StoredPair {
 export function lifeOf({ cert }: StoredPair): { readonly beginMs: number; readonly endMs: number } {
   const { validFrom, validTo } = new X509Certificate(cert);
   return { beginMs: Date.parse(validFrom), endMs: Date.parse(validTo) };
+}
+
+/** Whether both parse, and the key is the certificate's. */
+export function isPair({ cert, key }: StoredPair): boolean {
+  try {
+    return new X509Certificate(cert).checkPrivateKey(createPrivateKey(key));
+  } catch {
+    return false;
+  }
 }
 
 /**
@@ -32,22 +42,24 @@ export class CertificateStore {
     return join(this.#folder, `${this.#name}-current.pem`);
   }
 
-  /** Undefined: there is none yet. */
+  /** Undefined if there is none yet, or if it is damaged: either way a new one must be requested. */
   async read(): Promise<StoredPair | undefined> {
     const pem = await readFile(this.current, 'utf8').catch((error: NodeJS.ErrnoException) => {
       if (error.code === 'ENOENT') return undefined;
       throw error;
     });
-    return pem === undefined ? undefined : { cert: pem, key: pem };
+    return pem === undefined || !isPair({ cert: pem, key: pem }) ? undefined : { cert: pem, key: pem };
   }
 
   async write({ cert, key }: StoredPair, nowMs: number): Promise<void> {
     await mkdir(this.#folder, { recursive: true });
     const time = new Date(nowMs).toISOString().slice(0, 19).replaceAll(/[T:]/gu, '-');
     const file = `${this.#name}-${time}.pem`;
-    await writeFile(join(this.#folder, file), `${cert.trimEnd()}\n${key.trimEnd()}\n`, { mode: 0o600 });
+    await writeDurably(join(this.#folder, file), `${cert.trimEnd()}\n${key.trimEnd()}\n`, { mode: 0o600 });
     const link = `${this.current}.${process.pid}`;
+    await rm(link, { force: true });
     await symlink(file, link);
     await rename(link, this.current);
+    await syncDirectory(this.#folder);
   }
 }

@@ -1,8 +1,8 @@
 /** Devices that plugins offer, and the containers that have them (kubelet/cm/devicemanager). */
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { isExtendedResource, type Container, type Pod } from '@naru/api';
-import type { Clock, Logger } from '@naru/component';
+import { removeTree, writeDurablySync, type Clock, type Logger } from '@naru/component';
 import { messageOf } from '../errors.ts';
 import { GrpcServer } from '../grpc/grpc-server.ts';
 import { choose, offer, wantedDevices, type DeviceIds } from '../plan/device-allocation.ts';
@@ -28,6 +28,16 @@ interface SavedState {
   /** Resources that plugins have offered. */
   readonly resources: readonly string[];
   readonly allocations: readonly Allocation[];
+}
+
+/** @throws Error if the text is not a saved state */
+function parseState(text: string): SavedState {
+  const state = JSON.parse(text) as SavedState;
+  const areStrings = (values: readonly unknown[]): boolean => values.every((each) => typeof each === 'string');
+  const isValid = ({ podUid, container, resource, ids, access }: Allocation): boolean =>
+    areStrings([podUid, container, resource]) && areStrings(ids) && typeof access === 'object';
+  if (!areStrings(state.resources) || !state.allocations.every(isValid)) throw new Error('unexpected content');
+  return state;
 }
 
 interface DeviceCount {
@@ -70,16 +80,19 @@ export class DeviceManager implements PluginHandler, AsyncDisposable {
     const { folder, logger } = this.#options;
     mkdirSync(folder, { recursive: true, mode: 0o750 });
     // Plugins that run see that the socket is another one, and register again.
-    for (const name of readdirSync(folder)) if (name !== STATE) rmSync(join(folder, name), { recursive: true });
+    for (const name of readdirSync(folder)) if (name !== STATE) await removeTree(join(folder, name));
     const file = join(folder, STATE);
     if (existsSync(file))
       try {
-        const { resources, allocations } = JSON.parse(readFileSync(file, 'utf8')) as SavedState;
+        const { resources, allocations } = parseState(readFileSync(file, 'utf8'));
         this.#allocations = allocations;
         // There are none until their plugins have registered again.
         for (const resource of resources) this.#gone.add(resource);
       } catch (error) {
-        logger.error({ err: error }, 'nobody knows which containers have which devices');
+        logger.error(
+          { path: file, err: messageOf(error) },
+          'device checkpoint is damaged and ignored; delete the pods that use devices',
+        );
       }
     const service = { proto: 'device-plugin-v1beta1.proto', package: VERSION, name: 'Registration' };
     this.#server = await GrpcServer.listen(join(folder, SOCKET), service, {
@@ -155,9 +168,7 @@ export class DeviceManager implements PluginHandler, AsyncDisposable {
 
   #save(): void {
     const state: SavedState = { resources: [...this.#plugins.keys(), ...this.#gone], allocations: this.#allocations };
-    const file = join(this.#options.folder, STATE);
-    writeFileSync(`${file}.new`, JSON.stringify(state), { mode: 0o600 });
-    renameSync(`${file}.new`, file);
+    writeDurablySync(join(this.#options.folder, STATE), JSON.stringify(state), { mode: 0o600, createDirectory: false });
   }
 
   async #allocateContainer(podUid: string, container: Container, initContainers: readonly Container[]): Promise<void> {

@@ -1,6 +1,7 @@
 import { randomInt } from 'node:crypto';
-import { mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { writeDurablySync } from '@naru/component';
 import type { IDMapping, UserNamespace } from '../runtime/runtime-service.ts';
 
 /** Upstream's idsPerPod. */
@@ -38,16 +39,21 @@ function giveRange(podsFolder: string, podUid: string): Mappings {
     const given = { uidMappings: mappings, gidMappings: mappings };
     const folder = join(podsFolder, podUid);
     mkdirSync(folder, { recursive: true });
-    writeFileSync(join(folder, `${FILE}.tmp`), JSON.stringify(given), { flush: true });
-    renameSync(join(folder, `${FILE}.tmp`), join(folder, FILE));
+    writeDurablySync(join(folder, FILE), JSON.stringify(given));
     return given;
   }
   throw new Error('could not find an empty slot to allocate a user namespace');
 }
 
+const areRanges = (mappings: readonly IDMapping[]): boolean =>
+  mappings.length > 0 &&
+  mappings.every(({ hostId, containerId, length }) => [hostId, containerId, length].every(Number.isSafeInteger));
+
+/** Undefined if the record is missing or damaged. The pod can take another range, since its volumes are mounted with ID mapping. */
 function readMappings(podsFolder: string, podUid: string): Mappings | undefined {
   try {
-    return JSON.parse(readFileSync(join(podsFolder, podUid, FILE), 'utf8')) as Mappings;
+    const found = JSON.parse(readFileSync(join(podsFolder, podUid, FILE), 'utf8')) as Mappings;
+    return areRanges(found.uidMappings) && areRanges(found.gidMappings) ? found : undefined;
   } catch {
     return undefined;
   }

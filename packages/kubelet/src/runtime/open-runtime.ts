@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import type { Pod } from '@naru/api';
 import type { Clock, Logger } from '@naru/component';
+import { POD_LOGS_DIRECTORY } from '../log/log-path.ts';
 import { CriClient } from './cri/cri-client.ts';
 import { CriImages } from './cri/cri-images.ts';
 import { CriRuntime } from './cri/cri-runtime.ts';
@@ -10,6 +11,7 @@ import { HollowImages, HollowRuntime } from './hollow/hollow-runtime.ts';
 import { LoopbackNetwork } from './process/loopback-network.ts';
 import { ProcessImages } from './process/process-images.ts';
 import { ProcessRuntime } from './process/process-runtime.ts';
+import { repairRecords } from './process/record-repair.ts';
 import type { ImageService, ImageStore, PodNetwork, RuntimeFeatures, RuntimeService } from './runtime-service.ts';
 
 export const runtimeNames = ['process', 'hollow', 'remote'] as const;
@@ -55,7 +57,8 @@ export function openRuntime(name: RuntimeName, options: OpenRuntimeOptions): Ope
   switch (name) {
     case 'process': {
       const network = new LoopbackNetwork({ folder: join(options.rootDir, 'network') });
-      const runtime = new ProcessRuntime({ ...options, folder: join(options.rootDir, 'runtime'), network });
+      const folder = join(options.rootDir, 'runtime');
+      const runtime = new ProcessRuntime({ ...options, folder, network });
       return {
         runtime,
         images: new ProcessImages(),
@@ -65,8 +68,11 @@ export function openRuntime(name: RuntimeName, options: OpenRuntimeOptions): Ope
         features: () => ({ handlers: [] }),
         notReadyReason: () => networkNotReady(network),
         async start() {
+          await repairRecords(folder, options.logger);
           await runtime.start();
           network.releaseAllBut(runtime.sandboxIds);
+          for (const { id, ip } of await runtime.listPodSandbox())
+            if (ip !== '' && ip !== options.nodeIP) network.reserve(id, ip);
         },
         setPodCIDR: (podCIDR) => network.setPodCIDR(podCIDR),
         restore: () => undefined,
@@ -107,7 +113,7 @@ function networkNotReady(network: PodNetwork): string | undefined {
 function openRemote(options: OpenRuntimeOptions): OpenedRuntime {
   const client = new CriClient(options.containerRuntimeEndpoint.replace(/^unix:\/\//u, ''));
   const status = new CriStatus({ ...options, client, onAvailable: async () => await runtime.readVersion() });
-  const runtime = new CriRuntime({ ...options, client, status });
+  const runtime = new CriRuntime({ ...options, client, status, podLogsDir: join(options.rootDir, POD_LOGS_DIRECTORY) });
   const images = new CriImages(client);
   return {
     runtime,

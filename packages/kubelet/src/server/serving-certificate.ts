@@ -1,11 +1,12 @@
-import { X509Certificate } from 'node:crypto';
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { writeDurably } from '@naru/component';
 import { newSelfSignedCertificate } from '@naru/component/self-signed-certificate';
+import { isPair, lifeOf } from '../certificate/certificate-store.ts';
 
 /**
  * The certificate that the kubelet serves with when it is given none: self-signed, made once and kept in `folder` under
- * upstream's names (kubelet.crt, kubelet.key).
+ * upstream's names (kubelet.crt, kubelet.key). It is replaced when it has expired or is damaged.
  */
 export async function selfSignedCertificate(
   folder: string,
@@ -15,8 +16,8 @@ export async function selfSignedCertificate(
   const keyPath = join(folder, 'kubelet.key');
   const nowMs = Date.now();
   if (existsSync(certPath) && existsSync(keyPath)) {
-    const cert = readFileSync(certPath, 'utf8');
-    if (Date.parse(new X509Certificate(cert).validTo) > nowMs) return { cert, key: readFileSync(keyPath, 'utf8') };
+    const pair = { cert: readFileSync(certPath, 'utf8'), key: readFileSync(keyPath, 'utf8') };
+    if (isPair(pair) && lifeOf(pair).endMs > nowMs) return pair;
   }
   const { cert, key } = await newSelfSignedCertificate({
     commonName: `${hosts.nodeName}@${Math.floor(nowMs / 1000)}`,
@@ -25,7 +26,7 @@ export async function selfSignedCertificate(
     nowMs,
   });
   mkdirSync(folder, { recursive: true });
-  writeFileSync(keyPath, key, { mode: 0o600 });
-  writeFileSync(certPath, cert);
+  await writeDurably(keyPath, key, { mode: 0o600 });
+  await writeDurably(certPath, cert);
   return { cert, key };
 }

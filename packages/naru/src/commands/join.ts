@@ -6,6 +6,7 @@ import { isIPv4 } from 'node:net';
 import { hostname } from 'node:os';
 import { join, resolve } from 'node:path';
 import { createLogger, parseFlags, UsageError, type FlagTable, type FlagValues } from '@naru/component';
+import { checkIdentityFiles } from '../joining/identity-check.ts';
 import { describeJoinedNode, type JoinedNode, type JoinOptions } from '../joining/joined-node.ts';
 import { NodeProbe } from '../joining/node-probe.ts';
 import { readJoinOptions, saveJoinOptions } from '../joining/node-file.ts';
@@ -101,6 +102,7 @@ async function joinCluster(dataDir: string, server: string, values: JoinFlags): 
 
 /** The node of an earlier time; its machine may have another address now. */
 async function joinAgain(before: JoinOptions, values: JoinFlags): Promise<JoinOptions> {
+  await checkIdentityFiles(before);
   const options = { ...before, ...chosen(values) };
   const nodeIp = options.findsIp === true ? await addressTowards(await addressOf(options.server)) : options.nodeIp;
   await saveJoinOptions({ ...options, nodeIp });

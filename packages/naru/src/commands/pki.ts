@@ -40,6 +40,7 @@ export const pkiCommand: Command = {
       adminServer: values['admin-server'] ?? values.server,
       ...certificateSubjects({ hosts: values.hosts, kv: values.kv, nodeAddresses: values['node-addresses'] }),
       certificateValidityMs: values['certificate-validity-period'],
+      print: context.print,
     };
     await ensureClusterPki(options);
     const { firstEnd } = await import('../pki/certificate-ends.ts');

@@ -1,6 +1,5 @@
 import { randomInt } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { readFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { formatIp, formatTime, maskedCidr, parseCidr, parseTime, secrets, type Secret } from '@naru/api';
@@ -22,6 +21,7 @@ import {
 import { openToMachines } from '../machine/neighbours.ts';
 import { addressesOf } from '../machine/own-addresses.ts';
 import { describeCluster, files } from '../topology.ts';
+import { damagedCredentials, parses, readPem } from '../pki/pem-files.ts';
 import { dataDirFlag, formatTable, splitArguments, type Command, type CommandContext } from './command.ts';
 
 const tokenFlags = {
@@ -49,7 +49,9 @@ const letters = (length: number): string => Array.from({ length }, () => randomI
 async function adminClient(dataDir: string, server: string | undefined): Promise<RestClient> {
   const kubeconfig = join(dataDir, files.adminKubeconfig);
   if (!existsSync(kubeconfig)) throw new NotRunningError(`there is no cluster in ${dataDir}`);
-  const admin = await loadKubeconfig(kubeconfig);
+  const admin = await loadKubeconfig(kubeconfig).catch((error: unknown) => {
+    throw damagedCredentials(kubeconfig, error);
+  });
   return new RestClient({ ...admin, server: server ?? admin.server });
 }
 
@@ -122,7 +124,8 @@ async function create(
   ttlMs: number,
   context: CommandContext,
 ): Promise<void> {
-  const ca = await readFile(join(pki, 'ca.crt'), 'utf8');
+  const ca = (await readPem(join(pki, 'ca.crt'))) ?? '';
+  if (!parses(() => authorityHash(ca))) throw damagedCredentials(join(pki, 'ca.crt'));
   const cluster = { server, 'certificate-authority-data': Buffer.from(ca).toString('base64') };
   const kubeconfig = { apiVersion: 'v1', kind: 'Config', clusters: [{ name: '', cluster }], users: [], contexts: [] };
   for (const { resource, object } of clusterObjects(network, JSON.stringify(kubeconfig))) {

@@ -243,7 +243,7 @@ async function up(context: CommandContext): Promise<number> {
   if (!existsSync(join(dataDir, files.adminPem))) context.print('making certificates');
   // Loaded only here: the X.509 library is large, and the other commands do not need it.
   const { ensureClusterPki, keepRenewed } = await import('../pki/cluster-pki.ts');
-  await ensureClusterPki(pkiOptions(topology));
+  await ensureClusterPki({ ...pkiOptions(topology), print: context.print });
   context.print(`starting ${topology.processes.length} processes on ${topology.server}`);
   return values.detach
     ? await superviseDetached(topology, values, context)

@@ -1,9 +1,9 @@
 /** The compose services that add nodes. A node joins as another machine would: with a token. */
-import { readFile, rename, writeFile } from 'node:fs/promises';
+import { readFile, writeFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { parseFlags } from '@naru/component';
+import { parseFlags, writeDurably } from '@naru/component';
 import type { CommandContext } from '../commands/command.ts';
 import { joinCommand } from '../commands/join.ts';
 import { tokenCommand } from '../commands/token.ts';
@@ -35,8 +35,7 @@ export async function runToken(topology: Topology, context: CommandContext): Pro
     try {
       const lines: string[] = [];
       await tokenCommand.run({ ...context, argv, print: (line) => lines.push(line), remark: () => undefined });
-      await writeFile(`${JOIN_FILE}.new`, `${lines.join('\n')}\n`);
-      await rename(`${JOIN_FILE}.new`, JOIN_FILE);
+      await writeDurably(JOIN_FILE, `${lines.join('\n')}\n`);
       return 0;
     } catch (error) {
       failure = error;

@@ -1,9 +1,8 @@
 /** How a machine that joins gets to know a cluster: whom to trust, its network, and the identity of its kube-proxy. */
-import { mkdir, writeFile } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { configMaps, isStatusError, secrets, type ConfigMap } from '@naru/api';
 import { RestClient } from '@naru/client';
-import { UsageError } from '@naru/component';
+import { UsageError, writeDurably } from '@naru/component';
 import { authorityHash } from './authority-hash.ts';
 import { INFO, NETWORK, PROXY_TOKEN, type ClusterNetwork } from './cluster-objects.ts';
 import { identityFiles } from './joined-node.ts';
@@ -60,9 +59,7 @@ export async function discover(request: JoinRequest, dataDir: string): Promise<C
   const proxy = await asBootstrapper(client.get(secrets, PROXY_TOKEN.name, PROXY_TOKEN));
   const proxyToken = Buffer.from(proxy.data?.['token'] ?? '', 'base64').toString();
   const write = async (file: string, text: string): Promise<void> => {
-    const path = join(dataDir, file);
-    await mkdir(dirname(path), { recursive: true, mode: 0o700 });
-    await writeFile(path, text, { mode: 0o600 });
+    await writeDurably(join(dataDir, file), text, { mode: 0o600 });
   };
   await write(identityFiles.authority, ca);
   await write(identityFiles.bootstrap, kubeconfigOf(server, ca, token));

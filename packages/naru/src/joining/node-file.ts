@@ -1,17 +1,23 @@
-import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { readOptionsFile } from '../options-file.ts';
+import { readLastGood, readOptionsFile, writeOptionsFile } from '../options-file.ts';
 import { nodeFileSchema } from '../options-file-schema.ts';
 import { files } from '../topology.ts';
 import type { JoinOptions } from './joined-node.ts';
 
-/** What the node of a data dir was joined with; undefined: it has none. */
+const REMEDY = 'delete it and run `naru join SERVER` again, with a token from `naru token create` and the same flags';
+
+/** The options that the node of a data directory joined with; undefined if it holds no node. @throws UsageError */
 export async function readJoinOptions(dataDir: string): Promise<JoinOptions | undefined> {
-  const options = await readOptionsFile(join(dataDir, files.joinedNode), nodeFileSchema);
+  const options = await readOptionsFile(join(dataDir, files.joinedNode), nodeFileSchema, REMEDY);
   return options === undefined ? undefined : { ...options, dataDir };
 }
 
-export async function saveJoinOptions({ dataDir, ...options }: JoinOptions): Promise<void> {
-  await mkdir(dataDir, { recursive: true, mode: 0o700 });
-  await writeFile(join(dataDir, files.joinedNode), `${JSON.stringify(options, undefined, 2)}\n`);
+/** For stopping and deleting: if node.json is damaged, the options of the last start; undefined if those are lost too. */
+export async function lastGoodJoinOptions(dataDir: string): Promise<JoinOptions | undefined> {
+  const options = await readLastGood(join(dataDir, files.joinedNode), nodeFileSchema);
+  return options === undefined ? undefined : { ...options, dataDir };
+}
+
+export async function saveJoinOptions(options: JoinOptions): Promise<void> {
+  await writeOptionsFile(join(options.dataDir, files.joinedNode), options);
 }

@@ -7,6 +7,7 @@ import { pipeline } from 'node:stream/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { locateImage, UsageError } from '@naru/component';
+import { repairCniConfig } from './cni-config.ts';
 import { cniTemplate, containerdConfig, containerdSocket } from './containerd-config.ts';
 import { ownImages } from './own-images.ts';
 import { mayLowerOomScore, missingRequirements, pluginFolder } from './requirements.ts';
@@ -82,6 +83,7 @@ export class ContainerRuntimes implements AsyncDisposable {
       const config = { folder, runFolder, pluginFolder: plugins, restrictOomScoreAdj: !mayLowerOomScore() };
       await writeFile(join(folder, 'config.toml'), containerdConfig(config));
       await writeFile(join(folder, 'cni.template'), cniTemplate(folder, bridge));
+      await repairCniConfig(folder);
     }
     return new ContainerRuntimes(nodes, images);
   }

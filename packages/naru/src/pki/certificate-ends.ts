@@ -3,6 +3,7 @@ import { X509Certificate } from 'node:crypto';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { readKubeconfig } from '@naru/component';
+import { damagedCredentials, parses } from './pem-files.ts';
 
 /** What of its life a certificate still has when it is renewed: more than a third. */
 const RENEWAL_SHARE = 0.4;
@@ -14,20 +15,34 @@ export function isDue(cert: string, nowMs: number): boolean {
   return to - nowMs < RENEWAL_SHARE * (to - from);
 }
 
-/** The file whose certificate ends first, in words: `2027-12-17 (apiserver.crt)`. */
+/** The file whose certificate ends first, in words: `2027-12-17 (apiserver.crt)`. @throws RefusedError for a damaged file */
 export async function firstEnd(pkiDir: string, kubeconfigDir: string): Promise<string> {
   const certificates = (await readdir(pkiDir, { recursive: true })).filter((name) => name.endsWith('.crt'));
   const kubeconfigs = (await readdir(kubeconfigDir)).filter((name) => name.endsWith('.kubeconfig'));
   const all = await Promise.all([
-    ...certificates.map(async (name) => ({ name, cert: await readFile(join(pkiDir, name), 'utf8') })),
+    ...certificates.map(async (name) => ({
+      name,
+      path: join(pkiDir, name),
+      cert: await readFile(join(pkiDir, name), 'utf8'),
+    })),
     ...kubeconfigs.map(async (name) => {
-      const { user } = await readKubeconfig(join(kubeconfigDir, name));
-      return { name, cert: Buffer.from(user['client-certificate-data'] ?? '', 'base64').toString() };
+      const { user } = await readKubeconfig(join(kubeconfigDir, name)).catch((error: unknown) => {
+        throw damagedCredentials(join(kubeconfigDir, name), error);
+      });
+      const data = user['client-certificate-data'];
+      return {
+        name,
+        path: join(kubeconfigDir, name),
+        cert: data === undefined ? undefined : Buffer.from(data, 'base64').toString(),
+      };
     }),
   ]);
   const ends = all
-    .filter(({ cert }) => cert !== '')
-    .map(({ name, cert }) => ({ name, endMs: Date.parse(new X509Certificate(cert).validTo) }))
+    .flatMap(({ name, path, cert }) => {
+      if (cert === undefined) return [];
+      if (!parses(() => new X509Certificate(cert))) throw damagedCredentials(path);
+      return [{ name, endMs: Date.parse(new X509Certificate(cert).validTo) }];
+    })
     .toSorted((a, b) => a.endMs - b.endMs || a.name.localeCompare(b.name));
   const [first] = ends;
   return first === undefined ? 'never' : `${new Date(first.endMs).toISOString().slice(0, 10)} (${first.name})`;

@@ -1,17 +1,19 @@
 /** The certificates of a cluster, laid out as kubeadm lays them out, and the kubeconfigs that use them. */
-import { createPrivateKey, generateKeyPairSync, X509Certificate } from 'node:crypto';
-import { access, mkdir, readFile, rename, writeFile } from 'node:fs/promises';
+import { X509Certificate } from 'node:crypto';
+import { existsSync } from 'node:fs';
 import { isIP } from 'node:net';
-import { dirname, join } from 'node:path';
-import { readSubject, systemClock, type Logger } from '@naru/component';
-import { decodeYaml, encodeYaml } from '@naru/component/configuration';
+import { join } from 'node:path';
+import { kubeconfigTls, readKubeconfig, readSubject, systemClock, type Logger } from '@naru/component';
+import { encodeYaml } from '@naru/component/configuration';
 import {
   CERTIFICATE_VALIDITY_MS,
-  CertificateAuthority,
+  type CertificateAuthority,
   type CertificateRequest,
   type KeyPairPem,
 } from './certificate-authority.ts';
 import { isDue } from './certificate-ends.ts';
+import { isPair, readPem, writePair, writePrivate } from './pem-files.ts';
+import { ensureAuthority, ensureServiceAccountKey } from './root-keys.ts';
 
 /** What the certificates must cover. Adding nodes or members later issues what is missing. */
 export interface ClusterPkiOptions {
@@ -30,115 +32,47 @@ export interface ClusterPkiOptions {
   readonly certificateValidityMs?: number | undefined;
   /** Default: the time now. */
   readonly nowMs?: number;
+  /** Is told of each damaged file that was rebuilt. */
+  readonly print?: (line: string) => void;
 }
 
-const PRIVATE = 0o600;
+/** Of the cluster and the context in each kubeconfig. */
+const CLUSTER_NAME = 'naru';
 
-async function exists(path: string): Promise<boolean> {
-  return await access(path).then(
-    () => true,
-    () => false,
-  );
-}
-
-async function write(path: string, text: string, mode = 0o644): Promise<void> {
-  await mkdir(dirname(path), { recursive: true, mode: 0o700 });
-  // Processes that run read it again: they are to see all of it or nothing.
-  const temporary = `${path}.${process.pid}.tmp`;
-  await writeFile(temporary, text, { mode });
-  await rename(temporary, path);
-}
-
-async function readPair(path: string): Promise<KeyPairPem> {
-  const [cert, key] = await Promise.all([readFile(`${path}.crt`, 'utf8'), readFile(`${path}.key`, 'utf8')]);
-  return { cert, key };
-}
-
-async function writePair(path: string, pair: KeyPairPem): Promise<void> {
-  await write(`${path}.key`, pair.key, PRIVATE);
-  await write(`${path}.crt`, pair.cert);
-}
-
-async function authority(path: string, commonName: string, nowMs: number): Promise<CertificateAuthority> {
-  if (await exists(`${path}.crt`)) {
-    const pair = await readPair(path);
-    const loaded = await CertificateAuthority.load(pair);
-    if (!isDue(pair.cert, nowMs)) return loaded;
-    const renewed = await loaded.renewed(nowMs);
-    await write(`${path}.crt`, renewed.pem.cert);
-    return renewed;
-  }
-  const created = await CertificateAuthority.create(commonName, nowMs);
-  await writePair(path, created.pem);
-  return created;
-}
-
-/** Whether a certificate is what is asked for, and has its key: who was ended between writing the two left another one. */
-function isAsAsked({ cert, key }: KeyPairPem, { organizations = [], hosts = [] }: CertificateRequest): boolean {
+function isAsAsked(cert: string, { organizations = [], hosts = [] }: CertificateRequest): boolean {
   const certificate = new X509Certificate(cert);
   const groups = readSubject(certificate.toLegacyObject().subject).organizations;
   const isFor = (host: string): boolean =>
     (isIP(host) === 0 ? certificate.checkHost(host) : certificate.checkIP(host)) !== undefined;
-  return (
-    certificate.checkPrivateKey(createPrivateKey(key)) &&
-    groups.join('\n') === organizations.join('\n') &&
-    hosts.every(isFor)
-  );
+  return groups.join('\n') === organizations.join('\n') && hosts.every(isFor);
 }
 
-async function serviceAccountKeys(dir: string): Promise<void> {
-  if (await exists(join(dir, 'sa.pub'))) return;
-  const { privateKey, publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
-  await write(join(dir, 'sa.key'), privateKey.export({ type: 'pkcs8', format: 'pem' }).toString(), PRIVATE);
-  await write(join(dir, 'sa.pub'), publicKey.export({ type: 'spki', format: 'pem' }).toString());
+interface Identity extends KeyPairPem {
+  readonly server: string | undefined;
+  readonly ca: string;
 }
 
-/** A kubeconfig with embedded certificates. */
-interface Kubeconfig {
-  readonly apiVersion: 'v1';
-  readonly kind: 'Config';
-  readonly 'current-context': string;
-  readonly contexts: readonly { readonly name: string; readonly context: object }[];
-  readonly clusters: readonly [
-    {
-      readonly name: string;
-      readonly cluster: { readonly server: string; readonly 'certificate-authority-data': string };
-    },
-  ];
-  readonly users: readonly [
-    {
-      readonly name: string;
-      readonly user: { readonly 'client-certificate-data': string; readonly 'client-key-data': string };
-    },
-  ];
+/** What a kubeconfig holds for this cluster, among the contexts that a user may have added; undefined if it is missing or damaged. */
+async function readIdentity(path: string): Promise<Identity | undefined> {
+  try {
+    const current = await readKubeconfig(path);
+    const context = await readKubeconfig(path, { context: CLUSTER_NAME }).catch(() => current);
+    const { ca = '', cert = '', key = '' } = await kubeconfigTls(path, context);
+    return isPair({ cert, key }) ? { server: context.cluster.server, ca, cert, key } : undefined;
+  } catch {
+    return undefined;
+  }
 }
 
-/** Whether a kubeconfig is there that is of this server and authority, and whose certificate is good for long. */
-async function isCurrent(
-  path: string,
-  { server, ca, nowMs }: { readonly server: string; readonly ca: string; readonly nowMs: number },
-): Promise<boolean> {
-  const text = await readFile(path, 'utf8').catch(() => undefined);
-  if (text === undefined) return false;
-  const { clusters, users } = decodeYaml(text).value as Kubeconfig;
-  const decode = (data: string): string => Buffer.from(data, 'base64').toString();
-  const { cluster } = clusters[0];
-  const isOfCluster = cluster.server === server && decode(cluster['certificate-authority-data']) === ca;
-  return isOfCluster && !isDue(decode(users[0].user['client-certificate-data']), nowMs);
+/** An identity as one PEM file: certificate, key, CA. curl takes it as `--cert` and as `--cacert`. */
+async function writePem(path: string, { cert, key, ca }: Identity): Promise<void> {
+  const text = [cert, key, ca].map((each) => `${each.trimEnd()}\n`).join('');
+  if ((await readPem(path)) !== text) await writePrivate(path, text);
 }
 
-/** The identity of a kubeconfig as one PEM file: certificate, key, CA. curl takes it as `--cert` and as `--cacert`. */
-async function writePem(path: string, kubeconfig: string): Promise<void> {
-  const { clusters, users } = decodeYaml(await readFile(kubeconfig)).value as Kubeconfig;
-  const { 'client-certificate-data': cert, 'client-key-data': key } = users[0].user;
-  const parts = [cert, key, clusters[0].cluster['certificate-authority-data']];
-  const text = parts.map((each) => `${Buffer.from(each, 'base64').toString().trimEnd()}\n`).join('');
-  if ((await readFile(path, 'utf8').catch(() => undefined)) !== text) await write(path, text, PRIVATE);
-}
-
-function kubeconfigOf(server: string, user: string, ca: string, pair: KeyPairPem): Kubeconfig {
+function kubeconfigOf(server: string, user: string, ca: string, pair: KeyPairPem): object {
   const base64 = (text: string): string => Buffer.from(text).toString('base64');
-  const name = 'naru';
+  const name = CLUSTER_NAME;
   return {
     apiVersion: 'v1',
     kind: 'Config',
@@ -170,35 +104,49 @@ export async function keepRenewed(
   }
 }
 
-/** Makes what is missing and renews what ends soon; the rest stays as it is, but for kubeconfigs of another server. */
+/**
+ * Creates what is missing, and reissues certificates and kubeconfigs that are damaged, expire soon or no longer match the options.
+ * @throws RefusedError if a certificate authority or the service account key is damaged
+ */
 export async function ensureClusterPki(options: ClusterPkiOptions): Promise<void> {
-  const { dir, nowMs = Date.now(), certificateValidityMs: lifeMs } = options;
+  const { dir, kubeconfigDir, nowMs = Date.now(), certificateValidityMs: lifeMs } = options;
+  const onRebuilt = (path: string): void => options.print?.(`${path} was damaged and has been rebuilt`);
+  const isFirstStart = !existsSync(join(kubeconfigDir, 'admin.kubeconfig')) && !existsSync(join(dir, 'apiserver.crt'));
+  const authority = async (name: string, commonName: string): Promise<CertificateAuthority> =>
+    await ensureAuthority(join(dir, name), { commonName, nowMs, isFirstStart });
   const [ca, etcdCa, frontProxyCa] = await Promise.all([
-    authority(join(dir, 'ca'), 'naru-ca', nowMs),
-    authority(join(dir, 'etcd', 'ca'), 'naru-etcd-ca', nowMs),
-    authority(join(dir, 'front-proxy-ca'), 'naru-front-proxy-ca', nowMs),
+    authority('ca', 'naru-ca'),
+    authority(join('etcd', 'ca'), 'naru-etcd-ca'),
+    authority('front-proxy-ca', 'naru-front-proxy-ca'),
+    ensureServiceAccountKey(dir, onRebuilt),
   ]);
   const kubeconfig = async (
     file: string,
     commonName: string,
     organizations: readonly string[],
     server = options.server,
-  ): Promise<void> => {
-    const path = join(options.kubeconfigDir, `${file}.kubeconfig`);
-    if (await isCurrent(path, { server, ca: ca.pem.cert, nowMs })) return;
+  ): Promise<Identity> => {
+    const path = join(kubeconfigDir, `${file}.kubeconfig`);
+    const found = await readIdentity(path);
+    if (found?.server === server && found.ca === ca.pem.cert && !isDue(found.cert, nowMs)) return found;
+    const isDamaged = found === undefined && existsSync(path);
     const pair = await ca.issue({ commonName, organizations, usages: ['client'] }, nowMs, lifeMs);
     const config = kubeconfigOf(server, commonName, ca.pem.cert, pair);
     // People read the admin's. The components' are JSON, which is YAML too and needs no YAML parser to be loaded.
-    await write(path, file === 'admin' ? encodeYaml(config) : `${JSON.stringify(config, undefined, 2)}\n`, PRIVATE);
+    await writePrivate(path, file === 'admin' ? encodeYaml(config) : `${JSON.stringify(config, undefined, 2)}\n`);
+    if (isDamaged) onRebuilt(path);
+    return { ...pair, server, ca: ca.pem.cert };
   };
   const issue = async (path: string, by: CertificateAuthority, request: CertificateRequest): Promise<void> => {
-    const pair = await readPair(path).catch(() => undefined);
-    // It is another authority's where somebody has replaced that.
-    const isGood = pair !== undefined && !isDue(pair.cert, nowMs) && by.issued(pair.cert) && isAsAsked(pair, request);
-    if (!isGood) await writePair(path, await by.issue(request, nowMs, lifeMs));
+    const [cert, key = ''] = await Promise.all([readPem(`${path}.crt`), readPem(`${path}.key`)]);
+    const isWhole = cert !== undefined && isPair({ cert, key });
+    // The issuer differs after the authority was replaced.
+    if (isWhole && !isDue(cert, nowMs) && by.issued(cert) && isAsAsked(cert, request)) return;
+    await writePair(path, await by.issue(request, nowMs, lifeMs));
+    if (cert !== undefined && !isWhole) onRebuilt(`${path}.crt or its key`);
   };
-  await Promise.all([
-    serviceAccountKeys(dir),
+  const [admin] = await Promise.all([
+    kubeconfig('admin', 'admin', ['system:masters'], options.adminServer),
     issue(join(dir, 'apiserver'), ca, {
       commonName: 'kube-apiserver',
       hosts: options.apiserverHosts,
@@ -230,7 +178,6 @@ export async function ensureClusterPki(options: ClusterPkiOptions): Promise<void
     ...options.nodes.map(({ name, number }) =>
       kubeconfig(`kubelet-${number}`, `system:node:${name}`, ['system:nodes']),
     ),
-    kubeconfig('admin', 'admin', ['system:masters'], options.adminServer),
     kubeconfig('controller-manager', 'system:kube-controller-manager', []),
     kubeconfig('scheduler', 'system:kube-scheduler', []),
     kubeconfig('kube-proxy', 'system:kube-proxy', []),
@@ -238,5 +185,5 @@ export async function ensureClusterPki(options: ClusterPkiOptions): Promise<void
     kubeconfig('ingress', 'system:ingress', []),
     kubeconfig('metrics-server', 'system:metrics-server', []),
   ]);
-  await writePem(join(options.kubeconfigDir, 'admin.pem'), join(options.kubeconfigDir, 'admin.kubeconfig'));
+  await writePem(join(kubeconfigDir, 'admin.pem'), admin);
 }

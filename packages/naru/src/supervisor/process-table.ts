@@ -1,6 +1,9 @@
 /** The pids of a supervisor's processes on disk, so that the next one can end what a killed supervisor left behind. */
-import { readFile, rename, writeFile } from 'node:fs/promises';
+import { readdir, readFile, readlink, realpath, stat } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { writeDurably } from '@naru/component';
+import { files } from '../topology.ts';
 
 interface ProcessRecord {
   readonly name: string;
@@ -12,21 +15,23 @@ interface ProcessRecord {
 const KILL_POLL_MS = 20;
 const KILL_TIMEOUT_MS = 5_000;
 
-/**
- * Field 22 of /proc/PID/stat; undefined when there is no such process, or one that has ended and whose parent did not ask how; '' where
- * there is no /proc.
- */
-export async function processStartTime(pid: number): Promise<string | undefined> {
-  if (process.platform !== 'linux') return isAlive(pid) ? '' : undefined;
-  const stat = await readFile(`/proc/${pid}/stat`, 'utf8').catch(() => undefined);
+/** The fields of /proc/PID/stat from the third on; undefined when there is no such process, or only a zombie. */
+async function processStat(pid: number): Promise<readonly string[] | undefined> {
+  const line = await readFile(`/proc/${pid}/stat`, 'utf8').catch(() => undefined);
   // The command name, in parentheses, may hold spaces and parentheses.
-  const fields = stat?.slice(stat.lastIndexOf(')') + 2).split(' ');
-  return fields?.[0] === 'Z' ? undefined : fields?.[19];
+  const fields = line?.slice(line.lastIndexOf(')') + 2).split(' ');
+  return fields?.[0] === 'Z' ? undefined : fields;
 }
 
-function isAlive(pid: number): boolean {
+/** Field 22 of /proc/PID/stat; undefined when there is no such process, or only a zombie; '' where there is no /proc. */
+export async function processStartTime(pid: number): Promise<string | undefined> {
+  if (process.platform !== 'linux') return signal(pid, 0) ? '' : undefined;
+  return (await processStat(pid))?.[19];
+}
+
+function signal(pid: number, name: NodeJS.Signals | 0): boolean {
   try {
-    process.kill(pid, 0);
+    process.kill(pid, name);
     return true;
   } catch {
     return false;
@@ -34,23 +39,62 @@ function isAlive(pid: number): boolean {
 }
 
 export async function writeProcessTable(path: string, records: readonly ProcessRecord[]): Promise<void> {
-  await writeFile(`${path}.tmp`, JSON.stringify(records));
-  await rename(`${path}.tmp`, path);
+  // A data directory that was deleted or moved must not come back.
+  await writeDurably(path, JSON.stringify(records), { createDirectory: false });
+}
+
+function isRecord(value: unknown): value is ProcessRecord {
+  const { name, pid, startTime } = (value ?? {}) as Partial<ProcessRecord>;
+  return typeof name === 'string' && Number.isSafeInteger(pid) && typeof startTime === 'string';
 }
 
 async function readProcessTable(path: string): Promise<readonly ProcessRecord[]> {
-  const text = await readFile(path, 'utf8').catch(() => '[]');
-  return JSON.parse(text) as ProcessRecord[];
+  try {
+    const records: unknown = JSON.parse(await readFile(path, 'utf8'));
+    if (Array.isArray(records) && records.every(isRecord)) return records;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
+  }
+  return await rebuildProcessTable(dirname(path));
 }
 
-/** Kills the recorded processes that still run and waits until they are gone. @returns their names */
+/** A supervised process leads a session, and its standard output is its log in the data directory. */
+async function rebuildProcessTable(dataDir: string): Promise<readonly ProcessRecord[]> {
+  const logs = await realpath(join(dataDir, files.logs)).catch(() => undefined);
+  const records: ProcessRecord[] = [];
+  for (const pid of (await readdir('/proc').catch(() => [])).map(Number).filter(Number.isInteger)) {
+    const output = await readlink(`/proc/${pid}/fd/1`).catch(() => '');
+    const name = basename(output, '.log');
+    if (dirname(output) !== logs || name === 'supervisor') continue;
+    const fields = await processStat(pid);
+    if (fields?.[3] === String(pid)) records.push({ name, pid, startTime: fields[19] ?? '' });
+  }
+  return records;
+}
+
+/**
+ * Supervised processes have the data directory as their working directory. Its inode tells a copy, whose table lists the original's
+ * processes, from the original under any name.
+ */
+async function runsIn(dataDir: string, pid: number): Promise<boolean> {
+  try {
+    const [own, its] = await Promise.all([stat(dataDir, { bigint: true }), stat(`/proc/${pid}/cwd`, { bigint: true })]);
+    return own.dev === its.dev && own.ino === its.ino;
+  } catch {
+    // The link is hidden if the program has file capabilities; the arguments name files in the data directory.
+    return (await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '')).includes(`=${dataDir}/`);
+  }
+}
+
+/** Kills the recorded processes of this data directory that still run, and waits until they are gone. @returns their names */
 export async function killLeftovers(path: string): Promise<string[]> {
   const records = await readProcessTable(path);
   const runs = async ({ pid, startTime }: ProcessRecord): Promise<boolean> =>
     (await processStartTime(pid)) === startTime;
-  const areRunning = await Promise.all(records.map(runs));
-  const left = records.filter((_, i) => areRunning[i]);
-  for (const { pid } of left) process.kill(pid, 'SIGKILL');
+  const areOwn = await Promise.all(
+    records.map(async (each) => (await runs(each)) && (await runsIn(dirname(path), each.pid))),
+  );
+  const left = records.filter((_, i) => areOwn[i]).filter(({ pid }) => signal(pid, 'SIGKILL'));
   for (const each of left)
     for (let waited = 0; waited < KILL_TIMEOUT_MS && (await runs(each)); waited += KILL_POLL_MS)
       await delay(KILL_POLL_MS);

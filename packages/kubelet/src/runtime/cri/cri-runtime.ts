@@ -3,6 +3,7 @@ import { dirname, join } from 'node:path';
 import type { Duplex } from 'node:stream';
 import type { Clock, Logger } from '@naru/component';
 import { messageOf, RuntimeError } from '../../errors.ts';
+import { presentLogPath } from '../../log/log-path.ts';
 import {
   labels,
   type Attachment,
@@ -39,6 +40,7 @@ interface CriRuntimeOptions {
   readonly status: Disposable;
   /** The address of pods that share the node's network. */
   readonly nodeIP: string;
+  readonly podLogsDir: string;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -285,11 +287,12 @@ export class CriRuntime implements RuntimeService {
     const known = this.#ended.get(containerId);
     if (known !== undefined) return known;
     const { status } = await this.#call<{ readonly status: StatusMessage }>('ContainerStatus', { containerId });
-    const { createdAt, startedAt, finishedAt, image } = status;
+    const { createdAt, startedAt, finishedAt, image, logPath, state } = status;
     const read: ContainerStatus = {
       ...status,
       podSandboxId,
       image: image?.image ?? '',
+      logPath: state === 'CONTAINER_RUNNING' ? logPath : presentLogPath(logPath, this.#options.podLogsDir),
       createdAt: milliseconds(createdAt),
       startedAt: milliseconds(startedAt),
       finishedAt: milliseconds(finishedAt),

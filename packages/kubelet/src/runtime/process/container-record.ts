@@ -1,5 +1,6 @@
-import { readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
+import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
+import { writeDurablySync } from '@naru/component';
 import type { ContainerConfig, PodSandboxConfig } from '../runtime-service.ts';
 import { parseProcStat, type ProcessIdentity } from './proc-stat.ts';
 
@@ -33,10 +34,9 @@ export interface ContainerRecord {
   readonly lostAt?: number;
 }
 
-/** Replaces a file by renaming, so that it is never half written. */
+/** Not synced, since each container start writes records: a power loss ends the containers too, and damaged records are dropped. */
 export function writeJson(path: string, value: unknown): void {
-  writeFileSync(`${path}.tmp`, JSON.stringify(value), { mode: 0o600 });
-  renameSync(`${path}.tmp`, path);
+  writeDurablySync(path, JSON.stringify(value), { mode: 0o600, fsync: false, createDirectory: false });
 }
 
 export function readJson(path: string): unknown {
@@ -63,7 +63,7 @@ export function readStarted(folder: string): { readonly identity: ProcessIdentit
 
 export function readExit(folder: string): { readonly exitCode: number; readonly at: number } | undefined {
   const read = readLine(join(folder, 'exit'));
-  return read === undefined ? undefined : { exitCode: Number(read.line), at: read.timeMs };
+  return read === undefined || !/^\d+$/u.test(read.line) ? undefined : { exitCode: Number(read.line), at: read.timeMs };
 }
 
 const quote = (text: string): string => `'${text.replaceAll("'", String.raw`'\''`)}'`;

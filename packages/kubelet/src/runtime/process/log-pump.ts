@@ -5,6 +5,7 @@ import {
   ftruncateSync,
   mkdirSync,
   openSync,
+  readdirSync,
   readFileSync,
   readSync,
   rmSync,
@@ -147,6 +148,11 @@ export class LogPump {
       this.#positions.stderr = { segment: errSegment, offset: errOffset };
       recorded = logBytes;
       this.#lastTimeMs = timeMs;
+    } else {
+      // Without a record the log is written again from the segments. If some are deleted, it is kept, and entries may repeat.
+      for (const stream of ['stdout', 'stderr'] as const)
+        this.#positions[stream].segment = firstSegment(this.#folder, stream);
+      if (this.#positions.stdout.segment + this.#positions.stderr.segment > 0) recorded = Infinity;
     }
     this.#recordFd = openSync(path, existsSync(path) ? 'r+' : 'w+', 0o600);
     this.#openLog();
@@ -170,6 +176,11 @@ export class LogPump {
     const text = `${numbers.join(' ')} ${Math.floor(this.#lastTimeMs)}`;
     writeSync(this.#recordFd, `${text.padEnd(RECORD_BYTES - 1)}\n`, 0);
   }
+}
+
+function firstSegment(folder: string, stream: LogStream): number {
+  const numbers = readdirSync(folder).flatMap((name) => new RegExp(`^${stream}\\.(\\d+)$`, 'u').exec(name)?.[1] ?? []);
+  return numbers.length === 0 ? 0 : Math.min(...numbers.map(Number));
 }
 
 /** The shim begins a segment before it knows whether there is anything for it: an empty one is none yet. */

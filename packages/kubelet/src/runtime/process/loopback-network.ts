@@ -1,4 +1,4 @@
-import { closeSync, mkdirSync, openSync, readdirSync, readFileSync, rmSync, writeSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { RuntimeError } from '../../errors.ts';
 import { ipv4Text, podAddressesOf, type PodAddresses } from '../pod-addresses.ts';
@@ -56,14 +56,18 @@ export class LoopbackNetwork implements PodNetwork {
       const ip = ipv4Text(this.#next);
       this.#next = this.#next === range.last ? range.first : this.#next + 1;
       if (this.#inUse.has(ip)) continue;
-      const fd = openSync(join(this.#folder, ip), 'wx', 0o600);
-      writeSync(fd, podSandboxId);
-      closeSync(fd);
-      this.#inUse.add(ip);
-      this.#bySandbox.set(podSandboxId, ip);
+      this.reserve(podSandboxId, ip);
       return { ip };
     }
     throw new RuntimeError('network', 'no IP addresses available in the podCIDR');
+  }
+
+  /** Records a sandbox's address, unless it is recorded. Not synced: the files are rebuilt from the sandboxes at each start. */
+  reserve(podSandboxId: string, ip: string): void {
+    if (this.#inUse.has(ip)) return;
+    writeFileSync(join(this.#folder, ip), podSandboxId, { mode: 0o600, flag: 'wx' });
+    this.#inUse.add(ip);
+    this.#bySandbox.set(podSandboxId, ip);
   }
 
   async tearDownPod(podSandboxId: string): Promise<void> {

@@ -106,7 +106,7 @@ export function runsWith(environmentEntry: string): boolean {
   });
 }
 
-function hasEnvironmentEntry(pid: number, entry: string): boolean {
+export function hasEnvironmentEntry(pid: number, entry: string): boolean {
   const environment = readOrUndefined(`/proc/${pid}/environ`);
   return environment !== undefined && `\0${environment}`.includes(`\0${entry}\0`);
 }

@@ -1,0 +1,13 @@
+import { basename, join } from 'node:path';
+
+/** In the kubelet's root directory; holds `POD/CONTAINER/ATTEMPT.log`. */
+export const POD_LOGS_DIRECTORY = 'pod-logs';
+
+/**
+ * Where the log of an ended container is now. A runtime reports the path that the container was created with, which is in another
+ * directory if the kubelet's root directory has since been moved or copied.
+ */
+export function presentLogPath(recorded: string, podLogsDir: string): string {
+  const [directory, ...below] = recorded.split('/').slice(-4);
+  return directory === basename(podLogsDir) ? join(podLogsDir, ...below) : recorded;
+}

@@ -1,0 +1,121 @@
+/** Makes the process runtime's records safe to load after a power loss, and after the root directory was moved or copied. */
+import { existsSync, readdirSync, rmSync, statSync } from 'node:fs';
+import { basename, dirname, join } from 'node:path';
+import { removeTree, type Logger } from '@naru/component';
+import { readJson, readStarted, writeJson, type ContainerRecord, type SandboxRecord } from './container-record.ts';
+import { hasEnvironmentEntry, killLeftovers } from './proc-stat.ts';
+
+/** A `bootId` that matches no PID namespace: the runtime treats the record as after a reboot, and never uses its pids. */
+const RELOCATED = 'relocated';
+
+/**
+ * Drops damaged records, so that their pods start again, and marks those that were written in another directory as ended.
+ * @param runtimeDir `ROOT/runtime`
+ */
+export async function repairRecords(runtimeDir: string, logger: Logger): Promise<void> {
+  const rootDir = dirname(runtimeDir);
+  const drop = (path: string): void => {
+    logger.warn({ path }, 'damaged runtime record dropped');
+    rmSync(path, { force: true });
+  };
+  const sandboxIds = new Set<string>();
+  for (const path of entriesOf(join(runtimeDir, 'sandboxes')).filter((each) => each.endsWith('.json'))) {
+    const record = readSandbox(path);
+    if (record === undefined) {
+      drop(path);
+      continue;
+    }
+    sandboxIds.add(record.id);
+    // ROOT/pod-logs/POD
+    if (record.bootId !== RELOCATED && !isSameFile(dirname(dirname(record.config.logDirectory)), rootDir))
+      writeJson(path, { ...record, bootId: RELOCATED });
+  }
+  for (const dir of entriesOf(join(runtimeDir, 'containers'))) {
+    const path = join(dir, 'container.json');
+    if (!existsSync(path)) continue;
+    const record = readContainer(path);
+    const recordedDir = record === undefined ? dir : dirname(record.env['NARU_ROOT'] ?? '');
+    if (record === undefined || !sandboxIds.has(record.podSandboxId)) {
+      killOwnProcesses(dir, recordedDir);
+      // The runtime deletes a container's directory that has no record.
+      drop(path);
+    } else if (!isSameFile(recordedDir, dir)) {
+      killOwnProcesses(dir, recordedDir);
+      // Its links lead to the volumes of the other directory.
+      await removeTree(join(dir, 'root'));
+      // ROOT/runtime/containers/ID
+      writeJson(path, relocate(record, { from: dirname(dirname(dirname(recordedDir))), to: rootDir }));
+    }
+  }
+}
+
+const entriesOf = (dir: string): readonly string[] =>
+  existsSync(dir) ? readdirSync(dir).map((name) => join(dir, name)) : [];
+
+function isSameFile(a: string, b: string): boolean {
+  try {
+    const [first, second] = [statSync(a, { bigint: true }), statSync(b, { bigint: true })];
+    return first.dev === second.dev && first.ino === second.ino;
+  } catch {
+    return false;
+  }
+}
+
+/** Kills a container only if its shim runs in this very directory, as it does after a rename but not in a copy. */
+function killOwnProcesses(dir: string, recordedDir: string): void {
+  const shimMark = `NARU_SHIM=${recordedDir}`;
+  const isOwnShim = (pid: number): boolean => isSameFile(`/proc/${pid}/cwd`, dir) && hasEnvironmentEntry(pid, shimMark);
+  if (!readdirSync('/proc').map(Number).filter(Number.isInteger).some(isOwnShim)) return;
+  killLeftovers(readStarted(dir)?.identity, `NARU_ROOT=${join(recordedDir, 'root')}`);
+  killLeftovers(undefined, shimMark);
+}
+
+function relocate(
+  record: ContainerRecord,
+  { from, to }: { readonly from: string; readonly to: string },
+): ContainerRecord {
+  const move = (path: string): string => (path.startsWith(`${from}/`) ? to + path.slice(from.length) : path);
+  const mounts = record.config.mounts.map((mount) => ({ ...mount, hostPath: move(mount.hostPath) }));
+  return {
+    ...record,
+    config: { ...record.config, mounts },
+    logPath: move(record.logPath),
+    cwd: move(record.cwd),
+    env: { ...record.env, NARU_ROOT: move(record.env['NARU_ROOT'] ?? '') },
+    bootId: RELOCATED,
+  };
+}
+
+const areStrings = (...values: readonly unknown[]): boolean => values.every((each) => typeof each === 'string');
+const areObjects = (...values: readonly unknown[]): boolean =>
+  values.every((each) => typeof each === 'object' && each !== null);
+
+/** Undefined if the file does not parse, or if `isValid` returns false or throws for a missing field. */
+function readRecord<T>(path: string, isValid: (record: T) => boolean): T | undefined {
+  try {
+    const record = readJson(path) as T;
+    return isValid(record) ? record : undefined;
+  } catch (error) {
+    if (error instanceof SyntaxError || error instanceof TypeError) return undefined;
+    throw error;
+  }
+}
+
+const readSandbox = (path: string): SandboxRecord | undefined =>
+  readRecord<SandboxRecord>(
+    path,
+    ({ id, ip, config }) =>
+      id === basename(path, '.json') &&
+      areStrings(ip, config.logDirectory, config.metadata.uid) &&
+      areObjects(config.labels, config.annotations),
+  );
+
+const readContainer = (path: string): ContainerRecord | undefined =>
+  readRecord<ContainerRecord>(
+    path,
+    ({ id, podSandboxId, logPath, cwd, env, config }) =>
+      id === basename(dirname(path)) &&
+      areStrings(podSandboxId, logPath, cwd, env['NARU_ROOT'], config.metadata.name) &&
+      config.mounts.every(({ hostPath }) => areStrings(hostPath)) &&
+      areObjects(config.labels, config.annotations),
+  );

@@ -1,0 +1,20 @@
+import { X509Certificate } from 'node:crypto';
+import { join } from 'node:path';
+import { readKubeconfig } from '@naru/component';
+import { RefusedError } from '../errors.ts';
+import { parses, readPem } from '../pki/pem-files.ts';
+import { identityFiles, type JoinOptions } from './joined-node.ts';
+
+/** Checks the files of a joined node that only joining can write. The kubelet repairs its own. @throws RefusedError */
+export async function checkIdentityFiles({ dataDir, server }: JoinOptions): Promise<void> {
+  const refusal = (file: string): RefusedError =>
+    new RefusedError(
+      `${join(dataDir, file)} is missing or damaged\nJoin again; pods and volumes are kept. On the cluster's machine, ` +
+        `\`naru token create\` prints the command (\`naru join ${server} --token …\`); add this node's flags.`,
+    );
+  const ca = await readPem(join(dataDir, identityFiles.authority));
+  if (!parses(() => new X509Certificate(ca ?? ''))) throw refusal(identityFiles.authority);
+  await readKubeconfig(join(dataDir, identityFiles.kubeProxy)).catch(() => {
+    throw refusal(identityFiles.kubeProxy);
+  });
+}

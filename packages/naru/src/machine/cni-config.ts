@@ -1,0 +1,27 @@
+import { readFile, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { writeDurably } from '@naru/component';
+
+interface CniConfig {
+  readonly plugins: readonly { readonly ipam?: { dataDir?: string } }[];
+}
+
+/**
+ * containerd generates its CNI configuration from the template only once. That holds the absolute path of the IP allocations, which
+ * must follow a data directory that was moved or copied. A damaged one is deleted, and containerd generates it again.
+ */
+export async function repairCniConfig(containerdDir: string): Promise<void> {
+  const path = join(containerdDir, 'cni', '10-containerd-net.conflist');
+  const dataDir = join(containerdDir, 'addresses');
+  let config: CniConfig;
+  let ipam: { dataDir?: string } | undefined;
+  try {
+    config = JSON.parse(await readFile(path, 'utf8')) as CniConfig;
+    ipam = config.plugins.find((each) => each.ipam?.dataDir !== undefined)?.ipam;
+  } catch {
+    return await rm(path, { force: true });
+  }
+  if (ipam === undefined || ipam.dataDir === dataDir) return;
+  ipam.dataDir = dataDir;
+  await writeDurably(path, `${JSON.stringify(config, undefined, 2)}\n`);
+}

@@ -1,0 +1,52 @@
+/** Reads and writes the files that hold certificates and keys. */
+import { createPrivateKey, X509Certificate } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
+import { writeDurably } from '@naru/component';
+import { RefusedError } from '../errors.ts';
+import type { KeyPairPem } from './certificate-authority.ts';
+
+/** Undefined if the file does not exist. @throws RefusedError if it cannot be read */
+export async function readPem(path: string): Promise<string | undefined> {
+  return await readFile(path, 'utf8').catch((error: NodeJS.ErrnoException) => {
+    if (error.code === 'ENOENT') return undefined;
+    throw new RefusedError(`cannot read ${path}: ${error.message}`, { cause: error });
+  });
+}
+
+export function parses(parse: () => unknown): boolean {
+  try {
+    parse();
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** Whether both parse, and the key is the certificate's. A crash between writing the two leaves another key. */
+export function isPair({ cert, key }: KeyPairPem): boolean {
+  try {
+    return new X509Certificate(cert).checkPrivateKey(createPrivateKey(key));
+  } catch {
+    return false;
+  }
+}
+
+export async function writePrivate(path: string, text: string): Promise<void> {
+  await writeDurably(path, text, { mode: 0o600 });
+}
+
+export async function writePublic(path: string, text: string): Promise<void> {
+  await writeDurably(path, text, { mode: 0o644 });
+}
+
+/** Writes `PATH.key`, then `PATH.crt`. */
+export async function writePair(path: string, pair: KeyPairPem): Promise<void> {
+  await writePrivate(`${path}.key`, pair.key);
+  await writePublic(`${path}.crt`, pair.cert);
+}
+
+/** For commands that only read the certificates; `naru up` rebuilds the file, or says why it cannot. */
+export function damagedCredentials(path: string, cause?: unknown): RefusedError {
+  const remedy = 'Restart the cluster to repair it: `naru down` and `naru up`, or `docker compose restart pki`.';
+  return new RefusedError(`${path} is missing or damaged\n${remedy}`, { cause });
+}

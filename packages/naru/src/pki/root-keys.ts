@@ -1,0 +1,67 @@
+/**
+ * The keys that everything else depends on: the certificate authorities and the service account key. Replacing one invalidates what
+ * it has signed, so a damaged one is an error, and a new one is created only when both of its files are absent.
+ */
+import { createPrivateKey, createPublicKey, generateKeyPairSync, X509Certificate } from 'node:crypto';
+import { join } from 'node:path';
+import { RefusedError } from '../errors.ts';
+import { CertificateAuthority } from './certificate-authority.ts';
+import { isDue } from './certificate-ends.ts';
+import { parses, readPem, writePair, writePrivate, writePublic } from './pem-files.ts';
+
+interface AuthorityOptions {
+  readonly commonName: string;
+  readonly nowMs: number;
+  /** No certificate has been handed out yet, so a key without a certificate is left by an interrupted first start. */
+  readonly isFirstStart: boolean;
+}
+
+const stateOf = (text: string | undefined): string => (text === undefined ? 'missing' : 'damaged');
+
+/** Loads, renews or creates `PATH.crt` and `PATH.key`. @throws RefusedError */
+export async function ensureAuthority(path: string, options: AuthorityOptions): Promise<CertificateAuthority> {
+  const { commonName, nowMs, isFirstStart } = options;
+  const [certFile, keyFile] = [`${path}.crt`, `${path}.key`];
+  const [cert, key] = await Promise.all([readPem(certFile), readPem(keyFile)]);
+  if (cert === undefined && (key === undefined || isFirstStart)) {
+    const created = await CertificateAuthority.create(commonName, nowMs);
+    await writePair(path, created.pem);
+    return created;
+  }
+  const refusal = (problem: string): RefusedError =>
+    new RefusedError(
+      `${problem}\nRestore it from a backup, or delete both ${certFile} and ${keyFile} to create a new certificate authority. ` +
+        'Certificates that the old one signed, as in copied kubeconfigs and on joined nodes, then stop working.',
+    );
+  if (cert === undefined || !parses(() => new X509Certificate(cert))) throw refusal(`${certFile} is ${stateOf(cert)}`);
+  if (key === undefined || !parses(() => createPrivateKey(key))) throw refusal(`${keyFile} is ${stateOf(key)}`);
+  const loaded = await CertificateAuthority.load({ cert, key }).catch((error: Error) => {
+    throw refusal(`${keyFile}: ${error.message}`);
+  });
+  if (!isDue(cert, nowMs)) return loaded;
+  const renewed = await loaded.renewed(nowMs);
+  await writePublic(certFile, renewed.pem.cert);
+  return renewed;
+}
+
+/** Creates sa.key, and derives sa.pub from it if that is missing or damaged. @throws RefusedError */
+export async function ensureServiceAccountKey(dir: string, onRebuilt: (path: string) => void): Promise<void> {
+  const [keyFile, publicFile] = [join(dir, 'sa.key'), join(dir, 'sa.pub')];
+  const [found, publicKey] = await Promise.all([readPem(keyFile), readPem(publicFile)]);
+  const isNew = found === undefined && publicKey === undefined;
+  const key = isNew ? newKey() : found;
+  if (key === undefined || !parses(() => createPrivateKey(key)))
+    throw new RefusedError(
+      `${keyFile} is ${stateOf(key)}\nRestore it from a backup, or delete both ${keyFile} and ${publicFile} to create a new key. ` +
+        'All existing service account tokens then stop working.',
+    );
+  if (isNew) await writePrivate(keyFile, key);
+  if (publicKey !== undefined && parses(() => createPublicKey(publicKey))) return;
+  await writePublic(publicFile, createPublicKey(key).export({ type: 'spki', format: 'pem' }).toString());
+  if (publicKey !== undefined) onRebuilt(publicFile);
+}
+
+function newKey(): string {
+  const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
+  return privateKey.export({ type: 'pkcs8', format: 'pem' }).toString();
+}
