@@ -19,10 +19,22 @@ x-node: &node
   restart: unless-stopped
   attach: false
   volumes: ['pki:/naru:ro']
-  depends_on:
+  depends_on: &after-api
     naru: { condition: service_started, restart: true }
-    apiserver: { condition: service_started }
+    apiserver: &started { condition: service_started }
   healthcheck: { test: [CMD, /opt/naru/scripts/healthy.sh], interval: 30s, timeout: 10s, start_period: 2m }
+
+# Kubelets stop first, while their pods still have the API, the controllers, DNS and Services. Pods get this time less 30 s.
+x-kubelet: &kubelet
+  <<: *node
+  stop_grace_period: ${NARU_STOP_TIMEOUT:-150}s
+  environment: { NARU_STOP_TIMEOUT: '${NARU_STOP_TIMEOUT:-150}' }
+  depends_on:
+    <<: *after-api
+    controller-manager: *started
+    cluster-dns: *started
+    kube-proxy-1: *started
+    kube-proxy-2: *started
 
 services:
   preflight: { environment: { NODES: processes } }
@@ -34,8 +46,8 @@ services:
   cluster-dns: *shared
   metrics-server: *shared
 
-  kubelet-1: { <<: *node, command: [kubelet-1], volumes: ['pki:/naru:ro', 'node-1:/data'] }
-  kubelet-2: { <<: *node, command: [kubelet-2], volumes: ['pki:/naru:ro', 'node-2:/data'] }
+  kubelet-1: { <<: *kubelet, command: [kubelet-1], volumes: ['pki:/naru:ro', 'node-1:/data'] }
+  kubelet-2: { <<: *kubelet, command: [kubelet-2], volumes: ['pki:/naru:ro', 'node-2:/data'] }
   kube-proxy-1: { <<: *node, command: [kube-proxy-1] }
   kube-proxy-2: { <<: *node, command: [kube-proxy-2] }
 

@@ -33,12 +33,20 @@ x-routed: &routed
   image: naru-node
   cap_add: [NET_ADMIN]
 
+# Nodes stop first, while their pods still have the API, the controllers and DNS. Pods get this time less 30 s.
+x-stop-timeout: &stop-timeout
+  stop_grace_period: ${NARU_STOP_TIMEOUT:-150}s
+  environment: { NARU_STOP_TIMEOUT: '${NARU_STOP_TIMEOUT:-150}' }
+
 x-node: &node
-  <<: *service
+  <<: [*service, *stop-timeout]
   image: naru-node
   entrypoint: [/opt/naru/scripts/node.sh]
   depends_on:
     token: { condition: service_completed_successfully }
+    apiserver: &started { condition: service_started }
+    controller-manager: *started
+    cluster-dns: *started
   tmpfs: [/run, /tmp]
   cgroup: private
   # Listed, because engines disagree about ALL on hosts that lack SYS_RESOURCE, and refuse capabilities that the kernel lacks.

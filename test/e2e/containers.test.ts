@@ -1,7 +1,7 @@
 // Nodes that run images: containerd behind CRI, each node in a network namespace of its own.
 import { execFile } from 'node:child_process';
 import { Resolver } from 'node:dns/promises';
-import { mkdtemp, readFile, rm, statfs, writeFile } from 'node:fs/promises';
+import { mkdtemp, open, readFile, rm, statfs, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -490,7 +490,12 @@ await t.test('down leaves the machine as it was', async (t) => {
   const containerd = [`--address=/run/naru-${PORT_BASE}/node-1/containerd.sock`, '--namespace=k8s.io'];
   const places = [`--cgroup=/naru-${PORT_BASE}/node-1/stray`, `--runc-root=/run/naru-${PORT_BASE}/node-1/runc`];
   await run('ctr', [...containerd, 'run', '--detach', '--null-io', ...places, image, 'stray', 'sleep', '1000']);
-  await cluster.naru('down');
+  const uid = await cluster.kubectl('get', 'pod', 'mounts', '-o', 'jsonpath={.metadata.uid}');
+  const mounts = (await readFile('/proc/self/mounts', 'utf8')).split(/\s/u);
+  const busy = await open(mounts.find((each) => each.includes(uid) && each.endsWith('/cache')) ?? '');
+  await t.rejects(cluster.naru('down'), { message: /the stop is incomplete[^]*cache: target is busy/u });
+  await busy.close();
+  t.match(await cluster.naru('down'), /^stopped$/mu, 'the next `down` completes it');
   t.same(await machineState(), before);
   const left = (await run('ip', ['netns'])).stdout + (await readFile('/proc/self/mountinfo', 'utf8'));
   t.same(

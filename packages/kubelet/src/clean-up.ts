@@ -1,41 +1,109 @@
-import { existsSync, rmSync } from 'node:fs';
+import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { unmountBelow, type Logger } from '@naru/component';
-import { annotations } from './runtime/runtime-service.ts';
+import type { Client } from '@naru/client';
+import { mountsBelow, removeTree, unmountTree } from '@naru/component';
+import { CsiDrivers } from './csi/csi-drivers.ts';
+import { CsiVolumes } from './csi/csi-volumes.ts';
+import { volumesOfPod } from './csi/volume-records.ts';
+import { messageOf } from './errors.ts';
+import { userAgent } from './kubelet.ts';
+import { LOCAL_VOLUMES_DIRECTORY, LocalVolumes } from './node/local-volumes.ts';
+import { NodeStopper, type StoppingVolumes } from './node/node-stopper.ts';
+import { StopReporter } from './node/stop-reporter.ts';
+import { PluginWatcher } from './plugins/plugin-watcher.ts';
+import { ContainerKiller } from './pod/container-killer.ts';
+import { GracePeriod } from './pod/grace-period.ts';
+import { LifecycleHooks } from './pod/lifecycle-hooks.ts';
+import { ObjectCache } from './pod/object-cache.ts';
 import { openRuntime, type OpenRuntimeOptions, type RuntimeName } from './runtime/open-runtime.ts';
+import { PodVolumes } from './volume/pod-volumes.ts';
+import { ServiceAccountTokens } from './volume/service-account-token.ts';
+
+/** How long a CRI runtime may take to answer: it may have been started just now. */
+const RUNTIME_SECONDS = 30;
+
+interface CleanUpOptions extends OpenRuntimeOptions {
+  readonly runtime: RuntimeName;
+  /** Undefined without credentials: pods are then not reported, and CSI volumes are unmounted without their drivers. */
+  readonly client: Client | undefined;
+  /** Receives the function that limits the time left to all pods, before any of them is stopped. */
+  readonly onShorten: (shorten: (seconds: number) => void) => void;
+  /** Receives progress lines for the user. */
+  readonly report: (line: string) => void;
+}
+
+const entriesOf = (directory: string): readonly string[] => (existsSync(directory) ? readdirSync(directory) : []);
 
 /**
- * `--cleanup`: ends all that the pods of a node left running, by the runtime's own record of them, without the API: each
- * container gets its pod's grace period, or `graceSeconds` if given. Pods that the API still has start anew with the next
- * kubelet.
+ * `--cleanup`: stops the pods of a node whose kubelet does not run, and unmounts their volumes. It uses the API if that answers.
+ * @returns what still runs or is mounted, as error messages
  */
-export async function cleanUp(
-  options: OpenRuntimeOptions & {
-    readonly runtime: RuntimeName;
-    readonly graceSeconds: number | undefined;
-    readonly logger: Logger;
-  },
-): Promise<void> {
-  if (options.runtime === 'hollow') return;
-  if (options.runtime === 'process' && !existsSync(join(options.rootDir, 'runtime'))) return;
+export async function cleanUp(options: CleanUpOptions): Promise<readonly string[]> {
+  const { runtime, rootDir } = options;
+  if (runtime === 'hollow' || (runtime === 'process' && !existsSync(join(rootDir, 'runtime')))) return [];
+  const errors = await stopPods(options).catch((error: unknown) => [messageOf(error)]);
+  if (errors.length === 0) await removeTree(join(rootDir, 'network'));
+  return [...errors, ...(await unmountVolumes(rootDir))];
+}
+
+async function stopPods(options: CleanUpOptions): Promise<readonly string[]> {
+  const { clock, logger, report } = options;
   const opened = openRuntime(options.runtime, options);
+  await using runtime = opened.runtime;
+  await using hooks = new LifecycleHooks({ runtime, clock, userAgent });
+  const api = new StopReporter(options);
+  const killer = new ContainerKiller({ runtime, hooks, recorder: api, clock, logger, isHollow: false });
+  const { isolates } = opened;
+  const volumes = openCsi({ ...options, isolates });
+  const stopper = new NodeStopper({ runtime, killer, api, volumes, isolates, clock, report });
+  options.onShorten((seconds) => stopper.shorten(seconds));
   await opened.start();
-  await opened.available;
-  const { runtime } = opened;
-  const containers = await runtime.listContainers();
-  await Promise.all(
-    containers.map(async ({ id, annotations: of }) => {
-      const own = Number(of[annotations.podTerminationGracePeriod] ?? 30);
-      await runtime.stopContainer(id, { timeoutSeconds: options.graceSeconds ?? own });
-    }),
-  );
-  const sandboxes = await runtime.listPodSandbox();
-  for (const { id, metadata } of sandboxes) {
-    await runtime.stopPodSandbox(id);
-    options.logger.info({ pod: `${metadata.namespace}/${metadata.name}` }, 'pod stopped');
+  let isAvailable = false;
+  await new GracePeriod(clock, RUNTIME_SECONDS).wait(opened.available.then(() => (isAvailable = true)));
+  if (!isAvailable) return [`cannot stop pods: ${opened.notReadyReason()}`];
+  const errors = await stopper.stop();
+  if (volumes.podUids.length > 0) await api.reportVolumesInUse(volumes.inUse());
+  await api.flushEvents();
+  return errors;
+}
+
+/** The CSI volumes on disk, with the drivers that have a registration socket. */
+function openCsi(
+  options: CleanUpOptions & { readonly isolates: boolean },
+): StoppingVolumes & { readonly inUse: () => readonly string[] } {
+  const { rootDir, client, clock, logger } = options;
+  const podsFolder = join(rootDir, 'pods');
+  const podUids = entriesOf(podsFolder).filter((uid) => volumesOfPod(join(podsFolder, uid)).length > 0);
+  if (client === undefined || podUids.length === 0)
+    return { podUids, suspend: async () => await Promise.reject(new Error('no --kubeconfig')), inUse: () => [] };
+  // The drivers' records in the API stay as they are.
+  const drivers = new CsiDrivers({ install: async () => {}, uninstall: async () => {} });
+  const { signal } = new AbortController();
+  const folder = join(rootDir, 'plugins_registry');
+  const registered = new PluginWatcher({ folder, handlers: { CSIPlugin: drivers }, clock, logger, signal }).scanOnce();
+  const tokens = new ServiceAccountTokens({ client, clock });
+  const objects = new ObjectCache({ client, clock, logger, onChange: () => undefined });
+  const common = { ...options, client, podsFolder, tokens };
+  const csi = new CsiVolumes({ ...common, drivers, reportInUse: async () => {} });
+  const localVolumes = new LocalVolumes({ folder: join(rootDir, LOCAL_VOLUMES_DIRECTORY), isHollow: false });
+  const volumes = new PodVolumes({ ...common, objects, csi, localVolumes });
+  return {
+    podUids,
+    async suspend(uid) {
+      await registered;
+      await volumes.suspend(uid);
+    },
+    inUse: () => volumes.inUse,
+  };
+}
+
+/** The next kubelet mounts them again. @returns the errors */
+async function unmountVolumes(rootDir: string): Promise<readonly string[]> {
+  const errors: string[] = [];
+  for (const directory of [join(rootDir, 'pods'), join(rootDir, 'plugins', 'kubernetes.io')]) {
+    const mounted = new Set(mountsBelow(directory).map((path) => path.slice(directory.length).split('/')[1] ?? ''));
+    for (const name of mounted)
+      await unmountTree(join(directory, name)).catch((error: unknown) => errors.push(messageOf(error).trim()));
   }
-  await runtime[Symbol.asyncDispose]();
-  // The next kubelet mounts what pods need anew.
-  unmountBelow(join(options.rootDir, 'pods'));
-  rmSync(join(options.rootDir, 'network'), { recursive: true, force: true });
+  return errors;
 }

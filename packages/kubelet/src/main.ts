@@ -16,6 +16,7 @@ import {
   type FlagTable,
   type FlagValues,
   type HostPort,
+  type Logger,
   type TlsMaterial,
 } from '@naru/component';
 import { bootstrapIdentity } from './certificate/bootstrap.ts';
@@ -211,10 +212,15 @@ const flags = {
     max: 65_535,
     description: 'Its port, where not given there.',
   },
-  cleanup: { type: 'boolean', default: false, description: 'End what pods left running on this node, and exit.' },
+  cleanup: {
+    type: 'boolean',
+    default: false,
+    description: 'Stop the pods of this node, unmount their volumes, and exit.',
+  },
   'cleanup-grace-period': {
     type: 'duration',
-    description: "With --cleanup: how long containers have to end; default: each pod's own.",
+    description:
+      "With --cleanup: the longest time for pods to stop; default: each pod's grace period. 0 kills them at once.",
   },
 } as const satisfies FlagTable;
 
@@ -406,21 +412,65 @@ function nodeOptions(values: Values) {
   };
 }
 
+const certDirOf = (values: Values): string => values['cert-dir'] ?? join(resolve(values['root-dir']), 'pki');
+
+async function validPair(store: CertificateStore | undefined): ReturnType<CertificateStore['read']> {
+  const pair = await store?.read();
+  return pair === undefined || lifeOf(pair).endMs < systemClock.now() ? undefined : pair;
+}
+
+/**
+ * A parent with an IPC channel receives `{ progress }` and `{ error }` lines, and may send `{ graceSeconds }` to shorten the stop.
+ * SIGINT and SIGTERM shorten it too. @returns the exit status
+ */
+async function runCleanup(values: Values, context: { readonly logger: Logger; readonly signal: AbortSignal }) {
+  const { logger, signal } = context;
+  const { kubeconfig, 'cleanup-grace-period': graceMs } = values;
+  const store = values['rotate-certificates'] ? new CertificateStore(certDirOf(values), 'kubelet-client') : undefined;
+  const access = { ...context, clock: systemClock, readPair: async () => await validPair(store) };
+  const api =
+    kubeconfig === undefined
+      ? undefined
+      : await followKubeconfig(kubeconfig, access).catch((error: unknown) =>
+          logger.warn({ err: error }, 'cannot read the kubeconfig, stopping without the API'),
+        );
+  const send = async (message: object): Promise<unknown> =>
+    await new Promise((sent) => (process.send === undefined ? sent(undefined) : process.send(message, sent)));
+  let sending: Promise<unknown> = Promise.resolve();
+  const errors = await cleanUp({
+    ...nodeOptions(values),
+    runtimeVersion: '',
+    clock: systemClock,
+    logger,
+    client: api === undefined ? undefined : new RestClient({ ...api, userAgent: 'kubelet' }),
+    onShorten(shorten) {
+      if (graceMs !== undefined) shorten(graceMs / 1000);
+      process.on('message', ({ graceSeconds }: { readonly graceSeconds: number }) => shorten(graceSeconds));
+      signal.addEventListener('abort', () => shorten(0));
+    },
+    report(progress) {
+      logger.info({ progress }, 'cleanup');
+      sending = send({ progress });
+    },
+  });
+  for (const error of errors) {
+    logger.error({ err: error }, 'cleanup failed');
+    sending = send({ error });
+  }
+  await sending;
+  return errors.length === 0 ? 0 : 1;
+}
+
 void runMain({
   name: 'kubelet',
   description: 'Runs the pods of this node.',
   flags,
   async start(values, { logger, signal }): Promise<Component> {
+    if (values.cleanup) process.exit(await runCleanup(values, { logger, signal }));
     const options = nodeOptions(values);
-    if (values.cleanup) {
-      const grace = values['cleanup-grace-period'];
-      const graceSeconds = grace === undefined ? undefined : grace / 1000;
-      await cleanUp({ ...options, runtimeVersion: '', clock: systemClock, logger, graceSeconds });
-      process.exit(0);
-    }
     if (values.kubeconfig === undefined) throw new UsageError('required flag: --kubeconfig');
     const health = healthAddress(values);
-    const certDir = values['cert-dir'] ?? join(options.rootDir, 'pki');
+    const certDir = certDirOf(values);
     const issuedStore = new CertificateStore(certDir, 'kubelet-client');
     const clientStore = values['rotate-certificates'] ? issuedStore : undefined;
     const serverStore = values['rotate-server-certificates']
@@ -431,10 +481,7 @@ void runMain({
     const clientCA = clientCAFile === '' ? undefined : await DynamicTls.ofFiles({ ca: clientCAFile });
     const context = { clock: systemClock, logger, signal };
     for (const each of [tls, clientCA]) void each?.follow(context, signal);
-    const readPair = async (): ReturnType<CertificateStore['read']> => {
-      const pair = await clientStore?.read();
-      return pair === undefined || lifeOf(pair).endMs < systemClock.now() ? undefined : pair;
-    };
+    const readPair = async (): ReturnType<typeof validPair> => await validPair(clientStore);
     const authenticateByWebhook = values['authentication-token-webhook'];
     const authorizeByWebhook = values['authorization-mode'] === 'Webhook';
     const { kubeconfig, 'bootstrap-kubeconfig': bootstrapKubeconfig } = values;

@@ -49,10 +49,11 @@ function usage(): string {
 async function main(argv: readonly string[]): Promise<number> {
   const [name, ...rest] = argv;
   const command = name !== undefined && Object.hasOwn(commands, name) ? commands[name] : undefined;
+  const stopsPods = command?.supervises === true || command?.stopsPods === true;
   // The reader has gone: `naru status | head`, or Ctrl-C in `naru up | tee log`.
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
     if (error.code !== 'EPIPE') throw error;
-    if (command?.supervises !== true) process.exit();
+    if (!stopsPods) process.exit();
   });
   if (name === undefined || name === '--help' || name === '-h' || name === 'help') {
     process.stdout.write(usage());
@@ -68,19 +69,23 @@ async function main(argv: readonly string[]): Promise<number> {
     return 0;
   }
   const stop = new AbortController();
-  let stoppedAt = 0;
+  const second = new AbortController();
+  const stages = stopsPods ? [stop, second] : [stop];
+  let signalledAt = Number.NEGATIVE_INFINITY;
   for (const signal of ['SIGINT', 'SIGTERM'] as const) {
     process.on(signal, () => {
-      // A Ctrl-C comes twice, from the terminal and from the wrapper that started this; a later one is a second one, and
-      // does not wait for an orderly stop.
-      if (stop.signal.aborted && performance.now() - stoppedAt > SECOND_SIGNAL_MS) process.exit(130);
-      stoppedAt = performance.now();
-      stop.abort();
+      // A Ctrl-C comes twice: from the terminal, and from the wrapper that started this process.
+      if (performance.now() - signalledAt <= SECOND_SIGNAL_MS) return;
+      signalledAt = performance.now();
+      const stage = stages.shift();
+      if (stage === undefined) process.exit(130);
+      stage.abort();
     });
   }
   return await command.run({
     argv: rest,
     signal: stop.signal,
+    secondSignal: second.signal,
     env: process.env,
     cwd: process.cwd(),
     get stdin() {

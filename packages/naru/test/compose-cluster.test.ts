@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t from 'tap';
 import { decodeYaml } from '@naru/component/configuration';
+import { followStopLimits } from '../src/commands/stop-limits.ts';
 import { describeCompose, type ComposeNodes } from '../src/compose/compose-cluster.ts';
 import { forwardedPorts } from '../src/compose/front-service.ts';
 import { defaultOptions, describeCluster, type ProcessSpec, type Topology } from '../src/topology.ts';
@@ -16,6 +17,9 @@ interface Service {
   readonly profiles?: readonly string[];
   readonly network_mode?: string;
   readonly restart?: string;
+  readonly depends_on?: object;
+  readonly stop_grace_period?: string;
+  readonly environment?: Readonly<Record<string, string>>;
 }
 
 async function servicesOf(file: string): Promise<Readonly<Record<string, Service>>> {
@@ -87,6 +91,27 @@ await t.test('an engine can start the services in any order', async (t) => {
   t.strictSame(sharing, [], "none needs another's network namespace");
   const once = Object.keys(base).filter((name) => base[name]?.restart !== 'unless-stopped');
   t.strictSame(once, ['preflight', 'token', 'restore', 'backup']);
+});
+
+await t.test('nodes stop before what their pods need, and know how long they may take', async (t) => {
+  for (const node of [base['node-1'], base['node-2'], overrides['kubelet-1'], overrides['kubelet-2']]) {
+    t.hasProps(node?.depends_on ?? {}, ['apiserver', 'controller-manager', 'cluster-dns']);
+    t.equal(node?.stop_grace_period, `${node?.environment?.['NARU_STOP_TIMEOUT']}s`);
+  }
+});
+
+await t.test('pods get the stop timeout less the time for cleanup, and nothing after a second signal', async (t) => {
+  const limits = (timeout: string): readonly number[] => {
+    const [first, second] = [new AbortController(), new AbortController()];
+    const found: number[] = [];
+    const context = { env: { NARU_STOP_TIMEOUT: timeout }, signal: first.signal, secondSignal: second.signal };
+    followStopLimits(context, (graceMs) => found.push(graceMs));
+    first.abort();
+    second.abort();
+    return found;
+  };
+  t.strictSame(['150', '10', ''].map(limits), [[120_000, 0], [5000, 0], [0]]);
+  t.throws(() => limits('2m'), /NARU_STOP_TIMEOUT=2m: must be a number of seconds/u);
 });
 
 await t.test('a Windows checkout keeps LF line ends in scripts', async (t) => {

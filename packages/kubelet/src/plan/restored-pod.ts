@@ -1,27 +1,41 @@
 import type { Container, Pod } from '@naru/api';
 import { annotations, type ContainerStatus, type PodSandbox } from '../runtime/runtime-service.ts';
+import { isSidecar, specOf } from './pod-spec.ts';
 
-/** What is needed of a pod to end it, from what the runtime keeps: the API has forgotten it. */
+/** Lets `restoredPod` tell a sidecar, and its position. */
+export function sidecarAnnotation(pod: Pod, container: Container): Record<string, string> {
+  const index = specOf(pod).initContainers?.findIndex(({ name }) => name === container.name) ?? -1;
+  return index >= 0 && isSidecar(container) ? { [annotations.sidecarIndex]: String(index) } : {};
+}
+
+/** What is needed of a pod to end it, from what the runtime keeps: the API has forgotten it, or does not answer. */
 export function restoredPod({ metadata }: PodSandbox, containers: readonly ContainerStatus[]): Pod {
   const { name, namespace, uid } = metadata;
   const byName = new Map<string, Container>();
+  const sidecarIndexes = new Map<string, number>();
   let grace = 0;
   for (const { metadata: of, image, annotations: kept } of containers) {
     grace = Math.max(grace, Number(kept[annotations.podTerminationGracePeriod] ?? 30));
     if (byName.has(of.name)) continue;
     const preStop = kept[annotations.preStopHandler];
     const ports = kept[annotations.containerPorts];
+    const index = kept[annotations.sidecarIndex];
+    if (index !== undefined) sidecarIndexes.set(of.name, Number(index));
     byName.set(of.name, {
       name: of.name,
       image,
+      ...(index === undefined ? {} : { restartPolicy: 'Always' }),
       ...(preStop === undefined ? {} : { lifecycle: { preStop: JSON.parse(preStop) as object } }),
       ...(ports === undefined ? {} : { ports: JSON.parse(ports) as NonNullable<Container['ports']> }),
     });
   }
+  const indexOf = ({ name: of }: Container): number => sidecarIndexes.get(of) ?? 0;
+  const all = [...byName.values()];
+  const initContainers = all.filter(isSidecar).toSorted((a, b) => indexOf(a) - indexOf(b));
   return {
     apiVersion: 'v1',
     kind: 'Pod',
     metadata: { name, namespace, uid },
-    spec: { containers: [...byName.values()], terminationGracePeriodSeconds: grace },
+    spec: { initContainers, containers: all.filter((each) => !isSidecar(each)), terminationGracePeriodSeconds: grace },
   };
 }

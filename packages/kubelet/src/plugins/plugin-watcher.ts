@@ -66,6 +66,12 @@ export class PluginWatcher {
     rescan();
   }
 
+  /** Registers the plugins that are there now, without watching for others. Never rejects. */
+  async scanOnce(): Promise<void> {
+    this.#again = true;
+    await this.#run();
+  }
+
   #wake(): void {
     this.#again = true;
     if (this.#isBusy) return;

@@ -18,6 +18,8 @@ interface KillRequest {
   readonly podIP: string;
 }
 
+type KillContext = Pick<PodContext, 'runtime' | 'hooks' | 'recorder' | 'clock' | 'logger' | 'isHollow'>;
+
 interface Ending {
   readonly podUid: string;
   readonly grace: GracePeriod;
@@ -29,10 +31,10 @@ interface Ending {
  * time.
  */
 export class ContainerKiller {
-  readonly #context: PodContext;
+  readonly #context: KillContext;
   readonly #endings = new Map<string, Ending>();
 
-  constructor(context: PodContext) {
+  constructor(context: KillContext) {
     this.#context = context;
   }
 

@@ -11,6 +11,7 @@ import { hollowProblem } from '../plan/hollow-life.ts';
 import { handlerSupports } from '../plan/runtime-features.ts';
 import { newestContainer } from '../plan/runtime-pod.ts';
 import { nonRootViolation } from '../plan/security-context.ts';
+import { sidecarAnnotation } from '../plan/restored-pod.ts';
 import { hollowLifeAnnotation } from '../runtime/hollow/hollow-runtime.ts';
 import {
   annotations,
@@ -216,6 +217,7 @@ export class ContainerStarter {
           ? {}
           : { [annotations.preStopHandler]: JSON.stringify(lifecycle.preStop) }),
         ...(container.ports === undefined ? {} : { [annotations.containerPorts]: JSON.stringify(container.ports) }),
+        ...sidecarAnnotation(pod, container),
       },
       logPath: `${container.name}/${start.attempt}.log`,
       ...(container.stdin === true ? { stdin: true, stdinOnce: container.stdinOnce === true } : {}),

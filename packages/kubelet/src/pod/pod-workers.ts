@@ -1,7 +1,8 @@
-import { existsSync, readdirSync, rmSync } from 'node:fs';
+import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { equalJson, isMirrorPod, type Pod } from '@naru/api';
 import type { Informer } from '@naru/client';
+import { removeTree } from '@naru/component';
 import { messageOf } from '../errors.ts';
 import { restoredPod } from '../plan/restored-pod.ts';
 import { labels } from '../runtime/runtime-service.ts';
@@ -164,7 +165,7 @@ export class PodWorkers implements AsyncDisposable {
     if (!existsSync(podLogsFolder)) return;
     for (const entry of readdirSync(podLogsFolder)) {
       const uid = entry.slice(entry.lastIndexOf('_') + 1);
-      if (!this.#workers.has(uid)) rmSync(join(podLogsFolder, entry), { recursive: true, force: true });
+      if (!this.#workers.has(uid)) await removeTree(join(podLogsFolder, entry));
     }
   }
 

@@ -20,6 +20,8 @@ export const annotations = {
   preStopHandler: 'io.kubernetes.container.preStopHandler',
   /** JSON: what a preStop handler may name a port by. */
   containerPorts: 'io.kubernetes.container.ports',
+  /** Of a sidecar: its index among the init containers, which orders its stop. */
+  sidecarIndex: 'naru.dev/sidecar-index',
 } as const;
 
 type StringMap = Readonly<Record<string, string>>;

@@ -9,6 +9,8 @@ export interface CommandContext {
   readonly argv: readonly string[];
   /** Aborts on the first SIGINT or SIGTERM. */
   readonly signal: AbortSignal;
+  /** Aborts on the second one, for a command that `stopsPods`. */
+  readonly secondSignal?: AbortSignal;
   readonly env: NodeJS.ProcessEnv;
   readonly cwd: string;
   readonly stdin: Readable;
@@ -26,6 +28,8 @@ export interface Command {
   readonly flags: FlagTable;
   /** It manages processes, so it must not exit just because its output is no longer read. */
   readonly supervises?: true;
+  /** A second Ctrl-C shortens the pods' grace periods, and only a third one exits. Implied by `supervises`. */
+  readonly stopsPods?: true;
   run(context: CommandContext): Promise<number>;
 }
 

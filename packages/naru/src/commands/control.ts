@@ -1,8 +1,9 @@
 import { existsSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { mountsBelow, parseFlags, unmountBelow, UsageError, type FlagTable } from '@naru/component';
 import { resolveOptions } from '../cluster-file.ts';
-import { NotRunningError } from '../errors.ts';
+import { NotRunningError, RefusedError } from '../errors.ts';
 import { refuseCompose } from '../find-cluster.ts';
 import { describeJoinedNode } from '../joining/joined-node.ts';
 import { readJoinOptions } from '../joining/node-file.ts';
@@ -13,22 +14,45 @@ import { ControlClient } from '../supervisor/control-client.ts';
 import type { ControlAction } from '../supervisor/control-server.ts';
 import { processStartTime } from '../supervisor/process-table.ts';
 import { describeCluster, files, type ProcessSpec } from '../topology.ts';
-import { dataDirFlag, parseWords, type Command, type CommandContext } from './command.ts';
-import { endLeftovers } from './supervise.ts';
+import { dataDirFlag, parseWords, splitArguments, type Command, type CommandContext } from './command.ts';
+import { followStopLimits } from './stop-limits.ts';
+import { endLeftovers, SECOND_CTRL_C, typed } from './supervise.ts';
 
-const DOWN_TIMEOUT_MS = 120_000;
+/** How long a supervisor may take to exit after its processes have. */
+const EXIT_TIMEOUT_MS = 120_000;
 const POLL_MS = 50;
+/** What `reset` leaves to pods. */
+const SHORT_GRACE_MS = 2000;
+/** A stop that takes longer says how to shorten it. */
+const HINT_MS = 6000;
 
-/** Asks the supervisor to stop and waits until its process is gone. */
-async function stopSupervisor(client: ControlClient): Promise<void> {
+const downFlags = {
+  ...dataDirFlag,
+  'grace-period': {
+    type: 'duration',
+    min: 0,
+    description:
+      "The longest time for pods to stop, also in a stop that is under way; default: each pod's grace period. 0 kills them.",
+  },
+} as const satisfies FlagTable;
+
+/** Asks the supervisor to stop and waits until its process is gone. @returns the errors of the stop */
+async function stopSupervisor(
+  client: ControlClient,
+  graceMs: number | undefined,
+  context: CommandContext,
+): Promise<readonly string[]> {
   const { supervisorPid } = await client.status();
   const startTime = await processStartTime(supervisorPid);
-  await client.stop();
-  const deadline = performance.now() + DOWN_TIMEOUT_MS;
+  followStopLimits(context, (ms) => void client.stop(ms).catch(() => undefined));
+  const errors = await client.stopAndFollow(graceMs, context.print);
+  const deadline = performance.now() + EXIT_TIMEOUT_MS;
+  if (startTime === undefined) return errors;
   while ((await processStartTime(supervisorPid)) === startTime) {
     if (performance.now() > deadline) throw new Error(`the supervisor (pid ${supervisorPid}) does not stop`);
     await delay(POLL_MS);
   }
+  return errors;
 }
 
 /** What a data dir holds, and how this machine gets back what it has taken of it; undefined: nothing. */
@@ -47,29 +71,71 @@ export async function findInstallation(
   return { processes, release: async () => (containers === undefined ? undefined : await releaseMachine(containers)) };
 }
 
-/** Stops what runs on a data dir, also where its supervisor was killed. @returns whether anything ran */
-export async function stopAll(dataDir: string, context: CommandContext): Promise<boolean> {
+/** Where the kubelets among `processes` mount volumes. */
+function volumeDirectories(processes: readonly ProcessSpec[]): readonly string[] {
+  return processes.flatMap(({ role, args }) => {
+    const root = args.findLast((each) => each.startsWith('--root-dir='))?.slice('--root-dir='.length);
+    return role !== 'kubelet' || root === undefined ? [] : [join(root, 'pods'), join(root, 'plugins', 'kubernetes.io')];
+  });
+}
+
+/**
+ * Stops what runs on a data dir, also where its supervisor was killed, and completes an earlier stop that failed.
+ * @returns what still runs or is mounted, as error messages; undefined if there was nothing to stop
+ */
+async function stopInstallation(
+  dataDir: string,
+  graceMs: number | undefined,
+  context: CommandContext,
+): Promise<readonly string[] | undefined> {
   const client = new ControlClient(dataDir);
-  if (await client.isRunning()) {
-    await stopSupervisor(client);
-    return true;
-  }
+  const ofSupervisor = (await client.isRunning()) ? await stopSupervisor(client, graceMs, context) : undefined;
+  if (ofSupervisor !== undefined && ofSupervisor.length > 0) return ofSupervisor;
   const installation = await findInstallation(dataDir, context);
-  if (installation === undefined) return false;
+  if (installation === undefined) return ofSupervisor;
   const { processes, release } = installation;
-  const leftovers = await endLeftovers({ dataDir, processes }, context);
-  if (leftovers.length > 0) await release();
-  return leftovers.length > 0;
+  const ofPods = ofSupervisor ?? (await endLeftovers({ dataDir, processes, graceMs }, context));
+  const mounted = volumeDirectories(processes).filter((each) => mountsBelow(each).length > 0);
+  if (ofPods === undefined && mounted.length === 0) return undefined;
+  try {
+    // Also after a supervisor's own stop: it cannot report a failure of this last step.
+    await release();
+    if (ofPods === undefined) for (const each of mounted) unmountBelow(each);
+    return ofPods ?? [];
+  } catch (error) {
+    return [...(ofPods ?? []), (error as Error).message.trim()];
+  }
+}
+
+/** For `reset`: a stop that leaves pods only a moment, and remarks on what it could not stop. @returns whether anything ran */
+export async function stopAll(dataDir: string, context: CommandContext): Promise<boolean> {
+  const errors = await stopInstallation(dataDir, SHORT_GRACE_MS, { ...context, print: () => undefined });
+  for (const error of errors ?? []) context.remark(error);
+  return errors !== undefined;
 }
 
 export const downCommand: Command = {
-  summary: 'stop the cluster, or the node that has joined one; its data stays',
-  usage: 'naru down [--data-dir D]',
-  flags: dataDirFlag,
+  summary: 'stop the cluster, or the node that has joined one; its data and Pod objects stay',
+  usage: 'naru down [flags]',
+  flags: downFlags,
+  stopsPods: true,
   async run(context) {
-    const { dataDir } = parseWords(context, 0, this.usage);
+    const { words, flags } = splitArguments(context.argv);
+    if (words.length > 0) throw new UsageError(`usage: ${this.usage}`);
+    const values = parseFlags(downFlags, flags);
+    const dataDir = resolve(context.cwd, values['data-dir']);
     await refuseCompose(dataDir, 'run `docker compose down`');
-    if (!(await stopAll(dataDir, context))) throw new NotRunningError(`no cluster runs on ${dataDir}`);
+    context.signal.addEventListener('abort', () => context.remark(SECOND_CTRL_C));
+    const shorter = typed('down --grace-period 5s', dataDir, context);
+    const hint = setTimeout(() => context.remark(`to shorten the wait: ${shorter}`), HINT_MS);
+    const errors = await stopInstallation(dataDir, values['grace-period'], context).finally(() => clearTimeout(hint));
+    if (errors === undefined) throw new NotRunningError(`no cluster runs on ${dataDir}`);
+    if (errors.length > 0) {
+      const again = typed('down', dataDir, context);
+      throw new RefusedError(
+        `the stop is incomplete:\n  ${errors.join('\n  ')}\nFix the cause and run \`${again}\` again.`,
+      );
+    }
     context.print('stopped');
     return 0;
   },

@@ -146,6 +146,7 @@ async function joinMachine(context: CommandContext): Promise<number> {
     throw new UsageError(`--data-dir: ${dataDir} has joined ${joined.server}; \`naru reset\` lets it go`);
   requireContainers(context.env, '`naru join`');
   if (await new ControlClient(dataDir).isRunning()) {
+    await new ControlClient(dataDir).refuseWhileStopping();
     context.print(`the node of ${dataDir} already runs; \`naru status\` shows it`);
     return values.detach ? 0 : 1;
   }

@@ -16,6 +16,7 @@ import { killLeftovers } from '../supervisor/process-table.ts';
 import { Supervisor, type ClusterStatus, type Probe } from '../supervisor/supervisor.ts';
 import { files, type ProcessSpec, type Role } from '../topology.ts';
 import { dataDirFlag, type CommandContext } from './command.ts';
+import { followStopLimits } from './stop-limits.ts';
 
 export interface Supervised {
   readonly dataDir: string;
@@ -33,6 +34,7 @@ const NAMED_MAX = 5;
 /** Share of the timeout after which a cluster that serves is reported as degraded, rather than stopped. */
 const DEGRADED_TIMEOUT_SHARE = 0.75;
 const DELETION_POLL_MS = 2000;
+export const SECOND_CTRL_C = 'pods have their grace periods to stop; a second Ctrl-C kills them';
 
 /** What each process is a part of; in the order in which they become ready, as each needs those before. */
 const phaseOf = {
@@ -139,20 +141,36 @@ function onDeletion(file: string, deleted: () => void): Disposable {
 /** Runs the processes until `stop` aborts, which somebody else may ask for, too. @returns the exit status */
 export async function supervise(
   options: SupervisedHere,
-  { env, print }: CommandContext,
+  context: CommandContext,
   stop: AbortController,
 ): Promise<number> {
-  const { dataDir, processes, probe, logger, store, onReady } = options;
+  const { dataDir, processes, logger, store } = options;
+  const { print } = context;
   const command = await componentCommand(print);
-  await using supervisor = new Supervisor({
-    dataDir,
-    processes,
-    command,
-    env: componentEnvironment(env),
-    logger,
-    prepare: store?.prepare,
-  });
+  const env = componentEnvironment(context.env);
+  const supervisor = new Supervisor({ dataDir, processes, command, env, logger, print, prepare: store?.prepare });
+  followStopLimits(context, (graceMs) => supervisor.shortenStop(graceMs));
+  // It outlives the processes: `naru down` follows the stop through it, and may shorten it.
   await using control = new ControlServer({ supervisor, dataDir, onStop: () => stop.abort() });
+  await using _processes = supervisor;
+  const status = await serve(options, { supervisor, control, stop, print });
+  if (context.signal.aborted && context.stdout.isTTY === true) print(SECOND_CTRL_C);
+  const errors = await supervisor.stop();
+  for (const error of errors) context.remark(error);
+  return errors.length === 0 ? status : 1;
+}
+
+/** Starts the processes, and returns the exit status when they are to be stopped. */
+async function serve(
+  options: SupervisedHere,
+  parts: Pick<CommandContext, 'print'> & {
+    readonly supervisor: Supervisor;
+    readonly control: ControlServer;
+    readonly stop: AbortController;
+  },
+): Promise<number> {
+  const { dataDir, probe, store, onReady } = options;
+  const { supervisor, control, stop, print } = parts;
   // Without the data dir no command can find these processes again, and they would hold their ports for ever.
   using _deletion = onDeletion(join(dataDir, options.optionsFile), () => {
     print(`${options.optionsFile} is gone from ${dataDir}`);
@@ -180,25 +198,30 @@ export async function supervise(
 }
 
 /**
- * Ends what a supervisor that was killed has left: its processes, and what pods still run, in order, as a stop does. @returns the names of
- * the processes
+ * Ends what a supervisor that was killed has left: its processes, then the pods, as a stop does.
+ * @returns what still runs or is mounted on the nodes; undefined if no process was left
  */
 export async function endLeftovers(
-  { dataDir, processes }: Pick<Supervised, 'dataDir' | 'processes'>,
-  { env, print }: CommandContext,
-): Promise<readonly string[]> {
-  const names = await killLeftovers(join(dataDir, files.processes));
-  if (names.length === 0) return [];
-  const logger = createLogger({ name: 'naru', level: 'warn' });
-  const options = {
+  { dataDir, processes, graceMs }: Pick<Supervised, 'dataDir' | 'processes'> & { readonly graceMs: number | undefined },
+  context: CommandContext,
+): Promise<readonly string[] | undefined> {
+  if ((await killLeftovers(join(dataDir, files.processes))).length === 0) return undefined;
+  const { print } = context;
+  const supervisor = new Supervisor({
     dataDir,
     processes,
     command: await componentCommand(print),
-    env: componentEnvironment(env),
-    logger,
-  };
-  await new Supervisor(options)[Symbol.asyncDispose]();
-  return names;
+    env: componentEnvironment(context.env),
+    logger: createLogger({ name: 'naru', level: 'warn' }),
+    print,
+  });
+  if (graceMs !== undefined) supervisor.shortenStop(graceMs);
+  followStopLimits(context, (ms) => supervisor.shortenStop(ms));
+  const stopped = supervisor.stop();
+  // Another `naru down` finds this stop, and may shorten it.
+  await using control = new ControlServer({ supervisor, dataDir, onStop: () => undefined });
+  await control.start();
+  return await stopped;
 }
 
 /** Starts the command again in the background, and waits until all serve. @returns how they are then; undefined: not in time */

@@ -227,6 +227,7 @@ async function up(context: CommandContext): Promise<number> {
     );
   const topology = describeCluster(options);
   if (await new ControlClient(dataDir).isRunning()) {
+    await new ControlClient(dataDir).refuseWhileStopping();
     context.print(`a cluster already runs on ${dataDir}; \`naru status\` shows it`);
     return values.detach ? 0 : 1;
   }

@@ -9,6 +9,7 @@ import { StoreRecord } from '../store/store-record.ts';
 import { componentCommand, componentEnvironment } from '../supervisor/component-command.ts';
 import type { ProcessSpec, Topology } from '../topology.ts';
 import { KV_METRICS_PORT } from './compose-cluster.ts';
+import { runKubelet } from './kubelet-service.ts';
 import { declareHealthCheck, waitForFiles } from './service-files.ts';
 
 /** These connect to pods, so a kube-proxy runs beside them, as on a control-plane node. */
@@ -51,7 +52,7 @@ async function memberArgs(
   }
 }
 
-/** Replaces this process with the component, once the `pki` service has written its files. `context.argv` are further flags. */
+/** Runs the component, in place of this process unless it is a kubelet, once the `pki` service has written its files. `context.argv` are further flags. */
 export async function runComponent(topology: Topology, spec: ProcessSpec, context: CommandContext): Promise<number> {
   const proxy = proxyBeside(topology, spec);
   const values = [...spec.args, ...(proxy?.args ?? [])].map((each) => each.slice(each.indexOf('=') + 1));
@@ -62,6 +63,7 @@ export async function runComponent(topology: Topology, spec: ProcessSpec, contex
   const args = spec.role === 'kv' ? await memberArgs(topology, { ...spec, args: given }, context) : given;
   if (args === undefined) return 0;
   const command = await componentCommand(context.print);
+  if (spec.role === 'kubelet') return await runKubelet({ ...spec, args }, command, context);
   const env = componentEnvironment(context.env);
   if (proxy !== undefined) {
     const loop = ['-c', 'while :; do "$@"; sleep 1; done', 'sh'];

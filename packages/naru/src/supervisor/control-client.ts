@@ -1,7 +1,8 @@
 import { existsSync } from 'node:fs';
-import { Client } from 'undici';
+import { createInterface } from 'node:readline';
+import { Client, type Dispatcher } from 'undici';
 import { NotRunningError, RefusedError } from '../errors.ts';
-import { controlSocketPath, type ControlAction } from './control-server.ts';
+import { controlSocketPath, type ControlAction, type StopMessage } from './control-server.ts';
 import type { ClusterStatus } from './supervisor.ts';
 
 const REQUEST_TIMEOUT_MS = 60_000;
@@ -25,8 +26,35 @@ export class ControlClient {
     );
   }
 
-  async stop(): Promise<void> {
-    await this.#call('POST', '/stop');
+  /** @throws RefusedError while the supervisor stops its processes */
+  async refuseWhileStopping(): Promise<void> {
+    const status = await this.status().catch(() => undefined);
+    if (status?.stopping === true)
+      throw new RefusedError(`the cluster on ${this.#dataDir} is still stopping; \`naru down\` waits for that`);
+  }
+
+  /** Begins the stop, unless it is under way. With `graceMs`, pods have at most that long from now. */
+  async stop(graceMs?: number): Promise<void> {
+    await this.#call('POST', graceMs === undefined ? '/stop' : `/stop?graceMs=${Math.ceil(graceMs)}`);
+  }
+
+  /** Like `stop`, and prints its progress until all processes have ended. @returns what still runs or is mounted on the nodes */
+  async stopAndFollow(graceMs: number | undefined, print: (line: string) => void): Promise<readonly string[]> {
+    const path = `/stop?follow${graceMs === undefined ? '' : `&graceMs=${Math.ceil(graceMs)}`}`;
+    return await this.#request('POST', path, async (body) => {
+      // The supervisor of an earlier release answers `{}` at once.
+      let errors: readonly string[] = [];
+      try {
+        for await (const line of createInterface({ input: body })) {
+          const message = JSON.parse(line) as StopMessage;
+          if (message.progress !== undefined) print(message.progress);
+          errors = message.errors ?? errors;
+        }
+      } catch {
+        return ['the supervisor exited before the stop was complete'];
+      }
+      return errors;
+    });
   }
 
   /** @returns the names of the processes that it was done to */
@@ -36,15 +64,22 @@ export class ControlClient {
   }
 
   async #call(method: 'GET' | 'POST', path: string): Promise<unknown> {
+    return await this.#request(method, path, async (body) => await body.json());
+  }
+
+  async #request<T>(
+    method: 'GET' | 'POST',
+    path: string,
+    read: (body: Dispatcher.ResponseData['body']) => Promise<T>,
+  ): Promise<T> {
     const socketPath = controlSocketPath(this.#dataDir);
     if (!existsSync(socketPath)) throw new NotRunningError(`no cluster runs on ${this.#dataDir}`);
-    const client = new Client('http://naru', { socketPath, headersTimeout: REQUEST_TIMEOUT_MS });
+    const client = new Client('http://naru', { socketPath, headersTimeout: REQUEST_TIMEOUT_MS, bodyTimeout: 0 });
     try {
       const { statusCode, body } = await client.request({ method, path });
-      const answer = await body.json();
       if (statusCode !== 200)
-        throw new RefusedError((answer as { message?: string }).message ?? `status ${statusCode}`);
-      return answer;
+        throw new RefusedError(((await body.json()) as { message?: string }).message ?? `status ${statusCode}`);
+      return await read(body);
     } catch (error) {
       const code = (error as NodeJS.ErrnoException).code;
       if (code === 'ECONNREFUSED' || code === 'ENOENT')

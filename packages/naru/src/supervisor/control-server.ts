@@ -1,9 +1,13 @@
 import { createHash } from 'node:crypto';
 import { chmod, rm } from 'node:fs/promises';
+import type { ServerResponse } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { finished } from 'node:stream/promises';
+import { setTimeout as delay } from 'node:timers/promises';
 import { withoutSchemas } from '@naru/component';
 import { fastify, type FastifyInstance } from 'fastify';
+import { RefusedError } from '../errors.ts';
 import { UnknownProcessError, type Supervisor } from './supervisor.ts';
 
 /** Longest path of a unix socket on Linux is 107 bytes, on macOS 103. */
@@ -19,24 +23,54 @@ export function controlSocketPath(dataDir: string): string {
 const controlActions = ['kill', 'pause', 'resume', 'restart'] as const;
 export type ControlAction = (typeof controlActions)[number];
 
+const PROGRESS_POLL_MS = 100;
+
+/** A line of `POST /stop?follow`. The last one has `errors`: what still runs or is mounted on the nodes. */
+export interface StopMessage {
+  readonly progress?: string;
+  readonly errors?: readonly string[];
+}
+
+/** Streams the progress of the stop as JSON lines, until it is over. */
+async function followStop(supervisor: Supervisor, response: ServerResponse): Promise<void> {
+  const send = (message: StopMessage): boolean => response.write(`${JSON.stringify(message)}\n`);
+  response.writeHead(200, { 'content-type': 'application/x-ndjson' }).flushHeaders();
+  let errors: readonly string[] | undefined;
+  for (let sent = 0; errors === undefined; sent = supervisor.stopProgress.length) {
+    errors = await Promise.race([supervisor.stopped, delay(PROGRESS_POLL_MS, undefined)]);
+    for (const progress of supervisor.stopProgress.slice(sent)) send({ progress });
+  }
+  send({ errors });
+  response.end();
+  await finished(response).catch(() => undefined);
+}
+
 /** Serves the other `naru` commands over a unix socket that only this user can open. */
 export class ControlServer implements AsyncDisposable {
   readonly #app: FastifyInstance;
   readonly #path: string;
+  readonly #followers: Promise<void>[] = [];
 
   constructor(options: {
     readonly supervisor: Supervisor;
     readonly dataDir: string;
-    /** Called once when a client asks to stop the cluster. */
+    /** Called when a client asks to stop the cluster. */
     readonly onStop: () => void;
   }) {
     const { supervisor } = options;
     this.#path = controlSocketPath(options.dataDir);
     this.#app = fastify({ logger: false, forceCloseConnections: true, schemaController: withoutSchemas });
     this.#app.get('/status', () => supervisor.status());
-    this.#app.post('/stop', () => {
+    this.#app.post<{ Querystring: { graceMs?: string; follow?: string } }>('/stop', async ({ query }, reply) => {
+      if (query.graceMs !== undefined) {
+        if (!/^\d{1,15}$/u.test(query.graceMs)) return await reply.code(400).send({ message: 'invalid graceMs' });
+        supervisor.shortenStop(Number(query.graceMs));
+      }
       options.onStop();
-      return {};
+      if (query.follow === undefined) return {};
+      reply.hijack();
+      this.#followers.push(followStop(supervisor, reply.raw));
+      return undefined;
     });
     this.#app.post<{ Params: { action: string; name: string } }>('/:action/:name', async (request, reply) => {
       const action = controlActions.find((each) => each === request.params.action);
@@ -44,6 +78,7 @@ export class ControlServer implements AsyncDisposable {
       try {
         return { processes: await supervisor[action](request.params.name) };
       } catch (error) {
+        if (error instanceof RefusedError) return await reply.code(409).send({ message: error.message });
         if (!(error instanceof UnknownProcessError)) throw error;
         return await reply.code(404).send({ message: error.message });
       }
@@ -57,6 +92,7 @@ export class ControlServer implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all(this.#followers);
     await this.#app.close();
     await rm(this.#path, { force: true });
   }

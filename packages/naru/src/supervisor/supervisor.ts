@@ -1,12 +1,13 @@
-import { spawn } from 'node:child_process';
 import { copyFile, mkdir, stat, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Logger } from '@naru/component';
+import { RefusedError } from '../errors.ts';
 import { leaderOf, quorumOf, type StoreStatus } from '../store/store-status.ts';
 import { files, type ProcessSpec } from '../topology.ts';
 import { processCommand, type ComponentCommand } from './component-command.ts';
 import { ManagedProcess, type Prepare, type ProcessStatus } from './managed-process.ts';
+import { NodeCleanup } from './node-cleanup.ts';
 import { processStartTime, writeProcessTable } from './process-table.ts';
 
 /** How the processes are, and what became of them. */
@@ -23,6 +24,8 @@ interface SupervisorOptions {
   readonly command: ComponentCommand;
   readonly env: NodeJS.ProcessEnv;
   readonly logger: Logger;
+  /** Receives the progress of a stop. */
+  readonly print?: (line: string) => void;
   /** What runs before each start of a process, if anything. */
   readonly prepare?: ((spec: ProcessSpec) => Prepare | undefined) | undefined;
 }
@@ -44,6 +47,8 @@ export interface ClusterStatus {
   readonly processes: readonly ProcessStatus[];
   /** What the supervisor has printed about the store before the cluster was ready. */
   readonly notices?: readonly string[];
+  /** Set once the cluster is being stopped. */
+  readonly stopping?: true;
 }
 
 /** What a request to the supervisor can be refused for. */
@@ -57,7 +62,11 @@ export const MEMBER_GRACE_MS = 15_000;
 const STOP_GRACE_MS = 10_000;
 /** Longer than a kube-proxy takes to know all Services. */
 const PROXY_OVERLAP_MS = 2000;
-const CLEANUP_TIMEOUT_MS = 40_000;
+/**
+ * How long the controllers outlive the kubelets: long enough to take stopping pods out of Services, too short to find the nodes
+ * unreachable and evict their pods.
+ */
+const CONTROLLERS_OVERLAP_MS = 5000;
 const LOG_BYTES_MAX = 16 * 1024 * 1024;
 const LOG_CHECK_MS = 30_000;
 
@@ -65,11 +74,9 @@ const LOG_CHECK_MS = 30_000;
 const isUserspaceProxy = ({ role, args }: ProcessSpec): boolean =>
   role === 'kube-proxy' && !args.some((each) => /^--proxy-mode=(?!userspace$)/u.test(each));
 
-/** The order in which roles are stopped; each waits for the one before. */
+/** The order in which roles are stopped after the pods, whose preStop hooks may need any of them. */
 const stopOrder: readonly (readonly ProcessSpec['role'][])[] = [
-  ['scheduler', 'controller-manager'],
-  ['kubelet', 'kube-proxy', 'cluster-dns', 'ingress', 'metrics-server'],
-  ['containerd'],
+  ['kube-proxy', 'cluster-dns', 'ingress', 'metrics-server', 'containerd'],
   ['apiserver'],
   ['kv'],
 ];
@@ -89,10 +96,18 @@ export class Supervisor implements AsyncDisposable {
   /** Ends the health loop's rest. */
   #wake = (): void => undefined;
   #loops: Promise<unknown>[] = [];
+  readonly #cleanup: NodeCleanup;
+  readonly #stopProgress: string[] = [];
+  readonly #stopped = Promise.withResolvers<readonly string[]>();
 
   constructor(options: SupervisorOptions) {
     this.#options = options;
     const { dataDir, processes, command, env, logger } = options;
+    const print = (line: string): void => {
+      this.#stopProgress.push(line);
+      options.print?.(line);
+    };
+    this.#cleanup = new NodeCleanup({ command, env, print });
     this.#processes = new Map(
       processes.map((spec) => [
         spec.name,
@@ -134,6 +149,7 @@ export class Supervisor implements AsyncDisposable {
       readyNodes: this.#readyNodes,
       processes: [...this.#processes.values()].map((each) => each.status()),
       notices: this.#notices,
+      ...(this.#stop.signal.aborted ? { stopping: true } : {}),
     };
   }
 
@@ -148,7 +164,7 @@ export class Supervisor implements AsyncDisposable {
     const isRuntime = ({ spec }: ManagedProcess): boolean => spec.role === 'containerd';
     await Promise.all(chosen.filter((each) => !isRuntime(each)).map(async (each) => await each.kill()));
     const kubelet = chosen.find(({ spec }) => spec.role === 'kubelet');
-    if (kubelet !== undefined && kubelet.spec.node === name) await this.#cleanUpNode(kubelet.spec, 0);
+    if (kubelet !== undefined && kubelet.spec.node === name) await this.#killPods(kubelet.spec);
     // Last: what ends the pods asks it.
     await Promise.all(chosen.filter(isRuntime).map(async (each) => await each.kill()));
     return chosen.map(({ spec }) => spec.name);
@@ -174,26 +190,61 @@ export class Supervisor implements AsyncDisposable {
     return chosen.map(({ spec }) => spec.name);
   }
 
-  /** Stops all in order: what uses the API before the API, the API before the store; then the pods' processes. */
+  /** Leaves pods at most `graceMs` from now in the stop that follows, or is under way. */
+  shortenStop(graceMs: number): void {
+    this.#cleanup.shorten(graceMs);
+  }
+
+  /** The progress lines of the stop so far. */
+  get stopProgress(): readonly string[] {
+    return this.#stopProgress;
+  }
+
+  /** The result of `stop`, once that has been called. */
+  get stopped(): Promise<readonly string[]> {
+    return this.#stopped.promise;
+  }
+
+  /** Stops the pods, then the processes, the API and the store last. @returns what still runs or is mounted, as error messages */
+  async stop(): Promise<readonly string[]> {
+    if (!this.#stop.signal.aborted) this.#stopped.resolve(this.#stopInOrder());
+    return await this.stopped;
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
+    await this.stop();
+  }
+
+  async #stopInOrder(): Promise<readonly string[]> {
     this.#stop.abort();
     this.#wake();
     await Promise.all(this.#loops);
     // Pods outlive a runtime that was killed, and cannot be ended without it.
-    for (const each of this.#processes.values()) if (each.spec.role === 'containerd' && !each.resume()) each.start();
-    for (const roles of stopOrder) {
-      const group = [...this.#processes.values()].filter(({ spec }) => roles.includes(spec.role));
-      await Promise.all(
-        group.map(async (each) => {
-          await each.stop(STOP_GRACE_MS);
-          if (each.spec.role === 'kubelet') await this.#cleanUpNode(each.spec, undefined);
-        }),
-      );
-    }
+    for (const each of this.#withRoles(['containerd'])) if (!each.resume()) each.start();
+    const nodes = Promise.all(
+      this.#withRoles(['kubelet']).map(async (each) => {
+        await each.stop(STOP_GRACE_MS);
+        return await this.#cleanup.run(each.spec, this.logFile(each.spec.name));
+      }),
+    );
+    await Promise.race([nodes, delay(CONTROLLERS_OVERLAP_MS, undefined, { ref: false })]);
+    await this.#stopRoles(['scheduler', 'controller-manager']);
+    const errors = (await nodes).flat();
+    for (const roles of stopOrder) await this.#stopRoles(roles);
     await this.#tableWrite;
+    return errors;
+  }
+
+  #withRoles(roles: readonly ProcessSpec['role'][]): readonly ManagedProcess[] {
+    return [...this.#processes.values()].filter(({ spec }) => roles.includes(spec.role));
+  }
+
+  async #stopRoles(roles: readonly ProcessSpec['role'][]): Promise<void> {
+    await Promise.all(this.#withRoles(roles).map(async (each) => await each.stop(STOP_GRACE_MS)));
   }
 
   async #resolve(name: string): Promise<ManagedProcess[]> {
+    if (this.#stop.signal.aborted) throw new RefusedError('the cluster is stopping');
     const target = name === 'kv-leader' ? await this.#storeLeader() : name;
     const chosen = [...this.#processes.values()].filter(({ spec }) => spec.name === target || spec.node === target);
     if (chosen.length === 0) throw new UnknownProcessError(`no process is called ${name}`);
@@ -208,19 +259,12 @@ export class Supervisor implements AsyncDisposable {
     return leader;
   }
 
-  /** Ends what a node's pods left running, by the kubelet's own record of them. */
-  async #cleanUpNode(spec: ProcessSpec, graceSeconds: number | undefined): Promise<void> {
-    const { command, env } = this.#options;
-    const [program, ...first] = processCommand(spec, command);
-    const grace = graceSeconds === undefined ? [] : [`--cleanup-grace-period=${graceSeconds}s`];
-    const child = spawn(program, [...first, ...spec.args, '--cleanup', ...grace], { env, stdio: 'ignore' });
-    const timer = setTimeout(() => child.kill('SIGKILL'), CLEANUP_TIMEOUT_MS);
-    const code = await new Promise<number | null>((resolve) => {
-      child.once('error', () => resolve(null));
-      child.once('exit', resolve);
-    });
-    clearTimeout(timer);
-    if (code !== 0) this.#options.logger.error({ node: spec.node, code }, 'pods of the node were not cleaned up');
+  async #killPods(kubelet: ProcessSpec): Promise<void> {
+    const { command, env, logger } = this.#options;
+    const cleanup = new NodeCleanup({ command, env, print: () => undefined });
+    cleanup.shorten(0);
+    const errors = await cleanup.run(kubelet, this.logFile(kubelet.name));
+    if (errors.length > 0) logger.error({ errors }, 'pods of the node were not cleaned up');
   }
 
   /** Only a minority of the store may be missing. */

@@ -1,0 +1,30 @@
+/** The compose service of a kubelet whose pods are processes. They die with its container, so it stops them first. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import type { CommandContext } from '../commands/command.ts';
+import { followStopLimits } from '../commands/stop-limits.ts';
+import { componentEnvironment, type ComponentCommand } from '../supervisor/component-command.ts';
+import { NodeCleanup } from '../supervisor/node-cleanup.ts';
+import type { ProcessSpec } from '../topology.ts';
+
+/** @returns the exit status */
+export async function runKubelet(
+  spec: ProcessSpec,
+  command: ComponentCommand,
+  context: CommandContext,
+): Promise<number> {
+  const { signal, print } = context;
+  const env = componentEnvironment(context.env);
+  const cleanup = new NodeCleanup({ command, env, print });
+  followStopLimits(context, (graceMs) => cleanup.shorten(graceMs));
+  if (signal.aborted) return 0;
+  const [program, ...first] = command(spec.package);
+  const kubelet = spawn(program, [...first, ...spec.args], { env, stdio: 'inherit' });
+  signal.addEventListener('abort', () => kubelet.kill('SIGTERM'), { once: true });
+  const [code] = (await once(kubelet, 'exit')) as [number | null];
+  // After a crash the engine should restart the container at once.
+  if (!signal.aborted) return code ?? 1;
+  const errors = await cleanup.run(spec);
+  for (const error of errors) context.remark(error);
+  return errors.length === 0 ? 0 : 1;
+}
