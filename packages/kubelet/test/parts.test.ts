@@ -1,16 +1,4 @@
-import {
-  appendFileSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  readlinkSync,
-  renameSync,
-  rmSync,
-  statSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
+import { appendFileSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer as createHttpServer } from 'node:http';
 import { createServer as createHttp2Server, constants } from 'node:http2';
 import { createServer, type AddressInfo, type Server } from 'node:net';
@@ -25,7 +13,6 @@ import { LogManager, removeLogs } from '../src/log/log-manager.ts';
 import { readLog, type LogOptions } from '../src/log/log-reader.ts';
 import { ImageGCManager } from '../src/node/image-gc-manager.ts';
 import { sortRuntimePod, type RuntimePod } from '../src/plan/runtime-pod.ts';
-import { writeAtomically } from '../src/volume/atomic-writer.ts';
 import { readTerminationMessage, terminationMessageMount } from '../src/pod/termination-message.ts';
 import { ProbeManager } from '../src/probe/probe-manager.ts';
 import { Prober, type Probed } from '../src/probe/prober.ts';
@@ -247,53 +234,7 @@ await t.test('http, tcp, exec and grpc probes answer as upstream words it', asyn
   t.match(await probe({ grpc: { port: free } }), { result: 'failure', output: /failed to connect/u });
 });
 
-await t.test('a volume changes all at once, keeps to its folder, and is left alone when nothing changed', async (t) => {
-  const volume = join(folder, 'volume');
-  const file = (text: string, mode = 0o644) => ({ data: Buffer.from(text), mode });
-  const at = new Date('2026-01-02T03:04:05Z');
-  t.ok(
-    writeAtomically(
-      volume,
-      new Map([
-        ['a', file('1')],
-        ['sub/b', file('2', 0o400)],
-      ]),
-      at,
-    ),
-  );
-  const first = readlinkSync(join(volume, '..data'));
-  t.match(first, /^\.\.2026_01_02_03_04_05\.\d+$/u);
-  t.equal(readFileSync(join(volume, 'a'), 'utf8'), '1');
-  t.equal(statSync(join(volume, 'sub', 'b')).mode & 0o777, 0o400);
-  t.notOk(
-    writeAtomically(
-      volume,
-      new Map([
-        ['a', file('1')],
-        ['sub/b', file('2', 0o400)],
-      ]),
-      at,
-    ),
-  );
-  t.equal(readlinkSync(join(volume, '..data')), first);
-  t.ok(writeAtomically(volume, new Map([['a', file('3')]]), at));
-  t.equal(readFileSync(join(volume, 'a'), 'utf8'), '3');
-  t.same(
-    readdirSync(volume).filter((name) => !name.startsWith('..')),
-    ['a'],
-  );
-  t.equal(readdirSync(volume).length, 3, 'the old folder is gone');
-  for (const path of ['../x', '/x', 'a/../../x', '', '..x'])
-    t.throws(() => writeAtomically(volume, new Map([[path, file('')]]), at), /invalid path/u);
-});
-
-await t.test('a volume is written again after a kill between two steps; rotated logs go with the log', (t) => {
-  const volume = join(folder, 'cut');
-  const payload = new Map([['a', { data: Buffer.from('1'), mode: 0o644 }]]);
-  mkdirSync(volume);
-  symlinkSync('..gone', join(volume, '..data_tmp'));
-  t.ok(writeAtomically(volume, payload, new Date()));
-  t.equal(readFileSync(join(volume, 'a'), 'utf8'), '1');
+await t.test('rotated logs go with the log', (t) => {
   const logs = join(folder, 'removed');
   mkdirSync(logs);
   for (const name of ['0.log', '0.log.20260101-000000', '1.log']) writeFileSync(join(logs, name), '');

@@ -1,12 +1,15 @@
 import { spawn } from 'node:child_process';
 import {
   existsSync,
+  lstatSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
   readFileSync,
+  readlinkSync,
   renameSync,
   rmSync,
+  symlinkSync,
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -490,3 +493,69 @@ await t.test(
     await eventually(() => processesWith(join(folder, 'reboot')).length === 0);
   },
 );
+
+/** Directories for volumes, and a container that mounts the first at /app and another at `path`. */
+function nestedVolumes(name: string) {
+  const [outer = '', inner = '', other = ''] = ['outer', 'inner', 'other'].map((each) =>
+    join(folder, `${name}-${each}`),
+  );
+  for (const each of [outer, inner, other]) mkdirSync(each);
+  const config = (path: string, hostPath: string): ContainerConfig =>
+    containerConfig('exec sleep 300', {
+      mounts: [
+        { containerPath: `/app/${path}`, hostPath, readonly: false },
+        { containerPath: '/app', hostPath: outer, readonly: false },
+      ],
+    });
+  return { outer, inner, other, config };
+}
+
+await t.test('the link of a nested mount is in the outer volume only while a container needs it', async (t) => {
+  const { runtime } = await openRuntime('nested');
+  const { outer, inner, other, config } = nestedVolumes('nested');
+  // As an earlier release left it.
+  symlinkSync('/data/pods/00000000-0000-0000-0000-000000000000/volumes/gone', join(outer, 'data'));
+  const first = await startContainer(runtime, config('data', inner), 'nested-1');
+  const second = await startContainer(runtime, config('data', inner), 'nested-2');
+  await t.rejects(
+    startContainer(runtime, config('data', other), 'nested-3'),
+    /another container has a different volume/u,
+  );
+  await runtime.removePodSandbox(first.sandboxId);
+  await runtime.execSync(second.id, ['touch', 'app/data/file'], { timeoutSeconds: 0 });
+  t.same(readdirSync(inner), ['file']);
+  await runtime.stopContainer(second.id, { timeoutSeconds: 0 });
+  t.ok(lstatSync(join(outer, 'data')).isDirectory(), 'an empty mount point stays');
+  const third = await startContainer(runtime, config('data', other), 'nested-3');
+  await runtime.removeContainer(second.id);
+  await runtime.execSync(third.id, ['touch', 'app/data/later'], { timeoutSeconds: 0 });
+  await runtime.removePodSandbox(third.sandboxId);
+  t.same([readdirSync(inner), readdirSync(other), readdirSync(join(outer, 'data'))], [['file'], ['later'], []]);
+  await runtime[Symbol.asyncDispose]();
+});
+
+await t.test("a nested mount neither replaces a volume's files and links nor follows a link out of it", async (t) => {
+  const { runtime } = await openRuntime('taken');
+  const { outer, inner, other, config } = nestedVolumes('taken');
+  symlinkSync(other, join(outer, 'link'));
+  writeFileSync(join(outer, 'file'), 'mine');
+  for (const [path, message] of [
+    ['link', /has a symbolic link named link/u],
+    ['link/below', /leads out of the volume/u],
+    ['file', /has files there/u],
+  ] as const)
+    await t.rejects(startContainer(runtime, config(path, inner), 'taken'), message);
+  t.equal(readlinkSync(join(outer, 'link')), other);
+  t.equal(readFileSync(join(outer, 'file'), 'utf8'), 'mine');
+  t.same([readdirSync(other), readdirSync(join(folder, 'taken', 'containers'))], [[], []]);
+  await runtime[Symbol.asyncDispose]();
+});
+
+await t.test('a container that left a read-only directory in its root is removed', async (t) => {
+  const { runtime } = await openRuntime('read-only');
+  const { id, sandboxId } = await startContainer(runtime, containerConfig('mkdir d; touch d/f; chmod 555 d'), 'ro');
+  await exited(runtime, id);
+  await runtime.removePodSandbox(sandboxId);
+  t.same(readdirSync(join(folder, 'read-only', 'containers')), []);
+  await runtime[Symbol.asyncDispose]();
+});

@@ -93,7 +93,12 @@ function fail(stream: ServerHttp2Stream, code: number, message: string): void {
   if (stream.headersSent) stream.close();
   else
     stream.respond(
-      { ':status': 200, 'grpc-status': String(code), 'grpc-message': encodeURIComponent(message) },
+      {
+        ':status': 200,
+        'content-type': 'application/grpc',
+        'grpc-status': String(code),
+        'grpc-message': encodeURIComponent(message),
+      },
       { endStream: true },
     );
 }

@@ -1,46 +1,79 @@
-import { existsSync, mkdirSync } from 'node:fs';
-import { isAbsolute, join } from 'node:path';
-import type { Container } from '@naru/api';
+import { isAbsolute, join, relative, resolve } from 'node:path';
+import type { Container, Pod, Volume } from '@naru/api';
 import { StartError } from '../errors.ts';
 import { expand } from '../plan/expansion.ts';
+import { allContainers, specOf } from '../plan/pod-spec.ts';
 import { isRecursivelyReadOnly } from '../plan/runtime-features.ts';
 import type { Device, ImageSpec, Mount } from '../runtime/runtime-service.ts';
-import { mountSubPath } from '../volume/sub-path.ts';
+import { makeMountPoint } from '../volume/atomic-writer.ts';
+import { createSubPath, locateSubPath, mountSubPath } from '../volume/sub-path.ts';
 
 interface MountSources {
   /** Where each volume is on the host. */
   readonly places: ReadonlyMap<string, string>;
   /** The volumes that are images: the runtime knows where those are. */
   readonly images: ReadonlyMap<string, ImageSpec>;
-  /** Volumes that the pod takes read-only, whatever its containers say. */
+  /** See `readOnlyVolumesOf`. */
   readonly readOnly: ReadonlySet<string>;
+  readonly pod: Pod;
   /** The container's variables. */
   readonly lookup: (name: string) => string | undefined;
-  /** The pod's folder where parts of volumes are mounted by themselves; undefined where a path is as good. */
-  readonly subPathFolder: string | undefined;
+  /** The pod's directory for the bind mounts of subPaths; undefined if the runtime mounts nothing. */
+  readonly subPathDirectory: string | undefined;
   readonly supportsRecursiveReadOnly: boolean;
 }
 
-/** A container's mounts: where each of its volumes, or a part of it, is on the host. @throws Error in upstream's words */
-export function mountsOf(container: Container, sources: MountSources): readonly Mount[] {
-  return (container.volumeMounts ?? []).map((mount, i) => {
+/** Prepares a container's mounts, and says where on the host each is. @throws Error with upstream's message */
+export async function mountsOf(container: Container, sources: MountSources): Promise<readonly Mount[]> {
+  makeNestedMountPoints(sources);
+  const mounts: Mount[] = [];
+  for (const [index, mount] of (container.volumeMounts ?? []).entries()) {
     const { name, mountPath, readOnly, mountPropagation = 'None' } = mount;
-    const inside = subPathOf(mount, sources.lookup);
+    const subPath = subPathOf(mount, sources.lookup);
     const common = {
-      containerPath: mountPath,
+      containerPath: mountPath.startsWith('/') ? mountPath : `/${mountPath}`,
       propagation: propagations[mountPropagation] ?? 'PROPAGATION_PRIVATE',
       recursiveReadOnly: isRecursivelyReadOnly(mount, { isSupported: sources.supportsRecursiveReadOnly }),
     } as const;
     const image = sources.images.get(name);
-    if (image !== undefined) return { ...common, hostPath: '', image, imageSubPath: inside, readonly: true };
-    const place = sources.places.get(name);
-    if (place === undefined) throw new StartError('CreateContainerConfigError', `volume "${name}" not found`);
-    return {
-      ...common,
-      hostPath: inside === '' ? place : partOf(place, inside, { container, name, i, folder: sources.subPathFolder }),
-      readonly: readOnly === true || sources.readOnly.has(name),
-    };
-  });
+    if (image === undefined) {
+      const hostPath = await hostPathOf({ container, mount, index, subPath }, sources);
+      mounts.push({ ...common, hostPath, readonly: readOnly === true || sources.readOnly.has(name) });
+    } else mounts.push({ ...common, hostPath: '', image, imageSubPath: subPath, readonly: true });
+  }
+  return mounts;
+}
+
+/** Whether the kubelet writes the volume's files from API objects. */
+const isProjection = ({ configMap, secret, downwardAPI, projected }: Volume): boolean =>
+  (configMap ?? secret ?? downwardAPI ?? projected) !== undefined;
+
+/** The names of the volumes that are read-only whatever a container's mount says. */
+export function readOnlyVolumesOf(pod: Pod): ReadonlySet<string> {
+  const volumes = (specOf(pod).volumes ?? []).filter(
+    (each) => isProjection(each) || (each.persistentVolumeClaim ?? each.csi)?.readOnly === true,
+  );
+  return new Set(volumes.map(({ name }) => name));
+}
+
+/** For all containers at once, so that a volume looks the same whichever starts first. */
+function makeNestedMountPoints({ pod, places }: MountSources): void {
+  const projections = new Set(specOf(pod).volumes?.flatMap((each) => (isProjection(each) ? [each.name] : [])));
+  for (const { volumeMounts = [] } of allContainers(pod)) {
+    const mounts = volumeMounts
+      .map(({ name, mountPath, subPath = '', subPathExpr = '' }) => ({
+        name,
+        path: resolve('/', mountPath),
+        isWhole: subPath === '' && subPathExpr === '',
+      }))
+      .toSorted((a, b) => a.path.length - b.path.length);
+    for (const { path } of mounts) {
+      const outer = mounts.findLast((each) => path.startsWith(`${each.path}/`));
+      if (outer === undefined || !outer.isWhole || !projections.has(outer.name)) continue;
+      const place = places.get(outer.name);
+      if (place !== undefined) makeMountPoint(place, relative(outer.path, path));
+    }
+  }
 }
 
 const propagations: Readonly<Record<string, Mount['propagation']>> = {
@@ -68,32 +101,48 @@ function subPathOf({ subPath = '', subPathExpr = '' }: VolumeMount, lookup: Moun
   return path;
 }
 
-function partOf(
-  place: string,
-  inside: string,
-  at: {
-    readonly container: Container;
-    readonly name: string;
-    readonly i: number;
-    readonly folder: string | undefined;
-  },
-): string {
-  if (at.folder !== undefined) {
-    const target = join(at.folder, at.name, at.container.name, String(at.i));
-    mountSubPath(place, inside, target);
-    return target;
+/** A subPath's errors do not give their cause, which could reveal the node's files to the pod's owner. @throws StartError */
+async function hostPathOf(
+  of: { readonly container: Container; readonly mount: VolumeMount; readonly index: number; readonly subPath: string },
+  { places, subPathDirectory }: MountSources,
+): Promise<string> {
+  const { container, mount, index, subPath } = of;
+  const volume = places.get(mount.name);
+  if (volume === undefined)
+    throw new StartError(
+      'CreateContainerConfigError',
+      `cannot find volume "${mount.name}" to mount into container "${container.name}"`,
+    );
+  if (subPath === '') return volume;
+  const failure = (action: string, cause: unknown): StartError =>
+    new StartError(
+      'CreateContainerConfigError',
+      `failed to ${action} for volumeMount "${mount.name}" of container "${container.name}"`,
+      { cause },
+    );
+  try {
+    createSubPath(volume, subPath);
+  } catch (error) {
+    throw failure('create subPath directory', error);
   }
-  const hostPath = join(place, inside);
-  // A subPath that is not there is made, a folder, as upstream.
-  if (!existsSync(hostPath)) mkdirSync(hostPath, { recursive: true });
-  return hostPath;
+  try {
+    if (subPathDirectory === undefined) return locateSubPath(volume, subPath);
+    const target = join(subPathDirectory, mount.name, container.name, String(index));
+    return await mountSubPath(volume, subPath, { target, isBidirectional: mount.mountPropagation === 'Bidirectional' });
+  } catch (error) {
+    throw failure('prepare subPath', error);
+  }
 }
 
 /** A container's devices: block volumes as they are. @throws StartError */
 export function devicesOf(container: Container, sources: Pick<MountSources, 'places' | 'readOnly'>): readonly Device[] {
   return (container.volumeDevices ?? []).map(({ name, devicePath }) => {
     const hostPath = sources.places.get(name);
-    if (hostPath === undefined) throw new StartError('CreateContainerConfigError', `volume "${name}" not found`);
+    if (hostPath === undefined)
+      throw new StartError(
+        'CreateContainerConfigError',
+        `cannot find volume "${name}" to pass into container "${container.name}"`,
+      );
     return { containerPath: devicePath, hostPath, permissions: sources.readOnly.has(name) ? 'r' : 'mrw' };
   });
 }

@@ -24,7 +24,7 @@ import {
   type UserNamespace,
 } from '../runtime/runtime-service.ts';
 import type { ContainerKiller } from './container-killer.ts';
-import { devicesOf, mountsOf } from './container-mounts.ts';
+import { devicesOf, mountsOf, readOnlyVolumesOf } from './container-mounts.ts';
 import { hookFailure } from './lifecycle-hooks.ts';
 import { readFileWithin } from '../volume/sub-path.ts';
 import { containerFieldPath, podFolder, podLabels, runtimePod, sandboxConfig, type PodContext } from './pod-context.ts';
@@ -137,6 +137,11 @@ export class ContainerStarter {
     try {
       config = await this.#config(request, images);
     } catch (error) {
+      if (error instanceof StartError && error.cause !== undefined)
+        this.#context.logger.warn(
+          { err: error.cause, podUid: pod.metadata.uid, container: container.name },
+          'cannot configure container',
+        );
       throw this.#failed(request, 'CreateContainerConfigError', error);
     }
     try {
@@ -166,8 +171,7 @@ export class ContainerStarter {
         ? undefined
         : nonRootViolation(pod, container, image);
     if (violation !== undefined) throw new Error(violation);
-    const readOnlyVolumes = (specOf(pod).volumes ?? []).filter((each) => each.persistentVolumeClaim?.readOnly === true);
-    const sources = { places: volumes, images, readOnly: new Set(readOnlyVolumes.map(({ name }) => name)) };
+    const sources = { pod, places: volumes, images, readOnly: readOnlyVolumesOf(pod) };
     const ofPlugins = access.flatMap((each) => each.devices);
     const devices = this.#context.isHollow ? [] : [...devicesOf(container, sources), ...ofPlugins];
     const hosts = linux?.pods.hostsMount(pod, container, { podFolder: folder, podIP: sandbox.ip });
@@ -181,13 +185,13 @@ export class ContainerStarter {
     const mounts = this.#context.isHollow
       ? []
       : [
-          ...mountsOf(container, {
+          ...(await mountsOf(container, {
             ...sources,
             lookup: (name) => values.get(name),
-            subPathFolder: linux === undefined ? undefined : join(folder, 'volume-subpaths'),
+            subPathDirectory: linux === undefined ? undefined : join(folder, 'volume-subpaths'),
             // What a process of the host mounts is not read-only anyway, which an event says.
             supportsRecursiveReadOnly: linux === undefined || supportsRecursiveReadOnly,
-          }),
+          })),
           // A process of the host finds a device as it finds a folder.
           ...(linux === undefined ? devices.map((each) => ({ ...each, readonly: false })) : []),
           ...access.flatMap((each) => each.mounts.map(({ readOnly, ...mount }) => ({ ...mount, readonly: readOnly }))),

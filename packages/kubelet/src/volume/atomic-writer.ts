@@ -1,3 +1,7 @@
+/**
+ * The layout of ConfigMap, Secret, downwardAPI and projected volumes (upstream's AtomicWriter). The files are in a timestamped
+ * directory, `..data` links to it, and each top-level name links into `..data`. An update is a new directory and one rename.
+ */
 import { randomBytes } from 'node:crypto';
 import {
   chmodSync,
@@ -12,15 +16,17 @@ import {
   rmSync,
   statSync,
   symlinkSync,
+  unlinkSync,
   writeFileSync,
 } from 'node:fs';
-import { dirname, join, posix } from 'node:path';
-import { giveToGroup, groupModes } from './volume-ownership.ts';
+import { join, posix } from 'node:path';
+import { removeTree } from '@naru/component';
+import { groupModes } from './volume-ownership.ts';
 
 export interface ProjectedFile {
   readonly data: Buffer;
   readonly mode: number;
-  /** Whose it is; default: the kubelet's own. */
+  /** The owner; default: the kubelet's user. */
   readonly uid?: number;
 }
 
@@ -28,66 +34,131 @@ export interface ProjectedFile {
 export type Payload = ReadonlyMap<string, ProjectedFile>;
 
 const DATA_LINK = '..data';
+const NEW_DATA_LINK = '..data_tmp';
+const TIMESTAMPED = /^\.\.\d{4}(?:_\d\d){5}\.\d+$/u;
+const DIRECTORY_MODE = 0o755;
+/** Setgid, and readable by the group. */
+const GROUP_DIRECTORY_MODE = 0o2110 | groupModes.readOnly;
+const UNCHANGED_ID = -1;
 
 /**
- * Makes a folder hold exactly `payload`, all of it at one moment (upstream's AtomicWriter): the files lie in a folder with
- * a time in its name, `..data` links to it, and each top-level name links into `..data`; a change is a new folder and the
- * renaming of one link. With `gid`, a pod's fsGroup, all of it is that group's and readable by it. Returns whether anything changed.
+ * Makes `payload` appear in a directory, all of it at one moment. With `gid`, a pod's fsGroup, the group owns and can read it. Only
+ * what an earlier call wrote is removed: anything else in the directory may be the mount point of another volume. Calls for one
+ * directory must not overlap. Resolves with whether the files changed.
  */
-export function writeAtomically(folder: string, payload: Payload, now: Date, gid?: number): boolean {
-  mkdirSync(folder, { recursive: true, mode: 0o755 });
-  for (const path of payload.keys()) checkPath(path);
-  const dataLink = join(folder, DATA_LINK);
-  const oldTarget = lstatSync(dataLink, { throwIfNoEntry: false }) === undefined ? undefined : readlinkSync(dataLink);
-  if (oldTarget !== undefined && holds(join(folder, oldTarget), payload, gid)) return false;
-
-  const name = `..${now.toISOString().slice(0, 19).replaceAll(/[-T:]/gu, '_')}.${randomBytes(4).readUInt32BE()}`;
-  mkdirSync(join(folder, name), { recursive: true, mode: 0o755 });
-  for (const [path, { data, mode, uid }] of payload) {
-    const file = join(folder, name, path);
-    mkdirSync(dirname(file), { recursive: true, mode: 0o755 });
-    writeFileSync(file, data);
-    if (uid !== undefined) chownSync(file, uid, 0);
-    chmodSync(file, mode);
-  }
-  if (gid !== undefined) giveToGroup(join(folder, name), gid, { readOnly: true });
-  // Left by a kubelet that was killed between the two steps.
-  rmSync(join(folder, '..data_tmp'), { force: true });
-  symlinkSync(name, join(folder, '..data_tmp'));
-  renameSync(join(folder, '..data_tmp'), dataLink);
-
-  const visible = new Set([...payload.keys()].map((path) => path.split('/')[0] ?? path));
-  for (const each of visible) {
-    const link = join(folder, each);
-    if (lstatSync(link, { throwIfNoEntry: false }) === undefined) symlinkSync(join(DATA_LINK, each), link);
-  }
-  for (const each of readdirSync(folder)) {
-    if (each === DATA_LINK || each === name) continue;
-    if (!visible.has(each)) rmSync(join(folder, each), { recursive: true, force: true });
-  }
-  return true;
-}
-
-/** Whether a folder was filled by `writeAtomically`. */
-export function isWritten(folder: string): boolean {
-  return existsSync(join(folder, DATA_LINK));
-}
-
-/** @throws Error for a path that would leave the folder */
-function checkPath(path: string): void {
-  if (path === '' || posix.isAbsolute(path) || path.split('/').includes('..') || path.startsWith('..'))
-    throw new Error(`invalid path: ${JSON.stringify(path)}`);
-}
-
-function holds(folder: string, payload: Payload, gid: number | undefined): boolean {
+export async function writeAtomically(directory: string, payload: Payload, now: Date, gid?: number): Promise<boolean> {
   const groupMode = gid === undefined ? 0 : groupModes.readOnly;
-  if (!existsSync(folder)) return false;
-  const files = readdirSync(folder, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile());
-  if (files.length !== payload.size) return false;
-  for (const [path, { data, mode }] of payload) {
-    const file = join(folder, path);
-    if (!existsSync(file) || !readFileSync(file).equals(data) || (statSync(file).mode & 0o777) !== (mode | groupMode))
-      return false;
+  const files = new Map(
+    [...payload].map(([path, file]) => [cleanPath(path), { ...file, mode: file.mode | groupMode }]),
+  );
+  mkdirSync(directory, { recursive: true, mode: DIRECTORY_MODE });
+  if (gid !== undefined) shareDirectory(directory, gid);
+  let current = linkTarget(join(directory, DATA_LINK));
+  const isChanged = current === undefined || !holds(join(directory, current), files);
+  if (isChanged) {
+    current = `..${now.toISOString().slice(0, 19).replaceAll(/[-T:]/gu, '_')}.${randomBytes(4).readUInt32BE()}`;
+    await writeFiles(join(directory, current), files);
+    // Left by a kubelet that was killed between the next two steps.
+    rmSync(join(directory, NEW_DATA_LINK), { force: true });
+    symlinkSync(current, join(directory, NEW_DATA_LINK));
+    renameSync(join(directory, NEW_DATA_LINK), join(directory, DATA_LINK));
   }
-  return true;
+  // Also when nothing changed, to finish an update that was interrupted.
+  linkNames(directory, new Set([...files.keys()].map((path) => path.split('/')[0] ?? path)));
+  for (const name of readdirSync(directory))
+    if (TIMESTAMPED.test(name) && name !== current) await removeTree(join(directory, name));
+  return isChanged;
+}
+
+/** Whether a directory was filled by `writeAtomically`. */
+export function isWritten(directory: string): boolean {
+  return existsSync(join(directory, DATA_LINK));
+}
+
+/**
+ * Creates the mount point for another volume at a relative `path`, which a runtime cannot do inside a read-only mount. As upstream,
+ * it hides a file of the same top-level name, so that it does not go with an update.
+ */
+export function makeMountPoint(directory: string, path: string): void {
+  const steps = path.split('/');
+  const [name = ''] = steps;
+  if (isOwnLink(directory, name)) unlinkSync(join(directory, name));
+  let reached = directory;
+  for (const step of steps) {
+    reached = join(reached, step);
+    const stat = lstatSync(reached, { throwIfNoEntry: false });
+    if (stat === undefined) makeDirectory(reached);
+    // The process runtime's link to the other volume.
+    else if (!stat.isDirectory()) return;
+  }
+}
+
+/** @throws Error for a path that leaves the volume or takes a reserved name */
+function cleanPath(path: string): string {
+  const clean = posix.normalize(path).replace(/\/$/u, '');
+  if (clean === '.' || posix.isAbsolute(path) || path.split('/').includes('..') || clean.startsWith('..'))
+    throw new Error(`invalid path: ${JSON.stringify(path)}`);
+  return clean;
+}
+
+function linkTarget(path: string): string | undefined {
+  return lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() === true ? readlinkSync(path) : undefined;
+}
+
+const isOwnLink = (directory: string, name: string): boolean =>
+  linkTarget(join(directory, name)) === join(DATA_LINK, name);
+
+function linkNames(directory: string, names: ReadonlySet<string>): void {
+  const present = new Set(readdirSync(directory));
+  for (const name of names.difference(present)) symlinkSync(join(DATA_LINK, name), join(directory, name));
+  for (const name of present.difference(names)) if (isOwnLink(directory, name)) unlinkSync(join(directory, name));
+}
+
+/** What is created in the directory afterwards inherits the group, and directories the setgid bit too. */
+function shareDirectory(directory: string, gid: number): void {
+  const { gid: present, mode } = statSync(directory);
+  if (present !== gid) chownSync(directory, UNCHANGED_ID, gid);
+  if ((mode & GROUP_DIRECTORY_MODE) !== GROUP_DIRECTORY_MODE) chmodSync(directory, mode | GROUP_DIRECTORY_MODE);
+}
+
+/** The mode does not depend on the umask. An inherited setgid bit stays. */
+function makeDirectory(path: string): void {
+  mkdirSync(path, { mode: DIRECTORY_MODE });
+  chmodSync(path, statSync(path).mode | DIRECTORY_MODE);
+}
+
+/** Leaves nothing if it fails, since a full disk would otherwise get one more directory with each retry. */
+async function writeFiles(root: string, files: Payload): Promise<void> {
+  try {
+    makeDirectory(root);
+    for (const [path, { data, mode, uid }] of files) {
+      let parent = root;
+      for (const step of path.split('/').slice(0, -1)) {
+        parent = join(parent, step);
+        if (!existsSync(parent)) makeDirectory(parent);
+      }
+      const file = join(root, path);
+      writeFileSync(file, data, { mode: 0o600 });
+      if (uid !== undefined) chownSync(file, uid, UNCHANGED_ID);
+      chmodSync(file, mode);
+    }
+  } catch (error) {
+    await removeTree(root);
+    throw error;
+  }
+}
+
+function holds(root: string, files: Payload): boolean {
+  if (!existsSync(root)) return false;
+  const found = readdirSync(root, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile());
+  return found.length === files.size && [...files].every(([path, file]) => isSameFile(join(root, path), file));
+}
+
+function isSameFile(path: string, { data, mode }: ProjectedFile): boolean {
+  try {
+    return (statSync(path).mode & 0o777) === mode && readFileSync(path).equals(data);
+  } catch {
+    // Missing, or its mode does not let a kubelet without root read it.
+    return false;
+  }
 }

@@ -1,38 +1,65 @@
-import { mkdirSync, statSync, writeFileSync } from 'node:fs';
+import { closeSync, constants, mkdirSync, openSync, statSync, type Stats } from 'node:fs';
 import { dirname } from 'node:path';
+import { getSystemErrorMessage } from 'node:util';
 import type { Volume } from '@naru/api';
 
-/** Checks, or makes, what a hostPath volume names, as its type says. */
+interface HostPathType {
+  /** As upstream's error names it. */
+  readonly description: string;
+  readonly matches: (stat: Stats) => boolean;
+  readonly create?: (path: string) => void;
+}
+
+const directory: HostPathType = { description: 'directory', matches: (stat) => stat.isDirectory() };
+const file: HostPathType = { description: 'file', matches: (stat) => stat.isFile() };
+const types: Readonly<Record<string, HostPathType>> = {
+  Directory: directory,
+  DirectoryOrCreate: { ...directory, create: createDirectory },
+  File: file,
+  FileOrCreate: { ...file, create: createFile },
+  Socket: { description: 'socket file', matches: (stat) => stat.isSocket() },
+  CharDevice: { description: 'character device', matches: (stat) => stat.isCharacterDevice() },
+  BlockDevice: { description: 'block device', matches: (stat) => stat.isBlockDevice() },
+};
+
+/** Checks or creates what a hostPath volume names, as its type says. @throws Error with upstream's message */
 export function setUpHostPath({ path, type = '' }: NonNullable<Volume['hostPath']>): string {
-  const stat = statSync(path, { throwIfNoEntry: false });
-  const fail = (what: string): Error => new Error(`hostPath type check failed: ${path} is not a ${what}`);
-  switch (type) {
-    case 'DirectoryOrCreate':
-      mkdirSync(path, { recursive: true, mode: 0o755 });
-      break;
-    case 'FileOrCreate':
-      if (stat === undefined) {
-        mkdirSync(dirname(path), { recursive: true });
-        writeFileSync(path, '', { mode: 0o644 });
-      } else if (!stat.isFile()) throw fail('file');
-      break;
-    case 'Directory':
-      if (stat?.isDirectory() !== true) throw fail('directory');
-      break;
-    case 'File':
-      if (stat?.isFile() !== true) throw fail('file');
-      break;
-    case 'Socket':
-      if (stat?.isSocket() !== true) throw fail('socket file');
-      break;
-    case 'CharDevice':
-      if (stat?.isCharacterDevice() !== true) throw fail('character device');
-      break;
-    case 'BlockDevice':
-      if (stat?.isBlockDevice() !== true) throw fail('block device');
-      break;
-    default:
-      break;
-  }
+  const wanted = types[type];
+  if (wanted === undefined) return path;
+  if (statOf(path) === undefined) wanted.create?.(path);
+  const stat = statOf(path);
+  if (stat === undefined || !wanted.matches(stat))
+    throw new Error(`hostPath type check failed: ${path} is not a ${wanted.description}`);
   return path;
+}
+
+function statOf(path: string): Stats | undefined {
+  try {
+    return statSync(path);
+  } catch {
+    return undefined;
+  }
+}
+
+function createDirectory(path: string): void {
+  const stat = statOf(path);
+  if (stat?.isDirectory() === true) return;
+  if (stat !== undefined) throw new Error(`mkdir ${path}: not a directory`);
+  createDirectory(dirname(path));
+  withSystemError(`mkdir ${path}`, () => mkdirSync(path, { recursive: true, mode: 0o755 }));
+}
+
+/** The parent directory is not created, as upstream. */
+function createFile(path: string): void {
+  withSystemError(`open ${path}`, () => closeSync(openSync(path, constants.O_CREAT, 0o644)));
+}
+
+function withSystemError(operation: string, call: () => unknown): void {
+  try {
+    call();
+  } catch (error) {
+    const { errno } = error as NodeJS.ErrnoException;
+    if (errno === undefined) throw error;
+    throw new Error(`${operation}: ${getSystemErrorMessage(errno)}`, { cause: error });
+  }
 }

@@ -214,7 +214,7 @@ export class PodVolumes {
       await this.#projected(facts, volume.projected, payload, signal);
     } else throw new Error('no volume plugin matched');
     const folder = this.#folder(pod, plugin, name);
-    writeAtomically(folder, payload, new Date(this.#options.clock.now()), this.#fsGroup(pod));
+    await writeAtomically(folder, payload, new Date(this.#options.clock.now()), this.#fsGroup(pod));
     return folder;
   }
 

@@ -1,5 +1,7 @@
-import { execFileSync, type ExecFileSyncOptions } from 'node:child_process';
+/** Paths inside a volume. Containers write to the volume, so a symbolic link in it must never lead the kubelet out of it. */
+import { execFile } from 'node:child_process';
 import {
+  chmodSync,
   closeSync,
   constants,
   fstatSync,
@@ -8,45 +10,86 @@ import {
   openSync,
   readFileSync,
   realpathSync,
-  rmSync,
+  statSync,
   writeFileSync,
 } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
-import { mountsBelow } from '@naru/component';
+import { promisify } from 'node:util';
+import { isMountPoint, readMounts, removeTree, unmountTree } from '@naru/component';
 
 /** open(2)'s O_PATH, which Node has no name for: a handle on a file of any kind, without reading it. */
 const O_PATH = 0o10000000;
-/** What a program says goes into the error that is thrown when it fails. */
-const quiet = { stdio: ['ignore', 'ignore', 'pipe'] } as const satisfies ExecFileSyncOptions;
+
+const pathOf = (handle: number): string => `/proc/self/fd/${handle}`;
+
+async function mount(...args: readonly string[]): Promise<void> {
+  await promisify(execFile)('mount', ['--no-canonicalize', ...args]);
+}
 
 /**
- * Mounts a part of a volume at `target`, anew if it was. Links are followed as long as they stay in the volume; then each step of the
- * way is opened by itself, so that a container that writes to the volume cannot lead it elsewhere meanwhile. What is missing is
- * made, folders.
- * @throws Error when the way leads out of the volume
+ * Creates a subPath that does not exist, as a directory. Each new directory gets the mode of the volume's root, so a user who can
+ * write to the volume can write to it.
+ * @throws Error if it would be outside the volume, or a dangling link is in the way
  */
-export function mountSubPath(volume: string, subPath: string, target: string): void {
-  const handle = openWithin(volume, subPath, { makesFolders: true });
+export function createSubPath(volume: string, subPath: string): void {
   try {
-    if (mountsBelow(dirname(target)).includes(target)) execFileSync('umount', [target], quiet);
-    rmSync(target, { recursive: true, force: true });
-    mkdirSync(dirname(target), { recursive: true });
-    if (fstatSync(handle).isDirectory()) mkdirSync(target);
-    else writeFileSync(target, '');
-    execFileSync('mount', ['--no-canonicalize', '--bind', `/proc/${process.pid}/fd/${handle}`, target], quiet);
+    statSync(join(volume, subPath));
+  } catch (error) {
+    // Any other problem is reported when the subPath is opened.
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT')
+      closeSync(openWithin(volume, subPath, { createWithMode: statSync(volume).mode & 0o7777 }));
+  }
+}
+
+/**
+ * Bind-mounts a subPath at or below `target`, a path of the kubelet's own, so that no container can redirect it before the runtime
+ * mounts it. A mount of the same file is kept. Resolves with the path for the runtime.
+ *
+ * If the volume is on a shared mount, the host's later mounts below the subPath are copied to the bind mount, and unmounting a copy
+ * would unmount the original. So the bind mount becomes a slave. A Bidirectional one must stay a peer, and is put inside a mount of
+ * its own, through which `unmountTree` can make it private even when such a copy covers it.
+ * @throws Error if the subPath leads out of the volume
+ */
+export async function mountSubPath(
+  volume: string,
+  subPath: string,
+  { target, isBidirectional }: { readonly target: string; readonly isBidirectional: boolean },
+): Promise<string> {
+  const mountPoint = isBidirectional ? join(target, 'mount') : target;
+  const handle = openWithin(volume, subPath);
+  try {
+    if (isMountPoint(mountPoint) && isSameFile(handle, mountPoint)) return mountPoint;
+    await unmountTree(target);
+    await removeTree(target);
+    mkdirSync(dirname(mountPoint), { recursive: true, mode: 0o750 });
+    if (isBidirectional) {
+      await mount('--bind', '--make-private', target, target);
+      await mount('--make-shared', target);
+    }
+    if (fstatSync(handle).isDirectory()) mkdirSync(mountPoint);
+    else writeFileSync(mountPoint, '');
+    const propagation = !isBidirectional && isOnSharedMount(handle) ? ['--make-slave'] : [];
+    await mount('--bind', ...propagation, `/proc/${process.pid}/fd/${handle}`, mountPoint);
+    return mountPoint;
   } finally {
     closeSync(handle);
   }
 }
 
+/** The path of a subPath, for a runtime that mounts nothing. @throws Error if it is missing or leads out of the volume */
+export function locateSubPath(volume: string, subPath: string): string {
+  closeSync(openWithin(volume, subPath));
+  return join(volume, subPath);
+}
+
 /**
- * A file of a volume as text, without leaving the volume by a link; undefined if it is not there.
- * @throws Error when it is none, too large, or elsewhere
+ * A file of a volume as text; undefined if it does not exist.
+ * @throws Error if it is not a regular file, too large, or outside the volume
  */
 export function readFileWithin(volume: string, path: string, bytesMax: number): string | undefined {
   let handle: number;
   try {
-    handle = openWithin(volume, path, { makesFolders: false });
+    handle = openWithin(volume, path);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
     throw error;
@@ -56,21 +99,49 @@ export function readFileWithin(volume: string, path: string, bytesMax: number): 
     // A pipe might never end.
     if (!stat.isFile()) throw new Error(`${path} is not a file`);
     if (stat.size > bytesMax) throw new Error(`${path} is larger than ${bytesMax} bytes`);
-    return readFileSync(`/proc/self/fd/${handle}`, 'utf8');
+    return readFileSync(pathOf(handle), 'utf8');
   } finally {
     closeSync(handle);
   }
 }
 
-/** A handle on what is at `path` in a volume, which the caller closes. */
-function openWithin(volume: string, path: string, options: { readonly makesFolders: boolean }): number {
+/**
+ * The names that lead from the volume's real root to `path`, with links resolved. The last ones need not exist.
+ * @throws Error if a link dangles or leads out of the volume
+ */
+export function resolveWithin(volume: string, path: string): readonly string[] {
+  const root = realpathSync(volume);
+  const missing: string[] = [];
+  let existing = join(root, path);
+  while (lstatSync(existing, { throwIfNoEntry: false }) === undefined) {
+    missing.unshift(basename(existing));
+    existing = dirname(existing);
+  }
+  const steps = relative(root, realpathSync.native(existing)).split('/');
+  if (steps[0] === '..') throw new Error(`${JSON.stringify(path)} leads out of the volume`);
+  return [...steps, ...missing].filter((each) => each !== '');
+}
+
+/** A handle that the caller closes. Each step is opened by itself, so that replacing one by a link meanwhile has no effect. */
+function openWithin(
+  volume: string,
+  path: string,
+  { createWithMode }: { readonly createWithMode?: number } = {},
+): number {
   const steps = resolveWithin(volume, path);
   let handle = openSync(realpathSync(volume), O_PATH);
   try {
     for (const step of steps) {
-      const next = openStep(`/proc/self/fd/${handle}/${step}`, options);
-      closeSync(handle);
-      handle = next;
+      const next = join(pathOf(handle), step);
+      const mode = lstatSync(next, { throwIfNoEntry: false }) === undefined ? createWithMode : undefined;
+      // Recursive: another pod may create it at the same moment.
+      if (mode !== undefined) mkdirSync(next, { recursive: true, mode });
+      const parent = handle;
+      handle = openSync(next, O_PATH | constants.O_NOFOLLOW | (mode === undefined ? 0 : constants.O_DIRECTORY));
+      closeSync(parent);
+      if (fstatSync(handle).isSymbolicLink()) throw new Error(`${JSON.stringify(step)} has become a symbolic link`);
+      // mkdir applies the umask and ignores the setgid bit.
+      if (mode !== undefined) chmodSync(pathOf(handle), mode);
     }
     return handle;
   } catch (error) {
@@ -79,27 +150,18 @@ function openWithin(volume: string, path: string, options: { readonly makesFolde
   }
 }
 
-/** The steps from the volume to where `subPath` leads now. */
-function resolveWithin(volume: string, subPath: string): readonly string[] {
-  const root = realpathSync(volume);
-  const missing: string[] = [];
-  let path = join(root, subPath);
-  while (lstatSync(path, { throwIfNoEntry: false }) === undefined) {
-    missing.unshift(basename(path));
-    path = dirname(path);
+function isSameFile(handle: number, path: string): boolean {
+  const wanted = fstatSync(handle, { bigint: true });
+  try {
+    const found = statSync(path, { bigint: true });
+    return wanted.dev === found.dev && wanted.ino === found.ino;
+  } catch {
+    // A stale network or FUSE mount is replaced.
+    return false;
   }
-  const real = realpathSync(path);
-  if (real !== root && !real.startsWith(`${root}/`))
-    throw new Error(`subpath ${JSON.stringify(subPath)} not within volume path`);
-  return [...relative(root, real).split('/'), ...missing].filter((each) => each !== '');
 }
 
-function openStep(path: string, { makesFolders }: { readonly makesFolders: boolean }): number {
-  const flags = O_PATH | constants.O_NOFOLLOW;
-  if (makesFolders && lstatSync(path, { throwIfNoEntry: false }) === undefined) mkdirSync(path, { mode: 0o750 });
-  const handle = openSync(path, flags);
-  // So opened, a link is itself.
-  if (!fstatSync(handle).isSymbolicLink()) return handle;
-  closeSync(handle);
-  throw new Error('the way to a subpath has become a symbolic link');
+function isOnSharedMount(handle: number): boolean {
+  const id = /^mnt_id:\s*(\d+)$/mu.exec(readFileSync(`/proc/self/fdinfo/${handle}`, 'utf8'))?.[1];
+  return readMounts().some((each) => each.id === id && each.isShared);
 }

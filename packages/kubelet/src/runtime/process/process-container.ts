@@ -1,21 +1,10 @@
 import { spawn } from 'node:child_process';
-import {
-  lstatSync,
-  mkdirSync,
-  readdirSync,
-  rmdirSync,
-  rmSync,
-  symlinkSync,
-  unlinkSync,
-  watch,
-  writeFileSync,
-  type FSWatcher,
-} from 'node:fs';
-import { dirname, join } from 'node:path';
+import { rmSync, watch, writeFileSync, type FSWatcher } from 'node:fs';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import type { Cancel, Clock, Logger } from '@naru/component';
+import { removeTree, type Cancel, type Clock, type Logger } from '@naru/component';
 import { messageOf, RuntimeError } from '../../errors.ts';
-import type { Attachment, ContainerEventType, ContainerStatus, Mount } from '../runtime-service.ts';
+import type { Attachment, ContainerEventType, ContainerStatus } from '../runtime-service.ts';
 import { endInput, openInput, readOutput, type AttachmentOptions } from './attachment.ts';
 import { TerminalResizer } from './terminal-size.ts';
 import { readExit, readJson, readStarted, runScript, writeJson, type ContainerRecord } from './container-record.ts';
@@ -42,6 +31,7 @@ const ATTACH_POLL_MS = 250;
 /** What the exit status says when nobody could read it, as upstream. */
 const UNKNOWN_EXIT_CODE = 137;
 const START_FAILED_EXIT_CODE = 128;
+const REMOVE_ATTEMPTS_MAX = 10;
 
 interface ProcessContainerOptions {
   readonly folder: string;
@@ -102,15 +92,8 @@ export class ProcessContainer implements Disposable {
     return this.#started !== undefined && this.#exit === undefined;
   }
 
-  /** A new container's folder: its root with the mounts as links, and its record. Nothing runs yet. */
-  static prepare(folder: string, record: ContainerRecord): void {
-    const root = join(folder, 'root');
-    mkdirSync(root, { recursive: true, mode: 0o755 });
-    // Outer mounts first, so that inner ones lie inside them, as they do upstream.
-    const mounts = [...record.config.mounts].sort((a, b) => a.containerPath.length - b.containerPath.length);
-    for (const mount of mounts) link(root, mount);
-    mkdirSync(record.cwd, { recursive: true });
-    writeJson(join(folder, 'container.json'), record);
+  get hasExited(): boolean {
+    return this.#exit !== undefined;
   }
 
   static load(folder: string, options: Omit<ProcessContainerOptions, 'folder' | 'record'>): ProcessContainer {
@@ -199,15 +182,23 @@ export class ProcessContainer implements Disposable {
   }
 
   /** Kills what may be left and deletes the folder. The log stays. */
-  remove(): void {
+  async remove(): Promise<void> {
     if (this.isRunning) this.#killAll();
     if (this.#started !== undefined && !this.#logEnded) {
       while (this.#pump.pump() === 'more');
       this.#killShim();
     }
     this[Symbol.dispose]();
-    // The shim of a killed program may still write its last files.
-    rmSync(this.folder, { recursive: true, force: true, maxRetries: 10, retryDelay: 5 });
+    // Without its record, the next kubelet deletes the rest.
+    rmSync(join(this.folder, 'container.json'), { force: true });
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await removeTree(this.folder);
+      } catch (error) {
+        // The shim of a killed program may still write its last files.
+        if ((error as NodeJS.ErrnoException).code !== 'ENOTEMPTY' || attempt === REMOVE_ATTEMPTS_MAX) throw error;
+      }
+    }
   }
 
   /** See RuntimeService.attach. */
@@ -453,18 +444,4 @@ function unknownExit(at: number): Exit {
     reason: 'ContainerStatusUnknown',
     message: 'The container could not be located when the pod was terminated',
   };
-}
-
-/** Makes a mount appear at its path inside the root, as a symbolic link. Never deletes what a volume holds. */
-function link(root: string, mount: Mount): void {
-  const path = join(root, mount.containerPath);
-  if (path === join(root, '/')) throw new RuntimeError('invalid-argument', 'cannot mount over the root folder');
-  mkdirSync(dirname(path), { recursive: true });
-  const there = lstatSync(path, { throwIfNoEntry: false });
-  // A link is of a container before this one, whose volume holds it; an empty folder is a mount point.
-  if (there?.isSymbolicLink() === true) unlinkSync(path);
-  else if (there?.isDirectory() === true && readdirSync(path).length === 0) rmdirSync(path);
-  else if (there !== undefined)
-    throw new RuntimeError('invalid-argument', `cannot mount at ${mount.containerPath}: the volume around it has it`);
-  symlinkSync(mount.hostPath, path);
 }

@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { join, normalize } from 'node:path';
-import type { Clock, Logger } from '@naru/component';
+import { removeTree, type Clock, type Logger } from '@naru/component';
 import { messageOf, RuntimeError } from '../../errors.ts';
 import {
   labels,
@@ -14,6 +14,7 @@ import {
   type ExecProcess,
   type ExecSyncResponse,
   type LabelFilter,
+  type Mount,
   type PodNetwork,
   type PodSandbox,
   type PodSandboxConfig,
@@ -21,6 +22,7 @@ import {
 } from '../runtime-service.ts';
 import { readJson, writeJson, type ContainerRecord, type SandboxRecord } from './container-record.ts';
 import { exitCodeOf, startExec } from './exec-process.ts';
+import { linkMounts, unlinkMounts } from './mount-links.ts';
 import { isSamePidNamespace, pidNamespaceId } from './proc-stat.ts';
 import { ProcessContainer } from './process-container.ts';
 import { ProcessUsage } from './process-usage.ts';
@@ -84,10 +86,11 @@ export class ProcessRuntime implements RuntimeService {
     for (const id of readdirSync(this.#containersFolder)) {
       const folder = join(this.#containersFolder, id);
       // Without a record it was being made or removed when the kubelet was killed; nothing of it runs.
-      if (!existsSync(join(folder, 'container.json'))) rmSync(folder, { recursive: true, force: true });
+      if (!existsSync(join(folder, 'container.json'))) await removeTree(folder);
       else this.#containers.set(id, ProcessContainer.load(folder, this.#containerOptions(id)));
     }
     await Promise.all([...this.#containers.values()].map(async (container) => await container.adopt()));
+    for (const { record, hasExited } of this.#containers.values()) if (hasExited) this.#unlinkMounts(record);
   }
 
   get sandboxIds(): ReadonlySet<string> {
@@ -147,7 +150,15 @@ export class ProcessRuntime implements RuntimeService {
       cwd: join(folder, 'root', normalize(`/${config.workingDir}`)),
       podUid: sandbox.metadata.uid,
     };
-    ProcessContainer.prepare(folder, container);
+    try {
+      linkMounts(join(folder, 'root'), config.mounts, this.#mountsBesides(id));
+      mkdirSync(container.cwd, { recursive: true });
+      writeJson(join(folder, 'container.json'), container);
+    } catch (error) {
+      this.#unlinkMounts(container);
+      await removeTree(folder);
+      throw error;
+    }
     this.#containers.set(
       id,
       new ProcessContainer({ ...this.#containerOptions(id, sandbox.metadata.uid), folder, record: container }),
@@ -168,7 +179,8 @@ export class ProcessRuntime implements RuntimeService {
     const container = this.#containers.get(containerId);
     if (container === undefined) return;
     if (container.isRunning) await container.stop(0);
-    container.remove();
+    this.#unlinkMounts(container.record);
+    await container.remove();
     this.#containers.delete(containerId);
     this.#emit({ containerId, type: 'CONTAINER_DELETED_EVENT', podUid: container.record.podUid });
   }
@@ -265,6 +277,20 @@ export class ProcessRuntime implements RuntimeService {
     return [...this.#containers.values()].filter(({ record }) => record.podSandboxId === podSandboxId);
   }
 
+  #mountsBesides(id: string): readonly (readonly Mount[])[] {
+    return [...this.#containers.values()]
+      .filter(({ record, hasExited }) => record.id !== id && !hasExited)
+      .map(({ record }) => record.config.mounts);
+  }
+
+  #unlinkMounts({ id, config }: ContainerRecord): void {
+    try {
+      unlinkMounts(config.mounts, this.#mountsBesides(id));
+    } catch (error) {
+      this.#options.logger.warn({ err: error, containerId: id }, 'cannot remove the link of a nested mount');
+    }
+  }
+
   #containerOptions(id: string, podUid?: string) {
     const { path, clock, logger } = this.#options;
     return {
@@ -273,8 +299,12 @@ export class ProcessRuntime implements RuntimeService {
       logger,
       bootId: this.#bootId,
       terminal: this.#findTerminal(),
-      onEvent: (type: ContainerEvent['type']) =>
-        this.#emit({ containerId: id, type, podUid: podUid ?? this.#containers.get(id)?.record.podUid ?? '' }),
+      onEvent: (type: ContainerEvent['type']) => {
+        const record = this.#containers.get(id)?.record;
+        // Now, since the pod's volumes are unmounted before its containers are removed.
+        if (type === 'CONTAINER_STOPPED_EVENT' && record !== undefined) this.#unlinkMounts(record);
+        this.#emit({ containerId: id, type, podUid: podUid ?? record?.podUid ?? '' });
+      },
     };
   }
 
