@@ -15,7 +15,7 @@ export const machineTests = filesOf(
   'test/e2e/stateful-apps',
   'test/interop/conformance*',
   'test/e2e/{autoscaling,containers*,egress,join,kernel-proxy*,landing,package,runtime-contract,topology,tour}',
-  'test/interop/{kube-proxy,upstream-kubelet}',
+  'test/interop/{kube-proxy,kubelet-differential}',
 );
 
 /** System tests that assert a duration. They need an idle machine, so no other test runs beside them. */

@@ -1,0 +1,69 @@
+// Kubernetes' own kubelet joins a naru cluster by a token of `naru token create`. The same pods run on it and on our kubelet, and
+// have the same mounts, modes, owners and statuses. CASES=REGEXP selects cases; OBSERVED=DIRECTORY keeps what both nodes did.
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import t from 'tap';
+import type { Node } from '@naru/api';
+import { eventually } from '@naru/testkit';
+import { ensureContainerd } from '../../scripts/programs.ts';
+import { CaseRunner } from './kubelets/case-runner.ts';
+import { CSI_DRIVER, startCsiDriver } from './kubelets/csi-driver.ts';
+import { IMAGE, KubeletCluster, nodeNames } from './kubelets/kubelet-cluster.ts';
+import { volumeCases } from './kubelets/volume-cases.ts';
+import { withoutUpstream } from './upstream-programs.ts';
+
+const UPSTREAM_ERRORS_SHOWN = 30;
+const programs = withoutUpstream === false ? await ensureContainerd() : undefined;
+const skip = withoutUpstream === false && programs === undefined ? 'needs root and containerd' : withoutUpstream;
+const cases = volumeCases.filter(({ name }) => new RegExp(process.env['CASES'] ?? '', 'u').test(name));
+
+/** Runs a pod on Kubernetes' kubelet, reads its log and executes a command in it, all through our API server. */
+async function hostnameOnUpstream(cluster: KubeletCluster): Promise<string> {
+  const overrides = `--overrides=${JSON.stringify({ spec: { nodeSelector: { 'kubernetes.io/hostname': nodeNames.upstream } } })}`;
+  await cluster.kubectl('run', 'pod', `--image=${IMAGE}`, overrides, '--', 'sh', '-c', 'echo hello; exec sleep 1000');
+  await cluster.kubectl('wait', 'pod/pod', '--for=condition=Ready', '--timeout=60s');
+  await eventually(async () => (await cluster.kubectl('logs', 'pod')) === 'hello\n');
+  const hostname = await cluster.kubectl('exec', 'pod', '--', 'hostname');
+  await cluster.kubectl('delete', 'pod', 'pod', '--now', '--wait=false');
+  return hostname.trim();
+}
+
+await t.test('our kubelet does with a pod what the real one does', { skip }, async (t) => {
+  await using cluster = await KubeletCluster.create();
+  await using drivers = new AsyncDisposableStack();
+  try {
+    await cluster.start(programs?.busybox ?? '');
+    const { status } = await cluster.get<Node>(`/api/v1/nodes/${nodeNames.upstream}`);
+    t.match(status?.nodeInfo?.kubeletVersion, /^v1\.34\.\d+$/u, 'the real kubelet joins');
+    const driver = { metadata: { name: CSI_DRIVER }, spec: { attachRequired: false } };
+    await cluster.send('POST', '/apis/storage.k8s.io/v1/csidrivers', driver);
+    for (const node of Object.values(nodeNames)) drivers.use(await startCsiDriver(cluster, node));
+    t.equal(await hostnameOnUpstream(cluster), 'pod', 'it serves logs and exec');
+  } catch (error) {
+    t.comment(cluster.upstreamErrors.slice(-UPSTREAM_ERRORS_SHOWN).join('\n'));
+    throw error;
+  }
+
+  const runners = {
+    ours: new CaseRunner(cluster, nodeNames.ours),
+    upstream: new CaseRunner(cluster, nodeNames.upstream),
+  };
+  const results = await Promise.all(
+    cases.map(async (each) => {
+      const [ours, upstream] = await Promise.all([
+        runners.ours.run(each),
+        each.differs === undefined ? runners.upstream.run(each) : undefined,
+      ]);
+      return { name: each.name, expected: each.expected, ours, upstream };
+    }),
+  );
+  const directory = process.env['OBSERVED'];
+  if (directory !== undefined)
+    for (const side of ['ours', 'upstream'] as const)
+      await writeFile(join(directory, side), results.map((each) => `# ${each.name}\n${each[side] ?? ''}\n`).join(''));
+  for (const { name, expected, ours, upstream } of results) {
+    const observed = upstream ?? ours;
+    t.ok(expected.test(observed) && !observed.includes('FAILED'), `${name}: as expected`, { observed });
+    if (upstream !== undefined) t.equal(ours, upstream, `${name}: the same on both nodes`);
+  }
+});

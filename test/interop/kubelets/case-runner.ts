@@ -1,0 +1,217 @@
+// Runs cases on one node and describes what happens, in text that does not depend on the node.
+import { execFile } from 'node:child_process';
+import { mkdtemp, chmod } from 'node:fs/promises';
+import { basename, join } from 'node:path';
+import { promisify } from 'node:util';
+import { parseQuantity, type CoreEvent, type Node, type PersistentVolumeClaim, type Pod } from '@naru/api';
+import { mountsAt } from '@naru/component';
+import { eventually } from '@naru/testkit';
+import { shellFunctions, type KubeletCase, type Outcome, type Step } from './kubelet-case.ts';
+import type { KubeletCluster } from './kubelet-cluster.ts';
+
+/** For one step. All pods of both nodes start at once. */
+const deadline = { deadlineMs: Number(process.env['STEP_MS'] ?? 180_000) };
+/** How long the waiting cases share one list of pods and events. */
+const SNAPSHOT_MS = 700;
+/** On a busy machine a first mount fails because the node authorizer, or the kubelet's watch of an object, is not ready. */
+const TRANSIENT = /no relationship found between node|failed to sync \w+ cache/u;
+
+interface Snapshot {
+  readonly pods: readonly Pod[];
+  readonly events: readonly CoreEvent[];
+}
+
+interface Run {
+  readonly host: string;
+  /** The uids of the case's pods, by name. */
+  readonly pods: Map<string, string>;
+}
+
+type StepWith<Key extends string> = Extract<Step, Readonly<Record<Key, string>>>;
+
+export class CaseRunner {
+  readonly #cluster: KubeletCluster;
+  readonly #node: string;
+  readonly #namespace: string;
+  #snapshot: { readonly atMs: number; readonly value: Promise<Snapshot> } | undefined;
+
+  constructor(cluster: KubeletCluster, node: string) {
+    this.#cluster = cluster;
+    this.#node = node;
+    this.#namespace = `/api/v1/namespaces/${node}`;
+  }
+
+  /** What the steps observe. A step that fails ends the text with a line that begins with `FAILED`. */
+  async run({ steps }: KubeletCase): Promise<string> {
+    const host = await mkdtemp(join(this.#cluster.hostDirectoryOf(this.#node), 'case-'));
+    await chmod(host, 0o755);
+    const run: Run = { host, pods: new Map() };
+    const lines: string[] = [];
+    try {
+      for (const step of steps)
+        lines.push(...(await this.#step(JSON.parse(JSON.stringify(step).replaceAll('$HOST', host)) as Step, run)));
+      await Promise.all([...run.pods.keys()].map(async (name) => await this.#delete(name, run)));
+    } catch (error) {
+      lines.push(`FAILED: ${String(error)}`);
+    }
+    return await this.#normalise(lines.join('\n'), host);
+  }
+
+  async #step(step: Step, run: Run): Promise<readonly string[]> {
+    if ('pod' in step) return await this.#pod(step, run);
+    if ('host' in step) {
+      const { stdout } = await promisify(execFile)('sh', ['-ec', shellFunctions + step.host], { cwd: run.host });
+      return linesOf(stdout).map((line) => `host: ${line}`);
+    }
+    if ('delete' in step) await this.#delete(step.delete, run);
+    else if ('claim' in step) await this.#claim(step);
+    else if ('secret' in step) await this.#put('secrets', step.secret, { stringData: step.stringData }, run);
+    else await this.#put('configmaps', step.configMap, { data: step.data }, run);
+    return [];
+  }
+
+  async #put(resource: string, name: string, content: object, { pods }: Run): Promise<void> {
+    const path = `${this.#namespace}/${resource}`;
+    const object = { metadata: { name }, ...content };
+    await this.#cluster.send('POST', path, object).catch(async () => {
+      await this.#cluster.send('PUT', `${path}/${name}`, object);
+    });
+    // Kubernetes' kubelet updates a pod's volumes when it syncs the pod.
+    const metadata = { annotations: { changed: String(performance.now()) } };
+    for (const pod of pods.keys()) await this.#cluster.send('PATCH', `${this.#namespace}/pods/${pod}`, { metadata });
+  }
+
+  async #claim({ claim: name, volume }: StepWith<'claim'>): Promise<void> {
+    const volumeName = `${name}-${this.#node}`;
+    const { accessModes = ['ReadWriteOnce'], csi } = volume;
+    const here = { matchExpressions: [{ key: 'kubernetes.io/hostname', operator: 'In', values: [this.#node] }] };
+    const spec = {
+      capacity: { storage: '1Mi' },
+      accessModes,
+      nodeAffinity: { required: { nodeSelectorTerms: [here] } },
+      ...volume,
+      ...(csi === undefined ? {} : { csi: { ...csi, volumeHandle: `${csi.volumeHandle}-${this.#node}` } }),
+    };
+    await this.#cluster.send('POST', '/api/v1/persistentvolumes', { metadata: { name: volumeName }, spec });
+    const claims = `${this.#namespace}/persistentvolumeclaims`;
+    await this.#cluster.send('POST', claims, {
+      metadata: { name },
+      spec: { storageClassName: '', volumeName, accessModes, resources: { requests: { storage: '1Mi' } } },
+    });
+    await eventually(async () => {
+      const { status } = await this.#cluster.get<PersistentVolumeClaim>(`${claims}/${name}`);
+      return status?.phase === 'Bound';
+    }, deadline);
+  }
+
+  async #pod({ pod: name, spec, until }: StepWith<'pod'>, run: Run): Promise<readonly string[]> {
+    if (spec !== undefined) {
+      const defaults = {
+        restartPolicy: 'Never',
+        terminationGracePeriodSeconds: 1,
+        automountServiceAccountToken: false,
+      };
+      const pod = { metadata: { name }, spec: { ...defaults, ...spec, nodeName: this.#node } };
+      const created = JSON.parse(await this.#cluster.send('POST', `${this.#namespace}/pods`, pod)) as Pod;
+      run.pods.set(name, created.metadata.uid ?? '');
+    }
+    return await eventually(async () => {
+      const { pods, events } = await this.#look();
+      const pod = pods.find(({ metadata }) => metadata.uid === run.pods.get(name));
+      if (pod === undefined) return false;
+      const failedMounts = failedMountsOf(pod, events);
+      const status = [...statusOf(pod), ...failedMounts.map((message) => `FailedMount: ${message}`)];
+      if (!hasReached(pod, until, failedMounts.length)) throw new Error([name, ...status].join('\n'));
+      const logs = await this.#logs(pod);
+      const ready = logs.filter((line) => line.endsWith(': ready')).length;
+      if (until === 'runs' && !hasEnded(pod) && ready < (pod.spec?.containers.length ?? 0)) return false;
+      return [`pod ${name}`, ...status, ...logs];
+    }, deadline);
+  }
+
+  async #logs({ metadata, status }: Pod): Promise<readonly string[]> {
+    const lines: string[] = [];
+    for (const { name, state } of status?.containerStatuses ?? []) {
+      if (state?.waiting !== undefined) continue;
+      const log = await this.#cluster.send('GET', `${this.#namespace}/pods/${metadata.name}/log?container=${name}`);
+      lines.push(...linesOf(log).map((line) => `${name}: ${line}`));
+    }
+    return lines;
+  }
+
+  async #delete(name: string, run: Run): Promise<void> {
+    const uid = run.pods.get(name) ?? '';
+    run.pods.delete(name);
+    await this.#cluster.send('DELETE', `${this.#namespace}/pods/${name}`);
+    await eventually(async () => {
+      if ((await this.#look()).pods.some(({ metadata }) => metadata.uid === uid)) throw new Error(`${name} remains`);
+      const [mount] = mountsAt(join(this.#cluster.rootOf(this.#node), 'pods', uid));
+      if (mount !== undefined) throw new Error(`${mount.path} remains mounted`);
+    }, deadline);
+  }
+
+  async #look(): Promise<Snapshot> {
+    const list = async <T>(resource: string): Promise<readonly T[]> =>
+      (await this.#cluster.get<{ readonly items: readonly T[] }>(`${this.#namespace}/${resource}`)).items;
+    const read = async (): Promise<Snapshot> => ({
+      pods: await list<Pod>('pods'),
+      events: await list<CoreEvent>('events?fieldSelector=reason%3DFailedMount'),
+    });
+    if (this.#snapshot === undefined || performance.now() - this.#snapshot.atMs > SNAPSHOT_MS)
+      this.#snapshot = { atMs: performance.now(), value: read() };
+    return await this.#snapshot.value;
+  }
+
+  async #normalise(text: string, host: string): Promise<string> {
+    const { status } = await this.#cluster.get<Node>(`/api/v1/nodes/${this.#node}`);
+    const allocatableKiB = parseQuantity(status?.allocatable?.['memory'] ?? '0').value() / 1024;
+    return text
+      .replaceAll(host, '$HOST')
+      .replaceAll(basename(host), 'CASE')
+      .replaceAll(this.#cluster.rootOf(this.#node), '$ROOT')
+      .replaceAll(this.#node, 'NODE')
+      .replaceAll(`size=${allocatableKiB}k`, 'size=ALLOCATABLE')
+      .replaceAll(/\.\.\d{4}(?:_\d\d){5}\.\d+/gu, '..TIMESTAMP')
+      .replaceAll(/[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}/gu, 'UID');
+  }
+}
+
+const linesOf = (text: string): readonly string[] => text.split('\n').filter((line) => line !== '');
+
+const hasEnded = ({ status }: Pod): boolean => status?.phase === 'Succeeded' || status?.phase === 'Failed';
+
+/** A pod that has ended reaches nothing else, so it is observed as it is. */
+function hasReached(pod: Pod, outcome: Outcome, failedMounts: number): boolean {
+  const states = pod.status?.containerStatuses?.map(({ state }) => state) ?? [];
+  if (states.length === 0) return false;
+  if (hasEnded(pod)) return true;
+  if (outcome === 'ends') return false;
+  if (outcome === 'runs') return states.every((state) => state?.running !== undefined);
+  if (outcome === 'waits')
+    return states.every((state) => state?.terminated !== undefined || state?.waiting?.message !== undefined);
+  return failedMounts >= outcome.failedMounts;
+}
+
+function failedMountsOf(pod: Pod, events: readonly CoreEvent[]): readonly string[] {
+  const messages = events
+    .filter(({ involvedObject }) => involvedObject?.uid === pod.metadata.uid)
+    .map(({ message = '' }) => message)
+    .filter((message) => !TRANSIENT.test(message));
+  return [...new Set(messages)].toSorted();
+}
+
+function statusOf({ status }: Pod): readonly string[] {
+  const containers = [...(status?.initContainerStatuses ?? []), ...(status?.containerStatuses ?? [])];
+  return [
+    `phase ${status?.phase}`,
+    ...containers.map(({ name, state: { waiting, terminated } = {}, restartCount }) => {
+      const state =
+        waiting === undefined
+          ? terminated === undefined
+            ? 'running'
+            : `terminated ${terminated.reason} ${terminated.exitCode}`
+          : `waiting ${waiting.reason} ${waiting.message ?? ''}`;
+      return `container ${name}, ${restartCount} restarts: ${state}`;
+    }),
+  ];
+}

@@ -1,0 +1,52 @@
+// What a case of the kubelet differential test is made of.
+import type { ConfigMap, PersistentVolume, PodSpec, Secret } from '@naru/api';
+
+/**
+ * When a pod is observed:
+ * - `ends`: it has succeeded or failed;
+ * - `runs`: all its containers have printed the line `ready`;
+ * - `waits`: all its containers wait with an error;
+ * - `{ failedMounts }`: it has that many different FailedMount events.
+ */
+export type Outcome = 'ends' | 'runs' | 'waits' | { readonly failedMounts: number };
+
+export type Step =
+  /** Runs a shell script in the case's host directory, and observes its output. */
+  | { readonly host: string }
+  /** Creates the object or replaces its data, then makes the case's pods sync. */
+  | { readonly configMap: string; readonly data: NonNullable<ConfigMap['data']> }
+  | { readonly secret: string; readonly stringData: NonNullable<Secret['stringData']> }
+  /** Creates a PersistentVolume and a claim of this name, and waits until they are bound. */
+  | { readonly claim: string; readonly volume: NonNullable<PersistentVolume['spec']> }
+  /** Creates a pod if there is a `spec`; then observes its status, logs and FailedMount events. */
+  | { readonly pod: string; readonly spec?: PodSpec; readonly until: Outcome }
+  /** Deletes a pod, and waits until it has gone and its mounts with it. The pods that a case leaves are deleted the same way. */
+  | { readonly delete: string };
+
+/** Cases run concurrently in one namespace, so their objects need different names. `$HOST` in a step is the case's host directory. */
+export interface KubeletCase {
+  readonly name: string;
+  readonly steps: readonly Step[];
+  /** Matches what Kubernetes' kubelet does, so that a case cannot pass by failing on both nodes. */
+  readonly expected: RegExp;
+  /** Why we differ on purpose. Such a case runs only on our kubelet, which must match `expected`. */
+  readonly differs?: string;
+}
+
+/**
+ * Shell functions for scripts, in containers and on the host.
+ * - `mounts PATH...`: the mounts at and below each path, with options, propagation and file system;
+ * - `files PATH...`: mode, owner, group, type and link target of all that is below each path;
+ * - `writes PATH...`: whether a file can be created in each directory;
+ * - `show PATH...`: the first two.
+ */
+export const shellFunctions = String.raw`
+mounts() { for p; do
+  awk -v p="$p" '$5 == p || index($5, p "/") == 1 {
+    tags = ""; for (i = 7; $i != "-"; i++) { sub(/:.*/, "", $i); tags = tags " " $i }
+    print "mount", $5, $6, $(i + 1), $(i + 3) tags }' /proc/self/mountinfo | sort
+done; }
+files() { for p; do find "$p" | sort | while read -r f; do stat -c '%a %u:%g %F %N' "$f"; done; done; }
+writes() { for p; do if touch "$p/written" 2>/dev/null; then echo "writable $p"; else echo "not writable $p"; fi; done; }
+show() { mounts "$@"; files "$@"; }
+`;
