@@ -89,6 +89,11 @@ const flags = {
     description:
       'Percent of the disk from which on unused images are removed, with --container-runtime=remote; 100: never.',
   },
+  'keep-imported-images': {
+    type: 'boolean',
+    default: false,
+    description: 'Never remove tagged images that were imported rather than pulled: no registry may have them.',
+  },
   'image-gc-low-threshold': {
     type: 'integer',
     default: 80,
@@ -339,6 +344,7 @@ function imageOptions(values: Values) {
     imageGC: {
       highThresholdPercent: high,
       lowThresholdPercent: low,
+      keepsImported: values['keep-imported-images'],
       minAgeMs: values['minimum-image-ttl-duration'],
     },
     podInfraContainerImage: values['pod-infra-container-image'],

@@ -414,3 +414,30 @@ await t.test(
     t.same(warnings, ['FreeDiskSpaceFailed']);
   },
 );
+
+await t.test('under disk pressure imported images stay if asked, and pulled and superseded ones go', async (t) => {
+  const stored = {
+    imported: ['registry:5000/app:1'],
+    'imported-and-pulled': ['docker.io/library/base@sha256:1', 'docker.io/library/base:1', 'docker.io/library/mine:1'],
+    pulled: ['registry:5000/web@sha256:2', 'registry:5000/web:1'],
+    'pulled-by-digest': ['registry:5000/web@sha256:3'],
+    superseded: [],
+  };
+  const removed: string[] = [];
+  await new ImageGCManager({
+    store: {
+      listImages: async () =>
+        Object.entries(stored).map(([id, names]) => ({ id, names, sizeBytes: 1, isPinned: false })),
+      removeImage: async (id) => void removed.push(id),
+      imageFolder: async () => '/images',
+    },
+    runtime: { listContainers: async () => [] },
+    policy: { highThresholdPercent: 100, lowThresholdPercent: 80, minAgeMs: 0, keepsImported: true },
+    sandboxImage: 'pause:3',
+    warn: () => undefined,
+    clock: new VirtualClock(),
+    logger: silentLogger(),
+    signal: new AbortController().signal,
+  }).deleteUnusedImages();
+  t.same(removed, ['pulled', 'pulled-by-digest', 'superseded']);
+});

@@ -459,6 +459,7 @@ export function containerNodeFlags(
       'cgroup-root': cgroup,
       'cluster-dns': dnsServiceIp,
       ...(pulls ? {} : { 'image-gc-high-threshold': '100' }),
+      'keep-imported-images': 'true',
       'pod-infra-container-image': pauseImageName,
     },
     kubeProxy: {

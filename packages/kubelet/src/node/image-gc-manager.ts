@@ -1,5 +1,5 @@
 import { statfsSync } from 'node:fs';
-import type { Clock, Logger } from '@naru/component';
+import { parseImage, type Clock, type Logger } from '@naru/component';
 import { messageOf } from '../errors.ts';
 import type { ImageStore, RuntimeService, StoredImage } from '../runtime/runtime-service.ts';
 
@@ -13,6 +13,8 @@ export interface ImageGCPolicy {
   readonly lowThresholdPercent: number;
   /** Younger images stay: a container may be about to use them. */
   readonly minAgeMs: number;
+  /** Images that were imported rather than pulled stay, like pinned ones. Default: false, as upstream. */
+  readonly keepsImported?: boolean;
 }
 
 interface ImageGCManagerOptions {
@@ -96,7 +98,7 @@ export class ImageGCManager {
 
   /** Notes which images are there and used now. Returns the others, the longest unused first. */
   async #detect(nowMs: number): Promise<readonly StoredImage[]> {
-    const { store, runtime, sandboxImage } = this.#options;
+    const { store, runtime, sandboxImage, policy } = this.#options;
     const [images, containers] = await Promise.all([store.listImages(), runtime.listContainers()]);
     const mounted = containers.flatMap(({ mounts = [] }) => mounts.map(({ image }) => image?.image ?? ''));
     const used = new Set([...containers.flatMap(({ image, imageRef }) => [image, imageRef]), ...mounted, sandboxImage]);
@@ -113,7 +115,8 @@ export class ImageGCManager {
     for (const id of this.#records.keys()) if (!ids.has(id)) this.#records.delete(id);
     const ageOf = ({ id }: StoredImage): ImageRecord => this.#records.get(id) ?? { firstDetectedMs, lastUsedMs: 0 };
     return images
-      .filter((image) => !isUsed(image) && nowMs - ageOf(image).firstDetectedMs >= this.#options.policy.minAgeMs)
+      .filter((image) => !isUsed(image) && nowMs - ageOf(image).firstDetectedMs >= policy.minAgeMs)
+      .filter((image) => policy.keepsImported !== true || !isImported(image))
       .toSorted(
         (a, b) => ageOf(a).lastUsedMs - ageOf(b).lastUsedMs || ageOf(a).firstDetectedMs - ageOf(b).firstDetectedMs,
       );
@@ -135,6 +138,15 @@ export class ImageGCManager {
     }
     return freed;
   }
+}
+
+/**
+ * A pull records the digest under the repository's name, and an import does not. Unlike CRI's `pinned`, this needs no label, and works with
+ * containerd 1.6.20. An image that has lost its tags to a newer import does not count.
+ */
+function isImported({ names }: StoredImage): boolean {
+  const pulledFrom = new Set(names.filter((name) => name.includes('@')).map((name) => parseImage(name).name));
+  return names.some((name) => !pulledFrom.has(parseImage(name).name));
 }
 
 function readDisk(folder: string): Disk {
