@@ -1,5 +1,5 @@
 // `naru backup` and `naru restore` on a cluster of real processes.
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { ProcessCluster, runProgram, type Result } from '@naru/testkit';
@@ -55,7 +55,9 @@ await t.test('a cluster is what it was when its backup was written', async (t) =
   writeFileSync(broken, 'no backup');
   await t.rejects(cluster.naru('restore', broken), /nothing is changed/u);
   t.match(await cluster.naru('restore', file), /restored; what was there is in .*kv-\*\.before-restore/u);
-  t.ok(existsSync(inDataDir('kv-1.before-restore')));
+  const kept = readFileSync(logOf('kv-1.before-restore'));
+  await t.rejects(cluster.naru('restore', broken), /nothing is changed/u);
+  t.ok(kept.equals(readFileSync(logOf('kv-1.before-restore'))), 'a failed restore keeps the previous safety copy');
   await cluster.up(flags);
   t.equal(await names(), 'before');
   lastSeen = await create('again');

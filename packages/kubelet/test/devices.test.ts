@@ -1,4 +1,4 @@
-import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
@@ -173,8 +173,15 @@ void t.test('plugins offer devices, and containers get them', async (t) => {
     plugin.devices = [['cam-1', 'Healthy']];
     await counts(manager, 1, 1);
   }
+  mkdirSync(join(folder, 'cache'));
+  const pluginFiles = [join(folder, 'cache', 'file'), join(folder, 'camera.conf')];
+  for (const file of pluginFiles) writeFileSync(file, '');
   await using manager = new DeviceManager(options);
   await manager.start();
+  t.ok(
+    pluginFiles.every((file) => existsSync(file)),
+    'only sockets are removed',
+  );
   t.notOk(existsSync(join(folder, 'camera.sock')), 'plugins see that they have to register again');
   t.same(manager.counts, { [RESOURCE]: { capacity: 0, allocatable: 0 } });
   t.equal((await manager.prepare(pod, container('main', 1))).length, 1, 'who had one still has it');

@@ -1,8 +1,9 @@
 import { execFile } from 'node:child_process';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { removeTree } from '@naru/component';
 import type { IPFamily } from '../plan/endpoints.ts';
 import { POLICY_TABLE, removePolicyTable } from '../plan/network-policy.ts';
 import { protocolWord } from '../plan/nftables-rules.ts';
@@ -50,7 +51,7 @@ export class Nft {
       await writeFile(file, `${commands.join('\n')}\n`);
       await run('nft', [...flags, '-f', file]);
     } finally {
-      await rm(folder, { recursive: true, force: true });
+      await removeTree(folder);
     }
   }
 

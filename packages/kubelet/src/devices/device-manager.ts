@@ -1,8 +1,8 @@
 /** Devices that plugins offer, and the containers that have them (kubelet/cm/devicemanager). */
-import { existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { isExtendedResource, type Container, type Pod } from '@naru/api';
-import { removeTree, writeDurablySync, type Clock, type Logger } from '@naru/component';
+import { writeDurablySync, type Clock, type Logger } from '@naru/component';
 import { messageOf } from '../errors.ts';
 import { GrpcServer } from '../grpc/grpc-server.ts';
 import { choose, offer, wantedDevices, type DeviceIds } from '../plan/device-allocation.ts';
@@ -80,7 +80,9 @@ export class DeviceManager implements PluginHandler, AsyncDisposable {
     const { folder, logger } = this.#options;
     mkdirSync(folder, { recursive: true, mode: 0o750 });
     // Plugins that run see that the socket is another one, and register again.
-    for (const name of readdirSync(folder)) if (name !== STATE) await removeTree(join(folder, name));
+    // Other files are the plugins' own, and stay.
+    for (const entry of readdirSync(folder, { withFileTypes: true }))
+      if (entry.isSocket()) rmSync(join(folder, entry.name), { force: true });
     const file = join(folder, STATE);
     if (existsSync(file))
       try {

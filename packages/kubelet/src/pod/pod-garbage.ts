@@ -1,4 +1,4 @@
-import { rmSync } from 'node:fs';
+import { removeTree } from '@naru/component';
 import { removeLogs } from '../log/log-manager.ts';
 import { runtimePod, type PodContext } from './pod-context.ts';
 import type { RuntimePod } from '../plan/runtime-pod.ts';
@@ -29,5 +29,5 @@ export async function removePod(context: PodContext, uid: string, logFolder: str
   const { sandboxes } = await runtimePod(context.runtime, uid);
   for (const { id } of sandboxes) await context.runtime.removePodSandbox(id);
   context.linux?.pods.removeCgroup(uid);
-  if (!context.isHollow) rmSync(logFolder, { recursive: true, force: true });
+  if (!context.isHollow) await removeTree(logFolder);
 }

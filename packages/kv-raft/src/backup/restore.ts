@@ -1,5 +1,6 @@
-import { readdir, rm } from 'node:fs/promises';
+import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
+import { removeTree } from '@naru/component';
 import { nodeDisk as disk } from '../disk/node-disk.ts';
 import { clusterIdOf, memberIdOf, Membership, type InitialMember } from '../driver/membership.ts';
 import { emptyConfState } from '../raft/conf-change.ts';
@@ -51,7 +52,7 @@ export async function restoreBackup(options: RestoreOptions): Promise<Restored> 
   if (self === undefined) throw new Error(`couldn't find local name "${name}" in the initial cluster configuration`);
   if (!(await isEmpty(dataDir))) throw new Error(`data-dir ${JSON.stringify(dataDir)} not empty or could not be read`);
   const unfinished = join(dataDir, UNFINISHED);
-  await rm(unfinished, { recursive: true, force: true });
+  await removeTree(unfinished);
   using archive = scratchArchive();
   const state = await readSnapshotFile(file, { skipHashCheck, keepHistory: !markCompacted, archive });
   const warnings = checkPasswords(state.auth, { target: 'kv-raft', disableAuth });

@@ -1,12 +1,13 @@
 /** The input of `naru load`: an archive of `docker save` or an OCI layout, checked before any node gets it. */
 import { execFile } from 'node:child_process';
 import { createReadStream, createWriteStream } from 'node:fs';
-import { mkdtemp, open, rm, stat, type FileHandle } from 'node:fs/promises';
+import { mkdtemp, open, stat, type FileHandle } from 'node:fs/promises';
 import { join, normalize } from 'node:path';
 import type { Duplex, Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { promisify } from 'node:util';
 import { createGunzip, createZstdDecompress } from 'node:zlib';
+import { removeTree } from '@naru/component';
 
 const run = promisify(execFile);
 const OUTPUT_BYTES_MAX = 16 * 1024 * 1024;
@@ -46,7 +47,7 @@ async function anonymousFile(dir: string): Promise<FileHandle> {
   try {
     return await open(join(temporary, 'archive'), 'w+', 0o600);
   } finally {
-    await rm(temporary, { recursive: true });
+    await removeTree(temporary);
   }
 }
 

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { open, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { writeDurably } from '@naru/component';
+import { removeTree, writeDurably } from '@naru/component';
 import type { CommandContext } from '../commands/command.ts';
 import { RefusedError } from '../errors.ts';
 import type { Placement } from '../placement.ts';
@@ -41,8 +41,6 @@ export function refuseInterruptedRestore(placement: Pick<Placement, 'recordDir'>
     throw new RefusedError(`a restore was interrupted: run it again. The previous data is kept as *.${KEPT}`);
 }
 
-const remove = async (path: string): Promise<void> => await rm(path, { recursive: true, force: true });
-
 async function syncParent(path: string): Promise<void> {
   await using directory = await open(dirname(path));
   await directory.sync();
@@ -62,7 +60,7 @@ export async function restoreMembers(options: RestoreOptions, context: CommandCo
     const marker = markerOf(topology);
     if (!existsSync(marker)) {
       for (const { current } of paths.filter((each) => existsSync(each.current))) {
-        await remove(`${current}.${KEPT}`);
+        await removeTree(`${current}.${KEPT}`);
         await syncParent(current);
       }
       await writeDurably(marker, '');
@@ -70,7 +68,7 @@ export async function restoreMembers(options: RestoreOptions, context: CommandCo
     for (const { current } of paths.filter((each) => existsSync(each.current))) {
       // If the interrupted run has kept the previous data, this directory is one that it restored.
       const aside = `${current}.${existsSync(`${current}.${KEPT}`) ? 'interrupted-restore' : KEPT}`;
-      await remove(aside);
+      await removeTree(aside);
       await rename(current, aside);
       await syncParent(current);
     }
@@ -83,7 +81,7 @@ export async function restoreMembers(options: RestoreOptions, context: CommandCo
     await rm(marker);
     await syncParent(marker);
   } finally {
-    for (const { staging } of paths) await remove(staging);
+    for (const { staging } of paths) await removeTree(staging);
   }
 }
 
@@ -100,7 +98,7 @@ async function stage(
     const own = ['name', 'initial-cluster', 'initial-advertise-peer-urls'].map(
       (name) => `--${name}=${flagValue(member.args, name) ?? ''}`,
     );
-    await remove(staging);
+    await removeTree(staging);
     const outcome = await runOffline(['restore', file, `--data-dir=${staging}`, ...own, ...shared], context).catch(
       (cause: Error) => {
         throw new RefusedError(`nothing is changed: ${cause.message}`, { cause });

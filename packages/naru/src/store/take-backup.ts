@@ -4,6 +4,7 @@ import { mkdtemp, open, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join, relative, resolve } from 'node:path';
 import { pipeline } from 'node:stream/promises';
+import { removeTree } from '@naru/component';
 import { Agent } from 'undici';
 import type { CommandContext } from '../commands/command.ts';
 import { NotRunningError, RefusedError } from '../errors.ts';
@@ -42,7 +43,7 @@ async function withTemporaryFile(use: (file: string) => Promise<void>): Promise<
   try {
     await use(join(directory, 'snapshot.db'));
   } finally {
-    await rm(directory, { recursive: true, force: true });
+    await removeTree(directory);
   }
 }
 
