@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
 import { eventually } from '@naru/testkit';
+import { containerNetwork } from '../../packages/naru/src/machine/container-network.ts';
 import { ensureContainerd } from '../../scripts/programs.ts';
 import { writeBusyboxImage } from './busybox-image.ts';
 import { Machines } from './machines.ts';
@@ -41,6 +42,9 @@ const stateOf = async (machine: string): Promise<string> => {
   ]);
   return state.join('\n');
 };
+// Another program's route in the pods' range.
+const foreign = containerNetwork({ portBase: PORT_BASE, nodes: 1 }).podCidr.replace('.0.0/16', '.200.0/24');
+await machines.within('second', 'ip', 'route', 'add', foreign, 'via', machines.addressOf('first'));
 const before = await stateOf('second');
 const node = 'second-machine';
 const pod = (name: string, nodeName: string, script: string): string[] => [
@@ -154,4 +158,5 @@ await t.test('it stops, starts again without a token, and leaves the machine as 
   await naru('second', 'down');
   t.equal(await stateOf('second'), before);
   t.equal(await readFile(join(folder, 'second', 'node.json'), 'utf8').then((text) => text.includes(token)), false);
+  t.equal(await naru('second', 'reset'), `deleted ${join(folder, 'second')}\n`);
 });

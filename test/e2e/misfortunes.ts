@@ -41,6 +41,6 @@ export async function reboot(cluster: ProcessCluster, nodes: number): Promise<vo
     (path) => path.startsWith(cluster.dataDir) || path.startsWith(`/run/naru-${cluster.portBase}/`),
   );
   for (const path of ours.toReversed()) await run('umount', ['--lazy', path]);
-  await releaseMachine(containerNetwork({ portBase: cluster.portBase, nodes }));
+  await releaseMachine(containerNetwork({ portBase: cluster.portBase, nodes }), cluster);
   await cluster.up();
 }

@@ -351,7 +351,7 @@ await t.test('containerd', { skip }, async (t) => {
   const runFolder = `/run/naru-contract-${process.pid}`;
   // Nobody asks its pods anything, and no route leads from them.
   const place = { folder: join(folder, 'containerd'), runFolder, bridge: `naru-${process.pid}` };
-  const runtimes = await ContainerRuntimes.prepare([place], { dataDir: folder, plugins: plugins ?? '' });
+  const runtimes = await ContainerRuntimes.prepare([place], { plugins: plugins ?? '' });
   const containerd = spawn('containerd', ['--config', join(place.folder, 'config.toml')], { stdio: 'ignore' });
   try {
     const archive = join(folder, 'busybox.tar');

@@ -35,6 +35,7 @@ export {
   type MountEntry,
 } from './mounts.ts';
 export { removeFolder, removeTree } from './remove-tree.ts';
+export { removeRoutes, setRoute } from './routes.ts';
 export { rememberingLookup } from './name-lookup.ts';
 export { attachmentNameOf, uniqueVolumeNameOf } from './volume-attachment.ts';
 export { TurnBarrier } from './turn-barrier.ts';

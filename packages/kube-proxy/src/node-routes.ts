@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { nodes, type Node } from '@naru/api';
 import type { Informer, InformerFactory } from '@naru/client';
-import { backoffMs, type Clock, type Logger } from '@naru/component';
+import { backoffMs, removeRoutes, setRoute, type Clock, type Logger } from '@naru/component';
 
 const run = promisify(execFile);
 const RETRY = { baseMs: 500, maxMs: 30_000 } as const;
@@ -90,13 +90,12 @@ export class NodeRoutes {
     const gone = [...this.#made.keys()].filter((podCIDR) => !wanted.has(podCIDR));
     return [
       ...due.map(([podCIDR, node]) => async (): Promise<void> => {
-        await run('ip', ['route', 'replace', podCIDR, 'via', await nextHop(node)]);
+        await setRoute({ cidr: podCIDR, via: await nextHop(node) });
         this.#made.set(podCIDR, node);
       }),
       ...gone.map((podCIDR) => async (): Promise<void> => {
+        await removeRoutes(podCIDR);
         this.#made.delete(podCIDR);
-        // Gone already when its interface is.
-        await run('ip', ['route', 'del', podCIDR]).catch(() => undefined);
       }),
     ];
   }

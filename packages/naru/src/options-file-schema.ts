@@ -1,4 +1,4 @@
-/** cluster.json and node.json. Unknown fields are ignored, so that a data directory that a later version has used still opens. */
+/** cluster.json, node.json and ownership.json. Unknown fields are ignored, so that a data directory that a later version has used still opens. */
 import { jsonSchema } from '@naru/component/configuration';
 import { containerRuntimes } from './topology.ts';
 
@@ -49,5 +49,13 @@ export const nodeFileSchema = named(
       network,
     },
     { required: ['server', 'nodeName', 'nodeIp', 'labels', 'network'], additionalProperties: true },
+  ),
+);
+
+export const ownershipFileSchema = named(
+  'ownership-file',
+  object(
+    { kind: enumOf(['cluster', 'joined-node'] as const), preexisting: strings },
+    { required: ['kind', 'preexisting'], additionalProperties: true },
   ),
 );

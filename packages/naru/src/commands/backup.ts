@@ -4,6 +4,7 @@ import { stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { parseFlags, UsageError, type FlagTable, type FlagValues } from '@naru/component';
 import { useOwnStore } from '../cluster-file.ts';
+import { claimDataDir } from '../data-dir.ts';
 import { RefusedError } from '../errors.ts';
 import { findCluster, findComposeCluster, refuseCompose } from '../find-cluster.ts';
 import { KEPT, restoreMembers, type MemberPaths } from '../store/restore-members.ts';
@@ -123,6 +124,8 @@ export const restoreCommand: Command = {
       if (options.etcd !== undefined) await useOwnStore(dataDir);
     };
     const flags = [`--disable-auth=${values['disable-auth']}`];
+    const recordClaim = await claimDataDir(dataDir, 'cluster');
+    await recordClaim();
     await restoreMembers({ file, topology, pathsOf, flags, finish }, context);
     context.print(`restored; what was there is in ${join(dataDir, `kv-*.${KEPT}`)}. \`naru up\` starts the cluster.`);
     if (options.etcd !== undefined) context.print('The cluster no longer uses etcd, whose data is unchanged.');

@@ -59,7 +59,7 @@ async function stopSupervisor(
 export async function findInstallation(
   dataDir: string,
   { print }: CommandContext,
-): Promise<{ readonly processes: readonly ProcessSpec[]; readonly release: () => Promise<void> } | undefined> {
+): Promise<{ readonly processes: readonly ProcessSpec[]; readonly release: () => Promise<boolean> } | undefined> {
   const joined = await readJoinOptions(dataDir);
   if (joined !== undefined) {
     const node = describeJoinedNode(joined);
@@ -67,8 +67,8 @@ export async function findInstallation(
     return { processes: node.processes, release: async () => await releaseJoinedMachine(node, kubeProxy) };
   }
   if (!existsSync(join(dataDir, files.cluster))) return undefined;
-  const { processes, containers } = describeCluster(await resolveOptions(dataDir, {}));
-  return { processes, release: async () => (containers === undefined ? undefined : await releaseMachine(containers)) };
+  const { processes, containers, options } = describeCluster(await resolveOptions(dataDir, {}));
+  return { processes, release: async () => containers !== undefined && (await releaseMachine(containers, options)) };
 }
 
 /** Where the kubelets among `processes` mount volumes. */
@@ -96,12 +96,14 @@ async function stopInstallation(
   const { processes, release } = installation;
   const ofPods = ofSupervisor ?? (await endLeftovers({ dataDir, processes, graceMs }, context));
   const mounted = volumeDirectories(processes).filter((each) => mountsBelow(each).length > 0);
-  if (ofPods === undefined && mounted.length === 0) return undefined;
   try {
     // Also after a supervisor's own stop: it cannot report a failure of this last step.
-    await release();
-    if (ofPods === undefined) for (const each of mounted) unmountBelow(each);
-    return ofPods ?? [];
+    const hasReleased = await release();
+    if (ofPods !== undefined) return ofPods;
+    // A root directory elsewhere may be in use by the cluster that this directory is a copy of.
+    const own = mounted.filter((each) => hasReleased || each.startsWith(`${dataDir}/`));
+    for (const each of own) unmountBelow(each);
+    return hasReleased || own.length > 0 ? [] : undefined;
   } catch (error) {
     return [...(ofPods ?? []), (error as Error).message.trim()];
   }

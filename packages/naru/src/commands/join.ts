@@ -6,12 +6,14 @@ import { isIPv4 } from 'node:net';
 import { hostname } from 'node:os';
 import { join, resolve } from 'node:path';
 import { createLogger, parseFlags, UsageError, type FlagTable, type FlagValues } from '@naru/component';
+import { claimDataDir } from '../data-dir.ts';
 import { checkIdentityFiles } from '../joining/identity-check.ts';
 import { describeJoinedNode, type JoinedNode, type JoinOptions } from '../joining/joined-node.ts';
 import { NodeProbe } from '../joining/node-probe.ts';
 import { readJoinOptions, saveJoinOptions } from '../joining/node-file.ts';
 import { requireContainers } from '../machine/container-runtimes.ts';
 import { JoinedMachine } from '../machine/joined-machine.ts';
+import { refuseOtherOwner } from '../machine/machine-claim.ts';
 import { describeTakenPort } from '../machine/taken-port.ts';
 import { componentCommand } from '../supervisor/component-command.ts';
 import { ControlClient } from '../supervisor/control-client.ts';
@@ -84,6 +86,7 @@ async function joinCluster(dataDir: string, server: string, values: JoinFlags): 
     throw new UsageError(`${server}: must be https://ADDRESS:PORT`);
   if (token === undefined || caHash === undefined) throw new UsageError('required flags: --token and --ca-hash');
   const choice = chosen(values);
+  const recordClaim = await claimDataDir(dataDir, 'joined-node');
   // Loaded only here: a node that has joined does not need it again.
   const { discover } = await import('../joining/discovery.ts');
   const options = {
@@ -96,6 +99,7 @@ async function joinCluster(dataDir: string, server: string, values: JoinFlags): 
     ...choice,
     network: await discover({ server, token, caHash }, dataDir),
   };
+  await recordClaim();
   await saveJoinOptions(options);
   return options;
 }
@@ -155,6 +159,7 @@ async function joinMachine(context: CommandContext): Promise<number> {
       ? await joinAgain(joined, values)
       : await joinCluster(dataDir, server ?? '', values);
   const node = describeJoinedNode(options);
+  refuseOtherOwner({ runFolder: node.runFolder, dataDir });
   const leftovers = await killLeftovers(join(dataDir, files.processes));
   if (leftovers.length > 0) context.print(`ended what an earlier start left running: ${leftovers.join(', ')}`);
   const taken = await describeTakenPort(node.processes, 0);

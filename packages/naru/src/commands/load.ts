@@ -8,6 +8,7 @@ import { runFolderOf } from '../joining/joined-node.ts';
 import { readJoinOptions } from '../joining/node-file.ts';
 import { importImages } from '../machine/container-runtimes.ts';
 import { ImageArchive, type ArchivedImage } from '../machine/image-archive.ts';
+import { refuseOtherOwner } from '../machine/machine-claim.ts';
 import { imageArchitecture } from '../machine/own-images.ts';
 import { dataDirFlag, splitArguments, type Command, type CommandContext } from './command.ts';
 
@@ -26,9 +27,16 @@ const localTarget = ({ name, runFolder }: { readonly name: string; readonly runF
 /** The nodes of a data directory. @throws UsageError if they run no images */
 async function findTargets(dataDir: string): Promise<readonly Target[]> {
   const joined = await readJoinOptions(dataDir);
-  if (joined !== undefined) return [localTarget({ name: joined.nodeName, runFolder: runFolderOf(joined.nodeName) })];
+  if (joined !== undefined) {
+    const runFolder = runFolderOf(joined.nodeName);
+    refuseOtherOwner({ runFolder, dataDir });
+    return [localTarget({ name: joined.nodeName, runFolder })];
+  }
   const { containers, options } = await findCluster(dataDir);
-  if (containers !== undefined) return containers.nodes.map(localTarget);
+  if (containers !== undefined) {
+    refuseOtherOwner({ runFolder: containers.runFolder, dataDir });
+    return containers.nodes.map(localTarget);
+  }
   if (options.runtime !== 'containerd')
     throw new UsageError('the nodes of this cluster run no images: start it with --runtime containerd');
   // Under compose. A stopped node has no socket, and must be reported.

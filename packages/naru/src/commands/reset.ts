@@ -1,28 +1,50 @@
-import { removeFolder } from '@naru/component';
-import { resolveOptions } from '../cluster-file.ts';
+import { lstat, realpath, rmdir } from 'node:fs/promises';
+import { UsageError } from '@naru/component';
+import { lastGoodOptions } from '../cluster-file.ts';
+import { emptyDataDir, readOwnership } from '../data-dir.ts';
+import { RefusedError } from '../errors.ts';
 import { refuseCompose } from '../find-cluster.ts';
-import { dataDirFlag, parseWords, type Command } from './command.ts';
+import { dataDirFlag, parseWords, type Command, type CommandContext } from './command.ts';
 import { findInstallation, stopAll } from './control.ts';
 
+const LISTED_MAX = 20;
+
+/** Removes the empty data directory, unless it is in use as a link's target, a mount point or the working directory. */
+async function removeIfUnused(dataDir: string, cwd: string): Promise<boolean> {
+  if ((await lstat(dataDir)).isSymbolicLink() || (await realpath(dataDir)) === (await realpath(cwd))) return false;
+  return await rmdir(dataDir).then(
+    () => true,
+    () => false,
+  );
+}
+
+async function reset(dataDir: string, context: CommandContext): Promise<void> {
+  const ownership = await readOwnership(dataDir);
+  if (ownership === undefined) return context.print(`nothing to delete: ${dataDir} holds no cluster`);
+  await stopAll(dataDir, context);
+  const etcd = (await lastGoodOptions(dataDir))?.etcd;
+  await (await findInstallation(dataDir, context))?.release();
+  const left = await emptyDataDir(dataDir, ownership);
+  if (left.length > 0) {
+    context.print(`deleted naru's files in ${dataDir}, and left what naru did not create:`);
+    for (const path of left.slice(0, LISTED_MAX)) context.print(`  ${path}`);
+    if (left.length > LISTED_MAX) context.print(`  and ${left.length - LISTED_MAX} more`);
+  } else if (await removeIfUnused(dataDir, context.cwd)) context.print(`deleted ${dataDir}`);
+  else context.print(`deleted everything in ${dataDir}, and left the empty directory`);
+  if (etcd !== undefined) context.print(`the cluster's objects remain in etcd (${etcd.servers.join(', ')})`);
+}
+
 export const resetCommand: Command = {
-  summary: 'stop the cluster if it runs, and delete its data dir',
+  summary: 'stop the cluster if it runs, and delete what naru created in its data dir',
   usage: 'naru reset [--data-dir D]',
   flags: dataDirFlag,
   async run(context) {
     const { dataDir } = parseWords(context, 0, this.usage);
     await refuseCompose(dataDir, 'run `docker compose down --volumes`');
-    await stopAll(dataDir, context);
-    const installation = await findInstallation(dataDir, context);
-    if (installation === undefined) {
-      context.print(`nothing to delete: ${dataDir} holds no cluster`);
-      return 0;
-    }
-    const { etcd } = await resolveOptions(dataDir, {}).catch(() => ({ etcd: undefined }));
-    await installation.release();
-    // Pods of a cluster that was killed may still have folders of the machine mounted there.
-    removeFolder(dataDir);
-    context.print(`deleted ${dataDir}`);
-    if (etcd !== undefined) context.print(`the cluster's objects remain in etcd (${etcd.servers.join(', ')})`);
+    await reset(dataDir, context).catch((cause: Error) => {
+      if (cause instanceof UsageError) throw cause;
+      throw new RefusedError(`reset is incomplete: ${cause.message.trim()}\nFix that and run it again.`, { cause });
+    });
     return 0;
   },
 };

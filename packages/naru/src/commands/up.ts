@@ -11,10 +11,12 @@ import {
   type FlagValues,
 } from '@naru/component';
 import { resolveOptions, saveOptions } from '../cluster-file.ts';
+import { claimDataDir } from '../data-dir.ts';
 import { refuseCompose } from '../find-cluster.ts';
 import { imageClusterCommand, root, unsupportedSystem } from '../installation.ts';
 import { ContainerMachine } from '../machine/container-machine.ts';
 import { CONTAINER_NODES_MAX } from '../machine/container-network.ts';
+import { refuseOtherOwner } from '../machine/machine-claim.ts';
 import { addressesOf } from '../machine/own-addresses.ts';
 import { missingForEgress } from '../machine/requirements.ts';
 import { describeTakenPort } from '../machine/taken-port.ts';
@@ -231,6 +233,8 @@ async function up(context: CommandContext): Promise<number> {
     context.print(`a cluster already runs on ${dataDir}; \`naru status\` shows it`);
     return values.detach ? 0 : 1;
   }
+  const recordClaim = await claimDataDir(dataDir, 'cluster');
+  if (topology.containers !== undefined) refuseOtherOwner({ runFolder: topology.containers.runFolder, dataDir });
   const leftovers = await killLeftovers(join(dataDir, files.processes));
   if (leftovers.length > 0) context.print(`ended what an earlier start left running: ${leftovers.join(', ')}`);
   const taken = await describeTakenPort(topology.processes, options.portBase);
@@ -239,6 +243,7 @@ async function up(context: CommandContext): Promise<number> {
     return 1;
   }
   await checkStore(topology, context);
+  await recordClaim();
   await saveOptions(options);
   await openStoreRecord(topology);
   if (!existsSync(join(dataDir, files.adminPem))) context.print('making certificates');

@@ -1,16 +1,22 @@
-import { removeCgroup, removeFolder } from '@naru/component';
-import { clusterDnsAddress, containerdFolder, type Topology } from '../topology.ts';
+import { removeCgroup, removeTree, unmountTree } from '@naru/component';
+import { clusterDnsAddress, containerdFolder, type ClusterOptions, type Topology } from '../topology.ts';
 import type { ContainerNetwork } from './container-network.ts';
 import { ContainerRuntimes, requireContainers } from './container-runtimes.ts';
-import { createNetwork, removeNetwork } from './machine-network.ts';
+import { claimMachine, isFromEarlierRelease, ownsMachine } from './machine-claim.ts';
+import { createNetwork, removeNetwork, serviceRanges } from './machine-network.ts';
 import { killStrayContainers } from './stray-containers.ts';
+import { removeUnmarkedRoutes } from './unmarked-routes.ts';
+
+type Cluster = Pick<ClusterOptions, 'dataDir' | 'listen'>;
 
 /** What a cluster with container nodes needs of this machine, and gives back. */
 export class ContainerMachine implements AsyncDisposable {
   readonly #network: ContainerNetwork;
+  readonly #cluster: Cluster;
   readonly #runtimes: ContainerRuntimes;
 
-  private constructor(network: ContainerNetwork, runtimes: ContainerRuntimes) {
+  private constructor(network: ContainerNetwork, cluster: Cluster, runtimes: ContainerRuntimes) {
+    this.#cluster = cluster;
     this.#network = network;
     this.#runtimes = runtimes;
   }
@@ -18,11 +24,15 @@ export class ContainerMachine implements AsyncDisposable {
   /**
    * Makes the nodes' network and their runtimes' configuration; undefined for a cluster without containers.
    * @throws UsageError that names all that the machine lacks
+   * @throws RefusedError if another cluster has the same port base
    */
   static async prepare(topology: Topology, env: NodeJS.ProcessEnv): Promise<ContainerMachine | undefined> {
     const { containers, options } = topology;
     if (containers === undefined) return undefined;
     const plugins = requireContainers(env, '--runtime containerd');
+    const claimant = { runFolder: containers.runFolder, dataDir: options.dataDir };
+    if (ownsMachine(claimant)) await removeRoutesOfEarlierRelease(containers, options);
+    await claimMachine(claimant, async () => await removeAll(containers, options));
     await createNetwork(containers, {
       dns: options.egress === true ? clusterDnsAddress(topology) : undefined,
       machines: options.joinable === true ? options.listen : undefined,
@@ -32,21 +42,37 @@ export class ContainerMachine implements AsyncDisposable {
       runFolder,
       bridge: 'cni0',
     }));
-    const runtimes = await ContainerRuntimes.prepare(nodes, { dataDir: options.dataDir, plugins });
-    return new ContainerMachine(containers, runtimes);
+    const runtimes = await ContainerRuntimes.prepare(nodes, { plugins });
+    return new ContainerMachine(containers, options, runtimes);
   }
 
   /** After the cluster's processes have ended. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#runtimes[Symbol.asyncDispose]();
-    await releaseMachine(this.#network);
+    await releaseMachine(this.#network, this.#cluster);
   }
 }
 
-/** Gives back what a cluster's nodes have on this machine, whoever made it; their images stay. */
-export async function releaseMachine(network: ContainerNetwork): Promise<void> {
+/**
+ * Removes what a cluster's nodes have on this machine, except their images. Does nothing if another data directory owns it.
+ * @returns whether there was something to remove
+ */
+export async function releaseMachine(network: ContainerNetwork, cluster: Cluster): Promise<boolean> {
+  if (!ownsMachine({ runFolder: network.runFolder, dataDir: cluster.dataDir })) return false;
+  await removeAll(network, cluster);
+  return true;
+}
+
+async function removeAll(network: ContainerNetwork, cluster: Cluster): Promise<void> {
   await killStrayContainers(network);
+  await removeRoutesOfEarlierRelease(network, cluster);
   await removeNetwork(network);
-  removeFolder(network.runFolder);
   removeCgroup(network.cgroup);
+  await unmountTree(network.runFolder);
+  await removeTree(network.runFolder);
+}
+
+async function removeRoutesOfEarlierRelease(network: ContainerNetwork, { listen }: Cluster): Promise<void> {
+  if (isFromEarlierRelease(network))
+    await removeUnmarkedRoutes({ localCidrs: serviceRanges(network), podCidr: network.podCidr, address: listen });
 }

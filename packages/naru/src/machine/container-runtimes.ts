@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Readable } from 'node:stream';
+import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
@@ -37,6 +37,9 @@ export async function importImages(runFolder: string, archive: string | Readable
     const { host, path } = locateImage(name);
     const full = `${host}/${path}`;
     names.push(full);
+    // The kubelet recognizes an imported image by a tag without a digest, so an image that is named by a digest gets such a tag too.
+    const [, digest] = name.split('@sha256:');
+    if (digest !== undefined) await run('ctr', [...images, 'tag', '--force', name, `naru.dev/loaded:${digest}`]);
     if (full === name) continue;
     await run('ctr', [...images, 'tag', '--force', name, full]);
     await run('ctr', [...images, 'rm', name]);
@@ -66,17 +69,15 @@ export class ContainerRuntimes implements AsyncDisposable {
   readonly #stop = new AbortController();
   readonly #imports: Promise<unknown>;
 
-  private constructor(nodes: readonly RuntimeFolders[], images: string) {
+  private constructor(nodes: readonly RuntimeFolders[], images: Buffer) {
     this.#imports = Promise.all(nodes.map(async ({ runFolder }) => await this.#import(runFolder, images)));
   }
 
   /** Writes their configurations. */
   static async prepare(
     nodes: readonly RuntimeFolders[],
-    { dataDir, plugins }: { readonly dataDir: string; readonly plugins: string },
+    { plugins }: { readonly plugins: string },
   ): Promise<ContainerRuntimes> {
-    const images = join(dataDir, 'images.tar');
-    await writeFile(images, ownImages());
     for (const { folder, runFolder, bridge } of nodes) {
       await mkdir(folder, { recursive: true, mode: 0o711 });
       await mkdir(runFolder, { recursive: true, mode: 0o711 });
@@ -85,7 +86,7 @@ export class ContainerRuntimes implements AsyncDisposable {
       await writeFile(join(folder, 'cni.template'), cniTemplate(folder, bridge));
       await repairCniConfig(folder);
     }
-    return new ContainerRuntimes(nodes, images);
+    return new ContainerRuntimes(nodes, ownImages());
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -94,10 +95,11 @@ export class ContainerRuntimes implements AsyncDisposable {
   }
 
   /** Each node gets naru's own images as soon as its runtime answers. */
-  async #import(runFolder: string, archive: string): Promise<void> {
+  async #import(runFolder: string, archive: Buffer): Promise<void> {
     while (!this.#stop.signal.aborted) {
       const isThere = existsSync(containerdSocket(runFolder));
-      const done = isThere && (await importImages(runFolder, archive).catch(() => undefined)) !== undefined;
+      const done =
+        isThere && (await importImages(runFolder, Readable.from([archive])).catch(() => undefined)) !== undefined;
       if (done) return;
       await delay(SOCKET_POLL_MS, undefined, { signal: this.#stop.signal }).catch(() => undefined);
     }

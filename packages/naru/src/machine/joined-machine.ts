@@ -2,13 +2,15 @@
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { promisify } from 'node:util';
-import { removeCgroup, removeFolder } from '@naru/component';
+import { removeCgroup, removeRoutes, removeTree, setRoute, unmountTree } from '@naru/component';
 import type { JoinedNode } from '../joining/joined-node.ts';
 import { ContainerRuntimes, requireContainers } from './container-runtimes.ts';
 import { addRules, removeRules, type Rule } from './firewall.ts';
 import { FORWARDING, restoreSettings, switchOn } from './kernel-settings.ts';
-import { removePodRoutes, serviceRanges } from './machine-network.ts';
+import { claimMachine, isFromEarlierRelease, ownsMachine } from './machine-claim.ts';
+import { serviceRanges } from './machine-network.ts';
 import { killStrayContainers } from './stray-containers.ts';
+import { removeUnmarkedRoutes } from './unmarked-routes.ts';
 
 const run = promisify(execFile);
 const BRIDGED = 'net.bridge.bridge-nf-call-iptables';
@@ -52,16 +54,17 @@ export class JoinedMachine implements AsyncDisposable {
     const plugins = requireContainers(env, '`naru join`');
     const { runFolder } = node;
     const { network, nodeIp, dataDir } = node.options;
+    if (ownsMachine({ runFolder, dataDir })) await removeRoutesOfEarlierRelease(node);
+    await claimMachine({ runFolder, dataDir }, async () => await removeAll(node, kubeProxy));
     await switchOn(FORWARDING, runFolder);
     await run('modprobe', ['br_netfilter']).catch(() => undefined);
     // Between pods of one node, answers of a Service pass the bridge alone: they need the rules that gave it its address.
     await switchOn(BRIDGED, runFolder);
-    if (network.nodeCidr !== undefined) await run('ip', ['route', 'replace', network.nodeCidr, 'via', gateway]);
+    if (network.nodeCidr !== undefined) await setRoute({ cidr: network.nodeCidr, via: gateway });
     // Whoever a Service's address belongs to, it never leaves the machine.
-    for (const cidr of serviceRanges(network))
-      await run('ip', ['route', 'replace', 'local', cidr, 'dev', 'lo', 'src', nodeIp]);
+    for (const cidr of serviceRanges(network)) await setRoute({ cidr, src: nodeIp });
     await addRules(rulesOf(node), node.bridge);
-    return new JoinedMachine(node, await ContainerRuntimes.prepare([node], { dataDir, plugins }), kubeProxy);
+    return new JoinedMachine(node, await ContainerRuntimes.prepare([node], { plugins }), kubeProxy);
   }
 
   /** After the node's processes have ended. */
@@ -71,24 +74,39 @@ export class JoinedMachine implements AsyncDisposable {
   }
 }
 
-/** Gives back what the node has on this machine, whoever made it; its images stay. */
-export async function releaseJoinedMachine(node: JoinedNode, kubeProxy: readonly string[]): Promise<void> {
+/**
+ * Removes what the node has on this machine, except its images. Does nothing if another data directory owns it.
+ * @returns whether there was something to remove
+ */
+export async function releaseJoinedMachine(node: JoinedNode, kubeProxy: readonly string[]): Promise<boolean> {
+  if (!ownsMachine({ runFolder: node.runFolder, dataDir: node.options.dataDir })) return false;
+  await removeAll(node, kubeProxy);
+  return true;
+}
+
+async function removeRoutesOfEarlierRelease(node: JoinedNode): Promise<void> {
+  const { network, nodeIp } = node.options;
+  if (isFromEarlierRelease(node))
+    await removeUnmarkedRoutes({ ...network, localCidrs: serviceRanges(network), address: nodeIp });
+}
+
+async function removeAll(node: JoinedNode, kubeProxy: readonly string[]): Promise<void> {
   const { bridge, runFolder, cgroup, options } = node;
   const ignore = (): void => undefined;
   const { network } = options;
   await killStrayContainers(node);
-  for (const cidr of serviceRanges(network))
-    await run('ip', ['route', 'del', 'local', cidr, 'dev', 'lo']).catch(ignore);
-  if (network.nodeCidr !== undefined) await run('ip', ['route', 'del', network.nodeCidr]).catch(ignore);
+  await removeRoutesOfEarlierRelease(node);
+  for (const cidr of [...serviceRanges(network), network.podCidr, network.nodeCidr])
+    if (cidr !== undefined) await removeRoutes(cidr);
   await removeRules(rulesOf(node), bridge);
   const [program = '', ...first] = kubeProxy;
   await run(program, [...first, '--cleanup']).catch(ignore);
   await run('ip', ['link', 'del', bridge]).catch(ignore);
-  await removePodRoutes(network.podCidr);
   await removeHostPortChains();
   await restoreSettings(runFolder);
-  removeFolder(runFolder);
   removeCgroup(cgroup);
+  await unmountTree(runFolder);
+  await removeTree(runFolder);
 }
 
 /** The plugin for ports of the machine leaves its chains when the last of them has gone. */

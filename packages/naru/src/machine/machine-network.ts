@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { promisify } from 'node:util';
-import type { HostPort } from '@naru/component';
+import { removeRoutes, setRoute, type HostPort } from '@naru/component';
 import { closeEgress, openEgress } from './egress.ts';
 import { restoreSettings } from './kernel-settings.ts';
 import { closeToMachines, openToMachines } from './neighbours.ts';
@@ -37,8 +37,7 @@ export async function createNetwork(network: ContainerNetwork, { dns, machines }
   if (dns !== undefined) await openEgress(network, dns);
   if (machines !== undefined) await openToMachines(network, machines);
   // Whoever a Service's address belongs to, it never leaves the machine.
-  for (const cidr of serviceRanges(network))
-    await ip('route', 'replace', 'local', cidr, 'dev', 'lo', 'src', network.hostAddress);
+  for (const cidr of serviceRanges(network)) await setRoute({ cidr, src: network.hostAddress });
 }
 
 async function createSwitch({ switchNamespace, hostInterface, hostAddress }: ContainerNetwork): Promise<void> {
@@ -81,21 +80,16 @@ async function createNode(network: ContainerNetwork, node: ContainerNode): Promi
   }
 }
 
-/** Removes the ways to the pods of other machines, which a kube-proxy leaves. */
-export async function removePodRoutes(podCidr: string): Promise<void> {
-  await ip('route', 'flush', 'root', podCidr).catch(() => undefined);
-}
-
 /** Removes all that `createNetwork` makes, as far as it is there. */
 export async function removeNetwork(network: ContainerNetwork): Promise<void> {
   const ignore = (): void => undefined;
-  for (const cidr of serviceRanges(network)) await ip('route', 'del', 'local', cidr, 'dev', 'lo').catch(ignore);
+  // kube-proxy leaves its routes to pods when it stops.
+  for (const cidr of [...serviceRanges(network), network.podCidr]) await removeRoutes(cidr);
   await closeEgress(network);
   await closeToMachines(network);
   await restoreSettings(network.runFolder);
   // The other end of its cable goes with it, and the routes by it.
   await ip('link', 'del', network.hostInterface).catch(ignore);
-  await removePodRoutes(network.podCidr);
   for (const name of [...network.nodes.map(({ namespace }) => namespace), network.switchNamespace])
     if (existsSync(namespaceFile(name))) await ip('netns', 'del', name);
 }

@@ -2,8 +2,12 @@
  * What still runs of a node after its pods were stopped and its runtime has ended. CRI does not list it: a sandbox whose start
  * was cut off, or what `ctr` has run.
  */
-import { readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { globSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
+import { readFile, rm } from 'node:fs/promises';
+import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { unmountTree } from '@naru/component';
+import { namespaceFile } from './container-network.ts';
 
 const POLL_MS = 50;
 const TIMEOUT_MS = 10_000;
@@ -48,8 +52,28 @@ function kill(pid: string): void {
   }
 }
 
-/** Kills the shims of these nodes' runtimes, what they have started, and all in the groups of their pods; waits until they are gone. */
+/** The network namespaces of the sandboxes. All runtimes of the machine keep theirs in one directory. */
+async function podNamespaces({ runFolder }: Nodes): Promise<readonly string[]> {
+  const names: string[] = [];
+  for (const file of globSync('{,*/}state/io.containerd.runtime.v2.task/*/*/config.json', { cwd: runFolder })) {
+    const spec = await readFile(join(runFolder, file), 'utf8').catch(() => '');
+    names.push(...(/"type":"network","path":"(?:\/var)?\/run\/netns\/(cni-[\w-]+)"/u.exec(spec)?.slice(1) ?? []));
+  }
+  return names;
+}
+
+/** Ends these nodes' remaining containers, and removes their network namespaces. */
 export async function killStrayContainers(nodes: Nodes): Promise<void> {
+  const namespaces = await podNamespaces(nodes);
+  await killProcesses(nodes);
+  for (const file of namespaces.map(namespaceFile)) {
+    await unmountTree(file);
+    await rm(file, { force: true });
+  }
+}
+
+/** Kills the shims of these nodes' runtimes, what they have started, and all in the groups of their pods; waits until they are gone. */
+async function killProcesses(nodes: Nodes): Promise<void> {
   for (let waited = 0; waited < TIMEOUT_MS; waited += POLL_MS) {
     const all = readdirSync('/proc').filter((each) => /^\d+$/u.test(each));
     const shims = all.filter((pid) => isShim(pid, nodes));

@@ -1,0 +1,67 @@
+/**
+ * The names of everything that naru, in any release, creates in a data directory. `naru reset` deletes these and nothing else, so a new
+ * file needs an entry here. Pure.
+ */
+
+/**
+ * Entries of a directory. A key is a regular expression for the whole name.
+ * - `file`: also matches the temporary file of an atomic write.
+ * - `tree`: a directory with all its content. A mount in it is the user's.
+ * - `tree-with-mounts`: the same, but the mounts below it are naru's or its pods'.
+ * - a nested layout: a directory that may also hold the user's files.
+ */
+export interface Layout {
+  readonly [pattern: string]: Entry;
+}
+export type Entry = 'file' | 'tree' | 'tree-with-mounts' | Layout;
+
+const kubeletRoot: Layout = {
+  'pods|plugins|runtime': 'tree-with-mounts',
+  'device-plugins|local-volumes|network|pki|plugins_registry|pod-logs': 'tree',
+};
+
+const containerd: Layout = {
+  root: 'tree-with-mounts',
+  'addresses|cni': 'tree',
+  'config\\.toml|cni\\.template': 'file',
+};
+
+const logsOf = (processes: string): Layout => ({ [`(supervisor|${processes})\\.log(\\.1)?`]: 'file' });
+const keyPairs = (names: string): Layout => ({ [`(${names})\\.(crt|key)`]: 'file' });
+const supervisor: Layout = { 'processes\\.json|naru\\.sock': 'file' };
+const CLIENTS = 'controller-manager|scheduler|cluster-dns|ingress|metrics-server|kubelet-\\d+';
+
+export const layouts = {
+  cluster: {
+    ...supervisor,
+    'cluster\\.json(\\.last-good)?|admin\\.pem': 'file',
+    [`(admin|kube-proxy|${CLIENTS})\\.kubeconfig`]: 'file',
+    logs: logsOf(`${CLIENTS}|(kv|apiserver|containerd|kube-proxy)-\\d+|kube-proxy-host`),
+    pki: {
+      ...keyPairs('ca|front-proxy-(ca|client)|apiserver(-etcd-client|-kubelet-client)?|kubelet-\\d+'),
+      'sa\\.(key|pub)': 'file',
+      etcd: keyPairs('ca|kv-\\d+'),
+    },
+    store: { 'state|restoring|kv-\\d+\\.(empty|prepared|replacement)': 'file' },
+    'kv-\\d+(\\.(before-restore|interrupted-restore|restoring))?': { 'member(\\.restoring|\\.replaced-\\w+)?': 'tree' },
+    'node-\\d+': kubeletRoot,
+    'containerd-\\d+': containerd,
+  },
+  'joined-node': {
+    ...supervisor,
+    'node\\.json(\\.last-good)?|(bootstrap|kubelet|kube-proxy)\\.kubeconfig': 'file',
+    logs: logsOf('containerd|kubelet|kube-proxy'),
+    pki: { 'ca\\.crt': 'file' },
+    node: kubeletRoot,
+    containerd,
+  },
+} as const satisfies Record<string, Layout>;
+
+export type DataDirKind = keyof typeof layouts;
+
+/** What a layout has under a name; undefined if naru creates no such entry. */
+export function entryOf(layout: Layout, name: string): Entry | undefined {
+  return Object.entries(layout).find(([pattern, entry]) =>
+    new RegExp(`^(${pattern})${entry === 'file' ? '((\\.\\d+)?\\.tmp)?' : ''}$`, 'u').test(name),
+  )?.[1];
+}

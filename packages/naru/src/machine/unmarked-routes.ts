@@ -1,0 +1,31 @@
+/** Earlier releases did not mark their routes, so what a killed one left is recognized by its exact form. */
+import { execFile } from 'node:child_process';
+import { BlockList } from 'node:net';
+import { promisify } from 'node:util';
+import { formatIp } from '@naru/api';
+import { networksOf } from './own-addresses.ts';
+
+interface Ranges {
+  /** Ranges that were made local. */
+  readonly localCidrs: readonly string[];
+  readonly podCidr: string;
+  /** On a joined machine, the range of the cluster's own nodes. */
+  readonly nodeCidr?: string | undefined;
+  /** This machine's address on the network of the other machines; undefined if none can join. */
+  readonly address: string | undefined;
+}
+
+const ipRoute = async (...args: readonly string[]): Promise<string> =>
+  (await promisify(execFile)('ip', ['-4', 'route', ...args, 'proto', 'boot'])).stdout;
+
+export async function removeUnmarkedRoutes({ localCidrs, podCidr, nodeCidr, address }: Ranges): Promise<void> {
+  for (const cidr of localCidrs) await ipRoute('del', 'local', cidr, 'dev', 'lo').catch(() => undefined);
+  if (address === undefined) return;
+  const machines = new BlockList();
+  for (const network of networksOf(address)) machines.addSubnet(formatIp(network), network.prefixLength);
+  const ranges = nodeCidr === undefined ? [podCidr] : [podCidr, nodeCidr];
+  const listed = await Promise.all(ranges.map(async (range) => await ipRoute('show', 'root', range)));
+  // The range of one node, by another machine, with no metric or other attribute.
+  for (const [, cidr = '', via = ''] of listed.join('').matchAll(/^(\S+\/24) via (\S+) dev \S+ (?:linkdown )?$/gmu))
+    if (machines.check(via)) await ipRoute('del', cidr, 'via', via);
+}

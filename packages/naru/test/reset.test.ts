@@ -1,0 +1,204 @@
+// `naru reset` and the claim of a data directory, on files alone. Mounts and container nodes: test/e2e/egress.test.ts.
+import { existsSync, globSync } from 'node:fs';
+import { chmod, mkdir, readFile, rm, symlink, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { Readable } from 'node:stream';
+import t from 'tap';
+import { saveOptions } from '../src/cluster-file.ts';
+import type { Command } from '../src/commands/command.ts';
+import { resetCommand } from '../src/commands/reset.ts';
+import { upCommand } from '../src/commands/up.ts';
+import { claimDataDir } from '../src/data-dir.ts';
+import { saveJoinOptions } from '../src/joining/node-file.ts';
+import { ownImages } from '../src/machine/own-images.ts';
+import { certificateSubjects } from '../src/pki/certificate-subjects.ts';
+import { ensureClusterPki } from '../src/pki/cluster-pki.ts';
+import { defaultOptions, describeCluster } from '../src/topology.ts';
+
+/** @returns what it printed, with `D` for the data directory */
+async function run(command: Command, dataDir: string, cwd = '/'): Promise<readonly string[]> {
+  const lines: string[] = [];
+  const print = (line: string): void => void lines.push(line.replace(dataDir, 'D').trim());
+  await command.run({
+    argv: [`--data-dir=${dataDir}`],
+    signal: AbortSignal.abort(),
+    env: {},
+    cwd,
+    stdin: Readable.from([]),
+    stdout: process.stdout,
+    print,
+    remark: print,
+  });
+  return lines;
+}
+
+async function write(dir: string, ...paths: readonly string[]): Promise<void> {
+  for (const path of paths) {
+    await mkdir(dirname(join(dir, path)), { recursive: true });
+    await writeFile(join(dir, path), path.endsWith('.json') ? '[]' : path);
+  }
+}
+
+const filesIn = (dir: string): readonly string[] =>
+  globSync('**', { cwd: dir, withFileTypes: true })
+    .filter((each) => !each.isDirectory())
+    .map((each) => join(each.parentPath, each.name).slice(dir.length + 1))
+    .toSorted();
+
+/** The files of a cluster that has run, as a release leaves them: without a record of ownership. */
+async function writeCluster(dataDir: string): Promise<void> {
+  const options = { ...defaultOptions, dataDir };
+  const { pki, server, nodeAddresses } = describeCluster(options);
+  await saveOptions(options);
+  const subjects = certificateSubjects({ hosts: ['localhost'], kv: 3, nodeAddresses });
+  await ensureClusterPki({ dir: pki, kubeconfigDir: dataDir, server, adminServer: server, ...subjects });
+  const { processes } = describeCluster({ ...options, runtime: 'containerd' });
+  await write(
+    dataDir,
+    ...processes.flatMap(({ name }) => [`logs/${name}.log`, `logs/${name}.log.1`]),
+    'logs/supervisor.log',
+    'processes.json',
+    'processes.json.tmp',
+    'pki/ca.crt.123.tmp',
+    'store/state',
+    'kv-1/member/wal/0.wal',
+    'kv-2/member.replaced-20260101T000000000Z/wal/0.wal',
+    'kv-1.before-restore/member/wal/0.wal',
+    'node-1/pods/uid/volumes/cache/file',
+    'node-7/local-volumes/pvc-1/file',
+    'containerd-1/root/content',
+    'containerd-1/config.toml',
+  );
+  await writeFile(join(dataDir, 'images.tar'), ownImages());
+}
+
+async function claimAndWriteCluster(dataDir: string): Promise<void> {
+  const record = await claimDataDir(dataDir, 'cluster');
+  await record();
+  await writeCluster(dataDir);
+}
+
+await t.test('the directory of an earlier release is deleted completely, read-only directories included', async (t) => {
+  const dataDir = join(t.testdir(), 'data');
+  await writeCluster(dataDir);
+  await chmod(join(dataDir, 'node-1/pods/uid/volumes/cache'), 0o555);
+  t.strictSame(await run(resetCommand, dataDir), ['deleted D']);
+  t.notOk(existsSync(dataDir));
+  t.strictSame(await run(resetCommand, dataDir), ['nothing to delete: D holds no cluster']);
+});
+
+await t.test("the user's files stay, and are listed", async (t) => {
+  const dataDir = t.testdir();
+  await writeCluster(dataDir);
+  const own = [
+    'backup.db',
+    'containerd-1/certs.d/hosts.toml',
+    'images.tar',
+    'kv-1.copy/member/wal/0.wal',
+    'logs/app.log',
+    'node-18/bin/node',
+    'pki/web.key',
+    'prod.kubeconfig',
+    'store/orders.csv',
+  ];
+  await write(dataDir, ...own);
+  t.strictSame(await run(resetCommand, dataDir), [
+    "deleted naru's files in D, and left what naru did not create:",
+    'backup.db',
+    'containerd-1/certs.d/',
+    'images.tar',
+    'kv-1.copy/',
+    'logs/app.log',
+    'node-18/',
+    'pki/web.key',
+    'prod.kubeconfig',
+    'store/orders.csv',
+  ]);
+  t.strictSame(filesIn(dataDir), own);
+});
+
+await t.test("what was there first stays, even under one of naru's names", async (t) => {
+  const dir = t.testdir();
+  const [first, dataDir] = [join(dir, 'first'), join(dir, 'data')];
+  await writeCluster(first);
+  await write(dataDir, 'node-2/local-volumes/mine');
+  for (const name of ['logs', 'pki']) await mkdir(join(dataDir, name));
+  for (const name of ['pki/ca.crt', 'pki/ca.key'])
+    await writeFile(join(dataDir, name), await readFile(join(first, name)));
+  await claimAndWriteCluster(dataDir);
+  // A second start does not take the cluster's files for the user's.
+  await claimAndWriteCluster(dataDir);
+  await run(resetCommand, dataDir);
+  t.strictSame(filesIn(dataDir), ['node-2/local-volumes/mine', 'pki/ca.crt', 'pki/ca.key']);
+  t.strictSame(await readFile(join(dataDir, 'pki/ca.key')), await readFile(join(first, 'pki/ca.key')));
+  t.ok(existsSync(join(dataDir, 'logs')));
+});
+
+await t.test('up names the files that it would overwrite, and writes nothing', async (t) => {
+  const dataDir = t.testdir();
+  const own = ['admin.kubeconfig', 'logs/supervisor.log', 'pki/ca.key', 'processes.json', 'store'];
+  await write(dataDir, ...own, 'thesis.txt');
+  await t.rejects(run(upCommand, dataDir), { message: `naru would overwrite ${own.join(', ')} in` });
+  t.strictSame(filesIn(dataDir), [...own, 'thesis.txt']);
+});
+
+await t.test("another cluster's whole pki, and a cluster that has lost cluster.json, can be used", async (t) => {
+  const dataDir = t.testdir();
+  await writeCluster(dataDir);
+  await rm(join(dataDir, 'cluster.json'));
+  await t.resolves(claimDataDir(dataDir, 'cluster'));
+  for (const name of globSync('*', { cwd: dataDir }))
+    if (name !== 'pki') await rm(join(dataDir, name), { recursive: true });
+  await t.resolves(claimDataDir(dataDir, 'cluster'));
+});
+
+await t.test(
+  'links inside are not followed; a linked data directory and the working directory are emptied',
+  async (t) => {
+    const dir = t.testdir();
+    const [real, link, disk] = [join(dir, 'real'), join(dir, 'link'), join(dir, 'disk')];
+    await writeCluster(real);
+    await write(disk, 'member/file', 'pvc-1/file');
+    await symlink(real, link);
+    await symlink(disk, join(real, 'kv-3'));
+    await symlink(disk, join(real, 'node-1/local-volumes'));
+    await symlink(disk, join(real, 'node-1/pods/uid/volumes/claim'));
+    t.strictSame((await run(resetCommand, link)).slice(1), [
+      'kv-3 (symbolic link, not followed)',
+      'node-1/local-volumes (symbolic link, not followed)',
+    ]);
+    t.strictSame(filesIn(disk), ['member/file', 'pvc-1/file']);
+    await rm(real, { recursive: true });
+    for (const [dataDir, cwd] of [[link, '/'] as const, [real, real] as const]) {
+      await writeCluster(real);
+      t.strictSame(await run(resetCommand, dataDir, cwd), ['deleted everything in D, and left the empty directory']);
+      t.strictSame(globSync('*', { cwd: link }), []);
+      t.ok(existsSync(link));
+    }
+  },
+);
+
+await t.test("a joined node's files are deleted, and the user's stay", async (t) => {
+  const dataDir = t.testdir();
+  const network = {
+    podCidr: '10.244.0.0/16',
+    serviceCidr: '10.96.0.0/16',
+    loadBalancerCidr: '10.160.0.0/22',
+    dnsServiceIp: '10.96.0.10',
+  };
+  const nodeName = `reset-test-${process.pid}`;
+  await saveJoinOptions({ dataDir, server: 'https://127.0.0.1:1', nodeName, nodeIp: '127.0.0.1', labels: [], network });
+  const own = ['admin.kubeconfig', 'node/package.json', 'pki/ca.key'];
+  await write(dataDir, ...own, 'pki/ca.crt', 'kubelet.kubeconfig', 'bootstrap.kubeconfig', 'kube-proxy.kubeconfig');
+  await write(dataDir, 'node/pki/kubelet.crt', 'containerd/root/content', 'logs/kubelet.log');
+  await run(resetCommand, dataDir);
+  t.strictSame(filesIn(dataDir), own);
+});
+
+await t.test("a directory with another program's cluster.json is not touched", async (t) => {
+  const dataDir = t.testdir();
+  const own = ['admin.pem', 'cluster.json', 'pki/ca.key'];
+  await write(dataDir, ...own);
+  t.strictSame(await run(resetCommand, dataDir), ['nothing to delete: D holds no cluster']);
+  t.strictSame(filesIn(dataDir), own);
+});
