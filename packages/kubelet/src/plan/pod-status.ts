@@ -132,10 +132,15 @@ export function podStatus(input: StatusInput): PodStatus {
     ...(podIP === undefined ? {} : { podIP, podIPs: [{ ip: podIP }] }),
     startTime: old.startTime ?? now,
     ...(init.length === 0 ? {} : { initContainerStatuses: init }),
-    containerStatuses: regular,
-    ...(ephemeral.length === 0 ? {} : { ephemeralContainerStatuses: ephemeral }),
+    containerStatuses: byName(regular),
+    ...(ephemeral.length === 0 ? {} : { ephemeralContainerStatuses: byName(ephemeral) }),
     qosClass: qosClass(pod),
   };
+}
+
+/** Upstream lists only init containers in the order of the spec. */
+function byName(statuses: readonly ApiContainerStatus[]): ApiContainerStatus[] {
+  return statuses.toSorted((a, b) => (a.name < b.name ? -1 : 1));
 }
 
 /** Whether a container that has ended will be started again. */
