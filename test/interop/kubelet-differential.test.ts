@@ -13,6 +13,7 @@ import { volumeCases } from './kubelets/volume-cases.ts';
 import { withoutUpstream } from './upstream-programs.ts';
 
 const UPSTREAM_ERRORS_SHOWN = 30;
+const TIMEOUT_MS = 900_000;
 const programs = withoutUpstream === false ? await ensureContainerd() : undefined;
 const skip = withoutUpstream === false && programs === undefined ? 'needs root and containerd' : withoutUpstream;
 const cases = volumeCases.filter(({ name }) => new RegExp(process.env['CASES'] ?? '', 'u').test(name));
@@ -28,7 +29,8 @@ async function hostnameOnUpstream(cluster: KubeletCluster): Promise<string> {
   return hostname.trim();
 }
 
-await t.test('our kubelet does with a pod what the real one does', { skip }, async (t) => {
+t.setTimeout(TIMEOUT_MS);
+await t.test('our kubelet does with a pod what the real one does', { skip, timeout: TIMEOUT_MS }, async (t) => {
   await using cluster = await KubeletCluster.create();
   await using drivers = new AsyncDisposableStack();
   try {

@@ -227,8 +227,8 @@ const propagations = ['None', 'HostToContainer', 'Bidirectional'];
  */
 function hostMounts(name: string, { path, exit }: { path: string; exit: string }): readonly Step[] {
   const containers = propagations.map((mountPropagation) => {
-    const script = `echo ready; ${waitFor('[ -e /state/mounted ]')}
-      echo ${mountPropagation} $(find /d -name photo) >>/state/${mountPropagation}; ${exit}`;
+    const script = `P=${mountPropagation}; echo ready; ${waitFor('[ -e /state/mounted ]')}
+      echo $P $(find /d -name photo) >>/state/$P; ${exit}`;
     const mounts = [
       { name: 'v', mountPath: '/d', subPath: mountPropagation, mountPropagation },
       { name: 'state', mountPath: '/state' },
@@ -249,7 +249,7 @@ const hostMountStays = (name: string, path: string): KubeletCase => ({
   name: `a host mount at ${path} of a subPath survives a container restart and the pod's deletion`,
   differs: "Kubernetes' kubelet unmounts the host's file system together with the subPath.",
   steps: [
-    ...hostMounts(name, { path, exit: '[ -e /d/restarted ] || { touch /d/restarted; exit 1; }' }),
+    ...hostMounts(name, { path, exit: '[ -e /state/$P.restarted ] || { touch /state/$P.restarted; exit 1; }' }),
     { pod: name, until: 'ends' },
     { delete: name },
     { host: 'find disk -name photo | wc -l' },
