@@ -170,8 +170,9 @@ await t.test('containers have restart policies and rules of their own', async (t
     containers: [{ ...of('rule'), restartPolicy: 'Never', restartPolicyRules: onExit('Restart') }, of('other')],
   });
   await node.clock.advance(1500);
-  t.match(node.status('rules').containerStatuses?.[0], { restartCount: 0, state: { terminated: { exitCode: 3 } } });
-  t.equal(node.status('rules2').containerStatuses?.[0]?.restartCount, 1);
+  // Statuses are sorted by name.
+  t.match(node.status('rules').containerStatuses?.[1], { restartCount: 0, state: { terminated: { exitCode: 3 } } });
+  t.equal(node.status('rules2').containerStatuses?.[1]?.restartCount, 1);
   node.runtime.programs['all'] = { ends: { ms: 1000, exitCode: 42 } };
   node.create('together', {
     restartPolicy: 'Never',
