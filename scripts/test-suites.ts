@@ -29,7 +29,7 @@ export const systemTests = [
     // Root, for network namespaces and mounts.
     'test/robustness/{naru-up,networks-and-disks}',
     'packages/component/test/mounts',
-    'packages/kubelet/test/memory-volume',
+    'packages/kubelet/test/volume-mounts',
     // Kubernetes' own programs, etcd and etcdctl.
     'test/interop/{*-differential,upstream,kube-apiserver,etcd-*}',
     'packages/kv-raft/test/cluster/{etcdctl*,reconfiguration}',

@@ -16,8 +16,8 @@ export interface MountEntry {
   readonly root: string;
   readonly path: string;
   readonly type: string;
-  /** Whether mounts and unmounts below it propagate to its peers. */
-  readonly isShared: boolean;
+  /** For a shared mount: mounts and unmounts below it propagate to the other mounts of this group. */
+  readonly peerGroup: string | undefined;
 }
 
 const decode = (field = ''): string =>
@@ -32,7 +32,7 @@ export function readMounts(): readonly MountEntry[] {
     .map((line) => {
       const [id = '', parentId = '', device = '', root, path, , ...rest] = line.split(' ');
       const separator = rest.indexOf('-');
-      const isShared = rest.slice(0, separator).some((field) => field.startsWith('shared:'));
+      const peerGroup = rest.slice(0, separator).find((field) => field.startsWith('shared:'));
       return {
         id,
         parentId,
@@ -40,7 +40,7 @@ export function readMounts(): readonly MountEntry[] {
         root: decode(root),
         path: decode(path),
         type: rest[separator + 1] ?? '',
-        isShared,
+        peerGroup,
       };
     });
 }
@@ -84,11 +84,14 @@ export function isMountPoint(path: string): boolean {
  */
 function* unmountCommands(list: () => readonly MountEntry[]): Generator<readonly [string, ...string[]]> {
   const sharedParents = (mounts: readonly MountEntry[]): readonly MountEntry[] =>
-    mounts.filter(({ id, isShared }) => isShared && mounts.some(({ parentId }) => parentId === id));
-  for (const { path } of sharedParents(list())) yield ['mount', '--make-private', path];
+    mounts.filter(({ id, peerGroup }) => peerGroup !== undefined && mounts.some(({ parentId }) => parentId === id));
+  for (const { path } of sharedParents(list())) yield ['mount', '--make-rprivate', path];
   const mounts = list();
-  // A mount that another one covers cannot be addressed.
-  const [covered] = sharedParents(mounts);
+  // A mount that another one covers cannot be made private. That matters only if it has a peer elsewhere.
+  const ids = new Set(mounts.map(({ id }) => id));
+  const covered = sharedParents(mounts).find(({ peerGroup }) =>
+    readMounts().some((other) => other.peerGroup === peerGroup && !ids.has(other.id)),
+  );
   if (covered !== undefined)
     throw new Error(`cannot unmount ${covered.path}: the mount on top of it would also be unmounted at its source`);
   for (const { path } of mounts) yield ['umount', path];

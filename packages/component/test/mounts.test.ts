@@ -3,8 +3,8 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, w
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
-import { mountsBelow, unmountBelow } from '../src/mounts.ts';
-import { removeFolder } from '../src/remove-tree.ts';
+import { isMountPoint, mountsBelow, unmountBelow, unmountTree } from '../src/mounts.ts';
+import { removeFolder, removeTree } from '../src/remove-tree.ts';
 
 const skip = process.getuid?.() !== 0 && 'only root can mount';
 
@@ -28,4 +28,32 @@ void t.test('what is mounted in a folder stays when the folder is deleted', { sk
   t.same(readdirSync(kept), ['file']);
   removeFolder(made);
   t.end();
+});
+
+await t.test('a tree with a mount is not deleted, and unmounting it spares the host', { skip }, async (t) => {
+  const scratch = mkdtempSync(join(tmpdir(), 'mounts-'));
+  t.teardown(async () => {
+    await unmountTree(scratch);
+    await removeTree(scratch);
+  });
+  const [host, tree] = [join(scratch, 'host'), join(scratch, 'tree')];
+  const [media, usb, target] = [join(host, 'media'), join(host, 'media', 'usb'), join(tree, 'target')];
+  for (const directory of [usb, target]) mkdirSync(directory, { recursive: true });
+  writeFileSync(join(tree, 'own'), '');
+  execFileSync('mount', ['--bind', '--make-shared', host, host]);
+  execFileSync('mount', ['--bind', media, target]);
+  execFileSync('mount', ['-t', 'tmpfs', 'tmpfs', usb]);
+  t.same(mountsBelow(tree), [join(target, 'usb'), target]);
+  for (const path of [tree, target]) await t.rejects(removeTree(path), /is still mounted/u);
+  t.same(readdirSync(tree), ['own', 'target']);
+  await unmountTree(tree);
+  t.same([mountsBelow(tree), mountsBelow(host)], [[], [usb]]);
+
+  // A mount on the source itself covers the bind mount, whose propagation can then no longer be changed.
+  execFileSync('mount', ['--bind', media, target]);
+  execFileSync('mount', ['-t', 'tmpfs', 'tmpfs', media]);
+  await t.rejects(unmountTree(tree), /would also be unmounted at its source/u);
+  t.ok(isMountPoint(media));
+  execFileSync('umount', [media]);
+  await unmountTree(tree);
 });

@@ -3,8 +3,7 @@ import { join } from 'node:path';
 import type { Client } from '@naru/client';
 import { mountsBelow, removeTree, unmountTree } from '@naru/component';
 import { CsiDrivers } from './csi/csi-drivers.ts';
-import { CsiVolumes } from './csi/csi-volumes.ts';
-import { volumesOfPod } from './csi/volume-records.ts';
+import { hasCsiVolumes } from './csi/csi-plugin.ts';
 import { messageOf } from './errors.ts';
 import { userAgent } from './kubelet.ts';
 import { LOCAL_VOLUMES_DIRECTORY, LocalVolumes } from './node/local-volumes.ts';
@@ -16,8 +15,7 @@ import { GracePeriod } from './pod/grace-period.ts';
 import { LifecycleHooks } from './pod/lifecycle-hooks.ts';
 import { ObjectCache } from './pod/object-cache.ts';
 import { openRuntime, type OpenRuntimeOptions, type RuntimeName } from './runtime/open-runtime.ts';
-import { PodVolumes } from './volume/pod-volumes.ts';
-import { ServiceAccountTokens } from './volume/service-account-token.ts';
+import { VolumeManager } from './volume/volume-manager.ts';
 
 /** How long a CRI runtime may take to answer: it may have been started just now. */
 const RUNTIME_SECONDS = 30;
@@ -73,7 +71,7 @@ function openCsi(
 ): StoppingVolumes & { readonly inUse: () => readonly string[] } {
   const { rootDir, client, clock, logger } = options;
   const podsFolder = join(rootDir, 'pods');
-  const podUids = entriesOf(podsFolder).filter((uid) => volumesOfPod(join(podsFolder, uid)).length > 0);
+  const podUids = entriesOf(podsFolder).filter((uid) => hasCsiVolumes(join(podsFolder, uid)));
   if (client === undefined || podUids.length === 0)
     return { podUids, suspend: async () => await Promise.reject(new Error('no --kubeconfig')), inUse: () => [] };
   // The drivers' records in the API stay as they are.
@@ -81,12 +79,20 @@ function openCsi(
   const { signal } = new AbortController();
   const folder = join(rootDir, 'plugins_registry');
   const registered = new PluginWatcher({ folder, handlers: { CSIPlugin: drivers }, clock, logger, signal }).scanOnce();
-  const tokens = new ServiceAccountTokens({ client, clock });
-  const objects = new ObjectCache({ client, clock, logger, onChange: () => undefined });
-  const common = { ...options, client, podsFolder, tokens };
-  const csi = new CsiVolumes({ ...common, drivers, reportInUse: async () => {} });
-  const localVolumes = new LocalVolumes({ folder: join(rootDir, LOCAL_VOLUMES_DIRECTORY), isHollow: false });
-  const volumes = new PodVolumes({ ...common, objects, csi, localVolumes });
+  // It only unmounts, so it has no pods to wake and no events to record.
+  const volumes = new VolumeManager({
+    ...options,
+    client,
+    podsFolder,
+    drivers,
+    signal,
+    objects: new ObjectCache({ client, clock, logger, onChange: () => undefined }),
+    localVolumes: new LocalVolumes({ folder: join(rootDir, LOCAL_VOLUMES_DIRECTORY), isHollow: false }),
+    node: () => undefined,
+    reportInUse: async () => {},
+    onChange: () => undefined,
+    recorder: { event: () => undefined },
+  });
   return {
     podUids,
     async suspend(uid) {

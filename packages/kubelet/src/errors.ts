@@ -20,6 +20,16 @@ export class RuntimeError extends Error {
   }
 }
 
+/** A gRPC server answered with an error status. */
+export class GrpcStatusError extends RuntimeError {
+  readonly status: number;
+
+  constructor(status: number, code: RuntimeErrorCode, message: string) {
+    super(code, message);
+    this.status = status;
+  }
+}
+
 /** Waiting reasons of a container that cannot be started, as upstream names them. */
 const startErrorReasons = [
   'ErrImagePull',

@@ -14,7 +14,6 @@ import { Gauge, Registry } from 'prom-client';
 import { CsiDrivers } from './csi/csi-drivers.ts';
 import { DeviceManager } from './devices/device-manager.ts';
 import { CsiNodeRecord } from './csi/csi-node-record.ts';
-import { CsiVolumes } from './csi/csi-volumes.ts';
 import { LogManager } from './log/log-manager.ts';
 import { POD_LOGS_DIRECTORY } from './log/log-path.ts';
 import { LOCAL_VOLUMES_DIRECTORY, LocalVolumes } from './node/local-volumes.ts';
@@ -39,10 +38,8 @@ import { LinuxPods, type LinuxPodsOptions } from './pod/linux-pods.ts';
 import { ObjectCache } from './pod/object-cache.ts';
 import { containerFieldPath, podLogFolder, runtimePod, type PodContext } from './pod/pod-context.ts';
 import { PluginWatcher } from './plugins/plugin-watcher.ts';
-import { PodVolumes } from './volume/pod-volumes.ts';
 import { StaticPods } from './pod/static-pods.ts';
 import { PodWorkers } from './pod/pod-workers.ts';
-import { ServiceAccountTokens } from './volume/service-account-token.ts';
 import { StatusManager } from './pod/status-manager.ts';
 import { HollowProbes } from './probe/hollow-probes.ts';
 import { ProbeManager } from './probe/probe-manager.ts';
@@ -53,6 +50,7 @@ import { StreamTargets } from './server/stream-targets.ts';
 import { KubeletAuthenticator } from './server/kubelet-authenticator.ts';
 import { KubeletAuthorizer } from './server/kubelet-authorizer.ts';
 import { KubeletServer, type KubeletServerOptions } from './server/kubelet-server.ts';
+import { VolumeManager } from './volume/volume-manager.ts';
 
 /** Kubernetes' version as the kubelet claims it, with naru's own. */
 export const kubeletVersion = 'v1.36.0+naru.0.1.0';
@@ -362,7 +360,6 @@ export class Kubelet implements AsyncDisposable {
     const clock = this.#clock;
     const { signal } = this.#stop;
     const probed = (uid: string): void => this.#workers.probed(uid);
-    const tokens = new ServiceAccountTokens({ client, clock });
     const objects = new ObjectCache({
       client,
       clock,
@@ -372,16 +369,22 @@ export class Kubelet implements AsyncDisposable {
       },
     });
     const podsFolder = join(rootDir, 'pods');
-    const csi = new CsiVolumes({
+    const volumes = new VolumeManager({
       rootDir,
       podsFolder,
       nodeName,
+      node: () => this.#nodeAgent?.node,
       client,
-      tokens,
-      clock,
-      isolates,
+      objects,
       drivers: this.#csiDrivers,
+      localVolumes: this.#localVolumes,
+      isolates,
       reportInUse: async () => await this.#nodeAgent?.updateStatus(),
+      onChange: (uid) => this.#workers.wake(uid),
+      recorder: this.#recorder,
+      clock,
+      logger,
+      signal,
     });
     return {
       client,
@@ -402,16 +405,7 @@ export class Kubelet implements AsyncDisposable {
       statuses: new StatusManager({ client, clock, logger, signal }),
       probes: isHollow ? new HollowProbes({ clock, onChange: probed }) : this.#newProbeManager(probed),
       hooks: new LifecycleHooks({ runtime, clock, userAgent }),
-      volumes: new PodVolumes({
-        podsFolder,
-        client,
-        objects,
-        tokens,
-        clock,
-        isolates,
-        csi,
-        localVolumes: this.#localVolumes,
-      }),
+      volumes,
       services: this.#informers.informer(services),
       directApiAccess: this.#options.directApiAccess,
       node: () => this.#nodeAgent?.node,

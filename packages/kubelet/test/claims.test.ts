@@ -1,19 +1,10 @@
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
-import {
-  claimReferencesOf,
-  newNotFound,
-  persistentVolumeClaims,
-  type KubeObject,
-  type PersistentVolume,
-  type PersistentVolumeClaim,
-  type Pod,
-} from '@naru/api';
-import type { Client } from '@naru/client';
+import type { KubeObject, PersistentVolume, PersistentVolumeClaim, Pod } from '@naru/api';
+import { unprivileged } from '@naru/testkit';
 import { LocalVolumes } from '../src/node/local-volumes.ts';
-import { findClaimedVolume, locateVolume } from '../src/volume/claimed-volumes.ts';
 import { devicesOf } from '../src/pod/container-mounts.ts';
 import { TestNode } from './support/test-node.ts';
 
@@ -44,40 +35,44 @@ const volumes = [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }]
 const mount = { volumeMounts: [{ name: 'data', mountPath: '/data' }] };
 const device = { volumeDevices: [{ name: 'data', devicePath: '/dev/data' }] };
 
-await t.test('what a claim leads to', async (t) => {
-  const find = async (objects: readonly KubeObject[], uses: object = mount): Promise<unknown> => {
-    const client: Partial<Client> = {
-      get: async (_resource, name) => {
-        const found = objects.find(({ metadata }) => metadata.name === name);
-        if (found === undefined) throw newNotFound(persistentVolumeClaims, name);
-        return found as never;
-      },
-    };
-    const pod: Pod = {
-      apiVersion: 'v1',
-      kind: 'Pod',
-      metadata: { name: 'p', namespace: 'default' },
-      spec: { containers: [{ name: 'main', ...uses }], volumes },
-    };
-    const [reference] = claimReferencesOf(pod);
-    if (reference === undefined) throw new Error('it refers to none');
-    return locateVolume(
-      (await findClaimedVolume(client as Client, pod, reference)).volume,
-      new LocalVolumes({ folder, isHollow: false }),
-    );
-  };
+const hostname = (name: string): NonNullable<PersistentVolume['spec']> => ({
+  nodeAffinity: {
+    required: {
+      nodeSelectorTerms: [{ matchExpressions: [{ key: 'kubernetes.io/hostname', operator: 'In', values: [name] }] }],
+    },
+  },
+});
+
+/** Starts a pod on the claim. Resolves with the volume's path on the node, if it has one, and the pod's events. */
+async function startOn(objects: readonly KubeObject[], uses: object = mount) {
+  await using node = new TestNode();
+  for (const object of objects) node.putObject(object);
+  await node.start();
+  const pod = node.create('p', { volumes, containers: [{ name: 'main', image: 'host', command: ['x'], ...uses }] });
+  await node.clock.advance(100);
+  return { phase: node.status('p').phase, path: node.volumes.claimPlaces(pod)[0]?.path, messages: node.messages };
+}
+
+await t.test('a claim resolves to its volume, or the pod waits with an event', async (t) => {
   const path = join(folder, 'disk');
   mkdirSync(path);
-  t.same(await find([claim(), volume({ local: { path } })]), { path, isOwned: true });
-  t.same(await find([claim(), volume({ hostPath: { path: '/etc' } })]), { path: '/etc', isOwned: false });
+  t.match(await startOn([claim(), volume({ local: { path }, ...hostname('n1') })]), { phase: 'Running', path });
+  t.match(await startOn([claim(), volume({ hostPath: { path } })]), { phase: 'Running', path });
+  const withOptions = await startOn([claim(), volume({ local: { path }, mountOptions: ['ro'] })]);
+  t.match(withOptions.messages[0], /^mountOptions of volume "v" are not applied/u, 'a process node cannot mount');
   const cases: readonly [string, readonly KubeObject[], object, RegExp][] = [
     ['the claim is gone', [], mount, /failed to fetch PVC from API server: .*"data" not found/u],
-    ['the claim waits', [claim({ status: { phase: 'Pending' } })], mount, /^PVC is not bound$/u],
+    [
+      'the claim waits',
+      [claim({ status: { phase: 'Pending' } })],
+      mount,
+      /: error processing PVC default\/data: PVC is not bound$/u,
+    ],
     [
       'the claim ends',
       [claim({ metadata: { name: 'data', deletionTimestamp: '2026-01-01T00:00:00Z' } })],
       mount,
-      /^PVC is being deleted$/u,
+      /: PVC is being deleted$/u,
     ],
     ['the volume is gone', [claim()], mount, /failed to fetch PV v from API server/u],
     [
@@ -87,6 +82,12 @@ await t.test('what a claim leads to', async (t) => {
       /does not point to claim\.UID c/u,
     ],
     ['the folder is gone', [claim(), volume({ local: { path: '/nowhere' } })], mount, /"\/nowhere" does not exist/u],
+    [
+      'the volume is on another node',
+      [claim(), volume({ local: { path }, ...hostname('n2') })],
+      mount,
+      /^MountVolume\.NodeAffinity check failed for volume "v" : no matching NodeSelectorTerms$/u,
+    ],
     [
       'it has no driver here',
       [claim(), volume({ nfs: { server: 's', path: '/' } })],
@@ -106,7 +107,8 @@ await t.test('what a claim leads to', async (t) => {
       /is not a block device/u,
     ],
   ];
-  for (const [name, objects, uses, message] of cases) await t.rejects(find(objects, uses), { message }, name);
+  for (const [name, objects, uses, message] of cases)
+    t.match(await startOn(objects, uses), { phase: 'Pending', messages: [message] }, name);
 });
 
 await t.test('a pod starts when its claim is bound, and leaves its data', async (t) => {
@@ -159,12 +161,60 @@ await t.test('a volume for one pod alone waits for the end of a pod that was del
   await follows(async () => await node.restart(replace));
 });
 
+await t.test('a pod starts once the user has corrected its volume', async (t) => {
+  await using node = new TestNode();
+  node.putObject(claim());
+  node.putObject(volume({ local: { path: folder }, ...hostname('n2') }));
+  await node.start();
+  node.create('p', { volumes });
+  await node.clock.advance(10_000);
+  t.equal(node.status('p').phase, 'Pending');
+  t.equal(node.events.length, 5, 'retries back off: at 0, 0.5, 1.5, 3.5 and 7.5 s');
+  node.putObject(volume({ local: { path: folder }, ...hostname('n1') }));
+  await node.clock.advance(10_000);
+  t.equal(node.status('p').phase, 'Running');
+});
+
+await t.test('each volume that cannot be set up has its own event', async (t) => {
+  await using node = new TestNode();
+  await node.start();
+  node.create('p', {
+    volumes: [
+      { name: 'a', configMap: { name: 'missing' } },
+      { name: 'b', emptyDir: { medium: 'Tape' } },
+    ],
+  });
+  await node.clock.advance(100);
+  t.strictSame(node.messages.slice(0, 2), [
+    'MountVolume.SetUp failed for volume "a" : configmap "missing" not found',
+    'MountVolume.SetUp failed for volume "b" : unknown storage medium "Tape"',
+  ]);
+});
+
+await t.test('a read-only directory in an emptyDir does not block the deletion of its pod', async (t) => {
+  using _user = unprivileged();
+  await using node = new TestNode();
+  await node.start();
+  const directory = node.volumes.emptyDirFolder(node.create('p', { volumes: [{ name: 'v', emptyDir: {} }] }), 'v');
+  await node.clock.advance(100);
+  mkdirSync(join(directory, 'module'));
+  writeFileSync(join(directory, 'module', 'file'), '');
+  chmodSync(join(directory, 'module'), 0o555);
+  node.delete('p', 1);
+  await node.clock.advance(5000);
+  t.equal(node.get('p'), undefined);
+  t.notOk(existsSync(directory));
+});
+
 await t.test('a claim that is taken read-only gives a device that is', (t) => {
   const places = new Map([['data', '/dev/loop9']]);
   const given = (readOnly: readonly string[]): unknown =>
     devicesOf({ name: 'main', ...device }, { places, readOnly: new Set(readOnly) });
   t.same(given([]), [{ containerPath: '/dev/data', hostPath: '/dev/loop9', permissions: 'mrw' }]);
   t.match(given(['data']), [{ permissions: 'r' }]);
-  t.throws(() => devicesOf({ name: 'main', ...device }, { places: new Map(), readOnly: new Set() }), /not found/u);
+  t.throws(
+    () => devicesOf({ name: 'main', ...device }, { places: new Map(), readOnly: new Set() }),
+    /cannot find volume/u,
+  );
   t.end();
 });

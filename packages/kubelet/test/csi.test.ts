@@ -1,4 +1,4 @@
-import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, globSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
@@ -8,6 +8,7 @@ import {
   type CSIDriver,
   type PersistentVolume,
   type PersistentVolumeClaim,
+  type Pod,
   type PodSpec,
   type VolumeAttachment,
 } from '@naru/api';
@@ -19,67 +20,11 @@ import { CsiNodeRecord } from '../src/csi/csi-node-record.ts';
 import { belongsToFsGroup, ephemeralCsiVolume, persistentCsiVolume } from '../src/csi/csi-volume.ts';
 import { GrpcServer } from '../src/grpc/grpc-server.ts';
 import { PluginWatcher } from '../src/plugins/plugin-watcher.ts';
+import { DRIVER, TestDriver, type Request } from './support/test-driver.ts';
 import { TestNode } from './support/test-node.ts';
 
-const DRIVER = 'disk.example.com';
 const folder = mkdtempSync(join(tmpdir(), 'csi-'));
 t.teardown(() => rmSync(folder, { recursive: true, force: true }));
-
-type Request = Readonly<Record<string, unknown>>;
-
-/** A driver whose volumes are empty folders, and that remembers what it was asked. */
-class TestDriver implements AsyncDisposable {
-  readonly endpoint: string;
-  readonly calls: (readonly [string, Request])[] = [];
-  /** The next calls of a method fail with this. */
-  readonly failures: Record<string, string> = {};
-  capabilities = ['STAGE_UNSTAGE_VOLUME', 'EXPAND_VOLUME'];
-  #server: GrpcServer | undefined;
-
-  constructor(name: string) {
-    this.endpoint = join(folder, `${name}.sock`);
-  }
-
-  async start(): Promise<this> {
-    const asked =
-      (method: string, answer: (request: Request) => object = () => ({})) =>
-      (request: Request): object => {
-        this.calls.push([method, request]);
-        const failure = this.failures[method];
-        if (failure !== undefined) throw new Error(failure);
-        return answer(request);
-      };
-    const service = { proto: 'csi-v1.proto', package: 'csi.v1', name: 'Node' };
-    this.#server = await GrpcServer.listen(this.endpoint, service, {
-      NodeGetInfo: () => ({
-        nodeId: 'id-1',
-        maxVolumesPerNode: 7,
-        accessibleTopology: { segments: { 'disk.example.com/rack': 'r1' } },
-      }),
-      NodeGetCapabilities: () => ({ capabilities: this.capabilities.map((type) => ({ rpc: { type } })) }),
-      NodeStageVolume: asked('stage'),
-      NodeUnstageVolume: asked('unstage'),
-      NodePublishVolume: asked('publish', ({ targetPath }) => {
-        mkdirSync(String(targetPath));
-        return {};
-      }),
-      NodeUnpublishVolume: asked('unpublish', ({ targetPath }) => {
-        rmSync(String(targetPath), { recursive: true, force: true });
-        return {};
-      }),
-      NodeExpandVolume: asked('expand'),
-    });
-    return this;
-  }
-
-  get names(): readonly string[] {
-    return this.calls.map(([name]) => name);
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.#server?.[Symbol.asyncDispose]();
-  }
-}
 
 function volume(spec: PersistentVolume['spec'] = {}): PersistentVolume {
   return {
@@ -131,36 +76,29 @@ const podSpec: Partial<PodSpec> = {
   containers: [{ name: 'main', image: 'host', command: ['x'], volumeMounts: [{ name: 'data', mountPath: '/data' }] }],
 };
 
+const startDriver = async (name: string): Promise<TestDriver> =>
+  await new TestDriver(join(folder, `${name}.sock`)).start();
+const inUse = [`kubernetes.io/csi/${DRIVER}^h`];
+
 async function nodeWith(driver: TestDriver): Promise<TestNode> {
-  const csiDrivers = new CsiDrivers({ install: async () => {}, uninstall: async () => {} });
-  const { endpoint } = driver;
-  await csiDrivers.register({ type: 'CSIPlugin', name: DRIVER, endpoint, supportedVersions: ['1.0.0'] });
-  const node = new TestNode({ csiDrivers });
+  const node = new TestNode({ csiDrivers: await driver.registered() });
   node.putObject(volume());
   node.putObject(claim());
   return node;
 }
 
-/** The driver answers in real time, the node lives on a virtual clock. */
-async function until(node: TestNode, fn: () => boolean): Promise<void> {
-  await eventually(async () => {
-    await node.clock.advance(500);
-    return fn();
-  });
-}
-
 await t.test('a volume is attached, staged once, published for each pod, and given back', async (t) => {
-  await using driver = await new TestDriver('shared').start();
+  await using driver = await startDriver('shared');
   await using node = await nodeWith(driver);
   await node.start();
   node.create('a', podSpec);
-  await until(node, () => node.events.includes('FailedMount'));
+  await node.until(() => node.events.includes('FailedMount'));
   t.strictSame(driver.names, [], 'it is not attached yet');
-  t.strictSame(node.reportedInUse, [[`kubernetes.io/csi/${DRIVER}^h`]], 'nobody may detach it from now on');
+  t.strictSame(node.reportedInUse, inUse, 'it may not be detached from now on');
   node.putObject(attached({ attached: true, attachmentMetadata: { lun: '7' } }));
-  await until(node, () => node.status('a').phase === 'Running');
+  await node.until(() => node.status('a').phase === 'Running');
   node.create('b', podSpec);
-  await until(node, () => node.status('b').phase === 'Running');
+  await node.until(() => node.status('b').phase === 'Running');
   t.strictSame(driver.names, ['stage', 'publish', 'publish']);
   const capability = { mount: { fsType: 'ext4', mountFlags: ['noatime'] }, accessMode: { mode: 'SINGLE_NODE_WRITER' } };
   const [, staged = {}] = driver.calls[0] ?? [];
@@ -171,61 +109,184 @@ await t.test('a volume is attached, staged once, published for each pod, and giv
   t.match(published['targetPath'], /\/volumes\/kubernetes\.io~csi\/v\/mount$/u);
 
   node.delete('a', 1);
-  await until(node, () => node.get('a') === undefined);
+  await node.until(() => node.get('a') === undefined);
   t.strictSame(driver.names.slice(3), ['unpublish'], 'the other pod has it yet');
   node.delete('b', 1);
-  await until(node, () => node.get('b') === undefined);
+  await node.until(() => node.get('b') === undefined);
+  await node.until(() => node.reportedInUse.length === 0);
   t.strictSame(driver.names.slice(4), ['unpublish', 'unstage']);
-  t.strictSame(node.reportedInUse.at(-1), []);
   t.notOk(existsSync(String(staged['stagingTargetPath'])));
 });
 
 await t.test('another kubelet gives back what the one before had, and waits for the driver', async (t) => {
-  await using driver = await new TestDriver('restarted').start();
+  await using driver = await startDriver('restarted');
   await using node = await nodeWith(driver);
   node.putObject(described({ attachRequired: false }));
   await node.start();
   node.create('p', podSpec);
-  await until(node, () => node.status('p').phase === 'Running');
+  await node.until(() => node.status('p').phase === 'Running');
   driver.failures['unpublish'] = 'the volume is busy';
   await node.restart(() => node.delete('p', 0));
-  await until(node, () => driver.names.filter((name) => name === 'unpublish').length > 1);
+  await node.until(() => driver.names.filter((name) => name === 'unpublish').length > 1);
   const target = String(driver.calls.find(([name]) => name === 'publish')?.[1]['targetPath']);
   t.ok(existsSync(target), 'nothing is deleted below a volume');
   delete driver.failures['unpublish'];
-  await until(node, () => driver.names.includes('unstage'));
+  await node.until(() => driver.names.includes('unstage'));
   t.notOk(existsSync(target));
 });
 
+/** A node with the pod `p` running on the attached volume. */
+async function running(driver: TestDriver) {
+  const node = await nodeWith(driver);
+  node.putObject(attached({ attached: true }));
+  await node.start();
+  const pod = node.create('p', podSpec);
+  await node.until(() => node.status('p').phase === 'Running');
+  return { node, uid: pod.metadata.uid ?? '', target: node.volumes.claimPlaces(pod)[0]?.path ?? '' };
+}
+
+const count = (driver: TestDriver, method: string): number => driver.names.filter((name) => name === method).length;
+
+await t.test('a failed unstage is retried after its pod has gone, and by the next kubelet', async (t) => {
+  await using driver = await startDriver('busy');
+  await using node = (await running(driver)).node;
+  driver.failures['unstage'] = 'busy';
+  node.delete('p', 1);
+  await node.until(() => node.get('p') === undefined && count(driver, 'unstage') > 1);
+  t.strictSame(node.reportedInUse, inUse, 'a staged volume stays attached');
+  await node.restart();
+  t.strictSame(node.volumes.inUse, inUse);
+  delete driver.failures['unstage'];
+  await node.until(() => node.reportedInUse.length === 0);
+  t.strictSame(readdirSync(join(node.folder, 'plugins', 'kubernetes.io', 'csi', DRIVER)), []);
+});
+
+for (const step of ['attach', 'stage', 'publish'])
+  await t.test(`a volume whose ${step} never succeeds is released with its pod`, async (t) => {
+    await using driver = await startDriver(`no-${step}`);
+    await using node = await nodeWith(driver);
+    if (step !== 'attach') node.putObject(attached({ attached: true }));
+    // A driver that refuses a volume tends to refuse the reverse call too.
+    driver.failures[step] = driver.failures[`un${step}`] = 'no such disk';
+    await node.start();
+    node.create('p', podSpec);
+    await node.until(() => node.events.includes('FailedMount'));
+    if (step === 'stage')
+      t.equal(
+        node.messages[0],
+        'MountVolume.MountDevice failed for volume "v" : rpc error: code = Unknown desc = no such disk',
+      );
+    t.strictSame(node.reportedInUse, inUse);
+    node.delete('p', 1);
+    await node.until(() => node.get('p') === undefined && node.reportedInUse.length === 0);
+    t.equal(count(driver, 'unstage'), step === 'publish' ? 1 : 0);
+    await node.restart();
+    t.strictSame(node.volumes.inUse, []);
+  });
+
+await t.test('a publish whose outcome is unknown is undone', async (t) => {
+  await using driver = await startDriver('crashed');
+  await using node = await nodeWith(driver);
+  node.putObject(described({ attachRequired: false }));
+  let crashed: Promise<void> | undefined;
+  driver.publish = () => void (crashed = driver[Symbol.asyncDispose]());
+  await node.start();
+  node.create('p', podSpec);
+  await node.until(() => node.events.includes('FailedMount'));
+  await crashed;
+  node.delete('p', 1);
+  await node.clock.advance(5000);
+  t.ok(node.get('p'), 'the pod waits for the driver');
+  await driver.start();
+  await node.until(() => driver.names.includes('unstage'));
+  t.strictSame(driver.names, ['stage', 'publish', 'unpublish', 'unstage']);
+});
+
+await t.test('files that a driver leaves at the target path are not deleted', async (t) => {
+  await using driver = await startDriver('lazy');
+  const { target, ...rest } = await running(driver);
+  await using node = rest.node;
+  writeFileSync(join(target, 'file'), 'precious');
+  driver.unpublish = () => undefined;
+  node.delete('p', 1);
+  await node.until(() => count(driver, 'unpublish') > 2);
+  t.strictSame(readdirSync(target), ['file']);
+  t.ok(node.get('p'), 'the pod stays Terminating');
+  t.notOk(driver.names.includes('unstage'));
+  rmSync(join(target, 'file'));
+  await node.until(() => node.get('p') === undefined);
+});
+
+await t.test('truncated records are rebuilt, and the running pod keeps its volume', async (t) => {
+  await using driver = await startDriver('truncated');
+  await using node = (await running(driver)).node;
+  const records = globSync('**/vol_data.json', { cwd: node.folder }).map((path) => join(node.folder, path));
+  t.equal(records.length, 2);
+  for (const damaged of [records.slice(0, 1), records.slice(1), records]) {
+    driver.calls.length = 0;
+    await node.restart(() => {
+      for (const path of damaged) writeFileSync(path, '{"spec');
+    });
+    await node.until(() => node.volumes.claimPlaces(node.get('p') as Pod).length > 0);
+    t.strictSame(driver.names, ['stage', 'publish']);
+    for (const path of records) t.match(JSON.parse(readFileSync(path, 'utf8')), { volumeHandle: 'h' });
+  }
+});
+
+await t.test('an unreadable record of a deleted pod gives an error that names it', async (t) => {
+  await using driver = await startDriver('unreadable');
+  const { target, uid, ...rest } = await running(driver);
+  await using node = rest.node;
+  writeFileSync(join(target, 'file'), 'precious');
+  await node.restart(() => {
+    writeFileSync(join(target, '..', 'vol_data.json'), '');
+    node.delete('p', 0);
+  });
+  await t.rejects(node.volumes.suspend(uid), /vol_data\.json is unreadable.*contains files/u);
+  t.strictSame(readdirSync(target), ['file']);
+});
+
+await t.test('suspend unpublishes and unstages, and reports a failure', async (t) => {
+  await using driver = await startDriver('suspended');
+  const { uid, ...rest } = await running(driver);
+  await using node = rest.node;
+  await node.stop();
+  driver.failures['unstage'] = 'busy';
+  await t.rejects(node.volumes.suspend(uid), /UnmountDevice failed .* busy/u);
+  delete driver.failures['unstage'];
+  await node.volumes.suspend(uid);
+  t.strictSame([driver.names.slice(2), node.volumes.inUse], [['unpublish', 'unstage', 'unstage'], []]);
+});
+
 await t.test('a volume that has grown is enlarged, and its claim says so', async (t) => {
-  await using driver = await new TestDriver('grown').start();
+  await using driver = await startDriver('grown');
   await using node = await nodeWith(driver);
   node.putObject(described({ attachRequired: false }));
   await node.start();
   node.create('p', podSpec);
-  await until(node, () => node.status('p').phase === 'Running');
+  await node.until(() => node.status('p').phase === 'Running');
   t.notOk(driver.names.includes('expand'));
   node.putObject(volume({ capacity: { storage: '2Gi' } }));
-  await until(node, () => driver.names.includes('expand'));
+  await node.until(() => driver.names.includes('expand'));
   t.match(driver.calls.at(-1)?.[1], { capacityRange: { requiredBytes: 2 ** 31 } });
   const isTold = (): boolean => {
     const { status = {} } = node.object('data') as PersistentVolumeClaim;
     return status.capacity?.['storage'] === '2Gi' && status.conditions?.length === 0;
   };
-  await until(node, isTold);
+  await node.until(isTold);
   t.ok(isTold());
 });
 
 await t.test('volumes that live as long as their pod', async (t) => {
-  await using driver = await new TestDriver('ephemeral').start();
+  await using driver = await startDriver('ephemeral');
   await using node = await nodeWith(driver);
   const volumes = [{ name: 'own', csi: { driver: DRIVER, volumeAttributes: { size: '1' } } }];
   await node.start();
   const { metadata } = node.create('p', { volumes });
-  await until(node, () => node.events.includes('FailedMount'));
+  await node.until(() => node.events.includes('FailedMount'));
   t.strictSame(driver.names, [], 'the driver must say that it makes such');
   node.putObject(described({ volumeLifecycleModes: ['Ephemeral'], podInfoOnMount: true }));
-  await until(node, () => node.status('p').phase === 'Running');
+  await node.until(() => node.status('p').phase === 'Running');
   t.strictSame(driver.names, ['publish']);
   const { volumeContext, volumeId } = driver.calls[0]?.[1] ?? {};
   t.match(volumeId, /^csi-[0-9a-f]{64}$/u);
@@ -235,7 +296,7 @@ await t.test('volumes that live as long as their pod', async (t) => {
     'csi.storage.k8s.io/pod.uid': metadata.uid,
   });
   node.delete('p', 1);
-  await until(node, () => node.get('p') === undefined);
+  await node.until(() => node.get('p') === undefined);
   t.strictSame(driver.names, ['publish', 'unpublish']);
 });
 
@@ -248,6 +309,7 @@ await t.test('whose files are given to the pod’s group', (t) => {
   t.equal(belongsToFsGroup({ ...disk, fsType: '' }, undefined), false, 'it may not be a file system of ours');
   t.equal(belongsToFsGroup({ ...disk, fsType: '' }, policy('File')), true);
   t.equal(belongsToFsGroup({ ...disk, accessModes: ['ReadWriteMany'] }, undefined), false);
+  t.equal(belongsToFsGroup({ ...disk, accessModes: ['ReadWriteOncePod'] }, undefined), true);
   t.equal(belongsToFsGroup(disk, policy('None')), false);
   t.equal(belongsToFsGroup({ ...disk, readOnly: true }, policy('File')), false);
   const pod = { apiVersion: 'v1', kind: 'Pod', metadata: { namespace: 'ns', uid: 'u' } } as const;
@@ -257,7 +319,7 @@ await t.test('whose files are given to the pod’s group', (t) => {
 });
 
 await t.test('a driver registers, and goes', async (t) => {
-  await using driver = await new TestDriver('registered').start();
+  await using driver = await startDriver('registered');
   await using server = new FakeApiServer();
   await using client = new RestClient({ server: await server.start() });
   await client.create(nodes, { apiVersion: 'v1', kind: 'Node', metadata: { name: 'n1', labels: { a: 'b' } } });

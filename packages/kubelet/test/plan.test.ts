@@ -440,6 +440,7 @@ await t.test('a patch holds what changed, in a form that strategic merge applies
       : value,
   ) as PodStatus;
   t.equal(statusPatch(pod, reordered, after), undefined);
+  t.equal(statusPatch(pod, { podIPs: [] }, {}), undefined, 'an emptied list is not patched again');
 });
 
 await t.test('restarts wait 10 s, then twice as long each time, up to 5 minutes; a long run begins anew', async (t) => {

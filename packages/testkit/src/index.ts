@@ -39,3 +39,4 @@ export {
   type WatchRequestRecord,
   type WatchResponseRecord,
 } from './linearizability/watch-guarantees.ts';
+export { unprivileged } from './unprivileged.ts';

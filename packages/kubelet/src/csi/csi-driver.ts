@@ -1,3 +1,4 @@
+import { GrpcStatusError } from '../errors.ts';
 import { GrpcClient, type CallOptions } from '../grpc/grpc-client.ts';
 
 /** What a driver may be able to do on nodes. */
@@ -20,6 +21,19 @@ export interface CsiNodeInfo {
   readonly accessibleTopology?: { readonly segments: Readonly<Record<string, string>> };
 }
 
+/** gRPC's status codes by number, as Go programs print them. */
+const statusNames = (
+  'OK Canceled Unknown InvalidArgument DeadlineExceeded NotFound AlreadyExists PermissionDenied ResourceExhausted ' +
+  'FailedPrecondition Aborted OutOfRange Unimplemented Internal Unavailable DataLoss Unauthenticated'
+).split(' ');
+/** After these the operation may still be in progress in the driver (upstream's isFinalError). */
+const uncertain = new Set(['Canceled', 'DeadlineExceeded', 'Unavailable', 'ResourceExhausted', 'Aborted']);
+
+/** Whether the driver has said that a call failed for good, so that there is nothing to undo. */
+export function isFinalError(error: unknown): boolean {
+  return error instanceof GrpcStatusError && !uncertain.has(statusNames[error.status] ?? '');
+}
+
 /** The part of a CSI driver that runs on this node. */
 export class CsiDriver implements Disposable {
   readonly name: string;
@@ -33,7 +47,13 @@ export class CsiDriver implements Disposable {
   }
 
   async call<T>(method: string, request: object = {}, options: CallOptions = {}): Promise<T> {
-    return await this.#client.call<T>('Node', method, request, options);
+    try {
+      return await this.#client.call<T>('Node', method, request, options);
+    } catch (error) {
+      if (!(error instanceof GrpcStatusError)) throw error;
+      const { status, code, message } = error;
+      throw new GrpcStatusError(status, code, `rpc error: code = ${statusNames[status] ?? status} desc = ${message}`);
+    }
   }
 
   /** Asked once: another answer comes with another registration. */

@@ -98,7 +98,8 @@ export function volumeCapability(
 export function belongsToFsGroup(volume: CsiVolume, driver: CSIDriver | undefined): boolean {
   const { fsGroupPolicy = 'ReadWriteOnceWithFSType' } = driver?.spec ?? {};
   if (fsGroupPolicy === 'None' || volume.readOnly || volume.isBlock) return false;
-  return fsGroupPolicy === 'File' || (volume.fsType !== '' && volume.accessModes.includes('ReadWriteOnce'));
+  const isSingleNode = volume.accessModes.some((mode) => mode === 'ReadWriteOnce' || mode === 'ReadWriteOncePod');
+  return fsGroupPolicy === 'File' || (volume.fsType !== '' && isSingleNode);
 }
 
 /** What a driver is told of the pod, if it wants to know. */

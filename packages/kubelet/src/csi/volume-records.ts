@@ -1,55 +1,42 @@
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+/** `vol_data.json`, kept beside each staged and published volume: what a restarted kubelet needs to unpublish and unstage it. */
+import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { writeDurably } from '@naru/component';
+import { removeMountPoint } from '../volume/volume-directories.ts';
 import type { CsiVolume } from './csi-volume.ts';
 
-/** Beside each volume on disk, in upstream's format: by it a kubelet that knows nothing any more can give the volume back. */
-interface VolumeRecord {
-  readonly specVolID: string;
-  readonly volumeHandle: string;
-  readonly driverName: string;
-  readonly volumeLifecycleMode: CsiVolume['lifecycle'];
-}
+export type VolumeIdentity = Pick<CsiVolume, 'driver' | 'volumeHandle' | 'lifecycle'>;
 
-interface FoundVolume {
-  readonly folder: string;
-  readonly record: VolumeRecord;
-}
+export const RECORD_FILE = 'vol_data.json';
 
-const FILE = 'vol_data.json';
-
-export function writeRecord(folder: string, volume: CsiVolume): void {
-  const record: VolumeRecord = {
+/** Creates the directory if needed. The format is upstream's. */
+export async function writeRecord(directory: string, volume: CsiVolume): Promise<void> {
+  const record = {
     specVolID: volume.specName,
     volumeHandle: volume.volumeHandle,
     driverName: volume.driver,
     volumeLifecycleMode: volume.lifecycle,
   };
-  mkdirSync(folder, { recursive: true, mode: 0o750 });
-  // Whole or not at all: it is read after a crash.
-  writeFileSync(join(folder, `${FILE}.tmp`), JSON.stringify(record));
-  renameSync(join(folder, `${FILE}.tmp`), join(folder, FILE));
+  await writeDurably(join(directory, RECORD_FILE), JSON.stringify(record));
 }
 
-/** Volumes that a pod has, or began to get. */
-export function volumesOfPod(podFolder: string): readonly FoundVolume[] {
-  return ['volumes', 'volumeDevices'].flatMap((kind) => recordsIn(join(podFolder, kind, 'kubernetes.io~csi')));
+/** Undefined if the file is missing or damaged. */
+export function readRecord(directory: string): VolumeIdentity | undefined {
+  try {
+    const record = JSON.parse(readFileSync(join(directory, RECORD_FILE), 'utf8')) as Record<string, unknown>;
+    const { driverName: driver, volumeHandle, volumeLifecycleMode } = record;
+    if (typeof driver !== 'string' || typeof volumeHandle !== 'string') return undefined;
+    return { driver, volumeHandle, lifecycle: volumeLifecycleMode === 'Ephemeral' ? 'Ephemeral' : 'Persistent' };
+  } catch {
+    return undefined;
+  }
 }
 
-/** Volumes that are staged on the node, or began to be. */
-export function stagedVolumes(folder: string): readonly FoundVolume[] {
-  return foldersIn(folder).flatMap((driver) => recordsIn(driver));
-}
-
-/** What is in the volumes themselves is never looked at. */
-function recordsIn(parent: string): readonly FoundVolume[] {
-  return foldersIn(parent)
-    .filter((folder) => existsSync(join(folder, FILE)))
-    .map((folder) => ({ folder, record: JSON.parse(readFileSync(join(folder, FILE), 'utf8')) as VolumeRecord }));
-}
-
-function foldersIn(parent: string): readonly string[] {
-  if (!existsSync(parent)) return [];
-  return readdirSync(parent, { withFileTypes: true })
-    .filter((entry) => entry.isDirectory())
-    .map(({ name }) => join(parent, name));
+/** Removes a volume's mount point, then its record and the record's directory. @throws Error if the volume's files are still there */
+export function removeRecord(directory: string, mountPoint: string): void {
+  removeMountPoint(mountPoint);
+  if (!existsSync(directory)) return;
+  // An interrupted write leaves a temporary file.
+  for (const name of readdirSync(directory)) if (name.startsWith(RECORD_FILE)) rmSync(join(directory, name));
+  removeMountPoint(directory);
 }

@@ -2,7 +2,7 @@ import { createConnection } from 'node:net';
 import { connect, constants, type ClientHttp2Session, type IncomingHttpHeaders } from 'node:http2';
 import { fileURLToPath } from 'node:url';
 import type * as Protobuf from 'protobufjs';
-import { RuntimeError, type RuntimeErrorCode } from '../errors.ts';
+import { GrpcStatusError, RuntimeError, type RuntimeErrorCode } from '../errors.ts';
 
 /** gRPC's codes that the kubelet tells apart. */
 const codes: Readonly<Record<number, RuntimeErrorCode>> = {
@@ -142,7 +142,11 @@ export class GrpcClient<Service extends string = string> implements Disposable {
     if (outcome.status === 0) return;
     const name = path.slice(path.lastIndexOf('/') + 1);
     if (outcome.status !== undefined)
-      throw new RuntimeError(codes[outcome.status] ?? 'internal', outcome.message || `${name} failed`);
+      throw new GrpcStatusError(
+        outcome.status,
+        codes[outcome.status] ?? 'internal',
+        outcome.message || `${name} failed`,
+      );
     if (signal.aborted) throw new RuntimeError('deadline-exceeded', `${name}: no answer in time`, { cause: failure });
     const why = failure instanceof Error ? failure.message : 'the connection was lost';
     throw new RuntimeError('unavailable', `${this.#options.peer} is down: ${name}: ${why}`, { cause: failure });

@@ -216,7 +216,8 @@ export function statusPatch(pod: Pod, before: PodStatus, after: PodStatus): obje
   const is = after as Readonly<Record<string, unknown>>;
   for (const key of new Set([...Object.keys(was), ...Object.keys(is)])) {
     if (!(key in is) && !removable.has(key)) continue;
-    if (equalJson(was[key], is[key])) continue;
+    // A list that was emptied may come back as `[]`; patching it again would never end.
+    if (equalJson(was[key] ?? [], is[key] ?? [])) continue;
     if (key === 'conditions') changes[key] = changedConditions(before, after);
     else if (key === 'podIPs' || key === 'hostIPs')
       changes[key] = [...((is[key] as object[] | undefined) ?? []), { $patch: 'replace' }];

@@ -19,7 +19,7 @@ import type { ImagePuller } from './image-puller.ts';
 import type { LifecycleHooks } from './lifecycle-hooks.ts';
 import type { LinuxPods } from './linux-pods.ts';
 import type { ObjectCache } from './object-cache.ts';
-import type { PodVolumes } from '../volume/pod-volumes.ts';
+import type { VolumeManager } from '../volume/volume-manager.ts';
 import type { StatusManager } from './status-manager.ts';
 
 /** What every pod's worker works with; one per kubelet. */
@@ -37,7 +37,7 @@ export interface PodContext {
   readonly statuses: StatusManager;
   readonly probes: Probes;
   readonly hooks: LifecycleHooks;
-  readonly volumes: PodVolumes;
+  readonly volumes: VolumeManager;
   readonly objects: ObjectCache;
   readonly services: Lister<Service>;
   /** Set where containers are processes of the host. */

@@ -368,7 +368,9 @@ export class PodWorker {
     }
     for (const each of actions.containersToKill) this.#kill(each, runtime);
     // Before the sandbox, as upstream: a pod whose volumes are missing has no address.
-    const volumes = await this.#setUpVolumes(sandbox?.ip ?? '');
+    const volumes = await this.#setUpVolumes(sandbox);
+    // The volume manager wakes the worker when they are mounted.
+    if (volumes === undefined) return undefined;
     if (actions.createSandbox !== undefined) {
       await this.#createSandbox(actions.createSandbox.attempt);
       return await this.#again();
@@ -400,17 +402,11 @@ export class PodWorker {
     return await this.#act(runtime);
   }
 
-  async #setUpVolumes(podIP: string): Promise<ReadonlyMap<string, string>> {
+  async #setUpVolumes(sandbox: ReturnType<typeof readySandbox>): Promise<ReadonlyMap<string, string> | undefined> {
     const { context } = this.#options;
     if (context.isHollow) return new Map();
-    try {
-      return await context.volumes.setUp(downwardFacts(context, this.#pod, podIP), context.signal, (message) =>
-        this.#event('Warning', 'FailedMount', message),
-      );
-    } catch (error) {
-      this.#event('Warning', 'FailedMount', messageOf(error));
-      throw error;
-    }
+    const facts = downwardFacts(context, this.#pod, sandbox?.ip ?? '');
+    return await context.volumes.setUp(facts, { isRunning: sandbox !== undefined });
   }
 
   /** Tokens must be renewed in time; what else volumes show is followed by watches. */

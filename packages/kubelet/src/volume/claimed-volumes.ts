@@ -1,8 +1,8 @@
-import { statSync, type Stats } from 'node:fs';
 import {
   notClaimOfPod,
   persistentVolumeClaims,
   persistentVolumes,
+  storageOf,
   type ClaimReference,
   type PersistentVolume,
   type PersistentVolumeClaim,
@@ -10,9 +10,7 @@ import {
 } from '@naru/api';
 import type { Client } from '@naru/client';
 import { messageOf } from '../errors.ts';
-import type { LocalVolumes } from '../node/local-volumes.ts';
 import { allContainers } from '../plan/pod-spec.ts';
-import { setUpHostPath } from './host-path.ts';
 
 export interface ClaimedVolume {
   readonly claim: PersistentVolumeClaim;
@@ -77,19 +75,20 @@ function checkMode(pod: Pod, volumeName: string, { spec }: PersistentVolume): vo
     throw new Error(`volume ${volumeName} has volumeMode ${mode}, but is specified in volumeDevices`);
 }
 
-/** Where a volume is that needs no driver, and whether its files may be given to the pod's group. @throws Error */
-export function locateVolume(
-  volume: PersistentVolume,
-  localVolumes: Pick<LocalVolumes, 'pathOf'>,
-): { readonly path: string; readonly isOwned: boolean } {
-  const { spec = {} } = volume;
-  if (spec.hostPath !== undefined) return { path: setUpHostPath(spec.hostPath), isOwned: false };
-  if (spec.local === undefined) throw new Error('no volume plugin matched');
-  const path = localVolumes.pathOf(volume);
-  const stat: Stats | undefined = statSync(path, { throwIfNoEntry: false });
-  if (stat === undefined) throw new Error(`path "${path}" does not exist`);
-  const isBlock = spec.volumeMode === 'Block';
-  if (isBlock ? !stat.isBlockDevice() : !stat.isDirectory())
-    throw new Error(`path "${path}" is not a ${isBlock ? 'block device' : 'directory'}`);
-  return { path, isOwned: !isBlock };
+/** The conditions of a claim whose volume is being expanded. */
+const resizing: ReadonlySet<string> = new Set(['Resizing', 'FileSystemResizePending']);
+
+/** If the volume is larger than its claim reports, calls `expand` with the new size and then updates the claim's status. */
+export async function finishExpansion(
+  client: Client,
+  { claim, volume }: ClaimedVolume,
+  expand: (bytes: number) => Promise<void>,
+): Promise<void> {
+  const wanted = storageOf(volume.spec?.capacity);
+  if (storageOf(claim.status?.capacity).compare(wanted) >= 0) return;
+  await expand(wanted.toNumber());
+  const conditions = claim.status?.conditions?.filter(({ type }) => !resizing.has(type)) ?? [];
+  const capacity = { ...claim.status?.capacity, storage: wanted.toString() };
+  const status = { ...claim.status, capacity, conditions };
+  await client.update(persistentVolumeClaims, { ...claim, status }, { subresource: 'status' });
 }

@@ -1,5 +1,4 @@
 /** Paths inside a volume. Containers write to the volume, so a symbolic link in it must never lead the kubelet out of it. */
-import { execFile } from 'node:child_process';
 import {
   chmodSync,
   closeSync,
@@ -14,8 +13,8 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
-import { promisify } from 'node:util';
 import { isMountPoint, readMounts, removeTree, unmountTree } from '@naru/component';
+import { runMount } from './mount-command.ts';
 
 /** open(2)'s O_PATH, which Node has no name for: a handle on a file of any kind, without reading it. */
 const O_PATH = 0o10000000;
@@ -23,7 +22,7 @@ const O_PATH = 0o10000000;
 const pathOf = (handle: number): string => `/proc/self/fd/${handle}`;
 
 async function mount(...args: readonly string[]): Promise<void> {
-  await promisify(execFile)('mount', ['--no-canonicalize', ...args]);
+  await runMount('--no-canonicalize', ...args);
 }
 
 /**
@@ -163,5 +162,5 @@ function isSameFile(handle: number, path: string): boolean {
 
 function isOnSharedMount(handle: number): boolean {
   const id = /^mnt_id:\s*(\d+)$/mu.exec(readFileSync(`/proc/self/fdinfo/${handle}`, 'utf8'))?.[1];
-  return readMounts().some((each) => each.id === id && each.isShared);
+  return readMounts().some((each) => each.id === id && each.peerGroup !== undefined);
 }

@@ -1,24 +1,74 @@
-import { chmodSync, lchownSync, lstatSync, readdirSync } from 'node:fs';
-import { join } from 'node:path';
+/** fsGroup: makes a volume's files accessible to a pod's group (upstream's volume_linux.go). */
+import type { Stats } from 'node:fs';
+import { chmod, lchown, lstat, readdir, realpath } from 'node:fs/promises';
+import type { Pod } from '@naru/api';
+import { mountsBelow } from '@naru/component';
+import { messageOf } from '../errors.ts';
+import { specOf } from '../plan/pod-spec.ts';
+import type { MountRequest } from './volume-plugin.ts';
 
-/** What a pod's fsGroup may do with a file besides what its mode says, as upstream. */
+/** The permission bits that fsGroup adds to a file. */
 export const groupModes = { readOnly: 0o440, readWrite: 0o660 } as const;
-/** New files in a folder belong to its group, which may enter it. */
-const FOLDER_MODE = 0o2110;
+/** A directory also becomes searchable and setgid, so that new files inherit its group. */
+const DIRECTORY_MODE = 0o2110;
+/** Files changed at a time: enough to keep the thread pool busy, few enough to leave room for other I/O. */
+const BATCH = 16;
 
-/** Makes a volume's files the group's: its fsGroup. Links stay as they are; what they lead to is not of the volume. */
-export function giveToGroup(path: string, gid: number, { readOnly }: { readonly readOnly: boolean }): void {
-  const stat = lstatSync(path);
-  lchownSync(path, stat.uid, gid);
-  if (stat.isSymbolicLink()) return;
-  const mode = readOnly ? groupModes.readOnly : groupModes.readWrite;
-  chmodSync(path, (stat.mode & 0o7777) | mode | (stat.isDirectory() ? FOLDER_MODE : 0));
-  if (stat.isDirectory()) for (const entry of readdirSync(path)) giveToGroup(join(path, entry), gid, { readOnly });
+export const fsGroupOf = (pod: Pod): number | undefined => specOf(pod).securityContext?.fsGroup;
+
+const wantedMode = (stat: Stats): number =>
+  (stat.mode & 0o7777) | groupModes.readWrite | (stat.isDirectory() ? DIRECTORY_MODE : 0);
+
+const isOwned = (stat: Stats, gid: number): boolean =>
+  stat.gid === gid && (stat.isSymbolicLink() || (stat.mode & 0o7777) === wantedMode(stat));
+
+/** A symbolic link is not followed: its target may be outside the volume. */
+async function changeOwnership(path: Buffer, stat: Stats, gid: number): Promise<void> {
+  if (isOwned(stat, gid)) return;
+  await lchown(path, -1, gid);
+  if (!stat.isSymbolicLink()) await chmod(path, wantedMode(stat));
 }
 
-/** Whether the top of a volume is the group's already, which then stands for all of it (fsGroupChangePolicy OnRootMismatch). */
-export function belongsToGroup(path: string, gid: number): boolean {
-  const { gid: present, mode } = lstatSync(path);
-  const wanted = groupModes.readWrite | FOLDER_MODE;
-  return present === gid && (mode & wanted) === wanted;
+/**
+ * Applies the pod's fsGroup, if it has one, to a volume, without blocking the event loop. `volume` itself may be a symbolic link.
+ * Mounts inside it are skipped. Files that cannot be changed (NFS with root squashing) cause a warning but no error, as upstream.
+ */
+export async function applyFsGroup(
+  volume: string,
+  { pod, signal, warn }: Pick<MountRequest, 'pod' | 'signal' | 'warn'>,
+): Promise<void> {
+  const gid = fsGroupOf(pod);
+  if (gid === undefined) return;
+  const root = await realpath(volume);
+  const rootStat = await lstat(root);
+  if (specOf(pod).securityContext?.fsGroupChangePolicy === 'OnRootMismatch' && isOwned(rootStat, gid)) return;
+  const mounts = new Set(mountsBelow(root));
+  let failures = 0;
+  let firstFailure: unknown;
+  const tolerate = (error: unknown): undefined => {
+    if ((error as NodeJS.ErrnoException).code !== 'ENOENT' && failures++ === 0) firstFailure = error;
+    return undefined;
+  };
+  // Paths are bytes, since file names need not be UTF-8.
+  const walk = async (directory: Buffer, directoryStat: Stats): Promise<void> => {
+    const names = (await readdir(directory, 'buffer').catch(tolerate)) ?? [];
+    const below: (readonly [Buffer, Stats])[] = [];
+    const visit = async (name: Buffer): Promise<void> => {
+      const path = Buffer.concat([directory, Buffer.from('/'), name]);
+      if (mounts.size > 0 && mounts.has(path.toString())) return;
+      const stat = await lstat(path);
+      if (stat.isDirectory()) below.push([path, stat]);
+      else await changeOwnership(path, stat, gid);
+    };
+    for (let i = 0; i < names.length; i += BATCH) {
+      signal.throwIfAborted();
+      await Promise.all(names.slice(i, i + BATCH).map(async (name) => await visit(name).catch(tolerate)));
+    }
+    for (const [path, stat] of below) await walk(path, stat);
+    // Last, so that OnRootMismatch does not take an interrupted walk for a finished one.
+    await changeOwnership(directory, directoryStat, gid).catch(tolerate);
+  };
+  await walk(Buffer.from(root), rootStat);
+  if (failures > 0)
+    warn('FailedApplyFSGroup', `fsGroup ${gid} was not applied to ${failures} files: ${messageOf(firstFailure)}`);
 }

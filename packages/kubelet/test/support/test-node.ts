@@ -1,4 +1,4 @@
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import {
@@ -15,10 +15,9 @@ import {
   type PodStatus,
 } from '@naru/api';
 import type { Client, Informer, InformerHandlers } from '@naru/client';
-import { silentLogger } from '@naru/component';
-import { VirtualClock } from '@naru/testkit';
+import { removeTree, silentLogger, unmountTree } from '@naru/component';
+import { eventually, VirtualClock } from '@naru/testkit';
 import { CsiDrivers } from '../../src/csi/csi-drivers.ts';
-import { CsiVolumes } from '../../src/csi/csi-volumes.ts';
 import { CrashLoopBackoff } from '../../src/plan/crash-loop-backoff.ts';
 import { ImagePuller } from '../../src/pod/image-puller.ts';
 import { LifecycleHooks } from '../../src/pod/lifecycle-hooks.ts';
@@ -26,14 +25,13 @@ import type { LinuxPods } from '../../src/pod/linux-pods.ts';
 import { ObjectCache } from '../../src/pod/object-cache.ts';
 import type { PodContext } from '../../src/pod/pod-context.ts';
 import { LocalVolumes } from '../../src/node/local-volumes.ts';
-import { PodVolumes } from '../../src/volume/pod-volumes.ts';
 import { PodWorkers } from '../../src/pod/pod-workers.ts';
-import { ServiceAccountTokens } from '../../src/volume/service-account-token.ts';
 import { StaticPods } from '../../src/pod/static-pods.ts';
 import { StatusManager } from '../../src/pod/status-manager.ts';
 import { ProbeManager } from '../../src/probe/probe-manager.ts';
 import { Prober } from '../../src/probe/prober.ts';
 import type { ImageService, RuntimeFeatures } from '../../src/runtime/runtime-service.ts';
+import { VolumeManager } from '../../src/volume/volume-manager.ts';
 import { ScriptedRuntime } from './scripted-runtime.ts';
 
 const ids = [{ hostId: 65_536, containerId: 0, length: 65_536 }];
@@ -68,8 +66,11 @@ export class TestNode implements AsyncDisposable {
   readonly runtime: ScriptedRuntime;
   readonly folder: string;
   readonly events: string[] = [];
-  /** What the Node's status was told of volumes, each time. */
-  readonly reportedInUse: (readonly string[])[] = [];
+  /** The messages of the events. */
+  readonly messages: string[] = [];
+  /** The Node's `status.volumesInUse`. */
+  reportedInUse: readonly string[] = [];
+  volumes!: VolumeManager;
   /** Whether the node has what a pod asks for now. */
   onResize: PodContext['admitResize'] = () => undefined;
   /** Those that the runtime has not, and cannot pull. */
@@ -141,11 +142,24 @@ export class TestNode implements AsyncDisposable {
 
   /** Another kubelet takes over what the runtime and the folder have, and what `meanwhile` has done. */
   async restart(meanwhile: () => void = () => undefined): Promise<void> {
+    await this.stop(meanwhile);
+    await this.start();
+  }
+
+  /** Like `restart`, but the next kubelet does not follow pods until `start`. */
+  async stop(meanwhile: () => void = () => undefined): Promise<void> {
     await this.#end();
     meanwhile();
     this.#stop = new AbortController();
     this.workers = new PodWorkers(this.#context());
-    await this.start();
+  }
+
+  /** Advances the clock until the condition holds; for tests whose drivers or programs answer in real time. */
+  async until(condition: () => boolean): Promise<void> {
+    await eventually(async () => {
+      await this.clock.advance(500);
+      return condition();
+    });
   }
 
   create(name: string, spec: Partial<PodSpec>, metadata: Pod['metadata'] = {}): Pod {
@@ -211,7 +225,9 @@ export class TestNode implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#end();
-    rmSync(this.folder, { recursive: true, force: true });
+    await this.clock.settle();
+    await unmountTree(this.folder);
+    await removeTree(this.folder);
   }
 
   async #end(): Promise<void> {
@@ -291,18 +307,34 @@ export class TestNode implements AsyncDisposable {
     this.#disposables.push(objects, prober, hooks);
     const statuses = new StatusManager({ client, clock, logger, signal });
     this.#statuses = statuses;
-    const tokens = new ServiceAccountTokens({ client, clock });
-    const csi = new CsiVolumes({
+    const recorder: PodContext['recorder'] = {
+      event: (_pod, { reason, message }) => {
+        this.events.push(reason);
+        this.messages.push(message);
+      },
+    };
+    const volumes = new VolumeManager({
       rootDir: folder,
       podsFolder,
       nodeName: 'n1',
+      node: () => ({
+        apiVersion: 'v1',
+        kind: 'Node',
+        metadata: { name: 'n1', labels: { 'kubernetes.io/hostname': 'n1' } },
+      }),
       client,
-      tokens,
-      clock,
-      isolates: false,
+      objects,
       drivers: this.#csiDrivers,
-      reportInUse: async () => void this.reportedInUse.push(csi.inUse),
+      localVolumes: new LocalVolumes({ folder: join(folder, 'local-volumes'), isHollow: false }),
+      isolates: this.#isolates,
+      reportInUse: async () => void (this.reportedInUse = volumes.inUse),
+      onChange: (uid) => this.workers.wake(uid),
+      recorder,
+      clock,
+      logger,
+      signal,
     });
+    this.volumes = volumes;
     return {
       client,
       runtime,
@@ -312,7 +344,7 @@ export class TestNode implements AsyncDisposable {
       linux: this.#isolates
         ? { pods: noLinuxPods as LinuxPods, images: new ImagePuller({ images, objects, clock }) }
         : undefined,
-      recorder: { event: (_pod, { reason }) => this.events.push(reason) },
+      recorder,
       clock,
       logger,
       signal,
@@ -324,16 +356,7 @@ export class TestNode implements AsyncDisposable {
         onUnhealthy: () => this.events.push('Unhealthy'),
       }),
       hooks,
-      volumes: new PodVolumes({
-        podsFolder,
-        client,
-        objects,
-        tokens,
-        clock,
-        isolates: this.#isolates,
-        csi,
-        localVolumes: new LocalVolumes({ folder: join(folder, 'local-volumes'), isHollow: false }),
-      }),
+      volumes,
       objects,
       services: { list: () => [], get: () => undefined, byIndex: () => [] },
       node: () => undefined,

@@ -1,0 +1,332 @@
+import { createHash } from 'node:crypto';
+import { mkdirSync } from 'node:fs';
+import { basename, dirname, join } from 'node:path';
+import { csiDrivers, formatTime, isNotFound, secrets, volumeAttachments, type CSIDriver, type Pod } from '@naru/api';
+import type { Client } from '@naru/client';
+import { attachmentNameOf, uniqueVolumeNameOf, type Clock, type Logger } from '@naru/component';
+import { messageOf } from '../errors.ts';
+import type { ServiceAccountTokens } from '../volume/service-account-token.ts';
+import { directoriesIn } from '../volume/volume-directories.ts';
+import { applyFsGroup, fsGroupOf } from '../volume/volume-ownership.ts';
+import { runStep, type ActualState, type Mounter, type MountRequest } from '../volume/volume-plugin.ts';
+import { isFinalError, type CsiDriver } from './csi-driver.ts';
+import type { CsiDrivers } from './csi-drivers.ts';
+import {
+  belongsToFsGroup,
+  checkLifecycle,
+  podInfo,
+  volumeCapability,
+  type CsiVolume,
+  type SecretReference,
+} from './csi-volume.ts';
+import { readRecord, RECORD_FILE, removeRecord, writeRecord, type VolumeIdentity } from './volume-records.ts';
+
+type Strings = Readonly<Record<string, string>>;
+
+/** How long one attempt waits for the volume to be attached. */
+const ATTACH_MS = 10_000;
+const ATTACH_POLL_MS = 250;
+
+interface CsiPluginOptions {
+  readonly rootDir: string;
+  readonly podsFolder: string;
+  readonly nodeName: string;
+  readonly actual: ActualState;
+  readonly client: Client;
+  readonly drivers: Pick<CsiDrivers, 'get'>;
+  readonly tokens: ServiceAccountTokens;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** Whether containers run as the groups that pods name. */
+  readonly isolates: boolean;
+  /** Resolves when the Node's status lists the volumes in use, which keeps the controller from detaching them. */
+  readonly reportInUse: () => Promise<void>;
+}
+
+/** Where a pod has a volume. */
+interface Target {
+  readonly podUid: string;
+  /** Holds the record. */
+  readonly directory: string;
+  readonly path: string;
+}
+
+/** One attempt to mount a volume. */
+interface Attempt extends MountRequest {
+  readonly volume: CsiVolume;
+  /** Undefined if the driver has no CSIDriver object: the defaults apply. */
+  readonly settings: CSIDriver | undefined;
+  readonly driver: CsiDriver;
+  /** The fields that the stage and the publish request share. */
+  readonly common: { readonly stagingTargetPath: string };
+}
+
+const needsAttach = ({ lifecycle }: CsiVolume, settings: CSIDriver | undefined): boolean =>
+  lifecycle === 'Persistent' && settings?.spec.attachRequired !== false;
+
+/** CSI volumes: staged once for the node, and published for each pod. The reconciler serializes the operations on each volume. */
+export class CsiPlugin {
+  readonly #options: CsiPluginOptions;
+  readonly #directory: string;
+  /** The staging and target paths that this process has set up completely. */
+  readonly #ready = new Set<string>();
+
+  constructor(options: CsiPluginOptions) {
+    this.#options = options;
+    this.#directory = join(options.rootDir, 'plugins', 'kubernetes.io', 'csi');
+    this.#reconstruct();
+  }
+
+  async mounter(volume: CsiVolume, options: { readonly signal: AbortSignal }): Promise<Mounter> {
+    const settings = await this.#options.client.get(csiDrivers, volume.driver, options).catch(ignoreNotFound);
+    return {
+      uniqueName: uniqueVolumeNameOf(volume),
+      isAttachable: needsAttach(volume, settings),
+      isRefreshed: true,
+      mount: async (request) =>
+        await runStep('MountVolume.SetUp', volume.specName, async () => await this.#mount(volume, settings, request)),
+    };
+  }
+
+  /** Expands the file system of a volume that is published at `path`. */
+  async expand(
+    volume: CsiVolume,
+    { path, bytes, signal }: { readonly path: string; readonly bytes: number; readonly signal: AbortSignal },
+  ): Promise<void> {
+    const driver = this.#options.drivers.get(volume.driver);
+    if (!(await driver.can('EXPAND_VOLUME'))) return;
+    await driver.call('NodeExpandVolume', {
+      volumeId: volume.volumeHandle,
+      volumePath: path,
+      capacityRange: { requiredBytes: bytes },
+      stagingTargetPath: (await driver.can('STAGE_UNSTAGE_VOLUME')) ? this.#stagingPath(volume) : '',
+      volumeCapability: volumeCapability(volume, {
+        tellsWritersApart: await driver.can('SINGLE_NODE_MULTI_WRITER'),
+      }),
+      secrets: await this.#secretsOf(volume.expandSecret, signal),
+    });
+  }
+
+  /** Adds what an earlier kubelet staged or published, or began to, to the actual state. */
+  #reconstruct(): void {
+    const { podsFolder, logger } = this.#options;
+    for (const pod of directoriesIn(podsFolder))
+      for (const isBlock of [false, true])
+        for (const directory of directoriesIn(pluginDirectory(pod, { isBlock }))) {
+          const volume = readRecord(directory);
+          if (volume === undefined) logger.warn({ file: join(directory, RECORD_FILE) }, 'unreadable volume record');
+          // The pod's record also stands in for a damaged staging record.
+          if (volume?.lifecycle === 'Persistent') this.#addDevice(volume, { isAttachable: true });
+          this.#addMount(this.#targetOf(basename(pod), { specName: basename(directory), isBlock }), volume);
+        }
+    for (const directory of directoriesIn(this.#directory).flatMap(directoriesIn)) {
+      const volume = readRecord(directory);
+      if (volume !== undefined) this.#addDevice(volume, { isAttachable: true });
+    }
+  }
+
+  async #mount(volume: CsiVolume, settings: CSIDriver | undefined, request: MountRequest): Promise<string> {
+    const { drivers, isolates } = this.#options;
+    const { specName, lifecycle } = volume;
+    const { pod, signal } = request;
+    const target = this.#targetOf(pod.metadata.uid ?? '', volume);
+    if (this.#ready.has(target.path) && settings?.spec.requiresRepublish !== true) return target.path;
+    checkLifecycle(volume, settings);
+    const publishContext = needsAttach(volume, settings)
+      ? await runStep('MountVolume.WaitForAttach', specName, async () => await this.#waitForAttach(volume, signal))
+      : {};
+    const isPersistent = lifecycle === 'Persistent';
+    const firstStep = isPersistent ? 'MountVolume.MountDevice' : 'MountVolume.SetUp';
+    const driver = await runStep(firstStep, specName, () => drivers.get(volume.driver));
+    const fsGroup = isolates ? fsGroupOf(pod) : undefined;
+    const driverSetsGroup = await driver.can('VOLUME_MOUNT_GROUP');
+    const common = {
+      volumeId: volume.volumeHandle,
+      publishContext,
+      stagingTargetPath: isPersistent && (await driver.can('STAGE_UNSTAGE_VOLUME')) ? this.#stagingPath(volume) : '',
+      volumeCapability: volumeCapability(volume, {
+        tellsWritersApart: await driver.can('SINGLE_NODE_MULTI_WRITER'),
+        mountGroup: driverSetsGroup ? fsGroup?.toString() : undefined,
+      }),
+    };
+    const attempt = { ...request, volume, settings, driver, common };
+    if (isPersistent) await runStep(firstStep, specName, async () => await this.#stage(attempt));
+    await this.#publish(attempt, target);
+    // Not on a republish, nor for a running pod after a kubelet restart.
+    const isFirst = !this.#ready.has(target.path) && !request.isRunning;
+    if (isFirst && fsGroup !== undefined && !driverSetsGroup && belongsToFsGroup(volume, settings))
+      await applyFsGroup(target.path, request);
+    this.#ready.add(target.path);
+    return target.path;
+  }
+
+  /** Resolves with the attachment's metadata, which is the driver's publish context. */
+  async #waitForAttach(volume: CsiVolume, signal: AbortSignal): Promise<Strings> {
+    const { client, clock, nodeName, reportInUse } = this.#options;
+    await reportInUse();
+    const attachment = attachmentNameOf(volume, nodeName);
+    for (const end = clock.monotonic() + ATTACH_MS; ; await clock.sleep(ATTACH_POLL_MS, { signal })) {
+      const found = await client.get(volumeAttachments, attachment, { signal }).catch(ignoreNotFound);
+      const { attached = false, attachError, attachmentMetadata = {} } = found?.status ?? {};
+      if (found?.metadata.deletionTimestamp === undefined && attached) return attachmentMetadata;
+      if (attachError?.message !== undefined) throw new Error(attachError.message);
+      if (clock.monotonic() >= end)
+        throw new Error(
+          `timed out waiting for external-attacher of ${volume.driver} CSI driver to attach volume ${volume.volumeHandle}`,
+        );
+    }
+  }
+
+  async #stage({ volume, settings, driver, common, signal }: Attempt): Promise<void> {
+    const { devices } = this.#options.actual;
+    const path = this.#stagingPath(volume);
+    if (this.#ready.has(path)) return;
+    const stageSecrets = await this.#secretsOf(volume.stageSecret, signal);
+    const isNew = !devices.has(uniqueVolumeNameOf(volume));
+    this.#addDevice(volume, { isAttachable: needsAttach(volume, settings) });
+    await writeRecord(dirname(path), volume);
+    if (common.stagingTargetPath !== '') {
+      mkdirSync(path, { recursive: true, mode: 0o750 });
+      try {
+        await driver.call('NodeStageVolume', { ...common, secrets: stageSecrets, volumeContext: volume.attributes });
+      } catch (error) {
+        if (isNew && wasUndone(error, dirname(path), path)) devices.delete(uniqueVolumeNameOf(volume));
+        throw error;
+      }
+    }
+    this.#ready.add(path);
+  }
+
+  async #publish({ pod, volume, settings, driver, common, signal }: Attempt, target: Target): Promise<void> {
+    const { mounts } = this.#options.actual;
+    const request = {
+      ...common,
+      targetPath: target.path,
+      readonly: volume.readOnly,
+      secrets: await this.#secretsOf(volume.publishSecret, signal),
+      volumeContext: {
+        ...volume.attributes,
+        ...podInfo(pod, volume, settings),
+        ...(await this.#tokensFor(pod, settings)),
+      },
+    };
+    const isNew = !mounts.has(target.directory);
+    this.#addMount(target, volume);
+    if (!this.#ready.has(target.path)) await writeRecord(target.directory, volume);
+    mkdirSync(dirname(target.path), { recursive: true, mode: 0o750 });
+    try {
+      await driver.call('NodePublishVolume', request);
+    } catch (error) {
+      if (isNew && wasUndone(error, target.directory, target.path)) mounts.delete(target.directory);
+      throw error;
+    }
+  }
+
+  #addMount(target: Target, volume: VolumeIdentity | undefined): void {
+    const { podUid, directory } = target;
+    this.#options.actual.mounts.set(directory, {
+      podUid,
+      directory,
+      uniqueName: volume === undefined ? undefined : uniqueVolumeNameOf(volume),
+      unmount: async () =>
+        await runStep('UnmountVolume.TearDown', basename(directory), async () => await this.#unpublish(target, volume)),
+    });
+  }
+
+  async #unpublish({ directory, path }: Target, volume: VolumeIdentity | undefined): Promise<void> {
+    this.#ready.delete(path);
+    if (volume !== undefined) {
+      const driver = this.#options.drivers.get(volume.driver);
+      await driver.call('NodeUnpublishVolume', { volumeId: volume.volumeHandle, targetPath: path });
+    }
+    try {
+      removeRecord(directory, path);
+    } catch (error) {
+      const context =
+        volume === undefined
+          ? `${join(directory, RECORD_FILE)} is unreadable, so the volume must be unmounted by hand`
+          : `driver ${volume.driver} reported the volume as unpublished`;
+      throw new Error(`${context}: ${messageOf(error)}`, { cause: error });
+    }
+  }
+
+  #addDevice(volume: VolumeIdentity, { isAttachable }: { readonly isAttachable: boolean }): void {
+    const uniqueName = uniqueVolumeNameOf(volume);
+    const unstage = async (): Promise<void> =>
+      await runStep('UnmountDevice', uniqueName, async () => await this.#unstage(volume));
+    this.#options.actual.devices.set(uniqueName, { uniqueName, isAttachable, unstage });
+  }
+
+  async #unstage(volume: VolumeIdentity): Promise<void> {
+    const path = this.#stagingPath(volume);
+    this.#ready.delete(path);
+    const driver = this.#options.drivers.get(volume.driver);
+    if (await driver.can('STAGE_UNSTAGE_VOLUME'))
+      await driver.call('NodeUnstageVolume', { volumeId: volume.volumeHandle, stagingTargetPath: path });
+    removeRecord(dirname(path), path);
+  }
+
+  #stagingPath({ driver, volumeHandle }: VolumeIdentity): string {
+    const id = createHash('sha256').update(volumeHandle).digest('hex');
+    return join(this.#directory, driver, id, 'globalmount');
+  }
+
+  #targetOf(podUid: string, { specName, isBlock }: Pick<CsiVolume, 'specName' | 'isBlock'>): Target {
+    const directory = join(pluginDirectory(join(this.#options.podsFolder, podUid), { isBlock }), specName);
+    const path = isBlock
+      ? join(this.#directory, 'volumeDevices', 'publish', specName, podUid)
+      : join(directory, 'mount');
+    return { podUid, directory, path };
+  }
+
+  async #secretsOf(reference: SecretReference | undefined, signal?: AbortSignal): Promise<Strings> {
+    if (reference === undefined) return {};
+    const { namespace, name } = reference;
+    const options = signal === undefined ? { namespace } : { namespace, signal };
+    const { data = {} } = await this.#options.client.get(secrets, name, options);
+    return Object.fromEntries(
+      Object.entries(data).map(([key, value]) => [key, Buffer.from(value, 'base64').toString()]),
+    );
+  }
+
+  /** Tokens of the pod's account, for drivers that act in its name. */
+  async #tokensFor(pod: Pod, settings: CSIDriver | undefined): Promise<Strings> {
+    const { tokenRequests = [] } = settings?.spec ?? {};
+    if (tokenRequests.length === 0) return {};
+    const tokens = await Promise.all(
+      tokenRequests.map(async ({ audience, expirationSeconds }) => {
+        const { token, expiresAt } = await this.#options.tokens.issue(pod, { audience, expirationSeconds });
+        return [audience, { token, expirationTimestamp: formatTime(expiresAt) }];
+      }),
+    );
+    return { 'csi.storage.k8s.io/serviceAccount.tokens': JSON.stringify(Object.fromEntries(tokens)) };
+  }
+}
+
+/** Whether a CSI volume is, or may be, published in a pod's directory. */
+export function hasCsiVolumes(podDirectory: string): boolean {
+  return [false, true].some((isBlock) => directoriesIn(pluginDirectory(podDirectory, { isBlock })).length > 0);
+}
+
+function pluginDirectory(podDirectory: string, { isBlock }: { readonly isBlock: boolean }): string {
+  return join(podDirectory, isBlock ? 'volumeDevices' : 'volumes', 'kubernetes.io~csi');
+}
+
+/**
+ * Removes the record of a first stage or publish call that the driver refused for good, as upstream: the driver may well refuse the
+ * reverse call too, for ever. Returns false if the outcome is uncertain or the driver left something behind.
+ */
+function wasUndone(error: unknown, directory: string, mountPoint: string): boolean {
+  if (!isFinalError(error)) return false;
+  try {
+    removeRecord(directory, mountPoint);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+function ignoreNotFound(error: unknown): undefined {
+  if (isNotFound(error)) return undefined;
+  throw error;
+}

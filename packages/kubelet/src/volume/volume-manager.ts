@@ -1,0 +1,245 @@
+import { existsSync, readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { claimReferencesOf, type Node, type Pod, type Volume } from '@naru/api';
+import type { Client, EventRecorder } from '@naru/client';
+import { removeTree, unmountTree, type Clock, type Logger } from '@naru/component';
+import type { CsiDrivers } from '../csi/csi-drivers.ts';
+import { CsiPlugin } from '../csi/csi-plugin.ts';
+import { messageOf } from '../errors.ts';
+import type { LocalVolumes } from '../node/local-volumes.ts';
+import type { DownwardFacts } from '../plan/downward-api.ts';
+import { specOf } from '../plan/pod-spec.ts';
+import type { ObjectCache } from '../pod/object-cache.ts';
+import { isWritten, writeAtomically } from './atomic-writer.ts';
+import type { ClaimPlace } from './claimed-volumes.ts';
+import { makeEmptyDir, mountTmpfs, tmpfsBytes } from './empty-dir.ts';
+import { setUpHostPath } from './host-path.ts';
+import { LocalPlugin } from './local-plugin.ts';
+import { ProjectedFiles } from './projected-files.ts';
+import { ServiceAccountTokens } from './service-account-token.ts';
+import { applyFsGroup, fsGroupOf } from './volume-ownership.ts';
+import { ActualState, runStep } from './volume-plugin.ts';
+import { VolumeReconciler } from './volume-reconciler.ts';
+import { noPluginError, unresolvedError, VolumeResolver } from './volume-resolver.ts';
+
+/** The volumes whose files the kubelet owns, with upstream's names for their directories. */
+const pluginNames = {
+  emptyDir: 'empty-dir',
+  configMap: 'configmap',
+  secret: 'secret',
+  downwardAPI: 'downward-api',
+  projected: 'projected',
+} as const;
+
+type OwnKind = keyof typeof pluginNames;
+
+const ownKinds = Object.keys(pluginNames) as readonly OwnKind[];
+const ownKindOf = (volume: Volume): OwnKind | undefined => ownKinds.find((kind) => volume[kind] !== undefined);
+
+/** Claims and CSI volumes: shared, slow or stateful, so the reconciler mounts them in the background. */
+const isReconciled = ({ csi, persistentVolumeClaim, ephemeral }: Volume): boolean =>
+  (csi ?? persistentVolumeClaim ?? ephemeral) !== undefined;
+
+interface VolumeManagerOptions {
+  readonly rootDir: string;
+  /** Holds a directory per pod, named for its uid. */
+  readonly podsFolder: string;
+  readonly nodeName: string;
+  readonly node: () => Node | undefined;
+  readonly client: Client;
+  readonly objects: ObjectCache;
+  readonly drivers: Pick<CsiDrivers, 'get'>;
+  readonly localVolumes: Pick<LocalVolumes, 'pathOf'>;
+  /** Whether the kubelet mounts, and containers run as the users and groups that pods name. */
+  readonly isolates: boolean;
+  /** Resolves when the Node's status has the present value of `inUse`. */
+  readonly reportInUse: () => Promise<void>;
+  /** A volume of the pod has been mounted or unmounted in the background. */
+  readonly onChange: (podUid: string) => void;
+  readonly recorder: Pick<EventRecorder, 'event'>;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly signal: AbortSignal;
+}
+
+interface SetUpOptions {
+  /** Whether the pod has a running sandbox, which is created only after all its volumes are set up. */
+  readonly isRunning: boolean;
+}
+
+/** The volumes of the node's pods (upstream's volume manager). */
+export class VolumeManager {
+  readonly #options: VolumeManagerOptions;
+  readonly #tokens: ServiceAccountTokens;
+  readonly #files: ProjectedFiles;
+  readonly #reconciler: VolumeReconciler;
+  /** By pod uid: the paths from the last complete `setUp`. */
+  readonly #paths = new Map<string, ReadonlyMap<string, string>>();
+
+  constructor(options: VolumeManagerOptions) {
+    this.#options = options;
+    const tokens = new ServiceAccountTokens(options);
+    this.#tokens = tokens;
+    this.#files = new ProjectedFiles({ ...options, tokens });
+    const actual = new ActualState();
+    const plugins = {
+      local: new LocalPlugin({ ...options, actual }),
+      csi: new CsiPlugin({ ...options, actual, tokens }),
+    };
+    const resolver = new VolumeResolver({ ...options, ...plugins, actual });
+    this.#reconciler = new VolumeReconciler({
+      ...options,
+      actual,
+      resolve: async (pod, volume, signal) => await resolver.resolve(pod, volume, signal),
+      warn: (pod, reason, message) => this.#warn(pod, reason, message),
+      // The node's periodic status update retries.
+      onInUseChange: () =>
+        void options.reportInUse().catch((error: unknown) => {
+          options.logger.warn({ err: messageOf(error) }, 'cannot report volumes in use');
+        }),
+    });
+  }
+
+  /** The volumes that must stay attached to this node: a Node's `status.volumesInUse`. */
+  get inUse(): readonly string[] {
+    return this.#reconciler.inUse;
+  }
+
+  /**
+   * Sets up or updates a pod's volumes, and resolves with their host paths by name; image volumes have none. Resolves with undefined
+   * while a claim or CSI volume is not mounted yet: `onChange` follows. A volume whose update fails keeps its content. Each failure is
+   * a FailedMount event.
+   * @throws Error for the first volume that cannot be set up
+   */
+  async setUp(facts: DownwardFacts, options: SetUpOptions): Promise<ReadonlyMap<string, string> | undefined> {
+    const { pod } = facts;
+    const { uid = '' } = pod.metadata;
+    // The runtime mounts image volumes.
+    const volumes = (specOf(pod).volumes ?? []).filter(({ image }) => image === undefined || !this.#options.isolates);
+    if (volumes.some(isReconciled)) this.#reconciler.want(pod, volumes.filter(isReconciled), options);
+    const paths = new Map<string, string>();
+    const errors: unknown[] = [];
+    for (const volume of volumes) {
+      const path = await this.#setUpVolume(facts, volume, options).catch((error: unknown) => {
+        this.#warn(pod, 'FailedMount', messageOf(error));
+        const stale = this.#stalePath(uid, volume);
+        if (stale === undefined) errors.push(error);
+        return stale;
+      });
+      if (path !== undefined) paths.set(volume.name, path);
+    }
+    if (errors.length > 0) throw errors[0];
+    if (paths.size < volumes.length) return undefined;
+    this.#paths.set(uid, paths);
+    return paths;
+  }
+
+  /** Where a pod's claims are mounted. */
+  claimPlaces(pod: Pod): readonly ClaimPlace[] {
+    return claimReferencesOf(pod).flatMap(({ claimName, volume: { name } }) => {
+      const path = this.#reconciler.pathOf(pod.metadata.uid ?? '', name);
+      return path === undefined ? [] : [{ name, claimName, path }];
+    });
+  }
+
+  emptyDirFolder(pod: Pod, name: string): string {
+    return join(this.#kindDirectory(pod.metadata.uid ?? '', 'emptyDir'), name);
+  }
+
+  /** When a token in the pod's volumes must be renewed. */
+  tokensDue(podUid: string): number | undefined {
+    return this.#tokens.renewAt(podUid);
+  }
+
+  /** For a node that stops: unmounts a stopped pod's volumes, and unstages those that no other pod uses. Files on disk stay. */
+  async suspend(podUid: string): Promise<void> {
+    await this.#release(podUid, { unstage: true });
+  }
+
+  /** Unmounts and deletes the volumes of a pod whose containers will not run again. Claims and hostPath volumes keep their data. */
+  async unmount(podUid: string): Promise<void> {
+    await this.#release(podUid, { unstage: false });
+    for (const name of ['volume-subpaths', 'volumes']) {
+      const directory = join(this.#options.podsFolder, podUid, name);
+      if (existsSync(directory)) await removeTree(directory);
+    }
+  }
+
+  /** Like `unmount`, then deletes the pod's directory. */
+  async tearDown(podUid: string): Promise<void> {
+    await this.unmount(podUid);
+    const directory = join(this.#options.podsFolder, podUid);
+    if (existsSync(directory)) await removeTree(directory);
+  }
+
+  async #release(podUid: string, options: { readonly unstage: boolean }): Promise<void> {
+    this.#tokens.forget(podUid);
+    this.#paths.delete(podUid);
+    // subPath mounts come first: they keep their volumes busy. A CSI volume is unmounted by its driver alone.
+    const own = ownKinds.map((kind) => this.#kindDirectory(podUid, kind));
+    for (const directory of [join(this.#options.podsFolder, podUid, 'volume-subpaths'), ...own])
+      if (existsSync(directory)) await unmountTree(directory);
+    await this.#reconciler.release(podUid, options);
+  }
+
+  async #setUpVolume(facts: DownwardFacts, volume: Volume, options: SetUpOptions): Promise<string | undefined> {
+    const { uid = '' } = facts.pod.metadata;
+    const { name, hostPath } = volume;
+    if (isReconciled(volume)) return this.#reconciler.pathOf(uid, name);
+    if (hostPath !== undefined) return await runStep('MountVolume.SetUp', name, () => setUpHostPath(hostPath));
+    const kind = ownKindOf(volume);
+    if (kind === undefined) throw unresolvedError(name, noPluginError(name));
+    const directory = join(this.#kindDirectory(uid, kind), name);
+    await runStep('MountVolume.SetUp', name, async () => {
+      if (kind === 'emptyDir') await this.#setUpEmptyDir(facts, volume, { ...options, directory });
+      else await this.#writeFiles(facts, volume, { ...options, directory });
+    });
+    return directory;
+  }
+
+  async #setUpEmptyDir(
+    facts: DownwardFacts,
+    { emptyDir: { medium = '', sizeLimit } = {} }: Volume,
+    { directory, isRunning }: SetUpOptions & { readonly directory: string },
+  ): Promise<void> {
+    const { isolates, signal } = this.#options;
+    const { pod } = facts;
+    if (medium.startsWith('HugePages')) throw new Error(`storage medium "${medium}" is not supported`);
+    if (medium !== '' && medium !== 'Memory') throw new Error(`unknown storage medium "${medium}"`);
+    makeEmptyDir(directory);
+    if (!isolates) return;
+    if (medium === 'Memory') await mountTmpfs(directory, { sizeBytes: tmpfsBytes(facts, sizeLimit), isRunning });
+    // Only while it is new: the files that the pod creates keep their modes.
+    if (!isRunning && readdirSync(directory).length === 0)
+      await applyFsGroup(directory, { pod, signal, warn: (reason, message) => this.#warn(pod, reason, message) });
+  }
+
+  async #writeFiles(
+    facts: DownwardFacts,
+    volume: Volume,
+    { directory, isRunning }: SetUpOptions & { readonly directory: string },
+  ): Promise<void> {
+    const { isolates, signal, clock } = this.#options;
+    const payload = await this.#files.payloadOf(facts, volume, signal);
+    makeEmptyDir(directory);
+    if (isolates && volume.configMap === undefined)
+      await mountTmpfs(directory, { sizeBytes: tmpfsBytes(facts), isRunning });
+    await writeAtomically(directory, payload, new Date(clock.now()), isolates ? fsGroupOf(facts.pod) : undefined);
+  }
+
+  /** The path of a volume that was set up before, by this kubelet or an earlier one. */
+  #stalePath(podUid: string, volume: Volume): string | undefined {
+    const kind = ownKindOf(volume);
+    if (kind === undefined || kind === 'emptyDir') return this.#paths.get(podUid)?.get(volume.name);
+    const directory = join(this.#kindDirectory(podUid, kind), volume.name);
+    return isWritten(directory) ? directory : undefined;
+  }
+
+  #kindDirectory(podUid: string, kind: OwnKind): string {
+    return join(this.#options.podsFolder, podUid, 'volumes', `kubernetes.io~${pluginNames[kind]}`);
+  }
+
+  #warn(pod: Pod, reason: string, message: string): void {
+    this.#options.recorder.event(pod, { type: 'Warning', reason, message });
+  }
+}

@@ -1,0 +1,66 @@
+/** What the volume reconciler and its plugins, local and CSI, know of each other. */
+import type { Pod } from '@naru/api';
+import { messageOf } from '../errors.ts';
+import type { DeviceFacts, MountFacts } from '../plan/volume-operations.ts';
+
+export interface Mount extends MountFacts {
+  /** Idempotent; never deletes the volume's files. */
+  unmount(): Promise<void>;
+}
+
+export interface Device extends DeviceFacts {
+  /** Whether it must stay attached to the node. */
+  readonly isAttachable: boolean;
+  /** Idempotent. */
+  unstage(): Promise<void>;
+}
+
+/**
+ * What is, or may be, mounted and staged. A plugin adds an entry before it acts, so that an operation with an unknown outcome is
+ * undone too, and adds what it finds on disk at startup. The reconciler removes an entry when it has undone it.
+ */
+export class ActualState {
+  /** By directory. */
+  readonly mounts = new Map<string, Mount>();
+  /** By unique name. */
+  readonly devices = new Map<string, Device>();
+}
+
+export interface MountRequest {
+  readonly pod: Pod;
+  /** Whether the pod already runs, so that an earlier kubelet has finished setting up its volumes. */
+  readonly isRunning: boolean;
+  /** Aborts when the pod no longer needs the volume. */
+  readonly signal: AbortSignal;
+  readonly warn: (reason: string, message: string) => void;
+}
+
+/** Mounts one resolved volume for one pod. */
+export interface Mounter {
+  /** Identifies the storage across pods, as in a Node's `status.volumesInUse`. */
+  readonly uniqueName: string;
+  readonly isAttachable: boolean;
+  /** Whether it is resolved and mounted again periodically: it may grow, or its driver may want it republished. */
+  readonly isRefreshed: boolean;
+  /** Idempotent. Resolves with the path to give to containers. @throws VolumeError */
+  mount(request: MountRequest): Promise<string>;
+}
+
+/** A failed step of a volume operation. The message, in upstream's format, goes into the FailedMount event. */
+export class VolumeError extends Error {
+  override readonly name = 'VolumeError';
+
+  /** @param step for example `MountVolume.SetUp` */
+  constructor(step: string, volumeName: string, cause: unknown) {
+    super(`${step} failed for volume "${volumeName}" : ${messageOf(cause)}`, { cause });
+  }
+}
+
+/** Runs one step of a volume operation. @throws VolumeError */
+export async function runStep<T>(step: string, volumeName: string, run: () => T | Promise<T>): Promise<T> {
+  try {
+    return await run();
+  } catch (error) {
+    throw error instanceof VolumeError ? error : new VolumeError(step, volumeName, error);
+  }
+}

@@ -1,0 +1,250 @@
+import type { Pod, Volume } from '@naru/api';
+import { backoffMs, type Cancel, type Clock, type Logger } from '@naru/component';
+import { messageOf } from '../errors.ts';
+import { planVolumeOperations, type DesiredVolumeFacts, type VolumeOperation } from '../plan/volume-operations.ts';
+import type { ActualState, Device, Mount, Mounter } from './volume-plugin.ts';
+
+/** Per operation. The first delay is upstream's. */
+const retry = { baseMs: 500, maxMs: 60_000 };
+/** How often a CSI volume is checked for expansion and republished. */
+const REFRESH_MS = 30_000;
+
+interface VolumeReconcilerOptions {
+  readonly actual: ActualState;
+  readonly resolve: (pod: Pod, volume: Volume, signal: AbortSignal) => Promise<Mounter>;
+  /** A volume of the pod has been mounted for the first time, or unmounted. */
+  readonly onChange: (podUid: string) => void;
+  /** The value of `inUse` has changed. */
+  readonly onInUseChange: () => void;
+  readonly warn: (pod: Pod, reason: string, message: string) => void;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly signal: AbortSignal;
+}
+
+interface DesiredPod {
+  pod: Pod;
+  isRunning: boolean;
+  readonly volumes: DesiredVolume[];
+  readonly unwanted: AbortController;
+}
+
+interface DesiredVolume extends DesiredVolumeFacts {
+  readonly owner: DesiredPod;
+  readonly source: Volume;
+  uniqueName: string | undefined;
+  next: DesiredVolumeFacts['next'];
+  mounter?: Mounter;
+  /** Set by the first successful mount; a failed refresh leaves it. */
+  path?: string;
+  /** On the monotonic clock. */
+  refreshAt?: number;
+}
+
+/** A pod whose containers have stopped and whose volumes are being unmounted. */
+interface Release {
+  /** The volumes whose unstaging is waited for too. */
+  readonly devices: ReadonlySet<string | undefined>;
+  readonly waiters: PromiseWithResolvers<void>[];
+}
+
+type Operation = VolumeOperation<DesiredVolume, Mount, Device>;
+
+function podUidOf(operation: Operation): string | undefined {
+  if (operation.type === 'unstage') return undefined;
+  return operation.type === 'unmount' ? operation.mount.podUid : operation.volume.podUid;
+}
+
+/**
+ * Mounts and unmounts claims and CSI volumes in the background. It is level-based: whatever differs between the desired and the
+ * actual state is retried with backoff until it agrees, whether or not the pod that caused it still exists.
+ */
+export class VolumeReconciler {
+  readonly #options: VolumeReconcilerOptions;
+  readonly #desired = new Map<string, DesiredPod>();
+  readonly #released = new Map<string, Release>();
+  /** By lock. */
+  readonly #running = new Map<string, Operation>();
+  /** By operation id. */
+  readonly #backoff = new Map<string, { readonly failures: number; readonly retryAt: number }>();
+  #lastInUse = '';
+  #cancelTimer: Cancel | undefined;
+
+  constructor(options: VolumeReconcilerOptions) {
+    this.#options = options;
+    options.signal.addEventListener('abort', () => this.#reconcile(), { once: true });
+    this.#lastInUse = this.inUse.join();
+    // Volumes that an earlier kubelet left staged belong to no pod that would trigger a pass.
+    if (options.actual.devices.size > 0) this.#cancelTimer = options.clock.after(0, () => this.#reconcile());
+  }
+
+  /** The volumes that must stay attached to this node: a Node's `status.volumesInUse`. */
+  get inUse(): readonly string[] {
+    const wanted = this.#volumes().flatMap(({ mounter }) => mounter ?? []);
+    const attachable = [...wanted, ...this.#options.actual.devices.values()].filter((each) => each.isAttachable);
+    return [...new Set(attachable.map(({ uniqueName }) => uniqueName))].toSorted();
+  }
+
+  /** Declares that a pod needs these volumes, which do not change, until `release`. */
+  want(pod: Pod, sources: readonly Volume[], { isRunning }: { readonly isRunning: boolean }): void {
+    const { uid: podUid = '' } = pod.metadata;
+    const known = this.#desired.get(podUid);
+    if (known !== undefined) {
+      Object.assign(known, { pod, isRunning });
+      return;
+    }
+    const owner: DesiredPod = { pod, isRunning, volumes: [], unwanted: new AbortController() };
+    for (const source of sources)
+      owner.volumes.push({ owner, source, podUid, name: source.name, uniqueName: undefined, next: 'resolve' });
+    this.#desired.set(podUid, owner);
+    this.#fail(podUid, new Error('the pod needs its volumes again'));
+    this.#released.delete(podUid);
+    this.#reconcile();
+  }
+
+  /** Where a pod's volume is mounted; undefined while it is not. */
+  pathOf(podUid: string, name: string): string | undefined {
+    return this.#desired.get(podUid)?.volumes.find((each) => each.name === name)?.path;
+  }
+
+  /**
+   * Unmounts the volumes of a pod whose containers have stopped. Rejects when an attempt fails; the attempts go on regardless.
+   * @param options.unstage also waits until the volumes that no other pod uses are unstaged, and skips pending backoff
+   */
+  async release(podUid: string, { unstage }: { readonly unstage: boolean }): Promise<void> {
+    const mounts = [...this.#options.actual.mounts.values()].filter((each) => each.podUid === podUid);
+    const desired = this.#desired.get(podUid);
+    const earlier = this.#released.get(podUid);
+    if (mounts.length === 0 && desired === undefined && earlier === undefined) return;
+    desired?.unwanted.abort(new Error('the pod no longer needs the volume'));
+    this.#desired.delete(podUid);
+    const names = unstage ? [...mounts, ...(desired?.volumes ?? [])].map(({ uniqueName }) => uniqueName) : [];
+    const waiter = Promise.withResolvers<void>();
+    this.#released.set(podUid, {
+      devices: new Set([...(earlier?.devices ?? []), ...names]),
+      waiters: [...(earlier?.waiters ?? []), waiter],
+    });
+    if (unstage) for (const each of this.#plan()) if (this.#holdsUp(each, podUid)) this.#backoff.delete(each.id);
+    this.#reconcile();
+    await waiter.promise;
+  }
+
+  #volumes(): readonly DesiredVolume[] {
+    return [...this.#desired.values()].flatMap(({ volumes }) => volumes);
+  }
+
+  #plan(): readonly Operation[] {
+    const { mounts, devices } = this.#options.actual;
+    return planVolumeOperations({
+      desired: this.#volumes(),
+      mounts: [...mounts.values()],
+      devices: [...devices.values()],
+      released: this.#released,
+    });
+  }
+
+  /** Whether the release of a pod waits for the operation. */
+  #holdsUp(operation: Operation, podUid: string): boolean {
+    if (operation.type !== 'unstage') return podUidOf(operation) === podUid;
+    return this.#released.get(podUid)?.devices.has(operation.device.uniqueName) === true;
+  }
+
+  #fail(podUid: string, error: unknown): void {
+    for (const { reject } of this.#released.get(podUid)?.waiters.splice(0) ?? []) reject(error);
+  }
+
+  /** One pass: starts every operation that is due and whose volume is idle, and schedules the next pass. */
+  #reconcile(): void {
+    const { clock, signal, onInUseChange } = this.#options;
+    this.#cancelTimer?.();
+    if (signal.aborted) {
+      for (const podUid of this.#released.keys()) this.#fail(podUid, signal.reason);
+      return;
+    }
+    const now = clock.monotonic();
+    let nextAt = Infinity;
+    for (const volume of this.#volumes()) {
+      if (volume.next !== 'nothing' || volume.refreshAt === undefined) continue;
+      if (volume.refreshAt <= now) volume.next = 'resolve';
+      else nextAt = Math.min(nextAt, volume.refreshAt);
+    }
+    const operations = this.#plan();
+    const ids = new Set(operations.map(({ id }) => id));
+    for (const id of this.#backoff.keys()) if (!ids.has(id)) this.#backoff.delete(id);
+    for (const operation of operations) {
+      const retryAt = this.#backoff.get(operation.id)?.retryAt ?? now;
+      if (retryAt > now) nextAt = Math.min(nextAt, retryAt);
+      else if (!this.#running.has(operation.lock)) void this.#run(operation);
+    }
+    const outstanding = [...operations, ...this.#running.values()];
+    for (const [podUid, { waiters }] of this.#released) {
+      if (outstanding.some((each) => this.#holdsUp(each, podUid))) continue;
+      this.#released.delete(podUid);
+      for (const { resolve } of waiters) resolve();
+    }
+    if (nextAt !== Infinity) this.#cancelTimer = clock.after(nextAt - now, () => this.#reconcile());
+    const inUse = this.inUse.join();
+    if (inUse === this.#lastInUse) return;
+    this.#lastInUse = inUse;
+    onInUseChange();
+  }
+
+  async #run(operation: Operation): Promise<void> {
+    this.#running.set(operation.lock, operation);
+    try {
+      await this.#execute(operation);
+    } catch (error) {
+      this.#onFailure(operation, error);
+    }
+    this.#running.delete(operation.lock);
+    this.#reconcile();
+  }
+
+  async #execute(operation: Operation): Promise<void> {
+    const { actual, resolve, onChange, warn, clock } = this.#options;
+    if (operation.type === 'unstage') {
+      await operation.device.unstage();
+      actual.devices.delete(operation.device.uniqueName);
+      return;
+    }
+    if (operation.type === 'unmount') {
+      await operation.mount.unmount();
+      actual.mounts.delete(operation.mount.directory);
+      onChange(operation.mount.podUid);
+      return;
+    }
+    const { volume } = operation;
+    const { pod, isRunning, unwanted } = volume.owner;
+    const signal = AbortSignal.any([unwanted.signal, this.#options.signal]);
+    if (operation.type === 'resolve' || volume.mounter === undefined) {
+      const mounter = await resolve(pod, volume.source, signal);
+      volume.mounter = mounter;
+      volume.uniqueName = mounter.uniqueName;
+      volume.next = 'mount';
+      return;
+    }
+    const isFirst = volume.path === undefined;
+    volume.path = await volume.mounter.mount({ pod, isRunning, signal, warn: (...event) => warn(pod, ...event) });
+    volume.next = 'nothing';
+    if (volume.mounter.isRefreshed) volume.refreshAt = clock.monotonic() + REFRESH_MS;
+    if (isFirst) onChange(volume.podUid);
+  }
+
+  #onFailure(operation: Operation, error: unknown): void {
+    const { clock, logger, signal, warn } = this.#options;
+    if (signal.aborted) return;
+    if (operation.type === 'resolve' || operation.type === 'mount') {
+      const { pod, unwanted } = operation.volume.owner;
+      if (unwanted.signal.aborted) return;
+      warn(pod, 'FailedMount', messageOf(error));
+      // The retry reads the objects again: the user may have corrected them.
+      operation.volume.next = 'resolve';
+    } else for (const podUid of this.#released.keys()) if (this.#holdsUp(operation, podUid)) this.#fail(podUid, error);
+    logger.warn({ operation: operation.id, err: messageOf(error) }, 'volume operation failed, retrying');
+    const failures = this.#backoff.get(operation.id)?.failures ?? 0;
+    this.#backoff.set(operation.id, {
+      failures: failures + 1,
+      retryAt: clock.monotonic() + backoffMs(failures, retry),
+    });
+  }
+}

@@ -1,0 +1,111 @@
+import { claimReferencesOf, volumeIsAt, type Node, type PersistentVolume, type Pod, type Volume } from '@naru/api';
+import type { Client } from '@naru/client';
+import { ephemeralCsiVolume, persistentCsiVolume } from '../csi/csi-volume.ts';
+import type { CsiPlugin } from '../csi/csi-plugin.ts';
+import { messageOf } from '../errors.ts';
+import { findClaimedVolume, finishExpansion, type ClaimedVolume } from './claimed-volumes.ts';
+import type { LocalPlugin } from './local-plugin.ts';
+import { runStep, VolumeError, type ActualState, type Mounter } from './volume-plugin.ts';
+
+interface VolumeResolverOptions {
+  readonly client: Client;
+  readonly node: () => Node | undefined;
+  readonly actual: ActualState;
+  readonly local: LocalPlugin;
+  readonly csi: CsiPlugin;
+}
+
+/** The error for a volume whose source cannot be determined, in upstream's format. */
+export function unresolvedError(name: string, cause: unknown): Error {
+  const lists = `unmounted volumes=[${name}], unattached volumes=[], failed to process volumes=[${name}]`;
+  return new Error(`Unable to attach or mount volumes: ${lists}: ${messageOf(cause)}`, { cause });
+}
+
+export const noPluginError = (name: string): Error =>
+  new Error(`failed to get Plugin from volumeSpec for volume "${name}" err=no volume plugin matched`);
+
+/** Finds the plugin for a pod's claim or inline CSI volume, and adds the checks that hold for every PersistentVolume. */
+export class VolumeResolver {
+  readonly #options: VolumeResolverOptions;
+
+  constructor(options: VolumeResolverOptions) {
+    this.#options = options;
+  }
+
+  /** @throws Error for the FailedMount event */
+  async resolve(pod: Pod, volume: Volume, signal: AbortSignal): Promise<Mounter> {
+    try {
+      if (volume.csi === undefined) return await this.#resolveClaim(pod, volume, signal);
+      return await this.#options.csi.mounter(ephemeralCsiVolume(pod, volume.name, volume.csi), { signal });
+    } catch (error) {
+      throw unresolvedError(volume.name, error);
+    }
+  }
+
+  async #resolveClaim(pod: Pod, volume: Volume, signal: AbortSignal): Promise<Mounter> {
+    const references = claimReferencesOf(pod);
+    const reference = references.find((each) => each.volume.name === volume.name);
+    if (reference === undefined) throw noPluginError(volume.name);
+    const { claimName } = reference;
+    const claimed = await findClaimedVolume(this.#options.client, pod, reference, signal).catch((error: unknown) => {
+      throw new Error(`error processing PVC ${pod.metadata.namespace}/${claimName}: ${messageOf(error)}`, {
+        cause: error,
+      });
+    });
+    // A pod that names a claim twice has one mount of it; each container mount is still read-only as asked.
+    const readOnly = references.every(
+      (each) => each.claimName !== claimName || each.volume.persistentVolumeClaim?.readOnly === true,
+    );
+    const mounter = await this.#mounterOf(claimed, { readOnly, signal });
+    return {
+      ...mounter,
+      mount: async (request) => {
+        this.#checkNodeAffinity(claimed.volume);
+        this.#checkExclusive(pod, claimed.volume, mounter.uniqueName);
+        return await mounter.mount(request);
+      },
+    };
+  }
+
+  async #mounterOf(
+    claimed: ClaimedVolume,
+    { readOnly, signal }: { readonly readOnly: boolean; readonly signal: AbortSignal },
+  ): Promise<Mounter> {
+    const { client, local, csi } = this.#options;
+    const {
+      metadata: { name = '' },
+      spec = {},
+    } = claimed.volume;
+    if (spec.local !== undefined || spec.hostPath !== undefined) return local.mounter(claimed.volume, { readOnly });
+    if (spec.csi === undefined) throw noPluginError(name);
+    const volume = persistentCsiVolume(claimed.volume, spec.csi, { readOnly });
+    const mounter = await csi.mounter(volume, { signal });
+    return {
+      ...mounter,
+      async mount(request) {
+        const path = await mounter.mount(request);
+        const expand = async (bytes: number): Promise<void> => await csi.expand(volume, { path, bytes, signal });
+        await runStep('MountVolume.NodeExpandVolume', name, async () => await finishExpansion(client, claimed, expand));
+        return path;
+      },
+    };
+  }
+
+  #checkNodeAffinity(volume: PersistentVolume): void {
+    if (volume.spec?.nodeAffinity?.required === undefined) return;
+    const node = this.#options.node();
+    if (node !== undefined && volumeIsAt(volume, node)) return;
+    const problem = node === undefined ? 'the node is not registered yet' : 'no matching NodeSelectorTerms';
+    throw new VolumeError('MountVolume.NodeAffinity check', volume.metadata.name ?? '', problem);
+  }
+
+  /** The scheduler enforces ReadWriteOncePod too, but a force-deleted pod may still be running here. */
+  #checkExclusive(pod: Pod, { metadata, spec }: PersistentVolume, uniqueName: string): void {
+    const { accessModes = [] } = spec ?? {};
+    if (accessModes.length !== 1 || accessModes[0] !== 'ReadWriteOncePod') return;
+    const users = [...this.#options.actual.mounts.values()].filter((each) => each.uniqueName === uniqueName);
+    if (users.length === 0 || users.some(({ podUid }) => podUid === pod.metadata.uid)) return;
+    const problem = 'volume uses the ReadWriteOncePod access mode and is already in use by another pod';
+    throw new VolumeError('MountVolume.SetUp', metadata.name ?? '', problem);
+  }
+}
