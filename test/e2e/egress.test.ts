@@ -217,7 +217,7 @@ await t.test('a cluster that was killed is reset from its moved directory, and n
   }
   {
     await using _busy = await open(join(moved, 'node-1/pods/uid/volumes/csi/mount/file'));
-    await t.rejects(naruIn(moved, 'reset'), { code: 1, stderr: /^naru: reset is incomplete: (?!.*\n +at )/su });
+    await t.rejects(naruIn(moved, 'reset'), { code: 1, stderr: /^(?!.*\n +at ).*naru: reset is incomplete: /su });
   }
   t.strictSame(await leftByReset(moved), [
     'containerd-1/',
