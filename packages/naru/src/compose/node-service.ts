@@ -61,12 +61,7 @@ export async function runNode(dnsServiceIp: string, context: CommandContext): Pr
     ...(values['node-labels'] === undefined && number !== undefined
       ? { 'node-labels': nodeLabels(Number(number)) }
       : {}),
-    'extra-config': [
-      `kubelet.eviction-hard=${EVICTION_HARD}`,
-      // An image from `naru load` cannot be pulled again.
-      'kubelet.image-gc-high-threshold=100',
-      `kubelet.resolv-conf=${RESOLV_CONF}`,
-    ].join(','),
+    'extra-config': [`kubelet.eviction-hard=${EVICTION_HARD}`, `kubelet.resolv-conf=${RESOLV_CONF}`].join(','),
   });
   await using _images = await serveImageSocket(
     SOCKET_DIR,
