@@ -1,5 +1,5 @@
 // The boundaries of the architecture as data and a check: who may import whom, which folders are pure, which
-// names say nothing.
+// names say nothing, and where files may be deleted recursively.
 import { readFile, readdir } from 'node:fs/promises';
 import { basename, dirname, join, relative, resolve, sep } from 'node:path';
 
@@ -105,6 +105,11 @@ const impure =
 /** Where a source lies; its bundle lies elsewhere. Only naru, which makes the bundles, tells the two apart. */
 const ownPlace = /import\.meta\.(dirname|filename)/u;
 
+/** The guard against deleting through a mount or unmounting the host's file systems. Nothing else in a src does either. */
+const deletionGuard = /^packages\/(?:component\/src\/(?:remove-tree|mounts)\.ts$|testkit\/)/u;
+const unguardedDeletion =
+  /\brm(?:dir)?(?:Sync)?\([^;]*\brecursive\b|\bremoveFolder\(|\bumount\b|\brm(?:', \[[^\]]*'| )(?:-[a-z]*[rR]|--recursive)/u;
+
 const bannedNames = /^(common|utils?|helpers?|shared|types|misc|lib)(\.ts)?$/u;
 
 async function* sourceFiles(folder: string): AsyncGenerator<string> {
@@ -177,6 +182,13 @@ function checkPure(path: string, source: string): string[] {
   return found === null ? [] : [`${path}: pure code may not use ${JSON.stringify(found[0])}`];
 }
 
+function checkDeletion(path: string, source: string): string[] {
+  if (!/^packages\/[^/]+\/src\//u.test(path) || deletionGuard.test(path)) return [];
+  return unguardedDeletion.test(stripProse(source))
+    ? [`${path}: delete directories with removeTree, and unmount with unmountTree, of @naru/component`]
+    : [];
+}
+
 /** All violations, one line each. */
 export async function checkBoundaries(root: string): Promise<string[]> {
   const problems: string[] = [];
@@ -186,7 +198,7 @@ export async function checkBoundaries(root: string): Promise<string[]> {
       const source = await readFile(file, 'utf8');
       if (path.split('/').some((part) => bannedNames.test(part)) || bannedNames.test(basename(path)))
         problems.push(`${path}: a name that says nothing`);
-      problems.push(...checkImports(root, file, source), ...checkPure(path, source));
+      problems.push(...checkImports(root, file, source), ...checkPure(path, source), ...checkDeletion(path, source));
     }
   }
   return problems;

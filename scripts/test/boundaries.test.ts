@@ -69,3 +69,23 @@ await t.test('folders of the API server and of the store import only from those 
   ];
   await check(t, table);
 });
+
+await t.test('only the guard deletes recursively or unmounts', async (t) => {
+  const path = 'packages/kubelet/src/a.ts';
+  const problem = /delete directories with removeTree/u;
+  const table: readonly Case[] = [
+    [path, 'rmSync(join(root, name), { recursive: true });', problem],
+    [path, 'await fs.rm(root, {\n  force: true,\n  recursive: true,\n});', problem],
+    [path, 'removeFolder(root);', problem],
+    [path, "await run('umount', [root]);", problem],
+    [path, "await run('rm', ['-rf', root]);", problem],
+    [path, "await run('sh', ['-c', 'rm -fr x']);", problem],
+    [path, 'await rm(file, { force: true });\nawait mkdir(root, { recursive: true });'],
+    [path, '// umount would fail here.\nawait removeTree(root);'],
+    ['packages/kubelet/test/a.ts', 'rmSync(root, { recursive: true });'],
+    ['packages/testkit/src/a.ts', 'rmSync(root, { recursive: true });'],
+    ['packages/component/src/mounts.ts', "await run('umount', [root]);"],
+    ['packages/component/src/a.ts', "await run('umount', [root]);", problem],
+  ];
+  await check(t, table);
+});

@@ -22,14 +22,14 @@ export function cgroupControllers(machine = '/'): readonly string[] {
 
 /** Removes a group (`/kubepods/…`) and all in it, the inner ones first; one that still has processes stays. */
 export function removeCgroup(group: string): void {
-  for (const tree of cgroupTrees()) removeFolder(join(tree, group));
+  for (const tree of cgroupTrees()) removeGroup(join(tree, group));
 }
 
-function removeFolder(path: string): void {
+function removeGroup(path: string): void {
   if (!existsSync(path)) return;
   // Their files are the kernel's and go with them.
   for (const entry of readdirSync(path, { withFileTypes: true }))
-    if (entry.isDirectory()) removeFolder(join(path, entry.name));
+    if (entry.isDirectory()) removeGroup(join(path, entry.name));
   try {
     rmdirSync(path);
   } catch {
