@@ -440,6 +440,8 @@ async function runCleanup(values: Values, context: { readonly logger: Logger; re
       : await followKubeconfig(kubeconfig, access).catch((error: unknown) =>
           logger.warn({ err: error }, 'cannot read the kubeconfig, stopping without the API'),
         );
+  // Without its parent, nothing keeps a new kubelet from starting beside this process.
+  process.on('disconnect', () => process.exit(1));
   const send = async (message: object): Promise<unknown> =>
     await new Promise((sent) => (process.send === undefined ? sent(undefined) : process.send(message, sent)));
   let sending: Promise<unknown> = Promise.resolve();

@@ -2,11 +2,11 @@ import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { mountsBelow, parseFlags, unmountBelow, UsageError, type FlagTable } from '@naru/component';
-import { resolveOptions } from '../cluster-file.ts';
+import { lastGoodOptions } from '../cluster-file.ts';
 import { NotRunningError, RefusedError } from '../errors.ts';
 import { refuseCompose } from '../find-cluster.ts';
 import { describeJoinedNode } from '../joining/joined-node.ts';
-import { readJoinOptions } from '../joining/node-file.ts';
+import { lastGoodJoinOptions } from '../joining/node-file.ts';
 import { releaseMachine } from '../machine/container-machine.ts';
 import { releaseJoinedMachine } from '../machine/joined-machine.ts';
 import { componentCommand } from '../supervisor/component-command.ts';
@@ -60,14 +60,19 @@ export async function findInstallation(
   dataDir: string,
   { print }: CommandContext,
 ): Promise<{ readonly processes: readonly ProcessSpec[]; readonly release: () => Promise<boolean> } | undefined> {
-  const joined = await readJoinOptions(dataDir);
+  const joined = await lastGoodJoinOptions(dataDir);
   if (joined !== undefined) {
     const node = describeJoinedNode(joined);
     const kubeProxy = (await componentCommand(print))('kube-proxy');
     return { processes: node.processes, release: async () => await releaseJoinedMachine(node, kubeProxy) };
   }
-  if (!existsSync(join(dataDir, files.cluster))) return undefined;
-  const { processes, containers, options } = describeCluster(await resolveOptions(dataDir, {}));
+  const options = await lastGoodOptions(dataDir);
+  if (options === undefined) {
+    // Without readable options, the process table is all that is known.
+    const isDamaged = [files.cluster, files.joinedNode].some((each) => existsSync(join(dataDir, each)));
+    return isDamaged ? { processes: [], release: async () => await Promise.resolve(false) } : undefined;
+  }
+  const { processes, containers } = describeCluster(options);
   return { processes, release: async () => containers !== undefined && (await releaseMachine(containers, options)) };
 }
 
