@@ -1,6 +1,6 @@
 // Clusters that earlier versions have left on disk (make-data.sh) start with today's, and have all that they had.
 import { execFileSync } from 'node:child_process';
-import { readdirSync, rmSync, symlinkSync } from 'node:fs';
+import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { ProcessCluster, runProgram } from '@naru/testkit';
@@ -43,17 +43,11 @@ for (const commit of commitsWith('.tar.gz'))
 t.ok(commitsWith('-volume.tar.gz').length > 0);
 for (const commit of commitsWith('-volume.tar.gz'))
   await t.test(`a new pod reads the file that a pod wrote to a volume under ${commit}`, async (t) => {
-    // The PersistentVolume stores the absolute path at which make-data.sh had the data directory.
-    const recordedDir = `/tmp/naru-compat-${commit}`;
-    t.teardown(() => rmSync(recordedDir, { force: true }));
+    // The PersistentVolume stores the absolute path at which make-data.sh had the data directory, so this is also a move.
     await using cluster = await ProcessCluster.start({
       root,
       portBase: PORT_BASE,
-      prepare: (dataDir) => {
-        unpack(`${commit}-volume.tar.gz`, dataDir);
-        rmSync(recordedDir, { force: true });
-        symlinkSync(dataDir, recordedDir);
-      },
+      prepare: (dataDir) => unpack(`${commit}-volume.tar.gz`, dataDir),
     });
     t.equal(await cluster.kubectl('get', 'pvc/notes', '--output=jsonpath={.status.phase}'), 'Bound');
     await cluster.kubectl('apply', '-f', join(import.meta.dirname, 'volume-reader.yaml'));

@@ -7,7 +7,7 @@ set -euo pipefail
 commit=$1
 folder=$(cd "$(dirname "$0")" && pwd)
 work=$(mktemp -d)
-# A PersistentVolume stores an absolute path; compat.test.ts links this one to the data directory it has unpacked.
+# A PersistentVolume stores an absolute path: this one must not exist when compat.test.ts runs.
 volume_data=/tmp/naru-compat-$commit
 mkdir "$volume_data"
 trap 'rm -rf "$work" "$volume_data"' EXIT

@@ -1,5 +1,6 @@
 // `naru join`: another machine becomes a node. Machines are network namespaces on one switch; nothing leaves this machine.
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
+import { mkdtemp, readFile, rename, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
@@ -150,13 +151,25 @@ await t.test('the cluster stops and starts, and has it again', async () => {
   await ask('there', `http://${await addressOf('here')}:8080/`, 'here');
 });
 
-await t.test('it stops, starts again without a token, and leaves the machine as it was', async (t) => {
-  const [token = ''] = (await naru('first', 'token', 'list')).split('\n').at(1)?.split(' ') ?? [];
-  await naru('first', 'token', 'delete', token);
-  await naru('second', 'down');
-  t.match(await naru('second', 'join', '--detach'), /second-machine is a node of/u);
-  await naru('second', 'down');
-  t.equal(await stateOf('second'), before);
-  t.equal(await readFile(join(folder, 'second', 'node.json'), 'utf8').then((text) => text.includes(token)), false);
-  t.equal(await naru('second', 'reset'), `deleted ${join(folder, 'second')}\n`);
-});
+await t.test(
+  'it stops, starts again in another directory without a token, and leaves the machine as it was',
+  async (t) => {
+    const [token = ''] = (await naru('first', 'token', 'list')).split('\n').at(1)?.split(' ') ?? [];
+    await naru('first', 'token', 'delete', token);
+    await naru('second', 'down');
+    const [dataDir, moved] = [join(folder, 'second'), join(folder, 'moved')];
+    await rename(dataDir, moved);
+    try {
+      t.match(await machines.naruIn('second', moved, 'join', '--detach'), /second-machine is a node of/u);
+      const previous = async (): Promise<string> => await kubectl('logs', 'there', '--previous');
+      await eventually(async () => (await previous()).includes('response:200'), { deadlineMs: 60_000 });
+      t.notOk(existsSync(dataDir), 'a node that was moved uses only its new directory');
+    } finally {
+      await machines.naruIn('second', moved, 'down');
+      await rename(moved, dataDir);
+    }
+    t.equal(await stateOf('second'), before);
+    t.equal(await readFile(join(folder, 'second', 'node.json'), 'utf8').then((text) => text.includes(token)), false);
+    t.equal(await naru('second', 'reset'), `deleted ${dataDir}\n`);
+  },
+);

@@ -56,8 +56,12 @@ export class Machines implements AsyncDisposable {
   }
 
   async naru(machine: string, ...args: readonly string[]): Promise<string> {
+    return await this.naruIn(machine, join(this.#folder, machine), ...args);
+  }
+
+  async naruIn(machine: string, dataDir: string, ...args: readonly string[]): Promise<string> {
     const main = join(root, 'packages', 'naru', 'src', 'main.ts');
-    return await this.within(machine, process.execPath, main, ...args, `--data-dir=${join(this.#folder, machine)}`);
+    return await this.within(machine, process.execPath, main, ...args, `--data-dir=${dataDir}`);
   }
 
   /** With all that runs on them. */

@@ -15,7 +15,7 @@ import {
 } from '@naru/api';
 import { EphemeralVolumeController } from '../src/ephemeral-volume/ephemeral-volume-controller.ts';
 import { LocalVolumeProvisioner } from '../src/local-volume/local-volume-provisioner.ts';
-import { planDeletion, planExpansion, planProvision } from '../src/local-volume/plan.ts';
+import { newLocalVolume, planDeletion, planExpansion, planProvision } from '../src/local-volume/plan.ts';
 import { PersistentVolumeBinderController } from '../src/persistentvolume/persistent-volume-binder-controller.ts';
 import { planClaim, planVolume, reclaimFailure } from '../src/persistentvolume/plan.ts';
 import { PersistentVolumeExpanderController } from '../src/volume-expand/persistent-volume-expander-controller.ts';
@@ -228,6 +228,10 @@ await t.test('who gets a folder of a node', (t) => {
   t.match(plan({ annotations, spec: { volumeName: 'v' } }), { kind: 'none' }, 'it has one');
   t.match(plan({ annotations: asked }), { kind: 'refuse', message: /WaitForFirstConsumer/u });
   t.match(plan({ annotations, spec: { volumeMode: 'Block' } }), { kind: 'refuse', message: /no block device/u });
+  const withOptions = { ...local, mountOptions: ['noexec'] };
+  t.match(planProvision(claim('c', { annotations }), withOptions), { kind: 'provision' });
+  const at = { name: 'v', path: '/v', node: { apiVersion: 'v1', kind: 'Node', metadata: { name: 'n' } } } as const;
+  t.strictSame(newLocalVolume(claim('c'), withOptions, at).spec?.mountOptions, ['noexec']);
   t.end();
 });
 

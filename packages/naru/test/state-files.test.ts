@@ -1,0 +1,248 @@
+// The files that the naru command keeps in a data directory: damaged, and in a directory that was moved or copied.
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import {
+  closeSync,
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join, relative } from 'node:path';
+import t from 'tap';
+import { lastGoodOptions, resolveOptions, saveOptions } from '../src/cluster-file.ts';
+import { checkIdentityFiles } from '../src/joining/identity-check.ts';
+import { lastGoodJoinOptions, readJoinOptions, saveJoinOptions } from '../src/joining/node-file.ts';
+import { repairCniConfig } from '../src/machine/cni-config.ts';
+import { cniTemplate } from '../src/machine/containerd-config.ts';
+import { followIdentities } from '../src/observer/cluster-access.ts';
+import { firstEnd } from '../src/pki/certificate-ends.ts';
+import { ensureClusterPki, type ClusterPkiOptions } from '../src/pki/cluster-pki.ts';
+import { killLeftovers, processStartTime, writeProcessTable } from '../src/supervisor/process-table.ts';
+
+const scratch = mkdtempSync(join(tmpdir(), 'naru-state-files-'));
+t.teardown(() => rmSync(scratch, { recursive: true, force: true }));
+const newDir = (): string => mkdtempSync(join(scratch, 'data-'));
+
+const damaged = (text: string): readonly string[] => [
+  '',
+  text.slice(0, text.length / 2),
+  '\0'.repeat(text.length),
+  '{}',
+  'null',
+  '[1]',
+];
+
+const contentsOf = (dir: string): Record<string, string> =>
+  Object.fromEntries(
+    readdirSync(dir, { recursive: true, withFileTypes: true })
+      .filter((entry) => entry.isFile())
+      .map(({ parentPath, name }) => [
+        relative(dir, join(parentPath, name)),
+        readFileSync(join(parentPath, name), 'utf8'),
+      ]),
+  );
+
+const server = 'https://127.0.0.1:6443';
+const pkiOf = (dataDir: string): ClusterPkiOptions => ({
+  dir: join(dataDir, 'pki'),
+  kubeconfigDir: dataDir,
+  server,
+  apiserverHosts: ['localhost'],
+  storeMembers: [{ name: 'kv-1', hosts: ['127.0.0.1'] }],
+  nodes: [{ name: 'node-1', number: 1, hosts: ['127.0.0.9'] }],
+});
+const isRoot = (file: string): boolean => /ca\.(?:crt|key)$|sa\.key$/u.test(file);
+const network = { podCidr: '10.0.0.0/16', serviceCidr: '10.1.0.0/16', loadBalancerCidr: '', dnsServiceIp: '10.1.0.10' };
+const node = { server, nodeName: 'a', nodeIp: '127.0.0.1', labels: [], network };
+
+/** What `naru status` reads. */
+async function readCredentials(dataDir: string): Promise<void> {
+  const pki = join(dataDir, 'pki');
+  await followIdentities({ server, storeEndpoints: [], pki }, AbortSignal.abort());
+  await firstEnd(pki, dataDir);
+}
+
+await t.test('a damaged or missing CA or signing key is an error that changes nothing', async (t) => {
+  const dataDir = newDir();
+  await ensureClusterPki(pkiOf(dataDir));
+  const whole = contentsOf(dataDir);
+  const roots = Object.entries(whole).filter(([file]) => isRoot(file));
+  t.equal(roots.length, 7);
+  for (const [file, text] of roots) {
+    const path = join(dataDir, file);
+    for (const content of [...damaged(text), undefined]) {
+      if (content === undefined) rmSync(path);
+      else writeFileSync(path, content);
+      const message = `${path} is ${content === undefined ? 'missing' : 'damaged'}\nRestore it from a backup, or delete both`;
+      await t.rejects(ensureClusterPki(pkiOf(dataDir)), { name: 'RefusedError', message });
+    }
+    writeFileSync(path, text);
+    t.strictSame(contentsOf(dataDir), whole, file);
+  }
+});
+
+await t.test('a first start that was interrupted between a key and its certificate is completed', async (t) => {
+  const dataDir = newDir();
+  mkdirSync(join(dataDir, 'pki'));
+  writeFileSync(join(dataDir, 'pki', 'ca.key'), '');
+  await ensureClusterPki(pkiOf(dataDir));
+  await t.resolves(readCredentials(dataDir));
+});
+
+await t.test('each other certificate, key and kubeconfig is rebuilt, and commands name it until then', async (t) => {
+  const dataDir = newDir();
+  await ensureClusterPki(pkiOf(dataDir));
+  const others = Object.keys(contentsOf(dataDir)).filter((file) => !isRoot(file));
+  t.ok(others.length > 20);
+  for (const [i, file] of others.entries()) {
+    const path = join(dataDir, file);
+    const stem = file.replace(/\.\w+$/u, '');
+    const untouched = (): unknown =>
+      Object.entries(contentsOf(dataDir)).filter(([each]) => isRoot(each) || !each.startsWith(`${stem}.`));
+    const [before, { mode }] = [untouched(), statSync(path)];
+    const problems: string[] = [];
+    // The kinds of damage take turns; the admin's kubeconfig, which has the most readers, gets them all.
+    const kinds = damaged(readFileSync(path, 'utf8'));
+    for (const content of kinds.filter((_, j) => file === 'admin.kubeconfig' || j === i % kinds.length)) {
+      writeFileSync(path, content);
+      await readCredentials(dataDir).catch(({ name, message }: Error) => {
+        if (name !== 'RefusedError' || !message.includes(stem)) problems.push(message);
+      });
+      const lines: string[] = [];
+      await ensureClusterPki({ ...pkiOf(dataDir), print: (line) => lines.push(line) });
+      if (readFileSync(path, 'utf8') === content) problems.push('not rebuilt');
+      if (file !== 'admin.pem' && !lines.join().includes(stem)) problems.push('not reported');
+    }
+    t.strictSame([problems, untouched(), statSync(path).mode], [[], before, mode], file);
+  }
+  await t.resolves(readCredentials(dataDir));
+});
+
+await t.test("entries that a user added to the admin's kubeconfig are no damage", async (t) => {
+  const dataDir = newDir();
+  await ensureClusterPki(pkiOf(dataDir));
+  const path = join(dataDir, 'admin.kubeconfig');
+  const edited = readFileSync(path, 'utf8').replace(
+    /^users:\n( *)-/mu,
+    'users:\n$1- { name: a, user: { token: t } }\n$1-',
+  );
+  t.match(edited, 'token: t');
+  writeFileSync(path, edited);
+  await ensureClusterPki(pkiOf(dataDir));
+  t.equal(readFileSync(path, 'utf8'), edited);
+});
+
+await t.test('a joined node names a damaged file that only joining again restores', async (t) => {
+  const dataDir = newDir();
+  await ensureClusterPki(pkiOf(dataDir));
+  for (const path of [join(dataDir, 'pki', 'ca.crt'), join(dataDir, 'kube-proxy.kubeconfig')]) {
+    const text = readFileSync(path, 'utf8');
+    for (const content of damaged(text)) {
+      writeFileSync(path, content);
+      await t.rejects(checkIdentityFiles({ ...node, dataDir }), {
+        name: 'RefusedError',
+        message: `${path} is missing or damaged\nJoin again`,
+      });
+    }
+    writeFileSync(path, text);
+  }
+  await t.resolves(checkIdentityFiles({ ...node, dataDir }));
+});
+
+await t.test('damaged options name their copy, by which the cluster can still be stopped', async (t) => {
+  const [cluster, joined] = [newDir(), newDir()];
+  await saveOptions(await resolveOptions(cluster, { portBase: 7000 }));
+  await saveJoinOptions({ ...node, dataDir: joined });
+  const table = [
+    [join(cluster, 'cluster.json'), () => resolveOptions(cluster, {}), () => lastGoodOptions(cluster)],
+    [join(joined, 'node.json'), () => readJoinOptions(joined), () => lastGoodJoinOptions(joined)],
+  ] as const;
+  for (const [path, read, lastGood] of table) {
+    const options = await read();
+    for (const content of damaged(readFileSync(path, 'utf8'))) {
+      writeFileSync(path, content);
+      await t.rejects(read(), { name: 'UsageError', message: `cp ${path}.last-good ${path}` });
+      t.strictSame(await lastGood(), options);
+    }
+    writeFileSync(`${path}.last-good`, '');
+    await t.rejects(read(), { name: 'UsageError', message: 'delete it and run `naru ' });
+    t.equal(await lastGood(), undefined);
+  }
+});
+
+await t.test('saved paths into the data directory follow it, and others stay', async (t) => {
+  const [from, to] = [newDir(), newDir()];
+  const pathsIn = (dir: string) => ({
+    etcd: { servers: ['https://127.0.0.1:2379'], ca: `${dir}/etcd.crt`, cert: `${from}-other/c`, key: '/etc/k' },
+    extraConfig: [`apiserver.audit-log-path=${dir}/audit.log`, `kubelet.pod-manifest-path=/srv${from}/pods`],
+  });
+  await saveOptions(await resolveOptions(from, pathsIn(from)));
+  cpSync(from, to, { recursive: true });
+  t.has(await resolveOptions(to, {}), { ...pathsIn(to), dataDir: to });
+});
+
+await t.test("containerd's CNI configuration follows the data directory, and a damaged one is deleted", async (t) => {
+  const dir = newDir();
+  const path = join(dir, 'cni', '10-containerd-net.conflist');
+  const configIn = (folder: string): string => cniTemplate(folder, 'cni0').replace('{{.PodCIDR}}', '10.244.1.0/24');
+  mkdirSync(dirname(path));
+  writeFileSync(path, configIn('/elsewhere'));
+  await repairCniConfig(dir);
+  t.equal(readFileSync(path, 'utf8'), configIn(dir));
+  for (const content of damaged(configIn(dir))) {
+    writeFileSync(path, content);
+    await repairCniConfig(dir);
+    t.notOk(existsSync(path));
+  }
+});
+
+/** A process as the supervisor starts and records it. `output` is the file of its standard output. */
+async function startRecorded(dataDir: string, output = join('logs', 'kv-1.log')) {
+  mkdirSync(join(dataDir, 'logs'), { recursive: true });
+  const log = openSync(join(dataDir, output), 'a');
+  const child = spawn('sleep', ['600'], { cwd: dataDir, detached: true, stdio: ['ignore', log, log] });
+  closeSync(log);
+  await once(child, 'spawn');
+  const { pid = 0 } = child;
+  const startTime = (await processStartTime(pid)) ?? '';
+  await writeProcessTable(join(dataDir, 'processes.json'), [{ name: 'kv-1', pid, startTime }]);
+  return { runs: async () => (await processStartTime(pid)) === startTime, [Symbol.dispose]: () => void child.kill() };
+}
+
+await t.test(
+  "a copy's process table does not end the original's processes, but a renamed directory's does",
+  async (t) => {
+    const [original, copy] = [newDir(), newDir()];
+    using recorded = await startRecorded(original);
+    cpSync(original, copy, { recursive: true });
+    t.strictSame(await killLeftovers(join(copy, 'processes.json')), []);
+    writeFileSync(join(copy, 'processes.json'), '');
+    t.strictSame(await killLeftovers(join(copy, 'processes.json')), []);
+    t.ok(await recorded.runs());
+    renameSync(original, `${original}-moved`);
+    t.strictSame(await killLeftovers(join(`${original}-moved`, 'processes.json')), ['kv-1']);
+    t.notOk(await recorded.runs());
+    await t.rejects(writeProcessTable(join(original, 'processes.json'), []), { code: 'ENOENT' });
+  },
+);
+
+await t.test('a damaged process table is rebuilt from the running processes', async (t) => {
+  const dataDir = newDir();
+  const table = join(dataDir, 'processes.json');
+  using bystander = await startRecorded(dataDir, 'notes.log');
+  for (const content of damaged(readFileSync(table, 'utf8'))) {
+    using recorded = await startRecorded(dataDir);
+    writeFileSync(table, content);
+    t.strictSame([await killLeftovers(table), await recorded.runs()], [['kv-1'], false]);
+  }
+  t.ok(await bystander.runs(), "a user's process in the directory is left alone");
+});
