@@ -170,11 +170,11 @@ await t.test('damaged options name their copy, by which the cluster can still be
     const options = await read();
     for (const content of damaged(readFileSync(path, 'utf8'))) {
       writeFileSync(path, content);
-      await t.rejects(read(), { name: 'UsageError', message: `cp ${path}.last-good ${path}` });
+      await t.rejects<unknown>(read(), { name: 'UsageError', message: `cp ${path}.last-good ${path}` });
       t.strictSame(await lastGood(), options);
     }
     writeFileSync(`${path}.last-good`, '');
-    await t.rejects(read(), { name: 'UsageError', message: 'delete it and run `naru ' });
+    await t.rejects<unknown>(read(), { name: 'UsageError', message: 'delete it and run `naru ' });
     t.equal(await lastGood(), undefined);
   }
 });
