@@ -2,6 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import {
   existsSync,
+  lstatSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
@@ -61,8 +62,13 @@ const sandboxIn = (rootDir: string): PodSandboxConfig => ({
 async function runContainer(rootDir: string) {
   await using runtime = await openProcessRuntime(rootDir);
   const sandbox = sandboxIn(rootDir);
-  const hostPath = join(rootDir, 'local-volumes', 'v');
-  mkdirSync(hostPath, { recursive: true });
+  const mounts = Object.entries({
+    '/v': join(rootDir, 'local-volumes', 'v'),
+    '/v/inner': join(rootDir, 'local-volumes', 'inner'),
+    '/host': `${rootDir}-host`,
+    '/host/inner': `${rootDir}-host-inner`,
+  }).map(([containerPath, hostPath]) => ({ containerPath, hostPath, readonly: false }));
+  for (const { hostPath } of mounts) mkdirSync(hostPath, { recursive: true });
   const sandboxId = await runtime.runPodSandbox(sandbox);
   const config = {
     metadata: { name: 'main', attempt: 0 },
@@ -71,7 +77,7 @@ async function runContainer(rootDir: string) {
     args: [],
     workingDir: '',
     envs: [],
-    mounts: [{ containerPath: '/v', hostPath, readonly: false }],
+    mounts,
     labels: {},
     annotations: {},
     logPath: 'main/0.log',
@@ -108,6 +114,8 @@ await t.test("a copy of a running node neither adopts, signals nor deletes anyth
   await using runtime = await openProcessRuntime(copy);
   await runtime.removePodSandbox(container.sandboxId);
   t.ok(container.runs());
+  t.strictSame(readdirSync(join(copy, 'local-volumes', 'v')), ['file'], "no link leads to the original's inner volume");
+  t.ok(lstatSync(join(`${original}-host`, 'inner')).isSymbolicLink(), "the original's link in a host directory stays");
   t.strictSame(readdirSync(original, { recursive: true }), files);
 });
 

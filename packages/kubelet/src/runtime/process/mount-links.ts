@@ -7,6 +7,7 @@ import {
   mkdirSync,
   readdirSync,
   readlinkSync,
+  realpathSync,
   rmdirSync,
   statSync,
   symlinkSync,
@@ -58,6 +59,22 @@ export function unlinkMounts(mounts: readonly Mount[], others: Others): void {
     if (isInUse(path, others)) continue;
     unlinkSync(path);
     if (statSync(target, { throwIfNoEntry: false })?.isDirectory() === true) mkdirSync(path);
+  }
+}
+
+/**
+ * For a container of a root directory that was moved or copied: removes its links from the volumes in the present one, since they lead
+ * to the former one. Links in other volumes may be in use by the original.
+ */
+export function unlinkRelocated(
+  mounts: readonly Mount[],
+  { from, to }: { readonly from: string; readonly to: string },
+): void {
+  for (const { path, target } of nestedLinksOf(mounts)) {
+    if (!path.startsWith(`${from}/`)) continue;
+    const own = join(to, relative(from, path));
+    if (lstatOf(own)?.isSymbolicLink() !== true || !isOwnLink(own) || targetOf(own) !== target) continue;
+    if (realpathSync(dirname(own)).startsWith(`${realpathSync(to)}/`)) unlinkSync(own);
   }
 }
 

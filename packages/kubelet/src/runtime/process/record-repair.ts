@@ -3,6 +3,7 @@ import { existsSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { removeTree, type Logger } from '@naru/component';
 import { readJson, readStarted, writeJson, type ContainerRecord, type SandboxRecord } from './container-record.ts';
+import { unlinkRelocated } from './mount-links.ts';
 import { hasEnvironmentEntry, killLeftovers } from './proc-stat.ts';
 
 /** A `bootId` that matches no PID namespace: the runtime treats the record as after a reboot, and never uses its pids. */
@@ -41,10 +42,12 @@ export async function repairRecords(runtimeDir: string, logger: Logger): Promise
       drop(path);
     } else if (!isSameFile(recordedDir, dir)) {
       killOwnProcesses(dir, recordedDir);
-      // Its links lead to the volumes of the other directory.
-      await removeTree(join(dir, 'root'));
       // ROOT/runtime/containers/ID
-      writeJson(path, relocate(record, { from: dirname(dirname(dirname(recordedDir))), to: rootDir }));
+      const roots = { from: dirname(dirname(dirname(recordedDir))), to: rootDir };
+      // Its links lead to the volumes of the other directory.
+      unlinkRelocated(record.config.mounts, roots);
+      await removeTree(join(dir, 'root'));
+      writeJson(path, relocate(record, roots));
     }
   }
 }
@@ -75,10 +78,9 @@ function relocate(
   { from, to }: { readonly from: string; readonly to: string },
 ): ContainerRecord {
   const move = (path: string): string => (path.startsWith(`${from}/`) ? to + path.slice(from.length) : path);
-  const mounts = record.config.mounts.map((mount) => ({ ...mount, hostPath: move(mount.hostPath) }));
   return {
     ...record,
-    config: { ...record.config, mounts },
+    config: { ...record.config, mounts: [] },
     logPath: move(record.logPath),
     cwd: move(record.cwd),
     env: { ...record.env, NARU_ROOT: move(record.env['NARU_ROOT'] ?? '') },
