@@ -2,6 +2,7 @@
 import { existsSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { removeTree, type Logger } from '@naru/component';
+import { POD_LOGS_DIRECTORY } from '../../log/log-path.ts';
 import { readJson, readStarted, writeJson, type ContainerRecord, type SandboxRecord } from './container-record.ts';
 import { unlinkRelocated } from './mount-links.ts';
 import { hasEnvironmentEntry, killLeftovers } from './proc-stat.ts';
@@ -27,8 +28,9 @@ export async function repairRecords(runtimeDir: string, logger: Logger): Promise
       continue;
     }
     sandboxIds.add(record.id);
-    // ROOT/pod-logs/POD
-    if (record.bootId !== RELOCATED && !isSameFile(dirname(dirname(record.config.logDirectory)), rootDir))
+    // Only its log directory, ROOT/pod-logs/POD, says where a sandbox was created.
+    const logs = dirname(record.config.logDirectory);
+    if (record.bootId !== RELOCATED && basename(logs) === POD_LOGS_DIRECTORY && !isSameFile(dirname(logs), rootDir))
       writeJson(path, { ...record, bootId: RELOCATED });
   }
   for (const dir of entriesOf(join(runtimeDir, 'containers'))) {
