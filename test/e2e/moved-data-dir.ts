@@ -1,5 +1,5 @@
 /** A cluster's data directory is copied while it runs, and later moved. The same steps for each runtime. */
-import { existsSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, globSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { Test } from 'tap';
 import { eventually, runProgram, type ProcessCluster } from '@naru/testkit';
@@ -63,6 +63,9 @@ export async function copyAndMove(t: Test, original: ProcessCluster, image: stri
   await original.naru('pause', 'kv-1');
   await runProgram('cp', ['-a', original.dataDir, copy], { allowFailure: true });
   await original.naru('resume', 'kv-1');
+  // cp has duplicated the mounted volumes into their mount points, where the kubelet deletes no files.
+  for (const duplicate of globSync(join(copy, 'node-1/pods/*/volumes/kubernetes.io~local-volume/*/log')))
+    rmSync(duplicate);
   const processes = (): string => readFileSync(join(original.dataDir, 'processes.json'), 'utf8');
   const running = processes();
   t.match(await naru(copy, 'down'), { code: 1, stderr: /no cluster runs/u });
