@@ -454,7 +454,7 @@ const claimCases: readonly KubeletCase[] = [
         until: 'ends',
       },
     ],
-    expected: /writable \/v\/all/u,
+    expected: /not writable \/v\/all/u,
   },
   {
     name: 'local volumes that cannot be mounted',
@@ -500,6 +500,40 @@ const claimCases: readonly KubeletCase[] = [
       { host: 'files .' },
     ],
     expected: /c: writable \/v\/once-pod/u,
+  },
+  {
+    name: 'readOnly of a CSI PersistentVolume and of its claim',
+    steps: [
+      { host: ['ro-volume', 'ro-claim'].map(seed).join('; ') },
+      {
+        claim: 'ro-volume',
+        volume: {
+          csi: {
+            driver: CSI_DRIVER,
+            volumeHandle: 'ro-volume',
+            fsType: 'ext4',
+            readOnly: true,
+            volumeAttributes: { path: '$HOST/ro-volume' },
+          },
+        },
+      },
+      csi('ro-claim', { mode: 'ReadWriteOnce', fsType: 'ext4' }),
+      {
+        pod: 'csi-read-only',
+        spec: pod(
+          { volume: claimed('ro-volume'), claim: { persistentVolumeClaim: { claimName: 'ro-claim', readOnly: true } } },
+          'show /v/*; writes /v/*',
+          { securityContext: { fsGroup: 1000 } },
+        ),
+        until: 'ends',
+      },
+    ],
+    expected: /not writable \/v\/claim/u,
+  },
+  {
+    name: 'a claim that does not exist',
+    steps: [{ pod: 'no-claim', spec: pod({ v: claimed('no-claim') }, 'true'), until: { failedMounts: 1 } }],
+    expected: /error processing PVC/u,
   },
   {
     name: 'a CSI volume that cannot be staged',
