@@ -135,6 +135,7 @@ export const downCommand: Command = {
     context.signal.addEventListener('abort', () => context.remark(SECOND_CTRL_C));
     const shorter = typed('down --grace-period 5s', dataDir, context);
     const hint = setTimeout(() => context.remark(`to shorten the wait: ${shorter}`), HINT_MS);
+    if (values['grace-period'] !== undefined) clearTimeout(hint);
     const errors = await stopInstallation(dataDir, values['grace-period'], context).finally(() => clearTimeout(hint));
     if (errors === undefined) throw new NotRunningError(`no cluster runs on ${dataDir}`);
     if (errors.length > 0) {
