@@ -264,6 +264,28 @@ function status(pod: Pod, state: RuntimePod, change: Partial<Parameters<typeof p
 
 const condition = (of: PodStatus, type: string) => of.conditions?.find((each) => each.type === type);
 
+await t.test('a pod whose containers the runtime has lost, as after a restore, follows its restart policy', (t) => {
+  const [running, succeeded] = [{ running: {} }, { terminated: { exitCode: 0 } }];
+  for (const [restartPolicy, state, phase] of [
+    ['Always', running, 'Running'],
+    ['OnFailure', running, 'Running'],
+    ['OnFailure', succeeded, 'Succeeded'],
+    ['Never', running, 'Failed'],
+  ] as const) {
+    const containerStatuses = [{ name: 'a', state, ready: true, restartCount: 0, image: '', imageID: '' }];
+    const spec = { restartPolicy, containers: [{ name: 'a' }] };
+    const pod: Pod = {
+      apiVersion: 'v1',
+      kind: 'Pod',
+      metadata: {},
+      spec,
+      status: { phase: 'Running', containerStatuses },
+    };
+    t.equal(status(pod, { sandboxes: [], containers: [] }).phase, phase, restartPolicy);
+  }
+  t.end();
+});
+
 await t.test('phase and conditions are what upstream makes of the containers', async (t) => {
   const init = { initContainers: [{ name: 'i' }] };
   const never = { restartPolicy: 'Never' };

@@ -16,7 +16,7 @@ import {
   type Verdict,
 } from './pod-conditions.ts';
 import { isSidecar, isTerminalPhase, qosClass, specOf } from './pod-spec.ts';
-import { isRestartingAll, roundBegan, shouldRestart } from './restart-policy.ts';
+import { isRestartingAll, restartsWhenLost, roundBegan, shouldRestart } from './restart-policy.ts';
 import { newestContainer, readySandbox } from './runtime-pod.ts';
 
 type PodPhase = 'Pending' | 'Running' | 'Succeeded' | 'Failed';
@@ -149,7 +149,8 @@ function restartsIn({ pod, runtime, killed }: StatusInput): (container: Containe
   return (container) => {
     const status = newestContainer(runtime, container.name);
     const isEarlier = hasEarlierRound && (status === undefined || status.createdAt < roundBegan(pod, runtime));
-    return isEarlier || (status !== undefined && shouldRestart(pod, container, { status, killed }));
+    if (isEarlier) return true;
+    return status === undefined ? restartsWhenLost(pod, container) : shouldRestart(pod, container, { status, killed });
   };
 }
 

@@ -47,6 +47,14 @@ export function shouldRestart(
   return !hasExited(status) || killed.has(status.id) || restartsAfter(pod, container, status.exitCode);
 }
 
+/** Whether a container that the runtime has no record of starts again: by the exit code that the API has, else as if it was killed. */
+export function restartsWhenLost(pod: Pod, container: Container): boolean {
+  const { initContainerStatuses = [], containerStatuses = [] } = pod.status ?? {};
+  const status = [...initContainerStatuses, ...containerStatuses].find(({ name }) => name === container.name);
+  const exitCode = status?.state?.terminated?.exitCode ?? 137;
+  return pod.metadata.deletionTimestamp === undefined && restartsAfter(pod, container, exitCode);
+}
+
 /** Whether any container has a rule that restarts all. */
 export function mayRestartAll(pod: Pod): boolean {
   const { containers, initContainers = [] } = specOf(pod);
