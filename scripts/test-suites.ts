@@ -36,7 +36,7 @@ export const systemTests = [
     'packages/kv-raft/test/server/{*differential,grpc-tls}',
     // curl.
     'test/e2e/start',
-  ),
+  ).filter((each) => !machineTests.includes(each)),
 ];
 
 /** All others. The longest come first. */

@@ -312,11 +312,10 @@ await t.test('an application from loaded images survives a lost node, a restore 
       ['postgres:17', 'tickets:1'].map((each) => `${node}: docker.io/library/${each}`),
     ),
   );
-  t.match(
-    await type('gzip < registry/image.tar | docker compose exec -T node-1 naru load - 2>&1'),
-    /^node-1: docker.io\/library\/nginx:latest$[^]*imagePullPolicy/mu,
-    'one node can be loaded alone, and from gzip',
-  );
+  // Docker does not keep the order between stdout and stderr.
+  const loaded = await type('gzip < registry/image.tar | docker compose exec -T node-1 naru load - 2>&1');
+  t.match(loaded, /^node-1: docker.io\/library\/nginx:latest$/mu, 'one node can be loaded alone, and from gzip');
+  t.match(loaded, /imagePullPolicy/u, 'with a hint about the tag');
   const tickets = new Tickets(published(30_081).slice(0, -1), async (args) => await type(`kubectl -n tickets ${args}`));
   await type('kubectl create namespace tickets');
   await tickets.start();

@@ -33,6 +33,8 @@ export class CaseRunner {
   readonly #cluster: KubeletCluster;
   readonly #node: string;
   readonly #namespace: string;
+  /** The paths of the ConfigMaps and Secrets that exist. */
+  readonly #created = new Set<string>();
   #snapshot: { readonly atMs: number; readonly value: Promise<Snapshot> } | undefined;
 
   constructor(cluster: KubeletCluster, node: string) {
@@ -73,9 +75,9 @@ export class CaseRunner {
   async #put(resource: string, name: string, content: object, { pods }: Run): Promise<void> {
     const path = `${this.#namespace}/${resource}`;
     const object = { metadata: { name }, ...content };
-    await this.#cluster.send('POST', path, object).catch(async () => {
-      await this.#cluster.send('PUT', `${path}/${name}`, object);
-    });
+    const url = `${path}/${name}`;
+    await (this.#created.has(url) ? this.#cluster.send('PUT', url, object) : this.#cluster.send('POST', path, object));
+    this.#created.add(url);
     // Kubernetes' kubelet updates a pod's volumes when it syncs the pod.
     const metadata = { annotations: { changed: String(performance.now()) } };
     for (const pod of pods.keys()) await this.#cluster.send('PATCH', `${this.#namespace}/pods/${pod}`, { metadata });

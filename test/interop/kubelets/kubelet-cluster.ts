@@ -97,14 +97,27 @@ export class KubeletCluster implements AsyncDisposable {
   }
 
   /** A request of the administrator; a PATCH is a merge patch. @throws Error unless it succeeds */
-  async send(method: string, path: string, body?: object): Promise<string> {
+  async send(
+    method: string,
+    path: string,
+    body?: { readonly metadata?: Node['metadata']; readonly spec?: object },
+  ): Promise<string> {
+    let { status, answer } = await this.#request(method, path, body);
+    // kubectl's proxy does not retry a write whose connection is closed under it. All objects have fixed names, so a retry is safe.
+    if (status >= 500 && answer.trim() === 'EOF') {
+      ({ status, answer } = await this.#request(method, path, body));
+      if (status === 409 && method === 'POST') return await this.send('GET', `${path}/${body?.metadata?.name}`);
+    }
+    if (status >= 300) throw new Error(`${method} ${path}: ${answer}`);
+    return answer;
+  }
+
+  async #request(method: string, path: string, body?: object): Promise<{ status: number; answer: string }> {
     const headers = { 'content-type': method === 'PATCH' ? 'application/merge-patch+json' : 'application/json' };
     const sent = request({ socketPath: this.#socket, method, path, headers });
     sent.end(body === undefined ? undefined : JSON.stringify(body));
     const [response] = (await once(sent, 'response')) as [IncomingMessage];
-    const answer = await text(response);
-    if ((response.statusCode ?? 500) >= 300) throw new Error(`${method} ${path}: ${answer}`);
-    return answer;
+    return { status: response.statusCode ?? 500, answer: await text(response) };
   }
 
   async get<T>(path: string): Promise<T> {
