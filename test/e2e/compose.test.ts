@@ -313,9 +313,9 @@ await t.test('an application from loaded images survives a lost node, a restore 
     ),
   );
   // Docker does not keep the order between stdout and stderr.
-  const loaded = await type('gzip < registry/image.tar | docker compose exec -T node-1 naru load - 2>&1');
-  t.match(loaded, /^node-1: docker.io\/library\/nginx:latest$/mu, 'one node can be loaded alone, and from gzip');
-  t.match(loaded, /imagePullPolicy/u, 'with a hint about the tag');
+  const printed = await type('gzip < registry/image.tar | docker compose exec -T node-1 naru load - 2>&1');
+  t.match(printed, /^node-1: docker.io\/library\/nginx:latest$/mu, 'one node can be loaded alone, and from gzip');
+  t.match(printed, /imagePullPolicy/u, 'with a hint about the tag');
   const tickets = new Tickets(published(30_081).slice(0, -1), async (args) => await type(`kubectl -n tickets ${args}`));
   await type('kubectl create namespace tickets');
   await tickets.start();
