@@ -1,4 +1,5 @@
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
+import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -54,7 +55,6 @@ export class Cluster implements AsyncDisposable {
   readonly #options: ClusterOptions;
   readonly #undo: Undo;
   readonly #folder: string;
-  readonly #ports = new Set<number>();
   #named = 0;
 
   private constructor(options: ClusterOptions, undo: Undo) {
@@ -131,9 +131,7 @@ export class Cluster implements AsyncDisposable {
     const width = PORTS.to - PORTS.from + 1;
     for (let i = 0; i < width && ports.length < count; i++) {
       const port = PORTS.from + ((process.pid * 20 + i) % width);
-      if (this.#ports.has(port) || !(await isFree(port))) continue;
-      this.#ports.add(port);
-      ports.push(port);
+      if ((await reserve(port, this.#undo)) && (await isFree(port))) ports.push(port);
     }
     if (ports.length < count) throw new Error('too few free ports');
     return ports;
@@ -279,6 +277,16 @@ export class Cluster implements AsyncDisposable {
 
 function clusterOf(members: readonly Member[]): string {
   return members.map((each) => `${each.name}=${each.peerUrl}`).join();
+}
+
+/** A member's TCP port is free while the member is down. Holding the UDP port of that number keeps other tests from choosing it. */
+async function reserve(port: number, undo: Undo): Promise<boolean> {
+  const socket = createSocket('udp4').unref();
+  undo.add(() => socket.close());
+  return await once(socket.bind(port, '127.0.0.1'), 'listening').then(
+    () => true,
+    () => false,
+  );
 }
 
 async function isFree(port: number): Promise<boolean> {
