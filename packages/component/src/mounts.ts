@@ -10,10 +10,6 @@ const MOUNTINFO = '/proc/self/mountinfo';
 export interface MountEntry {
   readonly id: string;
   readonly parentId: string;
-  /** `major:minor` of the file system. */
-  readonly device: string;
-  /** The directory of the file system that is mounted: `/`, unless it is a bind mount. */
-  readonly root: string;
   readonly path: string;
   readonly type: string;
   /** For a shared mount: mounts and unmounts below it propagate to the other mounts of this group. */
@@ -30,14 +26,12 @@ export function readMounts(): readonly MountEntry[] {
     .split('\n')
     .filter((line) => line !== '')
     .map((line) => {
-      const [id = '', parentId = '', device = '', root, path, , ...rest] = line.split(' ');
+      const [id = '', parentId = '', , , path, , ...rest] = line.split(' ');
       const separator = rest.indexOf('-');
       const peerGroup = rest.slice(0, separator).find((field) => field.startsWith('shared:'));
       return {
         id,
         parentId,
-        device,
-        root: decode(root),
         path: decode(path),
         type: rest[separator + 1] ?? '',
         peerGroup,
