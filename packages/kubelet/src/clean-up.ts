@@ -58,7 +58,7 @@ async function stopPods(options: CleanUpOptions): Promise<readonly string[]> {
   await opened.start();
   let isAvailable = false;
   await new GracePeriod(clock, RUNTIME_SECONDS).wait(opened.available.then(() => (isAvailable = true)));
-  if (!isAvailable) return [`cannot stop pods: ${opened.notReadyReason()}`];
+  if (!isAvailable) return [`failed to stop pods: ${opened.notReadyReason()}`];
   const errors = await stopper.stop();
   if (volumes.podUids.length > 0) await api.reportVolumesInUse(volumes.inUse());
   await api.flushEvents();

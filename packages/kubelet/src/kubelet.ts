@@ -203,7 +203,7 @@ export class Kubelet implements AsyncDisposable {
 
   /** Stops looking after the pods; they run on, as upstream. */
   async [Symbol.asyncDispose](): Promise<void> {
-    this.#stop.abort(new Error('the kubelet stops'));
+    this.#stop.abort(new Error('the kubelet is shutting down'));
     await this.#server?.[Symbol.asyncDispose]();
     await this.#informers[Symbol.asyncDispose]();
     this.#context.probes[Symbol.dispose]();
@@ -336,7 +336,7 @@ export class Kubelet implements AsyncDisposable {
   #updateStatus(): void {
     void this.#nodeAgent
       ?.updateStatus()
-      .catch((error: unknown) => this.#options.logger.warn({ err: error }, 'cannot update node'));
+      .catch((error: unknown) => this.#options.logger.warn({ err: error }, 'failed to update node status'));
   }
 
   #onNode(node: Node): void {

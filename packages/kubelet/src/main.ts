@@ -34,52 +34,56 @@ const DNS_PORT = 53;
 const DEFAULT_ENDPOINT = 'unix:///run/containerd/containerd.sock';
 
 const flags = {
-  kubeconfig: { type: 'string', description: 'Kubeconfig with the API server and the credentials.' },
+  kubeconfig: { type: 'string', description: 'Path to the kubeconfig for connecting to the API server.' },
   'bootstrap-kubeconfig': {
     type: 'string',
     description:
-      'Kubeconfig, usually with a bootstrap token, by which the kubelet asks for its identity while --kubeconfig has none; that is then written.',
+      'Kubeconfig for TLS bootstrapping, usually with a bootstrap token. If --kubeconfig has no valid certificate, the kubelet requests one and writes that file.',
   },
-  'hostname-override': { type: 'string', description: "The Node's name; default: the host's name." },
+  'hostname-override': { type: 'string', description: 'Name of the Node; default: the hostname.' },
   'node-ip': { type: 'string', default: '127.0.0.1', description: "The node's InternalIP." },
-  'node-labels': { type: 'list', description: 'Labels of the Node: key=value.' },
-  'register-with-taints': { type: 'list', description: 'Taints that the Node is registered with: key=value:effect.' },
-  'root-dir': { type: 'string', default: '/var/lib/kubelet', description: 'Folder of pods, volumes, logs and state.' },
-  address: { type: 'string', description: 'Address of the kubelet API; default: --node-ip.' },
+  'node-labels': { type: 'list', description: 'Labels to register the Node with, as key=value.' },
+  'register-with-taints': { type: 'list', description: 'Taints to register the Node with, as key=value:effect.' },
+  'root-dir': {
+    type: 'string',
+    default: '/var/lib/kubelet',
+    description: 'Directory for pod volumes, container logs and kubelet state.',
+  },
+  address: { type: 'string', description: 'IP address that the kubelet API listens on; default: --node-ip.' },
   port: {
     type: 'integer',
     default: 10_250,
     min: 0,
     max: 65_535,
-    description: 'Port of the kubelet API; 0: a free one.',
+    description: 'Port of the kubelet API; 0 picks a free port.',
   },
-  'max-pods': { type: 'integer', default: 110, min: 0, description: 'Pods that may run on this node.' },
+  'max-pods': { type: 'integer', default: 110, min: 0, description: 'Maximum number of pods on this node.' },
   'node-capacity': {
     type: 'list',
     description:
-      'What the Node has, in place of the machine: cpu=…,memory=…,pods=…; a hollow one by default room for thousands of pods.',
+      'Capacity to report instead of the detected one, as cpu=…,memory=…,pods=…. Hollow nodes default to 4000 CPUs and 16Ti of memory.',
   },
-  'pod-cidr': { type: 'string', description: "Addresses of pods; default: the Node's spec.podCIDR." },
+  'pod-cidr': { type: 'string', description: "CIDR for pod IPs; default: the Node's spec.podCIDR." },
   'container-runtime': {
     type: 'string',
     default: 'process',
     values: runtimeNames,
     description:
-      'process: containers are processes of the host; hollow: they are only said to run; remote: a runtime with images, by CRI.',
+      'process runs containers as host processes; hollow only reports them as running; remote uses a CRI runtime such as containerd.',
   },
   'container-runtime-endpoint': {
     type: 'string',
-    description: `Socket of the runtime that speaks CRI v1, which makes --container-runtime=remote (default ${DEFAULT_ENDPOINT}).`,
+    description: `Unix socket of a CRI v1 runtime; implies --container-runtime=remote (default ${DEFAULT_ENDPOINT}).`,
   },
   'cgroup-root': {
     type: 'string',
     default: '/',
-    description: 'Cgroup below which pods are, with --container-runtime=remote.',
+    description: 'Parent cgroup of pods, with --container-runtime=remote.',
   },
   'resolv-conf': {
     type: 'string',
     default: '/etc/resolv.conf',
-    description: 'Whom the node asks for names; pods without the cluster DNS ask the same. Empty: nobody.',
+    description: 'Resolver configuration that the DNS settings of pods are based on; empty for none.',
   },
   'image-gc-high-threshold': {
     type: 'integer',
@@ -87,24 +91,24 @@ const flags = {
     min: 0,
     max: 100,
     description:
-      'Percent of the disk from which on unused images are removed, with --container-runtime=remote; 100: never.',
+      'Disk usage in percent at which image garbage collection starts, with --container-runtime=remote; 100 disables it.',
   },
   'keep-imported-images': {
     type: 'boolean',
     default: false,
-    description: 'Never remove tagged images that were imported rather than pulled: no registry may have them.',
+    description: 'Exclude imported, tagged images from garbage collection, because they may not be in any registry.',
   },
   'image-gc-low-threshold': {
     type: 'integer',
     default: 80,
     min: 0,
     max: 100,
-    description: 'Percent of the disk that removing them aims at.',
+    description: 'Disk usage in percent at which image garbage collection stops.',
   },
   'minimum-image-ttl-duration': {
     type: 'duration',
     default: 120_000,
-    description: 'Younger images are not removed.',
+    description: 'Minimum age of an unused image before it is garbage collected.',
   },
   'eviction-hard': {
     type: 'list',
@@ -115,36 +119,39 @@ const flags = {
       'imagefs.available<15%',
       'imagefs.inodesFree<5%',
     ],
-    description: 'Pods are ended at once, one after the other, while less than this is left. Empty: never.',
+    description:
+      'Hard eviction thresholds: pods are evicted one at a time, without a grace period, while one is met. Empty disables them.',
   },
   'eviction-soft': {
     type: 'list',
-    description: 'The same, once it has been so for the time of --eviction-soft-grace-period.',
+    description:
+      'Soft eviction thresholds: pods are evicted once one has been met for its --eviction-soft-grace-period.',
   },
   'eviction-soft-grace-period': {
     type: 'list',
-    description: 'For each signal of --eviction-soft: memory.available=1m30s.',
+    description: 'Grace period for each --eviction-soft signal, such as memory.available=1m30s.',
   },
   'eviction-max-pod-grace-period': {
     type: 'integer',
     default: 0,
     min: 0,
-    description: 'Seconds that pods may take to end for --eviction-soft.',
+    description: 'Maximum termination grace period, in seconds, of a pod in a soft eviction.',
   },
   'eviction-pressure-transition-period': {
     type: 'duration',
     default: 300_000,
-    description: "How long the node's conditions stay after it has enough again.",
+    description: 'How long a pressure condition stays set after its threshold is no longer met.',
   },
   'shutdown-grace-period': {
     type: 'duration',
     default: 0,
-    description: 'How long a shutdown of the machine waits for pods to end; needs systemd-logind. 0: it does not.',
+    description:
+      'How long a host shutdown is delayed for pods to terminate; needs systemd-logind. 0 disables graceful node shutdown.',
   },
   'shutdown-grace-period-critical-pods': {
     type: 'duration',
     default: 0,
-    description: 'The last part of --shutdown-grace-period, in which critical pods end.',
+    description: 'Final part of --shutdown-grace-period that is reserved for terminating critical pods.',
   },
   'enable-system-log-handler': {
     type: 'boolean',
@@ -154,68 +161,68 @@ const flags = {
   'pod-manifest-path': {
     type: 'string',
     description:
-      'File, or folder of files, of static pods: the node runs them itself, and shows them in the API by mirrors.',
+      'Static pod manifest, or a directory of them. The kubelet runs these pods and creates mirror pods in the API.',
   },
   'pod-infra-container-image': {
     type: 'string',
     default: 'registry.k8s.io/pause:3.10',
-    description: "The runtime's own image of pods' sandboxes, which is not removed.",
+    description: "The runtime's sandbox (pause) image, which is never garbage collected.",
   },
   'tls-cert-file': { type: 'string', description: 'Serving certificate; default: a self-signed one.' },
-  'tls-private-key-file': { type: 'string', description: 'Its private key.' },
+  'tls-private-key-file': { type: 'string', description: 'Private key for --tls-cert-file.' },
   'cert-dir': {
     type: 'string',
-    description: 'Folder of the certificates that the kubelet makes or is issued; default: pki in --root-dir.',
+    description: 'Directory for the self-signed and issued certificates of the kubelet; default: pki in --root-dir.',
   },
   'rotate-certificates': {
     type: 'boolean',
     default: false,
     description:
-      "Ask the API server for client certificates by CertificateSigningRequests: a first one in place of the kubeconfig's, others before it ends.",
+      "Request a client certificate with a CertificateSigningRequest, use it instead of the kubeconfig's, and rotate it before it expires.",
   },
   'rotate-server-certificates': {
     type: 'boolean',
     default: false,
     description:
-      'Ask for serving certificates likewise, in place of --tls-cert-file. Somebody has to approve these requests.',
+      'Request and rotate the serving certificate instead of using --tls-cert-file. These CertificateSigningRequests need approval.',
   },
   'client-ca-file': {
     type: 'string',
-    description: 'CA of the certificates that callers of the kubelet API must have.',
+    description: 'CA bundle for verifying client certificates; if set, the kubelet API rejects anonymous requests.',
   },
   'authentication-token-webhook': {
     type: 'boolean',
     default: false,
-    description: 'Ask the API server whose the bearer tokens of callers are.',
+    description: 'Authenticate bearer tokens with the TokenReview API.',
   },
   'authorization-mode': {
     type: 'string',
     default: 'AlwaysAllow',
     values: ['AlwaysAllow', 'Webhook'],
-    description: 'Webhook: the API server is asked what a caller of the kubelet API may do.',
+    description: 'Authorization mode of the kubelet API; Webhook uses the SubjectAccessReview API.',
   },
   'node-status-update-frequency': {
     type: 'duration',
     default: 10_000,
-    description: 'How often the node is looked at.',
+    description: 'How often the kubelet computes the node status.',
   },
   'cluster-dns': {
     type: 'list',
     description:
-      'Addresses of the DNS of pods. With --container-runtime=process one, ADDRESS:PORT, that pods find in $NARU_DNS.',
+      'IP addresses of the cluster DNS. With --container-runtime=process, one ADDRESS:PORT, which pods get as $NARU_DNS.',
   },
-  'cluster-domain': { type: 'string', default: 'cluster.local', description: 'Domain of names in the cluster.' },
+  'cluster-domain': { type: 'string', default: 'cluster.local', description: 'DNS domain of the cluster.' },
   'healthz-bind-address': {
     type: 'string',
     default: '127.0.0.1',
-    description: 'HOST or HOST:PORT of /healthz and /metrics over plain HTTP; empty: none.',
+    description: 'HOST or HOST:PORT for /healthz and /metrics over plain HTTP; empty disables them.',
   },
   'healthz-port': {
     type: 'integer',
     default: 10_248,
     min: 0,
     max: 65_535,
-    description: 'Its port, where not given there.',
+    description: 'Port for /healthz and /metrics, unless --healthz-bind-address has one.',
   },
   cleanup: {
     type: 'boolean',
@@ -225,7 +232,7 @@ const flags = {
   'cleanup-grace-period': {
     type: 'duration',
     description:
-      "With --cleanup: the longest time for pods to stop; default: each pod's grace period. 0 kills them at once.",
+      "With --cleanup, the maximum time for pods to terminate; default: each pod's grace period. 0 kills them immediately.",
   },
 } as const satisfies FlagTable;
 
@@ -281,7 +288,7 @@ function parseTaints(values: readonly string[] | undefined): Taint[] {
       throw invalid(
         'register-with-taints',
         each,
-        `must be key=value:effect, the effect one of ${taintEffects.join(', ')}`,
+        `must be key=value:effect, where effect is one of ${taintEffects.join(', ')}`,
       );
     return { key, effect, ...(value === undefined ? {} : { value }) };
   });
@@ -291,7 +298,7 @@ async function readServingCertificate(values: Values): Promise<DynamicTls | unde
   const tls = await DynamicTls.ofFiles({ cert: values['tls-cert-file'], key: values['tls-private-key-file'] });
   const { cert, key } = tls.current;
   if ((cert === undefined) !== (key === undefined))
-    throw new UsageError('required flags: --tls-cert-file and --tls-private-key-file go together');
+    throw new UsageError('--tls-cert-file and --tls-private-key-file must be set together');
   return cert === undefined ? undefined : tls;
 }
 
@@ -320,7 +327,7 @@ function runtimeOptions(values: Values) {
   const elsewhere = clusterDNS.find(({ port }) => port !== DNS_PORT);
   // A resolv.conf has no ports.
   if (runtime === 'remote' && elsewhere !== undefined)
-    throw invalid('cluster-dns', formatHostPort(elsewhere), `must be on port ${DNS_PORT}`);
+    throw invalid('cluster-dns', formatHostPort(elsewhere), `must use port ${DNS_PORT} with a CRI runtime`);
   const rootDir = resolve(values['root-dir']);
   return {
     runtime,
@@ -438,7 +445,7 @@ async function runCleanup(values: Values, context: { readonly logger: Logger; re
     kubeconfig === undefined
       ? undefined
       : await followKubeconfig(kubeconfig, access).catch((error: unknown) =>
-          logger.warn({ err: error }, 'cannot read the kubeconfig, stopping without the API'),
+          logger.warn({ err: error }, 'failed to read the kubeconfig, stopping pods without the API server'),
         );
   // Without its parent, nothing keeps a new kubelet from starting beside this process.
   process.on('disconnect', () => process.exit(1));
@@ -471,7 +478,7 @@ async function runCleanup(values: Values, context: { readonly logger: Logger; re
 
 void runMain({
   name: 'kubelet',
-  description: 'Runs the pods of this node.',
+  description: 'The node agent: registers the Node and runs the pods that are bound to it.',
   flags,
   async start(values, { logger, signal }): Promise<Component> {
     if (values.cleanup) process.exit(await runCleanup(values, { logger, signal }));

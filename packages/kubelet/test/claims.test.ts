@@ -59,7 +59,7 @@ await t.test('a claim resolves to its volume, or the pod waits with an event', a
   t.match(await startOn([claim(), volume({ local: { path }, ...hostname('n1') })]), { phase: 'Running', path });
   t.match(await startOn([claim(), volume({ hostPath: { path } })]), { phase: 'Running', path });
   const withOptions = await startOn([claim(), volume({ local: { path }, mountOptions: ['ro'] })]);
-  t.match(withOptions.messages[0], /^mountOptions of volume "v" are not applied/u, 'a process node cannot mount');
+  t.match(withOptions.messages[0], /^mountOptions of volume "v" are ignored/u, 'a process node cannot mount');
   const cases: readonly [string, readonly KubeObject[], object, RegExp][] = [
     ['the claim is gone', [], mount, /failed to fetch PVC from API server: .*"data" not found/u],
     [

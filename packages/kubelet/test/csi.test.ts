@@ -349,7 +349,7 @@ await t.test('a driver registers, and goes', async (t) => {
 
   await using old = await register('old.example.com', ['0.3.0']);
   await eventually(() => told.length > 0);
-  t.match(told[0], { error: /supports none of the versions 1\.x: 0\.3\.0/u });
+  t.match(told[0], { error: /does not support CSI 1\.x; its versions are: 0\.3\.0/u });
   t.ok(old);
   t.throws(() => drivers.get(DRIVER), /not found in the list of registered CSI drivers/u);
   const registration = await register(DRIVER, ['1.0.0']);

@@ -320,7 +320,10 @@ await t.test('configuration that is missing says so, and its arrival starts the 
 
   await create('image', { containers: [{ name: 'main', image: 'nginx:1.27' }] });
   const image = await until('image', (pod) => container(pod)?.state?.waiting?.reason === 'ErrImageNeverPull');
-  t.match(container(image)?.state?.waiting?.message, /runs programs of the host .* naru\.dev\/hello/u);
+  t.match(
+    container(image)?.state?.waiting?.message,
+    /does not run images other than naru\.dev\/hello\. .* a program on the host/u,
+  );
   await create('program', { containers: [{ name: 'main', image: 'x', command: ['no-such-program'] }] });
   await until('program', (pod) => container(pod)?.lastState?.terminated?.reason === 'StartError');
   for (const name of ['image', 'program']) await remove(name);
@@ -590,7 +593,10 @@ await t.test(
     await client.patch(pods, 'later', 'merge', { metadata: annotate({ memory: '1Gi' }) }, { namespace });
     await eventually(async () => (await summaryOf('later'))?.memory?.workingSetBytes === 2 ** 30);
     const wrong = await until('wrong', (pod) => container(pod)?.state?.waiting?.message !== undefined);
-    t.match(container(wrong)?.state?.waiting?.message, /hollow\.naru\.dev\/runs-for: "soon" is no duration/u);
+    t.match(
+      container(wrong)?.state?.waiting?.message,
+      /"soon" for annotation hollow\.naru\.dev\/runs-for: must be a duration/u,
+    );
 
     const { allocatable } = (await client.get(nodes, 'node-1')).status ?? {};
     t.match(allocatable, { cpu: '4k', memory: '16Ti' });

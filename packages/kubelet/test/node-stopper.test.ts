@@ -150,7 +150,7 @@ await t.test('a driver is retried; one that fails or hangs is reported and does 
     lines.filter((each) => each.includes('did not release')),
     [
       'the CSI driver did not release the volumes of fails: busy',
-      'the CSI driver did not release the volumes of hangs: the driver does not answer',
+      'the CSI driver did not release the volumes of hangs: timed out waiting for the driver',
     ],
   );
   t.strictSame(ends(steps), ['121 end driver-0 143']);
@@ -164,6 +164,6 @@ await t.test('a pod that cannot be stopped is an error and keeps its volumes; th
   const stop = runtime.stopContainer.bind(runtime);
   runtime.stopContainer = async (id, options) =>
     id === 'stuck-0' ? await Promise.reject(new Error('no answer')) : await stop(id, options);
-  t.strictSame(await finish(), ['cannot stop pod default/stuck: no answer']);
+  t.strictSame(await finish(), ['failed to stop pod default/stuck: no answer']);
   t.strictSame(ends(steps), ['1 end other-0 143']);
 });

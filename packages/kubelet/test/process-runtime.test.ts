@@ -541,7 +541,7 @@ await t.test("a nested mount neither replaces a volume's files and links nor fol
   writeFileSync(join(outer, 'file'), 'mine');
   for (const [path, message] of [
     ['link', /has a symbolic link named link/u],
-    ['link/below', /leads out of the volume/u],
+    ['link/below', /resolves to a path outside the volume/u],
     ['file', /has files there/u],
   ] as const)
     await t.rejects(startContainer(runtime, config(path, inner), 'taken'), message);

@@ -439,9 +439,9 @@ await t.test('refusals come instead of the upgrade', async (t) => {
     [execPath(['true'], 'x=1'), webSocketHeaders, 400, /at least 1 of stdin, stdout, stderr/u],
     [execPath(['true']), {}, 400, /Upgrade request required/u],
     [execPath(['true']), { connection: 'Upgrade', upgrade: 'SPDY/3.1' }, 403, /unable to negotiate protocol/u],
-    [execPath(['true']), { connection: 'Upgrade', upgrade: 'h2c' }, 400, /h2c is not spoken here/u],
+    [execPath(['true']), { connection: 'Upgrade', upgrade: 'h2c' }, 400, /unsupported protocol h2c/u],
     ['/portForward/default/pod', webSocketHeaders, 400, /query parameter "port" is required/u],
-    ['/portForward/default/pod?port=x', webSocketHeaders, 400, /"x" is not a port/u],
+    ['/portForward/default/pod?port=x', webSocketHeaders, 400, /invalid port "x"/u],
   ];
   for (const [path, headers, status, text] of cases) {
     const answer = await refusal(path, headers);

@@ -3,35 +3,52 @@ import { parseHostPort, runMain, systemClock, UsageError, type FlagTable } from 
 import { startMetricsServer } from './server.ts';
 
 const flags = {
-  kubeconfig: { type: 'string', required: true, description: 'Kubeconfig with the API server and the credentials.' },
-  'bind-address': { type: 'string', default: '0.0.0.0', description: 'Address to serve API servers at.' },
-  'secure-port': { type: 'integer', default: 4443, min: 0, max: 65_535, description: 'Its port; 0: a free one.' },
+  kubeconfig: {
+    type: 'string',
+    required: true,
+    description: 'Path to the kubeconfig for connecting to the API server.',
+  },
+  'bind-address': { type: 'string', default: '0.0.0.0', description: 'IP address to serve the Metrics API on.' },
+  'secure-port': {
+    type: 'integer',
+    default: 4443,
+    min: 0,
+    max: 65_535,
+    description: 'HTTPS port of the Metrics API; 0 picks a free port.',
+  },
   'advertise-address': {
     type: 'string',
-    description: 'Host by which API servers find this one; default: --bind-address.',
+    description: 'Address at which API servers reach this server; default: --bind-address.',
   },
-  'metric-resolution': { type: 'duration', default: 15_000, min: 1000, description: 'How often kubelets are asked.' },
+  'metric-resolution': {
+    type: 'duration',
+    default: 15_000,
+    min: 1000,
+    description: 'Interval between scrapes of the kubelets.',
+  },
   'kubelet-insecure-tls': {
     type: 'boolean',
     default: false,
-    description: "Do not look at kubelets' certificates.",
+    description: "Do not verify the kubelets' serving certificates.",
   },
   'healthz-bind-address': {
     type: 'string',
     default: '127.0.0.1:10255',
-    description: 'HOST:PORT of /healthz, /livez, /readyz and /metrics; empty: none.',
+    description: 'HOST:PORT for /healthz, /livez, /readyz and /metrics; empty disables them.',
   },
 } as const satisfies FlagTable;
 
 void runMain({
   name: 'metrics-server',
-  description: 'Serves what nodes and pods use (metrics.k8s.io), for kubectl top and autoscaling.',
+  description: 'Serves the CPU and memory usage of nodes and pods (metrics.k8s.io) for kubectl top and autoscaling.',
   flags,
   async start(values, { logger, signal }) {
     const host = values['bind-address'];
     const advertiseAddress = values['advertise-address'] ?? host;
     if (advertiseAddress === '0.0.0.0' || advertiseAddress === '::')
-      throw new UsageError('--advertise-address is needed where --bind-address is no machine’s own');
+      throw new UsageError(
+        '--advertise-address must be set to a specific address when --bind-address is 0.0.0.0 or ::',
+      );
     const health = values['healthz-bind-address'];
     return await startMetricsServer(
       {

@@ -102,7 +102,7 @@ export class Scraper implements AsyncDisposable {
     } catch (error) {
       if (signal.aborted) return;
       this.#forget(name);
-      logger.warn({ err: error, node: name }, 'cannot scrape kubelet');
+      logger.warn({ err: error, node: name }, 'failed to scrape kubelet');
     }
   }
 
@@ -118,11 +118,11 @@ export class Scraper implements AsyncDisposable {
     let bytes = 0;
     for await (const chunk of body as AsyncIterable<Buffer>) {
       bytes += chunk.length;
-      if (bytes > ANSWER_BYTES_MAX) throw new Error('its answer is too large');
+      if (bytes > ANSWER_BYTES_MAX) throw new Error('the response is too large');
       chunks.push(chunk);
     }
     const text = Buffer.concat(chunks).toString();
-    if (statusCode !== 200) throw new Error(`it answers ${statusCode}: ${text.slice(0, 200)}`);
+    if (statusCode !== 200) throw new Error(`request failed with status ${statusCode}: ${text.slice(0, 200)}`);
     return text;
   }
 

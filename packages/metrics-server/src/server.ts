@@ -63,7 +63,10 @@ export async function startMetricsServer(
       createSecureContext(context(data?.[CA_KEY]));
       server.setSecureContext(context(data?.[CA_KEY]));
     } catch (error) {
-      logger.warn({ err: error }, 'the authority of API servers is no certificate');
+      logger.warn(
+        { err: error },
+        'invalid requestheader-client-ca-file in ConfigMap extension-apiserver-authentication',
+      );
     }
   };
   informers
@@ -86,13 +89,13 @@ export async function startMetricsServer(
   const registration = cleanup.use(
     new Registration({ client, informers, address: place, caBundle: own.cert, clock, logger }),
   );
-  cleanup.defer(() => stop.abort(new Error('metrics-server stops')));
+  cleanup.defer(() => stop.abort(new Error('metrics-server is shutting down')));
   registration.start(stop.signal);
   scraper.start(stop.signal);
   informers.start(stop.signal);
   if (options.healthz !== undefined) {
     const scraped = (): void => {
-      if (!scraper.hasScraped) throw new Error('no kubelet has been asked');
+      if (!scraper.hasScraped) throw new Error('no kubelet has been scraped yet');
     };
     const readyChecks = { 'metric-storage-ready': scraped };
     await cleanup.use(new HealthServer({ ...options.healthz, logger, registry, readyChecks })).start();

@@ -36,7 +36,7 @@ export async function bootstrapIdentity(options: BootstrapOptions): Promise<void
       break;
     } catch (error) {
       signal.throwIfAborted();
-      logger.warn({ err: error }, 'no identity for this node yet, trying again');
+      logger.warn({ err: error }, 'failed to obtain a client certificate, retrying');
       await clock.sleep(backoffMs(failures, retry), { signal });
     }
   await writeKubeconfig(options, api);
@@ -51,7 +51,7 @@ async function repairKubeconfig(options: BootstrapOptions): Promise<void> {
   if (!existsSync(kubeconfig) || !existsSync(store.current)) return;
   const found = await readKubeconfig(kubeconfig).catch(() => undefined);
   if (found === undefined) {
-    logger.warn({ path: kubeconfig }, 'damaged kubeconfig is rebuilt');
+    logger.warn({ path: kubeconfig }, 'rebuilding damaged kubeconfig');
     return await writeKubeconfig(options, await loadKubeconfig(bootstrapKubeconfig));
   }
   const recorded = found.user['client-certificate'] ?? '';
@@ -107,7 +107,7 @@ async function isUsable({ kubeconfig, store, clock, logger }: BootstrapOptions):
     );
     return false;
   } catch (error) {
-    logger.warn({ err: error }, 'the kubeconfig is made anew');
+    logger.warn({ err: error }, 'kubeconfig is unusable, bootstrapping again');
     return false;
   }
 }

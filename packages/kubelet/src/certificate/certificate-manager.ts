@@ -37,7 +37,7 @@ export class CertificateManager {
         failures = 0;
       } catch (error) {
         if (signal.aborted) return;
-        logger.warn({ err: error, purpose }, 'no new certificate');
+        logger.warn({ err: error, purpose }, 'failed to rotate certificate, retrying');
         await clock.sleep(backoffMs(failures++, retry), { signal }).catch(() => undefined);
       }
     }

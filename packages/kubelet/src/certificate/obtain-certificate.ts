@@ -56,5 +56,5 @@ async function issued(name: string, { client, clock, signal }: Context): Promise
     const refusal = conditions.find(({ type }) => type === 'Denied' || type === 'Failed');
     if (refusal !== undefined) throw new Error(`${name}: ${refusal.type}: ${refusal.message ?? ''}`);
   }
-  throw new Error(`${name} is neither approved nor denied`);
+  throw new Error(`timed out waiting for CertificateSigningRequest ${name} to be approved and signed`);
 }

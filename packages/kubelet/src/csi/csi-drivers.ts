@@ -22,7 +22,7 @@ export class CsiDrivers implements PluginHandler {
 
   async register({ name, endpoint, supportedVersions }: PluginInfo): Promise<void> {
     if (!supportedVersions.some((version) => /^v?1\./u.test(version)))
-      throw new Error(`CSI driver ${name} supports none of the versions 1.x: ${supportedVersions.join(', ')}`);
+      throw new Error(`CSI driver ${name} does not support CSI 1.x; its versions are: ${supportedVersions.join(', ')}`);
     const driver = new CsiDriver(name, endpoint);
     try {
       await this.#record.install(name, await driver.call<CsiNodeInfo>('NodeGetInfo', {}, { timeoutMs: INFO_MS }));

@@ -244,7 +244,7 @@ export class CsiPlugin {
     } catch (error) {
       const context =
         volume === undefined
-          ? `${join(directory, RECORD_FILE)} is unreadable, so the volume must be unmounted by hand`
+          ? `${join(directory, RECORD_FILE)} is unreadable, so the volume must be unmounted manually`
           : `driver ${volume.driver} reported the volume as unpublished`;
       throw new Error(`${context}: ${messageOf(error)}`, { cause: error });
     }

@@ -113,7 +113,9 @@ export class DeviceManager implements PluginHandler, AsyncDisposable {
   /** A plugin that was found by its own socket. */
   async register({ name, endpoint, supportedVersions }: PluginInfo): Promise<void> {
     if (!supportedVersions.includes(VERSION))
-      throw new Error(`device plugin ${name} supports other versions than ${VERSION}: ${supportedVersions.join(', ')}`);
+      throw new Error(
+        `device plugin ${name} does not support version ${VERSION}; its versions are: ${supportedVersions.join(', ')}`,
+      );
     await Promise.resolve(this.#take(name, endpoint, {}));
   }
 
@@ -222,8 +224,8 @@ export class DeviceManager implements PluginHandler, AsyncDisposable {
       if (this.#plugins.get(resource) === plugin) onChange();
     };
     plugin.follow(changed).then(
-      () => logger.info({ resource }, 'device plugin is gone'),
-      (error: unknown) => logger.info({ resource, err: messageOf(error) }, 'device plugin is gone'),
+      () => logger.info({ resource }, 'device plugin disconnected'),
+      (error: unknown) => logger.info({ resource, err: messageOf(error) }, 'device plugin disconnected'),
     );
   }
 }

@@ -59,7 +59,7 @@ export class GrpcClient<Service extends string = string> implements Disposable {
   async call<T>(service: Service, method: string, request: object = {}, options: CallOptions = {}): Promise<T> {
     let answer: T | undefined;
     await this.stream(service, method, request, { ...options, onMessage: (message) => (answer = message as T) });
-    if (answer === undefined) throw new RuntimeError('internal', `${method}: no answer`);
+    if (answer === undefined) throw new RuntimeError('internal', `${method}: empty response`);
     return answer;
   }
 
@@ -128,7 +128,7 @@ export class GrpcClient<Service extends string = string> implements Disposable {
       while (rest.length >= PREFIX_BYTES) {
         const end = PREFIX_BYTES + rest.readUInt32BE(1);
         if (end > MESSAGE_BYTES_MAX) {
-          failure = new Error(`a message of ${end} bytes`);
+          failure = new Error(`message of ${end} bytes exceeds the limit of ${MESSAGE_BYTES_MAX}`);
           abort();
           return;
         }
@@ -147,7 +147,7 @@ export class GrpcClient<Service extends string = string> implements Disposable {
         codes[outcome.status] ?? 'internal',
         outcome.message || `${name} failed`,
       );
-    if (signal.aborted) throw new RuntimeError('deadline-exceeded', `${name}: no answer in time`, { cause: failure });
+    if (signal.aborted) throw new RuntimeError('deadline-exceeded', `${name}: deadline exceeded`, { cause: failure });
     const why = failure instanceof Error ? failure.message : 'the connection was lost';
     throw new RuntimeError('unavailable', `${this.#options.peer} is down: ${name}: ${why}`, { cause: failure });
   }

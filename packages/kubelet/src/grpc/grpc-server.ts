@@ -65,7 +65,7 @@ export class GrpcServer implements AsyncDisposable {
     const definition = this.#service.methods[method];
     const run = this.#methods[method];
     if (definition === undefined || run === undefined) {
-      fail(stream, UNIMPLEMENTED, `no ${method}`);
+      fail(stream, UNIMPLEMENTED, `unknown method ${method}`);
       return;
     }
     const [asked, answered] = [definition.requestType, definition.responseType].map((name) =>

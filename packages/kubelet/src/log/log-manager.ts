@@ -46,7 +46,7 @@ export class LogManager {
     const tick = (): void => {
       if (signal.aborted) return;
       this.rotateAll()
-        .catch((error: unknown) => logger.warn({ err: error }, 'cannot rotate container logs'))
+        .catch((error: unknown) => logger.warn({ err: error }, 'failed to rotate container logs'))
         .finally(() => clock.after(PERIOD_MS, tick));
     };
     clock.after(PERIOD_MS, tick);

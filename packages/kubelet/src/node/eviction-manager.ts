@@ -77,7 +77,7 @@ export class EvictionManager {
       if (signal.aborted) return;
       look()
         .catch((error: unknown) => {
-          if (!signal.aborted) logger.warn({ err: messageOf(error) }, 'cannot tell what the node has left');
+          if (!signal.aborted) logger.warn({ err: messageOf(error) }, 'failed to check eviction thresholds');
         })
         .finally(() => clock.after(periodMs, tick));
     };
@@ -140,7 +140,7 @@ export class EvictionManager {
   /** A pod that cannot be measured does not shield the others. */
   async #storage(pod: Pod, usage: PodUsage | undefined): Promise<StorageUsage> {
     return await this.#options.storage(pod, usage).catch((error: unknown) => {
-      this.#options.logger.warn({ err: messageOf(error) }, 'cannot measure the local storage of a pod');
+      this.#options.logger.warn({ err: messageOf(error) }, 'failed to measure the ephemeral storage of a pod');
       return { emptyDirs: new Map(), containers: new Map() };
     });
   }
@@ -172,7 +172,7 @@ export class EvictionManager {
     }
     const [first] = rankForEviction(candidates, threshold.signal);
     if (first === undefined || observation === undefined) {
-      logger.warn({ signal: threshold.signal }, 'the node is short of something, and there is no pod to end for it');
+      logger.warn({ signal: threshold.signal }, 'eviction threshold met, but no pod can be evicted');
       return;
     }
     this.#evicted = active.find(({ pod }) => pod.metadata.uid === first.pod.metadata.uid);

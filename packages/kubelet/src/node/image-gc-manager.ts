@@ -62,7 +62,7 @@ export class ImageGCManager {
           () => (this.#hasFailed = false),
           (error: unknown) => {
             if (signal.aborted) return;
-            logger.warn({ err: messageOf(error) }, 'cannot remove images');
+            logger.warn({ err: messageOf(error) }, 'image garbage collection failed');
             // Once is no news: the runtime may have been starting.
             if (this.#hasFailed) this.#options.warn('ImageGCFailed', messageOf(error));
             this.#hasFailed = true;
@@ -131,9 +131,9 @@ export class ImageGCManager {
       try {
         await store.removeImage(id);
         freed += sizeBytes;
-        logger.info({ image: names[0] ?? id, bytes: sizeBytes }, 'image removed, as the disk is full');
+        logger.info({ image: names[0] ?? id, bytes: sizeBytes }, 'removed unused image to free disk space');
       } catch (error) {
-        logger.warn({ image: id, err: messageOf(error) }, 'cannot remove image');
+        logger.warn({ image: id, err: messageOf(error) }, 'failed to remove image');
       }
     }
     return freed;

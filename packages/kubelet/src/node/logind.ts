@@ -11,12 +11,12 @@ export const logind: Inhibitor = {
     const args = ['get-property', ...manager, 'PreparingForShutdown', 'InhibitDelayMaxUSec'];
     const { stdout } = await promisify(execFile)('busctl', args, { timeout: TIMEOUT_MS });
     const [, preparing, microseconds] = /^b (true|false)\nt (\d+)\n$/u.exec(stdout) ?? [];
-    if (preparing === undefined) throw new Error(`busctl answers ${JSON.stringify(stdout)}`);
+    if (preparing === undefined) throw new Error(`unexpected output from busctl: ${JSON.stringify(stdout)}`);
     return { isShuttingDown: preparing === 'true', delayMsMax: Number(microseconds) / 1000 };
   },
 
   lock() {
-    const flags = ['--what=shutdown', '--mode=delay', '--who=kubelet', '--why=Pods need time to end'];
+    const flags = ['--what=shutdown', '--mode=delay', '--who=kubelet', '--why=Pods need time to terminate'];
     // `cat` runs while the lock is held, and ends with its input: also when the kubelet is killed.
     const child = spawn('systemd-inhibit', [...flags, 'cat']);
     let said = '';

@@ -93,7 +93,7 @@ export class NodeAgent {
         break;
       } catch (error) {
         if (signal.aborted) return;
-        logger.warn({ err: messageOf(error) }, 'cannot register node, trying again');
+        logger.warn({ err: messageOf(error) }, 'failed to register node, retrying');
         await clock.sleep(backoffMs(failures, retry), { signal });
       }
     }
@@ -123,7 +123,7 @@ export class NodeAgent {
         .then(
           () => (failures = 0),
           (error: unknown) => {
-            if (!signal.aborted) logger.warn({ err: messageOf(error) }, 'cannot update node, trying again');
+            if (!signal.aborted) logger.warn({ err: messageOf(error) }, 'failed to update node, retrying');
             failures++;
           },
         )

@@ -152,7 +152,7 @@ export class NodeStopper {
       for (const { id } of stopping.runtime.sandboxes) await runtime.stopPodSandbox(id);
       return true;
     } catch (error) {
-      this.#errors.push(`cannot stop pod ${keyOf(pod)}: ${messageOf(error)}`);
+      this.#errors.push(`failed to stop pod ${keyOf(pod)}: ${messageOf(error)}`);
       return false;
     } finally {
       this.#stopping.delete(stopping);
@@ -164,7 +164,7 @@ export class NodeStopper {
     const { volumes, clock, report } = this.#options;
     const period = new GracePeriod(clock, Math.min(CSI_SECONDS, this.#secondsLeft() + CSI_SHORTENED_SECONDS));
     this.#csiPeriods.push(period);
-    let failure: string | undefined = 'the driver does not answer';
+    let failure: string | undefined = 'timed out waiting for the driver';
     const attempts = async (): Promise<void> => {
       for (let attempt = 1; attempt <= CSI_ATTEMPTS && failure !== undefined && period.leftMs > 0; attempt++) {
         if (attempt > 1) await clock.sleep(CSI_RETRY_MS);

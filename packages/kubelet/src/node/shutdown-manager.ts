@@ -66,7 +66,10 @@ export class ShutdownManager {
         isFailing = false;
       } catch (error) {
         if (!isFailing && !signal.aborted)
-          logger.error({ err: messageOf(error) }, 'cannot delay shutdowns, trying again');
+          logger.error(
+            { err: messageOf(error) },
+            'failed to set up graceful node shutdown with systemd-logind, retrying',
+          );
         isFailing = true;
       }
       await clock.sleep(POLL_MS, { signal }).catch(() => undefined);
@@ -90,7 +93,10 @@ export class ShutdownManager {
     } else if (!isShuttingDown && this.#lock?.isHeld() !== true) {
       this.#lock = await inhibitor.lock();
       if (delayMsMax < policy.graceMs)
-        logger.error({ delayMsMax }, 'logind waits for less than --shutdown-grace-period: raise InhibitDelayMaxSec');
+        logger.error(
+          { delayMsMax },
+          'InhibitDelayMaxSec is shorter than --shutdown-grace-period; raise it in logind.conf',
+        );
     }
   }
 

@@ -77,7 +77,7 @@ export class StopReporter implements StoppingApi {
     const done = work(client, signal).then(() => undefined, messageOf);
     await new GracePeriod(clock, STEP_SECONDS).wait(done.then((result) => (failure = result)));
     if (failure === undefined) return;
-    logger.warn({ err: failure }, 'the API does not answer, stopping without it');
+    logger.warn({ err: failure }, 'API request failed, stopping pods without the API server');
     this.#giveUp.abort();
   }
 }

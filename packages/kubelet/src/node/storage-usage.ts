@@ -36,7 +36,8 @@ function diskBytes(folder: string): Promise<number> {
   return new Promise((resolve, reject) => {
     execFile('du', ['-skx', folder], { timeout: DU_TIMEOUT_MS }, (error, stdout) => {
       // Files that vanish meanwhile make it exit with 1, and it still prints its sum.
-      if (error !== null && error.code !== 1) reject(new Error(`cannot measure ${folder}`, { cause: error }));
+      if (error !== null && error.code !== 1)
+        reject(new Error(`failed to measure the disk usage of ${folder}`, { cause: error }));
       else resolve((Number.parseInt(stdout, 10) || 0) * 1024);
     });
   });

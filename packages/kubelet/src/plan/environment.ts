@@ -138,7 +138,7 @@ function valueFromFile(
   let value: string | undefined;
   try {
     const text = facts.file(volumeName, path);
-    if (text === undefined && optional !== true) throw new Error('there is no such file');
+    if (text === undefined && optional !== true) throw new Error('file does not exist');
     value = text === undefined ? undefined : readEnvFile(text, key);
   } catch (error) {
     throw fail(`couldn't parse env file ${path} of volume ${volumeName}: ${messageOf(error)}`);

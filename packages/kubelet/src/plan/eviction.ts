@@ -52,9 +52,9 @@ export function parseThresholds(
     .map((text) => {
       const [, signal = '', value = ''] = /^([\w.]+)<(.+)$/u.exec(text) ?? [];
       if (!Object.hasOwn(signals, signal))
-        throw new Error(`${text}: must be SIGNAL<AMOUNT, of ${Object.keys(signals).join(', ')}`);
+        throw new Error(`${text}: must be SIGNAL<AMOUNT, where SIGNAL is one of ${Object.keys(signals).join(', ')}`);
       if (!/^\d+(\.\d+)?%$/u.test(value) && !isQuantity(value))
-        throw new Error(`${text}: must have an amount or a percentage`);
+        throw new Error(`${text}: the threshold must be a quantity or a percentage`);
       return { signal: signal as Signal, value, graceMs: graces.get(signal) ?? 0 };
     });
 }

@@ -60,13 +60,13 @@ export function hollowUsage(pod: Pod): { readonly cores: number; readonly bytes:
 export function hollowProblem(pod: Pod, parse: ParseDuration): string | undefined {
   const { runsFor, exitCode, readyAfter, cpu, memory } = hollowAnnotations;
   const problem = (name: string, what: string): string =>
-    `annotation ${name}: ${JSON.stringify(pod.metadata.annotations?.[name])} is no ${what}`;
+    `invalid value ${JSON.stringify(pod.metadata.annotations?.[name])} for annotation ${name}: must be ${what}`;
   const has = (name: string): boolean => pod.metadata.annotations?.[name] !== undefined;
   for (const name of [runsFor, readyAfter])
-    if (has(name) && durationOf(pod, name, parse) === undefined) return problem(name, 'duration such as 5s');
+    if (has(name) && durationOf(pod, name, parse) === undefined) return problem(name, 'a duration such as 5s');
   for (const name of [cpu, memory])
-    if (has(name) && quantityOf(pod, name) === undefined) return problem(name, 'quantity such as 100m');
-  return has(exitCode) && exitCodeOf(pod) === undefined ? problem(exitCode, 'exit code from 0 to 255') : undefined;
+    if (has(name) && quantityOf(pod, name) === undefined) return problem(name, 'a quantity such as 100m');
+  return has(exitCode) && exitCodeOf(pod) === undefined ? problem(exitCode, 'an exit code from 0 to 255') : undefined;
 }
 
 /** When and how a container ends; undefined: it runs on. */

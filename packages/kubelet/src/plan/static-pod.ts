@@ -25,7 +25,7 @@ interface Manifest {
 /** The pod that a decoded file describes. @throws Error that says why it is none */
 export function staticPod(manifest: unknown, { nodeName, hash }: Manifest): Pod {
   if (!isJsonObject(manifest) || manifest['kind'] !== 'Pod' || manifest['apiVersion'] !== 'v1')
-    throw new Error('it is no Pod of apiVersion v1');
+    throw new Error('the manifest must have apiVersion v1 and kind Pod');
   const { error } = validateSchema('V1Pod', manifest);
   if (error !== undefined) throw new Error(error);
   const { metadata = {}, spec } = manifest as unknown as Partial<Pod>;

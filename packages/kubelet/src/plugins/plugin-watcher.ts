@@ -86,7 +86,7 @@ export class PluginWatcher {
       try {
         await this.#scan();
       } catch (error) {
-        if (!signal.aborted) logger.warn({ err: messageOf(error) }, 'cannot look for plugins');
+        if (!signal.aborted) logger.warn({ err: messageOf(error) }, 'failed to scan the plugin directory');
       }
     }
   }
@@ -110,7 +110,7 @@ export class PluginWatcher {
   async #deregister({ info }: Registered): Promise<void> {
     if (info === undefined) return;
     await this.#options.handlers[info.type]?.deregister(info.name);
-    this.#options.logger.info({ plugin: info.name, type: info.type }, 'plugin is gone');
+    this.#options.logger.info({ plugin: info.name, type: info.type }, 'plugin deregistered');
   }
 
   async #register(path: string, { inode, failures }: Pick<Registered, 'inode' | 'failures'>): Promise<void> {
@@ -134,7 +134,7 @@ export class PluginWatcher {
       if (signal.aborted) return;
       const delayMs = backoffMs(failures, retry);
       this.#plugins.set(path, { inode, failures: failures + 1, nextAt: clock.now() + delayMs });
-      logger.warn({ socket: path, err: messageOf(error) }, 'cannot register plugin, trying again');
+      logger.warn({ socket: path, err: messageOf(error) }, 'failed to register plugin, retrying');
       clock.after(delayMs, () => this.#wake());
     }
   }

@@ -140,7 +140,7 @@ export class ContainerStarter {
       if (error instanceof StartError && error.cause !== undefined)
         this.#context.logger.warn(
           { err: error.cause, podUid: pod.metadata.uid, container: container.name },
-          'cannot configure container',
+          'failed to generate container config',
         );
       throw this.#failed(request, 'CreateContainerConfigError', error);
     }
@@ -261,7 +261,7 @@ export class ContainerStarter {
         secret: (name) => secrets.get(name),
         file: (volumeName, path) => {
           const place = volumes.get(volumeName);
-          if (place === undefined) throw new Error(`there is no volume ${volumeName}`);
+          if (place === undefined) throw new Error(`volume ${volumeName} not found`);
           return readFileWithin(place, path, ENV_FILE_BYTES_MAX);
         },
       },

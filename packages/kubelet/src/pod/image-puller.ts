@@ -54,7 +54,7 @@ export class ImagePuller {
     this.#checkBackoff(pod, name, tell);
     await this.#pull(pod, name, tell);
     const pulled = await images.imageStatus(name);
-    if (pulled === undefined) throw new StartError('ErrImagePull', `image ${quoted} is gone after it was pulled`);
+    if (pulled === undefined) throw new StartError('ErrImagePull', `image ${quoted} not found after it was pulled`);
     return pulled;
   }
 

@@ -199,7 +199,7 @@ export class PodWorker {
         if (next !== undefined) this.#wakeAt(next);
       } catch (error) {
         if (signal.aborted) return;
-        logger.warn({ pod: this.#key(), err: messageOf(error) }, 'cannot sync pod, trying again');
+        logger.warn({ pod: this.#key(), err: messageOf(error) }, 'failed to sync pod, retrying');
         this.#wakeAt(clock.now() + backoffMs(this.#failures++, retry));
       }
     }
@@ -391,7 +391,7 @@ export class PodWorker {
     const graceSeconds = killer.probeGraceSeconds(this.#pod, name, reason);
     killer
       .kill({ pod: this.#pod, status, message, graceSeconds, podIP: readySandbox(runtime)?.ip ?? '' })
-      .catch((error: unknown) => context.logger.warn({ pod: this.#key(), err: error }, 'cannot stop container'));
+      .catch((error: unknown) => context.logger.warn({ pod: this.#key(), err: error }, 'failed to stop container'));
   }
 
   /** Looks again within this call, so that a pod gets from its sandbox to its containers without waiting for an event. */
@@ -444,17 +444,17 @@ export class PodWorker {
   #mentionUnsupported(): void {
     const ports = portMappings(this.#pod).map(({ hostPort }) => hostPort);
     if (ports.length > 0) {
-      const message = `hostPort ${ports.join(', ')} leads nowhere: this node's runtime opens ports at the pod's address only`;
+      const message = `hostPort ${ports.join(', ')} is ignored: this node's runtime does not support host ports; use the pod IP or a NodePort Service`;
       this.#event('Warning', 'HostPortNotSupported', message);
     }
     const { runtimeClassName = '' } = specOf(this.#pod);
     if (runtimeClassName !== '') {
-      const message = `runtimeClassName ${runtimeClassName} is not used: this node's runtime has no other handlers`;
+      const message = `runtimeClassName ${runtimeClassName} is ignored: this node's runtime does not support RuntimeClass handlers`;
       this.#event('Warning', 'RuntimeClassNotSupported', message);
     }
     const fields = unenforcedFields(this.#pod);
     if (fields.length > 0) {
-      const message = `containers are processes of the node's own user here, for whom ${fields.join(', ')} means nothing`;
+      const message = `the process runtime does not enforce ${fields.join(', ')}: containers run as host processes of the kubelet's user`;
       this.#event('Normal', 'NotEnforced', message);
     }
   }

@@ -76,7 +76,7 @@ export class PodWorkers implements AsyncDisposable {
     const relist = (): void => {
       if (signal.aborted) return;
       this.#relist()
-        .catch((error: unknown) => this.#context.logger.warn({ err: error }, 'cannot list containers'))
+        .catch((error: unknown) => this.#context.logger.warn({ err: error }, 'failed to list containers'))
         .finally(() => clock.after(options.relistMs, relist));
     };
     clock.after(options.relistMs, relist);
@@ -156,7 +156,7 @@ export class PodWorkers implements AsyncDisposable {
     for (const sandbox of await runtime.listPodSandbox()) {
       const { uid, namespace, name } = sandbox.metadata;
       if (this.#workers.has(uid)) continue;
-      logger.info({ pod: `${namespace}/${name}` }, 'ending a pod that is no longer there');
+      logger.info({ pod: `${namespace}/${name}` }, 'terminating orphaned pod');
       const containers = await runtime.listContainers({ labelSelector: { [labels.podUid]: uid } });
       this.#add(restoredPod(sandbox, containers)).remove();
     }
@@ -174,7 +174,7 @@ export class PodWorkers implements AsyncDisposable {
     const { volumes, logger, clock, signal } = this.#context;
     volumes.tearDown(uid).catch((error: unknown) => {
       if (signal.aborted) return;
-      logger.warn({ pod: uid, err: messageOf(error) }, 'cannot remove the volumes of a pod that is gone, trying again');
+      logger.warn({ pod: uid, err: messageOf(error) }, 'failed to clean up the volumes of an orphaned pod, retrying');
       clock.after(ORPHAN_RETRY_MS, () => this.#tearDown(uid));
     });
   }

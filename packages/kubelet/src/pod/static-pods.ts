@@ -84,7 +84,7 @@ export class StaticPods {
         isEnding = true;
         continue;
       }
-      logger.info({ pod: key }, 'static pod');
+      logger.info({ pod: key }, 'starting static pod');
       this.#running.set(key, pod);
       statuses.mirror(uidOf(pod), undefined);
       workers.put(pod);
@@ -105,7 +105,7 @@ export class StaticPods {
         if (this.#files.get(file)?.metadata.uid === hash) continue;
         this.#files.set(file, staticPod(decodeYaml(bytes).value, { nodeName, hash }));
       } catch (error) {
-        logger.warn({ file, err: messageOf(error) }, 'cannot read the manifest of a static pod');
+        logger.warn({ file, err: messageOf(error) }, 'failed to read static pod manifest');
       }
     }
   }
@@ -124,7 +124,7 @@ export class StaticPods {
     run()
       // The next look at the files tries again.
       .catch((error: unknown) => {
-        if (!signal.aborted) logger.warn({ err: messageOf(error) }, 'cannot mirror static pods');
+        if (!signal.aborted) logger.warn({ err: messageOf(error) }, 'failed to sync mirror pods');
       })
       .finally(() => (this.#syncing = false));
   }

@@ -171,7 +171,7 @@ export class StatusManager {
       const delay = backoffMs(entry.failures, backoff);
       logger.warn(
         { pod: `${namespace}/${name}`, err: messageOf(error), delay },
-        'cannot update pod status, trying again',
+        'failed to update pod status, retrying',
       );
       clock.after(delay, () => this.#enqueue(uid));
     }

@@ -16,7 +16,7 @@ export function portsOf(query: URLSearchParams): readonly number[] | string {
   if (given.length === 0) return 'query parameter "port" is required';
   if (given.length > PORTS_MAX) return `at most ${PORTS_MAX} ports can be forwarded at once`;
   const wrong = given.find((each) => !/^\d+$/u.test(each) || Number(each) < 1 || Number(each) > 65_535);
-  return wrong === undefined ? given.map(Number) : `${JSON.stringify(wrong)} is not a port`;
+  return wrong === undefined ? given.map(Number) : `invalid port ${JSON.stringify(wrong)}`;
 }
 
 /**

@@ -125,7 +125,7 @@ export class KubeletServer implements AsyncDisposable {
         handler: async ({ params: { name } }, reply) => {
           const [problem] = isDns1123Subdomain(name);
           if (problem === undefined) return await run(name);
-          return await reply.code(400).type('text/plain; charset=utf-8').send(`invalid name of a volume: ${problem}`);
+          return await reply.code(400).type('text/plain; charset=utf-8').send(`invalid volume name: ${problem}`);
         },
       });
     };
@@ -143,7 +143,7 @@ export class KubeletServer implements AsyncDisposable {
     };
     const { authenticator, authorizer, logger } = this.#options;
     const caller = await authenticator?.authenticate(request.raw).catch((error: unknown) => {
-      logger.warn({ err: error }, 'cannot ask who calls');
+      logger.warn({ err: error }, 'failed to authenticate request');
       return undefined;
     });
     if (caller === undefined) {
@@ -155,7 +155,7 @@ export class KubeletServer implements AsyncDisposable {
     try {
       if (!(await authorizer.allows(caller, request.method, path))) await refuse(403, 'Forbidden');
     } catch (error) {
-      logger.warn({ err: error, user: caller.name }, 'cannot ask whether a call is allowed');
+      logger.warn({ err: error, user: caller.name }, 'failed to authorize request');
       await refuse(500, 'Authorization error');
     }
   }
@@ -200,7 +200,7 @@ export class KubeletServer implements AsyncDisposable {
       raw.end();
     } catch (error) {
       if (!signal.aborted) {
-        this.#options.logger.warn({ err: error }, 'cannot read container log');
+        this.#options.logger.warn({ err: error }, 'failed to read container log');
         raw.destroy();
       } else raw.end();
     }

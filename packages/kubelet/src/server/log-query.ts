@@ -28,7 +28,7 @@ function read(query: URLSearchParams, nowMs: number): LogQuery | string {
   if (sinceSeconds !== undefined && sinceSeconds < 1) return 'sinceSeconds: must be greater than 0';
   const sinceTime = query.get('sinceTime') ?? '';
   const sinceTimeMs = sinceTime === '' ? undefined : Date.parse(sinceTime);
-  if (Number.isNaN(sinceTimeMs)) return 'sinceTime must be a time in RFC 3339';
+  if (Number.isNaN(sinceTimeMs)) return 'sinceTime must be an RFC 3339 timestamp';
   if (sinceTimeMs !== undefined && sinceSeconds !== undefined)
     return 'at most one of sinceTime or sinceSeconds may be specified';
   return {

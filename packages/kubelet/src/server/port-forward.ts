@@ -68,7 +68,7 @@ function forward(data: SpdyStream, error: SpdyStream, options: PortForwardTarget
   };
   error.onReset = () => undefined;
   if (!Number.isInteger(port) || port < 1 || port > 65_535) {
-    fail(`${JSON.stringify(data.headers.get('port') ?? '')} is not a port`);
+    fail(`invalid port ${JSON.stringify(data.headers.get('port') ?? '')}`);
     return;
   }
   const connected = options.connect(port);

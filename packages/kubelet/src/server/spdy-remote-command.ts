@@ -70,7 +70,7 @@ export class SpdyConnection implements RemoteCommandConnection {
     if (wanted.tty) types.push('resize');
     const complete = Promise.withResolvers<void>();
     const timer = setTimeout(() => socket.destroy(), STREAMS_TIMEOUT_MS);
-    socket.once('close', () => complete.reject(new Error('the client went before its streams were there')));
+    socket.once('close', () => complete.reject(new Error('the client disconnected before creating its streams')));
     connection.#onStream = () => {
       if (types.every((each) => connection.#streams.has(each))) complete.resolve();
     };

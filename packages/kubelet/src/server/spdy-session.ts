@@ -109,7 +109,7 @@ export class SpdySession implements Disposable {
     let rest = this.#rest.length === 0 ? bytes : Buffer.concat([this.#rest, bytes]);
     while (rest.length >= HEADER_BYTES) {
       const length = rest.readUIntBE(5, 3);
-      if (length > FRAME_BYTES_MAX) throw new Error(`SPDY: a frame of ${length} bytes`);
+      if (length > FRAME_BYTES_MAX) throw new Error(`SPDY: frame too large (${length} bytes)`);
       if (rest.length < HEADER_BYTES + length) break;
       const frame = rest.subarray(0, HEADER_BYTES + length);
       rest = rest.subarray(HEADER_BYTES + length);
@@ -128,7 +128,7 @@ export class SpdySession implements Disposable {
       await this.#streams.get(frame.readUInt32BE(0))?.receive(payload, isLast);
       return;
     }
-    if ((frame.readUInt16BE(0) & 0x7fff) !== VERSION) throw new Error('SPDY: not version 3');
+    if ((frame.readUInt16BE(0) & 0x7fff) !== VERSION) throw new Error('SPDY: unsupported version, must be 3');
     switch (frame.readUInt16BE(2)) {
       case frameTypes.synStream:
         await this.#onSynStream(payload, isLast);
@@ -147,7 +147,7 @@ export class SpdySession implements Disposable {
   async #onSynStream(payload: Buffer, isLast: boolean): Promise<void> {
     const id = payload.readUInt32BE(0);
     const block = payload.subarray(10);
-    if (block.length > HEADERS_BYTES_MAX) throw new Error(`SPDY: ${block.length} bytes of headers`);
+    if (block.length > HEADERS_BYTES_MAX) throw new Error(`SPDY: header block too large (${block.length} bytes)`);
     // Decoded in any case: the next block builds on it.
     const headers = await this.#headers.decode(block);
     const { send, onStream } = this.#options;

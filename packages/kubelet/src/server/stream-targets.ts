@@ -102,7 +102,7 @@ export class StreamTargets {
     const found = this.#options.find(namespace, name);
     if (found === undefined) throw new StreamRefusal(404, 'unable to upgrade connection: pod does not exist');
     if (this.#options.isHollow)
-      throw new StreamRefusal(400, 'hollow pods have no processes: there is nothing to exec in, attach or forward to');
+      throw new StreamRefusal(400, 'hollow pods have no processes: exec, attach and port-forward are not supported');
     return found.uid;
   }
 }

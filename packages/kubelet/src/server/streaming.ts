@@ -196,7 +196,7 @@ class Streaming {
     const { raw } = request;
     if (raw.headers.upgrade === undefined) throw new StreamRefusal(400, 'Upgrade request required');
     if (raw.method !== 'GET' || raw.headers.upgrade?.toLowerCase() !== 'websocket')
-      throw new StreamRefusal(400, `unable to upgrade connection: ${raw.headers.upgrade ?? ''} is not spoken here`);
+      throw new StreamRefusal(400, `unable to upgrade connection: unsupported protocol ${raw.headers.upgrade ?? ''}`);
     const { socket, head } = this.#takeSocket(request, reply);
     return await new Promise<WebSocket>((resolve) => {
       this.#webSockets.handleUpgrade(raw, socket, head, resolve);
@@ -227,7 +227,7 @@ class Streaming {
     const upgrade = this.#upgrades.get(raw);
     if (upgrade === undefined) throw new StreamRefusal(400, 'Upgrade request required');
     if (this.#open >= STREAMS_MAX)
-      throw new StreamRefusal(429, `unable to upgrade connection: ${STREAMS_MAX} streams are open already`);
+      throw new StreamRefusal(429, `unable to upgrade connection: too many open streams (the limit is ${STREAMS_MAX})`);
     this.#open++;
     upgrade.socket.once('close', () => this.#open--);
     void reply.hijack();

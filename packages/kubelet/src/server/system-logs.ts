@@ -11,7 +11,7 @@ export function serveSystemLogs(app: FastifyInstance, folder: string): void {
   app.get('/logs', async (_request, reply) => await reply.redirect('logs/', 301));
   app.get<{ Params: { '*': string }; Querystring: { query?: string } }>('/logs/*', async ({ params, query }, reply) => {
     if (query.query !== undefined)
-      return await reply.code(400).type(TEXT).send('logs cannot be queried: name a file\n');
+      return await reply.code(400).type(TEXT).send('log queries are not supported; request a file under /logs/\n');
     try {
       return await send(reply, await realpath(folder), params['*']);
     } catch (error) {

@@ -64,7 +64,7 @@ export class LocalPlugin {
       if (mountOptions.length > 0)
         request.warn(
           'NotEnforced',
-          `mountOptions of volume "${name}" are not applied: that needs a local filesystem volume on a container node`,
+          `mountOptions of volume "${name}" are ignored: they apply only to local filesystem volumes on container nodes`,
         );
       return source;
     }

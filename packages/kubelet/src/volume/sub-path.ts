@@ -117,7 +117,7 @@ export function resolveWithin(volume: string, path: string): readonly string[] {
     existing = dirname(existing);
   }
   const steps = relative(root, realpathSync.native(existing)).split('/');
-  if (steps[0] === '..') throw new Error(`${JSON.stringify(path)} leads out of the volume`);
+  if (steps[0] === '..') throw new Error(`${JSON.stringify(path)} resolves to a path outside the volume`);
   return [...steps, ...missing].filter((each) => each !== '');
 }
 

@@ -95,7 +95,7 @@ export class VolumeManager {
       // The node's periodic status update retries.
       onInUseChange: () =>
         void options.reportInUse().catch((error: unknown) => {
-          options.logger.warn({ err: messageOf(error) }, 'cannot report volumes in use');
+          options.logger.warn({ err: messageOf(error) }, 'failed to report volumes in use');
         }),
     });
   }

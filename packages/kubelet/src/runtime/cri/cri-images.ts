@@ -66,7 +66,7 @@ export class CriImages implements ImageService, ImageStore {
   async imageFolder(): Promise<string> {
     const { imageFilesystems } = await this.#client.call<FsInfoMessage>('ImageService', 'ImageFsInfo');
     const folder = imageFilesystems[0]?.fsId?.mountpoint ?? '';
-    if (folder === '') throw new RuntimeError('internal', 'the container runtime does not say where its images are');
+    if (folder === '') throw new RuntimeError('internal', 'the container runtime did not report an image filesystem');
     return folder;
   }
 

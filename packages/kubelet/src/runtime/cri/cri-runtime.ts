@@ -107,7 +107,7 @@ export class CriRuntime implements RuntimeService {
   /** Tells listeners what happens to containers from now on, also after the runtime was away. */
   follow(): void {
     void this.#follow().catch((error: unknown) =>
-      this.#options.logger.error({ err: error }, 'cannot follow containers'),
+      this.#options.logger.error({ err: error }, 'failed to watch container events'),
     );
   }
 
@@ -251,7 +251,7 @@ export class CriRuntime implements RuntimeService {
     if (runtimeName !== 'containerd' || Number(major) > 2 || (major === '2' && Number(minor) >= 2)) return;
     const mount = mounts.find(({ imageSubPath = '' }) => imageSubPath !== '');
     if (mount === undefined) return;
-    const problem = `subPath ${JSON.stringify(mount.imageSubPath)} of an image needs containerd 2.2, this is ${runtimeVersion}`;
+    const problem = `subPath ${JSON.stringify(mount.imageSubPath)} of an image volume needs containerd 2.2 or later; this node has ${runtimeVersion}`;
     throw new RuntimeError('unimplemented', `ImageVolumeMountFailed: ${problem}`);
   }
 
@@ -318,7 +318,8 @@ export class CriRuntime implements RuntimeService {
           );
       } catch (error) {
         if (error instanceof RuntimeError && error.code === 'unimplemented') tells = false;
-        else if (!signal.aborted) this.#options.logger.debug({ err: messageOf(error) }, 'container runtime is away');
+        else if (!signal.aborted)
+          this.#options.logger.debug({ err: messageOf(error) }, 'container runtime is unavailable');
       }
       await clock.sleep(tells ? RETRY_MS : RELIST_MS, { signal }).catch(() => undefined);
     }

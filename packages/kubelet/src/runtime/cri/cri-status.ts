@@ -112,7 +112,7 @@ export class CriStatus implements Disposable {
       this.#available.resolve();
     } catch (error) {
       if (this.#stop.signal.aborted) return;
-      if (this.#failure === undefined) logger.warn({ err: messageOf(error) }, 'container runtime does not answer');
+      if (this.#failure === undefined) logger.warn({ err: messageOf(error) }, 'container runtime status check failed');
       this.#failure = `container runtime is down: ${messageOf(error)}`;
     }
   }

@@ -40,10 +40,12 @@ class StreamConnection {
     });
     asked.once('response', (response) => {
       response.resume();
-      fail(`the container runtime refused to stream: HTTP ${response.statusCode}`);
+      fail(`the container runtime rejected the streaming request: HTTP ${response.statusCode}`);
     });
-    asked.once('timeout', () => asked.destroy(new Error('no answer in time')));
-    asked.once('error', (error) => fail(`cannot stream: ${error.message}`, error));
+    asked.once('timeout', () => asked.destroy(new Error('timed out')));
+    asked.once('error', (error) =>
+      fail(`failed to connect to the runtime's streaming server: ${error.message}`, error),
+    );
     asked.end();
     return await promise;
   }

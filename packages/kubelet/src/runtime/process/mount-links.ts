@@ -39,7 +39,7 @@ export function linkMounts(root: string, mounts: readonly Mount[], others: Other
   mkdirSync(root, { recursive: true, mode: 0o755 });
   for (const { containerPath, target, within } of linksOf(mounts)) {
     try {
-      if (containerPath === '/') throw new Error('it is the root directory');
+      if (containerPath === '/') throw new Error('the process runtime does not support a mount at the root directory');
       if (within !== undefined) resolveWithin(within.volume, dirname(within.path));
       const path = within === undefined ? join(root, containerPath) : join(within.volume, within.path);
       mkdirSync(dirname(path), { recursive: true });

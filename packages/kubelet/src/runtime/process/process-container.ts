@@ -134,7 +134,7 @@ export class ProcessContainer implements Disposable {
 
   async start(): Promise<void> {
     if (this.#record.bootId !== undefined)
-      throw new RuntimeError('failed-precondition', 'container was started before');
+      throw new RuntimeError('failed-precondition', 'container was already started');
     const { config, env, cwd } = this.#record;
     try {
       const root = join(this.folder, 'root');
@@ -285,7 +285,7 @@ export class ProcessContainer implements Disposable {
     let failed: string | undefined;
     shim.once('error', (error) => (failed = error.message));
     shim.once('exit', (code) => {
-      if (code !== 0) failed ??= `the shim ended with ${code}`;
+      if (code !== 0) failed ??= `the shim exited with status ${code}`;
       this.#scheduleCheck();
     });
     shim.unref();
@@ -386,7 +386,7 @@ export class ProcessContainer implements Disposable {
         this.#pump.close();
       } else if (exit !== undefined) this.#scheduleCheck(EXIT_TIMEOUT_MS);
     } catch (error) {
-      this.#options.logger.error({ err: error, containerId: this.#record.id }, 'cannot write container log');
+      this.#options.logger.error({ err: error, containerId: this.#record.id }, 'failed to write container log');
     }
   }
 
@@ -396,7 +396,7 @@ export class ProcessContainer implements Disposable {
     try {
       this.#update({ lostAt });
     } catch (error) {
-      this.#options.logger.warn({ err: error, containerId: this.#record.id }, 'cannot keep when a container ended');
+      this.#options.logger.warn({ err: error, containerId: this.#record.id }, 'failed to record container finish time');
     }
     return unknownExit(lostAt);
   }

@@ -20,8 +20,8 @@ export class ProcessImages implements ImageService {
   async pullImage(image: string): Promise<void> {
     throw new StartError(
       'ErrImageNeverPull',
-      `Container image ${JSON.stringify(image)} cannot be pulled: the process runtime runs no images. ` +
-        `It runs programs of the host (set the container's command) and the built-in image ${HELLO_IMAGE}`,
+      `Container image ${JSON.stringify(image)} cannot be pulled: the process runtime does not run images other than ${HELLO_IMAGE}. ` +
+        `Use container nodes (--runtime containerd, or docker compose), or set the container's command to a program on the host`,
     );
   }
 }

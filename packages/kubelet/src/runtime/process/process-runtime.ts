@@ -261,7 +261,10 @@ export class ProcessRuntime implements RuntimeService {
   #terminal(): string {
     const found = this.#findTerminal();
     if (found === undefined)
-      throw new RuntimeError('failed-precondition', 'a TTY needs the program "script" of util-linux on the node');
+      throw new RuntimeError(
+        'failed-precondition',
+        'failed to allocate a TTY: "script" was not found on the node; install util-linux',
+      );
     return found;
   }
 
@@ -287,7 +290,7 @@ export class ProcessRuntime implements RuntimeService {
     try {
       unlinkMounts(config.mounts, this.#mountsBesides(id));
     } catch (error) {
-      this.#options.logger.warn({ err: error, containerId: id }, 'cannot remove the link of a nested mount');
+      this.#options.logger.warn({ err: error, containerId: id }, 'failed to remove the symlink of a nested mount');
     }
   }
 

@@ -17,7 +17,7 @@ const RELOCATED = 'relocated';
 export async function repairRecords(runtimeDir: string, logger: Logger): Promise<void> {
   const rootDir = dirname(runtimeDir);
   const drop = (path: string): void => {
-    logger.warn({ path }, 'damaged runtime record dropped');
+    logger.warn({ path }, 'discarded damaged runtime record');
     rmSync(path, { force: true });
   };
   const sandboxIds = new Set<string>();
