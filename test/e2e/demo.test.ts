@@ -127,7 +127,7 @@ await t.test('an Ingress leads there by its host name', async (t) => {
     return await body.text();
   };
   await eventually(async () => (await ask('hello.example')).startsWith('hello from hello-'));
-  t.equal(await ask('other.example'), 'no Ingress leads from here\n');
+  t.equal(await ask('other.example'), 'no Ingress or HTTPRoute matches this host and path\n');
   await eventually(async () => (await cluster.kubectl('get', 'ingress', 'hello')).includes('127.0.0.1'));
   const { status } = await getJson<{ readonly status: object }>('ingress', 'hello');
   t.same(status, { loadBalancer: { ingress: [{ ip: '127.0.0.1' }] } });

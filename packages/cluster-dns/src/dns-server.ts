@@ -66,7 +66,7 @@ export class DnsServer implements AsyncDisposable {
     });
     this.#udp = socket;
     const { resolve, logger } = this.#options;
-    socket.on('error', (error) => logger.warn({ err: error }, 'socket failed'));
+    socket.on('error', (error) => logger.warn({ err: error }, 'socket error'));
     socket.on('message', (message, client) =>
       resolve(message, 'udp', (answer) => {
         // Closed since, or the client cannot be reached: it asks again, or not.

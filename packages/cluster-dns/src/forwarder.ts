@@ -22,9 +22,9 @@ export class Forwarder {
     this.#servers = servers;
   }
 
-  /** The answer to `message`, with its id. Rejects when no server answers, or too many queries wait. */
+  /** The answer to `message`, with its id. Rejects when no upstream resolver responded, or too many queries wait. */
   async ask(message: Buffer, protocol: Protocol): Promise<Buffer> {
-    if (this.#waiting >= WAITING_MAX) throw new Error('too many queries wait for other servers');
+    if (this.#waiting >= WAITING_MAX) throw new Error('too many pending upstream queries');
     this.#waiting++;
     try {
       return await this.#ask(message, protocol);
@@ -51,7 +51,7 @@ export class Forwarder {
         failure = error;
       }
     }
-    throw new Error('no server answers', { cause: failure });
+    throw new Error('no upstream resolver responded', { cause: failure });
   }
 }
 
@@ -61,7 +61,7 @@ const isAnswerTo = (query: Buffer, answer: Buffer): boolean =>
 async function askByUdp(query: Buffer, { host, port }: HostPort): Promise<Buffer> {
   const socket = createSocket(host.includes(':') ? 'udp6' : 'udp4');
   const { promise, resolve, reject } = Promise.withResolvers<Buffer>();
-  const timer = setTimeout(() => reject(new Error(`no answer from ${host}`)), TRY_TIMEOUT_MS);
+  const timer = setTimeout(() => reject(new Error(`query to ${host} timed out`)), TRY_TIMEOUT_MS);
   socket.on('error', reject);
   socket.on('message', (answer) => {
     if (isAnswerTo(query, answer)) resolve(answer);
@@ -78,7 +78,7 @@ async function askByUdp(query: Buffer, { host, port }: HostPort): Promise<Buffer
 async function askByTcp(query: Buffer, { host, port }: HostPort): Promise<Buffer> {
   const socket = connect({ host, port });
   const { promise, resolve, reject } = Promise.withResolvers<Buffer>();
-  socket.setTimeout(TRY_TIMEOUT_MS, () => reject(new Error(`no answer from ${host}`)));
+  socket.setTimeout(TRY_TIMEOUT_MS, () => reject(new Error(`query to ${host} timed out`)));
   socket.on('error', reject);
   socket.on('close', () => reject(new Error(`${host} closed the connection`)));
   readFrames(socket, (answer) => {

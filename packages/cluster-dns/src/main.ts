@@ -9,35 +9,45 @@ const DNS_PORT = 53;
 const LABEL_LENGTH_MAX = 63;
 
 const flags = {
-  kubeconfig: { type: 'string', description: 'Kubeconfig with the API server and the credentials.' },
-  master: { type: 'string', description: "URL of the API server; overrides the kubeconfig's." },
-  'bind-address': { type: 'list', default: ['0.0.0.0'], description: 'Addresses to answer at, by UDP and TCP.' },
-  port: { type: 'integer', default: DNS_PORT, min: 0, max: 65_535, description: 'Their port; 0: a free one.' },
-  'cluster-domain': { type: 'string', default: 'cluster.local', description: 'Domain of names in the cluster.' },
-  ttl: { type: 'duration', default: 5000, description: 'How long answers about the cluster may be remembered.' },
+  kubeconfig: { type: 'string', description: 'Path to a kubeconfig file with the API server address and credentials.' },
+  master: { type: 'string', description: 'URL of the API server; overrides the one in the kubeconfig.' },
+  'bind-address': { type: 'list', default: ['0.0.0.0'], description: 'IP addresses to listen on, for UDP and TCP.' },
+  port: {
+    type: 'integer',
+    default: DNS_PORT,
+    min: 0,
+    max: 65_535,
+    description: 'Port to listen on; 0 picks a free port.',
+  },
+  'cluster-domain': { type: 'string', default: 'cluster.local', description: 'DNS domain of the cluster.' },
+  ttl: {
+    type: 'duration',
+    default: 5000,
+    description: 'TTL of records in the cluster domain, and of negative answers.',
+  },
   forward: {
     type: 'list',
     description:
-      'Whom to ask for other names: ADDRESS or ADDRESS:PORT, or a file such as /etc/resolv.conf that names them; without any, these are refused.',
+      'Upstream resolvers for names outside the cluster: ADDRESS, ADDRESS:PORT, or the absolute path of a resolv.conf file. If unset, such queries are refused.',
   },
   'stub-domains': {
     type: 'list',
     description:
-      'DOMAIN=ADDRESS or DOMAIN=ADDRESS:PORT: a server for the names in that domain, in place of --forward; a domain may have several.',
+      'Resolvers for specific domains, used instead of --forward: DOMAIN=ADDRESS or DOMAIN=ADDRESS:PORT. Repeat a domain to give it several resolvers.',
   },
   'cluster-ip': {
     type: 'string',
     description:
-      'ClusterIP of the Service kube-system/kube-dns, which is made to lead here unless it has a selector; default: nothing is made.',
+      'Create the Service kube-system/kube-dns with this ClusterIP, and point it at this server unless it has a selector. If unset, no Service is created.',
   },
   'advertise-address': {
     type: 'string',
-    description: 'Where that Service finds this server; default: the first --bind-address.',
+    description: 'Endpoint address of this server in the kube-dns Service; defaults to the first --bind-address.',
   },
   'healthz-bind-address': {
     type: 'string',
     default: '127.0.0.1:8080',
-    description: 'HOST:PORT of /healthz, /livez, /readyz and /metrics; empty: none.',
+    description: 'HOST:PORT on which to serve /healthz, /livez, /readyz and /metrics; empty disables them.',
   },
 } as const satisfies FlagTable;
 
@@ -94,13 +104,13 @@ function parseService(
   if (clusterIP === undefined || clusterIP === '') return undefined;
   const address = parseAddress('advertise-address', advertised ?? '');
   if (address === '0.0.0.0' || address === '::')
-    throw new UsageError('--cluster-ip needs --advertise-address, or a --bind-address that is one machine’s');
+    throw new UsageError('--cluster-ip requires an --advertise-address or --bind-address other than 0.0.0.0 or ::');
   return { clusterIP: parseAddress('cluster-ip', clusterIP), address };
 }
 
 void runMain({
   name: 'cluster-dns',
-  description: "Answers for the names of the cluster's Services and pods.",
+  description: 'Serves DNS records for the Services and pods of the cluster.',
   flags,
   async start(values, { logger, signal }) {
     if (values.kubeconfig === undefined && values.master === undefined)

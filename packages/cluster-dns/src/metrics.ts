@@ -21,19 +21,19 @@ export class DnsMetrics {
     const registers = [registry];
     this.#requests = new Counter({
       name: 'coredns_dns_requests_total',
-      help: 'Queries, by protocol and type of record.',
+      help: 'Number of DNS queries, by protocol and record type.',
       labelNames: ['proto', 'type'],
       registers,
     });
     this.#responses = new Counter({
       name: 'coredns_dns_responses_total',
-      help: 'Answers, by their code.',
+      help: 'Number of DNS responses, by response code.',
       labelNames: ['rcode'],
       registers,
     });
     this.#duration = new Histogram({
       name: 'coredns_dns_request_duration_seconds',
-      help: 'Time from a query to its answer.',
+      help: 'Duration of DNS queries, in seconds.',
       buckets: Array.from({ length: 16 }, (_, i) => 0.00025 * 2 ** i),
       registers,
     });

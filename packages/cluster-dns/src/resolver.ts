@@ -68,7 +68,7 @@ export class Resolver {
     answer.then(
       (late) => send(Buffer.isBuffer(late) ? late : write(late)),
       (error: unknown) => {
-        logger.debug({ err: error, name: query.name.join('.') }, 'cannot ask other servers');
+        logger.debug({ err: error, name: query.name.join('.') }, 'failed to forward a query');
         send(write(failure(rcodes.servFail)));
       },
     );

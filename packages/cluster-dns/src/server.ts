@@ -69,7 +69,7 @@ export async function startDns(
     const publisher = new ServicePublisher({ client, informers, view, publication, logger, clock });
     cleanup.use(publisher).start(stop.signal);
   }
-  cleanup.defer(() => stop.abort(new Error('cluster-dns stops')));
+  cleanup.defer(() => stop.abort(new Error('cluster-dns is shutting down')));
   informers.start(stop.signal);
   if (options.healthz !== undefined) {
     const synced = (): void => {

@@ -24,7 +24,7 @@ export class SecretCertificates {
       context = createSecureContext({ cert: decode('tls.crt'), key: decode('tls.key') });
     } catch (error) {
       const { namespace, name } = secret.metadata;
-      this.#logger.warn({ err: error, secret: `${namespace}/${name}` }, 'secret holds no good certificate');
+      this.#logger.warn({ err: error, secret: `${namespace}/${name}` }, 'invalid tls certificate or key in secret');
     }
     this.#contexts.set(secret, context);
     return context;

@@ -165,7 +165,7 @@ function findingsOf(gateway: Gateway, listeners: readonly ListenerPlan[], addres
   }
   const reason = 'ListenersNotValid';
   if (!listeners.some(({ isServed }) => isServed))
-    return refused({ ...accepted, status: 'False', reason, message: 'no listener is served' });
+    return refused({ ...accepted, status: 'False', reason, message: 'no listener is valid; see status.listeners' });
   if (listeners.every(({ isServed }) => isServed)) return [accepted, programmed];
-  return [{ ...accepted, reason, message: 'some listeners are not served' }, programmed];
+  return [{ ...accepted, reason, message: 'some listeners are invalid; see status.listeners' }, programmed];
 }

@@ -4,30 +4,39 @@ import { parseHostPort, runMain, systemClock, UsageError, type FlagTable, type H
 import { startIngress } from './server.ts';
 
 const flags = {
-  kubeconfig: { type: 'string', description: 'Kubeconfig with the API server and the credentials.' },
-  master: { type: 'string', description: "URL of the API server; overrides the kubeconfig's." },
-  'http-bind-address': { type: 'string', default: '0.0.0.0:80', description: 'HOST:PORT for HTTP; empty: none.' },
+  kubeconfig: { type: 'string', description: 'Path to a kubeconfig file with the API server address and credentials.' },
+  master: { type: 'string', description: 'URL of the API server; overrides the one in the kubeconfig.' },
+  'http-bind-address': {
+    type: 'string',
+    default: '0.0.0.0:80',
+    description: 'HOST:PORT on which to serve HTTP; empty disables it.',
+  },
   'https-bind-address': {
     type: 'string',
     default: '0.0.0.0:443',
-    description: 'HOST:PORT for HTTPS, with HTTP/2; empty: none.',
+    description: 'HOST:PORT on which to serve HTTPS, including HTTP/2; empty disables it.',
   },
   'publish-status-address': {
     type: 'string',
     description:
-      'IP address by which clients reach this proxy, for the status of Ingresses and Gateways; default: no status is written.',
+      'IP address of this proxy to publish in the status of Ingresses and Gateways. If unset, no status is written.',
   },
   'ingress-class': {
     type: 'string',
     default: 'naru',
-    description: 'IngressClass that is made, as the default one, if it is missing, and GatewayClass; empty: none.',
+    description:
+      'Name of the default IngressClass and of the GatewayClass to create if missing; empty creates neither. Requires --publish-status-address.',
   },
-  'proxy-timeout': { type: 'duration', default: 60_000, description: 'How long a pod may say nothing.' },
+  'proxy-timeout': {
+    type: 'duration',
+    default: 60_000,
+    description: 'Timeout for the response headers of a backend, and between two reads of its response body.',
+  },
   'access-log': { type: 'boolean', default: true, description: 'Log each request.' },
   'healthz-bind-address': {
     type: 'string',
     default: '127.0.0.1:10254',
-    description: 'HOST:PORT of /healthz, /livez, /readyz and /metrics; empty: none.',
+    description: 'HOST:PORT on which to serve /healthz, /livez, /readyz and /metrics; empty disables them.',
   },
 } as const satisfies FlagTable;
 
@@ -43,7 +52,7 @@ function parseAddress(text: string | undefined): string | undefined {
 
 void runMain({
   name: 'ingress',
-  description: 'Leads HTTP requests to Services, as Ingresses and HTTPRoutes say.',
+  description: 'Ingress controller: routes HTTP requests to Services according to Ingresses and HTTPRoutes.',
   flags,
   async start(values, { logger, signal }) {
     if (values.kubeconfig === undefined && values.master === undefined)

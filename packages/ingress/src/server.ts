@@ -95,7 +95,7 @@ export async function startIngress(
     const ofGateways = { client, routing: gateways, address: publishAddress, gatewayClass: ingressClass };
     cleanup.use(new GatewayStatusWriter({ ...ofGateways, logger, clock })).start(stop.signal);
   }
-  cleanup.defer(() => stop.abort(new Error('the ingress stops')));
+  cleanup.defer(() => stop.abort(new Error('ingress is shutting down')));
   informers.start(stop.signal);
   gateways.start(stop.signal);
   if (options.healthz !== undefined) {

@@ -147,14 +147,20 @@ await t.test('a request for two hosts is for none', async (t) => {
 });
 
 await t.test('who has no way, no pod or a slow one is told so', async (t) => {
-  t.match(await get('nobody.example.org'), { status: 404, body: 'no Ingress leads from here\n' });
-  t.match(await get(await expose('empty', [])), { status: 503, body: 'no pod is ready: default/empty:80\n' });
+  t.match(await get('nobody.example.org'), {
+    status: 404,
+    body: 'no Ingress or HTTPRoute matches this host and path\n',
+  });
+  t.match(await get(await expose('empty', [])), {
+    status: 503,
+    body: 'no ready endpoints for Service default/empty:80\n',
+  });
   const { port, server } = await serve(() => undefined);
   const host = await expose('silent', [port]);
-  t.match(await get(host), { status: 504, body: 'the pod did not answer in time\n' });
+  t.match(await get(host), { status: 504, body: 'timed out waiting for the backend\n' });
   server.close();
   server.closeAllConnections();
-  t.match(await get(host), { status: 502, body: 'no pod can be reached: default/silent:80\n' });
+  t.match(await get(host), { status: 502, body: 'failed to connect to an endpoint of Service default/silent:80\n' });
 });
 
 await t.test('pods take turns, one that is gone is passed over, and a sticky Service keeps to one', async (t) => {

@@ -18,7 +18,10 @@ export async function forgetFlows(flows: readonly StaleFlows[], logger: Logger):
       // Its exit status is 1 when there was none.
       const { code, stderr = '' } = error as { readonly code?: unknown; readonly stderr?: string };
       if (code === 1 && /\b0 flow entries have been deleted/u.test(stderr)) continue;
-      logger.warn({ err: error }, 'cannot forget UDP flows, clients may wait until they end');
+      logger.warn(
+        { err: error },
+        'failed to delete stale udp conntrack entries, clients may time out until they expire',
+      );
       return;
     }
   }

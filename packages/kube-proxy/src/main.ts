@@ -10,92 +10,100 @@ const flags = {
   config: {
     type: 'string',
     description:
-      'File with a KubeProxyConfiguration (kubeproxy.config.k8s.io/v1alpha1). It replaces all flags that say the same as one of its fields, but --hostname-override.',
+      'Path to a KubeProxyConfiguration (kubeproxy.config.k8s.io/v1alpha1). Flags that have an equivalent field are then ignored, except --hostname-override.',
   },
-  kubeconfig: { type: 'string', description: 'Kubeconfig with the API server and the credentials.' },
-  master: { type: 'string', description: "URL of the API server; overrides the kubeconfig's." },
-  'hostname-override': { type: 'string', description: "The Node's name; default: the host's name." },
-  'node-ip': { type: 'string', description: "The node's address; default: the InternalIPs of its Node object." },
+  kubeconfig: { type: 'string', description: 'Path to a kubeconfig file with the API server address and credentials.' },
+  master: { type: 'string', description: 'URL of the API server; overrides the one in the kubeconfig.' },
+  'hostname-override': { type: 'string', description: 'Name of the Node; defaults to the hostname.' },
+  'node-ip': { type: 'string', description: 'IP address of the node; defaults to the InternalIPs of its Node object.' },
   'bind-address': {
     type: 'string',
     default: '0.0.0.0',
-    description: "The node's address, if it is not 0.0.0.0 or :: and --node-ip is not given.",
+    description: 'Used as the node IP if --node-ip is not set, unless it is 0.0.0.0 or ::.',
   },
   'nodeport-addresses': {
     type: 'list',
     default: ['primary'],
-    description: "CIDRs: NodePorts are served on the machine's addresses in them; primary: on the node's own.",
+    description: 'Serve NodePorts on the host addresses in these CIDRs; "primary" means the node IPs only.',
   },
   'proxy-mode': {
     type: 'string',
     default: DEFAULT_PROXY_MODE,
     values: proxyModes,
     description:
-      'How traffic is forwarded: by this process, or by the kernel (as root, with nft; iptables; or ipvsadm, ipset and iptables). auto probes the kernel and uses the first of nftables, iptables and userspace that works.',
+      'Proxy mode. userspace forwards traffic in this process. The kernel modes need root: nftables uses nft, iptables uses iptables, and ipvs uses ipvsadm, ipset and iptables. auto probes the kernel and uses the first of nftables, iptables and userspace that works.',
   },
   'cluster-cidr': {
     type: 'list',
     description:
-      "The pods' addresses, one CIDR for each address family: others get the node's address on their way to pods.",
+      'Pod CIDRs, at most one per IP family. In the kernel modes, traffic to a ClusterIP from outside these ranges is masqueraded.',
   },
   'masquerade-all': {
     type: 'boolean',
     default: false,
-    description: 'Give pods the address of the node, too, on their way to ClusterIPs.',
+    description: 'In the kernel modes, masquerade (SNAT) all traffic to ClusterIPs, including traffic from pods.',
   },
   'iptables-masquerade-bit': {
     type: 'integer',
     default: 14,
     min: 0,
     max: 31,
-    description: "The bit of a packet's mark that says so in the modes of the kernel.",
+    description: 'Bit of the fwmark that marks packets for masquerading, in all kernel modes.',
   },
   'ipvs-scheduler': {
     type: 'string',
     default: 'rr',
-    description:
-      'How IPVS chooses an endpoint: rr, wrr, lc, wlc, lblc, lblcr, sh, dh, sed, nq, mh, as the kernel has them.',
+    description: 'IPVS scheduler: rr, wrr, lc, wlc, lblc, lblcr, sh, dh, sed, nq or mh. The kernel must support it.',
   },
   'ipvs-exclude-cidrs': {
     type: 'list',
-    description: "CIDRs in which IPVS's virtual servers are somebody else's, and stay.",
+    description: 'CIDRs whose IPVS virtual servers kube-proxy must not remove.',
   },
   'ipvs-strict-arp': {
     type: 'boolean',
     default: false,
-    description: 'With IPVS, do not answer ARP requests for the addresses of Services.',
+    description: 'In ipvs mode, do not answer ARP requests for Service IPs.',
   },
   'ipvs-tcp-timeout': {
     type: 'duration',
     default: 0,
     min: 0,
-    description: 'How long IPVS knows silent TCP connections; 0: as the kernel has it.',
+    description: 'Timeout for idle IPVS TCP connections; 0 keeps the current kernel setting.',
   },
   'ipvs-tcpfin-timeout': {
     type: 'duration',
     default: 0,
     min: 0,
-    description: 'The same after a FIN.',
+    description: 'Timeout for IPVS TCP connections after a FIN; 0 keeps the current kernel setting.',
   },
-  'ipvs-udp-timeout': { type: 'duration', default: 0, min: 0, description: 'The same of UDP.' },
-  cleanup: { type: 'boolean', default: false, description: 'Remove the rules of all modes, and exit.' },
+  'ipvs-udp-timeout': {
+    type: 'duration',
+    default: 0,
+    min: 0,
+    description: 'Timeout for IPVS UDP flows; 0 keeps the current kernel setting.',
+  },
+  cleanup: {
+    type: 'boolean',
+    default: false,
+    description: 'Remove the nftables, iptables, IPVS and NetworkPolicy rules, then exit.',
+  },
   'route-pods': {
     type: 'boolean',
     default: false,
     description:
-      "Route the other nodes' pod ranges by these nodes: for nodes on one network, without a network plugin that does.",
+      "Add a route to each other node's pod CIDR via that node. For nodes on one network whose CNI plugin does not route between nodes.",
   },
   'network-policies': {
     type: 'string',
     default: 'ignore',
     values: networkPolicyModes,
     description:
-      'ignore leaves NetworkPolicies to a network plugin; warn records an event that they are not enforced; enforce applies them with nft, or with --proxy-mode=auto warns if it cannot.',
+      'How to handle NetworkPolicies: ignore leaves them to the CNI plugin; warn records an event that they are not enforced; enforce applies them with nftables (with --proxy-mode=auto, it falls back to warn if nftables is unavailable).',
   },
   'healthz-bind-address': {
     type: 'string',
     default: '0.0.0.0:10256',
-    description: 'HOST:PORT of /healthz, /livez, /readyz and /metrics; empty: none.',
+    description: 'HOST:PORT on which to serve /healthz, /livez, /readyz and /metrics; empty disables them.',
   },
 } as const satisfies FlagTable;
 
@@ -119,7 +127,7 @@ function parseClusterCIDR(values: readonly string[]): { readonly IPv4?: string; 
     return [cidr.family === 4 ? 'IPv4' : 'IPv6', formatCidr(maskedCidr(cidr))] as const;
   });
   if (new Set(cidrs.map(([family]) => family)).size < cidrs.length)
-    throw new UsageError('--cluster-cidr: one CIDR for each address family');
+    throw new UsageError('--cluster-cidr: must have at most one CIDR per IP family');
   return Object.fromEntries(cidrs);
 }
 
@@ -132,14 +140,14 @@ async function configured(
   // Most have none, and need no parser for YAML.
   const { readConfig } = await import('./config.ts');
   const { values, ignored } = await readConfig(flags.config);
-  if (ignored.length > 0) logger.warn({ fields: ignored }, 'fields of the configuration file have no meaning here');
+  if (ignored.length > 0) logger.warn({ fields: ignored }, 'ignoring unsupported fields in the configuration file');
   // As upstream has it: one file may serve all nodes.
   return { ...values, 'hostname-override': flags['hostname-override'] ?? values['hostname-override'] };
 }
 
 void runMain({
   name: 'kube-proxy',
-  description: 'Makes the Services of the cluster reachable on this node.',
+  description: 'Forwards Service traffic on this node to the endpoints of each Service.',
   flags,
   async start(given, { logger, signal }) {
     if (given.cleanup) {

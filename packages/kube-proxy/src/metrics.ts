@@ -15,33 +15,33 @@ export class ProxyMetrics {
     const registers = [registry];
     this.syncDuration = new Histogram({
       name: 'kubeproxy_sync_proxy_rules_duration_seconds',
-      help: 'Latency of one round of changes.',
+      help: 'Duration of a proxy rules sync, in seconds.',
       buckets,
       registers,
     });
     this.syncTimestamp = new Gauge({
       name: 'kubeproxy_sync_proxy_rules_last_timestamp_seconds',
-      help: 'When changes were carried out last.',
+      help: 'Unix time of the last proxy rules sync.',
       registers,
     });
     this.syncFailures = new Counter({
       name: 'kubeproxy_sync_proxy_rules_nftables_sync_failures_total',
-      help: 'Transactions that the kernel did not take.',
+      help: 'Number of failed proxy rules syncs.',
       registers,
     });
     this.serviceChanges = new Counter({
       name: 'kubeproxy_sync_proxy_rules_service_changes_total',
-      help: 'Changes of Services.',
+      help: 'Number of Service changes.',
       registers,
     });
     this.endpointChanges = new Counter({
       name: 'kubeproxy_sync_proxy_rules_endpoint_changes_total',
-      help: 'Changes of EndpointSlices.',
+      help: 'Number of EndpointSlice changes.',
       registers,
     });
     this.networkProgrammingDuration = new Histogram({
       name: 'kubeproxy_network_programming_duration_seconds',
-      help: 'Time from the change of a pod or Service until it was carried out here.',
+      help: 'Time from a pod or Service change until this node applied it, in seconds.',
       buckets: [0.005, 0.01, 0.02, 0.05, 0.1, 0.25, 0.5, 1, 2, 5, 10, 30, 60, 120, 300],
       registers,
     });

@@ -75,7 +75,7 @@ export class NodeRoutes {
           this.#failures = 0;
           continue;
         }
-        logger.warn({ err: failure }, 'cannot set a route to pods, trying again');
+        logger.warn({ err: failure }, 'failed to update a pod route, retrying');
         await clock.sleep(backoffMs(this.#failures++, RETRY), { signal }).catch(() => undefined);
       }
     } finally {

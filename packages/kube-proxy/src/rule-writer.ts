@@ -64,7 +64,7 @@ export class RuleWriter implements AsyncDisposable {
         await forgetFlows(flows, logger);
       } catch (error) {
         metrics.syncFailures.inc();
-        logger.warn({ err: error }, 'cannot change the rules, making all of them anew');
+        logger.warn({ err: error }, 'failed to sync rules, retrying with a full sync');
         reset();
         this.#flows.unshift(...flows);
         this.#isDue = true;

@@ -125,7 +125,7 @@ export async function startProxy(options: ServerOptions, signal: AbortSignal): P
   const mode = cleanup.use(await newMode());
   await removeOtherModes(kind, rules.iptables);
   // Last in, first out: no change is carried out any more when the listeners close.
-  cleanup.defer(() => stop.abort(new Error('kube-proxy stops')));
+  cleanup.defer(() => stop.abort(new Error('kube-proxy is shutting down')));
   const { nodeIP, nodePortAddresses } = options;
   const health = cleanup.use(new ServiceHealth({ logger }));
   const proxier = new Proxier({ informers, mode, health, nodeName, nodeIP, nodePortAddresses, metrics, clock });
@@ -143,7 +143,7 @@ export async function startProxy(options: ServerOptions, signal: AbortSignal): P
       warnOfPolicies(reason);
     }
   }
-  if (options.networkPolicies === 'warn') warnOfPolicies('its pods have no network of their own');
+  if (options.networkPolicies === 'warn') warnOfPolicies('its pods share the host network');
   informers.start(stop.signal);
   if (options.healthz !== undefined) {
     const synced = (): void => {

@@ -59,7 +59,7 @@ export class ServiceHealth implements AsyncDisposable {
     });
     // It is tried again with the next change.
     server.on('error', (error) => {
-      this.#logger.warn({ err: error, host, port }, 'cannot open a health check node port');
+      this.#logger.warn({ err: error, host, port }, 'failed to listen on a health check node port');
       this.#servers.delete(key);
     });
     this.#servers.set(key, server);

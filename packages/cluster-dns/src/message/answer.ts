@@ -159,7 +159,7 @@ class Writer {
 
   #address(text: string): void {
     const ip = parseIp(text);
-    if (ip === undefined) throw new MessageError(`no address: ${text}`);
+    if (ip === undefined) throw new MessageError(`invalid IP address: ${text}`);
     for (let shift = ip.family === 4 ? 24n : 120n; shift >= 0n; shift -= 8n)
       this.#at = this.#buffer.writeUInt8(Number((ip.number >> shift) & 0xffn), this.#at);
   }
@@ -194,16 +194,16 @@ const RECORD_BYTES_MAX = 1024;
 
 /** Addresses and aliases that another server's answer has for a question. @throws MessageError */
 export function readAnswer(message: Buffer): { readonly rcode: number; readonly answers: readonly ResourceRecord[] } {
-  if (message.length < HEADER_BYTES) throw new MessageError('the header ends early');
+  if (message.length < HEADER_BYTES) throw new MessageError('truncated header');
   let at = HEADER_BYTES;
   for (let i = 0; i < message.readUInt16BE(4); i++) at = readName(message, at).end + 4;
   const answers: ResourceRecord[] = [];
   for (let i = 0; i < message.readUInt16BE(6); i++) {
     const { name, end } = readName(message, at);
-    if (end + 10 > message.length) throw new MessageError('a record ends early');
+    if (end + 10 > message.length) throw new MessageError('truncated record');
     const start = end + 10;
     at = start + message.readUInt16BE(end + 8);
-    if (at > message.length) throw new MessageError('a record ends early');
+    if (at > message.length) throw new MessageError('truncated record');
     const data = readData(message, { type: message.readUInt16BE(end), start, end: at });
     if (data !== undefined) answers.push({ name, ttl: message.readUInt32BE(end + 4), data });
   }

@@ -45,21 +45,21 @@ export function readName(message: Buffer, offset: number): { readonly name: Name
   let bytes = 1;
   for (;;) {
     const length = message[at];
-    if (length === undefined) throw new MessageError('a name goes on after the end');
+    if (length === undefined) throw new MessageError('truncated name');
     if (length >= POINTER) {
       const low = message[at + 1];
-      if (low === undefined) throw new MessageError('a name goes on after the end');
+      if (low === undefined) throw new MessageError('truncated name');
       end ??= at + 2;
       const target = ((length & ~POINTER) << 8) | low;
-      if (target >= at) throw new MessageError('a name points ahead');
+      if (target >= at) throw new MessageError('compression pointer must point backward');
       at = target;
       continue;
     }
-    if (length > LABEL_BYTES_MAX) throw new MessageError('a label is of an unknown kind');
+    if (length > LABEL_BYTES_MAX) throw new MessageError('unknown label type');
     if (length === 0) return { name: labels, end: end ?? at + 1 };
     bytes += length + 1;
-    if (bytes > NAME_BYTES_MAX) throw new MessageError('a name is too long');
-    if (at + 1 + length > message.length) throw new MessageError('a name goes on after the end');
+    if (bytes > NAME_BYTES_MAX) throw new MessageError('name is too long');
+    if (at + 1 + length > message.length) throw new MessageError('truncated name');
     labels.push(message.toString('latin1', at + 1, at + 1 + length));
     at += length + 1;
   }
@@ -88,9 +88,9 @@ export function readQuery(message: Buffer): Query | undefined {
 }
 
 function readQuestion(message: Buffer): Pick<Query, 'question' | 'name' | 'type' | 'class' | 'edns'> {
-  if (message.readUInt16BE(4) !== 1) throw new MessageError('not one question');
+  if (message.readUInt16BE(4) !== 1) throw new MessageError('query must have exactly one question');
   const { name, end } = readName(message, HEADER_BYTES);
-  if (end + 4 > message.length) throw new MessageError('the question ends early');
+  if (end + 4 > message.length) throw new MessageError('truncated question');
   const records = [6, 8, 10].reduce((sum, at) => sum + message.readUInt16BE(at), 0);
   return {
     question: message.subarray(HEADER_BYTES, end + 4),
@@ -105,7 +105,7 @@ function readEdns(message: Buffer, start: number, records: number): Query['edns'
   let at = start;
   for (let i = 0; i < records; i++) {
     const { end } = readName(message, at);
-    if (end + 10 > message.length) throw new MessageError('a record ends early');
+    if (end + 10 > message.length) throw new MessageError('truncated record');
     if (message.readUInt16BE(end) === recordTypes.OPT)
       return {
         udpSize: message.readUInt16BE(end + 2),

@@ -73,7 +73,7 @@ class AnswerWriter implements Dispatcher.DispatchHandler {
     this.#controller = controller;
     this.#isSent = true;
     const { response } = this.#outcome;
-    if (response.destroyed) controller.abort(new Error('the client is gone'));
+    if (response.destroyed) controller.abort(new Error('client disconnected'));
     else response.once('close', this.#onClose);
   }
 
@@ -111,9 +111,9 @@ class AnswerWriter implements Dispatcher.DispatchHandler {
     const isClosed = code === 'UND_ERR_SOCKET' || code === 'ECONNRESET' || code === 'EPIPE';
     if (!response.headersSent && !response.destroyed && (isUnsent || (isRepeatable && isClosed)))
       reject(new RetriableError(error.message, { cause: error }));
-    else if (/TIMEOUT/u.test(code)) reject(new ProxyError(504, 'the pod did not answer in time', { cause: error }));
-    else reject(new ProxyError(502, 'the pod broke off its answer', { cause: error }));
+    else if (/TIMEOUT/u.test(code)) reject(new ProxyError(504, 'timed out waiting for the backend', { cause: error }));
+    else reject(new ProxyError(502, 'the backend closed the connection or sent an invalid response', { cause: error }));
   }
 
-  readonly #onClose = (): void => this.#controller?.abort(new Error('the client is gone'));
+  readonly #onClose = (): void => this.#controller?.abort(new Error('client disconnected'));
 }

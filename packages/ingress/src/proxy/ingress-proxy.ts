@@ -92,7 +92,7 @@ export class IngressProxy {
     const [path, query] = end === -1 ? [url, ''] : [url.slice(0, end), url.slice(end)];
     const isEncrypted = 'encrypted' in socket;
     const route = this.#options.routing.match({ method, host: hostOf(request), path, query, headers, isEncrypted });
-    if (route === undefined) throw new ProxyError(404, 'no Ingress leads from here');
+    if (route === undefined) throw new ProxyError(404, 'no Ingress or HTTPRoute matches this host and path');
     return route;
   }
 
@@ -102,11 +102,11 @@ export class IngressProxy {
     request: ClientRequest,
     use: (endpoint: { readonly protocol: Endpoints['protocol']; readonly address: string }) => Promise<void>,
   ): Promise<void> {
-    if (route.backend === undefined) throw new ProxyError(500, `there is no backend: ${route.ingress}`);
+    if (route.backend === undefined) throw new ProxyError(500, `no valid backend for ${route.ingress}`);
     const found = this.#options.routing.endpoints(route.backend);
-    if (found === undefined) throw new ProxyError(503, `there is no such port of a Service: ${nameOf(route)}`);
+    if (found === undefined) throw new ProxyError(503, `Service or port not found: ${nameOf(route)}`);
     const { addresses, protocol, isSticky } = found;
-    if (addresses.length === 0) throw new ProxyError(503, `no pod is ready: ${nameOf(route)}`);
+    if (addresses.length === 0) throw new ProxyError(503, `no ready endpoints for Service ${nameOf(route)}`);
     const ordered = isSticky ? byAffinity(addresses, clientAddress(request)) : this.#inTurn(route, addresses);
     let failure: unknown;
     for (const address of ordered.slice(0, TRIES_MAX)) {
@@ -116,10 +116,10 @@ export class IngressProxy {
       } catch (error) {
         if (!(error instanceof RetriableError)) throw error;
         failure = error;
-        this.#options.logger.debug({ err: error, address, service: nameOf(route) }, 'pod cannot be reached');
+        this.#options.logger.debug({ err: error, address, service: nameOf(route) }, 'failed to connect to an endpoint');
       }
     }
-    throw new ProxyError(502, `no pod can be reached: ${nameOf(route)}`, { cause: failure });
+    throw new ProxyError(502, `failed to connect to an endpoint of Service ${nameOf(route)}`, { cause: failure });
   }
 
   #inTurn(route: Route, addresses: readonly string[]): readonly string[] {
@@ -166,7 +166,7 @@ function nameOf({ backend }: Route): string {
 }
 
 function toProxyError(error: unknown): ProxyError {
-  return error instanceof ProxyError ? error : new ProxyError(500, 'the proxy failed', { cause: error });
+  return error instanceof ProxyError ? error : new ProxyError(500, 'internal proxy error', { cause: error });
 }
 
 /** The order in which a client's requests try the pods: the same for as long as they are there (rendezvous hashing). */

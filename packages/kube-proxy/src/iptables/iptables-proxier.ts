@@ -100,7 +100,7 @@ export class IptablesProxier implements ProxyMode, AsyncDisposable {
           if (this.#tables[family].isUnknown) continue;
           const present = await iptables.chains(family).catch(() => undefined);
           if (present === undefined || present.includes('nat KUBE-SERVICES')) continue;
-          logger.warn({ family }, 'the rules have gone, making them anew');
+          logger.warn({ family }, 'iptables rules are missing, restoring them');
           this.#tables[family].reset();
           await this.#writer.commit();
         }

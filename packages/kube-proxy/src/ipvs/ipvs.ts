@@ -53,8 +53,11 @@ export class Ipvs {
       await run(program, [version]).catch((error: unknown) => {
         const { code, stderr = '' } = error as { readonly code?: unknown; readonly stderr?: string };
         const [said = ''] = stderr.trim().split('\n').slice(-1);
-        const lacks = code === 'ENOENT' ? `the program ${program}` : `IPVS in the kernel, or the right to use it`;
-        throw new UsageError(`--proxy-mode=ipvs: this machine lacks ${lacks}${said === '' ? '' : ` (${said})`}`);
+        const lacks =
+          code === 'ENOENT'
+            ? `${program}, which is not installed or not in PATH`
+            : 'root and a kernel with IPVS support';
+        throw new UsageError(`--proxy-mode=ipvs requires ${lacks}${said === '' ? '' : ` (${said})`}`);
       });
     await this.#addInterface();
     for (const [name, value] of Object.entries({ ...sysctls, ...(settings.strictARP ? strictARP : {}) }))

@@ -93,7 +93,7 @@ export class PolicyEnforcer implements AsyncDisposable {
       void (async () => {
         for (const [family, text] of this.#there)
           if (text !== '' && !(await nft.hasPolicies(family))) {
-            logger.warn({ family }, 'the rules of network policies have gone, making them anew');
+            logger.warn({ family }, 'network policy rules are missing, restoring them');
             this.#there.delete(family);
           }
         if (signal.aborted) return;

@@ -121,7 +121,7 @@ export class NftablesProxier implements ProxyMode, AsyncDisposable {
         );
         for (const [i, family] of families.entries())
           if (there[i] === false) {
-            logger.warn({ family }, 'the rules have gone, making them anew');
+            logger.warn({ family }, 'nftables table is missing, restoring it');
             this.#tables[family].reset();
           }
         if (there.includes(false)) await this.#commit();

@@ -55,7 +55,9 @@ export class TcpService implements ServiceSocket {
       (client) => this.#accept(client),
     );
     server.maxConnections = this.#connectionsMax;
-    server.on('drop', () => this.#logger.warn({ servicePort: this.#servicePort }, 'too many connections, one dropped'));
+    server.on('drop', () =>
+      this.#logger.warn({ servicePort: this.#servicePort }, 'connection limit reached, dropping a new connection'),
+    );
     this.#server = server;
     await new Promise<void>((resolve, reject) => {
       server.once('error', reject);
@@ -102,7 +104,7 @@ export class TcpService implements ServiceSocket {
       : this.#balancer.pick(client.remoteAddress ?? '', this.#clock.monotonic(), tried);
     if (backend === undefined) {
       if (!client.destroyed)
-        this.#logger.warn({ servicePort: this.#servicePort, tried: [...tried] }, 'no endpoint answered');
+        this.#logger.warn({ servicePort: this.#servicePort, tried: [...tried] }, 'failed to connect to any endpoint');
       client.resetAndDestroy();
       return;
     }

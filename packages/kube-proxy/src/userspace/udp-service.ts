@@ -56,7 +56,7 @@ export class UdpService implements ServiceSocket {
       server.bind({ address, port, exclusive: true }, () => {
         server.off('error', reject);
         server.on('error', (error) =>
-          this.#logger.warn({ err: error, servicePort: this.#servicePort }, 'socket failed'),
+          this.#logger.warn({ err: error, servicePort: this.#servicePort }, 'udp socket error'),
         );
         server.on('message', (message, client) => this.#pass(server, message, client));
         resolve();
@@ -102,7 +102,10 @@ export class UdpService implements ServiceSocket {
     });
     // Refused: the next datagram of the client tries another backend.
     socket.on('error', (error) => {
-      this.#logger.debug({ err: error, servicePort: this.#servicePort, endpoint: backend.key }, 'datagram refused');
+      this.#logger.debug(
+        { err: error, servicePort: this.#servicePort, endpoint: backend.key },
+        'failed to forward a datagram',
+      );
       if (this.#sessions.get(key) === session) this.#forget(key);
     });
     socket.connect(backend.port, backend.address, () => {

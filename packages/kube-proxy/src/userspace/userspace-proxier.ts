@@ -134,7 +134,7 @@ export class UserspaceProxier implements ProxyMode, AsyncDisposable {
         address: formatHostPort({ host: plan.address, port: plan.port }),
         delayMs,
       },
-      'cannot open port, trying again later',
+      'failed to open port, retrying',
     );
     if (listener.failures === FAILURES_REPORTED) onBindFailure(owner, plan, error);
     listener.cancelRetry = clock.after(delayMs, () => {

@@ -111,10 +111,10 @@ function isReferred({ group, kind, namespace, name }: ParentReference, gateway: 
 /** Why a Gateway is not served at all. */
 export function gatewayProblem({ spec }: Gateway): Finding | undefined {
   if (spec.infrastructure?.parametersRef !== undefined)
-    return no('Accepted', 'InvalidParameters', 'spec.infrastructure.parametersRef: there are no parameters');
+    return no('Accepted', 'InvalidParameters', 'spec.infrastructure.parametersRef is not supported');
   const { type } = spec.addresses?.find((each) => (each.type ?? 'IPAddress') !== 'IPAddress') ?? {};
   if (type === undefined) return undefined;
-  return no('Accepted', 'UnsupportedAddress', `an address of type ${type} is not supported`);
+  return no('Accepted', 'UnsupportedAddress', `address type ${type} is not supported; use IPAddress`);
 }
 
 function planListener(gateway: Gateway, listener: Listener, world: GatewayWorld): ListenerPlan {
@@ -125,11 +125,13 @@ function planListener(gateway: Gateway, listener: Listener, world: GatewayWorld)
     typeof certificate !== 'string'
       ? certificate
       : others.length > 0
-        ? no('ResolvedRefs', 'InvalidRouteKinds', `only HTTPRoutes are served, not ${others[0]?.kind}`)
+        ? no('ResolvedRefs', 'InvalidRouteKinds', `route kind ${others[0]?.kind} is not supported; use HTTPRoute`)
         : yes('ResolvedRefs');
   const isServed =
     gatewayProblem(gateway) === undefined && accepted.status === 'True' && typeof certificate === 'string';
-  const programmed = isServed ? yes('Programmed') : no('Programmed', 'Invalid', 'see the other conditions');
+  const programmed = isServed
+    ? yes('Programmed')
+    : no('Programmed', 'Invalid', 'the listener or its Gateway is invalid; see the other conditions');
   const conflicted: Finding = { type: 'Conflicted', status: 'False', reason: 'NoConflicts', message: '' };
   return {
     gateway,
@@ -146,14 +148,18 @@ const isHttpRoute = ({ group, kind }: { readonly group?: string; readonly kind: 
 
 function acceptListener(gateway: Gateway, { protocol, port, tls }: Listener, { ports }: GatewayWorld): Finding {
   if (protocol !== 'HTTP' && protocol !== 'HTTPS')
-    return no('Accepted', 'UnsupportedProtocol', `${protocol} is not served, only HTTP and HTTPS`);
+    return no('Accepted', 'UnsupportedProtocol', `protocol ${protocol} is not supported; use HTTP or HTTPS`);
   if (protocol === 'HTTPS' && (tls?.mode ?? 'Terminate') !== 'Terminate')
-    return no('Accepted', 'UnsupportedProtocol', `TLS ends here: its mode cannot be ${tls?.mode}`);
+    return no('Accepted', 'UnsupportedProtocol', `TLS mode ${tls?.mode} is not supported; use Terminate`);
   // To serve without it would let everybody in.
   if (protocol === 'HTTPS' && (tls?.frontendValidation !== undefined || gateway.spec.tls !== undefined))
-    return no('Accepted', 'UnsupportedProtocol', 'certificates of clients are not asked for');
+    return no(
+      'Accepted',
+      'UnsupportedProtocol',
+      'client certificate validation (tls.frontendValidation, spec.tls) is not supported',
+    );
   if (!ports[protocol].includes(port))
-    return no('Accepted', 'PortUnavailable', `${protocol} is served on port ${ports[protocol].join(' or ')}`);
+    return no('Accepted', 'PortUnavailable', `an ${protocol} listener must use port ${ports[protocol].join(' or ')}`);
   return yes('Accepted');
 }
 
@@ -161,20 +167,22 @@ function acceptListener(gateway: Gateway, { protocol, port, tls }: Listener, { p
 function findCertificate(gateway: Gateway, { tls }: Listener, world: GatewayWorld): string | Finding {
   const invalid = (message: string): Finding => no('ResolvedRefs', 'InvalidCertificateRef', message);
   const [ref, ...more] = tls?.certificateRefs ?? [];
-  if (ref === undefined) return invalid('there is no certificate');
-  if (more.length > 0) return invalid('a listener has one certificate');
+  if (ref === undefined) return invalid('an HTTPS listener requires tls.certificateRefs');
+  if (more.length > 0) return invalid('tls.certificateRefs must have exactly one entry');
   const { namespace: own = '' } = gateway.metadata;
   const { group = '', kind = 'Secret', namespace = own, name } = ref;
-  if (group !== '' || kind !== 'Secret') return invalid(`a certificate is in a Secret, not in a ${kind}`);
+  if (group !== '' || kind !== 'Secret') return invalid(`certificate kind ${kind} is not supported; use a core Secret`);
   if (!isPermitted(ref, { kind: 'Gateway', namespace: own, target: 'Secret' }, world))
     return no(
       'ResolvedRefs',
       'RefNotPermitted',
-      `no ReferenceGrant of ${namespace} lets this Gateway refer to ${name}`,
+      `no ReferenceGrant in namespace ${namespace} allows this Gateway to reference Secret ${name}`,
     );
   return world.hasCertificate(namespace, name)
     ? `${namespace}/${name}`
-    : invalid(`there is no good certificate in ${namespace}/${name}`);
+    : invalid(
+        `Secret ${namespace}/${name} is missing, is not of type kubernetes.io/tls, or has an invalid certificate or key`,
+      );
 }
 
 /** Objects of one's own namespace, and what a grant of the other one says. */
@@ -209,15 +217,18 @@ function attach(
   const meant = listeners.filter(
     ({ listener: { name, port } }) => name === (parentRef.sectionName ?? name) && port === (parentRef.port ?? port),
   );
-  if (meant.length === 0) return refused('NoMatchingParent', 'the Gateway has no such listener');
+  if (meant.length === 0)
+    return refused('NoMatchingParent', 'no listener of the Gateway matches the sectionName and port of the parentRef');
   const allowing = meant.filter((each) => allows(each, route, world));
-  if (allowing.length === 0) return refused('NotAllowedByListeners', 'the listener allows no such route');
+  if (allowing.length === 0)
+    return refused('NotAllowedByListeners', "the listener's allowedRoutes do not allow this route");
   const named = allowing.flatMap((plan) => {
     const hostnames = (route.spec.hostnames ?? []).length === 0 ? [''] : (route.spec.hostnames ?? []);
     const common = hostnames.flatMap((each) => commonHostname(each, plan.listener.hostname ?? '') ?? []);
     return common.length === 0 ? [] : [{ plan, common }];
   });
-  if (named.length === 0) return refused('NoMatchingListenerHostname', 'the listener has other host names');
+  if (named.length === 0)
+    return refused('NoMatchingListenerHostname', "no hostname of the route matches the listener's hostname");
   for (const { plan } of named) plan.attachedRoutes++;
   return named
     .filter(({ plan }) => plan.isServed)
@@ -293,10 +304,14 @@ export function backendProblem(route: HTTPRoute, backend: HTTPBackendRef, world:
   const { namespace: own = '' } = route.metadata;
   const { group = '', kind = 'Service', namespace = own, name, port } = backend;
   if (group !== '' || kind !== 'Service')
-    return no('ResolvedRefs', 'InvalidKind', `requests go to Services, not to a ${kind}`);
+    return no('ResolvedRefs', 'InvalidKind', `backend kind ${kind} is not supported; use a core Service`);
   if (!isPermitted(backend, { kind: 'HTTPRoute', namespace: own, target: 'Service' }, world))
-    return no('ResolvedRefs', 'RefNotPermitted', `no ReferenceGrant of ${namespace} lets this route refer to ${name}`);
+    return no(
+      'ResolvedRefs',
+      'RefNotPermitted',
+      `no ReferenceGrant in namespace ${namespace} allows this route to reference Service ${name}`,
+    );
   if (port === undefined || !world.hasPort(namespace, name, port))
-    return no('ResolvedRefs', 'BackendNotFound', `there is no Service ${namespace}/${name} with port ${port}`);
+    return no('ResolvedRefs', 'BackendNotFound', `Service ${namespace}/${name} does not exist or has no port ${port}`);
   return undefined;
 }
