@@ -24,6 +24,6 @@ export function benchOptions(
   }
   const only = values.only?.split(',') ?? names;
   const unknown = only.find((name) => !names.includes(name));
-  if (unknown !== undefined) throw new Error(`--only ${unknown}: no such measurement\n${usage}`);
+  if (unknown !== undefined) throw new Error(`--only ${unknown}: unknown measurement\n${usage}`);
   return { quick: values.quick, only };
 }

@@ -46,7 +46,10 @@ type Column = readonly [head: string, cell: (row: Row) => string];
 
 function targetColumns(name: 'must' | 'aim', head: string, no: string): readonly Column[] {
   return [
-    [name, (row) => (row[name] === undefined ? '' : describe(row[name], row.unit))],
+    [
+      name === 'must' ? 'target' : 'stretch goal',
+      (row) => (row[name] === undefined ? '' : describe(row[name], row.unit)),
+    ],
     [head, (row) => (row[name] === undefined ? '' : reaches(row, row[name]) ? 'yes' : no)],
   ];
 }
@@ -69,11 +72,11 @@ export function printTable(rows: readonly Row[], sides: Sides): void {
           ['ratio', (row) => figure(row.ours / theirs(row))],
         ];
   const columns: readonly Column[] = [
-    ['work', ({ work }) => work],
+    ['measurement', ({ work }) => work],
     ['unit', ({ unit }) => unit],
     [sides.ours, ({ ours }) => figure(ours)],
     ...compared,
-    ...targetColumns('must', 'holds', 'NO'),
+    ...targetColumns('must', 'met', 'NO'),
     ...targetColumns('aim', 'reached', 'no'),
   ];
   const lines = [columns.map(([head]) => head), ...rows.map((row) => columns.map(([, cell]) => cell(row)))];

@@ -25,9 +25,9 @@ const names = measurements.map(({ id }) => id);
 
 const usage = `usage: npm run bench -- summary [--quick] [--only NAME[,NAME…]]
 
-The rows of the other benches that say how the whole does, without those that explain them, in one table.
+Runs the main measurements of the other benchmarks and prints them in one table, without detail rows.
 NAME: ${names.join(', ')}
---quick: as the other benches have it.
+--quick: fewer and shorter rounds; the figures vary more.
 `;
 
 /** What matters most, beside Kubernetes and etcd where they have the same. */

@@ -39,7 +39,7 @@ const names: readonly string[] = [
 
 const usage = `usage: npm run bench -- apiserver [--quick] [--only NAME[,NAME…]]
 
-Our apiserver on one member of kv-raft and kube-apiserver 1.34 on one of etcd, on this machine, the same load in turn on both.
+Compares naru's API server (on one kv-raft member) with kube-apiserver 1.34 (on one etcd member) under the same load.
 NAME: ${names.join(', ')}
 --quick: fewer and shorter rounds; the figures vary more.
 `;
@@ -66,7 +66,7 @@ async function measureStart(effort: Effort): Promise<readonly Row[]> {
       must: { kind: 'at most', ratio: 0.5 },
       aim: { kind: 'at most', ratio: 0.2 },
     },
-    { work: '  started again', unit: 'ms', ...(figures['again'] ?? none) },
+    { work: '  restart', unit: 'ms', ...(figures['again'] ?? none) },
   ];
 }
 
@@ -81,7 +81,7 @@ async function measureCold(effort: Effort): Promise<readonly Row[]> {
       await using system = await ApiSystem.start(side);
       return await load(system, requests(0), COLD_SECONDS);
     });
-    rows.push(...throughput(`${work} in an apiserver's first ${COLD_SECONDS} s, 32 connections`, figures, must, aim));
+    rows.push(...throughput(`${work}, first ${COLD_SECONDS} s after start, 32 connections`, figures, must, aim));
   }
   return rows;
 }

@@ -68,7 +68,7 @@ export async function load(
         }),
     ),
   );
-  if (results.some((each) => !(each.perSecond > 0))) throw new Error(`${method} ${path}: no answer in ${seconds} s`);
+  if (results.some((each) => !(each.perSecond > 0))) throw new Error(`${method} ${path}: no response in ${seconds} s`);
   const perSecond = results.reduce((sum, each) => sum + each.perSecond, 0);
   const operations = perSecond * seconds;
   return {
@@ -90,8 +90,8 @@ async function compare(systems: Systems, effort: Effort, requests: (round: numbe
 
 function cpuRows(figures: Figures): readonly Row[] {
   return [
-    { work: '  CPU of the apiserver', unit: 'µs/op', ...(figures['cpuMicros'] ?? none) },
-    { work: '  CPU of the store', unit: 'µs/op', ...(figures['storeCpuMicros'] ?? none) },
+    { work: '  API server CPU', unit: 'µs/op', ...(figures['cpuMicros'] ?? none) },
+    { work: '  store CPU', unit: 'µs/op', ...(figures['storeCpuMicros'] ?? none) },
   ];
 }
 
@@ -188,13 +188,13 @@ export const podLoads = {
       },
       { work: '  delay p50', unit: 'ms', ...(figures['p50Ms'] ?? none) },
       {
-        work: '  CPU of the apiserver',
+        work: '  API server CPU',
         unit: 'µs/event',
         ...(figures['cpuMicros'] ?? none),
         must: { kind: 'at most', ratio: 1 },
         aim: { kind: 'at most', ratio: 0.2 },
       },
-      { work: '  bytes of an event on the wire', unit: 'B', ...(figures['eventBytes'] ?? none) },
+      { work: '  event size on the wire', unit: 'B', ...(figures['eventBytes'] ?? none) },
     ];
   },
 } as const satisfies Readonly<Record<string, Measure>>;

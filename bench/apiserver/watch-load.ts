@@ -93,7 +93,7 @@ class Wire extends Duplex {
         },
       },
     });
-    this.#socket.on('close', () => fail('a watch ended'));
+    this.#socket.on('close', () => fail('a watch closed unexpectedly'));
     this.#socket.on('error', (error) => fail(error.message));
   }
 
@@ -148,7 +148,7 @@ async function measure(options: WatchLoadOptions): Promise<WatchLoadResult> {
       body: JSON.stringify({ metadata: { annotations: { 'bench/sent': stamp } } }),
     });
     await body.dump();
-    if (statusCode !== 200) fail(`a change was answered with ${statusCode}`);
+    if (statusCode !== 200) fail(`patch failed with status ${statusCode}`);
   };
   const started = performance.now();
   const waiting: Promise<void>[] = [];

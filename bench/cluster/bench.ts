@@ -39,7 +39,13 @@ const onDefaultCluster = {
       seconds.push((await new ControlClient(cluster.dataDir).status()).readySeconds ?? Number.NaN);
     }
     return [
-      { work: 'naru up, warm, until all is Ready', unit: 's', ours: median(seconds), must: below(3), aim: below(2) },
+      {
+        work: 'naru up, existing data directory, until ready',
+        unit: 's',
+        ours: median(seconds),
+        must: below(3),
+        aim: below(2),
+      },
     ];
   },
   idle: async (cluster, { idleSeconds }) => await measureIdle(cluster, idleSeconds),
@@ -64,7 +70,7 @@ const onHollowCluster = {
     const work = `Deployment of ${pods.toLocaleString('en')} hollow pods`;
     return [
       { work: `${work}, all Running`, unit: 's', ours: readySeconds, must: below(8), aim: below(5) },
-      { work: `${work}, all gone`, unit: 's', ours: goneSeconds, must: below(8), aim: below(5) },
+      { work: `${work}, all deleted`, unit: 's', ours: goneSeconds, must: below(8), aim: below(5) },
     ];
   },
   'many-pods': async (cluster, { manyPods }) => {
@@ -72,7 +78,7 @@ const onHollowCluster = {
     const work = `Deployment of ${manyPods.toLocaleString('en')} hollow pods, all Running`;
     return [
       { work, unit: 's', ours: readySeconds, must: below(90), aim: below(40) },
-      { work: '  all gone', unit: 's', ours: goneSeconds },
+      { work: '  all deleted', unit: 's', ours: goneSeconds },
     ];
   },
 } as const satisfies Readonly<Record<string, Measure>>;
@@ -81,7 +87,7 @@ const names: readonly string[] = [...Object.keys(onDefaultCluster), ...Object.ke
 
 const usage = `usage: npm run bench -- cluster [--quick] [--only NAME[,NAME…]]
 
-Clusters of real processes, as naru up starts them.
+Measures whole clusters started by naru up.
 NAME: ${names.join(', ')}
 --quick: fewer and shorter rounds, and a tenth of the pods.
 `;

@@ -27,7 +27,7 @@ export async function measureFailover(cluster: ProcessCluster, kills: number): P
   await agent.destroy();
   return [
     {
-      work: `kill -9 of the store's leader: no write for, max of ${kills}`,
+      work: `write outage after kill -9 of the store leader, max of ${kills}`,
       unit: 'ms',
       ours: Math.max(...gaps),
       must: { kind: 'below', bound: 2000 },

@@ -33,7 +33,7 @@ function deploymentOf(replicas: number): Deployment {
 async function secondsUntil(isSo: () => Promise<boolean>): Promise<number> {
   const startedMs = performance.now();
   while (!(await isSo())) {
-    if (performance.now() - startedMs > DEADLINE_MS) throw new Error(`not within ${DEADLINE_MS} ms`);
+    if (performance.now() - startedMs > DEADLINE_MS) throw new Error(`timed out after ${DEADLINE_MS} ms`);
     await delay(POLL_MS);
   }
   return (performance.now() - startedMs) / 1000;

@@ -45,7 +45,7 @@ export async function measureIdle({ dataDir }: ProcessCluster, seconds: number):
     ),
     ...withParts(
       {
-        work: 'idle cluster: memory, proportional',
+        work: 'idle cluster: memory (PSS)',
         unit: 'MiB',
         must: { kind: 'below', bound: 280 },
         aim: { kind: 'below', bound: 200 },

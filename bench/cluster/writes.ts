@@ -35,7 +35,7 @@ export async function measurePuts(cluster: ProcessCluster, seconds: number): Pro
   );
   const status = await cluster.naru('status');
   const leader = Number(/kv-(\d+).*leader/u.exec(status)?.[1] ?? 1);
-  return await writeRows("put 256 B into the store's leader", {
+  return await writeRows('put 256 B on the store leader', {
     url: `https://127.0.0.1:${cluster.portBase + 10 + 2 * (leader - 1)}/v3/kv/put`,
     connections: 64,
     seconds,

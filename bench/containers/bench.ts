@@ -116,7 +116,7 @@ export async function benchContainers(): Promise<void> {
     });
     await cri.start(1);
     for (const [count, rounds] of sizes) {
-      print(`starting ${count} by CRI`);
+      print(`starting ${count} pods through CRI`);
       const figures: number[] = [];
       for (let i = 0; i < rounds; i++) {
         figures.push(await cri.start(count));
@@ -134,21 +134,20 @@ export async function benchContainers(): Promise<void> {
   await delay(IDLE_MS);
   const idle = ((await sum(pids, cpuSecondsOf)) - cpuBefore) / (IDLE_MS / 1000);
   for (const [i, [count, rounds]] of sizes.entries()) {
-    print(`starting ${count} by the API`);
+    print(`starting ${count} pods through the API`);
     const figures: number[] = [];
     for (let round = 0; round < rounds; round++) {
       figures.push(await api.start(count));
       if (count < 100) await api.removeAll();
     }
-    const work =
-      count === 1 ? 'one pod, from its creation until it is Running' : `${count} pods at once, until all are`;
+    const work = count === 1 ? '1 pod, from creation to Running' : `${count} pods at once, until all are Running`;
     rows.push({ work, unit: 'ms', ours: median(figures), theirs: theirs[i] ?? Number.NaN });
   }
   const grown = (await sum(pids, residentMiBOf)) - memory;
   printTable(rows, { ours: 'naru', theirs: 'CRI alone' });
   print(
-    `an idle node (containerd, kubelet, kube-proxy): ${(idle * 100).toFixed(1)} % of a core, ${memory.toFixed(0)} MiB resident`,
+    `idle node (containerd, kubelet, kube-proxy): ${(idle * 100).toFixed(1)} % of a core, ${memory.toFixed(0)} MiB resident`,
   );
-  print(`each of 100 pods adds ${(grown / 100).toFixed(2)} MiB to them`);
+  print(`additional memory per pod, with 100 pods: ${(grown / 100).toFixed(2)} MiB`);
   await api.removeAll();
 }

@@ -77,7 +77,7 @@ async function load(port: number, queries: string, seconds: number): Promise<Rea
 /** The cluster's DNS beside dnsmasq on this machine. */
 export const dnsBench: Bench = {
   names: ['udp'],
-  usage: `usage: npm run bench -- dns [--quick]\n\nThe cluster's DNS and dnsmasq with the same names, asked by dnsperf in turn.\n`,
+  usage: `usage: npm run bench -- dns [--quick]\n\nCompares cluster-dns with dnsmasq on the same records, using dnsperf.\n`,
   sides: { ours: 'naru', theirs: 'dnsmasq' },
   async measure({ quick }, rows) {
     await ensureDnsBench();
@@ -92,7 +92,12 @@ export const dnsBench: Bench = {
     await load(ports.ours, queries, seconds);
     const figures = await compareSides(rounds, async (side) => await load(ports[side], queries, seconds));
     rows.push(
-      { work: 'A records by UDP', unit: '/s', ...(figures['perSecond'] ?? none), must: { kind: 'at least', ratio: 1 } },
+      {
+        work: 'A queries over UDP',
+        unit: '/s',
+        ...(figures['perSecond'] ?? none),
+        must: { kind: 'at least', ratio: 1 },
+      },
       {
         work: `latency p99 at ${STEADY_RATE}/s`,
         unit: 'ms',

@@ -15,7 +15,7 @@ const names = ['nginx', 'haproxy'] as const;
 
 const usage = `usage: npm run bench -- ingress [--quick] [--only NAME[,NAME…]]
 
-naru's ingress and another reverse proxy before the same backend, one process each, the same load in turn.
+Compares naru's ingress with other reverse proxies: one process each, the same backend and the same load.
 NAME: ${names.join(', ')}
 `;
 
@@ -49,7 +49,7 @@ export async function benchIngress(args: readonly string[]): Promise<void> {
         { ...row(`GET 1 KiB, ${CONNECTIONS} connections`, '/s', 'perSecond'), aim: { kind: 'at least', ratio: 0.5 } },
         row('latency p50', 'ms', 'p50Ms'),
         row('latency p99', 'ms', 'p99Ms'),
-        row('CPU of the proxy', 'µs/op', 'cpu'),
+        row('proxy CPU', 'µs/op', 'cpu'),
         row('resident memory', 'MiB', 'memory'),
       ],
       { ours: 'naru', theirs: name },

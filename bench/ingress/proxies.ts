@@ -28,10 +28,10 @@ async function start(
   stack.defer(async () => await endProgram(program, 'SIGKILL'));
   const url = `http://127.0.0.1:${port}/`;
   await eventually(async () => {
-    if (program.child.exitCode !== null) throw new Error(`${command[0]} ended: ${program.output()}`);
+    if (program.child.exitCode !== null) throw new Error(`${command[0]} exited: ${program.output()}`);
     const { statusCode, body } = await request(url, { headers: { host: 'web.example' } });
     await body.dump();
-    if (statusCode !== 200) throw new Error(`${command[0]} answers ${statusCode}`);
+    if (statusCode !== 200) throw new Error(`${command[0]} responded with status ${statusCode}`);
   });
   return { url, pid: program.child.pid ?? 0 };
 }

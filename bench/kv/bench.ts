@@ -16,7 +16,7 @@ const names: readonly string[] = [...Object.keys(loads), ...Object.keys(own)];
 
 const usage = `usage: npm run bench -- kv [--quick] [--only NAME[,NAME…]]
 
-Three members of kv-raft and three of etcd on this machine, the same load in turn on both.
+Compares three kv-raft members with three etcd members under the same load.
 NAME: ${names.join(', ')}
 --quick: fewer and shorter rounds; the figures vary more.
 `;

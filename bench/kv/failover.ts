@@ -53,13 +53,13 @@ export async function measureFailover(effort: Effort): Promise<readonly Row[]> {
   const etcd = await gapsMs('etcd', effort.kills);
   return [
     {
-      work: 'kill -9 of the leader: no write for, p50',
+      work: 'write outage after kill -9 of the leader, p50',
       unit: 'ms',
       ours: percentile(ours, 50),
       theirs: percentile(etcd, 50),
     },
     {
-      work: `kill -9 of the leader: no write for, max of ${effort.kills}`,
+      work: `write outage after kill -9 of the leader, max of ${effort.kills}`,
       unit: 'ms',
       ours: Math.max(...ours),
       theirs: Math.max(...etcd),

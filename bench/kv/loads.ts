@@ -61,7 +61,7 @@ function throughput(work: string, unit: string, figures: Figures, must: number, 
     },
     { work: '  latency p50', unit: 'ms', ...(figures['p50Ms'] ?? none) },
     { work: '  latency p99', unit: 'ms', ...(figures['p99Ms'] ?? none) },
-    { work: '  CPU of all members', unit: 'µs/op', ...(figures['cpuMicros'] ?? none) },
+    { work: '  CPU, all members', unit: 'µs/op', ...(figures['cpuMicros'] ?? none) },
   ];
 }
 
@@ -129,7 +129,7 @@ export const loads = {
         must: { kind: 'at most', ratio: 1.2 },
         aim: { kind: 'at most', ratio: 1 },
       },
-      { work: '  CPU of all members', unit: 'µs/op', ...(figures['cpuMicros'] ?? none) },
+      { work: '  CPU, all members', unit: 'µs/op', ...(figures['cpuMicros'] ?? none) },
     ];
   },
   'grpc-64': async (clusters, effort) =>
@@ -174,7 +174,7 @@ export const loads = {
         aim: { kind: 'at most', ratio: 0.33 },
       },
       { work: '  delay p50', unit: 'ms', ...(figures['p50Ms'] ?? none) },
-      { work: '  CPU of all members', unit: 'µs/event', ...(figures['cpuMicros'] ?? none) },
+      { work: '  CPU, all members', unit: 'µs/event', ...(figures['cpuMicros'] ?? none) },
     ];
   },
 } as const satisfies Readonly<Record<string, Measure>>;

@@ -44,7 +44,7 @@ export async function measureRestart(effort: Effort): Promise<readonly Row[]> {
   const etcd = await restartMs('etcd', effort.rounds);
   return [
     {
-      work: 'restart with 100 MB until it serves',
+      work: 'restart with 100 MB, until the first read',
       unit: 'ms',
       ours,
       theirs: etcd,

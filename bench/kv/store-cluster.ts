@@ -94,7 +94,7 @@ export class StoreCluster implements AsyncDisposable {
       async () => {
         const living = this.members.filter((each) => each.program !== undefined);
         for (const { program, name } of living)
-          if (program?.child.exitCode !== null) throw new Error(`${this.store} ${name} ended: ${program?.output()}`);
+          if (program?.child.exitCode !== null) throw new Error(`${this.store} ${name} exited: ${program?.output()}`);
         const told = await Promise.all(
           living.map(async (member) => {
             await using client = new EtcdClient({ endpoints: [member.clientUrl] });

@@ -53,7 +53,7 @@ async function watch(options: WatchLoadOptions, event: (bytes: Buffer) => void):
             isCreated = true;
             if (++created === options.watchers) resolve();
           },
-          end: () => fail(new Error('a watch ended')),
+          end: () => fail(new Error('a watch closed unexpectedly')),
         },
       );
     }

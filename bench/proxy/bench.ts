@@ -7,10 +7,10 @@ import type { ProxyFigures } from './many-services.ts';
 /** How long kube-proxy takes to tell nftables of many Services. */
 export const proxyBench: Bench = {
   names: ['nftables'],
-  usage: `usage: npm run bench -- proxy [--quick]\n\nkube-proxy with 10,000 Services of five endpoints; --quick: 1,000. Needs root.\n`,
+  usage: `usage: npm run bench -- proxy [--quick]\n\nMeasures nftables syncs of kube-proxy with 10,000 Services (--quick: 1,000) of five endpoints each. Needs root.\n`,
   sides: { ours: 'naru' },
   async measure({ quick }, rows) {
-    if (!(await ensureKernelProxy())) throw new Error('rules in the kernel need root and nft');
+    if (!(await ensureKernelProxy())) throw new Error('the proxy benchmark needs root and nft');
     const count = quick ? 1000 : 10_000;
     const program = join(import.meta.dirname, 'many-services.ts');
     const { stdout } = await runProgram('unshare', ['--net', process.execPath, program, String(count)]);

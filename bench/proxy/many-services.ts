@@ -65,6 +65,8 @@ const figures: ProxyFigures = {
 };
 await endProgram(proxy, 'SIGKILL');
 const { stdout: rules } = await runProgram('nft', ['list', 'table', 'ip', 'kube-proxy']);
-if (rules.match(/dnat to/gu)?.length !== SERVICES * ENDPOINTS) throw new Error('not all endpoints are in the kernel');
-if (!rules.includes(`${addressOf(200 + ENDPOINTS, CHANGES)}:`)) throw new Error('the last change is not in the kernel');
+if (rules.match(/dnat to/gu)?.length !== SERVICES * ENDPOINTS)
+  throw new Error('endpoints are missing from the nftables rules');
+if (!rules.includes(`${addressOf(200 + ENDPOINTS, CHANGES)}:`))
+  throw new Error('the last change is missing from the nftables rules');
 process.stdout.write(JSON.stringify(figures));

@@ -26,7 +26,7 @@ const names = sizes.flatMap((size) => kinds.map((kind) => nameOf(kind, size)));
 
 const usage = `usage: npm run bench -- scheduler [--quick] [--only NAME[,NAME…]]
 
-Our scheduler and kube-scheduler 1.34 in turn on one API server (ours), with Nodes that are nothing but objects.
+Compares naru's scheduler with kube-scheduler 1.34 on naru's API server, with Node objects that have no kubelet.
 NAME: ${names.join(', ')}
 --quick: fewer pods, and one round; the figures vary more.
 `;
@@ -47,8 +47,8 @@ async function measureKind(system: ApiSystem, kind: PodKind, size: number, effor
       must: { kind: 'at least', ratio: musts[kind] },
       aim: { kind: 'at least', ratio: AIM },
     },
-    { work: '  CPU of the scheduler', unit: 'µs/pod', ...(figures['cpuMicros'] ?? none) },
-    { work: '  CPU of the apiserver', unit: 'µs/pod', ...(figures['apiserverCpuMicros'] ?? none) },
+    { work: '  scheduler CPU', unit: 'µs/pod', ...(figures['cpuMicros'] ?? none) },
+    { work: '  API server CPU', unit: 'µs/pod', ...(figures['apiserverCpuMicros'] ?? none) },
   ];
 }
 

@@ -60,7 +60,7 @@ export async function bindAll(system: ApiSystem, side: Side, count: number): Pro
   const { resourceVersion = '' } = (await client.list(podResource, { namespace: NAMESPACE, limit: 1 })).metadata;
   const scheduler = startProgram(await schedulerCommand(side, kubeconfig));
   const ended = new AbortController();
-  scheduler.child.once('exit', () => ended.abort(new Error(`the scheduler (${side}) ended: ${scheduler.output()}`)));
+  scheduler.child.once('exit', () => ended.abort(new Error(`the scheduler (${side}) exited: ${scheduler.output()}`)));
   const signal = AbortSignal.any([ended.signal, AbortSignal.timeout(DEADLINE_MS)]);
   const readCosts = async (): Promise<Costs> => ({
     seconds: performance.now() / 1000,
@@ -79,7 +79,7 @@ export async function bindAll(system: ApiSystem, side: Side, count: number): Pro
       if (bound === warmUp) from = await readCosts();
       if (bound === count) break;
     }
-    if (bound < count) throw new Error(`the watch ended when ${bound} of ${count} pods had a node`);
+    if (bound < count) throw new Error(`the watch closed after ${bound} of ${count} pods were scheduled`);
     const to = await readCosts();
     const pods = count - warmUp;
     return {
