@@ -1,6 +1,6 @@
-# The image `naru` holds every component. The target `node` adds what a node needs to run images.
+# The image `naru` holds every component. The target `node` adds containerd, runc and the CNI plugins.
 
-# What `npm ci` reads, and nothing else: a change of a source does not install everything again.
+# Only the manifests, so that a source change does not invalidate the `npm ci` layer.
 FROM node:24-bookworm-slim AS manifests
 WORKDIR /opt/naru
 COPY package.json package-lock.json ./
@@ -10,10 +10,10 @@ RUN find packages -type f ! -name package.json -delete && find packages -type d 
 FROM node:24-bookworm-slim AS build
 WORKDIR /opt/naru
 COPY --from=manifests /opt/naru ./
-# The pinned Node is for machines with another one.
+# The base image provides Node, so the pinned one is removed.
 RUN npm ci --omit=dev --ignore-scripts --no-audit --no-fund && rm -rf node_modules/node-linux-* && npm cache clean --force
 COPY . .
-# What the bundles hold, and what made them, is not needed any more.
+# After bundling, only the native dependency is still needed.
 RUN node scripts/generate.ts && node scripts/bundle.ts \
   && find node_modules -mindepth 1 -maxdepth 1 ! -name @node-rs -exec rm -r {} +
 
@@ -31,7 +31,7 @@ RUN node dist/naru.mjs up --detach --data-dir=/tmp/cluster --port-base=64000; no
 RUN ln -s /naru .naru
 ENTRYPOINT ["node"]
 
-# The packages come before the sources, so that a changed source does not install them again.
+# Debian packages are installed before the sources are copied, so that a source change does not invalidate their layer.
 FROM runtime AS node
 RUN apt-get update \
   && apt-get install -y --no-install-recommends \

@@ -1,4 +1,4 @@
-# Turns the nodes of docker-compose.yml into unprivileged ones whose pods are processes, as with `npm start`:
+# Turns the nodes of docker-compose.yml into unprivileged ones whose pods are processes, as with `naru up`:
 #
 #   cp docker-compose.processes.yml docker-compose.override.yml
 #   docker compose up
@@ -24,7 +24,7 @@ x-node: &node
     apiserver: &started { condition: service_started }
   healthcheck: { test: [CMD, /opt/naru/scripts/healthy.sh], interval: 30s, timeout: 10s, start_period: 2m }
 
-# Kubelets stop first, while their pods still have the API, the controllers, DNS and Services. Pods get this time less 30 s.
+# Kubelets stop first, while their pods still have the API, the controllers, DNS and Services. Pods get this time minus 30 s.
 x-kubelet: &kubelet
   <<: *node
   stop_grace_period: ${NARU_STOP_TIMEOUT:-150}s
@@ -51,7 +51,7 @@ services:
   kube-proxy-1: { <<: *node, command: [kube-proxy-1] }
   kube-proxy-2: { <<: *node, command: [kube-proxy-2] }
 
-  # Not started: the nodes that run images, and what only they need.
+  # Not started: the container nodes and the services that only they need.
   token: &unused { profiles: [images] }
   kube-proxy: *unused
   node-1: *unused

@@ -1,6 +1,6 @@
 # A cluster whose nodes run images: one container for each control-plane process and each node. See docs/compose.md.
 #
-# A service only names its role. Its flags come from packages/naru/src/topology.ts, as those of `npm start` do; the environment
+# A service only names its role. Its flags come from packages/naru/src/topology.ts, as with `naru up`; the environment
 # variable FLAGS adds more. Node containers are privileged; with docker-compose.processes.yml they are not.
 
 x-base: &base
@@ -23,7 +23,7 @@ x-service: &service
 
 x-kv: &kv
   <<: *service
-  cpu_shares: 4096 # On a busy machine, the store and the API come first.
+  cpu_shares: 4096 # On a busy host, the store and the API come first.
   depends_on: &after-preflight
     preflight: { condition: service_completed_successfully }
 
@@ -33,7 +33,7 @@ x-routed: &routed
   image: naru-node
   cap_add: [NET_ADMIN]
 
-# Nodes stop first, while their pods still have the API, the controllers and DNS. Pods get this time less 30 s.
+# Nodes stop first, while their pods still have the API, the controllers and DNS. Pods get this time minus 30 s.
 x-stop-timeout: &stop-timeout
   stop_grace_period: ${NARU_STOP_TIMEOUT:-150}s
   environment: { NARU_STOP_TIMEOUT: '${NARU_STOP_TIMEOUT:-150}' }
@@ -85,7 +85,7 @@ services:
     volumes: ['pki:/naru', 'store:/store']
     depends_on: *after-preflight
 
-  # Forwards the published ports, reports the cluster's state, and has the command: `docker compose exec naru naru status`.
+  # Forwards the published ports, reports the cluster's state, and provides the CLI: `docker compose exec naru naru status`.
   naru:
     <<: *service
     command: [naru]
@@ -101,7 +101,7 @@ services:
       - 127.0.0.1:${NARU_NODE_PORTS:-30080-30089}:30080-30089
     volumes: ['pki:/naru', 'store:/store', 'sockets:/sockets']
     dns_opt: ['timeout:1', 'attempts:1'] # Docker passes the names of stopped services to the upstream resolver.
-    depends_on: [kv-1, kv-2, kv-3] # So it stops before the store, and reports no failure during `down`.
+    depends_on: [kv-1, kv-2, kv-3] # Stops before the store, so that it reports no failure during `down`.
     healthcheck: { <<: *health, interval: 10s }
 
   kv-1: { <<: *kv, command: [kv-1], volumes: ['pki:/naru:ro', 'store:/store', 'kv-1:/data'] }

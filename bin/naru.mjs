@@ -20,7 +20,7 @@ if (existsSync(bootstrap)) {
   const { node } = JSON.parse(read('../package.json')).engines;
   if (isNewEnough(node)) await import('../dist/naru.mjs');
   else {
-    process.stderr.write(`naru: needs Node ${node}, and this is ${process.versions.node}\n`);
+    process.stderr.write(`naru: requires Node ${node}, but found ${process.versions.node}\n`);
     process.exitCode = 1;
   }
 }

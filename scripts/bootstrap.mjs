@@ -19,7 +19,9 @@ export function pinnedNode() {
   const pinned = join(root, 'node_modules', `node-${process.platform}-${process.arch}`, 'bin', 'node');
   if (existsSync(pinned)) return pinned;
   if (parseInt(process.versions.node) < NODE_MAJOR)
-    throw new Error(`a checkout needs Node ${NODE_MAJOR} on ${process.platform}, and this is ${process.versions.node}`);
+    throw new Error(
+      `a checkout requires Node ${NODE_MAJOR} or later on ${process.platform}, but found ${process.versions.node}`,
+    );
   return process.execPath;
 }
 
@@ -71,7 +73,7 @@ function generate() {
   );
   const hasSchemas = existsSync(join(root, 'packages', 'api', 'generated', 'schemas.json'));
   if (hasSchemas && existsSync(stamp) && readFileSync(stamp, 'utf8') === digest) return;
-  process.stderr.write('naru: generating the schemas of the API and of configuration files…\n');
+  process.stderr.write('naru: generating API and configuration schemas…\n');
   execFileSync(pinnedNode(), [join(root, 'scripts', 'generate.ts')], { cwd: root, stdio: ['ignore', 2, 2] });
   mkdirSync(dirname(stamp), { recursive: true });
   writeFileSync(stamp, digest);

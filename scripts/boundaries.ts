@@ -139,10 +139,10 @@ function checkFolders(path: string, target: string): string[] {
   const above = `packages/${name}/src/`;
   if (order === undefined || !target.startsWith(above)) return [];
   const from = order.indexOf(room);
-  if (from === -1) return room.endsWith('.ts') ? [] : [`${path}: ${room} has no place among the folders of ${name}`];
+  if (from === -1) return room.endsWith('.ts') ? [] : [`${path}: ${room} is not listed in the layer order of ${name}`];
   const [other = ''] = target.slice(above.length).split('/');
   const to = order.indexOf(other);
-  return to === -1 || to > from ? [`${path}: ${room} may not import ${other}, which stands above it`] : [];
+  return to === -1 || to > from ? [`${path}: ${room} may not import ${other}, which is in a higher layer`] : [];
 }
 
 function checkImports(root: string, file: string, source: string): string[] {
@@ -171,7 +171,7 @@ function checkImports(root: string, file: string, source: string): string[] {
     }
   }
   if (part === 'src' && name !== 'naru' && ownPlace.test(source))
-    problems.push(`${path}: name files as import.meta.resolve('#${name}/…')`);
+    problems.push(`${path}: refer to files with import.meta.resolve('#${name}/…')`);
   return problems;
 }
 
@@ -185,7 +185,7 @@ function checkPure(path: string, source: string): string[] {
 function checkDeletion(path: string, source: string): string[] {
   if (!/^packages\/[^/]+\/src\//u.test(path) || deletionGuard.test(path)) return [];
   return unguardedDeletion.test(stripProse(source))
-    ? [`${path}: delete directories with removeTree, and unmount with unmountTree, of @naru/component`]
+    ? [`${path}: delete directories with removeTree, and unmount with unmountTree, from @naru/component`]
     : [];
 }
 
@@ -197,7 +197,7 @@ export async function checkBoundaries(root: string): Promise<string[]> {
       const path = relative(root, file).split(sep).join('/');
       const source = await readFile(file, 'utf8');
       if (path.split('/').some((part) => bannedNames.test(part)) || bannedNames.test(basename(path)))
-        problems.push(`${path}: a name that says nothing`);
+        problems.push(`${path}: generic name; name it after its subject`);
       problems.push(...checkImports(root, file, source), ...checkPure(path, source), ...checkDeletion(path, source));
     }
   }

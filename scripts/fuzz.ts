@@ -24,7 +24,7 @@ print(`seed ${seed}`);
 if (values.apiserver) {
   const { fuzzHttp } = await import('../packages/apiserver/test/fuzz/http-fuzz.ts');
   const { sent, answers, seconds, served, slowestMs, grownBytes } = await fuzzHttp({ count: count(100_000), seed });
-  print(`${listed(sent)} in ${seconds.toFixed(1)} s; answers: ${listed(answers)}`);
+  print(`${listed(sent)} in ${seconds.toFixed(1)} s; responses: ${listed(answers)}`);
   print(`${served} ordinary requests, the slowest ${slowestMs.toFixed(0)} ms; memory grew by ${megabytes(grownBytes)}`);
 } else if (values.objects) {
   const { fuzzObjectsAlone } = await import('../packages/apiserver/test/fuzz/fuzz-server.ts');
@@ -36,5 +36,5 @@ if (values.apiserver) {
 } else {
   const { fuzz } = await import('../packages/kv-raft/test/fuzz/fuzz.ts');
   const { sent, seconds, grownBytes } = await fuzz({ count: count(100_000), seed });
-  print(`${listed(sent)} in ${seconds.toFixed(1)} s: it serves; memory grew by ${megabytes(grownBytes)}`);
+  print(`${listed(sent)} in ${seconds.toFixed(1)} s; still serving; memory grew by ${megabytes(grownBytes)}`);
 }

@@ -13,7 +13,7 @@ interface Manifest {
   readonly author?: string | { readonly name: string };
 }
 
-/** @throws Error if the package states no licence */
+/** @throws Error if the package declares no license */
 async function noticeOf(folder: string): Promise<string> {
   const { name, version, license, author } = JSON.parse(
     await readFile(join(folder, 'package.json'), 'utf8'),
@@ -23,10 +23,10 @@ async function noticeOf(folder: string): Promise<string> {
     files.toSorted().map(async (file) => (await readFile(join(folder, file), 'utf8')).trim()),
   );
   if (texts.length === 0) {
-    if (license === undefined) throw new Error(`${name} is bundled but states no licence; replace the dependency`);
+    if (license === undefined) throw new Error(`${name} is bundled but declares no license; replace the dependency`);
     const by = typeof author === 'object' ? author.name : author;
     texts.push(
-      `The package has no licence file. Its package.json states: ${license}${by === undefined ? '' : `, by ${by}`}.`,
+      `The package has no license file. Its package.json states: ${license}${by === undefined ? '' : `, by ${by}`}.`,
     );
   }
   return [`${name} ${version}${license === undefined ? '' : ` (${license})`}`, ...texts].join('\n\n');
@@ -48,6 +48,6 @@ export async function licenceNotices(root: string): Promise<string> {
     [...new Set([...folders, SCHEMA_SOURCE])].map(async (folder) => await noticeOf(join(root, folder))),
   );
   const heading =
-    'naru contains code or data of the following packages. For its .proto files, see packages/*/proto/README.md.';
+    'naru contains code or data from the following packages. For its .proto files, see packages/*/proto/README.md.';
   return `${[heading, ...new Set(notices.toSorted())].join(`\n\n${'-'.repeat(80)}\n\n`)}\n`;
 }

@@ -1,13 +1,13 @@
 #!/bin/bash
 # node.sh FLAG…: prepares a container to be a node of docker-compose.yml, and joins it with these flags of `naru join`.
 set -e
-# What a container gets to read only, and what its own containers are limited by.
+# Docker mounts the cgroups and /sys read-only, but the node must create cgroups for its pods.
 for mount in $(awk '$3 ~ /^cgroup/ { print $2 }' /proc/mounts); do
   mount -o remount,bind,rw "$mount"
 done
 mount -o remount,rw /sys
 mount --make-rshared /
-# A cgroup (v2) that has processes can have no limits for those below it: they move aside.
+# A v2 cgroup that contains processes cannot enable controllers for its children, so move the processes to a leaf.
 if [ -f /sys/fs/cgroup/cgroup.controllers ]; then
   mkdir -p /sys/fs/cgroup/own
   while read -r pid; do echo "$pid" > /sys/fs/cgroup/own/cgroup.procs || true; done < /sys/fs/cgroup/cgroup.procs

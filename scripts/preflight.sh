@@ -29,7 +29,7 @@ for variable in NARU_API_PORT NARU_HTTP_PORT NARU_HTTPS_PORT NARU_NODE_PORTS; do
     printf -v listener ' (00000000|0100007F|0{32}|0{16}FFFF00000100007F):%04X [0-9A-F]+:0000 0A ' "$port"
     grep -Eqs "$listener" /proc/net/tcp /proc/net/tcp6 || continue
     others=$((first + 1000))${last:+-$((last + 1000))}
-    echo "Port $port is taken. Choose another one: $variable=$others docker compose up"
+    echo "Port $port is already in use. Choose another port: $variable=$others docker compose up"
     exit 1
   done
 done

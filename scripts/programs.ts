@@ -187,7 +187,7 @@ export async function ensureContainerd2(): Promise<readonly string[]> {
     // runc needs a newer libc than the machine has. It starts itself by /proc/self/exe, so it must name that libc's loader itself.
     const [libraries] = await Array.fromAsync(glob('usr/lib/*/libc.so.6', { cwd: unpacked }));
     const [loader] = await Array.fromAsync(glob('usr/lib/*/ld-linux-*.so.*', { cwd: unpacked }));
-    if (libraries === undefined || loader === undefined) throw new Error('there is no libc in libc6');
+    if (libraries === undefined || loader === undefined) throw new Error('libc not found in the package libc6');
     const places = ['--set-interpreter', join(folder, loader), '--set-rpath', join(folder, dirname(libraries))];
     await run(join(unpacked, 'usr', 'bin', 'patchelf'), [...places, join(unpacked, 'usr', 'sbin', 'runc')]);
     await rename(unpacked, folder);
@@ -228,7 +228,7 @@ async function unpackKernel(folder: string): Promise<void> {
   process.stderr.write('fetching a kernel for the tests…\n');
   const { stdout } = await run('apt-cache', ['depends', 'linux-image-amd64']);
   const [, name] = /Depends: (linux-image-\S+)/u.exec(stdout) ?? [];
-  if (name === undefined) throw new Error('apt has no kernel of Debian (linux-image-amd64)');
+  if (name === undefined) throw new Error('apt cannot find the package linux-image-amd64');
   try {
     await mkdir(unpacked, { recursive: true });
     await unpackDebian([name], unpacked);
@@ -250,7 +250,7 @@ export async function debianMirror(): Promise<string> {
   const { stdout } = await run('apt-get', ['indextargets', '--format', '$(REPO_URI)', 'Created-By: Packages']);
   const uris = stdout.split('\n');
   const mirror = uris.find((each) => /\/debian\/?$/u.test(each));
-  if (mirror === undefined) throw new Error('apt has no mirror of Debian');
+  if (mirror === undefined) throw new Error('no Debian mirror is configured in apt');
   return mirror;
 }
 
@@ -298,7 +298,7 @@ export async function ensureKubernetes(): Promise<string | undefined> {
   if (await exists(programs)) return programs;
   const micromamba = await onPath('micromamba');
   if (micromamba === undefined) return undefined;
-  process.stderr.write("fetching Kubernetes' own programs for the tests…\n");
+  process.stderr.write('fetching upstream Kubernetes binaries for the tests…\n');
   await mkdir(cache, { recursive: true });
   const unpacked = await mkdtemp(`${folder}.`);
   try {

@@ -40,7 +40,7 @@ await t.test('who may import whom, and what names and pure code may be', async (
     ['packages/scheduler/src/a.ts', "import { x } from '@naru/api/src/x.ts';", /deep import/u],
     ['packages/scheduler/src/a.ts', "import { x } from '../../api/src/x.ts';", /leaves the package/u],
     ['packages/scheduler/src/a.ts', 'const here = import.meta.dirname;', /import\.meta\.resolve/u],
-    ['packages/scheduler/src/utils.ts', '', /a name that says nothing/u],
+    ['packages/scheduler/src/utils.ts', '', /generic name/u],
     ['packages/api/src/a.ts', 'export const now = () => Date.now();', /pure code may not use "Date.now"/u],
     ['packages/api/src/a.ts', '// Date.now() would be wrong here.'],
   ];
@@ -59,7 +59,11 @@ await t.test('folders of the API server and of the store import only from those 
     ],
     ['packages/apiserver/src/server/a.ts', "import { x } from '../config.ts';", /server may not import config\.ts/u],
     ['packages/apiserver/src/config.ts', "import { x } from './server/x.ts';"],
-    ['packages/apiserver/src/new/a.ts', "import { x } from '../storage/x.ts';", /new has no place/u],
+    [
+      'packages/apiserver/src/new/a.ts',
+      "import { x } from '../storage/x.ts';",
+      /new is not listed in the layer order/u,
+    ],
     ['packages/kv-raft/src/driver/a.ts', "import type { X } from '../consensus.ts';"],
     [
       'packages/kv-raft/src/raft/a.ts',

@@ -37,5 +37,5 @@ await t.test('each bundled package is listed once, with its licence and notice f
 });
 
 await t.test('a package without a licence fails the build', async (t) => {
-  await t.rejects(noticesOf(['node_modules/unlicensed/index.js']), { message: /unlicensed .* states no licence/u });
+  await t.rejects(noticesOf(['node_modules/unlicensed/index.js']), { message: /unlicensed .* declares no license/u });
 });

@@ -49,14 +49,14 @@ await t.test('a cluster is what it was when its backup was written', async (t) =
   t.equal(readFileSync(forEtcd).toString('hex', 16, 20), 'edda0ced', "bbolt's magic number");
   t.ok(readFileSync(forEtcd).includes('/registry/configmaps/default/before'));
   await create('after');
-  await t.rejects(cluster.naru('restore', file), /the cluster runs: `naru down` stops it/u);
+  await t.rejects(cluster.naru('restore', file), /the cluster is running; stop it with `naru down` first/u);
   await cluster.naru('down');
   const broken = inDataDir('broken.db');
   writeFileSync(broken, 'no backup');
-  await t.rejects(cluster.naru('restore', broken), /nothing is changed/u);
-  t.match(await cluster.naru('restore', file), /restored; what was there is in .*kv-\*\.before-restore/u);
+  await t.rejects(cluster.naru('restore', broken), /no data was changed/u);
+  t.match(await cluster.naru('restore', file), /restored; the previous data is in .*kv-\*\.before-restore/u);
   const kept = readFileSync(logOf('kv-1.before-restore'));
-  await t.rejects(cluster.naru('restore', broken), /nothing is changed/u);
+  await t.rejects(cluster.naru('restore', broken), /no data was changed/u);
   t.ok(kept.equals(readFileSync(logOf('kv-1.before-restore'))), 'a failed restore keeps the previous safety copy');
   await cluster.up(flags);
   t.equal(await names(), 'before');
@@ -74,7 +74,7 @@ await t.test('an interrupted restore blocks the start, and a second run keeps th
   rmSync(obstacle, { recursive: true });
   // As if it had ended earlier, in the middle of the swap.
   renameSync(inDataDir('kv-3'), inDataDir('kv-3.restoring'));
-  await t.rejects(cluster.up(flags), /a restore was interrupted: run it again/u);
+  await t.rejects(cluster.up(flags), /a restore was interrupted; run it again/u);
   await cluster.naru('restore', file);
   for (const [i, log] of before.entries()) t.ok(log.equals(readFileSync(logOf(`kv-${i + 1}.before-restore`))));
   await cluster.up(flags);
@@ -110,7 +110,7 @@ await t.test('a stopped cluster is backed up from its most advanced member, and 
 
 await t.test('wrong arguments are refused', async (t) => {
   t.match(await naru('backup', '--format', 'tar', file), { code: 2, stderr: /must be one of native, etcd/u });
-  t.match(await naru('backup', file, '--disable-auth'), { code: 2, stderr: /needs --format etcd/u });
+  t.match(await naru('backup', file, '--disable-auth'), { code: 2, stderr: /requires --format etcd/u });
   t.match(await naru('backup', '--format', 'etcd'), { code: 2, stderr: /usage: naru backup/u });
-  t.match(await naru('backup', inDataDir('no', 'directory.db')), { code: 1, stderr: /cannot write/u });
+  t.match(await naru('backup', inDataDir('no', 'directory.db')), { code: 1, stderr: /failed to write/u });
 });

@@ -93,9 +93,9 @@ await t.test("the README's commands", async (t) => {
           await type(command);
           const running = await lines('docker compose ps --services');
           killed = members.filter((each) => !running.includes(each)).join();
-          await up?.sees(new RegExp(`kv-\\d leads \\(term \\d+\\) · ${killed} is down · writes go on`, 'u'));
+          await up?.sees(new RegExp(`kv-\\d is the leader \\(term \\d+\\) · ${killed} is down · writes succeed`, 'u'));
         });
-        t.match(up?.shown, `${killed} leads`, `${killed} was the leader`);
+        t.match(up?.shown, `${killed} is the leader`, `${killed} was the leader`);
         t.strictSame(failures, [], 'no request failed during the election');
         t.ok(served > 0, `${served} were served`);
         t.match(await type('docker compose exec -T naru naru status'), new RegExp(`^${killed} +kv +unavailable`, 'mu'));
@@ -202,7 +202,10 @@ await t.test('a port that is taken is named before anything starts, with its var
     await once(taken, 'listening');
     const command =
       variable === 'NARU_API_PORT' ? 'docker compose up' : 'docker compose run --rm -T preflight < /dev/null';
-    t.match(await failure(command), new RegExp(`Port ${port} is taken.*${variable}=\\d+ docker compose up`, 'u'));
+    t.match(
+      await failure(command),
+      new RegExp(`Port ${port} is already in use.*${variable}=\\d+ docker compose up`, 'u'),
+    );
     t.equal((await type('docker compose ps --quiet')).trim(), '', 'nothing runs');
   }
 });
@@ -341,7 +344,7 @@ await t.test('an application from loaded images survives a lost node, a restore 
   await type('docker compose down');
   await type('docker compose run --rm -T backup < /dev/null > stopped.db');
   await type('grep -q after-backup stopped.db && docker compose run --rm -T restore < stopped.db');
-  t.match(await failure('head -c 100000 cluster.db | docker compose run --rm -T restore'), /nothing is changed/u);
+  t.match(await failure('head -c 100000 cluster.db | docker compose run --rm -T restore'), /no data was changed/u);
   await type('docker compose run --rm -T restore < cluster.db');
   await upAndReady();
   await tickets.hasAll(t, 'after down, restore and up');

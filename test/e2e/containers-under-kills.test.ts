@@ -202,5 +202,5 @@ await t.test('a cluster whose supervisor was killed is stopped all the same, pod
   t.same(await pidsOf(`/run/naru-${PORT_BASE}/`), []);
   t.same(await pidsOf(cluster.dataDir), []);
   t.notMatch((await run('ip', ['netns'])).stdout, new RegExp(`naru-${PORT_BASE}`, 'u'));
-  await t.rejects(cluster.naru('down'), { message: /no cluster runs on/u });
+  await t.rejects(cluster.naru('down'), { message: /no cluster is running in/u });
 });

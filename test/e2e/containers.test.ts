@@ -493,7 +493,7 @@ await t.test('down leaves the machine as it was', async (t) => {
   const uid = await cluster.kubectl('get', 'pod', 'mounts', '-o', 'jsonpath={.metadata.uid}');
   const mounts = (await readFile('/proc/self/mounts', 'utf8')).split(/\s/u);
   const busy = await open(mounts.find((each) => each.includes(uid) && each.endsWith('/cache')) ?? '');
-  await t.rejects(cluster.naru('down'), { message: /the stop is incomplete[^]*cache: target is busy/u });
+  await t.rejects(cluster.naru('down'), { message: /failed to stop the cluster completely[^]*cache: target is busy/u });
   await busy.close();
   t.match(await cluster.naru('down'), /^stopped$/mu, 'the next `down` completes it');
   t.same(await machineState(), before);

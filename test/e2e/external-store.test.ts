@@ -26,10 +26,10 @@ await t.test('a new cluster runs on the store, also while one endpoint is down, 
   t.equal(await cluster.naru('leader'), `${host}\n`);
   t.match(await storeMembers(cluster), [{ name: store.name, role: 'voter', state: /^leader/u }]);
   t.notOk(existsSync(join(cluster.dataDir, 'kv-1')));
-  await t.rejects(cluster.naru('member', 'replace', 'kv-1'), /runs on etcd/u);
-  await t.rejects(cluster.naru('kill', 'kv-leader'), /no member of the store runs here/u);
+  await t.rejects(cluster.naru('member', 'replace', 'kv-1'), /uses an external etcd/u);
+  await t.rejects(cluster.naru('kill', 'kv-leader'), /no store members are managed by this supervisor/u);
   await cluster.naru('down');
-  await t.rejects(cluster.up(['--kv=3']), /has no store members of its own/u);
+  await t.rejects(cluster.up(['--kv=3']), /--kv cannot be used with an external etcd/u);
   t.match(await cluster.up(), `degraded: etcd endpoint ${closed}`);
   t.equal(await cluster.kubectl('get', 'configmap', 'kept', '-o', 'jsonpath={.metadata.uid}'), uid);
   t.match(await cluster.naru('reset'), /objects remain in etcd/u);
@@ -41,7 +41,7 @@ await t.test('an existing cluster is not moved to a store that is empty or unusa
   await cluster.naru('down');
   const options = (): string => readFileSync(join(cluster.dataDir, 'cluster.json'), 'utf8');
   const before = options();
-  await t.rejects(cluster.up([`--etcd-servers=${store.clientUrl}`]), /this etcd holds no cluster/u);
+  await t.rejects(cluster.up([`--etcd-servers=${store.clientUrl}`]), /this etcd contains no Kubernetes data/u);
   await t.rejects(cluster.up([`--etcd-servers=${closed}`]), new RegExp(`naru: etcd endpoint ${closed}`, 'u'));
   const secure = `--etcd-servers=${closed.replace('http:', 'https:')}`;
   await t.rejects(

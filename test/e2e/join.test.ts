@@ -82,13 +82,13 @@ await t.test('a machine joins by what naru token create prints', async (t) => {
   const [, , server = '', ...words] = line.split(' ');
   const another = words.with(3, `sha256:${'0'.repeat(64)}`);
   await t.rejects(naru('second', 'join', server, ...another), {
-    message: /it is another cluster, or somebody between/u,
+    message: /--ca-hash does not match/u,
   });
   const unknown = words.with(1, 'aaaaaa.aaaaaaaaaaaaaaaa');
-  await t.rejects(naru('second', 'join', server, ...unknown), { message: /the cluster does not know it/u });
+  await t.rejects(naru('second', 'join', server, ...unknown), { message: /--token is invalid or has expired/u });
   t.match(
     await naru('second', 'join', server, ...words, '--detach', `--node-name=${node}`),
-    /second-machine is a node of/u,
+    /second-machine has joined/u,
   );
   t.ok(await isReady());
   t.match(await naru('second', 'status'), /kubelet +kubelet +\d+ +running/u);
@@ -160,7 +160,7 @@ await t.test(
     const [dataDir, moved] = [join(folder, 'second'), join(folder, 'moved')];
     await rename(dataDir, moved);
     try {
-      t.match(await machines.naruIn('second', moved, 'join', '--detach'), /second-machine is a node of/u);
+      t.match(await machines.naruIn('second', moved, 'join', '--detach'), /second-machine has joined/u);
       const previous = async (): Promise<string> => await kubectl('logs', 'there', '--previous');
       await eventually(async () => (await previous()).includes('response:200'), { deadlineMs: 60_000 });
       t.notOk(existsSync(dataDir), 'a node that was moved uses only its new directory');

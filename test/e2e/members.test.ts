@@ -51,8 +51,11 @@ await t.test('with a damaged member the cluster starts degraded, and `member rep
   t.match(await storeMembers(cluster), [{ name: 'kv-1', id: oldId, state: 'down' }]);
   await cluster.kubectl('create', 'configmap', 'while-degraded');
   t.match(await cluster.naru('backup', path('degraded.db')), /MiB/u);
-  await t.rejects(cluster.naru('member', 'replace', 'kv-2'), /cannot replace kv-2, because kv-1 is down too/u);
-  await t.rejects(cluster.naru('member', 'replace', 'kv-4'), /status 2[^]*no member kv-4; it has kv-1, kv-2 and kv-3/u);
+  await t.rejects(cluster.naru('member', 'replace', 'kv-2'), /cannot replace kv-2: kv-1 is also down/u);
+  await t.rejects(
+    cluster.naru('member', 'replace', 'kv-4'),
+    /status 2[^]*unknown store member kv-4; the members are kv-1, kv-2 and kv-3/u,
+  );
   await t.rejects(cluster.naru('member', 'replace'), /status 2[^]*usage/u);
 
   const [aside = ''] = /member\.replaced-\w+/u.exec(await cluster.naru('member', 'replace', 'kv-1')) ?? [];
@@ -71,7 +74,7 @@ await t.test('the leader is replaced, and a replacement survives a restart of th
   await t.rejects(cluster.naru('member', 'replace', leader, '--timeout=1ms'), /continues while the cluster runs/u);
   await eventually(async () => (await idOf(leader)) !== oldId, patiently);
   await cluster.naru('down');
-  await t.rejects(cluster.naru('member', 'replace', leader), /no cluster runs/u);
+  await t.rejects(cluster.naru('member', 'replace', leader), /no cluster is running/u);
   await cluster.up();
   t.notOk((await wholeStore(cluster)).some(({ id }) => id === oldId));
   t.match(await configMaps(), /first/u);
@@ -96,8 +99,8 @@ await t.test(
     await cluster.up();
     t.match((await processes(cluster))[2]?.store, /alarm CORRUPT/u);
     await eventually(() => /kv-3 has the CORRUPT alarm/u.test(supervisorLog()));
-    await eventually(() => /refuses writes[^]*member replace kv-3/u.test(supervisorLog()));
-    await t.rejects(cluster.naru('member', 'replace', 'kv-1'), /because kv-3 has the CORRUPT alarm/u);
+    await eventually(() => /rejects writes[^]*member replace kv-3/u.test(supervisorLog()));
+    await t.rejects(cluster.naru('member', 'replace', 'kv-1'), /cannot replace kv-1: kv-3 has the CORRUPT alarm/u);
     await cluster.naru('member', 'replace', 'kv-3');
     await cluster.kubectl('create', 'configmap', 'after-alarm');
   },
@@ -113,7 +116,7 @@ await t.test('a member is replaced automatically only once', async (t) => {
   await eventually(() => supervisorLog().includes('kv-2 has been replaced'), patiently);
   const id = await idOf('kv-2');
   await wipe();
-  await eventually(() => /not replaced automatically[^]*member replace kv-2/u.test(supervisorLog()), patiently);
+  await eventually(() => /replaced automatically only once[^]*member replace kv-2/u.test(supervisorLog()), patiently);
   t.equal(await idOf('kv-2'), id);
   t.equal((await processes(cluster))[1]?.state, 'waiting');
   t.notOk(existsSync(path('kv-2')), 'it has not bootstrapped');

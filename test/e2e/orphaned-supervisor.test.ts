@@ -25,7 +25,7 @@ await t.test(
     t.strictSame(new Set(await Promise.all(pids.map(hasEnded))), new Set([false]));
     await rm(cluster.dataDir, { recursive: true, maxRetries: 5 });
     for (const pid of pids) await eventually(async () => await hasEnded(pid), { deadlineMs: 60_000 });
-    await t.rejects(cluster.up(['--existing']), /--existing: .* holds no cluster/u);
+    await t.rejects(cluster.up(['--existing']), /--existing: no cluster found in /u);
     t.notOk(existsSync(cluster.dataDir));
   },
 );

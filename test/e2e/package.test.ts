@@ -93,11 +93,11 @@ await t.test('the tarball, installed globally, runs a cluster', async (t) => {
   };
   t.strictSame(await pretend('versions', "{ node: '20.20.2' }"), [
     1,
-    'naru: needs Node >=22.19, and this is 20.20.2\n',
+    'naru: requires Node >=22.19, but found 20.20.2\n',
   ]);
   t.strictSame(await pretend('platform', "'darwin'"), [
     1,
-    'a cluster needs Linux, and this is darwin: run `docker compose up` in a checkout of naru\n',
+    'naru up requires Linux, but this host runs darwin; use `docker compose up` in a checkout of naru instead\n',
   ]);
 });
 

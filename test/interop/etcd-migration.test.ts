@@ -166,7 +166,7 @@ await t.test('the cluster moves back with every acknowledged object', async (t) 
   const file = inDataDir('back.db');
   await cluster.naru('down');
   await cluster.naru('backup', file);
-  await t.rejects(cluster.naru('restore', file), /runs on etcd.*--to-kv-raft/u);
+  await t.rejects(cluster.naru('restore', file), /uses an external etcd.*--to-kv-raft/u);
   await etcd[Symbol.asyncDispose]();
   await t.rejects(cluster.naru('backup', file), /etcd must be running/u, "kv-raft's old files are no backup of etcd");
   await cluster.naru('restore', file, '--to-kv-raft');

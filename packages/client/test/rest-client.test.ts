@@ -206,7 +206,7 @@ contexts:
   }
   for (const [context, message] of [
     ['three', /plugins are not supported/u],
-    ['four', /a key its certificate/u],
+    ['four', /a client certificate and a client key must be given together/u],
     ['five', /cluster "nowhere" does not exist/u],
     ['six', /context "six" does not exist/u],
   ] as const) {

@@ -48,7 +48,8 @@ export class DynamicTls {
     const { ca, cert, key } = this.#current;
     if (tls.ca === ca && tls.cert === cert && tls.key === key) return false;
     // An empty bundle would do for OpenSSL.
-    if (tls.ca !== undefined && !tls.ca.includes('-----BEGIN ')) throw new Error('the CA bundle has no certificate');
+    if (tls.ca !== undefined && !tls.ca.includes('-----BEGIN '))
+      throw new Error('the CA bundle contains no certificate');
     createSecureContext(tls);
     this.#current = tls;
     for (const listener of this.#listeners) listener();
@@ -74,7 +75,7 @@ export class DynamicTls {
         failures = 0;
       } catch (error) {
         // A certificate and its key are written one after the other: what does not fit now may fit the next time.
-        if (++failures === 2) logger.warn({ err: error }, 'renewed certificates are not good, those before are used');
+        if (++failures === 2) logger.warn({ err: error }, 'failed to reload certificates, keeping the previous ones');
       }
     }
   }

@@ -144,12 +144,19 @@ export function helpText(
     const shown =
       fallback === undefined || fallback === '' || (Array.isArray(fallback) && fallback.length === 0)
         ? ''
-        : ` (default ${formatDefault(definition)})`;
+        : ` (default ${definition.type === 'duration' ? shortDuration(definition.default ?? 0) : formatDefault(definition)})`;
     return `  --${flag} ${definition.type}\n        ${definition.description}${definition.required === true ? ' (required)' : shown}`;
   });
   const missing =
     unsupported.length === 0 ? '' : `\nNot supported: ${unsupported.map((flag) => `--${flag}`).join(', ')}\n`;
-  return `${description}\n\nUsage: ${name} [flags]\n\nFlags:\n${lines.join('\n')}\n${missing}`;
+  const flags = lines.length === 0 ? '' : `\nFlags:\n${lines.join('\n')}\n`;
+  return `${description}\n\nUsage: ${name} [flags]\n${flags}${missing}`;
+}
+
+/** A duration in the largest unit that divides it: `24h`, `90s`, `250ms`. */
+function shortDuration(ms: number): string {
+  const unit = ms === 0 ? 's' : (['h', 'm', 's'].find((each) => ms % (durationUnitsMs[each] ?? 1) === 0) ?? 'ms');
+  return `${ms / (durationUnitsMs[unit] ?? 1)}${unit}`;
 }
 
 /** A flag's default as the user would write it. */

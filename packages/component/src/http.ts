@@ -10,7 +10,7 @@ export const http = process.getBuiltinModule('node:http');
 export const https = process.getBuiltinModule('node:https');
 
 function compileSchema(): never {
-  throw new Error('routes have no schemas here');
+  throw new Error('route schemas are not supported');
 }
 
 /** fastify's `schemaController` where no route has a schema: its compilers, ajv among them, are not loaded. */

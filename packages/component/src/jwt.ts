@@ -21,7 +21,7 @@ function algorithmOf(key: KeyObject): Algorithm {
       default:
     }
   }
-  throw new Error('a key for service account tokens must be RSA or EC with curve P-256, P-384 or P-521');
+  throw new Error('a service account key must be RSA or EC with curve P-256, P-384 or P-521');
 }
 
 /** The `alg` of tokens that a key signs. @throws Error for keys that sign none. */

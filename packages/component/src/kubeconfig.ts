@@ -50,7 +50,7 @@ export async function kubeconfigTls(path: string, { cluster, user }: KubeconfigC
   const cert = await pem(user['client-certificate-data'], user['client-certificate']);
   const key = await pem(user['client-key-data'], user['client-key']);
   if ((cert === undefined) !== (key === undefined))
-    throw new Error('a client certificate needs a key, and a key its certificate');
+    throw new Error('a client certificate and a client key must be given together');
   return {
     ...(ca === undefined ? {} : { ca }),
     ...(cert === undefined ? {} : { cert }),

@@ -29,7 +29,7 @@ export interface MainOptions<T extends FlagTable> {
 
 /** Flags of every component. */
 export const logFlags = {
-  'log-level': { type: 'string', default: 'info', values: logLevels, description: 'Least level that is logged.' },
+  'log-level': { type: 'string', default: 'info', values: logLevels, description: 'Minimum severity of log messages.' },
 } as const satisfies FlagTable;
 
 /** How long an orderly stop may take before the process gives up on it. */

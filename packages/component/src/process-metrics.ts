@@ -34,7 +34,7 @@ export function collectProcessMetrics(register: Registry): void {
     // oxlint-disable-next-line no-new -- it lives in its registry
     new Gauge({
       name,
-      help: `How late the event loop was: ${what}, in seconds.`,
+      help: `Event loop delay since the last scrape (${what}), in seconds.`,
       registers: [register],
       collect() {
         histogram.enable();

@@ -16,7 +16,7 @@ const ignoreMissing = (error: unknown): undefined => {
 
 function refuseMounted(path: string): void {
   const [mount] = mountsAt(path);
-  if (mount !== undefined) throw new Error(`${mount.path} is still mounted: ${path} is not deleted`);
+  if (mount !== undefined) throw new Error(`cannot delete ${path}: ${mount.path} is still mounted`);
 }
 
 /**

@@ -22,7 +22,7 @@ export class TokenFile {
     if (this.#token !== undefined && nowMs < this.#readMs + REREAD_MS) return this.#token;
     try {
       const token = (await readFile(this.#path, 'utf8')).trim();
-      if (token === '') throw new Error(`${this.#path} holds no token`);
+      if (token === '') throw new Error(`${this.#path} contains no token`);
       this.#token = token;
       this.#readMs = nowMs;
       return token;

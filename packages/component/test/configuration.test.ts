@@ -65,7 +65,7 @@ await t.test('what cannot be read is refused with the line, and keys that are se
     ['a: "\u0001"', /^yaml: line 1: control characters are not allowed$/u],
     ['# note\n\n  \na:\n  # note\n\n  b: *c', /^yaml: line 7: /u],
     ['a: 1\n... b', /^yaml: line 2: /u],
-    ['a: 1\n---\nb: 2', /more than one document/u],
+    ['a: 1\n---\nb: 2', /expected a single document/u],
   ];
   for (const [text, message] of table) t.throws(() => decodeYaml(text), { name: 'YamlError', message }, text);
   t.strictSame(decodeYaml('a: 1\nb: 2\na: 3'), {

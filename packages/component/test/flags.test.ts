@@ -76,6 +76,15 @@ await t.test('help lists every flag with its default', async (t) => {
   for (const name of Object.keys(table)) t.match(help, `--${name} `);
   t.match(help, 'A number. (default 3)');
   t.match(help, 'Usage: thing [flags]');
+  for (const [ms, shown] of [
+    [0, '0s'],
+    [1500, '1500ms'],
+    [90_000, '90s'],
+    [120_000, '2m'],
+    [86_400_000, '24h'],
+  ] as const)
+    t.match(helpText('thing', '', { wait: { ...table.wait, default: ms } }), `A time. (default ${shown})`);
+  t.equal(helpText('thing', 'A thing.', {}), 'A thing.\n\nUsage: thing [flags]\n');
 });
 
 await t.test('backoff grows by its factor up to its limit, and jitter only adds', async (t) => {

@@ -17,38 +17,62 @@ import { watchCommand } from './commands/watch.ts';
 import { NotRunningError, RefusedError } from './errors.ts';
 import { version } from './installation.ts';
 
-const commands: Readonly<Record<string, Command>> = {
-  up: upCommand,
-  down: downCommand,
-  status: statusCommand,
-  leader: leaderCommand,
-  member: memberCommand,
-  watch: watchCommand,
-  load: loadCommand,
-  token: tokenCommand,
-  join: joinCommand,
-  logs: logsCommand,
-  kill: killCommand,
-  pause: pauseCommand,
-  resume: resumeCommand,
-  restart: restartCommand,
-  reset: resetCommand,
-  backup: backupCommand,
-  restore: restoreCommand,
-  pki: pkiCommand,
-  service: serviceCommand,
+/** The commands, under the headings of `naru --help`. */
+const groups: Readonly<Record<string, Readonly<Record<string, Command>>>> = {
+  Cluster: { up: upCommand, down: downCommand, reset: resetCommand, status: statusCommand, logs: logsCommand },
+  Store: {
+    leader: leaderCommand,
+    watch: watchCommand,
+    member: memberCommand,
+    backup: backupCommand,
+    restore: restoreCommand,
+  },
+  Node: { load: loadCommand, token: tokenCommand, join: joinCommand },
+  'Fault injection': { kill: killCommand, pause: pauseCommand, resume: resumeCommand, restart: restartCommand },
+  Advanced: { pki: pkiCommand, service: serviceCommand },
 };
+
+const commands = new Map(Object.values(groups).flatMap((group) => Object.entries(group)));
 
 const SECOND_SIGNAL_MS = 500;
 
 function usage(): string {
-  const lines = Object.entries(commands).map(([name, { summary }]) => `  ${name.padEnd(8)} ${summary}`);
-  return `naru runs a Kubernetes-compatible cluster on this machine.\n\nUsage: naru COMMAND [flags]\n\n${lines.join('\n')}\n\n\`naru COMMAND --help\` lists a command's flags; \`naru --version\` prints the version.\n`;
+  const sections = Object.entries(groups).map(([heading, group]) => {
+    const lines = Object.entries(group).map(([name, { summary }]) => `  ${name.padEnd(8)} ${summary}`);
+    return `${heading} commands:\n${lines.join('\n')}`;
+  });
+  return `naru runs a Kubernetes-compatible cluster on this host.
+
+Usage: naru COMMAND [flags]
+
+${sections.join('\n\n')}
+
+Commands select a cluster with --data-dir (default .naru in the current directory).
+
+Exit status:
+  0    Success
+  1    The command failed, or the cluster is not running
+  2    Invalid arguments or configuration
+  130  Aborted by a repeated Ctrl-C
+
+Environment:
+  NARU_STOP_TIMEOUT   Seconds that a service manager allows between SIGTERM and SIGKILL. After a signal,
+                      pod grace periods are cut to this time minus 30 s, but not below half of it.
+  NODE_COMPILE_CACHE  Directory of the components' compile cache (default $XDG_CACHE_HOME/naru/compile or
+                      ~/.cache/naru/compile; .cache/compile in a checkout).
+
+Run \`naru COMMAND --help\` for more about a command, and \`naru --version\` for the version.
+`;
+}
+
+function commandHelp({ usage: synopsis, summary, details, flags }: Command): string {
+  const description = details === undefined ? `${summary}.` : `${summary}.\n\n${details}`;
+  return helpText(synopsis.replace(' [flags]', ''), description, flags);
 }
 
 async function main(argv: readonly string[]): Promise<number> {
   const [name, ...rest] = argv;
-  const command = name !== undefined && Object.hasOwn(commands, name) ? commands[name] : undefined;
+  const command = commands.get(name ?? '');
   const stopsPods = command?.supervises === true || command?.stopsPods === true;
   // The reader has gone: `naru status | head`, or Ctrl-C in `naru up | tee log`.
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
@@ -63,9 +87,10 @@ async function main(argv: readonly string[]): Promise<number> {
     process.stdout.write(`naru ${version()}\n`);
     return 0;
   }
-  if (command === undefined) throw new UsageError(`unknown command: ${name}\n\n${usage()}`);
+  if (command === undefined)
+    throw new UsageError(`unknown command: ${name}\nRun \`naru --help\` for a list of commands.`);
   if (rest.includes('--help') || rest.includes('-h')) {
-    process.stdout.write(helpText(command.usage.replace(' [flags]', ''), command.summary, command.flags));
+    process.stdout.write(commandHelp(command));
     return 0;
   }
   const stop = new AbortController();

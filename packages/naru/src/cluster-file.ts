@@ -16,7 +16,9 @@ const REMEDY = 'delete it and run `naru up` with the flags that the cluster was 
  */
 export async function resolveOptions(dataDir: string, chosen: Chosen): Promise<ClusterOptions> {
   if (existsSync(join(dataDir, files.joinedNode)))
-    throw new UsageError(`--data-dir: ${dataDir} holds a node that has joined a cluster on another machine`);
+    throw new UsageError(
+      `--data-dir: ${dataDir} belongs to a node that joined a cluster on another host; run this command on the control-plane host`,
+    );
   const made = await readOptionsFile(join(dataDir, files.cluster), clusterFileSchema, REMEDY);
   const options = merge(dataDir, chosen, made);
   for (const [flag, key] of [
@@ -26,7 +28,7 @@ export async function resolveOptions(dataDir: string, chosen: Chosen): Promise<C
   ]) {
     if (made !== undefined && made[key] !== options[key])
       throw new UsageError(
-        `--${flag}: the cluster in ${dataDir} was made with ${made[key]}; choose another --data-dir, or reset it first`,
+        `--${flag} cannot be changed: the cluster in ${dataDir} was created with --${flag} ${made[key]}; choose another --data-dir, or delete the cluster with \`naru reset\``,
       );
   }
   return options;

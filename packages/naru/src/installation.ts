@@ -45,7 +45,7 @@ export function imageClusterCommand(cwd: string): string {
 export function unsupportedSystem(platform: NodeJS.Platform): string | undefined {
   return platform === 'linux'
     ? undefined
-    : `a cluster needs Linux, and this is ${platform}: run \`docker compose up\` in a checkout of naru`;
+    : `naru up requires Linux, but this host runs ${platform}; use \`docker compose up\` in a checkout of naru instead`;
 }
 
 /** Where V8 keeps what it compiled, unless `env` says so. A package's own folder may belong to somebody else. */

@@ -61,7 +61,7 @@ await t.test('what no pod could run is refused with the reason', async (t) => {
   await t.rejects(load(t, oci('app:1', 's390x')), foreign);
   await t.rejects(load(t, Buffer.from('text\n'.repeat(300))), /not a complete tar archive/u);
   await t.rejects(load(t, Buffer.alloc(0)), /docker save/u);
-  await t.rejects(load(t, gzipSync(oci('app:1')).subarray(0, 100)), /cannot decompress gzip data/u);
+  await t.rejects(load(t, gzipSync(oci('app:1')).subarray(0, 100)), /failed to decompress gzip data/u);
   await t.rejects(load(t, Buffer.from('fd377a585a000004', 'hex')), /xz -dc/u);
 });
 

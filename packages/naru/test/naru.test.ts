@@ -119,14 +119,14 @@ await t.test('a port that somebody else has is named, with the flag that chooses
   const kubelet = await listen(node, 10_250);
   t.equal(
     await describeTakenPort(describeCluster(mine).processes, mine.portBase),
-    `port 10250 of ${node}, for kubelet-1, is taken: end the program that listens there on all addresses`,
+    `cannot start kubelet-1: ${node}:10250 is already in use; stop the process that listens on this port, possibly on 0.0.0.0`,
   );
   kubelet.close();
   await once(kubelet, 'close');
   await listen('127.0.0.1', 21_913);
   t.equal(
     await describeTakenPort(describeCluster(mine).processes, mine.portBase),
-    'port 21913 of 127.0.0.1, for kv-2, is taken: choose other ports, such as --port-base 22900',
+    'cannot start kv-2: 127.0.0.1:21913 is already in use; choose another port range, for example --port-base 22900',
     "members' own ports count, too",
   );
 });
@@ -145,8 +145,8 @@ await t.test('flags that cannot be together are refused before anything is made'
   const refused = async (flags: string, message: RegExp): Promise<void> => {
     await t.rejects(upCommand.run({ ...context, argv: flags.split(' ') }), { message }, flags);
   };
-  await refused('--runtime=containerd --nodes=251', /^--nodes 251: with --runtime containerd there are 250 at most$/u);
-  await refused('--egress', /^--egress is for --runtime containerd/u);
+  await refused('--runtime=containerd --nodes=251', /^--nodes 251: --runtime containerd supports at most 250 nodes$/u);
+  await refused('--egress', /^--egress requires --runtime containerd/u);
   await refused('--listen=example.org', /must be an IPv4 address/u);
   t.same(await readdir(cwd), []);
 });
@@ -165,21 +165,29 @@ await t.test('joining: who may not, and what is wrong, is said before anything i
   const refused = async (command: Command, text: string, message: RegExp): Promise<void> => {
     await t.rejects(command.run({ ...context, argv: text.split(' ') }), { message }, text);
   };
-  await refused(tokenCommand, 'create', /--runtime containerd --listen ADDRESS$/u);
-  await refused(tokenCommand, 'list', /there is no cluster in/u);
+  await refused(tokenCommand, 'create', /--runtime containerd --listen ADDRESS`$/u);
+  await refused(tokenCommand, 'list', /no cluster found in/u);
   await refused(tokenCommand, 'delete', /^usage: /u);
   await refused(joinCommand, '--detach', /^usage: /u);
-  await refused(joinCommand, 'https://192.0.2.1:6443 --token=a.b', /^`naru join` needs what this machine lacks:/u);
+  await refused(
+    joinCommand,
+    'https://192.0.2.1:6443 --token=a.b',
+    /^this host does not meet the requirements of `naru join`:/u,
+  );
   t.same(await readdir(cwd), []);
 
   await saveOptions({ ...options, dataDir: cwd });
-  await refused(joinCommand, 'https://192.0.2.1:6443 --data-dir=.', /holds a cluster of its own/u);
+  await refused(joinCommand, 'https://192.0.2.1:6443 --data-dir=.', /already contains a cluster/u);
   const joined = await folder(t);
   const ranges = { podCidr: '', serviceCidr: '', loadBalancerCidr: '', nodeCidr: '', dnsServiceIp: '' };
   const node = { nodeName: 'a', nodeIp: '192.0.2.2', labels: [], network: ranges };
   await saveJoinOptions({ ...node, dataDir: joined, server: 'https://192.0.2.1:6443' });
-  await refused(joinCommand, `https://192.0.2.9:6443 --data-dir=${joined}`, /has joined https:\/\/192\.0\.2\.1:6443/u);
-  await refused(upCommand, `--data-dir=${joined}`, /holds a node that has joined a cluster on another machine/u);
+  await refused(
+    joinCommand,
+    `https://192.0.2.9:6443 --data-dir=${joined}`,
+    /has already joined https:\/\/192\.0\.2\.1:6443/u,
+  );
+  await refused(upCommand, `--data-dir=${joined}`, /belongs to a node that joined a cluster on another host/u);
 });
 
 await t.test('an authority is known by the hash that kubeadm prints, which stays as it is renewed', async (t) => {
@@ -200,7 +208,10 @@ await t.test('what the data on disk depends on cannot change, the rest is kept u
     nodes: 4,
     apiservers: 1,
   });
-  await t.rejects(resolveOptions(dataDir, { kv: 5 }), /--kv: the cluster in .* was made with 3/u);
+  await t.rejects(
+    resolveOptions(dataDir, { kv: 5 }),
+    /--kv cannot be changed: the cluster in .* was created with --kv 3/u,
+  );
   await t.rejects(resolveOptions(dataDir, { portBase: 1 }), /--port-base/u);
 });
 
@@ -330,7 +341,7 @@ await t.test('an authority is replaced with all that it signs: at a stop, or by 
   t.ok(await isOf('apiserver.crt', second), 'who is behind another is believed, but signs nothing');
   t.match(await readFile(join(dir, 'admin.pem'), 'utf8'), third.pem.cert.trim());
   await writeFile(join(pki.dir, 'ca.crt'), `${third.pem.cert}\n${second}`);
-  await t.rejects(ensureClusterPki(pki), /the key is not that of the certificate/u);
+  await t.rejects(ensureClusterPki(pki), /the private key does not match the certificate/u);
   await writeFile(join(pki.dir, 'ca.key'), third.pem.key);
   await ensureClusterPki(pki);
   t.ok(await isOf('apiserver.crt', third.pem.cert));

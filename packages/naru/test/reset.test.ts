@@ -84,7 +84,7 @@ await t.test('the directory of an earlier release is deleted completely, read-on
   await chmod(join(dataDir, 'node-1/pods/uid/volumes/cache'), 0o555);
   t.strictSame(await run(resetCommand, dataDir), ['deleted D']);
   t.notOk(existsSync(dataDir));
-  t.strictSame(await run(resetCommand, dataDir), ['nothing to delete: D holds no cluster']);
+  t.strictSame(await run(resetCommand, dataDir), ['nothing to delete: no cluster found in D']);
 });
 
 await t.test("the user's files stay, and are listed", async (t) => {
@@ -103,7 +103,7 @@ await t.test("the user's files stay, and are listed", async (t) => {
   ];
   await write(dataDir, ...own);
   t.strictSame(await run(resetCommand, dataDir), [
-    "deleted naru's files in D, and left what naru did not create:",
+    "deleted naru's files in D; kept these, which naru did not create:",
     'backup.db',
     'containerd-1/certs.d/',
     'images.tar',
@@ -171,7 +171,7 @@ await t.test(
     await rm(real, { recursive: true });
     for (const [dataDir, cwd] of [[link, '/'] as const, [real, real] as const]) {
       await writeCluster(real);
-      t.strictSame(await run(resetCommand, dataDir, cwd), ['deleted everything in D, and left the empty directory']);
+      t.strictSame(await run(resetCommand, dataDir, cwd), ['deleted everything in D; kept the empty directory']);
       t.strictSame(globSync('*', { cwd: link }), []);
       t.ok(existsSync(link));
     }
@@ -199,6 +199,6 @@ await t.test("a directory with another program's cluster.json is not touched", a
   const dataDir = t.testdir();
   const own = ['admin.pem', 'cluster.json', 'pki/ca.key'];
   await write(dataDir, ...own);
-  t.strictSame(await run(resetCommand, dataDir), ['nothing to delete: D holds no cluster']);
+  t.strictSame(await run(resetCommand, dataDir), ['nothing to delete: no cluster found in D']);
   t.strictSame(filesIn(dataDir), own);
 });

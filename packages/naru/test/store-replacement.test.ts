@@ -100,8 +100,8 @@ await t.test('members are replaced only while all other voters are healthy and e
     [3, [], ['kv-1'], undefined],
     [2, [], ['kv-1'], undefined],
     [5, ['kv-1', 'kv-2'], ['kv-1', 'kv-2'], undefined],
-    [5, ['kv-1', 'kv-2'], ['kv-1'], 'kv-2 is down too'],
-    [3, ['kv-1'], ['kv-2'], 'kv-1 is down too'],
+    [5, ['kv-1', 'kv-2'], ['kv-1'], 'kv-2 is also down'],
+    [3, ['kv-1'], ['kv-2'], 'kv-1 is also down'],
     [3, [], ['kv-1', 'kv-2'], 'a majority of the members must remain'],
     [3, ['kv-1', 'kv-2'], ['kv-1', 'kv-2'], 'the store has no quorum'],
     [1, [], ['kv-1'], 'no other member has the data'],
@@ -138,7 +138,7 @@ await t.test(
     t.strictSame(store.changes, ['remove', 'add', 'promote']);
     t.strictSame(printed, [
       'kv-1 has lost its data; replacing it with a new member',
-      'kv-1 has been replaced, and is a voter again',
+      'kv-1 has been replaced and is a voting member again',
     ]);
     t.equal(await record.replacement('kv-1'), undefined);
   },
@@ -153,7 +153,7 @@ await t.test('while another voter is down, the command is printed once and nothi
   t.equal(printed.length, 0, 'the other member may still be starting');
   for (const nowMs of [11_000, 12_000]) await keeper.reconcile(nowMs);
   t.equal(printed.length, 1);
-  t.match(printed[0], /kv-4 is down too[^]*docker compose exec naru naru member replace kv-1$/u);
+  t.match(printed[0], /kv-4 is also down[^]*docker compose exec naru naru member replace kv-1$/u);
   t.strictSame(store.changes, []);
 });
 

@@ -29,10 +29,10 @@ await t.test('a failover prints its gap once, and the return of the member', asy
       view('FLF', 3, succeed(300)),
     ),
     [
-      'no member of the store leads · kv-1 is down',
-      'kv-2 leads (term 3) · kv-1 is down',
-      'kv-2 leads (term 3) · kv-1 is down · writes go on, longest gap 0.6 s',
-      'kv-2 leads (term 3) · 3 of 3 members are up',
+      'the store has no leader · kv-1 is down',
+      'kv-2 is the leader (term 3) · kv-1 is down',
+      'kv-2 is the leader (term 3) · kv-1 is down · writes succeed, longest gap 0.6 s',
+      'kv-2 is the leader (term 3) · 3 of 3 members are up',
     ],
   );
 });
@@ -44,7 +44,7 @@ await t.test('a store that is only slow prints nothing', async (t) => {
 await t.test('failing writes are reported once, and so is their recovery', async (t) => {
   const fail = (longestGapMs: number): WritesView => ({ state: 'fail', longestGapMs, message: 'no quorum' });
   t.strictSame(linesOf(view('DDF', 2, fail(0)), view('DDF', 2, fail(90)), view('FFL', 3, succeed(9000))), [
-    'no member of the store leads · kv-1 and kv-2 are down · writes fail: no quorum',
-    'kv-3 leads (term 3) · 3 of 3 members are up · writes go on, longest gap 9.0 s',
+    'the store has no leader · kv-1 and kv-2 are down · writes fail: no quorum',
+    'kv-3 is the leader (term 3) · 3 of 3 members are up · writes succeed, longest gap 9.0 s',
   ]);
 });

@@ -7,15 +7,15 @@ const member = (name: string, state: 'leads' | 'follows' | 'down', term = 3): Me
 
 await t.test('the store is told in words', async (t) => {
   const [kv1, kv2, kv3] = [member('kv-1', 'follows'), member('kv-2', 'down'), member('kv-3', 'leads')];
-  t.equal(describeStore({ members: [kv1, kv3] }), 'kv-3 leads (term 3) · 2 of 2 members are up');
+  t.equal(describeStore({ members: [kv1, kv3] }), 'kv-3 is the leader (term 3) · 2 of 2 members are up');
   t.equal(
     describeStore({ members: [kv1, kv2, kv3], writes: { state: 'succeed', longestGapMs: 210 } }),
-    'kv-3 leads (term 3) · kv-2 is down · writes go on, longest gap 0.2 s',
+    'kv-3 is the leader (term 3) · kv-2 is down · writes succeed, longest gap 0.2 s',
   );
   t.equal(
     describeStore({ members: [kv2, kv1, { ...kv2, name: 'kv-3' }], writes: { state: 'wait', longestGapMs: 0 } }),
-    'no member of the store leads · kv-2 and kv-3 are down · writes wait',
+    'the store has no leader · kv-2 and kv-3 are down · writes are blocked',
   );
   const cutOff = member('kv-1', 'leads', 2);
-  t.match(describeStore({ members: [cutOff, kv3] }), /^kv-3 leads \(term 3\)/u, 'the newest term counts');
+  t.match(describeStore({ members: [cutOff, kv3] }), /^kv-3 is the leader \(term 3\)/u, 'the newest term counts');
 });

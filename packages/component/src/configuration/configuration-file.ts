@@ -111,7 +111,7 @@ export async function followFile(
       await apply(now);
       logger.info({ path }, 'reloaded');
     } catch (error) {
-      logger.warn({ err: error, path }, 'the file is not good, what it said before holds');
+      logger.warn({ err: error, path }, 'failed to reload the file, keeping the previous configuration');
     }
   }
 }

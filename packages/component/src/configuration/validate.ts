@@ -40,7 +40,7 @@ export function validate<T>(schema: NamedSchema<T>, value: unknown, { source = '
     errors.find(({ keyword }) => keyword === 'additionalProperties') ??
     errors.find(({ keyword }) => keyword !== 'required' && keyword !== 'if') ??
     errors[0];
-  if (error === undefined) throw new Error('a validator that fails has errors');
+  if (error === undefined) throw new Error('a failed validation must report errors');
   const { additionalProperty, missingProperty, i, j } = error.params as Readonly<Record<string, string | undefined>>;
   const path = (...below: readonly string[]): string =>
     pathOf(at, [...error.instancePath.split('/').slice(1), ...below]);

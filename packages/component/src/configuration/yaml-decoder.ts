@@ -146,7 +146,7 @@ class NodeDecoder {
 
   #expand<T>(alias: Alias.Parsed, read: (target: ParsedNode) => T): T {
     const target = this.#targets.get(alias);
-    if (target === undefined) throw new Error('all aliases are resolved');
+    if (target === undefined) throw new Error('every alias must be resolved');
     if (this.#expanding.has(alias)) throw this.#error(alias, 'the value of an anchor contains itself');
     this.#expanding.add(alias);
     const value = read(target);

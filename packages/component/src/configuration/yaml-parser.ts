@@ -43,7 +43,7 @@ export function parseYaml(text: string): ParsedNode | undefined {
     if (token.type === 'doc-end' && token.end?.some(({ source }) => /^[^\s#]/u.test(source)) === true)
       throw new YamlError(`${lineAt(text, token.offset)}: unexpected content after the end of the document`);
     if (token.type !== 'document' || isEmpty(token)) continue;
-    if (document !== undefined) throw new YamlError('there is more than one document, where one is expected');
+    if (document !== undefined) throw new YamlError('expected a single document, but found more');
     document = token;
   }
   if (document === undefined) return undefined;
@@ -156,6 +156,6 @@ function compose(text: string, tokens: readonly CST.Token[]): ParsedNode {
     },
   });
   const [document] = composer.compose(tokens);
-  if (document?.contents === undefined || document.contents === null) throw new Error('a node was expected');
+  if (document?.contents === undefined || document.contents === null) throw new Error('expected a YAML node');
   return document.contents;
 }

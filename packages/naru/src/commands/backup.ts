@@ -17,7 +17,7 @@ export const disableAuthFlag = {
   'disable-auth': {
     type: 'boolean',
     default: false,
-    description: "Disable the store's own authentication: kv-raft and etcd cannot verify each other's passwords.",
+    description: "Turn off the store's user authentication in the result. kv-raft and etcd hash passwords differently.",
   },
 } as const satisfies FlagTable;
 
@@ -26,14 +26,18 @@ export const formatFlags = {
     type: 'string',
     default: 'native',
     values: ['native', 'etcd'],
-    description: "native: the store's own snapshot; etcd: one for etcd's `snapshot restore`, with a bumped revision.",
+    description: "Snapshot format: native, or etcd for etcd's `snapshot restore` (with a bumped revision).",
   },
   ...disableAuthFlag,
 } as const satisfies FlagTable;
 
 const backupFlags = { ...formatFlags, ...dataDirFlag } as const;
 const restoreFlags = {
-  'to-kv-raft': { type: 'boolean', default: false, description: 'Move a cluster that runs on etcd to its own store.' },
+  'to-kv-raft': {
+    type: 'boolean',
+    default: false,
+    description: 'Migrate a cluster from an external etcd to the built-in store.',
+  },
   ...disableAuthFlag,
   ...dataDirFlag,
 } as const satisfies FlagTable;
@@ -41,14 +45,16 @@ const restoreFlags = {
 /** @returns undefined for the native format. @throws UsageError */
 export function parseFormat(values: FlagValues<typeof formatFlags>): { readonly disableAuth: boolean } | undefined {
   if (values.format === 'etcd') return { disableAuth: values['disable-auth'] };
-  if (values['disable-auth']) throw new UsageError('--disable-auth needs --format etcd');
+  if (values['disable-auth']) throw new UsageError('--disable-auth requires --format etcd');
   return undefined;
 }
 
 /** @throws UsageError */
 export function refuseTerminal({ stdout }: CommandContext): void {
   if (stdout.isTTY === true)
-    throw new UsageError('a backup is binary: redirect stdout to a file, and give `docker compose` the flag -T');
+    throw new UsageError(
+      'refusing to write a backup to a terminal; redirect stdout to a file (with `docker compose`, also pass -T)',
+    );
 }
 
 /** Parses `FILE FLAG…`, or `FLAG… FILE`. @throws UsageError */
@@ -76,8 +82,10 @@ function parseFileAndFlags<const T extends FlagTable>(
 const dataDirOf = ({ args }: ProcessSpec): string => flagValue(args, 'data-dir') ?? '';
 
 export const backupCommand: Command = {
-  summary: "write a snapshot of the store's data to a file (- is stdout), from a running or stopped cluster",
-  usage: 'naru backup FILE|- [--format etcd] [--data-dir D]',
+  summary: 'Save a snapshot of the store to a file',
+  details: `The cluster may be running or stopped. With - as FILE, the snapshot is written to stdout.
+It contains all API objects, including Secrets, but not the CA keys or the contents of volumes.`,
+  usage: 'naru backup FILE [flags]',
   flags: backupFlags,
   async run(context) {
     const { name, values } = parseFileAndFlags(backupFlags, context.argv, this.usage);
@@ -104,8 +112,10 @@ function pathsOf(member: ProcessSpec): MemberPaths {
 }
 
 export const restoreCommand: Command = {
-  summary: "replace the store's data in a stopped cluster by a backup, or by a snapshot of etcd",
-  usage: 'naru restore FILE [--to-kv-raft] [--data-dir D]',
+  summary: 'Restore the store from a snapshot',
+  details: `The cluster must be stopped. FILE is a snapshot from \`naru backup\` or from etcd.
+The previous data is kept in the data directory as kv-*.before-restore.`,
+  usage: 'naru restore FILE [flags]',
   flags: restoreFlags,
   async run(context) {
     const { name, values } = parseFileAndFlags(restoreFlags, context.argv, this.usage);
@@ -113,12 +123,13 @@ export const restoreCommand: Command = {
     const file = resolve(context.cwd, name);
     await refuseCompose(dataDir, 'run `docker compose down`, then `docker compose run --rm -T restore < FILE`');
     const { options } = await findCluster(dataDir);
-    if (!existsSync(file)) throw new UsageError(`there is no ${file}`);
+    if (!existsSync(file)) throw new UsageError(`backup file ${file} does not exist`);
     if (options.etcd !== undefined && !values['to-kv-raft'])
       throw new RefusedError(
-        "this cluster runs on etcd, which naru does not manage: restore it with etcd's `snapshot restore`, or pass --to-kv-raft to move the cluster to its own store",
+        "this cluster uses an external etcd; restore it with etcd's `snapshot restore`, or pass --to-kv-raft to migrate to the built-in store",
       );
-    if (await new ControlClient(dataDir).isRunning()) throw new RefusedError('the cluster runs: `naru down` stops it');
+    if (await new ControlClient(dataDir).isRunning())
+      throw new RefusedError('the cluster is running; stop it with `naru down` first');
     const topology = describeCluster({ ...options, etcd: undefined });
     const finish = async (): Promise<void> => {
       if (options.etcd !== undefined) await useOwnStore(dataDir);
@@ -127,8 +138,11 @@ export const restoreCommand: Command = {
     const recordClaim = await claimDataDir(dataDir, 'cluster');
     await recordClaim();
     await restoreMembers({ file, topology, pathsOf, flags, finish }, context);
-    context.print(`restored; what was there is in ${join(dataDir, `kv-*.${KEPT}`)}. \`naru up\` starts the cluster.`);
-    if (options.etcd !== undefined) context.print('The cluster no longer uses etcd, whose data is unchanged.');
+    context.print(
+      `restored; the previous data is in ${join(dataDir, `kv-*.${KEPT}`)}. Start the cluster with \`naru up\`.`,
+    );
+    if (options.etcd !== undefined)
+      context.print('The cluster now uses the built-in store. The data in etcd was not changed.');
     return 0;
   },
 };

@@ -23,7 +23,10 @@ export interface CommandContext {
 
 /** Resolves with the exit status. */
 export interface Command {
+  /** One line for `naru --help`, without a final period. */
   readonly summary: string;
+  /** Follows the summary in `naru COMMAND --help`. */
+  readonly details?: string;
   readonly usage: string;
   readonly flags: FlagTable;
   /** It manages processes, so it must not exit just because its output is no longer read. */
@@ -35,7 +38,7 @@ export interface Command {
 
 /** Every command finds its cluster by this. */
 export const dataDirFlag = {
-  'data-dir': { type: 'string', default: '.naru', description: 'Folder of the cluster: certificates, data, logs.' },
+  'data-dir': { type: 'string', default: '.naru', description: "The cluster's data directory." },
 } as const satisfies FlagTable;
 
 /** Of the commands that make certificates. */
@@ -43,7 +46,7 @@ export const validityFlag = {
   'certificate-validity-period': {
     type: 'duration',
     min: 30_000,
-    description: "How long certificates are good, but for the authorities' (default a year).",
+    description: 'Validity period of all certificates except the CAs. (default 8760h)',
   },
 } as const satisfies FlagTable;
 
@@ -51,7 +54,8 @@ export const validityFlag = {
 export const extraConfigFlag = {
   'extra-config': {
     type: 'list',
-    description: 'Flags of components, such as controller-manager.node-monitor-grace-period=20s.',
+    description:
+      'Component flags as COMPONENT.FLAG=VALUE, for example controller-manager.node-monitor-grace-period=20s.',
   },
 } as const satisfies FlagTable;
 

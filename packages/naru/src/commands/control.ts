@@ -31,8 +31,7 @@ const downFlags = {
   'grace-period': {
     type: 'duration',
     min: 0,
-    description:
-      "The longest time for pods to stop, also in a stop that is under way; default: each pod's grace period. 0 kills them.",
+    description: "Maximum time for pods to terminate; 0 kills them immediately. (default each pod's own grace period)",
   },
 } as const satisfies FlagTable;
 
@@ -49,7 +48,8 @@ async function stopSupervisor(
   const deadline = performance.now() + EXIT_TIMEOUT_MS;
   if (startTime === undefined) return errors;
   while ((await processStartTime(supervisorPid)) === startTime) {
-    if (performance.now() > deadline) throw new Error(`the supervisor (pid ${supervisorPid}) does not stop`);
+    if (performance.now() > deadline)
+      throw new Error(`timed out waiting for the supervisor (pid ${supervisorPid}) to exit`);
     await delay(POLL_MS);
   }
   return errors;
@@ -122,7 +122,9 @@ export async function stopAll(dataDir: string, context: CommandContext): Promise
 }
 
 export const downCommand: Command = {
-  summary: 'stop the cluster, or the node that has joined one; its data and Pod objects stay',
+  summary: 'Stop a cluster or a joined node, and keep its data',
+  details: `Pods are terminated gracefully before the control plane stops. Their Pod objects are kept, so the next
+start runs them again. To shorten a shutdown in progress, run this command again with --grace-period.`,
   usage: 'naru down [flags]',
   flags: downFlags,
   stopsPods: true,
@@ -137,11 +139,11 @@ export const downCommand: Command = {
     const hint = setTimeout(() => context.remark(`to shorten the wait: ${shorter}`), HINT_MS);
     if (values['grace-period'] !== undefined) clearTimeout(hint);
     const errors = await stopInstallation(dataDir, values['grace-period'], context).finally(() => clearTimeout(hint));
-    if (errors === undefined) throw new NotRunningError(`no cluster runs on ${dataDir}`);
+    if (errors === undefined) throw new NotRunningError(`no cluster is running in ${dataDir}`);
     if (errors.length > 0) {
       const again = typed('down', dataDir, context);
       throw new RefusedError(
-        `the stop is incomplete:\n  ${errors.join('\n  ')}\nFix the cause and run \`${again}\` again.`,
+        `failed to stop the cluster completely:\n  ${errors.join('\n  ')}\nFix the cause and run \`${again}\` again.`,
       );
     }
     context.print('stopped');
@@ -149,10 +151,19 @@ export const downCommand: Command = {
   },
 };
 
-function actionCommand(action: ControlAction, summary: string, done: string): Command {
+const NAME_FORMS = `NAME is one of:
+  PROCESS    A process listed by \`naru status\`, such as kv-2, apiserver-1 or scheduler
+  NODE       A node, such as node-2: its kubelet, its kube-proxy and, on a container node, its containerd
+  kv-leader  The store member that is currently the leader`;
+
+function actionCommand(
+  action: ControlAction,
+  { summary, details, done }: { readonly summary: string; readonly details: string; readonly done: string },
+): Command {
   return {
     summary,
-    usage: `naru ${action} NAME [--data-dir D]`,
+    details: `${details}\n\n${NAME_FORMS}`,
+    usage: `naru ${action} NAME [flags]`,
     flags: dataDirFlag,
     async run(context) {
       const { dataDir, words } = parseWords(context, 1, this.usage);
@@ -164,11 +175,23 @@ function actionCommand(action: ControlAction, summary: string, done: string): Co
   };
 }
 
-export const killCommand = actionCommand(
-  'kill',
-  'SIGKILL a process, kv-leader or a whole node; it stays dead',
-  'killed',
-);
-export const pauseCommand = actionCommand('pause', 'SIGSTOP a process or a node', 'paused');
-export const resumeCommand = actionCommand('resume', 'SIGCONT what was paused', 'resumed');
-export const restartCommand = actionCommand('restart', 'stop it if it runs, and start it', 'restarted');
+export const killCommand = actionCommand('kill', {
+  summary: 'Kill a process or a node with SIGKILL',
+  details: 'It stays down until `naru restart`. Killing a node also kills its pods.',
+  done: 'killed',
+});
+export const pauseCommand = actionCommand('pause', {
+  summary: 'Pause a process or a node with SIGSTOP',
+  details: 'It stays paused until `naru resume`. The pods of a paused node keep running.',
+  done: 'paused',
+});
+export const resumeCommand = actionCommand('resume', {
+  summary: 'Resume a paused process or node with SIGCONT',
+  details: 'Processes that are not paused are not affected.',
+  done: 'resumed',
+});
+export const restartCommand = actionCommand('restart', {
+  summary: 'Restart a process or a node',
+  details: 'A running process is stopped gracefully first. A killed process is started again.',
+  done: 'restarted',
+});

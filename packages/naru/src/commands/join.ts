@@ -31,17 +31,20 @@ import { supervise, superviseInBackground, typed } from './supervise.ts';
 
 const joinFlags = {
   ...dataDirFlag,
-  token: { type: 'string', description: 'What `naru token create` has printed.' },
-  'ca-hash': { type: 'string', description: "Hash of the key of the cluster's authority: sha256:…" },
-  'node-name': { type: 'string', description: "Name of the Node (default the machine's)." },
+  token: { type: 'string', description: 'Bootstrap token, as printed by `naru token create`.' },
+  'ca-hash': {
+    type: 'string',
+    description: "Hash of the cluster CA's public key, as sha256:HEX. It authenticates the API server.",
+  },
+  'node-name': { type: 'string', description: 'Name of the Node. (default the hostname)' },
   'node-ip': {
     type: 'string',
-    description: "This machine's address for the others (default that by which it reaches the cluster).",
+    description: 'IPv4 address of the node. (default the source address of the route to SERVER)',
   },
-  'node-labels': { type: 'list', description: 'Labels of the Node: key=value.' },
+  'node-labels': { type: 'list', description: 'Labels of the Node, as KEY=VALUE.' },
   ...extraConfigFlag,
-  detach: { type: 'boolean', default: false, description: 'Go on in the background once the node is ready.' },
-  timeout: { type: 'duration', default: 120_000, description: 'How long to wait until the node is ready.' },
+  detach: { type: 'boolean', default: false, description: 'Run in the background, and return when the node is ready.' },
+  timeout: { type: 'duration', default: 120_000, description: 'How long to wait for the node to become ready.' },
 } as const satisfies FlagTable;
 
 type JoinFlags = FlagValues<typeof joinFlags>;
@@ -64,13 +67,14 @@ async function addressOf(server: string): Promise<string> {
   const { hostname: host } = new URL(server);
   if (isIPv4(host)) return host;
   const found = await lookup(host, 4).catch(() => undefined);
-  if (found === undefined) throw new UsageError(`${server}: nobody knows an IPv4 address of ${host}`);
+  if (found === undefined) throw new UsageError(`${server}: failed to resolve ${host} to an IPv4 address`);
   return found.address;
 }
 
 /** What can be chosen anew at each start. @throws UsageError */
 function chosen({ 'node-ip': nodeIp, 'node-labels': labels, 'extra-config': extraConfig }: JoinFlags) {
-  if (nodeIp !== undefined && !isIPv4(nodeIp)) throw new UsageError(`--node-ip: ${nodeIp} must be an IPv4 address`);
+  if (nodeIp !== undefined && !isIPv4(nodeIp))
+    throw new UsageError(`invalid argument ${JSON.stringify(nodeIp)} for "--node-ip" flag: must be an IPv4 address`);
   checkExtraConfig(extraConfig);
   return {
     ...(nodeIp === undefined ? {} : { nodeIp, findsIp: false }),
@@ -83,7 +87,7 @@ function chosen({ 'node-ip': nodeIp, 'node-labels': labels, 'extra-config': extr
 async function joinCluster(dataDir: string, server: string, values: JoinFlags): Promise<JoinOptions> {
   const { token, 'ca-hash': caHash } = values;
   if (!/^https:\/\/[^/]+$/u.test(server) || !URL.canParse(server))
-    throw new UsageError(`${server}: must be https://ADDRESS:PORT`);
+    throw new UsageError(`invalid server URL ${JSON.stringify(server)}: must be https://ADDRESS:PORT`);
   if (token === undefined || caHash === undefined) throw new UsageError('required flags: --token and --ca-hash');
   const choice = chosen(values);
   const recordClaim = await claimDataDir(dataDir, 'joined-node');
@@ -125,7 +129,7 @@ async function superviseHere(node: JoinedNode, values: JoinFlags, context: Comma
   const logger = createLogger({ name: 'naru', level: 'warn' });
   const onReady = async (): Promise<undefined> => {
     context.print(
-      `${nodeName} is a node of ${server}. Ctrl-C stops it; \`${typed('join', dataDir, context)}\` starts it again.`,
+      `${nodeName} has joined ${server}. Ctrl-C stops the node; \`${typed('join', dataDir, context)}\` starts it again.`,
     );
     return await Promise.resolve(undefined);
   };
@@ -145,13 +149,15 @@ async function joinMachine(context: CommandContext): Promise<number> {
   if (words.length > 1 || (server === undefined && joined === undefined))
     throw new UsageError(`usage: ${joinCommand.usage}`);
   if (existsSync(join(dataDir, files.cluster)))
-    throw new UsageError(`--data-dir: ${dataDir} holds a cluster of its own; choose another`);
+    throw new UsageError(`--data-dir: ${dataDir} already contains a cluster; choose another directory`);
   if (joined !== undefined && server !== undefined && joined.server !== server)
-    throw new UsageError(`--data-dir: ${dataDir} has joined ${joined.server}; \`naru reset\` lets it go`);
+    throw new UsageError(
+      `--data-dir: the node in ${dataDir} has already joined ${joined.server}; run \`naru reset\` before joining another cluster`,
+    );
   requireContainers(context.env, '`naru join`');
   if (await new ControlClient(dataDir).isRunning()) {
     await new ControlClient(dataDir).refuseWhileStopping();
-    context.print(`the node of ${dataDir} already runs; \`naru status\` shows it`);
+    context.print(`a node is already running in ${dataDir}; see \`naru status\``);
     return values.detach ? 0 : 1;
   }
   const options =
@@ -161,7 +167,7 @@ async function joinMachine(context: CommandContext): Promise<number> {
   const node = describeJoinedNode(options);
   refuseOtherOwner({ runFolder: node.runFolder, dataDir });
   const leftovers = await killLeftovers(join(dataDir, files.processes));
-  if (leftovers.length > 0) context.print(`ended what an earlier start left running: ${leftovers.join(', ')}`);
+  if (leftovers.length > 0) context.print(`killed processes left over from a previous run: ${leftovers.join(', ')}`);
   const taken = await describeTakenPort(node.processes, 0);
   if (taken !== undefined) {
     context.print(taken);
@@ -171,12 +177,17 @@ async function joinMachine(context: CommandContext): Promise<number> {
   if (!values.detach) return await superviseHere(node, values, context);
   const supervised = { command: ['join'], dataDir, processes: node.processes, timeoutMs: values.timeout };
   if ((await superviseInBackground(supervised, context)) === undefined) return 1;
-  context.print(`${options.nodeName} is a node of ${options.server}; \`${typed('down', dataDir, context)}\` stops it.`);
+  context.print(
+    `${options.nodeName} has joined ${options.server}. To stop the node: ${typed('down', dataDir, context)}`,
+  );
   return 0;
 }
 
 export const joinCommand: Command = {
-  summary: 'make this machine a node of a cluster on another one',
+  summary: 'Join this host to a cluster as a node',
+  details: `SERVER is the URL of the API server. Run \`naru token create\` on the control-plane host to get the full
+command. The node runs containers, so it requires root, containerd, runc and the CNI plugins.
+Without SERVER, the command starts the node that has already joined from this data directory.`,
   usage: 'naru join [SERVER] [flags]',
   flags: joinFlags,
   supervises: true,

@@ -38,7 +38,9 @@ async function findTargets(dataDir: string): Promise<readonly Target[]> {
     return containers.nodes.map(localTarget);
   }
   if (options.runtime !== 'containerd')
-    throw new UsageError('the nodes of this cluster run no images: start it with --runtime containerd');
+    throw new UsageError(
+      `the ${options.runtime} runtime does not run images; create a cluster with --runtime containerd`,
+    );
   // Under compose. A stopped node has no socket, and must be reported.
   return [...new Set([...nodeNames, ...(await listImageSockets(SOCKET_DIR))])].map((name) => ({
     name,
@@ -89,8 +91,13 @@ async function loadArchive(
 }
 
 export const loadCommand: Command = {
-  summary: 'load images into all nodes, from `docker save` or an OCI archive (plain, gzip or zstd; - is stdin)',
-  usage: 'naru load FILE.tar…|- [--data-dir D]',
+  summary: 'Load image archives into all container nodes',
+  details: `FILE is a tar archive from \`docker save\` or in OCI layout, optionally compressed with gzip or zstd.
+With - as FILE, the archive is read from stdin. Load images separately on each joined host.
+
+Example:
+  docker save my-app:1 | naru load -`,
+  usage: 'naru load FILE... [flags]',
   flags: dataDirFlag,
   async run(context) {
     const { words, flags } = splitArguments(context.argv);
@@ -105,7 +112,9 @@ export const loadCommand: Command = {
         );
         if (!(await loadArchive(archive, targets, context))) return 1;
       } catch (error) {
-        throw new RefusedError(`cannot load ${word === '-' ? 'stdin' : word}: ${messageOf(error)}`, { cause: error });
+        throw new RefusedError(`failed to load ${word === '-' ? 'stdin' : word}: ${messageOf(error)}`, {
+          cause: error,
+        });
       }
     return 0;
   },

@@ -8,8 +8,8 @@ import { dataDirFlag, splitArguments, type Command, type CommandContext } from '
 
 const logsFlags = {
   ...dataDirFlag,
-  follow: { type: 'boolean', default: false, description: 'Go on printing what is added (-f).' },
-  f: { type: 'boolean', default: false, description: 'Same as --follow.' },
+  follow: { type: 'boolean', default: false, description: 'Stream new log lines.' },
+  f: { type: 'boolean', default: false, description: 'Shorthand for --follow: -f.' },
 } as const satisfies FlagTable;
 
 const FOLLOW_POLL_MS = 200;
@@ -40,7 +40,7 @@ async function logs(context: CommandContext): Promise<number> {
   await refuseCompose(dataDir, 'run `docker compose logs SERVICE`');
   const path = join(dataDir, files.logs, `${name}.log`);
   await using file = await open(path).catch(() => {
-    throw new UsageError(`no process called ${name} has a log here`);
+    throw new UsageError(`no log found for ${name} in ${dataDir}; \`naru status\` lists the process names`);
   });
   let offset = await printFrom(file, 0, context.print);
   while ((values.follow || values.f) && !context.signal.aborted) {
@@ -53,8 +53,10 @@ async function logs(context: CommandContext): Promise<number> {
 }
 
 export const logsCommand: Command = {
-  summary: "print a process's log",
-  usage: 'naru logs NAME [-f] [--data-dir D]',
+  summary: 'Print the log of a cluster process',
+  details: `NAME is a process listed by \`naru status\`, such as kv-1 or kubelet-2, or \`supervisor\` for a cluster
+that was started with --detach. For the logs of pods, use \`kubectl logs\`.`,
+  usage: 'naru logs NAME [flags]',
   flags: logsFlags,
   run: logs,
 };

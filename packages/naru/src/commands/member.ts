@@ -29,8 +29,9 @@ const REPORT_AFTER_MS = 10_000;
 async function list(topology: Topology, admin: StoreAdmin, context: CommandContext): Promise<number> {
   const { statuses, members: confirmed } = await admin.state();
   const [answering] = statuses;
-  if (answering === undefined) throw new NotRunningError('no member of the store answers');
-  if (confirmed === undefined) context.remark(`the store has no quorum; this is what ${answering.member} knows`);
+  if (answering === undefined) throw new NotRunningError('no store member is reachable');
+  if (confirmed === undefined)
+    context.remark(`the store has no quorum; this list is from ${answering.member} and may be out of date`);
   const members =
     confirmed ??
     (await admin.knownMembers(answering.member).catch((error: Error) => {
@@ -68,7 +69,7 @@ async function safeState(
       state.members === undefined
         ? `. If the other members cannot be started, stop the cluster and rebuild the store:\n  ${commands.recover}`
         : '';
-    throw new RefusedError(`cannot replace ${listNames(names)}, because ${obstacle}${advice}`);
+    throw new RefusedError(`cannot replace ${listNames(names)}: ${obstacle}${advice}`);
   }
 }
 
@@ -89,7 +90,7 @@ async function waitForReplacements(
     const reasons = pending.flatMap(({ waitingFor }) => waitingFor ?? []);
     if (elapsedMs > timeoutMs || signal.aborted)
       throw new RefusedError(
-        `the replacement is not finished${reasons.length === 0 ? '' : ` (${reasons.join('; ')})`}; it continues while the cluster runs`,
+        `the replacement has not finished yet${reasons.length === 0 ? '' : ` (${reasons.join('; ')})`}; it continues while the cluster runs`,
       );
     for (const reason of elapsedMs > REPORT_AFTER_MS ? reasons : []) {
       if (!said.has(reason)) print(`waiting: ${reason}`);
@@ -100,8 +101,14 @@ async function waitForReplacements(
 }
 
 export const memberCommand: Command = {
-  summary: "list the store's members, or replace one whose data is lost or damaged",
-  usage: 'naru member list|replace NAME… [flags]',
+  summary: 'List or replace store members',
+  details: `Subcommands:
+  list             Show each member's ID, role, peer URL and state
+  replace NAME...  Replace members, such as kv-2, whose data is lost or damaged
+
+A replacement removes the member, adds an empty learner in its place, and promotes the learner when it has
+caught up. It requires a quorum, and all other members must be healthy.`,
+  usage: 'naru member (list | replace NAME...) [flags]',
   flags: memberFlags,
   async run(context) {
     const { words, flags } = splitArguments(context.argv);
@@ -114,17 +121,20 @@ export const memberCommand: Command = {
     await using probe = await HealthProbe.open(topology);
     if (action === 'list') return await list(topology, probe.store, context);
     if (topology.etcd !== undefined)
-      throw new UsageError('this cluster runs on etcd: replace its members with `etcdctl member`');
+      throw new UsageError('this cluster uses an external etcd; replace its members with `etcdctl member`');
     const known = topology.members.map(({ name }) => name);
     const unknown = names.find((name) => !known.includes(name));
-    if (unknown !== undefined) throw new UsageError(`the store has no member ${unknown}; it has ${listNames(known)}`);
+    if (unknown !== undefined)
+      throw new UsageError(`unknown store member ${unknown}; the members are ${listNames(known)}`);
     // Throws if no cluster runs.
     if ((await findComposeCluster(dataDir)) === undefined) await new ControlClient(dataDir).status();
     const state = await safeState(names, topology, probe.store, storeCommands(topology, context));
     const record = new StoreRecord(topology);
     for (const member of topology.members.filter(({ name }) => names.includes(name))) {
       const { requestedAt } = await record.requestReplacement(member.name, entryOf(member, state.members)?.id);
-      context.print(`replacing ${member.name}; any old files stay in its directory as member.replaced-${requestedAt}`);
+      context.print(
+        `replacing ${member.name}; its old data, if any, is kept in its directory as member.replaced-${requestedAt}`,
+      );
     }
     await waitForReplacements(names, record, {
       print: context.print,

@@ -8,25 +8,33 @@ const pkiFlags = {
   server: { type: 'string', required: true, description: "URL of the API server in the components' kubeconfigs." },
   'admin-server': {
     type: 'string',
-    description: "URL of the API server in the admin's kubeconfig (default --server).",
+    description: 'URL of the API server in admin.kubeconfig. (default --server)',
   },
   hosts: {
     type: 'list',
     default: ['localhost', '127.0.0.1'],
-    description: "Names and addresses of the API server's certificate.",
+    description: "Subject alternative names (DNS names and IP addresses) of the API server's certificate.",
   },
-  kv: { type: 'integer', min: 1, max: 9, default: 3, description: 'Members of the store; member I is the host kv-I.' },
-  'node-addresses': { type: 'list', default: [], description: 'Address of each node; node I is called node-I.' },
+  kv: {
+    type: 'integer',
+    min: 1,
+    max: 9,
+    default: 3,
+    description: 'Number of store members. Their hostnames are kv-1, kv-2 and so on.',
+  },
+  'node-addresses': { type: 'list', default: [], description: 'IP addresses of the nodes node-1, node-2 and so on.' },
   ...validityFlag,
   'keep-renewed': {
     type: 'boolean',
     default: false,
-    description: 'Go on, and renew certificates before a third of their life is left.',
+    description: 'Keep running, and renew each certificate when less than 40% of its validity period remains.',
   },
 } as const satisfies FlagTable;
 
 export const pkiCommand: Command = {
-  summary: 'make the certificates and kubeconfigs of a cluster that is started by other means',
+  summary: 'Generate certificates and kubeconfigs for manually started components',
+  details: `The files are written to the data directory; existing valid ones are kept.
+Clusters started by \`naru up\` or Docker Compose do not need this command.`,
   usage: 'naru pki [flags]',
   flags: pkiFlags,
   async run(context) {
@@ -44,7 +52,9 @@ export const pkiCommand: Command = {
     };
     await ensureClusterPki(options);
     const { firstEnd } = await import('../pki/certificate-ends.ts');
-    context.print(`certificates and kubeconfigs are in ${dir}; the first ends on ${await firstEnd(dir, dir)}`);
+    context.print(
+      `certificates and kubeconfigs are in ${dir}; earliest certificate expiry: ${await firstEnd(dir, dir)}`,
+    );
     if (values['keep-renewed'])
       await keepRenewed(options, { logger: createLogger({ name: 'naru', level: 'warn' }), signal: context.signal });
     return 0;

@@ -20,30 +20,35 @@ async function removeIfUnused(dataDir: string, cwd: string): Promise<boolean> {
 
 async function reset(dataDir: string, context: CommandContext): Promise<void> {
   const ownership = await readOwnership(dataDir);
-  if (ownership === undefined) return context.print(`nothing to delete: ${dataDir} holds no cluster`);
+  if (ownership === undefined) return context.print(`nothing to delete: no cluster found in ${dataDir}`);
   await stopAll(dataDir, context);
   const etcd = (await lastGoodOptions(dataDir))?.etcd;
   await (await findInstallation(dataDir, context))?.release();
   const left = await emptyDataDir(dataDir, ownership);
   if (left.length > 0) {
-    context.print(`deleted naru's files in ${dataDir}, and left what naru did not create:`);
+    context.print(`deleted naru's files in ${dataDir}; kept these, which naru did not create:`);
     for (const path of left.slice(0, LISTED_MAX)) context.print(`  ${path}`);
     if (left.length > LISTED_MAX) context.print(`  and ${left.length - LISTED_MAX} more`);
   } else if (await removeIfUnused(dataDir, context.cwd)) context.print(`deleted ${dataDir}`);
-  else context.print(`deleted everything in ${dataDir}, and left the empty directory`);
+  else context.print(`deleted everything in ${dataDir}; kept the empty directory`);
   if (etcd !== undefined) context.print(`the cluster's objects remain in etcd (${etcd.servers.join(', ')})`);
 }
 
 export const resetCommand: Command = {
-  summary: 'stop the cluster if it runs, and delete what naru created in its data dir',
-  usage: 'naru reset [--data-dir D]',
+  summary: 'Stop a cluster or a joined node, and delete its data',
+  details: `Deletes the store's data, certificates, logs, images and local volumes without asking for confirmation.
+Files in the data directory that naru did not create are kept, and so are objects in an external etcd.`,
+  usage: 'naru reset [flags]',
   flags: dataDirFlag,
   async run(context) {
     const { dataDir } = parseWords(context, 0, this.usage);
     await refuseCompose(dataDir, 'run `docker compose down --volumes`');
     await reset(dataDir, context).catch((cause: Error) => {
       if (cause instanceof UsageError) throw cause;
-      throw new RefusedError(`reset is incomplete: ${cause.message.trim()}\nFix that and run it again.`, { cause });
+      throw new RefusedError(
+        `reset is incomplete: ${cause.message.trim()}\nFix the cause and run \`naru reset\` again.`,
+        { cause },
+      );
     });
     return 0;
   },

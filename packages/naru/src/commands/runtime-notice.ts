@@ -21,14 +21,14 @@ export function runtimeNotice(
     case 'containerd':
       return [
         egress === true
-          ? 'Runtime: containerd. Pods run images, which nodes pull from registries.'
-          : 'Runtime: containerd. Pods run images that `naru load` has imported; with --egress, nodes also pull from registries.',
+          ? 'Runtime: containerd. Nodes pull images from registries.'
+          : 'Runtime: containerd. Import images with `naru load`, or restart with --egress to pull from registries.',
       ];
     case 'hollow':
       return ['Runtime: hollow. Pods are reported as Running, but nothing is executed.', forImages];
     case 'process':
       return [
-        'Runtime: process. Pods are processes of this machine, without isolation; images such as nginx do not run.',
+        'Runtime: process. Pods run as host processes, without isolation; images such as nginx do not run.',
         forImages,
         ...lowPortNotice(lowestPort),
       ];
@@ -41,8 +41,8 @@ function lowPortNotice(lowestPort: number): readonly string[] {
   if (lowestPort <= DNS_PORT) return [];
   return [
     '',
-    `Service ports below ${lowestPort} refuse connections, because binding them needs root. Higher ports, NodePorts and Ingresses work;`,
+    `Service ports below ${lowestPort} refuse connections, because binding them requires root. Higher ports, NodePorts and Ingresses work;`,
     'pods reach the API at $KUBERNETES_SERVICE_HOST:$KUBERNETES_SERVICE_PORT and DNS at $NARU_DNS.',
-    `To allow low ports for all users of this machine: ${allowPortCommand(DNS_PORT)}`,
+    `To allow low ports for all users of this host: ${allowPortCommand(DNS_PORT)}`,
   ];
 }

@@ -35,7 +35,9 @@ async function runPki(topology: Topology, context: CommandContext): Promise<numb
 }
 
 export const serviceCommand: Command = {
-  summary: 'run a service of docker-compose.yml; this is the entrypoint of its containers',
+  summary: 'Run a Docker Compose service (the entrypoint of its container)',
+  details: `NAME is a service in docker-compose.yml, such as kv-1 or apiserver, or \`node\` for a node.
+Flags, and those in the environment variable FLAGS, are passed on to the component.`,
   usage: 'naru service NAME [flags]',
   flags: {},
   async run(outer) {
@@ -56,7 +58,7 @@ export const serviceCommand: Command = {
     if (name === 'restore') return await runRestore(topology, context);
     if (name === FRONT_SERVICE) return await runFront(topology, context);
     const spec = topology.processes.find((each) => each.name === name);
-    if (spec === undefined) throw new UsageError(`a cluster whose nodes run ${nodes} has no service ${name}`);
+    if (spec === undefined) throw new UsageError(`unknown service ${name} for a cluster whose nodes run ${nodes}`);
     return await runComponent(topology, spec, context);
   },
 };

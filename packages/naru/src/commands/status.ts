@@ -95,8 +95,21 @@ function storeAdvice(topology: Topology, members: readonly StoreStatus[], contex
 }
 
 export const statusCommand: Command = {
-  summary: "show each process, and the store's leader and term",
-  usage: 'naru status [--data-dir D]',
+  summary: 'Show the state of each process and store member',
+  details: `The table goes to stdout; warnings and the earliest certificate expiry go to stderr.
+
+States:
+  starting     Started, but has not passed its health check yet
+  running      Has passed its health check
+  waiting      A store member that has no data and waits to be replaced
+  exited       Exited unexpectedly; the supervisor restarts it with backoff
+  paused       Paused by \`naru pause\`
+  killed       Killed by \`naru kill\`
+  stopped      Stopped for a restart or a shutdown
+  unavailable  A Compose service or an external etcd member that does not respond
+  not ready    A Compose node that responds, but is not Ready
+  unknown      A Compose node that the API server does not report`,
+  usage: 'naru status [flags]',
   flags: dataDirFlag,
   async run(context) {
     const { dataDir } = parseWords(context, 0, this.usage);
@@ -112,16 +125,15 @@ export const statusCommand: Command = {
     // A joined node has no store, and its kubelet renews its certificates itself.
     if (topology === undefined) return 0;
     for (const text of storeAdvice(topology, members, context)) context.remark(text);
-    context.remark(
-      `the first certificate ends on ${await firstEnd(compose?.pki ?? join(dataDir, files.pki), dataDir)}`,
-    );
+    context.remark(`earliest certificate expiry: ${await firstEnd(compose?.pki ?? join(dataDir, files.pki), dataDir)}`);
     return 0;
   },
 };
 
 export const leaderCommand: Command = {
-  summary: "print the name of the store's leader",
-  usage: 'naru leader [--data-dir D]',
+  summary: "Print the name of the store's leader",
+  details: `Waits up to 5 s for a leader election, and exits with status 1 if the store still has no leader.`,
+  usage: 'naru leader [flags]',
   flags: dataDirFlag,
   async run(context) {
     const { dataDir } = parseWords(context, 0, this.usage);
@@ -131,6 +143,6 @@ export const leaderCommand: Command = {
       context.print(leader);
       return 0;
     }
-    throw new RefusedError('the store has no leader; `naru status` shows its members');
+    throw new RefusedError('the store has no leader; check its members with `naru status`');
   },
 };

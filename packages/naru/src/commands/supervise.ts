@@ -34,7 +34,7 @@ const NAMED_MAX = 5;
 /** Share of the timeout after which a cluster that serves is reported as degraded, rather than stopped. */
 const DEGRADED_TIMEOUT_SHARE = 0.75;
 const DELETION_POLL_MS = 2000;
-export const SECOND_CTRL_C = 'pods have their grace periods to stop; a second Ctrl-C kills them';
+export const SECOND_CTRL_C = 'waiting for pods to terminate; press Ctrl-C again to kill them';
 
 /** What each process is a part of; in the order in which they become ready, as each needs those before. */
 const phaseOf = {
@@ -94,7 +94,7 @@ async function showProgress(
   if (signal.aborted) return false;
   const missing = (await status()).processes.filter(({ state }) => state !== 'running');
   print(
-    `not ready after ${seconds()}: ${names(missing.map(({ name, state, exit }) => `${name} (${state === 'waiting' ? 'no data' : (exit ?? 'no answer')})`)) || 'nodes'}`,
+    `not ready after ${seconds()}: ${names(missing.map(({ name, state, exit }) => `${name} (${state === 'waiting' ? 'no data' : (exit ?? 'not responding')})`)) || 'nodes'}`,
   );
   const members = processes.filter(({ role }) => role === 'kv').length;
   const failed = missing.filter(
@@ -173,7 +173,7 @@ async function serve(
   const { supervisor, control, stop, print } = parts;
   // Without the data dir no command can find these processes again, and they would hold their ports for ever.
   using _deletion = onDeletion(join(dataDir, options.optionsFile), () => {
-    print(`${options.optionsFile} is gone from ${dataDir}`);
+    print(`${options.optionsFile} was removed from ${dataDir}`);
     stop.abort();
   });
   await using keeper = store?.keeper({
@@ -248,7 +248,7 @@ export async function superviseInBackground(
   const starting: ClusterStatus = { supervisorPid: child.pid ?? 0, ready: false, readyNodes: 0, processes: [] };
   let printed = 0;
   const status = async (): Promise<ClusterStatus> => {
-    if (exit !== undefined) throw new Error(`the supervisor ended with ${exit}; see ${logFile}`);
+    if (exit !== undefined) throw new Error(`the supervisor exited (${exit}); see ${logFile}`);
     const now = await client.status().catch(() => starting);
     for (const text of now.notices?.slice(printed) ?? []) {
       context.print(text);

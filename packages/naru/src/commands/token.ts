@@ -26,14 +26,15 @@ import { dataDirFlag, formatTable, splitArguments, type Command, type CommandCon
 
 const tokenFlags = {
   ...dataDirFlag,
-  ttl: { type: 'duration', default: 86_400_000, min: 1000, description: 'How long a new token is good.' },
+  ttl: { type: 'duration', default: 86_400_000, min: 1000, description: 'Time until a new token expires.' },
   server: {
     type: 'string',
-    description: 'URL that others join at, where the cluster was started by other means; then also its ranges:',
+    description:
+      'URL of the API server, for a cluster not started by `naru up`. `create` then requires the three CIDR flags.',
   },
-  'cluster-cidr': { type: 'string', description: "The pods' addresses." },
-  'service-cluster-ip-range': { type: 'string', description: "The Services' addresses." },
-  'load-balancer-cidr': { type: 'string', description: 'Addresses of Services of type LoadBalancer.' },
+  'cluster-cidr': { type: 'string', description: 'CIDR of pod IPs. Only with --server.' },
+  'service-cluster-ip-range': { type: 'string', description: 'CIDR of Service cluster IPs. Only with --server.' },
+  'load-balancer-cidr': { type: 'string', description: 'CIDR of LoadBalancer Service IPs. Only with --server.' },
 } as const satisfies FlagTable;
 
 type TokenFlags = FlagValues<typeof tokenFlags>;
@@ -48,7 +49,7 @@ const letters = (length: number): string => Array.from({ length }, () => randomI
 
 async function adminClient(dataDir: string, server: string | undefined): Promise<RestClient> {
   const kubeconfig = join(dataDir, files.adminKubeconfig);
-  if (!existsSync(kubeconfig)) throw new NotRunningError(`there is no cluster in ${dataDir}`);
+  if (!existsSync(kubeconfig)) throw new NotRunningError(`no cluster found in ${dataDir}`);
   const admin = await loadKubeconfig(kubeconfig).catch((error: unknown) => {
     throw damagedCredentials(kubeconfig, error);
   });
@@ -66,12 +67,12 @@ interface JoinableCluster {
 
 /** @throws UsageError where nobody can join */
 async function ownCluster(dataDir: string): Promise<JoinableCluster> {
-  await refuseCompose(dataDir, 'other machines cannot join it; add a node service instead');
+  await refuseCompose(dataDir, 'other hosts cannot join it; add a node service instead');
   const { options, containers, apiserverPort, pki } = describeCluster(await resolveOptions(dataDir, {}));
   const [address] = addressesOf(options.listen);
   if (containers === undefined || address === undefined)
     throw new UsageError(
-      'other machines join a cluster that runs containers and listens for them: naru up --runtime containerd --listen ADDRESS',
+      'other hosts can only join a cluster started with `naru up --runtime containerd --listen ADDRESS`',
     );
   const { podCidr, serviceCidr, loadBalancerCidr, nodeCidr, dnsServiceIp } = containers;
   return {
@@ -93,7 +94,7 @@ function otherCluster(dataDir: string, server: string, values: TokenFlags): Join
   const range = (flag: 'cluster-cidr' | 'service-cluster-ip-range' | 'load-balancer-cidr') => {
     const text = values[flag];
     const cidr = parseCidr(text ?? '');
-    if (text === undefined || cidr === undefined) throw new UsageError(`--server: --${flag} must be given, and a CIDR`);
+    if (text === undefined || cidr === undefined) throw new UsageError(`--server requires --${flag} with a valid CIDR`);
     return { text, cidr };
   };
   const services = range('service-cluster-ip-range');
@@ -115,7 +116,7 @@ function otherCluster(dataDir: string, server: string, values: TokenFlags): Join
 async function untilProxyToken(client: RestClient): Promise<void> {
   for (const end = performance.now() + PROXY_TOKEN_TIMEOUT_MS; performance.now() < end; await delay(POLL_MS))
     if ((await client.get(secrets, PROXY_TOKEN.name, PROXY_TOKEN)).data?.['token'] !== undefined) return;
-  throw new Error('the controller-manager makes no token for kube-proxies; `naru status` tells how it is');
+  throw new Error('timed out waiting for the controller-manager to create the kube-proxy token; check `naru status`');
 }
 
 async function create(
@@ -136,7 +137,7 @@ async function create(
   await client.create(secrets, tokenSecret(token, formatTime(Date.now() + ttlMs)), { namespace: TOKEN_NAMESPACE });
   await untilProxyToken(client);
   await open();
-  context.remark('On the other machine, which must be on the same network, as root:');
+  context.remark('To add a node, run this as root on another host in the same network:');
   context.print(`naru join ${server} --token ${token.id}.${token.secret} --ca-hash ${authorityHash(ca)}`);
 }
 
@@ -150,12 +151,18 @@ async function list(client: RestClient, context: CommandContext): Promise<void> 
     const end = expiration === '' ? 'never' : new Date(parseTime(expiration)).toISOString();
     return [`${textOf(each, 'token-id')}.${textOf(each, 'token-secret')}`, end];
   });
-  for (const line of formatTable([['TOKEN', 'ENDS'], ...rows])) context.print(line);
+  for (const line of formatTable([['TOKEN', 'EXPIRES'], ...rows])) context.print(line);
 }
 
 export const tokenCommand: Command = {
-  summary: 'let other machines join the cluster',
-  usage: 'naru token create|list|delete ID [flags]',
+  summary: 'Manage the bootstrap tokens used by `naru join`',
+  details: `Subcommands:
+  create     Create a token, and print the \`naru join\` command that uses it
+  list       List the tokens and their expiry times
+  delete ID  Delete a token; ID is the whole token or the part before the dot
+
+\`create\` requires a cluster started with --runtime containerd and --listen.`,
+  usage: 'naru token (create | list | delete ID) [flags]',
   flags: tokenFlags,
   async run(context) {
     const { words, flags } = splitArguments(context.argv);
@@ -176,7 +183,7 @@ export const tokenCommand: Command = {
     else {
       const id = token?.split('.')[0] ?? '';
       await client.delete(secrets, `bootstrap-token-${id}`, { namespace: TOKEN_NAMESPACE });
-      context.print(`deleted ${id}: nobody joins with it any more; nodes that have joined stay`);
+      context.print(`deleted token ${id}; nodes that have already joined are not affected`);
     }
     return 0;
   },

@@ -49,31 +49,62 @@ import { printStore } from './watch.ts';
 
 const upFlags = {
   ...dataDirFlag,
-  detach: { type: 'boolean', default: false, description: 'Go on in the background once everything is ready.' },
-  existing: { type: 'boolean', default: false, description: 'Fail if the data dir holds no cluster; do not make one.' },
-  nodes: { type: 'integer', min: 0, max: 500, description: 'Nodes, each a kubelet and a kube-proxy (default 2).' },
-  kv: { type: 'integer', min: 1, max: 9, description: 'Members of the store (default 3).' },
+  detach: {
+    type: 'boolean',
+    default: false,
+    description: 'Run in the background, and return when the cluster is ready.',
+  },
+  existing: {
+    type: 'boolean',
+    default: false,
+    description: 'Fail instead of creating a cluster if the data directory has none.',
+  },
+  nodes: { type: 'integer', min: 0, max: 500, description: 'Number of nodes. (default 2)' },
+  kv: { type: 'integer', min: 1, max: 9, description: 'Number of store members, 1 to 9. (default 3)' },
   ...etcdFlags,
-  apiservers: { type: 'integer', min: 1, max: 16, description: 'API servers, on one port (default 2).' },
-  'port-base': { type: 'integer', min: 1024, max: 65_000, description: 'First port; the API is at +3 (default 6440).' },
-  runtime: { type: 'string', values: containerRuntimes, description: 'How pods run (default process).' },
+  apiservers: {
+    type: 'integer',
+    min: 1,
+    max: 16,
+    description: 'Number of API servers. They share one port. (default 2)',
+  },
+  'port-base': {
+    type: 'integer',
+    min: 1024,
+    max: 65_000,
+    description: "First port of the cluster's port range. The API server listens on this port + 3. (default 6440)",
+  },
+  runtime: {
+    type: 'string',
+    values: containerRuntimes,
+    description:
+      'Pod runtime: process (host processes), hollow (simulated pods) or containerd (requires root). (default process)',
+  },
   listen: {
     type: 'string',
-    description: 'An address of this machine at which others reach the API and NodePorts, too; 0.0.0.0: all it has.',
+    description:
+      'IPv4 address on which to serve the API and NodePorts in addition to localhost; 0.0.0.0 for all interfaces.',
   },
   egress: {
     type: 'boolean',
-    description: 'Give container nodes a way out of this machine, as pulling images needs.',
+    description:
+      'Allow container nodes and their pods to reach external networks through NAT. Required to pull images.',
   },
-  'node-capacity': { type: 'list', description: 'What each node has: cpu=…,memory=…,pods=….' },
+  'node-capacity': {
+    type: 'list',
+    description: 'Capacity that each node reports, for example cpu=4,memory=8Gi,pods=110.',
+  },
   'legacy-tokens': {
     type: 'boolean',
-    description: 'Make a Secret with a token for each ServiceAccount, as Kubernetes before 1.24.',
+    description: 'Create a token Secret for each ServiceAccount, as Kubernetes did before 1.24.',
   },
   ...validityFlag,
   ...extraConfigFlag,
-  'when-ready': { type: 'string', description: 'Printed once all of it serves, in place of what can be typed then.' },
-  timeout: { type: 'duration', default: 120_000, description: 'How long to wait until everything is ready.' },
+  'when-ready': {
+    type: 'string',
+    description: 'Text to print when the cluster is ready, instead of the example commands.',
+  },
+  timeout: { type: 'duration', default: 120_000, description: 'How long to wait for the cluster to become ready.' },
 } as const satisfies FlagTable;
 
 type UpFlags = FlagValues<typeof upFlags>;
@@ -154,7 +185,7 @@ async function superviseHere(
   await using probe = await HealthProbe.open(topology);
   const onReady = async (status: ClusterStatus): Promise<AsyncDisposable> => {
     printReady(topology, values, status, context);
-    context.print('Ctrl-C stops the cluster; the next start carries on with its data.');
+    context.print('Ctrl-C stops the cluster; its data is kept for the next start.');
     return await StoreObserver.start(topology, printStore(context.print));
   };
   const { members } = topology;
@@ -180,10 +211,9 @@ async function superviseDetached(topology: Topology, values: UpFlags, context: C
   );
   if (status === undefined) return 1;
   printReady(topology, values, status, context);
-  context.print(
-    `The cluster runs in the background; \`${typed('watch', options.dataDir, context)}\` tells how its store is,`,
-  );
-  context.print(`\`${typed('down', options.dataDir, context)}\` stops it.`);
+  context.print('The cluster is running in the background.');
+  context.print(`  To watch the store: ${typed('watch', options.dataDir, context)}`);
+  context.print(`  To stop the cluster: ${typed('down', options.dataDir, context)}`);
   return 0;
 }
 
@@ -202,7 +232,7 @@ async function up(context: CommandContext): Promise<number> {
   const dataDir = resolve(context.cwd, values['data-dir']);
   await refuseCompose(dataDir, 'run `docker compose up`');
   if (values.existing && !existsSync(join(dataDir, files.cluster)))
-    throw new UsageError(`--existing: ${dataDir} holds no cluster`);
+    throw new UsageError(`--existing: no cluster found in ${dataDir}`);
   const options: ClusterOptions = await resolveOptions(dataDir, {
     portBase: values['port-base'],
     kv: values.kv,
@@ -218,25 +248,26 @@ async function up(context: CommandContext): Promise<number> {
     extraConfig: values['extra-config'],
   });
   if (options.etcd !== undefined && values.kv !== undefined)
-    throw new UsageError('--kv: a cluster that runs on etcd (--etcd-servers) has no store members of its own');
+    throw new UsageError('--kv cannot be used with an external etcd (--etcd-servers)');
   if (options.egress === true && options.runtime !== 'containerd')
-    throw new UsageError('--egress is for --runtime containerd: pods of others have the network of this machine');
+    throw new UsageError("--egress requires --runtime containerd; the other runtimes already use the host's network");
   const missing = options.egress === true ? missingForEgress(context.env) : undefined;
-  if (missing !== undefined) throw new UsageError(`--egress needs what this machine lacks:\n  ${missing}`);
+  if (missing !== undefined)
+    throw new UsageError(`this host does not meet the requirements of --egress:\n  ${missing}`);
   if (options.runtime === 'containerd' && options.nodes > CONTAINER_NODES_MAX)
     throw new UsageError(
-      `--nodes ${options.nodes}: with --runtime containerd there are ${CONTAINER_NODES_MAX} at most`,
+      `--nodes ${options.nodes}: --runtime containerd supports at most ${CONTAINER_NODES_MAX} nodes`,
     );
   const topology = describeCluster(options);
   if (await new ControlClient(dataDir).isRunning()) {
     await new ControlClient(dataDir).refuseWhileStopping();
-    context.print(`a cluster already runs on ${dataDir}; \`naru status\` shows it`);
+    context.print(`a cluster is already running in ${dataDir}; see \`naru status\``);
     return values.detach ? 0 : 1;
   }
   const recordClaim = await claimDataDir(dataDir, 'cluster');
   if (topology.containers !== undefined) refuseOtherOwner({ runFolder: topology.containers.runFolder, dataDir });
   const leftovers = await killLeftovers(join(dataDir, files.processes));
-  if (leftovers.length > 0) context.print(`ended what an earlier start left running: ${leftovers.join(', ')}`);
+  if (leftovers.length > 0) context.print(`killed processes left over from a previous run: ${leftovers.join(', ')}`);
   const taken = await describeTakenPort(topology.processes, options.portBase);
   if (taken !== undefined) {
     context.print(taken);
@@ -246,18 +277,31 @@ async function up(context: CommandContext): Promise<number> {
   await recordClaim();
   await saveOptions(options);
   await openStoreRecord(topology);
-  if (!existsSync(join(dataDir, files.adminPem))) context.print('making certificates');
+  if (!existsSync(join(dataDir, files.adminPem))) context.print('generating certificates');
   // Loaded only here: the X.509 library is large, and the other commands do not need it.
   const { ensureClusterPki, keepRenewed } = await import('../pki/cluster-pki.ts');
   await ensureClusterPki({ ...pkiOptions(topology), print: context.print });
-  context.print(`starting ${topology.processes.length} processes on ${topology.server}`);
+  context.print(`starting ${topology.processes.length} processes (API server: ${topology.server})`);
   return values.detach
     ? await superviseDetached(topology, values, context)
     : await superviseHere(topology, values, context, keepRenewed);
 }
 
 export const upCommand: Command = {
-  summary: 'start a cluster',
+  summary: 'Create a cluster, or start an existing one',
+  details: `The command supervises the cluster's processes and restarts any that exit. Ctrl-C stops the cluster
+gracefully; a second Ctrl-C kills the pods. The admin kubeconfig is admin.kubeconfig in the data directory.
+
+Cluster options are saved in cluster.json in the data directory, and apply to later starts until a flag
+overrides them. --port-base, --kv and --runtime are fixed when the cluster is created.
+
+The components of --extra-config are kv, apiserver, controller-manager, scheduler, cluster-dns, ingress,
+metrics-server, kubelet and kube-proxy.
+
+Examples:
+  naru up --detach --nodes 3
+  naru up --data-dir .naru-2 --port-base 6540                          # a second cluster
+  sudo naru up --runtime containerd --egress --data-dir /var/lib/naru  # pull and run images`,
   usage: 'naru up [flags]',
   flags: upFlags,
   supervises: true,

@@ -12,13 +12,34 @@ import { dataDirFlag, type Command, type CommandContext } from './command.ts';
 
 const watchFlags = {
   ...dataDirFlag,
-  output: { type: 'string', values: ['words', 'json'], default: 'words', description: 'A line of each, per change.' },
-  server: { type: 'string', description: 'URL of the API server, where the cluster was started by other means.' },
-  endpoints: { type: 'list', default: [], description: "Client URLs of such a cluster's store: kv-1's first." },
-  'pki-dir': { type: 'string', description: 'Folder of the certificates of such a cluster (default --data-dir).' },
-  nodes: { type: 'integer', min: 0, max: 500, default: 0, description: 'Nodes that such a cluster waits for.' },
-  'healthz-bind-address': { type: 'string', description: 'HOST:PORT of /readyz: whether all of it has served.' },
-  'when-ready': { type: 'string', description: 'Printed once when all of it serves.' },
+  output: {
+    type: 'string',
+    values: ['words', 'json'],
+    default: 'words',
+    description: 'Output format: words (plain text) or json. Each change is one line.',
+  },
+  server: {
+    type: 'string',
+    description: 'URL of the API server, for a cluster not started by `naru up` or Compose. Requires --endpoints.',
+  },
+  endpoints: {
+    type: 'list',
+    default: [],
+    description: 'Client URLs of the store members, in the order kv-1, kv-2 and so on. Requires --server.',
+  },
+  'pki-dir': { type: 'string', description: 'Directory of the certificates. Only with --server. (default --data-dir)' },
+  nodes: {
+    type: 'integer',
+    min: 0,
+    max: 500,
+    default: 0,
+    description: 'Number of Ready nodes to wait for. Only with --server.',
+  },
+  'healthz-bind-address': {
+    type: 'string',
+    description: 'HOST:PORT on which to serve /readyz, which succeeds once the cluster has become ready.',
+  },
+  'when-ready': { type: 'string', description: 'Text to print when the cluster has become ready.' },
 } as const satisfies FlagTable;
 
 /** Prints a line for each change of state. */
@@ -76,7 +97,7 @@ async function watch(context: CommandContext): Promise<number> {
   const dataDir = resolve(context.cwd, values['data-dir']);
   const { server, endpoints: storeEndpoints } = values;
   if ((server === undefined) !== (storeEndpoints.length === 0))
-    throw new UsageError('--server and --endpoints are given together');
+    throw new UsageError('--server and --endpoints must be given together');
   const options = {
     healthAddress: values['healthz-bind-address'],
     whenReady: values['when-ready'],
@@ -96,7 +117,9 @@ async function watch(context: CommandContext): Promise<number> {
 }
 
 export const watchCommand: Command = {
-  summary: 'tell, as it happens, which member of the store leads, who is down, and whether writes go on',
+  summary: "Watch the store's leader elections, member failures and write availability",
+  details: `Prints one line for each change until interrupted. During a failure or an election, the command writes the
+Lease kube-system/naru-watch through the API, and reports the longest gap between successful writes.`,
   usage: 'naru watch [flags]',
   flags: watchFlags,
   run: watch,

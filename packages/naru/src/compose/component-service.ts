@@ -70,6 +70,6 @@ export async function runComponent(topology: Topology, spec: ProcessSpec, contex
     spawn('sh', [...loop, ...command(proxy.package), ...proxy.args, '--log-level=warn'], { env, stdio: 'inherit' });
   }
   const argv = [...command(spec.package), ...args];
-  if (process.execve === undefined) throw new Error('compose services run on Linux only');
+  if (process.execve === undefined) throw new Error('Compose services require Linux');
   return process.execve(process.execPath, argv, env);
 }

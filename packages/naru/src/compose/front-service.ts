@@ -56,7 +56,7 @@ The cluster is ready. In another terminal:
   kubectl --kubeconfig admin.kubeconfig apply -f examples/hello.yaml -f examples/ingress.yaml
   curl -H 'host: hello.example' http://127.0.0.1:${http}/
 
-  docker compose kill "$(docker compose exec -T naru naru leader)"     # the failover is shown here`;
+  docker compose kill "$(docker compose exec -T naru naru leader)"     # kill the leader, and watch the failover here`;
 }
 
 export async function runFront(topology: Topology, context: CommandContext): Promise<number> {

@@ -41,7 +41,7 @@ export async function runToken(topology: Topology, context: CommandContext): Pro
       failure = error;
       await delay(RETRY_MS, undefined, { signal: context.signal }).catch(() => undefined);
     }
-  context.remark(`no join token was created: ${String(failure)}; see \`docker compose logs apiserver\``);
+  context.remark(`failed to create a join token: ${String(failure)}; see \`docker compose logs apiserver\``);
   return 1;
 }
 

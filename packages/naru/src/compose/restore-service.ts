@@ -40,6 +40,8 @@ export async function runRestore(topology: Topology, context: CommandContext): P
   const file = join(tmpdir(), 'backup.db');
   await pipeline(context.stdin, createWriteStream(file, { mode: 0o600 }));
   await restoreMembers({ file, topology, pathsOf, flags }, context);
-  context.print(`restored; each member's volume keeps its previous data in member.${KEPT}. Run \`docker compose up\`.`);
+  context.print(
+    `restored; the previous data is in member.${KEPT} in each member's volume. Start the cluster with \`docker compose up\`.`,
+  );
   return 0;
 }

@@ -22,13 +22,17 @@ interface KubeconfigCluster {
 async function findAuthority({ server, caHash }: JoinRequest): Promise<string> {
   await using stranger = new RestClient({ server, insecureSkipTlsVerify: true });
   const { data } = await stranger.get(configMaps, INFO.name, INFO).catch((error: unknown): ConfigMap => {
-    throw new UsageError(`${server} does not say who it is: ${error instanceof Error ? error.message : String(error)}`);
+    throw new UsageError(
+      `failed to get the cluster-info ConfigMap from ${server}: ${error instanceof Error ? error.message : String(error)}`,
+    );
   });
   const { clusters } = JSON.parse(data?.['kubeconfig'] ?? '{"clusters":[]}') as KubeconfigCluster;
   const ca = Buffer.from(clusters[0]?.cluster['certificate-authority-data'] ?? '', 'base64').toString();
-  const found = ca === '' ? 'nobody' : authorityHash(ca);
+  const found = ca === '' ? 'no CA' : authorityHash(ca);
   if (found !== caHash)
-    throw new UsageError(`--ca-hash: ${server} has ${found}: it is another cluster, or somebody between`);
+    throw new UsageError(
+      `--ca-hash does not match: ${server} presented ${found}; it is a different cluster, or the connection is being intercepted`,
+    );
   return ca;
 }
 
@@ -53,7 +57,7 @@ export async function discover(request: JoinRequest, dataDir: string): Promise<C
   const asBootstrapper = async <T>(call: Promise<T>): Promise<T> =>
     await call.catch((error: unknown) => {
       if (!isStatusError(error) || !['Unauthorized', 'Forbidden'].includes(error.reason)) throw error;
-      throw new UsageError('--token: the cluster does not know it, or it has ended: `naru token create` makes another');
+      throw new UsageError('--token is invalid or has expired; create a new one with `naru token create`');
     });
   const { data = {} } = await asBootstrapper(client.get(configMaps, NETWORK.name, NETWORK));
   const proxy = await asBootstrapper(client.get(secrets, PROXY_TOKEN.name, PROXY_TOKEN));

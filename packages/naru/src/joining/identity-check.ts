@@ -9,7 +9,7 @@ import { identityFiles, type JoinOptions } from './joined-node.ts';
 export async function checkIdentityFiles({ dataDir, server }: JoinOptions): Promise<void> {
   const refusal = (file: string): RefusedError =>
     new RefusedError(
-      `${join(dataDir, file)} is missing or damaged\nJoin again; pods and volumes are kept. On the cluster's machine, ` +
+      `${join(dataDir, file)} is missing or damaged\nJoin again; pods and volumes are kept. On the control-plane host, ` +
         `\`naru token create\` prints the command (\`naru join ${server} --token …\`); add this node's flags.`,
     );
   const ca = await readPem(join(dataDir, identityFiles.authority));

@@ -52,7 +52,7 @@ export function requireContainers(env: NodeJS.ProcessEnv, wish: string): string 
   const missing = missingRequirements(env);
   const plugins = pluginFolder();
   if (missing.length > 0 || plugins === undefined)
-    throw new UsageError(`${wish} needs what this machine lacks:\n  ${missing.join('\n  ')}`);
+    throw new UsageError(`this host does not meet the requirements of ${wish}:\n  ${missing.join('\n  ')}`);
   return plugins;
 }
 

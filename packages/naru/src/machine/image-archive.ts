@@ -144,7 +144,7 @@ export class ImageArchive implements AsyncDisposable {
       compression.open(),
       createWriteStream(pathOf(this.#file)),
     ).catch((error: Error) => {
-      throw new Error(`cannot decompress ${name} data: ${error.message}`, { cause: error });
+      throw new Error(`failed to decompress ${name} data: ${error.message}`, { cause: error });
     });
   }
 }

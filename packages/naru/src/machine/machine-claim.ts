@@ -118,8 +118,8 @@ export function refuseOtherOwner(claimant: Claimant): void {
   const owner = findOwner(claimant);
   if (owner.is === 'other')
     throw new RefusedError(
-      `${claimant.runFolder} and the network of that name belong to ${owner.path}: ` +
-        `run \`naru down --data-dir ${owner.path}\` first, or give a new cluster another --port-base`,
+      `${claimant.runFolder} and its network are in use by the cluster in ${owner.path}; ` +
+        `run \`naru down --data-dir ${owner.path}\` first, or use another --port-base for a new cluster`,
     );
 }
 

@@ -10,7 +10,8 @@ const architectures: Readonly<Record<string, string>> = { x64: 'amd64', arm64: '
 /** This machine's architecture in Go's words. @throws Error where container nodes do not run */
 export function imageArchitecture(): string {
   const architecture = architectures[process.arch];
-  if (architecture === undefined) throw new Error(`container nodes run on x64 and arm64 only, not on ${process.arch}`);
+  if (architecture === undefined)
+    throw new Error(`container nodes are not supported on ${process.arch}, only on x64 and arm64`);
   return architecture;
 }
 

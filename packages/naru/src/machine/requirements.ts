@@ -37,23 +37,23 @@ export function pluginFolder(): string | undefined {
 
 /** What this machine lacks for container nodes, each with what mends it; all of it at once. */
 export function missingRequirements(env: NodeJS.ProcessEnv): readonly string[] {
-  if (process.platform !== 'linux') return ['Linux: elsewhere, `docker compose up` has nodes that run images'];
+  if (process.platform !== 'linux') return ['not running Linux: use `docker compose up` instead'];
   const missing: string[] = [];
-  if (process.getuid?.() !== 0) missing.push('root: start it with sudo, or leave out --runtime containerd');
+  if (process.getuid?.() !== 0) missing.push('not running as root: use sudo');
   const packages = new Set(
     programs.filter(([name]) => !hasProgram(name, env['PATH'] ?? '')).map(([, debian]) => debian),
   );
   if (pluginFolder() === undefined) packages.add('containernetworking-plugins' as never);
-  if (packages.size > 0) missing.push(`programs: apt-get install ${[...packages].join(' ')}`);
+  if (packages.size > 0) missing.push(`missing programs: apt-get install ${[...packages].join(' ')}`);
   const there = cgroupControllers();
   const off = controllers.filter((each) => !there.includes(each));
-  if (off.length > 0) missing.push(`cgroup controllers: the kernel has none for ${off.join(', ')}`);
+  if (off.length > 0) missing.push(`missing cgroup controllers: ${off.join(', ')}`);
   return missing;
 }
 
 /** What `--egress` needs in addition and this machine lacks, with the remedy: nodes redirect DNS queries with nftables. */
 export function missingForEgress(env: NodeJS.ProcessEnv): string | undefined {
-  return hasProgram('nft', env['PATH'] ?? '') ? undefined : 'programs: apt-get install nftables';
+  return hasProgram('nft', env['PATH'] ?? '') ? undefined : 'missing programs: apt-get install nftables';
 }
 
 /** Whether processes of root may be protected from the kernel's search for memory: without CAP_SYS_RESOURCE they may not. */

@@ -43,9 +43,9 @@ export async function describeTakenPort(
       const { host, port } = listener;
       const advice =
         spec.node === undefined
-          ? `choose other ports, such as --port-base ${portBase > 64_000 ? portBase - 1000 : portBase + 1000}`
-          : 'end the program that listens there on all addresses';
-      return `port ${port} of ${host}, for ${spec.name}, is taken: ${advice}`;
+          ? `choose another port range, for example --port-base ${portBase > 64_000 ? portBase - 1000 : portBase + 1000}`
+          : 'stop the process that listens on this port, possibly on 0.0.0.0';
+      return `cannot start ${spec.name}: ${host}:${port} is already in use; ${advice}`;
     }
   return undefined;
 }

@@ -48,7 +48,7 @@ export async function followIdentities(
   const folders = [pki, dirname(pki)];
   const kubeconfig = folders.map((each) => join(each, files.adminKubeconfig)).find((each) => existsSync(each));
   if (kubeconfig === undefined)
-    throw new NotRunningError(`no cluster was found: there is no ${files.adminKubeconfig} in ${folders.join(' or ')}`);
+    throw new NotRunningError(`no cluster found: there is no ${files.adminKubeconfig} in ${folders.join(' or ')}`);
   const readAdmin = async (): Promise<TlsMaterial> => await kubeconfigTls(kubeconfig, await readKubeconfig(kubeconfig));
   const admin = await readAdmin().catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'EACCES') throw new RefusedError(error.message, { cause: error });

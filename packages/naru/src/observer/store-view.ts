@@ -30,9 +30,11 @@ export interface StoreView {
 const FELT_MS = 100;
 
 function describeWrites({ state, longestGapMs, message }: WritesView): string {
-  if (state === 'wait') return 'writes wait';
-  if (state === 'fail') return `writes fail: ${message ?? 'no answer'}`;
-  return longestGapMs < FELT_MS ? 'writes go on' : `writes go on, longest gap ${(longestGapMs / 1000).toFixed(1)} s`;
+  if (state === 'wait') return 'writes are blocked';
+  if (state === 'fail') return `writes fail: ${message ?? 'no response'}`;
+  return longestGapMs < FELT_MS
+    ? 'writes succeed'
+    : `writes succeed, longest gap ${(longestGapMs / 1000).toFixed(1)} s`;
 }
 
 /** The member that leads. A member that was cut off may still think that it does, in an older term. */
@@ -40,12 +42,12 @@ function leaderOf(members: readonly MemberView[]): MemberView | undefined {
   return members.filter(({ up, leads }) => up && leads).toSorted((a, b) => b.term - a.term)[0];
 }
 
-/** One line: `kv-3 leads (term 3) · kv-2 is down · writes go on, longest gap 0.2 s`. */
+/** One line: `kv-3 is the leader (term 3) · kv-2 is down · writes succeed, longest gap 0.2 s`. */
 export function describeStore({ members, writes }: StoreView): string {
   const leader = leaderOf(members);
   const down = members.filter(({ up }) => !up).map(({ name }) => name);
   return [
-    leader === undefined ? 'no member of the store leads' : `${leader.name} leads (term ${leader.term})`,
+    leader === undefined ? 'the store has no leader' : `${leader.name} is the leader (term ${leader.term})`,
     down.length === 0
       ? `${members.length} of ${members.length} members are up`
       : `${listNames(down)} ${down.length === 1 ? 'is' : 'are'} down`,

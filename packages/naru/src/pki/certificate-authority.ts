@@ -87,7 +87,7 @@ export class CertificateAuthority {
   /** Of a bundle the first certificate counts. @throws Error where the key is not its own. */
   static async load(pem: KeyPairPem): Promise<CertificateAuthority> {
     if (!new X509Certificate(pem.cert).checkPrivateKey(createPrivateKey(pem.key)))
-      throw new Error('the key is not that of the certificate');
+      throw new Error('the private key does not match the certificate');
     const pkcs8 = createPrivateKey(pem.key).export({ type: 'pkcs8', format: 'der' });
     const key = await webcrypto.subtle.importKey('pkcs8', pkcs8, algorithm, true, ['sign']);
     return new CertificateAuthority(pem, new x509.X509Certificate(pem.cert), key);

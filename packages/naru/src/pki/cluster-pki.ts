@@ -99,7 +99,7 @@ export async function keepRenewed(
     await systemClock.sleep(intervalMs, { signal }).catch(() => undefined);
     if (signal.aborted) return;
     await ensureClusterPki(options).catch((error: unknown) =>
-      logger.error({ err: error }, 'certificates cannot be renewed'),
+      logger.error({ err: error }, 'failed to renew certificates'),
     );
   }
 }
@@ -110,7 +110,7 @@ export async function keepRenewed(
  */
 export async function ensureClusterPki(options: ClusterPkiOptions): Promise<void> {
   const { dir, kubeconfigDir, nowMs = Date.now(), certificateValidityMs: lifeMs } = options;
-  const onRebuilt = (path: string): void => options.print?.(`${path} was damaged and has been rebuilt`);
+  const onRebuilt = (path: string): void => options.print?.(`${path} was damaged and has been regenerated`);
   const isFirstStart = !existsSync(join(kubeconfigDir, 'admin.kubeconfig')) && !existsSync(join(dir, 'apiserver.crt'));
   const authority = async (name: string, commonName: string): Promise<CertificateAuthority> =>
     await ensureAuthority(join(dir, name), { commonName, nowMs, isFirstStart });

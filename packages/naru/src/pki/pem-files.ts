@@ -9,7 +9,7 @@ import type { KeyPairPem } from './certificate-authority.ts';
 export async function readPem(path: string): Promise<string | undefined> {
   return await readFile(path, 'utf8').catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'ENOENT') return undefined;
-    throw new RefusedError(`cannot read ${path}: ${error.message}`, { cause: error });
+    throw new RefusedError(`failed to read ${path}: ${error.message}`, { cause: error });
   });
 }
 

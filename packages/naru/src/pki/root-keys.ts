@@ -30,8 +30,8 @@ export async function ensureAuthority(path: string, options: AuthorityOptions): 
   }
   const refusal = (problem: string): RefusedError =>
     new RefusedError(
-      `${problem}\nRestore it from a backup, or delete both ${certFile} and ${keyFile} to create a new certificate authority. ` +
-        'Certificates that the old one signed, as in copied kubeconfigs and on joined nodes, then stop working.',
+      `${problem}\nRestore it from a backup, or delete both ${certFile} and ${keyFile} to create a new CA. ` +
+        'Certificates signed by the old CA, such as those in copied kubeconfigs and on joined nodes, then stop working.',
     );
   if (cert === undefined || !parses(() => new X509Certificate(cert))) throw refusal(`${certFile} is ${stateOf(cert)}`);
   if (key === undefined || !parses(() => createPrivateKey(key))) throw refusal(`${keyFile} is ${stateOf(key)}`);

@@ -6,11 +6,11 @@ import type { EtcdOptions } from '../topology.ts';
 export const etcdFlags = {
   'etcd-servers': {
     type: 'list',
-    description: "Client URLs of an existing etcd, to use in place of the cluster's own store.",
+    description: 'Client URLs of an external etcd to use instead of the built-in store.',
   },
   'etcd-cafile': { type: 'string', description: "CA certificate that signed etcd's server certificates." },
   'etcd-certfile': { type: 'string', description: 'Client certificate for etcd.' },
-  'etcd-keyfile': { type: 'string', description: 'Key of --etcd-certfile.' },
+  'etcd-keyfile': { type: 'string', description: 'Private key of --etcd-certfile.' },
 } as const satisfies FlagTable;
 
 function originOf(server: string): string {

@@ -30,7 +30,7 @@ async function hasObjects(
   const { count } = await client
     .range({ key, rangeEnd: prefixRangeEnd(key), countOnly: true })
     .catch((error: Error) => {
-      throw new RefusedError(`cannot read from etcd: ${error.message}`);
+      throw new RefusedError(`failed to read from etcd: ${error.message}`);
     });
   return count > 0;
 }
@@ -53,7 +53,7 @@ export async function checkEtcd(
   for (const { message } of problems) print(`degraded: ${message}`);
   if (isMoving && !(await hasObjects(etcd, access)))
     throw new RefusedError(
-      `this etcd holds no cluster, and the objects of the cluster in ${topology.options.dataDir} would be left behind. ` +
-        'Move them first (docs/backup.md, "Move to etcd"), or choose another --data-dir',
+      `this etcd contains no Kubernetes data, so the cluster in ${topology.options.dataDir} would start without its objects. ` +
+        'Migrate them first (see docs/backup.md), or choose another --data-dir',
     );
 }

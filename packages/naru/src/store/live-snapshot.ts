@@ -86,7 +86,7 @@ export async function openSnapshot(
     } catch (error) {
       failures.push(`${member.name}: ${reasonOf(error)}`);
     }
-  throw new RefusedError(['no member of the store sends a snapshot', ...failures].join('\n'));
+  throw new RefusedError(['failed to get a snapshot from any store member', ...failures].join('\n'));
 }
 
 /** Unlike readline, this reads no further than its consumer: a line can be more than a megabyte. */
@@ -115,7 +115,7 @@ async function* verified({ name }: Member, body: AsyncIterable<Buffer>): AsyncGe
       tail = unhashed.subarray(-CHECKSUM_BYTES);
       yield piece;
     }
-    if (!hash.digest().equals(tail)) throw new Error('its checksum does not match');
+    if (!hash.digest().equals(tail)) throw new Error('checksum mismatch');
   } catch (cause) {
     throw new RefusedError(`the snapshot from ${name} is incomplete: ${reasonOf(cause)}`, { cause });
   }

@@ -22,7 +22,7 @@ export function findObstacle(
   const others = managed.filter((each) => !names.includes(each.name) && entryOf(each, members)?.isLearner === false);
   for (const { name } of others) {
     const status = statuses.find(({ member }) => member === name);
-    if (status?.hasLeader !== true) return `${name} is down too`;
+    if (status?.hasLeader !== true) return `${name} is also down`;
     if (status.alarms.includes('CORRUPT')) return `${name} has the CORRUPT alarm`;
   }
   const voters = members.filter(({ isLearner }) => !isLearner);

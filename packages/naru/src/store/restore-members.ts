@@ -38,7 +38,7 @@ const markerOf = ({ recordDir }: Pick<Placement, 'recordDir'>): string => join(r
 /** @throws RefusedError while the members are neither all old nor all restored */
 export function refuseInterruptedRestore(placement: Pick<Placement, 'recordDir'>): void {
   if (existsSync(markerOf(placement)))
-    throw new RefusedError(`a restore was interrupted: run it again. The previous data is kept as *.${KEPT}`);
+    throw new RefusedError(`a restore was interrupted; run it again. The previous data is kept as *.${KEPT}`);
 }
 
 async function syncParent(path: string): Promise<void> {
@@ -101,7 +101,7 @@ async function stage(
     await removeTree(staging);
     const outcome = await runOffline(['restore', file, `--data-dir=${staging}`, ...own, ...shared], context).catch(
       (cause: Error) => {
-        throw new RefusedError(`nothing is changed: ${cause.message}`, { cause });
+        throw new RefusedError(`restore failed, and no data was changed: ${cause.message}`, { cause });
       },
     );
     for (const warning of outcome.warnings) warnings.add(warning);

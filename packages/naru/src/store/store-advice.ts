@@ -65,5 +65,5 @@ export function describeCorruption(
   const names = statuses.filter(({ alarms }) => alarms.includes('CORRUPT')).map(({ member }) => member);
   if (names.length === 0) return undefined;
   const remedy = 2 * names.length < total ? commands.replace(names) : 'restore a backup';
-  return `the store refuses writes, because the CORRUPT alarm is raised for ${listNames(names)}. To clear it:\n  ${remedy}`;
+  return `the store rejects writes because the CORRUPT alarm is raised for ${listNames(names)}. To clear it:\n  ${remedy}`;
 }

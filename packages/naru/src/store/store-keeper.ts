@@ -85,7 +85,7 @@ export class StoreKeeper implements AsyncDisposable {
     while (!signal.aborted) {
       await this.reconcile(performance.now()).then(
         () => this.#say('error', undefined),
-        (error: Error) => this.#say('error', `cannot update the store's record: ${error.message}`),
+        (error: Error) => this.#say('error', `failed to reconcile the store's members: ${error.message}`),
       );
       await delay(this.#isBusy ? BUSY_POLL_MS : IDLE_POLL_MS, undefined, { signal }).catch(() => undefined);
     }
@@ -103,10 +103,10 @@ export class StoreKeeper implements AsyncDisposable {
     if (unstarted.length > 0) return undefined;
     const command = commands.replace(names);
     if (names.some((name) => this.#replacedAutomatically.has(name)))
-      return `no data in ${listNames(names)} again; check its disk. It is not replaced automatically a second time:\n  ${command}`;
+      return `data lost again on ${listNames(names)}; check the disk. A member is replaced automatically only once. To replace it again:\n  ${command}`;
     const obstacle = findObstacle(names, members, state);
     if (obstacle !== undefined)
-      return `no data in ${listNames(names)}, and ${obstacle}. The replacement begins when all other members are healthy, or with:\n  ${command}`;
+      return `data lost on ${listNames(names)}, and ${obstacle}. The replacement starts when all other members are healthy. To request it manually:\n  ${command}`;
     for (const member of empty) {
       this.#replacedAutomatically.add(member.name);
       await record.requestReplacement(member.name, entryOf(member, state.members)?.id);
@@ -147,7 +147,7 @@ export class StoreKeeper implements AsyncDisposable {
         return `${name} has not started`;
       case 'done':
         await record.endReplacement(name);
-        if (replacement.oldId !== undefined) print(`${name} has been replaced, and is a voter again`);
+        if (replacement.oldId !== undefined) print(`${name} has been replaced and is a voting member again`);
         return undefined;
       default:
         return step satisfies never;

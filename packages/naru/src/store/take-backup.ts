@@ -27,7 +27,7 @@ interface BackupOptions {
 async function writeWhole(file: string, content: AsyncIterable<Buffer>): Promise<void> {
   const unfinished = `${file}.part`;
   await using handle = await open(unfinished, 'w', 0o600).catch((error: Error) => {
-    throw new RefusedError(`cannot write ${file}: ${error.message}`);
+    throw new RefusedError(`failed to write ${file}: ${error.message}`);
   });
   try {
     await writeFile(handle, content);
@@ -72,9 +72,12 @@ async function writeOffline(
 }
 
 function warnAbout({ name, isCorrupt, isUpToDate }: LiveMember, { topology }: BackupOptions): readonly string[] {
-  const advice = topology.etcd === undefined ? ". A backup of the stopped cluster reads all members' logs" : '';
-  const stale = `${name} has no quorum to confirm that it is up to date: the backup may lack the latest writes${advice}`;
-  return [...(isCorrupt ? [`${name} has a CORRUPT alarm: its keys may be wrong`] : []), ...(isUpToDate ? [] : [stale])];
+  const advice = topology.etcd === undefined ? ". Stop the cluster to back up from all members' logs" : '';
+  const stale = `the store has no quorum, so the backup from ${name} may be missing the latest writes${advice}`;
+  return [
+    ...(isCorrupt ? [`${name} has the CORRUPT alarm, so the backup may contain corrupt data`] : []),
+    ...(isUpToDate ? [] : [stale]),
+  ];
 }
 
 /** Takes the backup from the best running member, or else from the members' directories. @throws RefusedError */
@@ -97,12 +100,12 @@ export async function takeBackup(options: BackupOptions, context: CommandContext
         : await rankMembers(storeMembersOf(topology), dispatcher);
     if (live.length === 0) {
       if ('advice' in stopped)
-        throw new RefusedError([`no member of the store answers: ${stopped.advice}`, ...failures].join('\n'));
+        throw new RefusedError([`no store member is reachable: ${stopped.advice}`, ...failures].join('\n'));
       // Relative paths read as the members' names, and a comma in the parent's path does not split the list.
       const cwd = dirname(stopped.dataDirs[0] ?? '');
       const input = stopped.dataDirs.map((each) => `--data-dir=${relative(cwd, each)}`);
       const source = await writeOffline(input, options, { ...context, cwd });
-      context.remark(`the store is stopped; the backup is from the files of ${source}`);
+      context.remark(`the store is stopped; the backup was read from the files of ${source}`);
       return;
     }
     const { member, content } = await openSnapshot(live, { dispatcher, signal: context.signal });

@@ -10,7 +10,7 @@ class OrderedDisposal implements AsyncDisposable {
   use<T extends AsyncDisposable | Disposable | null | undefined>(value: T): T {
     if (value === null || value === undefined) return value;
     const dispose = Symbol.asyncDispose in value ? value[Symbol.asyncDispose] : value[Symbol.dispose];
-    if (typeof dispose !== 'function') throw new TypeError('the value cannot be disposed of');
+    if (typeof dispose !== 'function') throw new TypeError('the value is not disposable');
     this.defer(() => dispose.call(value));
     return value;
   }
@@ -21,7 +21,7 @@ class OrderedDisposal implements AsyncDisposable {
   }
 
   defer(dispose: () => unknown): void {
-    if (this.#disposed) throw new ReferenceError('the stack has been disposed of');
+    if (this.#disposed) throw new ReferenceError('the stack is already disposed');
     this.#disposers.push(dispose);
   }
 

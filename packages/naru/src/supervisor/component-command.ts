@@ -25,7 +25,9 @@ export async function componentCommand(print: (message: string) => void): Promis
     if (isSource) await makeBundles(root, () => print('bundling the components'));
     return (component) => [...node, bundleOf(root, component)];
   } catch (error) {
-    print(`components run from their sources: ${error instanceof Error ? error.message : String(error)}`);
+    print(
+      `failed to bundle the components; running them from source: ${error instanceof Error ? error.message : String(error)}`,
+    );
     return (component) => [...node, join(root, 'packages', component, 'src', 'main.ts')];
   }
 }

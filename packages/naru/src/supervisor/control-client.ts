@@ -30,7 +30,7 @@ export class ControlClient {
   async refuseWhileStopping(): Promise<void> {
     const status = await this.status().catch(() => undefined);
     if (status?.stopping === true)
-      throw new RefusedError(`the cluster on ${this.#dataDir} is still stopping; \`naru down\` waits for that`);
+      throw new RefusedError(`the cluster in ${this.#dataDir} is still stopping; run \`naru down\` to wait for it`);
   }
 
   /** Begins the stop, unless it is under way. With `graceMs`, pods have at most that long from now. */
@@ -51,7 +51,7 @@ export class ControlClient {
           errors = message.errors ?? errors;
         }
       } catch {
-        return ['the supervisor exited before the stop was complete'];
+        return ['the supervisor exited before the shutdown was complete'];
       }
       return errors;
     });
@@ -73,7 +73,7 @@ export class ControlClient {
     read: (body: Dispatcher.ResponseData['body']) => Promise<T>,
   ): Promise<T> {
     const socketPath = controlSocketPath(this.#dataDir);
-    if (!existsSync(socketPath)) throw new NotRunningError(`no cluster runs on ${this.#dataDir}`);
+    if (!existsSync(socketPath)) throw new NotRunningError(`no cluster is running in ${this.#dataDir}`);
     const client = new Client('http://naru', { socketPath, headersTimeout: REQUEST_TIMEOUT_MS, bodyTimeout: 0 });
     try {
       const { statusCode, body } = await client.request({ method, path });
@@ -83,7 +83,7 @@ export class ControlClient {
     } catch (error) {
       const code = (error as NodeJS.ErrnoException).code;
       if (code === 'ECONNREFUSED' || code === 'ENOENT')
-        throw new NotRunningError(`no cluster runs on ${this.#dataDir}`);
+        throw new NotRunningError(`no cluster is running in ${this.#dataDir}`);
       throw error;
     } finally {
       await client.destroy();

@@ -209,7 +209,7 @@ export class ManagedProcess {
     }
     if (Date.now() - this.#startedAt > STABLE_MS) this.#failures = 0;
     const waitMs = backoffMs(this.#failures++, restartBackoff);
-    this.#options.logger.warn({ process: this.spec.name, exit: this.#exit, waitMs }, 'process ended, restarting');
+    this.#options.logger.warn({ process: this.spec.name, exit: this.#exit, waitMs }, 'process exited, restarting');
     this.#setState('exited');
     delay(waitMs, undefined, { signal: this.#retry.signal }).then(
       () => {

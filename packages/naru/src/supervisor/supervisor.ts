@@ -247,15 +247,16 @@ export class Supervisor implements AsyncDisposable {
     if (this.#stop.signal.aborted) throw new RefusedError('the cluster is stopping');
     const target = name === 'kv-leader' ? await this.#storeLeader() : name;
     const chosen = [...this.#processes.values()].filter(({ spec }) => spec.name === target || spec.node === target);
-    if (chosen.length === 0) throw new UnknownProcessError(`no process is called ${name}`);
+    if (chosen.length === 0)
+      throw new UnknownProcessError(`unknown process or node: ${name}; \`naru status\` lists the processes`);
     return chosen;
   }
 
   async #storeLeader(): Promise<string> {
     if (!this.#options.processes.some(({ role }) => role === 'kv'))
-      throw new UnknownProcessError('no member of the store runs here');
+      throw new UnknownProcessError('kv-leader: no store members are managed by this supervisor');
     const leader = leaderOf((await this.#probe?.storeStatus()) ?? []);
-    if (leader === undefined) throw new UnknownProcessError('the store has no leader now');
+    if (leader === undefined) throw new UnknownProcessError('the store has no leader');
     return leader;
   }
 
@@ -264,7 +265,7 @@ export class Supervisor implements AsyncDisposable {
     const cleanup = new NodeCleanup({ command, env, print: () => undefined });
     cleanup.shorten(0);
     const errors = await cleanup.run(kubelet, this.logFile(kubelet.name));
-    if (errors.length > 0) logger.error({ errors }, 'pods of the node were not cleaned up');
+    if (errors.length > 0) logger.error({ errors }, 'failed to clean up the pods of the node');
   }
 
   /** Only a minority of the store may be missing. */
@@ -333,6 +334,6 @@ export class Supervisor implements AsyncDisposable {
         });
         await writeProcessTable(path, await Promise.all(records));
       })
-      .catch((error: unknown) => this.#options.logger.error({ err: error }, 'process table was not written'));
+      .catch((error: unknown) => this.#options.logger.error({ err: error }, 'failed to write the process table'));
   }
 }
