@@ -139,7 +139,7 @@ await t.test('kubectl warns at once of images that do not run or are ignored', a
   t.match(await type('kubectl create deployment nginx --image=nginx'), /^Warning: container "nginx" will not start/mu);
   t.match(
     await type('kubectl run a --image=alpine --restart=Never --command -- true'),
-    /^Warning: .*ignore the image "alpine"/mu,
+    /^Warning: .*ignores the image "alpine"/mu,
   );
 });
 

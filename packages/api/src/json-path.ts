@@ -45,7 +45,7 @@ export function parseJsonPath(text: string): JsonPath {
       take(match, { type: 'recursive' });
       // `..name` is `..` and `.name`.
       if (/^[^[.]/u.test(rest)) rest = `.${rest}`;
-      else if (rest === '') throw new JsonPathError(`nothing after .. in path ${JSON.stringify(text)}`);
+      else if (rest === '') throw new JsonPathError(`expected a field after .. in path ${JSON.stringify(text)}`);
     } else if ((match = wildcard.exec(rest)) !== null) take(match, { type: 'all' });
     else if ((match = field.exec(rest)) !== null) take(match, { type: 'field', name: unescape(match[1] ?? '') });
     else if ((match = index.exec(rest)) !== null) take(match, { type: 'index', index: Number(match[1]) });

@@ -49,7 +49,7 @@ export async function createBootstrapObjects(
       await stack.feed.waitFor(await stack.store.currentRevision());
     }
   }
-  options.logger.info({ created, reconciled }, 'bootstrap objects are there');
+  options.logger.info({ created, reconciled }, 'bootstrap objects reconciled');
 }
 
 /** What became of a role or binding that was there; one to be made anew is deleted. */

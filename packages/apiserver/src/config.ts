@@ -201,7 +201,7 @@ function priorityAndFairnessOf(flags: ApiserverFlags): boolean {
   const [reads, writes] = [flags['max-requests-inflight'], flags['max-mutating-requests-inflight']];
   if (enabled && reads + writes <= 0)
     throw new UsageError(
-      `invalid configuration: MaxRequestsInFlight=${reads} and MaxMutatingRequestsInFlight=${writes}; they must add up to something positive`,
+      `invalid configuration: MaxRequestsInFlight=${reads} and MaxMutatingRequestsInFlight=${writes}; their sum must be positive`,
     );
   return enabled;
 }

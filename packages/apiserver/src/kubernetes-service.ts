@@ -59,14 +59,14 @@ export class KubernetesService {
       try {
         await this.reconcile();
       } catch (error) {
-        logger.warn({ err: error }, 'reconciling the kubernetes service failed');
+        logger.warn({ err: error }, 'failed to reconcile the kubernetes Service');
       }
       await clock.sleep(RECONCILE_INTERVAL_MS, { signal }).catch(() => undefined);
     }
     try {
       await this.#leave();
     } catch (error) {
-      logger.warn({ err: error }, 'leaving the kubernetes service failed');
+      logger.warn({ err: error }, 'failed to remove this server from the endpoints of the kubernetes Service');
     }
   }
 

@@ -331,7 +331,7 @@ export class ApiServer implements Component {
     const { config, logger } = this.#options;
     const publish = (): void => {
       this.#publishAuthentication().catch((error: unknown) =>
-        logger.error({ err: error }, 'new authorities are not published'),
+        logger.error({ err: error }, 'failed to publish the new CA bundles to extension API servers'),
       );
     };
     for (const ca of [config.tls?.clientCa, config.requestHeader?.clientCa]) ca?.onChange(publish);
@@ -377,13 +377,13 @@ export class ApiServer implements Component {
     };
     if (endpoint !== 'livez') checks.set('etcd', async () => await this.#checkStore());
     if (endpoint === 'livez') return checks;
-    checks.set('informer-sync', () => fail(this.#stack.feed.synced, 'the caches are not filled'));
+    checks.set('informer-sync', () => fail(this.#stack.feed.synced, 'the caches have not synced'));
     checks.set('poststarthook/start-bootstrap', () => fail(this.#bootstrapped, 'bootstrap objects are missing'));
     if (endpoint === 'healthz') return checks;
     // The wait of a consistent read, for the revision that the etcd check has just seen.
     const { feed, store } = this.#stack;
     checks.set('watch-cache', async () => {
-      fail(feed.synced, 'the caches are not filled');
+      fail(feed.synced, 'the caches have not synced');
       await feed.waitFor(store.seenRevision);
     });
     checks.set('shutdown', () => fail(!this.#shutdown.signal.aborted, 'shutting down'));
@@ -392,7 +392,9 @@ export class ApiServer implements Component {
 
   async #checkStore(): Promise<void> {
     const late = Promise.withResolvers<never>();
-    const cancel = this.#options.clock.after(STORE_CHECK_MS, () => late.reject(new Error('the store does not answer')));
+    const cancel = this.#options.clock.after(STORE_CHECK_MS, () =>
+      late.reject(new Error('the store is not responding')),
+    );
     await Promise.race([this.#stack.feed.storeRevision(), late.promise]).finally(cancel);
   }
 

@@ -125,10 +125,13 @@ await t.test('encryption configurations', (t) => {
   for (const good of ['[secrets]', '[deployments.apps, configmaps]', '["*."]', '["*.*"]', '[widgets.example.com]'])
     t.doesNotThrow(() => parse(good), good);
   const refused: readonly (readonly [string, RegExp])[] = [
-    ['[Secrets]', /resources\[0\]\.resources\[0\]: Invalid value: "Secrets": the resource is called "secrets"$/u],
-    ['[secret]', /the resource is called "secrets"$/u],
-    ['[Deployment.apps]', /the resource is called "deployments.apps"$/u],
-    ['[secretz]', /there is no such resource$/u],
+    [
+      '[Secrets]',
+      /resources\[0\]\.resources\[0\]: Invalid value: "Secrets": unknown resource; did you mean "secrets"\?$/u,
+    ],
+    ['[secret]', /unknown resource; did you mean "secrets"\?$/u],
+    ['[Deployment.apps]', /did you mean "deployments.apps"\?$/u],
+    ['[secretz]', /: unknown resource$/u],
     ['secrets', /resources\[0\]\.resources: must be a list$/u],
     ['["*"]', /use '\*\.'/u],
   ];

@@ -33,7 +33,7 @@ await t.test('a command that would run on the host gets a warning; the built-in 
   };
   const warnings = await warningsOf({ resource: pods, object: newPod(spec) });
   t.equal(warnings.length, 1);
-  t.match(warnings[0], /^container "init" will run its command directly on the host.* ignore the image "alpine"/u);
+  t.match(warnings[0], /^container "init" will run its command directly on the host.* ignores the image "alpine"/u);
 });
 
 await t.test('there is no warning where no process node can get the pod', async (t) => {

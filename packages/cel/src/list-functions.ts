@@ -39,7 +39,7 @@ function sum(list: readonly unknown[]): unknown {
 const RANGE_MAX = 1_000_000n;
 
 function range(end: bigint): bigint[] {
-  if (end > RANGE_MAX) throw new Error(`lists.range: ${end} is more than ${RANGE_MAX}`);
+  if (end > RANGE_MAX) throw new Error(`lists.range: ${end} exceeds the limit of ${RANGE_MAX}`);
   return Array.from({ length: Math.max(0, Number(end)) }, (_, i) => BigInt(i));
 }
 

@@ -49,7 +49,7 @@ class Dialer {
       this.#beginNext();
     };
     const dial: Dial = { target, attempts: [], settle };
-    const late = `no connection to ${target.hostname}:${target.port} within ${CONNECT_TIMEOUT_MS} ms`;
+    const late = `failed to connect to ${target.hostname}:${target.port} within ${CONNECT_TIMEOUT_MS} ms`;
     const deadline = setTimeout(() => settle(new errors.ConnectTimeoutError(late), null), CONNECT_TIMEOUT_MS).unref();
     this.#waiting.add(dial);
     this.#beginNext();

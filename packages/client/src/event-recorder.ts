@@ -141,7 +141,7 @@ export class EventRecorder implements AsyncDisposable {
           if (this.#stop.signal.aborted) return;
           // What the server refuses it will refuse again: the namespace is being deleted, the event is not valid.
           if (isStatusError(error) || tries === TRIES_MAX) {
-            this.#options.logger.debug({ err: error, reason: event.reason }, 'event not recorded');
+            this.#options.logger.debug({ err: error, reason: event.reason }, 'failed to record an event');
             break;
           }
           await this.#clock.sleep(RETRY_MS, { signal: this.#stop.signal }).catch(() => {});

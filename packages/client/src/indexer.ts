@@ -45,7 +45,7 @@ export class Indexer<T extends KubeObject> implements Lister<T> {
 
   byIndex(index: string, value: string): readonly T[] {
     const values = this.#indexes.get(index);
-    if (values === undefined) throw new Error(`no index is called ${index}`);
+    if (values === undefined) throw new Error(`index ${index} does not exist`);
     const found = values.get(value);
     return found === undefined ? [] : [...found.values()];
   }

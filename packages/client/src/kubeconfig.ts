@@ -34,7 +34,7 @@ export async function loadKubeconfig(
   }
   const { cluster, user, namespace = 'default', hasPlugin } = config;
   if (hasPlugin) throw fail('credential plugins are not supported');
-  if (cluster.server === undefined || !URL.canParse(cluster.server)) throw fail('the cluster has no valid server');
+  if (cluster.server === undefined || !URL.canParse(cluster.server)) throw fail('the cluster has no valid server URL');
 
   const { token: bearerToken, tokenFile } = user;
   let tls: TlsMaterial;

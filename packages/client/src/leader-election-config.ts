@@ -16,21 +16,28 @@ export function defaultLeaderElection(component: string): LeaderElectionConfig {
 export const leaderElectionFlags = {
   'leader-elect': {
     type: 'boolean',
-    description: 'Work only while holding the Lease, so that other instances can stand by (default true).',
+    description:
+      'Use leader election: run only while holding the Lease, so that other replicas can stand by (default true).',
   },
   'leader-elect-lease-duration': {
     type: 'duration',
-    description: 'How long others wait for a leader that is silent (default 15s).',
+    description: 'How long candidates wait after the last renewal before they take over the Lease (default 15s).',
   },
-  'leader-elect-renew-deadline': { type: 'duration', description: 'How long the leader tries to renew (default 10s).' },
-  'leader-elect-retry-period': { type: 'duration', description: 'Time between two tries (default 2s).' },
+  'leader-elect-renew-deadline': {
+    type: 'duration',
+    description: 'How long the leader retries renewing the Lease before it stops leading (default 10s).',
+  },
+  'leader-elect-retry-period': {
+    type: 'duration',
+    description: 'Interval between attempts to acquire or renew the Lease (default 2s).',
+  },
   'leader-elect-resource-lock': {
     type: 'string',
     values: ['leases'],
-    description: 'Type of the object that is the lock.',
+    description: 'Resource type of the leader election lock.',
   },
-  'leader-elect-resource-name': { type: 'string', description: "The Lease's name (default: this program's name)." },
-  'leader-elect-resource-namespace': { type: 'string', description: "The Lease's namespace (default kube-system)." },
+  'leader-elect-resource-name': { type: 'string', description: "Name of the Lease (default: the component's name)." },
+  'leader-elect-resource-namespace': { type: 'string', description: 'Namespace of the Lease (default kube-system).' },
 } as const satisfies FlagTable;
 
 /** `base`, overridden by the flags that were given. @throws UsageError if an election cannot work with its times */

@@ -177,7 +177,7 @@ export class LeaderElector {
       return (await this.#tryOnce(signal)) ? 'held' : 'taken';
     } catch (error) {
       if (!signal.aborted)
-        this.#options.logger.debug({ err: error, lease: this.#options.name }, 'cannot take or renew the lease');
+        this.#options.logger.debug({ err: error, lease: this.#options.name }, 'failed to acquire or renew the lease');
       return 'unanswered';
     }
   }
@@ -279,7 +279,7 @@ export class LeaderElector {
       const { leaseTransitions = 0 } = stored.spec;
       this.#observe(await client.update(leases, { ...stored, spec: { ...spec, leaseTransitions } }, options));
     } catch (error) {
-      logger.warn({ err: error, lease: name }, 'cannot give the lease back');
+      logger.warn({ err: error, lease: name }, 'failed to release the lease');
     } finally {
       cancel();
     }

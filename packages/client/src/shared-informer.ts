@@ -147,7 +147,7 @@ export class SharedInformer<T extends KubeObject> implements Informer<T> {
         // An expired watch is usual after the server's restart or compaction.
         logger[this.#failures > 3 && !gone ? 'warn' : 'debug'](
           { resource: this.resource.resource, err: error, delayMs },
-          'list or watch failed, trying again',
+          'list or watch failed, retrying',
         );
         await clock.sleep(delayMs, { signal }).catch(() => {});
       }
@@ -217,7 +217,7 @@ export class SharedInformer<T extends KubeObject> implements Informer<T> {
       this.#resourceVersion = event.object.metadata.resourceVersion ?? this.#resourceVersion;
     }
     if (events > 0 || clock.monotonic() - startedMs >= WATCH_SHORT_MS) this.#failures = 0;
-    else throw new Error('the watch ended at once');
+    else throw new Error('the watch closed immediately without any events');
   }
 
   #selection(): Pick<InformerOptions<T>, 'namespace' | 'labelSelector' | 'fieldSelector' | 'metadataOnly'> {

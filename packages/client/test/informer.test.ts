@@ -55,7 +55,7 @@ await t.test('an informer', async (t) => {
     t.same(informer.byIndex('value', '1'), []);
     t.equal(informer.list('default').length, 2);
     t.equal(informer.list('other').length, 0);
-    t.throws(() => informer.byIndex('nonsense', ''), /no index is called nonsense/u);
+    t.throws(() => informer.byIndex('nonsense', ''), /index nonsense does not exist/u);
   });
 
   await t.test('calls late handlers with what is cached', (t) => {

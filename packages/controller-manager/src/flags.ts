@@ -4,76 +4,78 @@ import { signingFlags } from './certificates/signing-flags.ts';
 
 /** Upstream's flags, as far as they mean something here. */
 export const controllerManagerFlags = {
-  kubeconfig: { type: 'string', required: true, description: 'Path to the kubeconfig of the API server.' },
+  kubeconfig: { type: 'string', required: true, description: 'Kubeconfig file for connecting to the API server.' },
   controllers: {
     type: 'list',
     default: ['*'],
-    description: "Controllers to run: '*' all that are on by default, 'foo' the one named foo, '-foo' all but it.",
+    description:
+      "Controllers to run: '*' enables all that are on by default, 'foo' enables foo, and '-foo' disables it.",
   },
   ...leaderElectionFlags,
   'allocate-node-cidrs': {
     type: 'boolean',
     default: false,
-    description: 'Give each node a part of --cluster-cidr for its pods.',
+    description: 'Allocate a pod CIDR to each node from --cluster-cidr.',
   },
-  'cluster-cidr': { type: 'string', default: '', description: 'Range of the pods’ addresses.' },
+  'cluster-cidr': { type: 'string', default: '', description: 'CIDR for pod IPs.' },
   'node-cidr-mask-size': {
     type: 'integer',
     default: 24,
     min: 8,
     max: 30,
-    description: 'Size of a node’s part of --cluster-cidr, as a mask.',
+    description: "Prefix length of each node's pod CIDR.",
   },
   'load-balancer-cidr': {
     type: 'string',
     default: '',
-    description: 'Addresses for Services of type LoadBalancer without a class; empty: somebody else gives them theirs.',
+    description:
+      'CIDR from which LoadBalancer Services without a loadBalancerClass get their IPs; empty leaves them to another controller.',
   },
   'local-storage-class': {
     type: 'string',
     default: '',
     description:
-      'Name of a StorageClass whose volumes are folders of the nodes, the default one if there is none of the name yet; empty: there are none.',
+      'StorageClass whose volumes are provisioned as directories on nodes. If missing, it is created as the default class. Empty disables the provisioner.',
   },
   'horizontal-pod-autoscaler-sync-period': {
     type: 'duration',
     default: 15_000,
-    description: 'How often the metrics of a HorizontalPodAutoscaler are looked at.',
+    description: 'Interval between evaluations of each HorizontalPodAutoscaler.',
   },
   'horizontal-pod-autoscaler-downscale-stabilization': {
     type: 'duration',
     default: 300_000,
-    description: 'How long fewer pods must have been enough before any are taken away.',
+    description: 'Stabilization window for scaling down: the highest recommendation within it applies.',
   },
   'horizontal-pod-autoscaler-tolerance': {
     type: 'string',
     default: '0.1',
-    description: 'How far from its target a metric may be without consequence, as a share of it.',
+    description: 'Fraction by which a metric may deviate from its target without causing scaling.',
   },
   'horizontal-pod-autoscaler-cpu-initialization-period': {
     type: 'duration',
     default: 300_000,
-    description: 'How long after its start the CPU of a pod counts only once it was ready for a while.',
+    description: 'Period after a pod starts in which only CPU samples taken while it was ready count.',
   },
   'horizontal-pod-autoscaler-initial-readiness-delay': {
     type: 'duration',
     default: 30_000,
-    description: 'How soon after its start a pod that becomes unready is taken for one that was never ready.',
+    description: 'Period after a pod starts in which a change to unready counts as never having been ready.',
   },
   'node-monitor-period': {
     type: 'duration',
     default: 5000,
-    description: 'How often the heartbeats of nodes are checked.',
+    description: 'Interval between checks of node heartbeats.',
   },
   'node-monitor-grace-period': {
     type: 'duration',
     default: 50_000,
-    description: 'How long a node may be silent before it counts as unreachable.',
+    description: 'How long a node may miss heartbeats before it is marked unreachable.',
   },
   'node-startup-grace-period': {
     type: 'duration',
     default: 60_000,
-    description: 'How long a new node may be silent before it counts as unreachable.',
+    description: 'How long a new node may go without a heartbeat before it is marked unreachable.',
   },
   'node-eviction-rate': {
     type: 'string',
@@ -83,62 +85,62 @@ export const controllerManagerFlags = {
   'terminated-pod-gc-threshold': {
     type: 'integer',
     default: 12_500,
-    description: 'Number of ended pods above which the oldest are deleted; 0 or less deletes none.',
+    description: 'Number of terminated pods above which the oldest are deleted; 0 or less disables this.',
   },
   'max-endpoints-per-slice': {
     type: 'integer',
     default: 100,
     min: 1,
     max: 1000,
-    description: 'Endpoints that one EndpointSlice holds at most.',
+    description: 'Maximum number of endpoints in an EndpointSlice.',
   },
   'mirroring-concurrent-service-endpoint-syncs': {
     type: 'integer',
     default: 5,
     min: 1,
     max: 50,
-    description: 'Endpoints written by hand that are mirrored to EndpointSlices at the same time.',
+    description: 'Number of workers that mirror custom Endpoints to EndpointSlices.',
   },
   'mirroring-max-endpoints-per-subset': {
     type: 'integer',
     default: 1000,
     min: 1,
     max: 1000,
-    description: 'Addresses of a subset of Endpoints that are mirrored at most.',
+    description: 'Maximum number of addresses mirrored per Endpoints subset.',
   },
   'root-ca-file': {
     type: 'string',
     default: '',
-    description: 'CA certificates to publish as kube-root-ca.crt in every namespace.',
+    description: 'CA bundle to publish as the ConfigMap kube-root-ca.crt in every namespace.',
   },
   'service-account-private-key-file': {
     type: 'string',
     default: '',
-    description: 'Key that signs the tokens of Secrets of type kubernetes.io/service-account-token.',
+    description: 'Private key that signs the tokens in Secrets of type kubernetes.io/service-account-token.',
   },
   ...signingFlags,
   'feature-gates': {
     type: 'list',
     default: [],
     description:
-      'Features on or off, as NAME=true|false: LegacyServiceAccountTokenNoAutoGeneration (true; false gives every ServiceAccount a Secret with a token, as before 1.24).',
+      'Feature gates, as NAME=true|false. Only LegacyServiceAccountTokenNoAutoGeneration has an effect: false creates a token Secret for every ServiceAccount, as before Kubernetes 1.24.',
   },
   'use-service-account-credentials': {
     type: 'boolean',
     default: false,
-    description: 'Accepted; all controllers use the credentials of --kubeconfig.',
+    description: 'Accepted for compatibility; has no effect. All controllers use the credentials in --kubeconfig.',
   },
   'healthz-bind-address': {
     type: 'string',
     default: '127.0.0.1:10257',
-    description: 'HOST:PORT of /healthz, /livez, /readyz and /metrics; empty serves none.',
+    description: 'HOST:PORT for /healthz, /livez, /readyz and /metrics; empty disables them.',
   },
   'concurrent-cron-job-syncs': syncs(5, 'CronJobs'),
   'concurrent-daemonset-syncs': syncs(2, 'DaemonSets'),
   'concurrent-deployment-syncs': syncs(5, 'Deployments'),
   'concurrent-endpoint-syncs': syncs(5, 'Endpoints'),
   'concurrent-ephemeralvolume-syncs': syncs(5, 'ephemeral volumes'),
-  'concurrent-gc-syncs': syncs(20, 'garbage collector'),
+  'concurrent-gc-syncs': syncs(20, 'garbage collection'),
   'concurrent-horizontal-pod-autoscaler-syncs': syncs(5, 'HorizontalPodAutoscalers'),
   'concurrent-job-syncs': syncs(5, 'Jobs'),
   'concurrent-namespace-syncs': syncs(10, 'namespaces'),
@@ -147,15 +149,15 @@ export const controllerManagerFlags = {
   'resource-quota-sync-period': {
     type: 'duration',
     default: 300_000,
-    description: 'How often ResourceQuotas are counted anew without a reason.',
+    description: 'Interval between full recalculations of ResourceQuota usage.',
   },
   'concurrent-resource-quota-syncs': syncs(5, 'ResourceQuotas'),
-  'concurrent-service-endpoint-syncs': syncs(5, 'Services’ EndpointSlices'),
-  'concurrent-serviceaccount-token-syncs': syncs(5, 'ServiceAccounts'),
+  'concurrent-service-endpoint-syncs': syncs(5, 'EndpointSlices'),
+  'concurrent-serviceaccount-token-syncs': syncs(5, 'ServiceAccount tokens'),
   'concurrent-statefulset-syncs': syncs(5, 'StatefulSets'),
   'concurrent-ttl-after-finished-syncs': syncs(5, 'finished Jobs'),
 } as const satisfies FlagTable;
 
 function syncs(count: number, what: string): { type: 'integer'; default: number; min: 1; description: string } {
-  return { type: 'integer', default: count, min: 1, description: `Workers for ${what}.` };
+  return { type: 'integer', default: count, min: 1, description: `Number of concurrent workers for ${what}.` };
 }

@@ -44,7 +44,8 @@ export class LoopStarter {
     await Promise.race([informers.synced({ signal }), late.promise]).finally(cancel);
     const waiting = [...this.#loops.values()].flat().filter(({ hasSynced }) => !hasSynced);
     const resources = [...new Set(waiting.map(({ resource }) => resource.resource))];
-    if (resources.length > 0) logger.warn({ resources }, 'controllers that need these resources wait for them');
+    if (resources.length > 0)
+      logger.warn({ resources }, 'caches have not synced, delaying the controllers that need them');
     await Promise.all(
       [...this.#loops].map(async ([loop, used]) => {
         await Promise.all(used.map(async (informer) => await informer.synced({ signal })));

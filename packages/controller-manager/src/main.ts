@@ -4,7 +4,7 @@ import { startControllerManager } from './server.ts';
 
 void runMain({
   name: 'kube-controller-manager',
-  description: 'Runs the control loops that move the cluster towards what its objects ask for.',
+  description: 'Runs the controllers that reconcile the cluster with its desired state.',
   flags: controllerManagerFlags,
   start: startControllerManager,
 });

@@ -343,7 +343,7 @@ void t.test('signing flags are read and checked', async (t) => {
   await t.rejects(read(`--cluster-signing-cert-file=${cert}`), UsageError);
   await t.rejects(
     read(`--cluster-signing-cert-file=${cert}`, `--cluster-signing-key-file=${other}`),
-    /is not that of/u,
+    /private key does not match the certificate/u,
   );
   await t.rejects(
     read(`--cluster-signing-cert-file=${cert}`, `--cluster-signing-key-file=${key}`, ...own),

@@ -153,7 +153,7 @@ await t.test('ranges of nodes', (t) => {
   cidrs.release('127.6.0.0/23');
   t.same([cidrs.allocate(), cidrs.allocate()], ['127.6.0.0/24', '127.6.1.0/24']);
   t.throws(() => new CidrSet('x', 24), /not an IPv4 CIDR/u);
-  t.throws(() => new CidrSet('10.0.0.0/24', 16), /does not fit/u);
+  t.throws(() => new CidrSet('10.0.0.0/24', 16), /smaller than one node CIDR/u);
   t.end();
 });
 

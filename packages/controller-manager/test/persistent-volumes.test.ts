@@ -227,7 +227,7 @@ await t.test('who gets a folder of a node', (t) => {
   t.match(plan({}), { kind: 'none' }, 'nobody is asked');
   t.match(plan({ annotations, spec: { volumeName: 'v' } }), { kind: 'none' }, 'it has one');
   t.match(plan({ annotations: asked }), { kind: 'refuse', message: /WaitForFirstConsumer/u });
-  t.match(plan({ annotations, spec: { volumeMode: 'Block' } }), { kind: 'refuse', message: /no block device/u });
+  t.match(plan({ annotations, spec: { volumeMode: 'Block' } }), { kind: 'refuse', message: /Block is not supported/u });
   const withOptions = { ...local, mountOptions: ['noexec'] };
   t.match(planProvision(claim('c', { annotations }), withOptions), { kind: 'provision' });
   const at = { name: 'v', path: '/v', node: { apiVersion: 'v1', kind: 'Node', metadata: { name: 'n' } } } as const;

@@ -20,13 +20,33 @@ await t.test('what becomes of a Service’s address', (t) => {
   const all = ['1', '2', '3', '4', '5', '6'].map((last) => `10.160.0.${last}`);
   const cases: readonly [string, Service, readonly string[], object][] = [
     ['the first that is free', balanced('a'), ['10.160.0.1'], { kind: 'set', address: '10.160.0.2' }],
-    ['none is free', balanced('a'), all, { kind: 'unavailable', message: 'all addresses are taken' }],
+    [
+      'none is free',
+      balanced('a'),
+      all,
+      { kind: 'unavailable', message: 'all addresses in --load-balancer-cidr are allocated' },
+    ],
     ['it has one', balanced('a', {}, '10.160.0.3'), [], { kind: 'none' }],
     ['it wants one', balanced('a', { loadBalancerIP: '10.160.0.4' }), [], { kind: 'set', address: '10.160.0.4' }],
     ['it wants another one', balanced('a', { loadBalancerIP: '10.160.0.4' }, '10.160.0.3'), [], { kind: 'set' }],
-    ['another has it', balanced('a', { loadBalancerIP: '10.160.0.1' }), all, { message: '10.160.0.1 is taken' }],
-    ['nobody has it', balanced('a', { loadBalancerIP: '1.1.1.1' }), [], { message: '1.1.1.1 is not in the range' }],
-    ['another family', balanced('a', { ipFamilies: ['IPv6'] }), [], { message: 'there are only IPv4 addresses' }],
+    [
+      'another has it',
+      balanced('a', { loadBalancerIP: '10.160.0.1' }),
+      all,
+      { message: '10.160.0.1 is already allocated' },
+    ],
+    [
+      'nobody has it',
+      balanced('a', { loadBalancerIP: '1.1.1.1' }),
+      [],
+      { message: '1.1.1.1 is outside --load-balancer-cidr' },
+    ],
+    [
+      'another family',
+      balanced('a', { ipFamilies: ['IPv6'] }),
+      [],
+      { message: '--load-balancer-cidr has only IPv4 addresses' },
+    ],
     ['another controller’s', balanced('a', { loadBalancerClass: 'example.com/x' }), [], { kind: 'none' }],
     ['the same, with an address', balanced('a', { loadBalancerClass: 'x' }, '10.160.0.3'), [], { kind: 'none' }],
     ['not a load balancer any more', balanced('a', { type: 'ClusterIP' }, '10.160.0.3'), [], { kind: 'clear' }],

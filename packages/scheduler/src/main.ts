@@ -5,13 +5,13 @@ import { defaultConfig, parseConfig, type SchedulerConfig } from './config/confi
 import { startScheduler } from './server.ts';
 
 const flags = {
-  config: { type: 'string', description: 'File with a KubeSchedulerConfiguration (kubescheduler.config.k8s.io/v1).' },
-  kubeconfig: { type: 'string', description: 'Kubeconfig with the API server and the credentials.' },
-  master: { type: 'string', description: "URL of the API server; overrides the kubeconfig's." },
+  config: { type: 'string', description: 'KubeSchedulerConfiguration file (kubescheduler.config.k8s.io/v1).' },
+  kubeconfig: { type: 'string', description: 'Kubeconfig file for connecting to the API server.' },
+  master: { type: 'string', description: 'URL of the API server; overrides the server in the kubeconfig.' },
   'healthz-bind-address': {
     type: 'string',
     default: '127.0.0.1:10259',
-    description: 'HOST:PORT of /healthz, /livez, /readyz and /metrics; empty: none.',
+    description: 'HOST:PORT for /healthz, /livez, /readyz and /metrics; empty disables them.',
   },
   ...leaderElectionFlags,
 } as const satisfies FlagTable;
@@ -22,7 +22,7 @@ async function readConfig(path: string | undefined): Promise<SchedulerConfig | u
 
 void runMain({
   name: 'kube-scheduler',
-  description: 'Watches for pods without a node, and finds one for each.',
+  description: 'Assigns pending pods to nodes.',
   flags,
   async start(values, { logger, signal }) {
     const fromFile = (await readConfig(values.config)) ?? defaultConfig();

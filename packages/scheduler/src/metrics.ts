@@ -29,26 +29,26 @@ export class SchedulerMetrics {
     const registers = [registry];
     this.scheduleAttempts = new Counter({
       name: 'scheduler_schedule_attempts_total',
-      help: 'Attempts to schedule pods, by the result: unschedulable, or error for an internal problem.',
+      help: 'Number of scheduling attempts, by result: scheduled, unschedulable, or error for an internal problem.',
       labelNames: ['result', 'profile'],
       registers,
     });
     this.attemptDuration = new Histogram({
       name: 'scheduler_scheduling_attempt_duration_seconds',
-      help: 'Latency of an attempt, from the pop of the pod to its binding or rejection.',
+      help: 'Latency of a scheduling attempt in seconds, from dequeuing the pod to binding or rejecting it.',
       labelNames: ['result', 'profile'],
       buckets: attemptBuckets,
       registers,
     });
     this.algorithmDuration = new Histogram({
       name: 'scheduler_scheduling_algorithm_duration_seconds',
-      help: 'Latency of the choice of a node.',
+      help: 'Latency of the scheduling algorithm in seconds.',
       buckets: attemptBuckets,
       registers,
     });
     this.sliDuration = new Histogram({
       name: 'scheduler_pod_scheduling_sli_duration_seconds',
-      help: 'Latency of a pod from its first queueing to its binding.',
+      help: 'End-to-end scheduling latency in seconds, from first queuing a pod to binding it.',
       labelNames: ['attempts'],
       buckets: [0.01, 0.02, 0.04, 0.08, 0.16, 0.32, 0.64, 1.28, 2.56, 5.12, 10.24, 20.48, 40.96, 81.92, 163.84, 327.68],
       registers,
@@ -78,7 +78,7 @@ export class SchedulerMetrics {
     });
     this.pendingPods = newGauge(
       registry,
-      { name: 'scheduler_pending_pods', help: 'Pods that wait, by queue.', label: 'queue' },
+      { name: 'scheduler_pending_pods', help: 'Number of pending pods, by queue.', label: 'queue' },
       sources.queueCounts,
     );
     this.cacheSize = newGauge(

@@ -89,7 +89,7 @@ export class PodStatusWriter implements AsyncDisposable {
       });
     } catch (error) {
       if (!isNotFound(error))
-        logger.warn({ err: error, pod: podKey(victim.pod) }, 'cannot evict a victim of preemption');
+        logger.warn({ err: error, pod: podKey(victim.pod) }, 'failed to evict a preemption victim');
       return;
     }
     logger.info({ pod: podKey(victim.pod), preemptor: podKey(preemptor.pod), node: nodeName }, 'pod preempted');
@@ -119,7 +119,7 @@ export class PodStatusWriter implements AsyncDisposable {
         { namespace, subresource: 'status' },
       );
     } catch (error) {
-      if (!isNotFound(error)) this.#options.logger.warn({ err: error, pod: key }, 'cannot write the status of a pod');
+      if (!isNotFound(error)) this.#options.logger.warn({ err: error, pod: key }, 'failed to update pod status');
     }
   }
 }

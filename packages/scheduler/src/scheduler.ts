@@ -165,7 +165,7 @@ export class Scheduler implements AsyncDisposable {
       this.#rejected(queued, framework, diagnosis, preemption);
       this.#observe('unschedulable', framework, startMs);
     } catch (error) {
-      this.#tryLater(queued, framework, error, 'asking extenders failed');
+      this.#tryLater(queued, framework, error, 'failed to call extenders');
       this.#observe('error', framework, startMs);
     }
   }
@@ -210,7 +210,7 @@ export class Scheduler implements AsyncDisposable {
     const { nodeName } = result;
     state.cache.assumePod(info, nodeName);
     nominator.delete(info.uid);
-    logger.debug({ pod: queued.key, node: nodeName, evaluatedNodes: result.evaluatedNodes }, 'pod placed');
+    logger.debug({ pod: queued.key, node: nodeName, evaluatedNodes: result.evaluatedNodes }, 'pod assumed');
     const { node } = state.cache.node(nodeName) ?? {};
     const bindsVolumes = framework.profile.filters.some(({ name }) => name === VOLUME_BINDING);
     const volumes = node === undefined || !bindsVolumes ? undefined : this.#volumes.assume(info, node);
@@ -261,7 +261,7 @@ export class Scheduler implements AsyncDisposable {
       state.cache.forgetPod(info.uid);
       queue.moveOnEvent({ kind: 'AssignedPodDelete', pod: info });
     }
-    if (isNotFound(error)) logger.info({ pod: queued.key }, 'pod is gone before it was bound');
+    if (isNotFound(error)) logger.info({ pod: queued.key }, 'pod was deleted before it was bound');
     else if (this.#running) this.#tryLater(queued, framework, error, 'binding rejected');
   }
 
@@ -270,11 +270,11 @@ export class Scheduler implements AsyncDisposable {
     const { queue, logger } = this.#options;
     const latest = this.#latest(queued.info);
     if (latest === undefined) {
-      logger.info({ pod: queued.key }, 'pod is gone before it was bound');
+      logger.info({ pod: queued.key }, 'pod was deleted before it was bound');
       return;
     }
     if (isAssigned(latest)) {
-      logger.info({ pod: queued.key, node: latest.spec?.nodeName }, 'pod was bound by another');
+      logger.info({ pod: queued.key, node: latest.spec?.nodeName }, 'pod is already bound to a node');
       return;
     }
     const message = error instanceof Error ? error.message : String(error);
@@ -309,7 +309,7 @@ export class Scheduler implements AsyncDisposable {
       }
     }
     const message = fitErrorMessage(diagnosis, postFilterMessage);
-    logger.debug({ pod: queued.key, message }, 'pod fits no node');
+    logger.debug({ pod: queued.key, message }, 'pod is unschedulable');
     queue.addUnschedulable(queued, diagnosis.plugins);
     this.#report(info, { reason: 'Unschedulable', message, nominatedNodeName });
   }

@@ -46,7 +46,7 @@ export async function startScheduler(options: ServerOptions, signal: AbortSignal
   const { config, logger, clock = systemClock } = options;
   const stop = new AbortController();
   await using cleanup = new AsyncDisposableStack();
-  cleanup.defer(() => stop.abort(new Error('the scheduler stops')));
+  cleanup.defer(() => stop.abort(new Error('the scheduler is shutting down')));
   const api = { ...options.api, userAgent: 'kube-scheduler' };
   const client = cleanup.use(new RestClient({ ...api, connections: CONNECTIONS }));
   const leaseClient = cleanup.use(newLeaderElectionClient(api, config.leaderElection));
@@ -72,7 +72,7 @@ export async function startScheduler(options: ServerOptions, signal: AbortSignal
   return {
     failed: failureOf(running, stop.signal),
     async [Symbol.asyncDispose]() {
-      stop.abort(new Error('the scheduler stops'));
+      stop.abort(new Error('the scheduler is shutting down'));
       await running.catch(() => undefined);
       await started.disposeAsync();
     },

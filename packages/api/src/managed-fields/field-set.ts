@@ -114,7 +114,8 @@ export function parseFieldsV1(value: unknown): FieldSet | undefined {
 }
 
 function checkElements(set: unknown): void {
-  if (typeof set !== 'object' || set === null || Array.isArray(set)) throw new Error('fieldsV1 must hold objects');
+  if (typeof set !== 'object' || set === null || Array.isArray(set))
+    throw new Error('fieldsV1 must contain only objects');
   for (const [element, below] of Object.entries(set)) {
     if (element !== SELF && !ELEMENT.test(element)) throw new Error(`missing colon in ${JSON.stringify(element)}`);
     if (element.startsWith('k:')) JSON.parse(element.slice(2));

@@ -29,14 +29,18 @@ const anyDefinitions: Readonly<Record<string, string>> = {
 
 /** Definitions that are no models of their own. */
 const scalarDefinitions: Readonly<Record<string, (version: OpenApiVersion) => OpenApiSchema>> = {
-  [TIME]: () => ({ description: 'A time, RFC 3339 with seconds.', format: 'date-time', type: 'string' }),
-  [MICRO_TIME]: () => ({ description: 'A time, RFC 3339 with microseconds.', format: 'date-time', type: 'string' }),
+  [TIME]: () => ({ description: 'An RFC 3339 timestamp with second precision.', format: 'date-time', type: 'string' }),
+  [MICRO_TIME]: () => ({
+    description: 'An RFC 3339 timestamp with microsecond precision.',
+    format: 'date-time',
+    type: 'string',
+  }),
   [QUANTITY]: (version) => ({
-    description: 'An amount: a decimal number with an optional suffix, such as 100m, 1.5Gi, 12e6.',
+    description: 'A quantity: a decimal number with an optional suffix, such as 100m, 1.5Gi, 12e6.',
     ...(version === 'v2' ? { type: 'string' } : { oneOf: [{ type: 'string' }, { type: 'number' }] }),
   }),
   [INT_OR_STRING]: (version) => ({
-    description: 'An integer or a string: a number of objects or a percentage, a port or its name.',
+    description: 'An integer or a string: for example, a count or a percentage, or a port number or name.',
     format: 'int-or-string',
     ...(version === 'v2' ? { type: 'string' } : { oneOf: [{ type: 'integer' }, { type: 'string' }] }),
   }),
@@ -47,7 +51,7 @@ const scalarDefinitions: Readonly<Record<string, (version: OpenApiVersion) => Op
   [`${APIEXTENSIONS}.JSONSchemaPropsOrBool`]: () => ({ description: 'A schema, or a boolean.' }),
   [`${APIEXTENSIONS}.JSONSchemaPropsOrStringArray`]: () => ({ description: 'A schema, or an array of strings.' }),
   'io.k8s.apimachinery.pkg.apis.meta.v1.FieldsV1': () => ({ description: 'A set of fields.', type: 'object' }),
-  [PATCH]: () => ({ description: 'A patch, in the form that its media type tells.', type: 'object' }),
+  [PATCH]: () => ({ description: 'A patch, in the format given by the Content-Type header.', type: 'object' }),
 };
 
 const definitionOfScalar = {

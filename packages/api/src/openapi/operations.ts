@@ -42,36 +42,44 @@ const pathParameter = (name: string, description: string): Parameter => ({
 });
 
 const pretty = query('pretty', 'string', "If 'true', the output is pretty printed.");
-const dryRun = query('dryRun', 'string', 'All: every stage is run, but nothing is stored.');
+const dryRun = query('dryRun', 'string', "If 'All', the request is processed but not persisted.");
 const fieldManager = query('fieldManager', 'string', 'Name of the actor that makes these changes.');
 const fieldValidation = query(
   'fieldValidation',
   'string',
-  'What becomes of unknown and duplicate fields: Ignore, Warn or Strict.',
+  'How to handle unknown and duplicate fields: Ignore, Warn or Strict.',
 );
-const force = query('force', 'boolean', 'Takes over fields of other managers; for apply patches only.');
+const force = query(
+  'force',
+  'boolean',
+  'Take ownership of conflicting fields from other managers. Only for apply patches.',
+);
 const selectors: readonly Parameter[] = [
-  query('fieldSelector', 'string', 'Restricts the objects by their fields.'),
-  query('labelSelector', 'string', 'Restricts the objects by their labels.'),
+  query('fieldSelector', 'string', 'Selects objects by their fields.'),
+  query('labelSelector', 'string', 'Selects objects by their labels.'),
 ];
 const listing: readonly Parameter[] = [
   ...selectors,
-  query('continue', 'string', 'Token of the page before.'),
-  query('limit', 'integer', 'The most objects that one page holds.'),
-  query('resourceVersion', 'string', 'How old what is served may be.'),
+  query('continue', 'string', 'The continue token from the previous page.'),
+  query('limit', 'integer', 'Maximum number of objects per page.'),
+  query('resourceVersion', 'string', 'Constrains the resource version that the request is served from.'),
   query('resourceVersionMatch', 'string', 'How resourceVersion is applied: NotOlderThan or Exact.'),
-  query('sendInitialEvents', 'boolean', 'Starts a watch with events of the objects that are there.'),
-  query('timeoutSeconds', 'integer', 'The longest that the request takes.'),
+  query('sendInitialEvents', 'boolean', 'Begin the watch with synthetic events for existing objects.'),
+  query('timeoutSeconds', 'integer', 'Timeout for the list or watch, in seconds.'),
 ];
 const watching: readonly Parameter[] = [
-  query('allowWatchBookmarks', 'boolean', 'Asks for events of type BOOKMARK.'),
-  query('watch', 'boolean', 'Goes on with changes as a stream of events.'),
+  query('allowWatchBookmarks', 'boolean', 'Request watch events of type BOOKMARK.'),
+  query('watch', 'boolean', 'Watch for changes and return them as a stream of events.'),
 ];
 const deleting: readonly Parameter[] = [
   dryRun,
-  query('gracePeriodSeconds', 'integer', 'Seconds until the object is deleted; 0 is at once.'),
+  query(
+    'gracePeriodSeconds',
+    'integer',
+    'Grace period in seconds before the object is deleted; 0 deletes it immediately.',
+  ),
   query('orphanDependents', 'boolean', 'Deprecated: see propagationPolicy.'),
-  query('propagationPolicy', 'string', 'What becomes of dependents: Orphan, Background or Foreground.'),
+  query('propagationPolicy', 'string', 'How dependents are garbage collected: Orphan, Background or Foreground.'),
 ];
 const writing: readonly Parameter[] = [dryRun, fieldManager, fieldValidation];
 

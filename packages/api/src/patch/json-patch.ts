@@ -26,7 +26,8 @@ function applyAll(document: JsonObject, patch: readonly Operation[]): unknown {
     if (operation.op === 'copy') {
       const source: unknown = jsonpatch.getValueByPointer(patched, operation.from);
       copied += (JSON.stringify(source) ?? '').length;
-      if (copied > JSON_PATCH_COPIED_MAX) throw new Error(`copies of ${copied} exceed the limit`);
+      if (copied > JSON_PATCH_COPIED_MAX)
+        throw new Error(`copy operations total ${copied} bytes, which exceeds the limit`);
     }
     patched = jsonpatch.applyOperation(patched, withoutReplace(patched, operation), true, true, true, i).newDocument;
   }
@@ -65,6 +66,6 @@ export function applyJsonPatch(document: JsonObject, patch: unknown): JsonObject
   } catch (error) {
     throw newNotApplicable(error);
   }
-  if (!isJsonObject(patched)) throw newNotApplicable(new Error('the patched document is no object'));
+  if (!isJsonObject(patched)) throw newNotApplicable(new Error('the patched document is not an object'));
   return patched;
 }

@@ -62,8 +62,8 @@ function warningsOf(spec: PodSpec | undefined): readonly string[] {
     if (parseImage(image).name === HELLO_IMAGE) return [];
     const outcome =
       command.length === 0
-        ? `will not start on nodes of the process runtime, which cannot run the image ${JSON.stringify(image)}`
-        : `will run its command directly on the host, without isolation: nodes of the process runtime ignore the image ${JSON.stringify(image)}`;
+        ? `will not start on nodes that use the process runtime, which cannot run the image ${JSON.stringify(image)}`
+        : `will run its command directly on the host, without isolation: the process runtime ignores the image ${JSON.stringify(image)}`;
     return [`container ${JSON.stringify(name)} ${outcome}. ${REMEDY}`];
   });
 }

@@ -86,7 +86,7 @@ export class Aggregator {
       clock,
       retry: RETRY,
       reconcile: async (name) => await this.#reconcile(name),
-      failed: (name, error) => logger.debug({ err: error, name }, 'an extension server is not available'),
+      failed: (name, error) => logger.debug({ err: error, name }, 'extension API server is unavailable'),
     });
   }
 

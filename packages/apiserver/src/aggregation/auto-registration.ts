@@ -32,7 +32,7 @@ export class AutoRegistration {
       clock: options.clock,
       retry: { baseMs: 100, maxMs: 5000 },
       reconcile: async (name) => await this.#reconcile(name),
-      failed: (name, error) => options.logger.warn({ err: error, name }, 'registering an APIService failed'),
+      failed: (name, error) => options.logger.warn({ err: error, name }, 'failed to register an APIService'),
     });
   }
 

@@ -89,14 +89,14 @@ export class RemoteApi {
       chunks.push(chunk);
     }
     if (answer.statusCode === 404 || answer.statusCode === 406) return undefined;
-    if (answer.statusCode !== 200) throw new Error(`${path} answers ${answer.statusCode}`);
+    if (answer.statusCode !== 200) throw new Error(`${path} returned status ${answer.statusCode}`);
     return JSON.parse(Buffer.concat(chunks).toString()) as Record<string, unknown>;
   }
 
   /** @throws Error. */
   async discover(): Promise<RemoteDiscovery> {
     const list = await this.document(this.path);
-    if (list === undefined) throw new Error(`${this.path} is not there`);
+    if (list === undefined) throw new Error(`${this.path} was not found`);
     const v3 = await this.document('/openapi/v3').catch(() => undefined);
     const paths = (v3?.['paths'] ?? {}) as Record<string, { serverRelativeURL?: string }>;
     const { serverRelativeURL } = paths[this.path.slice(1)] ?? {};

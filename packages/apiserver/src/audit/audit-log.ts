@@ -62,10 +62,10 @@ export class AuditLog implements AsyncDisposable {
       try {
         for (const line of lines) await this.#append(line);
       } catch (error) {
-        logger.error({ err: error, events: lines.length }, 'audit events are lost');
+        logger.error({ err: error, events: lines.length }, 'failed to write audit events');
         this.#stream = undefined;
       }
-      if (this.#dropped > 0) logger.error({ events: this.#dropped }, 'audit events were dropped');
+      if (this.#dropped > 0) logger.error({ events: this.#dropped }, 'dropped audit events because the buffer is full');
       this.#dropped = 0;
     }
   }

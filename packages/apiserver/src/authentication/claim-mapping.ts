@@ -94,7 +94,8 @@ function stringOf(source: ClaimSource, claims: Claims, variables: Variables): st
   }
   const { claim, prefix } = source;
   const value = claims[claim];
-  if (typeof value !== 'string' || value === '') throw new ClaimError(`oidc: parse claim "${claim}": no string`);
+  if (typeof value !== 'string' || value === '')
+    throw new ClaimError(`oidc: parse claim "${claim}": must be a non-empty string`);
   // Who has an address that nobody has verified may be anybody.
   if (claim === 'email' && claims['email_verified'] !== undefined && claims['email_verified'] !== true)
     throw new ClaimError('oidc: email not verified');

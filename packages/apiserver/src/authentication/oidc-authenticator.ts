@@ -84,7 +84,7 @@ export class OidcAuthenticator {
         (user) => (user === undefined ? 0 : Math.min(CACHE_TTL_MS, Number(decoded.claims['exp']) * 1000 - nowMs)),
       );
     } catch (error) {
-      this.#logger.warn({ err: error }, 'the keys of the OpenID issuer cannot be had');
+      this.#logger.warn({ err: error }, 'failed to fetch the signing keys of the OIDC issuer');
       return undefined;
     }
   }
@@ -151,10 +151,10 @@ export class OidcAuthenticator {
     let bytes = 0;
     for await (const chunk of body as AsyncIterable<Buffer>) {
       bytes += chunk.length;
-      if (bytes > ANSWER_BYTES_MAX) throw new Error(`the answer of ${url} is too large`);
+      if (bytes > ANSWER_BYTES_MAX) throw new Error(`the response from ${url} is too large`);
       chunks.push(chunk);
     }
-    if (statusCode !== 200) throw new Error(`${url} answers ${statusCode}`);
+    if (statusCode !== 200) throw new Error(`${url} returned status ${statusCode}`);
     return JSON.parse(Buffer.concat(chunks).toString());
   }
 
@@ -168,7 +168,7 @@ export class OidcAuthenticator {
       return mapClaims(claims);
     } catch (error) {
       if (!(error instanceof ClaimError)) throw error;
-      this.#logger.info({ why: error.message }, "a token of the OpenID issuer is no user's");
+      this.#logger.info({ why: error.message }, 'rejected an OIDC token because of its claims');
       return undefined;
     }
   }

@@ -10,28 +10,28 @@ export const tokenFlags = {
   'enable-bootstrap-token-auth': {
     type: 'boolean',
     default: false,
-    description: 'Accept the tokens of Secrets of type bootstrap.kubernetes.io/token in kube-system.',
+    description: 'Accept bootstrap tokens: Secrets of type bootstrap.kubernetes.io/token in kube-system.',
   },
   'authentication-config': {
     type: 'string',
     default: '',
     description:
-      'File of issuers of ID tokens and of who is anonymous (AuthenticationConfiguration), instead of --oidc-* and --anonymous-auth; issuers are read again when it changes.',
+      'AuthenticationConfiguration file with JWT issuers and anonymous access. Replaces --oidc-* and --anonymous-auth. Issuers are reloaded when it changes.',
   },
   'oidc-issuer-url': {
     type: 'string',
     default: '',
-    description: 'URL of the OpenID issuer whose ID tokens are accepted; https only.',
+    description: 'URL of the OIDC issuer whose ID tokens are accepted; must be https.',
   },
-  'oidc-client-id': { type: 'string', default: '', description: 'Client that ID tokens must be for.' },
-  'oidc-username-claim': { type: 'string', default: 'sub', description: "Claim that is the user's name." },
+  'oidc-client-id': { type: 'string', default: '', description: 'Client ID that ID tokens must have as an audience.' },
+  'oidc-username-claim': { type: 'string', default: 'sub', description: 'Claim to use as the user name.' },
   'oidc-username-prefix': {
     type: 'string',
     default: '',
-    description: "What names begin with; default the issuer and '#' for claims other than email; '-': nothing.",
+    description: "Prefix for user names; '-' disables it (default: the issuer URL and '#', unless the claim is email).",
   },
-  'oidc-groups-claim': { type: 'string', default: '', description: "Claim that is the user's groups." },
-  'oidc-groups-prefix': { type: 'string', default: '', description: 'What groups begin with.' },
+  'oidc-groups-claim': { type: 'string', default: '', description: "Claim to use as the user's groups." },
+  'oidc-groups-prefix': { type: 'string', default: '', description: 'Prefix for group names.' },
   'oidc-required-claim': {
     type: 'list',
     default: [],
@@ -40,24 +40,28 @@ export const tokenFlags = {
   'oidc-signing-algs': {
     type: 'list',
     default: ['RS256'],
-    description: `Algorithms of ID tokens' signatures: ${oidcAlgorithms.join(', ')}.`,
+    description: `Accepted signing algorithms for ID tokens: ${oidcAlgorithms.join(', ')}.`,
   },
-  'oidc-ca-file': { type: 'string', default: '', description: "CA of the issuer's certificate; default the system's." },
+  'oidc-ca-file': {
+    type: 'string',
+    default: '',
+    description: "CA bundle that verifies the issuer's certificate (default: the host's trusted CAs).",
+  },
   'authentication-token-webhook-config-file': {
     type: 'string',
     default: '',
-    description: 'File in kubeconfig format with the service that is asked who tokens are of (TokenReview).',
+    description: 'Kubeconfig file for the token authentication webhook (TokenReview).',
   },
   'authentication-token-webhook-version': {
     type: 'string',
     default: 'v1beta1',
     values: ['v1', 'v1beta1'],
-    description: 'Version of TokenReview that is sent.',
+    description: 'API version of the TokenReviews sent to the webhook.',
   },
   'authentication-token-webhook-cache-ttl': {
     type: 'duration',
     default: 120_000,
-    description: 'How long its answers are good.',
+    description: "How long to cache the token webhook's responses.",
   },
 } as const satisfies FlagTable;
 

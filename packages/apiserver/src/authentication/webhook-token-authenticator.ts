@@ -52,7 +52,7 @@ export class WebhookTokenAuthenticator {
         () => this.#options.cacheTtlMs,
       );
     } catch (error) {
-      this.#logger.warn({ err: error }, 'the token webhook does not answer');
+      this.#logger.warn({ err: error }, 'failed to call the token authentication webhook');
       return undefined;
     }
   }

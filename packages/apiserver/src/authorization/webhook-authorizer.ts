@@ -68,8 +68,8 @@ export class WebhookAuthorizer implements Authorizer {
       );
     } catch (error) {
       if (error instanceof CelError)
-        this.#logger.warn({ err: error }, 'a condition of the authorization webhook fails');
-      else this.#logger.warn({ err: error }, 'the authorization webhook does not answer');
+        this.#logger.warn({ err: error }, 'failed to evaluate a match condition of the authorization webhook');
+      else this.#logger.warn({ err: error }, 'failed to call the authorization webhook');
       if (this.#options.failurePolicy !== 'Deny') return noOpinion;
       return { decision: 'deny', reason: (error as Error).message };
     }

@@ -6,23 +6,23 @@ export const authorizationWebhookFlags = {
   'authorization-webhook-config-file': {
     type: 'string',
     default: '',
-    description: 'File in kubeconfig format with the service that is asked who may do what (SubjectAccessReview).',
+    description: 'Kubeconfig file for the authorization webhook (SubjectAccessReview).',
   },
   'authorization-webhook-version': {
     type: 'string',
     default: 'v1beta1',
     values: ['v1', 'v1beta1'],
-    description: 'Version of SubjectAccessReview that is sent.',
+    description: 'API version of the SubjectAccessReviews sent to the webhook.',
   },
   'authorization-webhook-cache-authorized-ttl': {
     type: 'duration',
     default: 300_000,
-    description: 'How long its permissions are good.',
+    description: "How long to cache the webhook's 'authorized' responses.",
   },
   'authorization-webhook-cache-unauthorized-ttl': {
     type: 'duration',
     default: 30_000,
-    description: 'How long its refusals are good.',
+    description: "How long to cache the webhook's 'unauthorized' responses.",
   },
 } as const satisfies FlagTable;
 
@@ -32,8 +32,7 @@ export async function readAuthorizationWebhook(
   modes: readonly string[],
 ): Promise<WebhookAuthorizerOptions | undefined> {
   const file = flags['authorization-webhook-config-file'];
-  if (modes.includes('ABAC'))
-    throw new UsageError('--authorization-mode: ABAC is not supported; RBAC can say all that its policies say');
+  if (modes.includes('ABAC')) throw new UsageError('--authorization-mode: ABAC is not supported; use RBAC instead');
   if (!modes.includes('Webhook')) {
     if (file === '') return undefined;
     throw new UsageError('cannot specify --authorization-webhook-config-file without mode Webhook');

@@ -139,7 +139,7 @@ export class StoreFeed {
     const { revision, clusterId } = await read();
     if (generation?.aborted !== false) return revision;
     if (clusterId !== this.#clusterId) this.#discardHistory('the cluster ID changed');
-    else if (revision < reached) this.#discardHistory('the revision went back');
+    else if (revision < reached) this.#discardHistory('the revision decreased');
     return revision;
   }
 
@@ -222,7 +222,7 @@ export class StoreFeed {
     if (current <= revision) return;
     this.#attempts = { revision, count: this.#attempts.revision === revision ? this.#attempts.count + 1 : 1 };
     if (this.#attempts.count <= STALLED_WATCHES_MAX) return;
-    logger.warn({ revision, current }, 'the watch does not catch up, rebuilding the caches');
+    logger.warn({ revision, current }, 'the store watch is stalled, rebuilding the caches');
     this.#loseSync();
   }
 

@@ -123,7 +123,7 @@ export class CustomResources {
         } catch (error) {
           if (signal.aborted) break;
           this.#dirty.add(name);
-          this.#options.logger.warn({ err: error, name }, 'serving a custom resource failed');
+          this.#options.logger.warn({ err: error, name }, 'failed to reconcile a CustomResourceDefinition');
           const { clock } = this.#options;
           await clock.sleep(backoffMs(failures++, RETRY), { signal }).catch(() => undefined);
         }
@@ -279,7 +279,10 @@ export class CustomResources {
         }
       } catch (error) {
         if (signal.aborted) return;
-        logger.warn({ err: error, name }, 'deleting the objects of a definition failed');
+        logger.warn(
+          { err: error, name },
+          'failed to delete the custom resources of a terminating CustomResourceDefinition',
+        );
       }
       await clock.sleep(backoffMs(failures, RETRY), { signal }).catch(() => undefined);
       await stack.feed.waitFor(0).catch(() => undefined);

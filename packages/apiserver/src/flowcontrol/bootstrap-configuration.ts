@@ -68,7 +68,7 @@ export class BootstrapConfiguration implements ObjectObserver {
       try {
         await this.reconcile();
       } catch (error) {
-        logger.warn({ err: error }, 'keeping flow schemas and priority levels failed');
+        logger.warn({ err: error }, 'failed to reconcile FlowSchemas and PriorityLevelConfigurations');
       }
     }
   }

@@ -45,7 +45,7 @@ function componentStatus(name: string, problem: string | undefined): Unstructure
 
 function problemOfLease(name: string, { store, clock }: ComponentStatusesOptions): string | undefined {
   const spec = store.get(leases, 'kube-system', name)?.spec;
-  if ((spec?.holderIdentity ?? '') === '') return `nobody holds the Lease kube-system/${name}`;
+  if ((spec?.holderIdentity ?? '') === '') return `the Lease kube-system/${name} has no holder`;
   const renewedMs = Date.parse(spec?.renewTime ?? '');
   const isHeld = clock.now() <= renewedMs + (spec?.leaseDurationSeconds ?? 0) * 1000;
   return isHeld ? undefined : `the Lease kube-system/${name} was last renewed at ${String(spec?.renewTime)}`;
@@ -54,7 +54,7 @@ function problemOfLease(name: string, { store, clock }: ComponentStatusesOptions
 async function problemOfMember(url: string, { etcdTls, clock }: ComponentStatusesOptions): Promise<string | undefined> {
   await using client = new EtcdClient({ endpoints: [url], tls: etcdTls });
   const late = new AbortController();
-  const cancel = clock.after(CHECK_MS, () => late.abort(new Error(`no answer within ${CHECK_MS} ms`)));
+  const cancel = clock.after(CHECK_MS, () => late.abort(new Error(`no response within ${CHECK_MS} ms`)));
   try {
     const { errors } = await client.status({ signal: late.signal });
     return errors.length === 0 ? undefined : errors.join(', ');

@@ -83,7 +83,7 @@ async function compactWhileFull({ client, clock, logger }: CompactorOptions, sig
     } catch (error) {
       if (signal.aborted) return;
       // Others report a store that is down.
-      logger[seen === undefined ? 'debug' : 'warn']({ err: error }, 'compacting a full store failed');
+      logger[seen === undefined ? 'debug' : 'warn']({ err: error }, 'failed to compact the full store');
     }
   }
 }

@@ -182,7 +182,9 @@ export class ObjectStore {
       if (current !== undefined) return { succeeded: false, current };
       this.#fence = (await this.#read({ key: fenceKey })).kvs[0]?.modRevision ?? 0;
     }
-    throw new EtcdError('unavailable', { message: 'the store keeps losing writes; this one was not applied' });
+    throw new EtcdError('unavailable', {
+      message: 'the write was not applied because the store repeatedly failed to confirm writes; try again',
+    });
   }
 
   /** Unless another has moved it from there already. @returns where it is now */

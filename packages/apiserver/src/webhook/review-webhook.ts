@@ -41,7 +41,7 @@ export async function readReviewWebhookConfig(flag: string, path: string): Promi
   try {
     const { cluster, user } = await readKubeconfig(path);
     const { server } = cluster;
-    if (server === undefined || !URL.canParse(server)) throw new Error('the cluster has no server');
+    if (server === undefined || !URL.canParse(server)) throw new Error('the cluster has no valid server URL');
     const { token, tokenFile } = user;
     // What cannot be read now is a mistake of the configuration.
     if (tokenFile !== undefined) await readFile(resolve(dirname(path), tokenFile));
@@ -124,11 +124,11 @@ export class ReviewWebhook {
     let bytes = 0;
     for await (const chunk of body as AsyncIterable<Buffer>) {
       bytes += chunk.length;
-      if (bytes > ANSWER_BYTES_MAX) throw new Error('the answer of the webhook is too large');
+      if (bytes > ANSWER_BYTES_MAX) throw new Error('the webhook response is too large');
       chunks.push(chunk);
     }
     if (statusCode < 200 || statusCode > 299) {
-      const error = new Error(`the webhook answers ${statusCode}`);
+      const error = new Error(`the webhook returned status ${statusCode}`);
       // What it does not want now it will not want later, unless it has too much to do.
       throw Object.assign(error, { isFinal: statusCode < 500 && statusCode !== 429 });
     }

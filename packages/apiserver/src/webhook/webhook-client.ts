@@ -119,7 +119,7 @@ async function readText(body: AsyncIterable<unknown>): Promise<string> {
   for await (const chunk of body) {
     const bytes = chunk as Buffer;
     size += bytes.length;
-    if (size > ANSWER_BYTES_MAX) throw new Error('the answer is too large');
+    if (size > ANSWER_BYTES_MAX) throw new Error('the response is too large');
     chunks.push(bytes);
   }
   return Buffer.concat(chunks).toString();

@@ -358,8 +358,8 @@ void t.test('who writes a field that nothing acts on is told', async (t) => {
   ];
   const podSpec = { securityContext: { seLinuxChangePolicy: 'Recursive' }, containers: [container()], volumes };
   const found = [
-    'securityContext.seLinuxChangePolicy: has no effect: volumes are not relabelled',
-    'volumes[0].projected.sources[1].podCertificate: has no effect: the file will be missing',
+    'securityContext.seLinuxChangePolicy: has no effect: SELinux volume relabeling is not supported',
+    'volumes[0].projected.sources[1].podCertificate: has no effect: this source is not supported, so its file will be missing',
   ];
   t.same(
     warningsOf('Pod', { spec: podSpec }),

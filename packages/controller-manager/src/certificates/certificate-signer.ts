@@ -46,7 +46,7 @@ function algorithmOf(key: KeyObject): SigningAlgorithm {
         return { name: 'ECDSA', namedCurve: 'P-521', hash: 'SHA-512' };
       default:
     }
-  throw new Error('the key of a signer must be RSA or EC with curve P-256, P-384 or P-521');
+  throw new Error('the signing key must be RSA, or EC with curve P-256, P-384 or P-521');
 }
 
 /** Signs certificates by an authority's key. */

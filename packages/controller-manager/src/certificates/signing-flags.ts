@@ -16,15 +16,15 @@ const file = (description: string): { type: 'string'; default: string; descripti
   description,
 });
 const certificateOf = (signer: string): ReturnType<typeof file> =>
-  file(`Certificate of the authority that signs for ${signer}, instead of --cluster-signing-cert-file.`);
+  file(`CA certificate for the signer ${signer}. Cannot be combined with --cluster-signing-cert-file.`);
 const keyOf = (signer: string): ReturnType<typeof file> =>
-  file(`Key of the authority that signs for ${signer}, instead of --cluster-signing-key-file.`);
+  file(`CA private key for the signer ${signer}. Cannot be combined with --cluster-signing-key-file.`);
 
 export const signingFlags = {
   'cluster-signing-cert-file': file(
-    'Certificate of the authority that signs CertificateSigningRequests; none: nothing is signed.',
+    'CA certificate for signing CertificateSigningRequests, used by all built-in signers.',
   ),
-  'cluster-signing-key-file': file('Key of the authority that signs CertificateSigningRequests.'),
+  'cluster-signing-key-file': file('Private key for --cluster-signing-cert-file.'),
   'cluster-signing-kube-apiserver-client-cert-file': certificateOf(signerNames.client),
   'cluster-signing-kube-apiserver-client-key-file': keyOf(signerNames.client),
   'cluster-signing-kubelet-client-cert-file': certificateOf(signerNames.kubeletClient),
@@ -36,7 +36,7 @@ export const signingFlags = {
   'cluster-signing-duration': {
     type: 'duration',
     default: 31_536_000_000,
-    description: 'How long signed certificates are good at most; requests may ask for less.',
+    description: 'Maximum validity period of signed certificates. A request may ask for less.',
   },
 } as const satisfies FlagTable;
 
@@ -95,7 +95,7 @@ async function readPair(name: string, certFile: string, keyFile: string): Promis
     const tls = await DynamicTls.ofFiles({ cert: certFile, key: keyFile });
     const { cert = '', key = '' } = tls.current;
     if (!new X509Certificate(cert).checkPrivateKey(createPrivateKey(key)))
-      throw new Error('the key is not that of the certificate');
+      throw new Error('the private key does not match the certificate');
     return tls;
   } catch (error) {
     throw new UsageError(`--${name}-cert-file: ${error instanceof Error ? error.message : String(error)}`, {

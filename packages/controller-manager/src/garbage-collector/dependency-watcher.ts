@@ -92,7 +92,7 @@ export class DependencyWatcher implements AsyncDisposable {
       if (deletable && !ignored.has(name)) wanted.set(name, resource);
     }
     if (failures.length > 0) {
-      this.#context.logger.warn({ failures }, 'some API groups cannot be discovered');
+      this.#context.logger.warn({ failures }, 'failed to discover some API groups');
       this.#scheduleDiscovery(REDISCOVER_RETRY_MS);
     }
     for (const [name, resource] of wanted) {

@@ -90,7 +90,7 @@ export class GarbageCollector implements ControlLoop {
         return;
       } catch (error) {
         if (signal.aborted) return;
-        logger.warn({ err: error }, 'garbage collector cannot start yet');
+        logger.warn({ err: error }, 'failed to start the garbage collector, retrying');
         await clock.sleep(START_RETRY_MS, { signal }).catch(() => {});
       }
     }

@@ -67,7 +67,7 @@ export class RevisionHistory<O extends Versioned> {
       const status = { ...object.status, collisionCount: (object.status?.collisionCount ?? 0) + 1 };
       const options = { namespace, subresource: 'status', signal };
       await unlessGone(this.#client.update(this.#resource, { ...object, status }, options));
-      throw new Error(`controllerrevision ${name} is of another template`, { cause: error });
+      throw new Error(`hash collision: controllerrevision ${name} has a different template or owner`, { cause: error });
     }
   }
 

@@ -21,46 +21,46 @@ export class JobMetrics {
   constructor(registry: Registry) {
     const registers = [registry];
     const sync = { labelNames: ['completion_mode', 'result', 'action'] as const, registers };
-    this.#syncs = new Counter({ name: 'job_controller_job_syncs_total', help: 'Syncs of Jobs.', ...sync });
+    this.#syncs = new Counter({ name: 'job_controller_job_syncs_total', help: 'Number of Job syncs.', ...sync });
     this.#syncDuration = new Histogram({
       name: 'job_controller_job_sync_duration_seconds',
-      help: 'Time that a sync of a Job took.',
+      help: 'Duration of a Job sync in seconds.',
       buckets: Array.from({ length: 15 }, (_, i) => 0.004 * 2 ** i),
       ...sync,
     });
     this.#finished = new Counter({
       name: 'job_controller_jobs_finished_total',
-      help: 'Finished Jobs, by result and by the reason of a failure.',
+      help: 'Number of finished Jobs, by result and failure reason.',
       labelNames: ['completion_mode', 'result', 'reason'],
       registers,
     });
     this.#podsFinished = new Counter({
       name: 'job_controller_job_pods_finished_total',
-      help: 'Finished pods that were counted.',
+      help: 'Number of finished pods counted in a Job status.',
       labelNames: ['completion_mode', 'result'],
       registers,
     });
     this.#indexesFinished = new Counter({
       name: 'job_controller_job_finished_indexes_total',
-      help: 'Finished indexes.',
+      help: 'Number of finished indexes of Indexed Jobs.',
       labelNames: ['status', 'backoffLimit'],
       registers,
     });
     this.#policyActions = new Counter({
       name: 'job_controller_pod_failures_handled_by_failure_policy_total',
-      help: 'Failed pods that matched a rule of the podFailurePolicy, by its action.',
+      help: 'Number of failed pods that matched a podFailurePolicy rule, by action.',
       labelNames: ['action'],
       registers,
     });
     this.#podsCreated = new Counter({
       name: 'job_controller_job_pods_creation_total',
-      help: 'Pods created for Jobs, by why and how that went.',
+      help: 'Number of pod creations for Jobs, by reason and status.',
       labelNames: ['reason', 'status'],
       registers,
     });
     this.#external = new Counter({
       name: 'job_controller_jobs_by_external_controller_total',
-      help: 'Jobs that another controller runs, by its name.',
+      help: 'Number of Jobs managed by an external controller, by controller name.',
       labelNames: ['controller_name'],
       registers,
     });

@@ -32,12 +32,11 @@ export function planProvision(claim: PersistentVolumeClaim, storageClass: Storag
     message: `failed to provision volume with StorageClass "${storageClass.metadata.name}": ${why}`,
   });
   const nodeName = metadata.annotations[selectedNode];
-  if (nodeName === undefined)
-    return refuse('a folder is of one node, which only volumeBindingMode WaitForFirstConsumer can choose');
-  if (spec?.volumeMode === 'Block') return refuse('a folder is no block device');
+  if (nodeName === undefined) return refuse('local volumes require volumeBindingMode WaitForFirstConsumer');
+  if (spec?.volumeMode === 'Block') return refuse('volumeMode Block is not supported: local volumes are directories');
   if (spec?.selector !== undefined) return refuse('claim.spec.selector is not supported');
   if (spec?.dataSource !== undefined || spec?.dataSourceRef !== undefined)
-    return refuse('a folder is made empty: dataSource is not supported');
+    return refuse('dataSource is not supported: local volumes start empty');
   if (Object.keys(storageClass.parameters ?? {}).length > 0)
     return refuse(`unknown parameter "${Object.keys(storageClass.parameters ?? {})[0]}"`);
   return { kind: 'provision', nodeName, volumeName: `pvc-${metadata.uid}` };

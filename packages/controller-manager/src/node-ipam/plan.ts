@@ -24,7 +24,10 @@ export class CidrSet {
   constructor(clusterCidr: string, maskSize: number) {
     const cluster = rangeOf(clusterCidr);
     if (cluster === undefined) throw new RangeError(`${JSON.stringify(clusterCidr)} is not an IPv4 CIDR`);
-    if (maskSize < cluster.bits) throw new RangeError(`a node's mask /${maskSize} does not fit into ${clusterCidr}`);
+    if (maskSize < cluster.bits)
+      throw new RangeError(
+        `${clusterCidr} is smaller than one node CIDR (/${maskSize}); widen it or raise --node-cidr-mask-size`,
+      );
     this.#cluster = cluster;
     this.#maskSize = maskSize;
     this.#count = 2 ** (maskSize - cluster.bits);

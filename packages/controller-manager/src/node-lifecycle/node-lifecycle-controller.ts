@@ -104,7 +104,7 @@ export class NodeLifecycleController implements ControlLoop {
         try {
           await this.#checkHealth(node, askLeases, signal);
         } catch (error) {
-          if (!signal.aborted) logger.warn({ err: error, node: node.metadata.name }, 'cannot update a silent node');
+          if (!signal.aborted) logger.warn({ err: error, node: node.metadata.name }, 'failed to update node health');
         }
       }
       this.#clearForEviction();

@@ -82,7 +82,7 @@ export class PodGcController implements ControlLoop {
   async #remove({ pod, reason }: DoomedPod, signal: AbortSignal): Promise<void> {
     const { client, clock, logger } = this.#context;
     const { name = '', namespace, uid = '' } = pod.metadata;
-    logger.info({ pod: keyOf(pod), reason }, 'removing a pod');
+    logger.info({ pod: keyOf(pod), reason }, 'garbage collecting a pod');
     try {
       if (!isPodTerminal(pod)) {
         const orphaned = reason === 'orphaned';

@@ -34,15 +34,19 @@ export function planLoadBalancer(service: Service, taken: ReadonlySet<string>, p
   }
   const { loadBalancerIP = '', ipFamilies = ['IPv4'] } = service.spec ?? {};
   const family = pool.family === 4 ? 'IPv4' : 'IPv6';
-  if (!ipFamilies.includes(family)) return { kind: 'unavailable', message: `there are only ${family} addresses` };
+  if (!ipFamilies.includes(family))
+    return { kind: 'unavailable', message: `--load-balancer-cidr has only ${family} addresses` };
   if (loadBalancerIP !== '' && loadBalancerIP !== present) {
-    if (!inPool(loadBalancerIP)) return { kind: 'unavailable', message: `${loadBalancerIP} is not in the range` };
-    if (taken.has(loadBalancerIP)) return { kind: 'unavailable', message: `${loadBalancerIP} is taken` };
+    if (!inPool(loadBalancerIP))
+      return { kind: 'unavailable', message: `${loadBalancerIP} is outside --load-balancer-cidr` };
+    if (taken.has(loadBalancerIP)) return { kind: 'unavailable', message: `${loadBalancerIP} is already allocated` };
     return { kind: 'set', address: loadBalancerIP };
   }
   if (present !== undefined) return { kind: 'none' };
   const address = firstFree(taken, pool);
-  return address === undefined ? { kind: 'unavailable', message: 'all addresses are taken' } : { kind: 'set', address };
+  return address === undefined
+    ? { kind: 'unavailable', message: 'all addresses in --load-balancer-cidr are allocated' }
+    : { kind: 'set', address };
 }
 
 /** Without the first and the last, which some networks keep for themselves. */

@@ -110,7 +110,7 @@ export class Extenders implements AsyncDisposable {
         if (total !== undefined) totals.set(name, total + factor * score);
       }
     } catch (error) {
-      this.#logger.warn({ err: error, extender: extender.name }, 'extender gave no scores');
+      this.#logger.warn({ err: error, extender: extender.name }, 'extender failed to score nodes');
     }
   }
 
@@ -120,7 +120,7 @@ export class Extenders implements AsyncDisposable {
       return await ask();
     } catch (error) {
       if (!extender.config.ignorable) throw error;
-      this.#logger.warn({ err: error, extender: extender.name }, 'extender failed and is passed over');
+      this.#logger.warn({ err: error, extender: extender.name }, 'skipping an ignorable extender that failed');
       return undefined;
     }
   }

@@ -151,7 +151,7 @@ export class HttpExtender implements AsyncDisposable {
     let bytes = 0;
     for await (const chunk of body as AsyncIterable<Buffer>) {
       bytes += chunk.length;
-      if (bytes > ANSWER_BYTES_MAX) throw new Error(`the answer of the extender at URL ${url} is too large`);
+      if (bytes > ANSWER_BYTES_MAX) throw new Error(`the response from the extender at URL ${url} is too large`);
       chunks.push(chunk);
     }
     return JSON.parse(Buffer.concat(chunks).toString()) as object;

@@ -145,7 +145,7 @@ function mutate(attributes: AdmissionAttributes, { patchType }: Mutation, patch:
     return;
   }
   if (typeof patch !== 'object' || patch === null || Array.isArray(patch))
-    throw new CelError('applyConfiguration must come to an object');
+    throw new CelError('applyConfiguration must evaluate to an object');
   const { kind: _kind, apiVersion: _apiVersion, ...fields } = patch as JsonObject;
   try {
     acceptObject(attributes, mergeConfiguration(object, cloneJson(fields), resource));

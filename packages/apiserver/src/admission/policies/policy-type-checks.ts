@@ -46,7 +46,7 @@ export class PolicyTypeChecks {
       clock,
       retry: RETRY,
       reconcile: async (name) => await this.#reconcile(name),
-      failed: (name, err) => logger.warn({ err, name }, 'checking the types of a policy failed'),
+      failed: (name, err) => logger.warn({ err, name }, 'failed to type-check an admission policy'),
     });
   }
 

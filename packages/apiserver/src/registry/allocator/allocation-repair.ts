@@ -39,7 +39,7 @@ export class AllocationRepair {
       try {
         await this.repair();
       } catch (error) {
-        logger.warn({ err: error }, 'repair of service allocations failed');
+        logger.warn({ err: error }, 'failed to repair service allocations');
       }
       try {
         await clock.sleep(REPAIR_INTERVAL_MS, { signal });

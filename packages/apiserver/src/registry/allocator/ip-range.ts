@@ -17,7 +17,7 @@ export function parseIpRange(text: string, flag: string): IpRange {
   const cidr = parseCidr(text);
   if (cidr?.family !== 4) throw new UsageError(`${flag}: invalid CIDR address: ${text}`);
   const range = ipRangeOf(cidr);
-  if (range.size < RANGE_ADDRESSES_MIN) throw new UsageError(`${flag}: ${text} is too small a range`);
+  if (range.size < RANGE_ADDRESSES_MIN) throw new UsageError(`${flag}: the range ${text} is too small`);
   return range;
 }
 

@@ -11,11 +11,17 @@ interface UnusedField {
 }
 
 const ofPods: readonly UnusedField[] = [
-  { path: 'resourceClaims', why: 'devices are not allocated' },
-  { path: 'schedulingGroup', why: 'pods are placed one by one' },
-  { path: 'securityContext.seLinuxChangePolicy', why: 'volumes are not relabelled' },
-  { path: 'volumes[].projected.sources[].clusterTrustBundle', why: 'the file will be missing' },
-  { path: 'volumes[].projected.sources[].podCertificate', why: 'the file will be missing' },
+  { path: 'resourceClaims', why: 'dynamic resource allocation is not supported' },
+  { path: 'schedulingGroup', why: 'gang scheduling is not supported' },
+  { path: 'securityContext.seLinuxChangePolicy', why: 'SELinux volume relabeling is not supported' },
+  {
+    path: 'volumes[].projected.sources[].clusterTrustBundle',
+    why: 'this source is not supported, so its file will be missing',
+  },
+  {
+    path: 'volumes[].projected.sources[].podCertificate',
+    why: 'this source is not supported, so its file will be missing',
+  },
 ];
 
 const below = (prefix: string, fields: readonly UnusedField[]): readonly UnusedField[] =>

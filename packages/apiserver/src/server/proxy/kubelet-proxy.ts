@@ -180,6 +180,6 @@ function refusalOf(code: number, body: string): Error {
     case 404:
       return newStatusError('NotFound', text === '' ? 'the server could not find the requested resource' : text, {});
     default:
-      return newInternalError(text === '' ? `the kubelet answered with status ${code}` : text);
+      return newInternalError(text === '' ? `the kubelet returned status ${code}` : text);
   }
 }

@@ -136,7 +136,7 @@ export class UpgradeTunnels {
   #take(raw: IncomingMessage, { socket }: ServerResponse): Socket {
     if (!isUpgrade(raw) || socket === null) throw newBadRequest('Upgrade request required');
     if (this.#sockets.size >= TUNNELS_MAX)
-      throw newStatusError('TooManyRequests', `${TUNNELS_MAX} streams are open already`);
+      throw newStatusError('TooManyRequests', `too many open streams (the limit is ${TUNNELS_MAX}); try again later`);
     this.#sockets.add(socket);
     socket.once('close', () => this.#sockets.delete(socket));
     return socket;

@@ -124,10 +124,9 @@ function resourceError(pattern: string): string | undefined {
   if (ofGroup.some((each) => each.resource === resource)) return undefined;
   const [lower, singular] = [resource.toLowerCase(), resource.toLowerCase().replace(/s$/u, '')];
   const meant = ofGroup.find((each) => each.resource === lower || each.kind.toLowerCase() === singular);
-  if (meant !== undefined) return `the resource is called ${JSON.stringify([meant.resource, ...rest].join('.'))}`;
-  return pattern === pattern.toLowerCase()
-    ? 'there is no such resource'
-    : 'resource name should not contain capital letters';
+  if (meant !== undefined)
+    return `unknown resource; did you mean ${JSON.stringify([meant.resource, ...rest].join('.'))}?`;
+  return pattern === pattern.toLowerCase() ? 'unknown resource' : 'resource name should not contain capital letters';
 }
 
 function transformersOf(given: ValueOf<typeof provider>, at: string): ValueTransformer[] {

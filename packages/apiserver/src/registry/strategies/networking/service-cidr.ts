@@ -56,6 +56,6 @@ export const serviceCidrStrategy: Strategy = {
   },
   warnings: ({ spec }) =>
     ((spec as { cidrs?: string[] } | undefined)?.cidrs ?? []).flatMap((text, i) =>
-      parseCidr(text)?.family === 6 ? [`spec.cidrs[${i}]: not used: Services have IPv4 addresses only`] : [],
+      parseCidr(text)?.family === 6 ? [`spec.cidrs[${i}]: has no effect: IPv6 Services are not supported`] : [],
     ),
 };
