@@ -20,7 +20,7 @@ interface Hunt {
 
 const hunts: Readonly<Record<string, Hunt>> = {
   'deliver-half-a-revision': {
-    finds: /was told as|no watcher was told|atomic/u,
+    finds: /was reported as|no watcher received|atomic/u,
     faults: ['lateWatcher', 'nothing'],
     budget: 2,
   },

@@ -63,7 +63,7 @@ export async function checkEndpoint(url: string, options: CheckOptions = {}): Pr
     problem = problemOfAnswer(statusCode, await body.text(), prefix);
   } catch (error) {
     signal?.throwIfAborted();
-    problem = problemOfFailure(timeout.aborted ? new Error('no answer in time') : (error as Error), url);
+    problem = problemOfFailure(timeout.aborted ? new Error('timed out') : (error as Error), url);
   } finally {
     await client?.destroy();
   }
@@ -81,11 +81,14 @@ function problemOfAnswer(statusCode: number, text: string, prefix: string): Endp
     };
   const { code, message } = errorOfText(text, statusCode);
   if (code === 'notSupportedForLearner')
-    return { cause: 'learner', message: 'the member is a learner. Promote it, or name a voting member too' };
+    return {
+      cause: 'learner',
+      message: 'the member is a learner. Promote it, or add a voting member to --etcd-servers',
+    };
   if (unauthorizedCodes.has(code))
     return {
       cause: 'unauthorized',
-      message: `the store has authentication enabled and refuses this client (${message}). On kv-raft, set --client-cert-auth and give --etcd-certfile the common name of a user who may read and write ${prefix}, such as root. On etcd, run 'etcdctl auth disable'`,
+      message: `the store has authentication enabled and refuses this client (${message}). On kv-raft, set --client-cert-auth and use an --etcd-certfile whose common name is a user with read and write access to ${prefix}, such as root. On etcd, run 'etcdctl auth disable'`,
     };
   // The gateway is a gRPC client of its own server, and presents the server's certificate.
   if (/\b(?:tls|x509|transport): |connection (?:closed|reset)|broken pipe/u.test(message))
@@ -120,7 +123,7 @@ function problemOfFailure(error: NodeJS.ErrnoException, url: string): EndpointPr
   return {
     cause: 'unreachable',
     message: isRejected
-      ? `the connection was closed without an answer (${code}). ${remedy}`
+      ? `the connection was closed without a response (${code}). ${remedy}`
       : `cannot be reached (${code === '' ? error.message : code}). Check the URL, and that the member is running`,
   };
 }

@@ -211,7 +211,7 @@ export class EtcdClient implements AsyncDisposable {
     }
     if (isEtcdError(last)) throw last;
     throw new EtcdError('unavailable', {
-      message: `etcdclient: no endpoint of ${this.#endpoints.urls.join(', ')} can be reached: ${messageOf(last)}`,
+      message: `etcdclient: all endpoints are unreachable (${this.#endpoints.urls.join(', ')}): ${messageOf(last)}`,
       cause: last,
     });
   }
@@ -236,7 +236,7 @@ function messageOf(error: unknown): string {
 }
 
 function unknownFateMessage(reason: string): string {
-  return `etcdclient: the answer to a write was lost, it may or may not have been applied: ${reason}`;
+  return `etcdclient: the outcome of the write is unknown, it may or may not have been applied: ${reason}`;
 }
 
 /** The message in a unary answer, or the last one of a streamed answer. */
@@ -246,7 +246,7 @@ function parseAnswer(text: string, statusCode: number): unknown {
     value = JSON.parse(text);
   } catch (error) {
     throw new EtcdError('protocol', {
-      message: `etcdclient: HTTP ${statusCode} with a body that is not JSON: ${text.slice(0, 200)}`,
+      message: `etcdclient: HTTP ${statusCode} with a non-JSON body: ${text.slice(0, 200)}`,
       cause: error,
     });
   }

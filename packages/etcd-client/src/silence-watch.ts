@@ -42,6 +42,6 @@ export class SilenceWatch {
     this.#asking = false;
     if (isThere) this.#answeredMs = performance.now();
     else if (this.#answeredMs === answeredMs)
-      for (const cancel of this.#waiting) cancel(new Error('the member does not answer'));
+      for (const cancel of this.#waiting) cancel(new Error('the member is not responding'));
   }
 }

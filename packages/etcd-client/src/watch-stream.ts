@@ -89,7 +89,7 @@ export class WatchStream implements AsyncIterable<WatchResponse>, Disposable {
         if (message.result === undefined) throw errorOf(message, answer.statusCode);
         yield decodeWatchResponse(message.result);
       }
-      if (!this.#abort.signal.aborted) throw new Error('the server ended the stream');
+      if (!this.#abort.signal.aborted) throw new Error('the server closed the stream');
     } catch (error) {
       if (this.#abort.signal.aborted) return;
       // Whatever ends a stream, another member is the better one for the next.
@@ -128,7 +128,7 @@ export class WatchStream implements AsyncIterable<WatchResponse>, Disposable {
         bodyTimeout: 0,
       });
       const timer = setTimeout(
-        () => void client.destroy(new Error('the server does not answer')),
+        () => void client.destroy(new Error('timed out waiting for the server')),
         2 * this.#keepAliveMs,
       );
       try {

@@ -31,7 +31,7 @@ async function clientOf(
 
 await t.test('a write does not wait at a member without a leader when another has one', async (t) => {
   await using client = await clientOf(t, true, () => undefined);
-  await t.rejects(client.put(put), { code: 'unknownFate', message: /the member does not answer/u });
+  await t.rejects(client.put(put), { code: 'unknownFate', message: /the member is not responding/u });
   t.equal((await client.put(put)).header.revision, 7);
 });
 

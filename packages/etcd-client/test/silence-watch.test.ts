@@ -17,7 +17,7 @@ await t.test('who waits for a member that is not there any more is told', async 
   silence.begin(cancel);
   await eventually(() => reasons.length === 1);
   t.equal(asked, 1);
-  t.match(reasons[0], { message: /does not answer/u });
+  t.match(reasons[0], { message: /is not responding/u });
 });
 
 await t.test('who waits long for a member that is there goes on waiting', async (t) => {

@@ -170,7 +170,7 @@ function decodeResponseOp(value: unknown): ResponseOp {
   if (deleteRange !== undefined) return { responseDeleteRange: decodeDeleteRangeResponse(deleteRange) };
   const txn = field(source, 'response_txn', 'responseTxn');
   if (txn !== undefined) return { responseTxn: decodeTxnResponse(txn) };
-  throw new EtcdError('protocol', { message: 'etcdclient: a txn response without content' });
+  throw new EtcdError('protocol', { message: 'etcdclient: empty operation in a txn response' });
 }
 
 export function encodeTxnResponse(response: TxnResponse): string {

@@ -28,10 +28,11 @@ export function parseAuthToken(text: string): AuthTokenFlag {
     values.set(name, value);
   }
   const method = values.get('sign-method') ?? '';
-  if (!isSignMethod(method)) throw bad('sign-method must be one of etcd’s, such as RS256, ES256 or HS256');
+  if (!isSignMethod(method))
+    throw bad('sign-method must be a JWT algorithm that etcd supports, such as RS256, ES256 or HS256');
   const publicKeyFile = values.get('pub-key');
   const privateKeyFile = values.get('priv-key');
-  if (publicKeyFile === undefined && privateKeyFile === undefined) throw bad('needs pub-key or priv-key');
+  if (publicKeyFile === undefined && privateKeyFile === undefined) throw bad('jwt requires pub-key or priv-key');
   const ttl = values.get('ttl');
   const ttlMs = ttl === undefined ? JWT_TTL_MS_DEFAULT : parseDuration(ttl);
   if (ttlMs === undefined || ttlMs < 1000) throw bad('ttl must be a duration of at least 1s');

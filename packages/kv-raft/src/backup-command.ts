@@ -8,18 +8,18 @@ import { snapshotFlags } from './snapshot-flags.ts';
 const BUMP_REVISION_DEFAULT = 1_000_000_000;
 
 const backupFlags = {
-  'data-dir': { type: 'list', description: 'Data directories of the stopped members; name all that are left.' },
-  snapshot: { type: 'string', description: 'A snapshot of kv-raft or etcd to convert, in place of --data-dir.' },
-  format: { type: 'string', default: 'kv-raft', values: ['kv-raft', 'etcd'], description: 'The format to write.' },
+  'data-dir': { type: 'list', description: 'Data directories of the stopped members. List all that remain.' },
+  snapshot: { type: 'string', description: 'A kv-raft or etcd snapshot to convert, instead of --data-dir.' },
+  format: { type: 'string', default: 'kv-raft', values: ['kv-raft', 'etcd'], description: 'Output format.' },
   'bump-revision': {
     type: 'integer',
     min: 1,
-    description: `How much to increase the revision in etcd's format (default ${BUMP_REVISION_DEFAULT}).`,
+    description: `With --format etcd, the amount to add to the revision (default ${BUMP_REVISION_DEFAULT}).`,
   },
   ...snapshotFlags,
 } as const satisfies FlagTable;
 
-const SUMMARY = 'Writes a snapshot, for kv-raft or for etcd, from stopped members or from another snapshot.';
+const SUMMARY = 'Writes a snapshot in kv-raft or etcd format, from stopped members or from another snapshot.';
 
 /**
  * `kv-raft backup FILE [flags]`. Prints what was written, or the help.
@@ -31,15 +31,17 @@ export async function backupCommand(argv: readonly string[], print: (line: strin
     return;
   }
   const [file, ...rest] = argv;
-  if (file === undefined || file.startsWith('-')) throw new UsageError('backup needs the file to write, then flags');
+  if (file === undefined || file.startsWith('-')) throw new UsageError('the first argument must be the output file');
   const values = parseFlags(backupFlags, rest);
   const { 'data-dir': dataDirs = [], snapshot, 'skip-hash-check': skipHashCheck } = values;
   const { 'bump-revision': bump, 'bump-revision-to': bumpRevisionTo, 'disable-auth': disableAuth } = values;
   const isForEtcd = values.format === 'etcd';
   if (dataDirs.length > 0 === (snapshot !== undefined)) throw new UsageError('pass either --data-dir or --snapshot');
-  if (skipHashCheck && snapshot === undefined) throw new UsageError('--skip-hash-check needs --snapshot');
+  if (skipHashCheck && snapshot === undefined) throw new UsageError('--skip-hash-check requires --snapshot');
   if (!isForEtcd && (bump !== undefined || bumpRevisionTo !== undefined))
-    throw new UsageError('--bump-revision and --bump-revision-to need --format etcd; `kv-raft restore` has them, too');
+    throw new UsageError(
+      '--bump-revision and --bump-revision-to require --format etcd; otherwise pass them to `kv-raft restore`',
+    );
 
   const read: { readonly state: StoreState; readonly source: string; readonly warnings: readonly string[] } =
     snapshot === undefined

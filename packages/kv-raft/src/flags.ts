@@ -8,53 +8,57 @@ const MEBIBYTE = 1024 * 1024;
 /** etcd's flags, by etcd's names, with etcd's defaults. */
 export const flags = {
   name: { type: 'string', default: 'default', description: 'Human-readable name of this member.' },
-  'data-dir': { type: 'string', description: 'Path of the data directory. Default: NAME.etcd.' },
+  'data-dir': { type: 'string', description: 'Path to the data directory. Default: NAME.etcd.' },
   'listen-client-urls': {
     type: 'list',
     default: ['http://localhost:2379'],
-    description: 'URLs to serve clients on.',
+    description: 'URLs to listen on for client traffic.',
   },
   'advertise-client-urls': {
     type: 'list',
     default: ['http://localhost:2379'],
-    description: "This member's client URLs, as the other members and clients see them.",
+    description: "This member's client URLs, advertised to the other members and to clients.",
   },
-  'listen-peer-urls': { type: 'list', default: ['http://localhost:2380'], description: 'URLs to serve members on.' },
+  'listen-peer-urls': {
+    type: 'list',
+    default: ['http://localhost:2380'],
+    description: 'URLs to listen on for peer traffic.',
+  },
   'initial-advertise-peer-urls': {
     type: 'list',
     default: ['http://localhost:2380'],
-    description: "This member's peer URLs, as the other members see them.",
+    description: "This member's peer URLs, advertised to the other members.",
   },
   'initial-cluster': {
     type: 'list',
-    description: 'The first members: NAME=PEER-URL, comma-separated. Default: this member alone.',
+    description: 'Initial members, as comma-separated NAME=PEER-URL pairs. Default: only this member.',
   },
   'initial-cluster-state': {
     type: 'string',
     default: 'new',
     values: ['new', 'existing'],
     description:
-      "For a member without a log. 'new': found the cluster once a majority confirms that it is new. 'existing': only join.",
+      "How a member with an empty data directory starts. 'new': bootstrap once a majority confirms that the cluster is new. 'existing': join, never bootstrap.",
   },
   'strict-reconfig-check': {
     type: 'boolean',
     default: true,
-    description: 'Refuse changes of the members that would lose the quorum.',
+    description: 'Reject membership changes that would cause quorum loss.',
   },
   'initial-cluster-token': {
     type: 'string',
     default: 'etcd-cluster',
-    description: 'Tells clusters apart that are made of the same addresses.',
+    description: 'Token that gives clusters with the same peer URLs distinct cluster and member IDs.',
   },
   'heartbeat-interval': {
     type: 'duration',
     default: 100,
-    description: 'Time between heartbeats of the leader, in milliseconds.',
+    description: 'Interval between leader heartbeats, in milliseconds.',
   },
   'election-timeout': {
     type: 'duration',
     default: 1000,
-    description: 'Silence of the leader after which a member stands for election, in milliseconds.',
+    description: 'Time without a heartbeat before a follower starts a leader election, in milliseconds.',
   },
   'snapshot-count': {
     type: 'integer',
@@ -72,35 +76,41 @@ export const flags = {
     type: 'string',
     default: 'periodic',
     values: ['periodic', 'revision'],
-    description: "What --auto-compaction-retention counts: 'periodic' for time, 'revision' for revisions.",
+    description: "Unit of --auto-compaction-retention: 'periodic' for time, 'revision' for revisions.",
   },
   'auto-compaction-retention': {
     type: 'string',
     default: '0',
-    description: 'How much history is kept: a duration (or a number of hours), or a number of revisions. 0: all.',
+    description:
+      'History to retain: a duration or number of hours (periodic), or a number of revisions. 0 disables auto compaction.',
   },
   'experimental-initial-corrupt-check': {
     type: 'boolean',
     default: true,
-    description: "Compare this member's keys with the other members' when it starts.",
+    description: 'Check for data corruption at startup by comparing key-space hashes with peers.',
   },
   'experimental-compact-hash-check-enabled': {
     type: 'boolean',
     default: true,
-    description: "Compare the members' keys after compactions.",
+    description: "Compare the members' key-space hashes after compactions.",
   },
   'experimental-compact-hash-check-time': {
     type: 'duration',
     default: 60_000,
-    description: 'How often the leader looks whether there was a compaction to compare after.',
+    description: 'Interval at which the leader checks for a new compaction and, if there is one, compares hashes.',
   },
   'experimental-corrupt-check-time': {
     type: 'duration',
     default: 60_000,
     description:
-      "How often the leader compares the members' key-space hashes; less often if hashing would take over 1% of the time. 0: never.",
+      "Interval between the leader's corruption checks; extended if hashing would take over 1% of the time. 0 disables them.",
   },
-  'max-txn-ops': { type: 'integer', default: 128, min: 1, description: 'Operations permitted in a transaction.' },
+  'max-txn-ops': {
+    type: 'integer',
+    default: 128,
+    min: 1,
+    description: 'Maximum number of operations in a transaction.',
+  },
   'max-request-bytes': {
     type: 'integer',
     default: 1.5 * MEBIBYTE,
@@ -110,47 +120,61 @@ export const flags = {
   'listen-metrics-urls': {
     type: 'list',
     default: [],
-    description: 'More URLs for /metrics, /health, /livez and /readyz.',
+    description: 'Additional URLs that serve /metrics, /health, /livez and /readyz.',
   },
-  'cert-file': { type: 'string', description: "The client server's certificate." },
-  'key-file': { type: 'string', description: "The client server's key." },
+  'cert-file': { type: 'string', description: 'TLS certificate file for the client URLs.' },
+  'key-file': { type: 'string', description: 'Private key file for --cert-file.' },
   'client-cert-auth': {
     type: 'boolean',
     default: false,
-    description: "Makes the common name of a client's certificate its user. Needs --trusted-ca-file.",
+    description: "Use the client certificate's common name as the user name. Requires --trusted-ca-file.",
   },
-  'trusted-ca-file': { type: 'string', description: 'Clients need a certificate signed by this CA.' },
-  'peer-cert-file': { type: 'string', description: "This member's certificate towards other members." },
-  'peer-key-file': { type: 'string', description: "This member's key towards other members." },
+  'trusted-ca-file': {
+    type: 'string',
+    description: 'CA file for verifying clients. If set, client certificates are required.',
+  },
+  'peer-cert-file': {
+    type: 'string',
+    description: 'TLS certificate file for peer traffic, as both server and client.',
+  },
+  'peer-key-file': { type: 'string', description: 'Private key file for --peer-cert-file.' },
   'peer-client-cert-auth': {
     type: 'boolean',
     default: false,
-    description: 'Require certificates on the peer port. Needs --peer-trusted-ca-file, which also implies it.',
+    description: 'Require client certificates from peers. Requires, and is implied by, --peer-trusted-ca-file.',
   },
   'peer-trusted-ca-file': {
     type: 'string',
-    description: 'Peers need a certificate signed by this CA, as clients and as servers.',
+    description: 'CA file for verifying the client and server certificates of peers. If set, both are required.',
   },
   'auth-token': {
     type: 'string',
     default: 'simple',
-    description:
-      "What authenticated users hold: 'simple', or 'jwt,sign-method=M,pub-key=FILE,priv-key=FILE,ttl=DURATION'.",
+    description: "Auth token type: 'simple', or 'jwt,sign-method=M,pub-key=FILE,priv-key=FILE,ttl=DURATION'.",
   },
   'auth-token-ttl': {
     type: 'integer',
     default: 300,
     min: 1,
-    description: 'How long a simple token lives without use, in seconds.',
+    description: 'Idle time after which a simple token expires, in seconds.',
   },
   'bcrypt-cost': {
     type: 'integer',
     default: BCRYPT_COST_DEFAULT,
     min: BCRYPT_COST_MIN,
-    description: `Cost of hashing passwords, from ${BCRYPT_COST_MIN} to ${BCRYPT_COST_MAX}. Hashes are scrypt's, as costly as bcrypt's.`,
+    description: `Password hashing cost, from ${BCRYPT_COST_MIN} to ${BCRYPT_COST_MAX}. kv-raft uses scrypt, with a cost comparable to that of bcrypt.`,
   },
-  'pre-vote': { type: 'boolean', default: true, description: 'Accepted; members always vote beforehand.' },
-  logger: { type: 'string', default: 'pino', values: ['pino', 'zap'], description: 'Accepted; logs are JSON lines.' },
+  'pre-vote': {
+    type: 'boolean',
+    default: true,
+    description: 'Accepted for etcd compatibility. Pre-vote is always enabled.',
+  },
+  logger: {
+    type: 'string',
+    default: 'pino',
+    values: ['pino', 'zap'],
+    description: 'Accepted for etcd compatibility. Logs are always JSON lines.',
+  },
 } as const satisfies FlagTable;
 
 /** etcd's flags that kv-raft lacks: refused, not ignored. */
@@ -260,9 +284,9 @@ export function parseInitialCluster(values: InitialFlags): InitialMember[] {
 export function checkInitialCluster(values: InitialFlags, members: readonly InitialMember[]): void {
   const own = members.find(({ name }) => name === values.name);
   if (own === undefined)
-    throw new UsageError(`flag --initial-cluster does not name this member, --name ${JSON.stringify(values.name)}`);
+    throw new UsageError(`--initial-cluster must include this member (--name ${JSON.stringify(values.name)})`);
   if (own.peerUrls.toSorted().join() !== values['initial-advertise-peer-urls'].toSorted().join())
-    throw new UsageError('flags --initial-cluster and --initial-advertise-peer-urls differ about this member');
+    throw new UsageError("--initial-advertise-peer-urls must match this member's URLs in --initial-cluster");
 }
 
 /** Undefined: no auto compaction. @throws UsageError that names the flag */
@@ -291,8 +315,8 @@ export function checkFlags(values: Flags): void {
   ] as const) {
     const tls = parseUrls(urls, values[urls]).some((each) => each.tls);
     if (tls && (values[certFlag] === undefined || values[keyFlag] === undefined))
-      throw new UsageError(`https in --${urls} needs --${certFlag} and --${keyFlag}`);
-    if (values[authFlag] && values[caFlag] === undefined) throw new UsageError(`--${authFlag} needs --${caFlag}`);
+      throw new UsageError(`an https URL in --${urls} requires --${certFlag} and --${keyFlag}`);
+    if (values[authFlag] && values[caFlag] === undefined) throw new UsageError(`--${authFlag} requires --${caFlag}`);
   }
   if (!values['pre-vote']) throw new UsageError('--pre-vote=false is not supported');
   parseAuthToken(values['auth-token']);

@@ -39,7 +39,7 @@ function quotaBytes(flag: number, logger: Logger): number {
   if (bytes < wanted)
     logger.warn(
       { quotaBackendBytes: wanted, bytes },
-      "quota lowered to what the heap holds: see node's --max-old-space-size",
+      "quota lowered to fit the heap limit; raise Node's --max-old-space-size for a larger one",
     );
   return bytes;
 }

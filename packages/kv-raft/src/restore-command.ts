@@ -19,12 +19,12 @@ const restoreFlags = {
   'mark-compacted': {
     type: 'boolean',
     default: false,
-    description: 'Count all revisions before the new latest one as compacted; needs --bump-revision.',
+    description: 'Mark all revisions before the bumped revision as compacted. Requires --bump-revision.',
   },
   ...snapshotFlags,
 } as const satisfies FlagTable;
 
-const SUMMARY = 'Makes the data dir of a member of a new cluster out of a snapshot of kv-raft or of etcd.';
+const SUMMARY = 'Restores a kv-raft or etcd snapshot into the data directory of one member of a new cluster.';
 
 /**
  * `kv-raft restore FILE [flags]`. Prints what was made, or the help.
@@ -36,13 +36,14 @@ export async function restoreCommand(argv: readonly string[], print: (line: stri
     return;
   }
   const [file, ...rest] = argv;
-  if (file === undefined || file.startsWith('-')) throw new UsageError('restore needs the snapshot file, then flags');
+  if (file === undefined || file.startsWith('-')) throw new UsageError('the first argument must be the snapshot file');
   const values = parseFlags(restoreFlags, rest);
   const [bumpRevision, markCompacted] = [values['bump-revision'], values['mark-compacted']];
-  if (bumpRevision > 0 !== markCompacted) throw new UsageError('--bump-revision and --mark-compacted go together');
+  if (bumpRevision > 0 !== markCompacted)
+    throw new UsageError('--bump-revision and --mark-compacted must be used together');
   const bumpRevisionTo = values['bump-revision-to'];
   if (bumpRevisionTo !== undefined && !markCompacted)
-    throw new UsageError('--bump-revision-to needs --bump-revision and --mark-compacted');
+    throw new UsageError('--bump-revision-to requires --bump-revision and --mark-compacted');
   const initialCluster = parseInitialCluster(values);
   checkInitialCluster(values, initialCluster);
   const dataDir = values['data-dir'] ?? `${values.name}.etcd`;

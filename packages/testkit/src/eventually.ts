@@ -35,7 +35,7 @@ export async function eventually<T>(
     const nowMs = performance.now();
     if (nowMs - startedMs > deadlineMs) {
       const message = failure instanceof Error ? failure.message : String(failure);
-      throw new Error(`not within ${deadlineMs} ms: ${message}`, { cause: failure });
+      throw new Error(`condition not met within ${deadlineMs} ms: ${message}`, { cause: failure });
     }
     await delay(pauseMs(nowMs - triedMs, nowMs - startedMs));
   }

@@ -76,7 +76,7 @@ export async function startRealEtcd(options: {
     await rm(dataDir, { recursive: true, force: true });
   };
   for (let tries = 0; ; tries++) {
-    if (failure === undefined && child.exitCode !== null) failure = new Error(`etcd ended with ${child.exitCode}`);
+    if (failure === undefined && child.exitCode !== null) failure = new Error(`etcd exited with ${child.exitCode}`);
     if (failure === undefined && tries > 200) failure = new Error('etcd is not healthy after 10 s');
     if (failure !== undefined) {
       await stop();

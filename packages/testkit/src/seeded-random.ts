@@ -29,7 +29,7 @@ export class SeededRandom {
   /** @throws Error when there is nothing to pick */
   pick<T>(items: readonly T[]): T {
     const item = items[this.integer(0, items.length - 1)];
-    if (item === undefined) throw new Error('nothing to pick from');
+    if (item === undefined) throw new Error('cannot pick from an empty list');
     return item;
   }
 

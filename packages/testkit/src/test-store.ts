@@ -57,7 +57,7 @@ async function startKvRaft(): Promise<NamedStore> {
     });
     await eventually(async () => {
       const answer = await fetch(`${clientUrl}/v3/kv/range`, { method: 'POST', body: '{"key":"AA=="}' });
-      if (!answer.ok) throw new Error(`kv-raft answers ${answer.status}`);
+      if (!answer.ok) throw new Error(`kv-raft returned HTTP ${answer.status}`);
     });
     return { name, clientUrl, [Symbol.asyncDispose]: stop };
   } catch (error) {

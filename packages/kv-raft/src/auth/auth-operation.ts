@@ -62,7 +62,7 @@ export function writePermission(writer: BinaryWriter, permission: Permission): v
 /** @throws RangeError for bytes that are no permission */
 export function readPermission(reader: BinaryReader): Permission {
   const permission = permissionTypes[reader.u8()];
-  if (permission === undefined) throw new RangeError('auth: unknown type of permission');
+  if (permission === undefined) throw new RangeError('auth: unknown permission type');
   return { permission, key: reader.latin1(), end: reader.latin1() };
 }
 

@@ -27,7 +27,7 @@ export async function* encodeBackup(chunks: AsyncIterable<Uint8Array>, length?: 
     yield chunk;
   }
   if (length !== undefined && written !== length)
-    throw new RangeError('backup: the stream is not as long as announced');
+    throw new RangeError('backup: stream length differs from the declared size');
   const tail = Buffer.alloc(backupBytes(written) - CHECKSUM_BYTES - written);
   tail.writeBigUInt64BE(BigInt(written), tail.length - LENGTH_BYTES);
   hash.update(tail);
@@ -64,11 +64,11 @@ export async function openBackup(
   options: { readonly skipHashCheck: boolean },
 ): Promise<AsyncIterable<Uint8Array>> {
   const { size } = source;
-  if (!hasChecksum(size)) throw new Error('not a snapshot of kv-raft or etcd: it does not end with a checksum');
+  if (!hasChecksum(size)) throw new Error('not a kv-raft or etcd snapshot: the trailing checksum is missing');
   if (!options.skipHashCheck) await verifyChecksum(source);
   const end = size - CHECKSUM_BYTES;
   const length = Number((await readAll(source, end - LENGTH_BYTES, end)).readBigUInt64BE());
-  if (backupBytes(length) !== size) throw new Error('not a snapshot of kv-raft or etcd');
+  if (backupBytes(length) !== size) throw new Error('not a kv-raft or etcd snapshot');
   return source.read(0, length);
 }
 

@@ -51,7 +51,7 @@ export class BoltReader {
   constructor(source: BoltSource) {
     this.#source = source;
     this.#pageBytes = this.#read(0, metaOffsets.end).readUInt32LE(metaOffsets.pageSize);
-    if (this.#pageBytes < PAGE_BYTES_MIN) throw damaged(`its page size is ${this.#pageBytes}`);
+    if (this.#pageBytes < PAGE_BYTES_MIN) throw damaged(`invalid page size ${this.#pageBytes}`);
     const txid = (page: Buffer): bigint => page.readBigUInt64LE(metaOffsets.txid);
     const [meta] = [0, this.#pageBytes]
       .map((position) => this.#read(position, metaOffsets.end))
@@ -113,7 +113,7 @@ export class BoltReader {
     if (id >= this.#pageCount) throw damaged(`page ${id} does not exist`);
     const position = Number(id) * this.#pageBytes;
     const first = this.#read(position, this.#pageBytes);
-    if (first.readBigUInt64LE() !== id) throw damaged(`page ${id} has another ID`);
+    if (first.readBigUInt64LE() !== id) throw damaged(`page ${id} has a mismatched ID`);
     const overflow = first.readUInt32LE(12);
     return { bytes: overflow === 0 ? first : this.#read(position, (overflow + 1) * this.#pageBytes), position };
   }

@@ -45,7 +45,8 @@ interface ImportOptions {
  */
 export async function importEtcd(source: BoltSource, options: ImportOptions): Promise<StoreState> {
   const bolt = new BoltReader(source);
-  if (!bolt.has('key') || !bolt.has('meta')) throw new Error('not a snapshot of etcd: it is another bbolt database');
+  if (!bolt.has('key') || !bolt.has('meta'))
+    throw new Error('not an etcd snapshot: the bbolt database lacks the key or meta bucket');
   const records = await EtcdRecords.load();
   const store = new MvccStore(new LeaseStore(), options.archive);
   for (const { value } of bolt.entries('lease')) {

@@ -72,7 +72,7 @@ export function decodeRevision(bytes: Buffer): {
 export function toCount(value: bigint | string): number {
   const count = Number(value);
   if (count < 0 || !Number.isSafeInteger(count))
-    throw new Error(`the etcd snapshot has the number ${value}, which is not between 0 and 2^53 - 1`);
+    throw new Error(`the etcd snapshot has an out-of-range integer ${value}: must be between 0 and 2^53 - 1`);
   return count;
 }
 

@@ -15,7 +15,7 @@ export function checkPasswords(
   const warnings: string[] = [];
   if (disableAuth && auth.enabled) {
     auth.execute({ action: 'disable' });
-    warnings.push('authentication is now disabled; `etcdctl auth enable` turns it on again');
+    warnings.push('authentication is now disabled; run `etcdctl auth enable` to re-enable it');
   }
   const users = auth.userNames.filter((name) => {
     const hash = auth.user(name)?.passwordHash ?? '';

@@ -54,7 +54,7 @@ export async function readSnapshotFile(
   if (!options.skipHashCheck) {
     if (!hasChecksum(source.size))
       throw new Error(
-        "the etcd snapshot has no checksum: it is truncated, or a copy of a member's database, which needs --skip-hash-check",
+        "the etcd snapshot has no checksum: it is truncated or was copied from a member's data directory. For such a copy, pass --skip-hash-check",
       );
     await verifyChecksum(source);
   }

@@ -45,7 +45,9 @@ export async function readStoppedCluster(dataDirs: readonly string[]): Promise<S
     }
     if (new Set(logs.map(({ clusterId }) => clusterId)).size > 1) {
       const ids = logs.map(({ dataDir, clusterId }) => `${dataDir}: ${clusterId.toString(16)}`);
-      throw new Error(`the members belong to different clusters (${ids.join(', ')}); move those of the wrong one away`);
+      throw new Error(
+        `the members belong to different clusters (${ids.join(', ')}); move the other cluster's data directories away`,
+      );
     }
     return await loadBest(
       logs.toSorted((a, b) => byRecency(a.last, b.last)),
@@ -82,7 +84,7 @@ async function loadBest(logs: readonly MemberLog[], warnings: string[]): Promise
     const count = voters.filter(({ id }) => usable.includes(id)).length;
     if (count <= voters.length / 2)
       warnings.push(
-        `only ${count} of ${voters.length} members could be read: writes that only the others acknowledged are missing`,
+        `only ${count} of ${voters.length} members could be read: the backup lacks any writes that reached only the other members`,
       );
     return { state: { store: machine.store, auth: machine.auth }, source: dataDir, warnings };
   }

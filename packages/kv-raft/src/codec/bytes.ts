@@ -39,7 +39,7 @@ export class ByteWriter {
 
   /** A safe integer, as 64 bits. */
   u53(value: number): this {
-    assert(Number.isSafeInteger(value) && value >= 0, 'a safe, not negative integer');
+    assert(Number.isSafeInteger(value) && value >= 0, 'value must be a non-negative safe integer');
     const at = this.#reserve(8);
     this.#bytes.writeUInt32BE(Math.floor(value / 0x1_0000_0000), at);
     this.#bytes.writeUInt32BE(value % 0x1_0000_0000, at + 4);
@@ -105,7 +105,7 @@ export class ByteReader {
 
   #take(count: number): number {
     const at = this.#at;
-    if (count > this.#bytes.length - at) throw new DecodeError('bytes end early');
+    if (count > this.#bytes.length - at) throw new DecodeError('unexpected end of data');
     this.#at = at + count;
     return at;
   }
@@ -153,6 +153,6 @@ export class ByteReader {
 
   /** @throws DecodeError when bytes are left */
   end(): void {
-    if (this.remaining > 0) throw new DecodeError('bytes left over');
+    if (this.remaining > 0) throw new DecodeError('trailing bytes');
   }
 }

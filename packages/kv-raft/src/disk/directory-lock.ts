@@ -70,7 +70,7 @@ async function runFlock(
     const child = spawn(program, ['-n', '-x', '3'], { stdio: ['ignore', 'ignore', 'pipe', fd] });
     try {
       const [message] = await Promise.all([child.stderr === null ? '' : text(child.stderr), once(child, 'close')]);
-      if (child.signalCode !== null) throw new Error(`${program} was ended by ${child.signalCode}`);
+      if (child.signalCode !== null) throw new Error(`${program} was terminated by ${child.signalCode}`);
       return { code: child.exitCode, message: message.trim() };
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;

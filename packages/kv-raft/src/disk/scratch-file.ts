@@ -121,7 +121,7 @@ export class ScratchFile implements Disposable {
     for (let at = position, end = position + length; at < end;) {
       const number = Math.floor(at / PAGE_BYTES);
       const page = this.#pages.get(number);
-      assert(page !== undefined, 'released bytes are not used');
+      assert(page !== undefined, 'released bytes must not be accessed');
       const start = at % PAGE_BYTES;
       const count = Math.min(PAGE_BYTES - start, end - at);
       visit(page, start, count, number);
@@ -136,7 +136,10 @@ export class ScratchFile implements Disposable {
       this.#isFailing = false;
     } catch (error) {
       if (!this.#isFailing)
-        this.#logger.warn({ err: error, path: this.#path }, 'scratch file not written, old versions stay in memory');
+        this.#logger.warn(
+          { err: error, path: this.#path },
+          'failed to write scratch file, keeping old versions in memory',
+        );
       this.#isFailing = true;
     }
   }

@@ -62,7 +62,10 @@ export class Admission {
     if (verdict === undefined || ofCluster.some(({ phase }) => phase === 'unknown'))
       return this.#join(ofCluster, (cluster) => founderIn(cluster, ids));
     if (ofCluster.length === reports.length) return verdict;
-    return { type: 'wait', reason: 'a peer belongs to another cluster: check --initial-cluster and its token' };
+    return {
+      type: 'wait',
+      reason: 'a peer belongs to another cluster: check --initial-cluster and --initial-cluster-token',
+    };
   }
 
   #found(ids: WalMetadata, founderIds: readonly bigint[], reports: readonly PeerReport[], nowMs: number): Verdict {
@@ -70,12 +73,15 @@ export class Admission {
     const confirmed = 1 + peers.filter(({ phase }) => phase === 'new').length;
     const needed = majority(founderIds.length);
     if (confirmed < needed)
-      return { type: 'wait', reason: `${needed} members must confirm that the cluster is new, ${confirmed} did` };
+      return {
+        type: 'wait',
+        reason: `${needed} members must confirm that the cluster is new; ${confirmed} confirmed so far`,
+      };
     this.#majoritySinceMs ??= nowMs;
     if (1 + peers.length < founderIds.length && nowMs - this.#majoritySinceMs < ABSENT_FOUNDER_WAIT_MS)
       return {
         type: 'wait',
-        reason: 'a majority confirms that the cluster is new; the other members may still answer',
+        reason: 'a majority confirmed that the cluster is new; waiting briefly for the remaining members',
       };
     return { type: 'bootstrap', ids };
   }
@@ -84,7 +90,7 @@ export class Admission {
     const witnesses = witnessesOf(reports);
     const [cluster] = witnesses;
     if (cluster === undefined)
-      return { type: 'wait', reason: 'at least half of the voting members must answer and agree on the member list' };
+      return { type: 'wait', reason: 'at least half of the voting members must respond and agree on the member list' };
     const ids = idsIn(cluster);
     refuseParticipant(ids, reports);
     const voters = votersOf(cluster);

@@ -88,7 +88,7 @@ export class Applier<R> {
     }
     if (commands.length > 0) {
       const results = stateMachine.apply(commands);
-      assert(results.length === commands.length, 'the state machine answers each command');
+      assert(results.length === commands.length, 'the state machine must return one result per command');
       for (const [i, id] of ids.entries()) proposals.resolve(id, results[i] as R);
     }
     this.#appliedTerm = last.term;
@@ -137,7 +137,7 @@ export class Applier<R> {
     this.#run(
       () => this.#makeSnapshot(applied),
       // The log still has everything; the next one may succeed. A disk that is broken shows at the next write of the log.
-      (error) => logger.error({ err: error, index: applied }, 'snapshot not made'),
+      (error) => logger.error({ err: error, index: applied }, 'failed to save snapshot'),
     );
   }
 
@@ -160,7 +160,7 @@ export class Applier<R> {
     await wal.append({ snapshot: metadata });
     raft.snapshotMade(metadata);
     raft.compact(Math.max(0, index - this.#options.snapshotCatchUpEntries));
-    logger.info({ index }, 'snapshot made');
+    logger.info({ index }, 'snapshot saved');
     this.markDurable(metadata);
     await this.#prune();
   }
@@ -182,7 +182,7 @@ export class Applier<R> {
     const { header, chunks } = await decodeSnapshot(content);
     if (header.index !== expected.index || header.term !== expected.term) {
       await chunks.return(undefined);
-      throw new Error('another snapshot than announced');
+      throw new Error('snapshot index or term does not match the Raft message');
     }
     await this.#options.snapshots.save(header, chunks);
   }

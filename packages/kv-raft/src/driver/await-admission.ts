@@ -57,7 +57,7 @@ async function poll(options: AwaitAdmissionOptions, discovery: Discovery): Promi
     const unreachable = peers.filter((_, i) => answers[i] === undefined).flat();
     if (applicant.state === 'existing' && waitedMs >= JOIN_TIMEOUT_MS)
       throw new Error(
-        `cannot fetch cluster info from peer urls: the data directory has no log, and to join, ${reason}; unreachable: ${unreachable.join() || 'none'}`,
+        `cannot fetch cluster info from peer urls: the data directory has no log and the member timed out joining: ${reason}; unreachable: ${unreachable.join() || 'none'}`,
       );
     if (reason !== logged.reason || waitedMs - logged.atMs >= LOG_INTERVAL_MS) {
       logger[waitedMs < LOG_INTERVAL_MS ? 'info' : 'warn']({ reason, unreachable }, 'no log yet, waiting for peers');

@@ -79,6 +79,6 @@ export function decodeEnvelope(data: Uint8Array): Envelope {
       return { type: 'peer-urls', id, update: { id: member, peerUrls } };
     }
     default:
-      throw new DecodeError('unknown kind of entry');
+      throw new DecodeError('unknown entry kind');
   }
 }

@@ -200,7 +200,7 @@ export class Member<R> implements Consensus<R> {
         this.#wake();
         await changed;
         const member = membership.get(id) ?? before;
-        assert(member !== undefined, 'a member that was changed is known');
+        assert(member !== undefined, 'the changed member must exist');
         return member;
       } catch (error) {
         if (!(error instanceof ConfChangePendingError)) throw error;
@@ -282,7 +282,7 @@ export class Member<R> implements Consensus<R> {
     if (writingMs < HUNG_DISK_ELECTIONS * electionTicks * tickMs) return;
     const transferee = this.#raft.transfereeAhead;
     if (transferee === undefined || this.#raft.status.leadTransferee !== NONE) return;
-    logger.warn({ writingMs, to: transferee.toString(16) }, 'the disk hangs, handing leadership over');
+    logger.warn({ writingMs, to: transferee.toString(16) }, 'disk write stalled, transferring leadership');
     this.#raft.transferLeader(transferee);
   }
 
@@ -388,7 +388,7 @@ export class Member<R> implements Consensus<R> {
       await transport.sendSnapshot(message, snapshots.readBytes(message.snapshot), { signal: this.#stop.signal });
       ok = true;
     } catch (error) {
-      if (!this.#isStopped) logger.warn({ err: error, to: message.to.toString(16), index }, 'snapshot not delivered');
+      if (!this.#isStopped) logger.warn({ err: error, to: message.to.toString(16), index }, 'failed to send snapshot');
     }
     if (this.#isStopped) return;
     this.#raft.reportSnapshot(message.to, { ok });
@@ -396,7 +396,7 @@ export class Member<R> implements Consensus<R> {
   }
 
   async #receiveSnapshot(message: MsgSnap, content: AsyncIterable<Uint8Array>): Promise<void> {
-    if (this.#isStopped || this.#receivingSnapshot) throw new Error('not ready for a snapshot');
+    if (this.#isStopped || this.#receivingSnapshot) throw new Error('not ready to receive a snapshot');
     this.#receivingSnapshot = true;
     try {
       const { index, term } = message.snapshot;
@@ -463,7 +463,7 @@ export class Member<R> implements Consensus<R> {
       } catch (error) {
         // To say the same again changes nothing, so this may be repeated where a command may not.
         if (this.#isStopped) return;
-        logger.debug({ err: error }, 'attributes not published yet');
+        logger.debug({ err: error }, 'failed to publish member attributes, retrying');
         await ports.clock.sleep(tickMs, { signal: this.#stop.signal }).catch(() => undefined);
       } finally {
         cancel();
@@ -474,7 +474,7 @@ export class Member<R> implements Consensus<R> {
   /** The member stops for good: what it would say from now on might not be true. */
   #failWith(error: unknown): void {
     if (this.#isStopped) return;
-    assert(error !== undefined, 'a failure has a reason');
+    assert(error !== undefined, 'a failure must have a cause');
     this.#failure = error instanceof Error ? error : new Error('member failed', { cause: error });
     if (error instanceof MemberRemovedError) this.#options.logger.warn(error.message);
     else this.#options.logger.fatal({ err: error }, 'member failed');

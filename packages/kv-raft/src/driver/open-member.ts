@@ -161,7 +161,8 @@ async function openLog<R>(options: OpenMemberOptions<R>, disk: Disk, after: numb
   const found = await Wal.open(walOptions, after);
   if (found !== undefined) {
     const { wal, replay } = found;
-    if (replay.tornBytes > 0) options.logger.warn({ bytes: replay.tornBytes }, 'torn tail of the log cut off');
+    if (replay.tornBytes > 0)
+      options.logger.warn({ bytes: replay.tornBytes }, 'truncated a torn write at the end of the log');
     // A crash came before the first write, or the log was truncated: either way it counts as no log.
     const isEmpty = replay.lastIndex === 0 && replay.marks.length === 0 && replay.hardState.term === 0;
     if (!isEmpty) return found;
@@ -250,10 +251,12 @@ function entriesAfter(snapshot: SnapshotMetadata, replay: OpenLog['replay']): re
   const first = entries[0];
   const last = entries.at(-1)?.index ?? snapshot.index;
   if (first !== undefined && first.index !== snapshot.index + 1)
-    throw new Error(`no usable snapshot: the log begins at ${first.index}, the newest state is of ${snapshot.index}`);
+    throw new Error(
+      `no usable snapshot: the log starts at index ${first.index}, but the newest readable snapshot is at index ${snapshot.index}: remove the member and add it again, or restore a backup`,
+    );
   if (replay.hardState.commit > last)
     throw new Error(
-      `entries are missing: the log ends at ${last}, committed was ${replay.hardState.commit}: remove the member and add it again, or restore a backup where it is the only one`,
+      `entries are missing: the log ends at index ${last}, but the commit index is ${replay.hardState.commit}: remove the member and add it again, or restore a backup if it is the only member`,
     );
   return entries;
 }

@@ -20,7 +20,7 @@ export class LazyGrpcServer implements AsyncDisposable {
         if (!socket.destroyed) server.accept(socket);
       },
       (error: unknown) => {
-        this.#options.logger.error({ err: error }, 'loading gRPC failed');
+        this.#options.logger.error({ err: error }, 'failed to load the gRPC server');
         socket.destroy();
       },
     );

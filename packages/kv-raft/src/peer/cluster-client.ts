@@ -19,9 +19,9 @@ export async function fetchReport(
   const limits = { timeoutMs: FETCH_TIMEOUT_MS, signal };
   const report = await get(new URL(REPORT_PATH, peerUrl), tls, limits);
   if (report.status === 200) return decodeReport(report.body);
-  if (report.status !== 404) throw new Error(`peer answered ${report.status}`);
+  if (report.status !== 404) throw new Error(`peer returned HTTP ${report.status}`);
   const { status, headers, body } = await get(new URL(MEMBERS_PATH, peerUrl), tls, limits);
-  if (status !== 200) throw new Error(`peer answered ${status}`);
+  if (status !== 200) throw new Error(`peer returned HTTP ${status}`);
   const members = decodeMembers(body);
   const participants = members.filter(({ name }) => name !== '').map(({ id }) => id);
   return {
@@ -54,7 +54,7 @@ export async function fetchHash(peerUrls: readonly string[], revision: number, t
   const answer = status === 200 ? (JSON.parse(body) as Partial<HashAnswer>) : {};
   const { hash, revision: at, compactRevision, hashVersion } = answer;
   if (hash === undefined || at === undefined || compactRevision === undefined)
-    throw new Error(`peer answered ${status} to the question for its hash`);
+    throw new Error(`peer returned no hash (HTTP ${status})`);
   return { hash, revision: at, compactRevision, ...(hashVersion === undefined ? {} : { hashVersion }) };
 }
 
@@ -77,7 +77,7 @@ function get(
       response.on('data', (part: Buffer) => {
         parts.push(part);
         length += part.length;
-        if (length > RESPONSE_BYTES_MAX) response.destroy(new Error('the answer is too long'));
+        if (length > RESPONSE_BYTES_MAX) response.destroy(new Error('peer response is too large'));
       });
       response.on('end', () => {
         const { statusCode: status, headers } = response;
@@ -88,7 +88,7 @@ function get(
       url.protocol === 'https:'
         ? https.get(url, { ...options, ...tls.current }, onResponse)
         : http.get(url, options, onResponse);
-    const timer = setTimeout(() => request.destroy(new Error('the peer did not answer in time')), timeoutMs).unref();
+    const timer = setTimeout(() => request.destroy(new Error('peer request timed out')), timeoutMs).unref();
     request.on('close', () => clearTimeout(timer));
     request.on('error', reject);
   });

@@ -155,14 +155,14 @@ export class HttpTransport implements Transport {
   ): Promise<void> {
     const { ids, snapshotSilenceMs = SNAPSHOT_SILENCE_MS } = this.#options;
     const url = this.#peerOf(message.to)?.peerUrls[0];
-    if (url === undefined) throw new Error('no address of the member is known');
+    if (url === undefined) throw new Error('the member has no known peer URL');
     const request = openRequest(
       { ids, peerId: message.to, tls: this.#tls, ownUrls: this.#ownUrls, lookup: this.#lookup },
       url,
       SNAPSHOT_PATH,
     );
     request.setSocketKeepAlive(true, KEEPALIVE_TIMEOUT_MS);
-    request.setTimeout(snapshotSilenceMs, () => request.destroy(new Error('the receiver of the snapshot is silent')));
+    request.setTimeout(snapshotSilenceMs, () => request.destroy(new Error('timed out sending the snapshot')));
     const responded = once(request, 'response', options) as Promise<[IncomingMessage]>;
     // The receiver may answer before it has read everything: then its answer counts, not the broken pipe.
     const sent = pipeline(snapshotBody(message, content), request, options);
@@ -170,7 +170,7 @@ export class HttpTransport implements Transport {
     try {
       const [response] = await responded;
       response.resume();
-      if (response.statusCode !== 204) throw new Error(`peer answered ${response.statusCode} to the snapshot`);
+      if (response.statusCode !== 204) throw new Error(`peer rejected the snapshot with HTTP ${response.statusCode}`);
       await sent;
     } finally {
       request.destroy();

@@ -164,7 +164,7 @@ function readMessage(reader: ByteReader): Message {
       return { type, ...head, context, reason };
     }
     default:
-      throw new DecodeError('unknown kind of message');
+      throw new DecodeError('unknown message type');
   }
 }
 
@@ -197,7 +197,7 @@ function readProposal(reader: ByteReader): Proposal {
 
 function frameLength(bytes: Buffer): number {
   const length = bytes.readUInt32BE(0);
-  if (length > FRAME_BYTES_MAX) throw new DecodeError('frame is too long');
+  if (length > FRAME_BYTES_MAX) throw new DecodeError('frame is too large');
   return length;
 }
 

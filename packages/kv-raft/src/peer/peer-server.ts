@@ -123,7 +123,7 @@ export class PeerServer implements AsyncDisposable {
         if (pings > 0 && response.writableLength === 0) response.write('.');
         if (messages.length > 0) this.#handlers.messages(messages);
       } catch (error) {
-        this.#options.logger.warn({ err: error, peer: from }, 'peer sent what is no message');
+        this.#options.logger.warn({ err: error, peer: from }, 'failed to process a peer message');
         request.destroy();
       }
     });
@@ -133,13 +133,13 @@ export class PeerServer implements AsyncDisposable {
   }
 
   async #receiveSnapshot(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    request.on('timeout', () => request.destroy(new Error('sender is silent')));
+    request.on('timeout', () => request.destroy(new Error('timed out receiving the snapshot')));
     try {
       const { message, content } = await readSnapshotRequest(request);
       await this.#handlers.snapshot(message, content);
       response.writeHead(204).end();
     } catch (error) {
-      this.#options.logger.warn({ err: error }, 'snapshot not taken');
+      this.#options.logger.warn({ err: error }, 'failed to receive snapshot');
       if (!response.headersSent) response.writeHead(503, { connection: 'close' });
       response.end(() => request.destroy());
     }
@@ -165,9 +165,9 @@ async function readSnapshotRequest(
   let head: Buffer = Buffer.alloc(0);
   const needed = (): number => (head.length < 4 ? 4 : 4 + head.readUInt32BE(0));
   while (head.length < needed()) {
-    if (needed() > FRAME_BYTES_MAX) throw new Error('frame is too long');
+    if (needed() > FRAME_BYTES_MAX) throw new Error('frame is too large');
     const { value, done } = await pieces.next();
-    if (done === true) throw new Error('request ends early');
+    if (done === true) throw new Error('truncated request');
     head = Buffer.concat([head, value]);
   }
   const message = decodeMessage(head.subarray(4, needed()));

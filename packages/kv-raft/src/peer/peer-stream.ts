@@ -148,7 +148,7 @@ export class PeerStream {
       response.on('error', end);
       if (response.statusCode !== 200) {
         response.resume();
-        request.destroy(new Error(`peer answered ${response.statusCode}`));
+        request.destroy(new Error(`peer returned HTTP ${response.statusCode}`));
         if (response.statusCode === 410) this.#options.onRemoved();
         return;
       }
@@ -160,7 +160,7 @@ export class PeerStream {
       response.on('data', () => {
         this.#lastHeard = clock.monotonic();
       });
-      response.on('end', () => end(new Error('stream ended by peer')));
+      response.on('end', () => end(new Error('stream closed by peer')));
       this.#keepAlive(request);
       this.#options.onReachable();
     });
@@ -174,7 +174,7 @@ export class PeerStream {
     this.#cancelTimer = clock.after(KEEPALIVE_INTERVAL_MS, () => {
       if (this.#request !== request || !this.#isOpen) return;
       if (clock.monotonic() - this.#lastHeard > KEEPALIVE_TIMEOUT_MS) {
-        request.destroy(new Error('peer does not answer'));
+        request.destroy(new Error('peer keepalive timed out'));
         return;
       }
       request.write(Buffer.alloc(4));

@@ -80,7 +80,7 @@ export type ConfChangeOutcome =
 /** The configuration after `change`. Every member computes the same, from the same log. */
 export function changeConfig(config: Config, change: ConfChange): ConfChangeOutcome {
   if (change.changes.length === 0) return leaveJoint(config);
-  if (isJoint(config)) return { ok: false, reason: 'the configuration is joint' };
+  if (isJoint(config)) return { ok: false, reason: 'already in a joint configuration' };
   const joint = change.transition !== 'auto' || change.changes.length > 1;
   const votersOutgoing = joint ? new Set(config.voters) : new Set<bigint>();
   const voters = new Set(config.voters);
@@ -100,7 +100,7 @@ export function changeConfig(config: Config, change: ConfChange): ConfChangeOutc
 }
 
 function leaveJoint(config: Config): ConfChangeOutcome {
-  if (!isJoint(config)) return { ok: false, reason: 'the configuration is not joint' };
+  if (!isJoint(config)) return { ok: false, reason: 'not in a joint configuration' };
   return {
     ok: true,
     config: {

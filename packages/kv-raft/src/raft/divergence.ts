@@ -29,11 +29,13 @@ export function checkCommitted(
   const isKnown = index >= log.compactedIndex;
   const own = log.term(Math.max(index, log.compactedIndex)) ?? 0;
   if (isKnown ? own !== term : own < term)
-    throw new LogConflictError(`entry ${index} has term ${term} there, and ${isKnown ? '' : 'at most '}${own} here`);
+    throw new LogConflictError(
+      `entry ${index} has term ${term} on the leader, but ${isKnown ? '' : 'at most '}${own} on this member`,
+    );
   if (data === undefined || index <= log.compactedIndex) return;
   // A member that lost its vote can elect a second leader in one term.
   if (log.slice(index, 0, index).some((entry) => Buffer.compare(entry.data, data) !== 0))
-    throw new LogConflictError(`entry ${index} of term ${term} has other data there`);
+    throw new LogConflictError(`entry ${index} of term ${term} has different data on the leader`);
 }
 
 /**
@@ -43,5 +45,7 @@ export function checkCommitted(
 export function checkReadIndex(indexes: { readonly committed: number; readonly answered: number }): void {
   const { committed, answered } = indexes;
   if (answered < committed)
-    throw new LogConflictError(`the commit index is ${answered} there, and was already ${committed} here`);
+    throw new LogConflictError(
+      `the commit index is ${answered} on the leader, but already ${committed} on this member`,
+    );
 }

@@ -91,8 +91,8 @@ export class RaftLog {
   append(entries: readonly Entry[]): void {
     const first = entries[0];
     if (first === undefined) return;
-    assert(first.index > this.committed, 'a committed entry is never replaced');
-    assert(first.index <= this.lastIndex + 1, 'no gap in the log');
+    assert(first.index > this.committed, 'a committed entry must not be replaced');
+    assert(first.index <= this.lastIndex + 1, 'the log must have no gaps');
     if (first.index <= this.lastIndex) this.#truncateAfter(first.index - 1);
     for (const entry of entries) this.#entries.push({ ...entry, data: this.#slabs.copy(entry.data) });
   }
@@ -133,14 +133,14 @@ export class RaftLog {
   /** Moves the commit index forward. @returns whether it moved */
   commitTo(index: number): boolean {
     if (index <= this.committed) return false;
-    assert(index <= this.lastIndex, 'commit index is within the log');
+    assert(index <= this.lastIndex, 'the commit index must be within the log');
     this.committed = index;
     return true;
   }
 
   /** Entries from `from` on, at least one if there is one, up to `bytesMax`. */
   slice(from: number, bytesMax: number, to: number = this.lastIndex): readonly Entry[] {
-    assert(from > this.#compactedIndex, 'entries to read are not compacted');
+    assert(from > this.#compactedIndex, 'requested entries must not be compacted');
     const start = from - this.#compactedIndex - 1;
     const stop = to - this.#compactedIndex;
     let end = start;
@@ -209,13 +209,13 @@ export class RaftLog {
 
   appliedTo(index: number): void {
     if (index <= this.applied) return;
-    assert(index <= this.#applying, 'only what was handed out is applied');
+    assert(index <= this.#applying, 'the applied index must not exceed the entries handed to the state machine');
     this.applied = index;
   }
 
   /** Replaces the whole log by a snapshot that the leader sent. */
   restore(snapshot: SnapshotMetadata): void {
-    assert(snapshot.index > this.committed, 'a snapshot never takes back what is committed');
+    assert(snapshot.index > this.committed, 'a snapshot must not roll back committed entries');
     this.#entries = [];
     this.#compactedIndex = snapshot.index;
     this.#compactedTerm = snapshot.term;
@@ -231,16 +231,16 @@ export class RaftLog {
 
   /** Remembers a snapshot that was made here. */
   snapshotMade(snapshot: SnapshotMetadata): void {
-    assert(snapshot.index <= this.applied, 'a snapshot holds only what is applied');
+    assert(snapshot.index <= this.applied, 'a snapshot must contain only applied entries');
     if (snapshot.index > this.snapshot.index) this.snapshot = snapshot;
   }
 
   /** Forgets the entries up to `index`, which the newest snapshot must hold. */
   compact(index: number): void {
     if (index <= this.#compactedIndex) return;
-    assert(index <= this.snapshot.index && index <= this.stableIndex, 'only what a snapshot holds is compacted');
+    assert(index <= this.snapshot.index && index <= this.stableIndex, 'compaction must not pass the snapshot index');
     const term = this.term(index);
-    assert(term !== undefined, 'compaction ends within the log');
+    assert(term !== undefined, 'the compaction index must be within the log');
     this.#entries = this.#entries.slice(index - this.#compactedIndex);
     this.#compactedIndex = index;
     this.#compactedTerm = term;

@@ -117,8 +117,8 @@ export class Raft {
   #toSelf: { readonly readyId: number; readonly message: Message }[] = [];
 
   constructor(options: RaftOptions, start: RaftStart) {
-    assert(options.id !== NONE, 'a member has an id');
-    assert(options.electionTicks > options.heartbeatTicks, 'elections take longer than heartbeats');
+    assert(options.id !== NONE, 'the member ID must not be zero');
+    assert(options.electionTicks > options.heartbeatTicks, 'the election timeout must exceed the heartbeat interval');
     const log = new RaftLog(start.snapshot, start.entries);
     const commit = Math.max(start.snapshot.index, Math.min(start.hardState.commit, log.lastIndex));
     log.commitTo(commit);

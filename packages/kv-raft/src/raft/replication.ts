@@ -169,7 +169,7 @@ export function handleHeartbeat(state: RaftState, message: MsgHeartbeat): void {
   // A heartbeat commits only what the member has acknowledged.
   if (message.commit > state.log.lastIndex)
     throw new Error(
-      `entries are missing: the log ends at ${state.log.lastIndex}, but had been acknowledged up to ${message.commit}; it was cut or replaced by an older one: remove the member and add it again`,
+      `entries are missing: the log ends at index ${state.log.lastIndex}, but this member acknowledged index ${message.commit}; the log was truncated or replaced by an older copy: remove the member and add it again`,
     );
   state.log.commitTo(message.commit);
   state.send({

@@ -114,7 +114,7 @@ function dispatch(state: RaftState, message: Message): void {
 
 /** The leader of this term has spoken. */
 function followLeader(state: RaftState, leaderId: bigint): void {
-  assert(state.role !== 'leader', 'a term has one leader');
+  assert(state.role !== 'leader', 'a term must have at most one leader');
   if (state.role !== 'follower') state.becomeFollower(state.term, leaderId);
   state.leaderId = leaderId;
   state.electionElapsed = 0;

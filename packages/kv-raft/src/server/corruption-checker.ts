@@ -127,7 +127,7 @@ export class CorruptionChecker implements Disposable {
         await this.#disarm(({ memberId, alarm }) => memberId === UNKNOWN_MEMBER && alarm === 'CORRUPT');
       return true;
     } catch (error) {
-      if (!this.#stop.signal.aborted) logger.warn({ err: error }, 'key spaces could not be compared');
+      if (!this.#stop.signal.aborted) logger.warn({ err: error }, 'failed to compare key-space hashes');
       return false;
     } finally {
       this.#running = false;
@@ -141,7 +141,7 @@ export class CorruptionChecker implements Disposable {
     try {
       await this.#disarm(({ memberId }) => consensus.wasRemoved?.(memberId) === true);
     } catch (error) {
-      if (!this.#stop.signal.aborted) logger.warn({ err: error }, 'alarm of a removed member not disarmed');
+      if (!this.#stop.signal.aborted) logger.warn({ err: error }, 'failed to disarm the alarm of a removed member');
     } finally {
       this.#disarming = false;
     }
@@ -195,7 +195,7 @@ export class CorruptionChecker implements Disposable {
         return isComparable(answer, own) ? { id: peer.id, isLearner: peer.isLearner, ...answer } : undefined;
       } catch (error) {
         if (isEtcdError(error, 'futureRevision')) continue;
-        logger.debug({ err: error, peer: peer.id.toString(16) }, 'no hash of the member');
+        logger.debug({ err: error, peer: peer.id.toString(16) }, 'failed to get hash from peer');
         return undefined;
       }
     }
@@ -205,7 +205,7 @@ export class CorruptionChecker implements Disposable {
   async #alarm(memberId: bigint, hashes: readonly MemberHash[]): Promise<void> {
     const { machine, proposer, logger } = this.#options;
     const told = hashes.map(({ id, hash, revision }) => ({ member: id.toString(16), hash, revision }));
-    logger.error({ member: memberId.toString(16), hashes: told }, 'the key space of a member differs: it is corrupt');
+    logger.error({ member: memberId.toString(16), hashes: told }, 'data corruption detected: key-space hashes differ');
     if (machine.alarms.some((each) => each.alarm === 'CORRUPT' && each.memberId === memberId)) return;
     await proposer.propose({ type: 'alarm', activate: true, memberId, alarm: 'CORRUPT' }, 'cluster');
   }

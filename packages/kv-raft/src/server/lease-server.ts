@@ -131,7 +131,7 @@ export class LeaseServer implements Disposable {
       );
     } catch (error) {
       // The next check, or the next leader, tries again.
-      this.#logger.warn({ err: error }, 'revoking expired leases failed');
+      this.#logger.warn({ err: error }, 'failed to revoke expired leases');
     } finally {
       this.#revoking = false;
     }

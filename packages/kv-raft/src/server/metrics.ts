@@ -70,7 +70,10 @@ export class Metrics {
       ['etcd_server_version', 'server_version', ETCD_VERSION],
       ['etcd_cluster_version', 'cluster_version', CLUSTER_VERSION],
     ] as const)
-      new Gauge({ name, help: `Label ${label} says it.`, labelNames: [label], registers }).set({ [label]: value }, 1);
+      new Gauge({ name, help: `Always 1; the value is in the ${label} label.`, labelNames: [label], registers }).set(
+        { [label]: value },
+        1,
+      );
     this.#leaderChanges = new Counter({
       name: 'etcd_server_leader_changes_seen_total',
       help: 'The number of leader changes seen.',
@@ -78,7 +81,7 @@ export class Metrics {
     });
     this.#walFsync = new Histogram({
       name: 'etcd_disk_wal_fsync_duration_seconds',
-      help: 'How long syncs of the log took.',
+      help: 'Latency of write-ahead log syncs in seconds.',
       buckets: FSYNC_BUCKETS,
       registers,
     });
@@ -107,7 +110,7 @@ function gauges({ consensus, machine, proposer, quota, maintenance, hub }: Metri
     gauge('server_is_learner', 'Whether this member is a learner.', () => (isLearner() ? 1 : 0)),
     gauge('server_proposals_committed_total', 'Proposals committed.', () => consensus.status().commitIndex),
     gauge('server_proposals_applied_total', 'Proposals applied.', () => consensus.status().appliedIndex),
-    gauge('server_proposals_pending', 'Proposals that wait.', () => proposer.pending),
+    gauge('server_proposals_pending', 'Number of pending proposals.', () => proposer.pending),
     gauge('server_quota_backend_bytes', "The store's quota in bytes.", () => quota.bytesMax),
     gauge('mvcc_db_total_size_in_bytes', 'Size of the store in bytes.', () => maintenance.dbSize),
     gauge('mvcc_db_total_size_in_use_in_bytes', 'Size in use in bytes.', () => maintenance.dbSize),
@@ -126,7 +129,9 @@ function counters({ proposer, kv, lease, health }: MetricsSources): readonly Rea
   const counter = (name: string, help: string, read: () => number): Reading => ({ name: `etcd_${name}`, help, read });
   // Those of etcd's debugging metrics that got a name without it go by both.
   const seen = (name: string, read: () => number): readonly Reading[] =>
-    ['mvcc', 'debugging_mvcc'].map((group) => counter(`${group}_${name}_total`, 'Seen by this member.', read));
+    ['mvcc', 'debugging_mvcc'].map((group) =>
+      counter(`${group}_${name}_total`, `Number of ${name} requests seen by this member.`, read),
+    );
   return [
     ...seen('range', () => kv.counters.range),
     ...seen('put', () => kv.counters.put),
@@ -139,6 +144,6 @@ function counters({ proposer, kv, lease, health }: MetricsSources): readonly Rea
     counter('debugging_lease_granted_total', 'Leases granted by this member.', () => lease.counters.granted),
     counter('debugging_lease_revoked_total', 'Leases revoked by this member.', () => lease.counters.revoked),
     counter('debugging_lease_renewed_total', 'Leases renewed by this member.', () => lease.counters.renewed),
-    counter('debugging_server_lease_expired_total', 'Leases that expired here.', () => lease.counters.expired),
+    counter('debugging_server_lease_expired_total', 'Leases expired by this member.', () => lease.counters.expired),
   ];
 }

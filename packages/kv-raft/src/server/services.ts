@@ -174,7 +174,7 @@ export class Services implements Disposable {
       hub.notifyProgress();
       quota
         .lift({ isLeader: consensus.isLeader })
-        .catch((error: unknown) => logger.warn({ err: error }, 'lifting the quota alarm failed'));
+        .catch((error: unknown) => logger.warn({ err: error }, 'failed to disarm the NOSPACE alarm'));
     });
   }
 

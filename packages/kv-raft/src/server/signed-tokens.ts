@@ -50,7 +50,7 @@ export class SignedTokens {
     this.#nowSeconds = options.nowSeconds;
     const { publicKey, privateKey } = options;
     const source = publicKey ?? privateKey;
-    if (source === undefined) throw new Error('a key is missing');
+    if (source === undefined) throw new Error('a public or private key is required');
     if (keyTypes[options.method] === 'secret') {
       this.#verifyKey = createSecretKey(privateKey ?? source);
       this.#signKey = this.#verifyKey;
@@ -59,7 +59,8 @@ export class SignedTokens {
     this.#verifyKey = createPublicKey(source);
     this.#signKey = privateKey === undefined ? undefined : createPrivateKey(privateKey);
     const type = this.#verifyKey.asymmetricKeyType ?? '';
-    if (type !== keyTypes[options.method]) throw new Error(`a key of type ${type} does not fit ${options.method}`);
+    if (type !== keyTypes[options.method])
+      throw new Error(`key type ${type} does not match sign-method ${options.method}`);
   }
 
   /** Undefined: this member has no private key. */

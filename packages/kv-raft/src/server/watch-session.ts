@@ -105,7 +105,7 @@ export class WatchSession<E extends string | Uint8Array> implements WatchSink, D
     }
     const error = responseSizeError(bytes, format);
     if (error !== undefined) {
-      const cancelReason = `${error.message}; create the watch with fragment`;
+      const cancelReason = `${error.message}; create the watch with the fragment option`;
       this.#send({ watchId, revision: this.#options.currentRevision(), canceled: true, cancelReason });
       this.#options.hub.cancel(this.#stream, watchId);
       return;
@@ -164,7 +164,8 @@ export class WatchSession<E extends string | Uint8Array> implements WatchSink, D
     if (end !== '' && end !== NO_END && end <= key) return refuse('mvcc: watcher range is empty');
     if (this.#stream.watchers.has(wanted) && wanted !== 0)
       return refuse('mvcc: duplicate watch ID provided on the WatchStream');
-    if (this.#stream.watchers.size >= WATCHES_MAX) return refuse(`at most ${WATCHES_MAX} watches on one stream`);
+    if (this.#stream.watchers.size >= WATCHES_MAX)
+      return refuse(`too many watches: the limit is ${WATCHES_MAX} per stream`);
     // Nothing is sent before this call returns, so the answer comes before the first event.
     const watchId = this.#options.hub.create(this.#stream, wanted, {
       range: { key, end },

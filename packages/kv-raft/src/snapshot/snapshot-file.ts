@@ -74,7 +74,7 @@ export async function* encodeSnapshot(
 
 async function take(reader: PieceReader, count: number): Promise<Buffer> {
   const bytes = await reader.take(count);
-  if (bytes.length < count) throw new DecodeError('snapshot ends early');
+  if (bytes.length < count) throw new DecodeError('snapshot is truncated');
   return bytes;
 }
 

@@ -67,11 +67,11 @@ export async function readSnapshot(
   for (;;) {
     const head = await source.take(FRAME_HEAD_BYTES);
     if (head.length === 0) return loader.finish();
-    if (head.length < FRAME_HEAD_BYTES) throw new RangeError('snapshot: cut short');
+    if (head.length < FRAME_HEAD_BYTES) throw new RangeError('snapshot: truncated');
     const length = head.readUInt32LE(0);
     if (length > FRAME_BYTES_MAX) throw new RangeError('snapshot: frame too large');
     const payload = await source.take(length);
-    if (payload.length < length) throw new RangeError('snapshot: cut short');
+    if (payload.length < length) throw new RangeError('snapshot: truncated');
     if (crc32(payload) !== head.readUInt32LE(4)) throw new RangeError('snapshot: checksum mismatch');
     loader.add(payload);
   }

@@ -121,7 +121,7 @@ export class SnapshotLoader {
   }
 
   add(payload: Uint8Array): void {
-    if (this.#ended) throw new RangeError('snapshot: data after its end');
+    if (this.#ended) throw new RangeError('snapshot: trailing data');
     const reader = new BinaryReader(payload);
     const kind = reader.u8();
     if (kind === HEADER && this.#header === undefined) this.#readHeader(reader);

@@ -113,7 +113,7 @@ export class WalReplay {
 
   #addEntry(entry: Entry): void {
     if (this.lastIndex !== 0 && entry.index > this.lastIndex + 1)
-      throw new Error(`entry ${entry.index} does not follow`);
+      throw new Error(`entry ${entry.index} does not follow entry ${this.lastIndex}`);
     this.lastIndex = entry.index;
     // Written again: it replaces the entry and all after it.
     const first = this.entries[0];
@@ -143,7 +143,7 @@ export async function replayWal(disk: Disk, directory: string, after = 0): Promi
   }
   const first = segments[0];
   if (first !== undefined && replay.metadata === undefined)
-    throw new WalCorruptError(join(directory, first.name), 0, 'it does not begin with its metadata');
+    throw new WalCorruptError(join(directory, first.name), 0, 'the metadata record is missing');
   if (replay.lastRecord !== undefined) await writeAgain(disk, directory, replay.lastRecord);
   return replay;
 }

@@ -117,7 +117,7 @@ export class Wal {
     const last = segments.at(-1);
     if (last === undefined) return undefined;
     const replay = await replayWal(disk, directory, after);
-    assert(replay.metadata !== undefined, 'a log begins with its metadata');
+    assert(replay.metadata !== undefined, 'the log must begin with a metadata record');
     const file = await disk.open(join(directory, last.name), { syncsEachWrite: true });
     const wal = new Wal(options, {
       metadata: replay.metadata,

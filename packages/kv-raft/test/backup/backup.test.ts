@@ -45,10 +45,10 @@ await t.test('a backup with any byte changed, or that is cut short, is refused',
     }),
     { seed: 1, numRuns: 50 },
   );
-  await t.rejects(open(bytes.subarray(0, 512)), { message: /does not end with a checksum/u });
+  await t.rejects(open(bytes.subarray(0, 512)), { message: /the trailing checksum is missing/u });
   await t.rejects(open(bytes.subarray(0, 544)), { message: /expected sha256/u });
-  await t.rejects(open(Buffer.alloc(0)), { message: /does not end with a checksum/u });
-  await t.rejects(open(Buffer.alloc(1056), true), { message: /not a snapshot of kv-raft/u });
+  await t.rejects(open(Buffer.alloc(0)), { message: /the trailing checksum is missing/u });
+  await t.rejects(open(Buffer.alloc(1056), true), { message: /not a kv-raft or etcd snapshot/u });
   const changed = Buffer.from(bytes);
   changed[0] = 0;
   t.equal((await open(changed, true)).length, 1200, 'unless the checksum is not looked at');

@@ -99,7 +99,7 @@ await t.test('a database with any byte changed is read, or refused with a messag
     const at = page * PAGE_BYTES + offset;
     file[at] = (file[at] ?? 0) ^ difference;
     await importEtcd(sourceOf(file), { keepHistory: true }).catch((error: Error) => {
-      assert.match(error.message, /etcd snapshot|snapshot of etcd/u);
+      assert.match(error.message, /etcd snapshot/u);
       refused++;
     });
   });
@@ -110,8 +110,8 @@ await t.test('a database with any byte changed is read, or refused with a messag
 await t.test('other databases, huge revisions and more data than memory are refused', async (t) => {
   const load = async (buckets: BoltBuckets, heapBytes = 2 ** 30): Promise<unknown> =>
     await importEtcd(sourceOf(fileOf(buckets)), { keepHistory: true, heapBytes });
-  await t.rejects(load({ other: [] }), /not a snapshot of etcd/u);
-  await t.rejects(load({ meta: [], key: [[encodeRevision(2 ** 53, 0), Buffer.alloc(0)]] }), /not between 0 and/u);
+  await t.rejects(load({ other: [] }), /not an etcd snapshot/u);
+  await t.rejects(load({ meta: [], key: [[encodeRevision(2 ** 53, 0), Buffer.alloc(0)]] }), /must be between 0 and/u);
   const state = { store: storeOf(4, 2 ** 20), auth: new AuthStore() };
   await t.rejects(load(await exportEtcd(state, 100), 5 * 2 ** 20), /holds 5 MiB, too much .*max-old-space-size/u);
   await t.resolves(load(await exportEtcd(state, 100), 6 * 2 ** 20));

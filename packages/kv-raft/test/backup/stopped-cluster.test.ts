@@ -122,11 +122,11 @@ await t.test('the flags are checked', async (t) => {
       expected,
     );
   };
-  await refused(/the file to write/u, '--data-dir=a');
+  await refused(/must be the output file/u, '--data-dir=a');
   await refused(/either --data-dir or --snapshot/u, 'f');
   await refused(/either --data-dir or --snapshot/u, 'f', '--data-dir=a', '--snapshot=b');
-  await refused(/need --format etcd/u, 'f', '--data-dir=a', '--bump-revision=1');
-  await refused(/needs --snapshot/u, 'f', '--data-dir=a', '--skip-hash-check');
+  await refused(/require --format etcd/u, 'f', '--data-dir=a', '--bump-revision=1');
+  await refused(/requires --snapshot/u, 'f', '--data-dir=a', '--skip-hash-check');
 });
 
 await t.test('members started by hand recover from one killed survivor with a damaged snapshot', async (t) => {

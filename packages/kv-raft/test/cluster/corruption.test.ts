@@ -101,7 +101,7 @@ await t.test(
     await cluster.stopMember(c, 'SIGTERM');
     cluster.startMember(c);
     await eventually(async () => (await errors()).includes(corrupt), DEADLINE);
-    await eventually(() => c.output.includes('key space of a member differs'), DEADLINE);
+    await eventually(() => c.output.includes('data corruption detected'), DEADLINE);
 
     // Neither a start nor a compaction: only the periodic check is left to find it.
     for (const member of cluster.members) await cluster.stopMember(member, 'SIGTERM');

@@ -146,7 +146,7 @@ await t.test('a damaged snapshot is refused; a copied database needs --skip-hash
   await etcd.stopMember(only(etcd), 'SIGTERM');
   await copyFile(join(etcd.dataDir, only(etcd).name, 'member', 'snap', 'db'), file);
   await etcd.startAll();
-  await t.rejects(toKvRaft(), /needs --skip-hash-check/u);
+  await t.rejects(toKvRaft(), /pass --skip-hash-check/u);
   await toKvRaft('--skip-hash-check');
   t.same(await contentOf(kvRaft), await contentOf(etcd));
 });

@@ -65,7 +65,10 @@ await t.test('restore checks the file, the flags and the data dir', async (t) =>
   await refused(/--mark-compacted/u, ...restoreArgs('a', 'x', '--bump-revision=5'));
   await refused(/--initial-cluster/u, ...restoreArgs('z', 'x'));
   await refused(/snapshot file/u, '--name=a');
-  t.match(await runMain('restore', '--no-such-flag'), { code: 2, output: /kv-raft restore: restore needs/u });
+  t.match(await runMain('restore', '--no-such-flag'), {
+    code: 2,
+    output: /kv-raft restore: the first argument must be the snapshot file/u,
+  });
 });
 
 await t.test('three members start from it: same data, another cluster, watches from before are told', async (t) => {

@@ -40,7 +40,7 @@ await t.test('a snapshot whose receiver does not answer is given up, so that ano
   const { signal } = new AbortController();
   await t.rejects(
     transport.sendSnapshot({ type: 'MsgSnap', from: 1n, to: 2n, term: 1, snapshot }, content(), { signal }),
-    { message: 'the receiver of the snapshot is silent' },
+    { message: 'timed out sending the snapshot' },
   );
   t.ok(received > 100_000);
   hung.closeAllConnections();

@@ -364,8 +364,12 @@ await t.test('configuration', async (t) => {
       [{ ...voters(1), learners: [2n] }, change([{ type: 'add-voter', id: 2n }]), { voters: [1n, 2n], learners: [] }],
       [voters(2), change([{ type: 'add-learner', id: 2n }]), { voters: [1n], learners: [2n] }],
       [voters(1), change([{ type: 'remove', id: 1n }]), 'the last voter cannot be removed'],
-      [voters(1), change([]), 'the configuration is not joint'],
-      [{ ...voters(1), votersOutgoing: [2n] }, change([{ type: 'remove', id: 2n }]), 'the configuration is joint'],
+      [voters(1), change([]), 'not in a joint configuration'],
+      [
+        { ...voters(1), votersOutgoing: [2n] },
+        change([{ type: 'remove', id: 2n }]),
+        'already in a joint configuration',
+      ],
       [
         voters(2),
         change([{ type: 'add-learner', id: 2n }], 'joint-explicit'),

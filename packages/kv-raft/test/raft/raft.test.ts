@@ -419,6 +419,9 @@ await t.test('replication', async (t) => {
     disk.entries.length = 1;
     disk.hardState = { ...disk.hardState, commit: 1 };
     cluster.node(3).restart();
-    t.throws(() => cluster.tick(1, 2), /log ends at 1, but .* up to 4.*remove the member and add it again/u);
+    t.throws(
+      () => cluster.tick(1, 2),
+      /log ends at index 1, but .* acknowledged index 4.*remove the member and add it again/u,
+    );
   });
 });

@@ -216,7 +216,7 @@ await t.test('a JWT tells who holds it, until it expires, rights change, or it w
         ttlSeconds: 60,
         nowSeconds: () => now,
       }),
-    /rsa does not fit/u,
+    /rsa does not match sign-method ES256/u,
   );
 });
 

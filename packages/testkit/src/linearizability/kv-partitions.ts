@@ -77,7 +77,7 @@ function cut(operation: KvOperation, keys: ReadonlySet<string>, leases: Readonly
     const success = input.success.filter(touches);
     const failure = input.failure.filter(touches);
     if (success.length + failure.length === 0) return [];
-    if (!own) throw new Error('a range in a txn reaches keys that its comparisons are not tied to');
+    if (!own) throw new Error('a txn range covers keys outside the partition of its comparisons');
     return [{ ...operation, input: { ...input, success, failure } }];
   }
   const done = branchOf(input, output.succeeded)
@@ -101,7 +101,7 @@ function cut(operation: KvOperation, keys: ReadonlySet<string>, leases: Readonly
 }
 
 function cutResult(op: KvOp, result: KvOpResult | undefined, keys: ReadonlySet<string>): readonly [KvOp, KvOpResult] {
-  if (result?.type !== op.type) throw new Error('an answer lacks a result');
+  if (result?.type !== op.type) throw new Error('a response is missing a result');
   if (op.type === 'put' || op.rangeEnd === undefined) return [op, result];
   if (result.type !== 'range') return [op, { type: 'deleteRange', deleted: undefined }];
   const kvs = result.kvs.filter((kv) => keys.has(kv.key));

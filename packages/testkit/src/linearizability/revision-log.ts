@@ -39,7 +39,7 @@ export class RevisionLog {
     if (kv.modRevision !== revision) throw wrong(`mod revision ${kv.modRevision}`);
     if (last?.modRevision === revision) throw wrong('changed twice');
     if (type === 'DELETE') {
-      if (before === undefined) throw wrong('deleted, but it was not there');
+      if (before === undefined) throw wrong('deleted, but it did not exist');
       versions.push({ ...kv, value: '', createRevision: 0, version: 0, lease: '' });
       return;
     }
@@ -95,14 +95,14 @@ export function mergeRevisionLog(
     const other = byRevision.get(revision);
     if (other === undefined || other.length < events.length) byRevision.set(revision, events);
     if (other !== undefined && JSON.stringify(other) !== JSON.stringify(events))
-      problems.push(`revision ${revision} was told as ${JSON.stringify(other)} and as ${JSON.stringify(events)}`);
+      problems.push(`revision ${revision} was reported as ${JSON.stringify(other)} and as ${JSON.stringify(events)}`);
   }
   const initialRevision = options.initialRevision ?? 1;
   const log = new RevisionLog(initialRevision);
   try {
     for (let revision = initialRevision + 1; revision <= options.lastRevision; revision++) {
       const events = byRevision.get(revision);
-      if (events === undefined) throw new Error(`no watcher was told of revision ${revision}`);
+      if (events === undefined) throw new Error(`no watcher received revision ${revision}`);
       log.append(revision, events);
     }
   } catch (error) {

@@ -73,7 +73,7 @@ class RevisionOrderCheck {
     if (input.type !== 'txn' || output === undefined || output.leaseNotFound === true) return;
     const { revision } = output;
     if (revision > this.#log.lastRevision) {
-      this.#problem(`an answer of revision ${revision}, but the log ends at ${this.#log.lastRevision}`, operation);
+      this.#problem(`response at revision ${revision}, but the log ends at ${this.#log.lastRevision}`, operation);
       return;
     }
     const changed = changedStore(input, output) === true;
@@ -84,12 +84,13 @@ class RevisionOrderCheck {
     }
     for (const { key, modRevision } of input.compare) {
       const stored = this.#log.get(key, before)?.modRevision ?? 0;
-      if (output.succeeded && stored !== modRevision) this.#problem(`compared ${stored} and succeeded`, operation);
+      if (output.succeeded && stored !== modRevision)
+        this.#problem(`succeeded although the mod revision was ${stored}`, operation);
     }
     const held = input.compare.every(
       (each) => (this.#log.get(each.key, before)?.modRevision ?? 0) === each.modRevision,
     );
-    if (!output.succeeded && held) this.#problem('all comparisons held and it failed', operation);
+    if (!output.succeeded && held) this.#problem('failed although all comparisons held', operation);
     for (const [i, op] of branchOf(input, output.succeeded).entries()) {
       const result = output.results[i];
       // A range behind a change in one txn would see it: the requests of tests have none.
@@ -120,11 +121,11 @@ class RevisionOrderCheck {
     revision: number,
   ): void {
     const at = op.revision ?? revision;
-    if (at > revision) this.#problem(`read revision ${at} of the future`, operation);
+    if (at > revision) this.#problem(`read future revision ${at}`, operation);
     const there = this.#log.range(op, at);
     const told = op.limit === undefined ? there : there.slice(0, op.limit);
     if (told.map(recordText).join() !== result.kvs.map(recordText).join())
-      this.#problem(`at revision ${at} there was ${told.map(recordText).join() || 'nothing'}`, operation);
+      this.#problem(`at revision ${at} the store held ${told.map(recordText).join() || 'nothing'}`, operation);
     else if (result.count !== undefined && result.count !== there.length)
       this.#problem(`counted ${result.count} of ${there.length}`, operation);
   }
@@ -144,7 +145,8 @@ class RevisionOrderCheck {
       if (input.type !== 'txn') continue;
       const puts = [...input.success, ...input.failure].filter((op) => op.type === 'put');
       const revisions = new Set(puts.flatMap((op) => revisionsOf.get(`${op.key}=${op.value}`) ?? []));
-      if (revisions.size > 1) this.#problem(`was done ${revisions.size} times, at ${[...revisions].join()}`, operation);
+      if (revisions.size > 1)
+        this.#problem(`was applied ${revisions.size} times, at ${[...revisions].join()}`, operation);
       const [revision] = revisions;
       if (revision === undefined) continue;
       if (output === undefined) {
@@ -152,7 +154,7 @@ class RevisionOrderCheck {
         this.#own(revision, operation);
         this.#checkComparisons(operation, input, revision);
       } else if (this.#owners.get(revision) !== operation)
-        this.#problem(`was done at ${revision}, which its answer does not tell`, operation);
+        this.#problem(`was applied at ${revision}, which does not match its response`, operation);
     }
     return done;
   }
@@ -170,9 +172,9 @@ class RevisionOrderCheck {
     for (const [revision, events] of this.#log.entries()) {
       if (this.#owners.has(revision)) continue;
       const put = events.find((each) => each.type === 'PUT');
-      if (put !== undefined) this.#problem(`revision ${revision} is nobody's: ${eventText(put)}`);
+      if (put !== undefined) this.#problem(`revision ${revision} matches no operation: ${eventText(put)}`);
       else if (!events.every((event) => deletes.some((each) => this.#mayHaveDeleted(each, event))))
-        this.#problem(`revision ${revision} is nobody's, or came too soon: ${events.map(eventText).join()}`);
+        this.#problem(`revision ${revision} matches no operation, or precedes it: ${events.map(eventText).join()}`);
     }
   }
 
@@ -208,7 +210,7 @@ class RevisionOrderCheck {
       const changes = this.#owners.get(revision) === operation;
       const least = changes ? told : newest;
       if (least !== undefined && (changes ? revision <= least.revision : revision < least.revision))
-        this.#problem(`revision ${revision} after ${describeOperation(least.operation)} had ended`, operation);
+        this.#problem(`revision ${revision} after ${describeOperation(least.operation)} had returned`, operation);
     }
   }
 
@@ -297,5 +299,5 @@ function recordText({ key, value, createRevision, modRevision, version, lease }:
 
 /** One line for people. */
 export function describeOperation({ client, input, output, call, return: end }: KvOperation): string {
-  return `${client} [${call.toFixed(1)}, ${end.toFixed(1)}] ${JSON.stringify(input)} -> ${JSON.stringify(output) ?? 'no answer'}`;
+  return `${client} [${call.toFixed(1)}, ${end.toFixed(1)}] ${JSON.stringify(input)} -> ${JSON.stringify(output) ?? 'no response'}`;
 }

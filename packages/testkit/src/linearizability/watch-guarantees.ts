@@ -65,7 +65,7 @@ export function checkWatchGuarantees(
     const next = nextOf.get(watch.name);
     const { startRevision } = watch.request;
     if (next !== undefined && (startRevision === 0 || startRevision > next))
-      tell(`resumable: the watch before it was told all before ${next} only`);
+      tell(`resumable: the previous watch received only the events before ${next}`);
     const came = new WatchCheck(watch, log, options, tell).run();
     nextOf.set(watch.name, Math.max(next ?? 0, came));
   }
@@ -77,7 +77,7 @@ export function checkWatchGuarantees(
         const [first] = missed;
         if (first !== undefined)
           problems.push(
-            `${name}: reliable: ${missed.length} events after ${next - 1} never came, the first ${text(first)}`,
+            `${name}: reliable: ${missed.length} events after ${next - 1} were never delivered, starting with ${text(first)}`,
           );
       }
   return problems;
@@ -126,7 +126,7 @@ class WatchCheck {
   #canceled(compactRevision: number): void {
     if (compactRevision === 0) return;
     if (compactRevision <= this.#next || compactRevision > (this.#options.compactRevision ?? 0))
-      this.#tell(`canceled as compacted at ${compactRevision}, when all before ${this.#next} had come`);
+      this.#tell(`canceled as compacted at ${compactRevision}, after all events before ${this.#next} were delivered`);
     this.#next = Math.max(this.#next, compactRevision);
   }
 
@@ -139,7 +139,7 @@ class WatchCheck {
 
   #events({ events, fragment, revision }: WatchResponseRecord): void {
     const { request } = this.#watch;
-    if (fragment && !request.fragment) this.#tell('atomic: a fragment that was not asked for');
+    if (fragment && !request.fragment) this.#tell('atomic: unrequested fragment');
     const all = [...this.#parts, ...events];
     this.#parts = [];
     if (fragment) {
@@ -151,9 +151,11 @@ class WatchCheck {
     const last = all.at(-1)?.kv.modRevision ?? 0;
     const first = all[0]?.kv.modRevision ?? 0;
     if (all.some((each, i) => each.kv.modRevision < (all[i - 1]?.kv.modRevision ?? 0)))
-      this.#tell('ordered: revisions go back');
+      this.#tell('ordered: revisions decrease');
     if (first < this.#next)
-      this.#tell(`unique: ${text(all[0])} again, or before the start, when all before ${this.#next} had come`);
+      this.#tell(
+        `unique: ${text(all[0])} again, or before the start, after all events before ${this.#next} were delivered`,
+      );
     if (last > revision) this.#tell(`an event of ${last} in a response of revision ${revision}`);
     const expected = matching(request, this.#log, this.#next, last).map(text);
     const actual = all.filter((each) => each.kv.modRevision >= this.#next).map(text);
@@ -165,18 +167,18 @@ class WatchCheck {
   #tellDifference(expected: readonly string[], actual: readonly string[]): void {
     const there = new Set(actual);
     const missed = expected.find((each) => !there.has(each));
-    if (new Set(actual).size < actual.length) this.#tell('unique: an event came twice');
-    else if (missed !== undefined) this.#tell(`reliable or atomic: ${missed} was left out`);
+    if (new Set(actual).size < actual.length) this.#tell('unique: duplicate event');
+    else if (missed !== undefined) this.#tell(`reliable or atomic: ${missed} is missing`);
     else if (actual.length > expected.length) {
       const wanted = new Set(expected);
-      this.#tell(`told ${actual.find((each) => !wanted.has(each))}, which it should not have been`);
+      this.#tell(`unexpected event ${actual.find((each) => !wanted.has(each))}`);
     } else this.#tell(`ordered: ${actual.join()} instead of ${expected.join()}`);
   }
 
   #checkPrevKv(event: WatchEventRecord): void {
     const { prevKv, kv } = event;
     if (!this.#watch.request.prevKv) {
-      if (prevKv !== undefined) this.#tell(`previous value of ${text(event)} without being asked`);
+      if (prevKv !== undefined) this.#tell(`previous value of ${text(event)} was not requested`);
       return;
     }
     const before = this.#log.get(kv.key, kv.modRevision - 1);

@@ -135,7 +135,7 @@ const spoils: Readonly<
       ),
   ],
   'a value is another': [
-    /left out|told/u,
+    /is missing|unexpected event/u,
     (watches, n) =>
       edit(watches, n, (each) => [
         {
@@ -157,7 +157,7 @@ const spoils: Readonly<
       ]),
   ],
   'the filter is forgotten': [
-    /should not/u,
+    /unexpected event/u,
     (watches) => watches.map((each) => ({ ...each, request: { ...each.request, noPut: true } })),
   ],
 };
@@ -201,12 +201,12 @@ await t.test('the log is put together from what several were told', async (t) =>
   t.same(good.problems, []);
   t.equal(good.log.lastRevision, lastRevision);
   const gap = mergeRevisionLog(tellings.toSpliced(7, 1), { lastRevision });
-  t.match(gap.problems.join(), /no watcher was told of revision 9/u);
+  t.match(gap.problems.join(), /no watcher received revision 9/u);
   const [revision, events] = tellings[30] ?? [0, []];
   const other: KvEvent[] = events.map((each) => ({ type: each.type, kv: { ...each.kv, value: 'other' } }));
-  t.match(mergeRevisionLog([...tellings, [revision, other]], { lastRevision }).problems.join(), /was told as/u);
+  t.match(mergeRevisionLog([...tellings, [revision, other]], { lastRevision }).problems.join(), /was reported as/u);
   const wrong: Store['log'] = new RevisionLog();
   const kv = { key: 'a', value: '', createRevision: 2, modRevision: 2, version: 2, lease: '' };
   t.throws(() => wrong.append(2, [{ type: 'PUT', kv }]), /version 2; expected 2, 1/u);
-  t.throws(() => new RevisionLog().append(2, [{ type: 'DELETE', kv }]), /not there/u);
+  t.throws(() => new RevisionLog().append(2, [{ type: 'DELETE', kv }]), /did not exist/u);
 });

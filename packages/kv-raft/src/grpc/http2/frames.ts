@@ -110,7 +110,7 @@ export class FrameCutter {
     let at = 0;
     while (data.length - at >= FRAME_HEAD_BYTES) {
       const length = data.readUIntBE(at, 3);
-      if (length > FRAME_BYTES_MAX) throw new Http2Error('FRAME_SIZE_ERROR', 'frame is too long');
+      if (length > FRAME_BYTES_MAX) throw new Http2Error('FRAME_SIZE_ERROR', 'frame is too large');
       const end = at + FRAME_HEAD_BYTES + length;
       if (end > data.length) break;
       const stream = data.readUInt32BE(at + 5) & 0x7fff_ffff;

@@ -87,7 +87,7 @@ export class HpackDecoder {
     if (first >= 0x40) return this.#add(this.#literal(6));
     if (first < 0x20) return this.#literal(4);
     const size = this.#integer(5);
-    if (afterHeader || size > TABLE_BYTES_MAX) throw new HpackError('bad size of the dynamic table');
+    if (afterHeader || size > TABLE_BYTES_MAX) throw new HpackError('invalid dynamic table size');
     this.#tableBytesMax = size;
     this.#evict();
     return undefined;
@@ -101,7 +101,7 @@ export class HpackDecoder {
 
   #entry(index: number): Header {
     const entry = staticTable[index - 1] ?? this.#table[this.#table.length - (index - staticTable.length)];
-    if (entry === undefined) throw new HpackError('no such index');
+    if (entry === undefined) throw new HpackError('invalid table index');
     return entry;
   }
 
@@ -134,7 +134,7 @@ export class HpackDecoder {
 
   #octet(): number {
     const octet = this.#block[this.#at++];
-    if (octet === undefined) throw new HpackError('block ends early');
+    if (octet === undefined) throw new HpackError('truncated header block');
     return octet;
   }
 
@@ -142,7 +142,7 @@ export class HpackDecoder {
     const isHuffman = ((this.#block[this.#at] ?? 0) & 0x80) !== 0;
     const length = this.#integer(7);
     const end = this.#at + length;
-    if (end > this.#block.length) throw new HpackError('block ends early');
+    if (end > this.#block.length) throw new HpackError('truncated header block');
     const octets = this.#block.subarray(this.#at, end);
     this.#at = end;
     return isHuffman ? this.#decodeHuffman(octets) : octets.toString('latin1');
@@ -165,13 +165,13 @@ export class HpackDecoder {
           node = next;
           continue;
         }
-        if (next === LEAF + END_OF_STRING) throw new HpackError('end of string within a string');
+        if (next === LEAF + END_OF_STRING) throw new HpackError('EOS symbol in a Huffman-encoded string');
         text += String.fromCharCode(next - LEAF);
         node = 0;
         rest = 0;
         ones = true;
       }
-    if (rest > 7 || !ones) throw new HpackError('bad padding');
+    if (rest > 7 || !ones) throw new HpackError('invalid Huffman padding');
     return text;
   }
 }

@@ -178,7 +178,7 @@ export class Http2Connection implements StreamConnection {
     const socket = this.#socket;
     if (!socket.writable) return;
     if (socket.writableLength > SOCKET_BACKLOG_BYTES_LIMIT) {
-      this.#end(new Http2Error('ENHANCE_YOUR_CALM', 'client does not read'));
+      this.#end(new Http2Error('ENHANCE_YOUR_CALM', 'client is not reading responses'));
       return;
     }
     if (out.length === 1) socket.write(out[0] as Uint8Array);
@@ -216,7 +216,7 @@ export class Http2Connection implements StreamConnection {
     this.#preface = seen;
     const length = Math.min(seen.length, PREFACE.length);
     if (!seen.subarray(0, length).equals(PREFACE.subarray(0, length)))
-      throw new Http2Error('PROTOCOL_ERROR', 'no preface');
+      throw new Http2Error('PROTOCOL_ERROR', 'invalid connection preface');
     if (seen.length < PREFACE.length) return undefined;
     this.#preface = undefined;
     return seen.subarray(PREFACE.length);
@@ -239,10 +239,11 @@ export class Http2Connection implements StreamConnection {
 
   #frame(type: number, flag: number, stream: number, payload: Buffer): void {
     if (this.#closed) return;
-    if (this.#isFirstFrame && type !== frameTypes.SETTINGS) throw new Http2Error('PROTOCOL_ERROR', 'no settings');
+    if (this.#isFirstFrame && type !== frameTypes.SETTINGS)
+      throw new Http2Error('PROTOCOL_ERROR', 'first frame must be SETTINGS');
     this.#isFirstFrame = false;
     if (this.#block !== undefined && (type !== frameTypes.CONTINUATION || stream !== this.#block.stream))
-      throw new Http2Error('PROTOCOL_ERROR', 'headers are interrupted');
+      throw new Http2Error('PROTOCOL_ERROR', 'expected a CONTINUATION frame');
     switch (type) {
       case frameTypes.DATA:
         this.#dataFrame(flag, stream, payload);
@@ -262,14 +263,14 @@ export class Http2Connection implements StreamConnection {
         return;
       case frameTypes.PING:
         checkSize(payload.length === 8);
-        if (stream !== 0) throw new Http2Error('PROTOCOL_ERROR', 'ping of a stream');
+        if (stream !== 0) throw new Http2Error('PROTOCOL_ERROR', 'PING must use stream 0');
         if ((flag & flags.ACK) === 0) this.#write(frame(frameTypes.PING, flags.ACK, 0, payload));
         return;
       case frameTypes.WINDOW_UPDATE:
         this.#windowFrame(stream, payload);
         return;
       case frameTypes.PUSH_PROMISE:
-        throw new Http2Error('PROTOCOL_ERROR', 'clients do not push');
+        throw new Http2Error('PROTOCOL_ERROR', 'PUSH_PROMISE from a client');
       default:
       // Priorities are not used; a client that goes away ends its connection; what is unknown is ignored (4.1).
     }
@@ -278,7 +279,7 @@ export class Http2Connection implements StreamConnection {
   /** A frame about a stream that exists, or has existed. */
   #checkStream(stream: number, isSizeRight: boolean): void {
     checkSize(isSizeRight);
-    if (stream === 0 || stream > this.#lastStream) throw new Http2Error('PROTOCOL_ERROR', 'frame of an idle stream');
+    if (stream === 0 || stream > this.#lastStream) throw new Http2Error('PROTOCOL_ERROR', 'frame on an idle stream');
   }
 
   #dataFrame(flag: number, id: number, payload: Buffer): void {
@@ -286,7 +287,7 @@ export class Http2Connection implements StreamConnection {
     const data = (flag & flags.PADDED) === 0 ? payload : unpad(payload);
     this.#received += payload.length;
     if (this.#received + this.#uncredited > CONNECTION_WINDOW_BYTES)
-      throw new Http2Error('FLOW_CONTROL_ERROR', 'more than the window');
+      throw new Http2Error('FLOW_CONTROL_ERROR', 'flow-control window exceeded');
     const stream = this.#streams.get(id);
     if (stream === undefined || stream.remoteEnded) {
       // It was reset, and the client may not know yet.
@@ -302,7 +303,7 @@ export class Http2Connection implements StreamConnection {
   }
 
   #headersFrame(flag: number, stream: number, payload: Buffer): void {
-    if (stream % 2 === 0) throw new Http2Error('PROTOCOL_ERROR', 'not a stream of a client');
+    if (stream % 2 === 0) throw new Http2Error('PROTOCOL_ERROR', 'client stream ID must be odd');
     let fragment = (flag & flags.PADDED) === 0 ? payload : unpad(payload);
     if ((flag & flags.PRIORITY) !== 0) {
       checkSize(fragment.length >= 5);
@@ -315,7 +316,7 @@ export class Http2Connection implements StreamConnection {
 
   #continuationFrame(flag: number, payload: Buffer): void {
     const block = this.#block;
-    if (block === undefined) throw new Http2Error('PROTOCOL_ERROR', 'continuation of nothing');
+    if (block === undefined) throw new Http2Error('PROTOCOL_ERROR', 'unexpected CONTINUATION frame');
     block.parts.push(payload);
     // An empty one costs something, too.
     block.bytes += payload.length + FRAME_HEAD_BYTES;
@@ -356,7 +357,7 @@ export class Http2Connection implements StreamConnection {
   }
 
   #settingsFrame(flag: number, stream: number, payload: Buffer): void {
-    if (stream !== 0) throw new Http2Error('PROTOCOL_ERROR', 'settings of a stream');
+    if (stream !== 0) throw new Http2Error('PROTOCOL_ERROR', 'SETTINGS must use stream 0');
     if ((flag & flags.ACK) !== 0) {
       checkSize(payload.length === 0);
       return;
@@ -372,7 +373,7 @@ export class Http2Connection implements StreamConnection {
           break;
         case settings.MAX_FRAME_SIZE:
           if (value < FRAME_BYTES_MAX || value > 0xff_ffff)
-            throw new Http2Error('PROTOCOL_ERROR', 'bad size of frames');
+            throw new Http2Error('PROTOCOL_ERROR', 'invalid SETTINGS_MAX_FRAME_SIZE');
           break;
         default:
         // The table for the headers of responses is not used, pushes are not sent.
@@ -397,7 +398,7 @@ export class Http2Connection implements StreamConnection {
       else if (!stream.addWindow(bytes)) stream.reset('FLOW_CONTROL_ERROR');
       return;
     }
-    if (bytes === 0) throw new Http2Error('PROTOCOL_ERROR', 'window of nothing');
+    if (bytes === 0) throw new Http2Error('PROTOCOL_ERROR', 'WINDOW_UPDATE with a zero increment');
     this.#sendWindow += bytes;
     if (this.#sendWindow > WINDOW_MAX_BYTES) throw new Http2Error('FLOW_CONTROL_ERROR', 'window is too large');
     this.#pumpBlocked();
@@ -405,7 +406,7 @@ export class Http2Connection implements StreamConnection {
 }
 
 function checkSize(isRight: boolean): void {
-  if (!isRight) throw new Http2Error('FRAME_SIZE_ERROR', 'bad size of a frame');
+  if (!isRight) throw new Http2Error('FRAME_SIZE_ERROR', 'invalid frame size');
 }
 
 /** A payload without its padding (6.1). */
