@@ -194,13 +194,15 @@ export class StoreObserver implements AsyncDisposable {
     if (JSON.stringify(before) !== JSON.stringify(writes)) this.#onChange(this.view);
   }
 
-  /** Writes once. @returns what was wrong, or undefined */
+  /** Makes one probe write. @returns the error message, or undefined on success */
   async #write(): Promise<string | undefined> {
     const spec = { holderIdentity: leaseName, renewTime: new Date().toISOString().replace('Z', '000Z') };
     try {
       const patched = await this.#call('PATCH', `${leases}/${leaseName}`, { spec });
       if (patched.code !== 404) return patched.message;
-      return (await this.#call('POST', leases, { metadata: { name: leaseName }, spec })).message;
+      const created = await this.#call('POST', leases, { metadata: { name: leaseName }, spec });
+      // Observers share the Lease. A conflict means that another one's write has just been committed, so writes succeed.
+      return created.code === 409 ? undefined : created.message;
     } catch (error) {
       return (error as Error).name === 'TimeoutError' ? `no response within ${WRITE_TIMEOUT_MS / 1000} s` : NO_API;
     }
