@@ -131,7 +131,7 @@ await t.test('a port that somebody else has is named, with the flag that chooses
   );
 });
 
-await t.test('flags that cannot be together are refused before anything is made', async (t) => {
+await t.test('invalid flags and unmet requirements are refused before any file is created', async (t) => {
   const cwd = await folder(t);
   const context = {
     signal: new AbortController().signal,
@@ -147,6 +147,7 @@ await t.test('flags that cannot be together are refused before anything is made'
   };
   await refused('--runtime=containerd --nodes=251', /^--nodes 251: --runtime containerd supports at most 250 nodes$/u);
   await refused('--egress', /^--egress requires --runtime containerd/u);
+  await refused('--runtime=containerd', /^this host does not meet the requirements of --runtime containerd:/u);
   await refused('--listen=example.org', /must be an IPv4 address/u);
   t.same(await readdir(cwd), []);
 });

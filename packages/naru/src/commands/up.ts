@@ -16,6 +16,7 @@ import { refuseCompose } from '../find-cluster.ts';
 import { imageClusterCommand, root, unsupportedSystem } from '../installation.ts';
 import { ContainerMachine } from '../machine/container-machine.ts';
 import { CONTAINER_NODES_MAX } from '../machine/container-network.ts';
+import { requireContainers } from '../machine/container-runtimes.ts';
 import { refuseOtherOwner } from '../machine/machine-claim.ts';
 import { addressesOf } from '../machine/own-addresses.ts';
 import { missingForEgress } from '../machine/requirements.ts';
@@ -264,6 +265,8 @@ async function up(context: CommandContext): Promise<number> {
     context.print(`a cluster is already running in ${dataDir}; see \`naru status\``);
     return values.detach ? 0 : 1;
   }
+  // Before the options are saved: the runtime of a data directory cannot be changed afterwards.
+  if (topology.containers !== undefined) requireContainers(context.env, '--runtime containerd');
   const recordClaim = await claimDataDir(dataDir, 'cluster');
   if (topology.containers !== undefined) refuseOtherOwner({ runFolder: topology.containers.runFolder, dataDir });
   const leftovers = await killLeftovers(join(dataDir, files.processes));
