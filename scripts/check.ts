@@ -1,8 +1,9 @@
-// `npm run check [-- FOLDER…]`: format, lint, types and boundaries, all at once; prints what fails and exits 1 if anything
-// did. With folders, only what concerns them.
+// `npm run check [-- FOLDER…]`: checks format, lint, types, boundaries and links in parallel, and exits 1 if any check fails.
+// With folders, it reports only the problems in them.
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { checkBoundaries } from './boundaries.ts';
+import { checkLinks } from './links.ts';
 
 const root = join(import.meta.dirname, '..');
 const bin = (name: string): string => join(root, 'node_modules', '.bin', name);
@@ -51,18 +52,19 @@ async function types(): Promise<Outcome> {
   return { ...outcome, ok: output.length === 0, output: output.join('\n') };
 }
 
-async function boundaries(): Promise<Outcome> {
+async function rules(name: string, check: () => readonly string[] | Promise<readonly string[]>): Promise<Outcome> {
   const start = performance.now();
-  const problems = ofFolders(await checkBoundaries(root));
+  const problems = ofFolders(await check());
   const seconds = (performance.now() - start) / 1000;
-  return { name: 'boundaries', ok: problems.length === 0, output: problems.join('\n'), seconds };
+  return { name, ok: problems.length === 0, output: problems.join('\n'), seconds };
 }
 
 const outcomes = await Promise.all([
   run('format', bin('oxfmt'), ['--check', ...folders]),
   run('lint', bin('oxlint'), ['--type-aware', '--quiet', ...folders]),
   types(),
-  boundaries(),
+  rules('boundaries', async () => await checkBoundaries(root)),
+  rules('links', () => checkLinks(root)),
 ]);
 for (const { name, ok, output, seconds } of outcomes) {
   process.stdout.write(`${ok ? 'ok    ' : 'FAILED'} ${name} (${seconds.toFixed(1)} s)\n`);
