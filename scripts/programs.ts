@@ -66,6 +66,11 @@ async function installDebian(program: string, debianPackage: string): Promise<st
   return path;
 }
 
+/** jq, which the tutorial uses. */
+export async function ensureJq(): Promise<string> {
+  return (await onPath('jq')) ?? (await installDebian('jq', 'jq'));
+}
+
 /** etcd's server, as an oracle. */
 export async function ensureEtcd(): Promise<string> {
   return (await onPath('etcd')) ?? (await installDebian('etcd', 'etcd-server'));
@@ -380,6 +385,7 @@ export async function ensureSystemPrograms(): Promise<void> {
     ['nft', 'nftables'],
     ['ip', 'iproute2'],
     ['curl', 'curl'],
+    ['jq', 'jq'],
   ] as const)
     if ((await onPath(program)) === undefined)
       await installDebian(program, debian).catch((error: Error) => process.stderr.write(`${error.message}\n`));

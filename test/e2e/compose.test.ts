@@ -10,9 +10,11 @@ import { request } from 'undici';
 import { ensureContainerd } from '../../scripts/programs.ts';
 import { wholeStore } from './cluster-status.ts';
 import { ComposeProject, ports } from './compose-project.ts';
+import { commandsOf, normalizeOutput, textOf } from './manual.ts';
 import { killComponents, reboot } from './misfortunes.ts';
-import { readmeCommands, type Terminal } from './shell-session.ts';
+import type { Terminal } from './shell-session.ts';
 import { Tickets } from './tickets.ts';
+import { followTutorial } from './tutorial.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 const PORT_BASE = 19_100;
@@ -39,6 +41,8 @@ const lines = async (command: string): Promise<string[]> =>
   (await type(command)).split('\n').filter((each) => each !== '');
 const answer = async (args: string): Promise<string> =>
   await eventually(async () => await type(`curl -sf -m 5 ${args}`), patiently);
+const withOwnPorts = (command: string): string =>
+  command.replaceAll('6443', String(ports.api)).replaceAll('6448', String(ports.http));
 const published = (nodePort: string | number): string =>
   `http://127.0.0.1:${Number(nodePort) - 30_080 + ports.firstNodePort}/`;
 
@@ -104,9 +108,13 @@ await t.test("the README's commands", async (t) => {
     ],
     [
       /compose start kv-/u,
-      async (_, command) => {
+      async (t, command) => {
         await type(command);
         await up?.sees(/ is down[^]*3 of 3/u);
+        const shown = normalizeOutput(up?.shown ?? '');
+        t.comment(up?.shown.slice(-1500) ?? '');
+        for (const line of normalizeOutput(await textOf('README.md', 'Watch a failover')).split('\n'))
+          t.match(shown, line, 'the README shows real output');
       },
     ],
     [/pod\.yaml$/u, async (t, command) => t.match(await type(command), /"kind": ?"Pod"/u, command)],
@@ -151,13 +159,15 @@ await t.test("the README's commands", async (t) => {
       },
     ],
   ];
-  const commands = [...(await readmeCommands('In containers')), ...(await readmeCommands('More with compose'))].map(
-    (each) => each.replaceAll('6443', String(ports.api)).replaceAll('6448', String(ports.http)),
-  );
+  const commands = [
+    ...(await commandsOf('README.md', 'Run it with Docker Compose')),
+    ...(await commandsOf('README.md', 'Watch a failover')),
+    ...(await commandsOf('docs/compose.md', 'Everyday commands')),
+  ].map(withOwnPorts);
   for (const [pattern] of expected)
     t.ok(
       commands.some((each) => pattern.test(each)),
-      `${String(pattern)} is in README.md`,
+      `${String(pattern)} is in the manual`,
     );
   for (const command of commands) {
     t.comment(command);
@@ -305,6 +315,23 @@ await t.test('without quorum, curl, kubectl and the terminal report the cause', 
   await eventually(async () => cause.test(await type('docker compose logs naru')));
   await type('docker compose start kv-1 kv-2');
   await eventually(async () => written.test(await write('all-up')), patiently);
+});
+
+await t.test('the tutorial, with the changes that it lists for Compose', async (t) => {
+  await followTutorial(t, {
+    run: type,
+    adapt: ({ script, output }) => {
+      if (script.includes('$IP')) return undefined;
+      const adapted = withOwnPorts(script)
+        .replace('PEM=.naru/admin.pem', 'docker compose cp naru:/naru/admin.pem . 2>/dev/null && PEM=admin.pem')
+        .replace('http://127.0.0.1:30080/', published(30_080))
+        .replace('npx naru leader', 'docker compose exec -T naru naru leader </dev/null')
+        .replace('npx naru kill', '2>/dev/null docker compose kill')
+        .replaceAll('npx naru restart', '2>/dev/null docker compose start');
+      // Compose reports its progress on stderr, in its own words.
+      return { script: adapted, output: script.includes('npx naru') ? '' : output };
+    },
+  });
 });
 
 await t.test('an application from loaded images survives a lost node, a restore and an engine restart', async (t) => {

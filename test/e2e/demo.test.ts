@@ -1,4 +1,4 @@
-// The tour of the README on real processes: deploy, scale, roll, undo, break everything, stop and start again.
+// A cluster of real processes: deploy, scale, roll, undo, break everything, stop and start again.
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import t from 'tap';

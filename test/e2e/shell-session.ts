@@ -1,29 +1,18 @@
-/** Commands of README.md, typed as somebody at a terminal does. */
+/** Runs commands one after another, as in an interactive shell. */
 import { execFile, spawn, type ChildProcess } from 'node:child_process';
-import { readFile } from 'node:fs/promises';
-import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { eventually } from '@naru/testkit';
 
 const run = promisify(execFile);
-const readme = join(import.meta.dirname, '..', '..', 'README.md');
 const OUTPUT_BYTES_MAX = 64 * 1024 * 1024;
 const SLOW_MACHINE_MS = 300_000;
 
-/** The commands of a section's first block, without their comments. */
-export async function readmeCommands(heading: string): Promise<readonly string[]> {
-  const text = await readFile(readme, 'utf8');
-  const start = text.indexOf(`\n## ${heading}\n`);
-  if (start === -1) throw new Error(`README.md has no section "${heading}"`);
-  const section = text.slice(start);
-  const [, block = ''] = /```sh\n(.*?)```/su.exec(section) ?? [];
-  return block
-    .split('\n')
-    .map((line) => line.replace(/\s+#.*$/u, ''))
-    .filter((line) => line !== '');
+/** Quotes a string as one shell word. */
+export function quote(text: string): string {
+  return `'${text.replaceAll("'", String.raw`'\''`)}'`;
 }
 
-/** A command that goes on by itself, and what it has printed. */
+/** A long-running command and its output so far. */
 export class Terminal {
   shown = '';
   readonly #process: ChildProcess;

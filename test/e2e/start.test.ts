@@ -1,11 +1,12 @@
-/** README.md's "On this machine": its own commands, in a fresh clone. */
+/** README.md's "Run it without containers": its own commands, in a fresh clone. */
 import { execFile } from 'node:child_process';
 import { mkdtemp, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t from 'tap';
-import { readmeCommands, ShellSession } from './shell-session.ts';
+import { commandsOf } from './manual.ts';
+import { ShellSession } from './shell-session.ts';
 
 const run = promisify(execFile);
 const root = join(import.meta.dirname, '..', '..');
@@ -20,7 +21,7 @@ await t.test('npm start, kubectl and curl', async (t) => {
   // Its code is not that of the other tests' clusters, and would take that code's place.
   const { NODE_COMPILE_CACHE: _, ...env } = process.env;
   const shell = new ShellSession({ cwd: folder, env });
-  const [start = '', ...others] = await readmeCommands('On this machine');
+  const [start = '', ...others] = await commandsOf('README.md', 'Run it without containers');
   t.equal(start, 'npm start');
   const terminal = shell.open(`${start} -- --port-base ${PORT_BASE}`);
   t.teardown(async () => await terminal.interrupt());

@@ -1,17 +1,19 @@
-// README.md's `npm start`, "A tour" and "How to break it", command by command, as a user without root.
+// The manual's commands on the cluster of `npm start`, as a user without root: the tutorial, the kubectl tour and fault injection.
 import { cp, lchown, mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { delimiter, dirname, join } from 'node:path';
 import { eventually, runProgram } from '@naru/testkit';
 import t from 'tap';
-import { ensureKubectl, onPath } from '../../scripts/programs.ts';
-import { readmeCommands, ShellSession } from './shell-session.ts';
+import { ensureJq, ensureKubectl, onPath } from '../../scripts/programs.ts';
+import { commandsOf, linesOf, stepsOf } from './manual.ts';
+import { quote, ShellSession } from './shell-session.ts';
+import { followTutorial } from './tutorial.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 const NOBODY = 65_534;
 const isRoot = process.getuid?.() === 0;
 const PORT_BASE = 22_600;
-/** The README's ports, and this test's: other tests' clusters run beside this one. */
+/** The manual's ports, and this test's: other tests' clusters run beside this one. */
 const ports: Readonly<Record<string, number>> = {
   6443: PORT_BASE + 3,
   6448: PORT_BASE + 8,
@@ -24,7 +26,7 @@ t.setTimeout(20 * 60_000);
 
 const withOwnPorts = (text: string): string => text.replaceAll(/\b\d{4,5}\b/gu, (each) => String(ports[each] ?? each));
 
-/** A home folder with a fresh checkout, kubectl and etcdctl: the user may be unable to read this checkout. */
+/** A home folder with a fresh checkout, kubectl, jq and etcdctl: the user may be unable to read this checkout. */
 async function makeHome(home: string, etcdctl: string): Promise<void> {
   const checkout = join(home, 'naru');
   const { stdout } = await runProgram('git', ['ls-files', '-z', '--cached', '--others', '--exclude-standard'], {
@@ -35,6 +37,7 @@ async function makeHome(home: string, etcdctl: string): Promise<void> {
   await writeFile(hello, withOwnPorts(await readFile(hello, 'utf8')));
   await mkdir(join(home, 'bin'));
   await cp(await ensureKubectl(), join(home, 'bin', 'kubectl'), { dereference: true });
+  await cp(await ensureJq(), join(home, 'bin', 'jq'), { dereference: true });
   await cp(etcdctl, join(home, 'bin', 'etcdctl'), { dereference: true });
   if (isRoot)
     for (const file of ['', ...(await readdir(home, { recursive: true }))])
@@ -60,7 +63,7 @@ const shell = new ShellSession({ cwd: checkout, env: { HOME: home, PATH, npm_con
 function asUser(command: string): string {
   const own = withOwnPorts(command);
   if (!isRoot || command.startsWith('export ')) return own;
-  return `exec setpriv --reuid=${NOBODY} --regid=${NOBODY} --clear-groups sh -ec '${own.replaceAll("'", String.raw`'\''`)}'`;
+  return `exec setpriv --reuid=${NOBODY} --regid=${NOBODY} --clear-groups sh -ec ${quote(own)}`;
 }
 
 /** Resolves with stdout and stderr; rejects if the command fails. */
@@ -81,7 +84,7 @@ t.teardown(async () => await cleanup.disposeAsync());
 cleanup.defer(async () => await rm(home, { recursive: true, force: true }));
 await makeHome(home, etcdctl);
 
-const [start = ''] = await readmeCommands('On this machine');
+const [start = ''] = await commandsOf('README.md', 'Run it without containers');
 const terminal = shell.open(asUser(`${start} -- --port-base ${PORT_BASE}`));
 cleanup.defer(async () => await terminal.interrupt());
 await terminal.sees(/Ctrl-C stops the cluster/u);
@@ -91,6 +94,11 @@ await t.test('the banner names the runtime and its limits', async (t) => {
   t.not(await type('id -u'), '0\n');
   t.match(terminal.shown, /^Runtime: process\..*\nTo run images, .*: docker compose up$/mu);
   t.equal(/Service ports below \d+ refuse connections[^]*sysctl -w/u.test(terminal.shown), lowestPort > 53);
+});
+
+await t.test('every step of the tutorial prints what the page shows', async (t) => {
+  await followTutorial(t, { run: type });
+  t.ok(await shows('kubectl --kubeconfig .naru/admin.kubeconfig get namespaces', /^(?![^]*tutorial)[^]*default/u));
 });
 
 /** What the tour's read-only commands print. */
@@ -105,7 +113,10 @@ const outputs: readonly (readonly [command: RegExp, output: RegExp])[] = [
 ];
 
 await t.test('every command of the tour works', async (t) => {
-  const commands = await readmeCommands('A tour');
+  const commands = [
+    ...(await stepsOf('docs/kubectl.md')).flatMap(linesOf),
+    ...(await commandsOf('docs/store.md', 'etcdctl')),
+  ];
   if (commands.some((each) => each.includes('examples/apps')))
     throw new Error('examples/apps would run commands on the host');
   for (const command of commands) {
@@ -131,7 +142,7 @@ await t.test('the examples answer at their ClusterIP and Ingress', async (t) => 
 });
 
 await t.test('a pod reaches the API through its environment', async (t) => {
-  const [command = ''] = await readmeCommands('The API from a pod');
+  const [command = ''] = await commandsOf('docs/runtimes.md', 'The API from a pod');
   t.match(await type(command), /"APIVersions"/u);
 });
 
@@ -148,15 +159,15 @@ await t.test('examples/apps go to a cluster that executes nothing', async (t) =>
     await type('bin/naru.mjs reset --data-dir .naru-hollow');
   });
   let output = '';
-  const [up = '', firstApply = '', ...others] = await readmeCommands('Sample applications');
+  const [up = '', firstApply = '', ...others] = await commandsOf('docs/runtimes.md', 'Sample applications');
   for (const command of [up, `${firstApply} || true`, ...others]) output += await type(command);
   t.equal(output.split('ensure CRDs are installed first').length - 1, 4);
   t.match(output, /^Runtime: hollow\.[^]*statefulset\.apps\/\S+ created/mu);
   t.notMatch(await type('kubectl get statefulsets -A'), /rabbitmq/u);
 });
 
-await t.test('every command of "How to break it" works', async (t) => {
-  for (const command of await readmeCommands('How to break it')) {
+await t.test('every command of "Inject faults" works', async (t) => {
+  for (const command of await commandsOf('docs/operations.md', 'Inject faults')) {
     if (/ watch$| -f$/u.test(command)) {
       const follower = shell.open(asUser(command));
       cleanup.defer(async () => await follower.interrupt());
