@@ -1,3 +1,7 @@
+# A CustomResourceDefinition with validation, a default value and printer columns.
+#
+#   kubectl apply -f examples/boats.yaml
+#   kubectl explain boat.spec
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:

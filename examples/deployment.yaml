@@ -1,4 +1,9 @@
-# One object, as `curl --data-binary @examples/deployment.yaml` sends it to /apis/apps/v1/namespaces/default/deployments.
+# A minimal Deployment. The file holds one object, so curl can post it as it is.
+#
+#   kubectl apply -f examples/deployment.yaml
+#   # or:
+#   curl --cacert .naru/admin.pem --cert .naru/admin.pem -H 'content-type: application/yaml' \
+#     --data-binary @examples/deployment.yaml https://127.0.0.1:6443/apis/apps/v1/namespaces/default/deployments
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -1,5 +1,9 @@
-# The same as ingress.yaml by the Gateway API, for the Service of hello.yaml. Its definitions come first:
-# kubectl apply --server-side -f https://github.com/kubernetes-sigs/gateway-api/releases/latest/download/standard-install.yaml
+# A Gateway and an HTTPRoute for the Service in hello.yaml: the Gateway API counterpart of ingress.yaml.
+# Install the Gateway API CRDs first.
+#
+#   kubectl apply --server-side -f https://github.com/kubernetes-sigs/gateway-api/releases/latest/download/standard-install.yaml
+#   kubectl apply -f examples/hello.yaml -f examples/gateway.yaml
+#   curl -H 'host: hello.gateway.example' http://127.0.0.1:6448/
 apiVersion: gateway.networking.k8s.io/v1
 kind: Gateway
 metadata:

@@ -1,4 +1,8 @@
-# A web server in three copies, and one address for them: on every node's port 30080, and on ports 80 and 8080 of a cluster IP.
+# A Deployment of three web servers, and a NodePort Service: port 30080 on every node, ports 80 and 8080 on the cluster IP.
+#
+#   kubectl apply -f examples/hello.yaml
+#   kubectl rollout status deployment/hello
+#   curl http://127.0.0.1:30080/
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -17,7 +21,7 @@ spec:
     spec:
       containers:
         - name: hello
-          # Every node has it: answers with its pod's name, node and version (the tag).
+          # Built into every node. It responds with its pod name, node name and version (the tag).
           image: naru.dev/hello:1
           env:
             - name: NODE_NAME
@@ -33,7 +37,7 @@ spec:
               port: http
             periodSeconds: 1
           lifecycle:
-            # Until every node's proxy has heard that this pod is leaving.
+            # Keep serving until every kube-proxy has removed this endpoint.
             preStop:
               sleep:
                 seconds: 1

@@ -1,4 +1,9 @@
-# Two hosts and a path: with examples/hello.yaml, curl -H 'host: hello.example' http://127.0.0.1:6448/
+# An Ingress for the Service in hello.yaml, with an exact host, and a wildcard host with a path prefix.
+#
+#   kubectl apply -f examples/hello.yaml -f examples/ingress.yaml
+#   kubectl rollout status deployment/hello
+#   curl -H 'host: hello.example' http://127.0.0.1:6448/
+#   curl -H 'host: www.hello.example' http://127.0.0.1:6448/greet
 apiVersion: networking.k8s.io/v1
 kind: Ingress
 metadata:

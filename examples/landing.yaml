@@ -1,5 +1,10 @@
-# All ways to pods: a web front behind an Ingress with a host name and behind a load balancer of its own, and a database whose pods have names. Both
-# are played by the image naru.dev/hello.
+# A web frontend behind an Ingress and a LoadBalancer Service, and a StatefulSet whose pods get DNS names from a headless
+# Service. The image naru.dev/hello stands in for both the frontend and the database.
+#
+#   kubectl apply -f examples/landing.yaml
+#   kubectl rollout status deployment/web
+#   curl -H 'host: landing.example' http://127.0.0.1:6448/
+#   curl "http://$(kubectl get service web -o 'jsonpath={.status.loadBalancer.ingress[0].ip}'):8080/"
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -35,7 +40,7 @@ spec:
   selector:
     app: web
   ports:
-    # Above 1023, so that the process runtime serves it without root.
+    # An unprivileged port, so the process runtime can serve it without root.
     - port: 8080
       targetPort: http
 ---

@@ -1,4 +1,9 @@
-# One object, as `curl --data-binary @examples/pod.yaml` sends it to /api/v1/namespaces/default/pods.
+# A minimal Pod. The file holds one object, so curl can post it as it is.
+#
+#   kubectl apply -f examples/pod.yaml
+#   # or:
+#   curl --cacert .naru/admin.pem --cert .naru/admin.pem -H 'content-type: application/yaml' \
+#     --data-binary @examples/pod.yaml https://127.0.0.1:6443/api/v1/namespaces/default/pods
 apiVersion: v1
 kind: Pod
 metadata:
@@ -8,5 +13,5 @@ metadata:
 spec:
   containers:
     - name: ferry
-      # Built into the process runtime: a small web server.
+      # A small web server that is built into every node.
       image: naru.dev/hello:1

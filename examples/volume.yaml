@@ -1,4 +1,10 @@
-# What a pod writes to a claim's volume stays: `kubectl delete pod -l app=logbook`, and the next pod's log has both lines.
+# A PersistentVolumeClaim whose data outlives its pods. Each pod appends a line to a file and prints the file.
+#
+#   kubectl apply -f examples/volume.yaml
+#   kubectl rollout status deployment/logbook
+#   kubectl delete pod -l app=logbook
+#   kubectl rollout status deployment/logbook
+#   kubectl logs deployment/logbook    # one line per pod
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
@@ -14,7 +20,7 @@ kind: Deployment
 metadata:
   name: logbook
 spec:
-  # Two pods that write at once would need to know of each other.
+  # Stop the old pod before the new one starts, so that only one writes to the volume.
   strategy:
     type: Recreate
   selector:
@@ -31,7 +37,7 @@ spec:
           command:
             - sh
             - -c
-            # $NARU_ROOT is where a container's files are when it is a process of the machine.
+            # The process runtime mounts volumes under $NARU_ROOT. On container nodes the variable is unset.
             - |
               echo "$HOSTNAME was here" >> "$NARU_ROOT/data/log"
               cat "$NARU_ROOT/data/log"

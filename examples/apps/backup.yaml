@@ -1,4 +1,7 @@
-# A backup each night by the clock of one place, never two at once, and one that is switched off.
+# Two CronJobs: a nightly database dump with a time zone and concurrencyPolicy Forbid, and a suspended weekly report.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+#
+#   kubectl apply -f examples/apps/backup.yaml
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata: { name: backups }

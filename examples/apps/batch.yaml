@@ -1,4 +1,7 @@
-# Work in parts: each pod takes the part of its index; what fails for good is told from what may be tried again.
+# Two Indexed Jobs: one with a pod failure policy and per-index backoff, one with a success policy and a headless Service.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+#
+#   kubectl apply -f examples/apps/batch.yaml
 apiVersion: batch/v1
 kind: Job
 metadata:

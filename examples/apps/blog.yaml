@@ -1,4 +1,7 @@
-# A blog and its database, each with a claim of its own; the password is in a Secret.
+# WordPress and MySQL, each with its own PersistentVolumeClaim. The database password is in a Secret.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+#
+#   kubectl apply -f examples/apps/blog.yaml
 apiVersion: v1
 kind: Secret
 metadata:

@@ -1,4 +1,7 @@
-# A ring of databases; a member leaves the ring in order when it is stopped.
+# A Cassandra ring as a StatefulSet. A preStop hook drains each node before it stops.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+#
+#   kubectl apply -f examples/apps/cassandra.yaml
 apiVersion: v1
 kind: Service
 metadata:

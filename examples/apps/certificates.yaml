@@ -1,4 +1,7 @@
-# A manager of certificates in three parts: its kinds of object, cluster-wide rights, and a Job that runs before it.
+# A certificate manager: CustomResourceDefinitions, cluster-wide RBAC, Deployments, a Job and an Issuer.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+#
+#   kubectl apply -f examples/apps/certificates.yaml    # twice: the custom resource needs its definition first
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:

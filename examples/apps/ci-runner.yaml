@@ -1,4 +1,7 @@
-# A runner of builds with a container engine beside it: a privileged sidecar that starts first and ends last.
+# A CI runner with Docker-in-Docker as a privileged sidecar container, which starts first and stops last.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+#
+#   kubectl apply -f examples/apps/ci-runner.yaml
 apiVersion: v1
 kind: Secret
 metadata: { name: runner }

@@ -1,4 +1,7 @@
-# A dashboard that is set up by files: several ConfigMaps in one folder, one of them optional.
+# Grafana, provisioned from files: several ConfigMaps are projected into one directory, and one of them is optional.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+#
+#   kubectl apply -f examples/apps/dashboards.yaml
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -1,4 +1,7 @@
-# A driver that makes its own workers through the API, with rights in its namespace only.
+# A Spark driver that creates its executor pods through the API, with RBAC limited to its namespace.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+#
+#   kubectl apply -f examples/apps/data-pipeline.yaml
 apiVersion: v1
 kind: ServiceAccount
 metadata: { name: spark }

@@ -1,4 +1,7 @@
-# Game servers by UDP: each has a name and a port of its own on its node.
+# UDP game servers as a StatefulSet: each pod has a DNS name, and one has its own NodePort Service.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+#
+#   kubectl apply -f examples/apps/game.yaml
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: { name: game }

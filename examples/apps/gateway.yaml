@@ -1,4 +1,7 @@
-# Routes in the shape of the Gateway API, with kinds and rules of its sort, and a proxy on every node.
+# A CustomResourceDefinition modeled on the Gateway API, an HTTPRoute, and an Envoy DaemonSet.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+#
+#   kubectl apply -f examples/apps/gateway.yaml    # twice: the custom resource needs its definition first
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:

@@ -1,4 +1,7 @@
-# A way in: a class of Ingress that is the default, a controller on the ports of its node, its settings.
+# ingress-nginx on host ports, with its ConfigMap, RBAC, a default IngressClass and an Ingress.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+#
+#   kubectl apply -f examples/apps/ingress-controller.yaml
 apiVersion: networking.k8s.io/v1
 kind: IngressClass
 metadata:

@@ -1,4 +1,7 @@
-# A log of events on three brokers that elect their own controller, and a Job that makes a topic.
+# Three Kafka brokers in KRaft mode, with a PodDisruptionBudget and a Job that creates a topic.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+#
+#   kubectl apply -f examples/apps/kafka.yaml
 apiVersion: v1
 kind: Service
 metadata:
@@ -32,7 +35,7 @@ spec:
         prometheus.io/port: '5556'
     spec:
       enableServiceLinks: false
-      # The image's user.
+      # The group of the image's user.
       securityContext: { fsGroup: 1000 }
       topologySpreadConstraints:
         - maxSkew: 1
@@ -58,7 +61,7 @@ spec:
             - { name: KAFKA_ADVERTISED_LISTENERS, value: 'PLAINTEXT://$(POD_NAME).kafka:9092' }
             - { name: KAFKA_CONTROLLER_LISTENER_NAMES, value: CONTROLLER }
             - { name: KAFKA_LISTENER_SECURITY_PROTOCOL_MAP, value: 'PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT' }
-            # Not the volume itself: Kafka takes every folder in there for a partition, lost+found too.
+            # A subdirectory, because Kafka treats every directory here as a partition, including lost+found.
             - { name: KAFKA_LOG_DIRS, value: /var/lib/kafka/data/log }
             - { name: KAFKA_DEFAULT_REPLICATION_FACTOR, value: '3' }
             - { name: KAFKA_MIN_INSYNC_REPLICAS, value: '2' }

@@ -1,4 +1,7 @@
-# Logs of all pods: a collector on each node that survives a busy node, and a store.
+# Log collection: a Fluent Bit DaemonSet with a PriorityClass, and Loki as a StatefulSet.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+#
+#   kubectl apply -f examples/apps/logs.yaml
 apiVersion: scheduling.k8s.io/v1
 kind: PriorityClass
 metadata: { name: log-collector }

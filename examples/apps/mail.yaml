@@ -1,4 +1,7 @@
-# Mail: one pod with several ports, one of them by TCP and UDP, its queue on a claim, its names from files.
+# A mail server: one pod with several ports (one on both TCP and UDP), a persistent queue and configuration files.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+#
+#   kubectl apply -f examples/apps/mail.yaml
 apiVersion: v1
 kind: ConfigMap
 metadata: { name: mail }

@@ -1,4 +1,7 @@
-# A service that a mesh's sidecar stands in front of, in two versions, kept apart by labels.
+# Two versions of a service, distinguished by labels, each with a service mesh sidecar.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+#
+#   kubectl apply -f examples/apps/mesh.yaml
 apiVersion: v1
 kind: Service
 metadata: { name: reviews, labels: { app: reviews } }

@@ -1,4 +1,7 @@
-# A replica set that a Job brings together once its members run.
+# A MongoDB replica set as a StatefulSet, and a Job that initiates it once the members are running.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+#
+#   kubectl apply -f examples/apps/mongodb.yaml
 apiVersion: v1
 kind: Service
 metadata:

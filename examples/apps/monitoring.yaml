@@ -1,4 +1,7 @@
-# Figures of every node and of the API: an agent per node, a server with a claim, rights on what has no resource.
+# Prometheus with a PersistentVolumeClaim and RBAC for non-resource URLs, and a node-exporter DaemonSet.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+#
+#   kubectl apply -f examples/apps/monitoring.yaml
 apiVersion: v1
 kind: ServiceAccount
 metadata:

@@ -1,4 +1,7 @@
-# A server of names with its addresses given by hand: a Service without selector, and one that is another's name.
+# CoreDNS, a Service without a selector that has a manually managed EndpointSlice, and an ExternalName Service.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+#
+#   kubectl apply -f examples/apps/names.yaml
 apiVersion: v1
 kind: ConfigMap
 metadata: { name: coredns }

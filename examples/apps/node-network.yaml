@@ -1,4 +1,7 @@
-# What a network plugin puts on every node: system pods that tolerate everything and prepare the host first.
+# A network plugin as a DaemonSet: system pods that tolerate all taints and set up the host in init containers.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+#
+#   kubectl apply -f examples/apps/node-network.yaml
 apiVersion: v1
 kind: ServiceAccount
 metadata: { name: network, namespace: kube-system }

@@ -1,4 +1,7 @@
-# Four servers that are one store: all claims are needed, so half of the pods may never be gone at once.
+# MinIO on four servers with one PersistentVolumeClaim each. A PodDisruptionBudget keeps three of them available.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+#
+#   kubectl apply -f examples/apps/object-store.yaml
 apiVersion: v1
 kind: Secret
 metadata: { name: minio }

@@ -1,4 +1,7 @@
-# An operator: its kind of object with rules in CEL, its rights, a webhook that lets pass while nobody answers, and an object.
+# An operator: a CustomResourceDefinition with CEL rules, RBAC, a validating webhook that fails open, and a custom resource.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+#
+#   kubectl apply -f examples/apps/operator.yaml    # twice: the custom resource needs its definition first
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:

@@ -1,4 +1,7 @@
-# A database with a primary and two standbys: stable names, a claim each, one at a time.
+# PostgreSQL with a primary and two standbys: a StatefulSet with stable names, one claim per pod and ordered startup.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+#
+#   kubectl apply -f examples/apps/postgres.yaml
 apiVersion: v1
 kind: Service
 metadata:

@@ -1,5 +1,8 @@
-# A message broker of three nodes, a claim each. Those before RabbitMQ 4.1 find each other by asking the API: a ServiceAccount with just
-# that right. Queues of the type `quorum` are on all three, and lose nothing with one of them.
+# A three-node RabbitMQ cluster with one PersistentVolumeClaim per node. Quorum queues survive the loss of one node.
+# Before RabbitMQ 4.1, peer discovery uses the Kubernetes API; the ServiceAccount grants only that access.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+#
+#   kubectl apply -f examples/apps/rabbitmq.yaml
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -63,7 +66,7 @@ metadata:
   name: rabbitmq
 spec:
   clusterIP: None
-  # They look for each other before they are ready.
+  # Peer discovery runs before the pods are ready.
   publishNotReadyAddresses: true
   selector:
     app: rabbitmq
@@ -149,7 +152,7 @@ spec:
               value: 'true'
             - name: K8S_HOSTNAME_SUFFIX
               value: .rabbitmq.$(NAMESPACE).svc.cluster.local
-          # For the other nodes. Clients are served later, once enough of these are there: to wait for that would keep the others away.
+          # Probe the inter-node port. The client port opens only once enough peers are up, so probing it would block them.
           readinessProbe:
             tcpSocket:
               port: 25672

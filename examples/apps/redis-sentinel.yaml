@@ -1,4 +1,7 @@
-# Three caches that watch each other: two containers that share a folder, all started at once.
+# Three Redis pods that start in parallel. In each, Redis and Sentinel share a volume.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+#
+#   kubectl apply -f examples/apps/redis-sentinel.yaml
 apiVersion: v1
 kind: Service
 metadata:

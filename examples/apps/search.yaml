@@ -1,4 +1,7 @@
-# A search engine that wants a kernel setting first and has disks of its own, and its dashboard, which waits until it answers.
+# OpenSearch on hostPath PersistentVolumes, with an init container that sets a sysctl, and a dashboard that waits for it.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+#
+#   kubectl apply -f examples/apps/search.yaml
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:

@@ -1,4 +1,7 @@
-# A store of secrets with an injector: a webhook on pods that ask for it by an annotation.
+# Vault, with a mutating webhook for pods that opt in to sidecar injection by label and annotation.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+#
+#   kubectl apply -f examples/apps/secrets-store.yaml
 apiVersion: v1
 kind: ServiceAccount
 metadata: { name: vault }

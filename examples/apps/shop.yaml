@@ -1,4 +1,7 @@
-# A shop of ten small services that ask each other over gRPC.
+# An online shop of ten microservices that call each other over gRPC.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+#
+#   kubectl apply -f examples/apps/shop.yaml
 ---
 apiVersion: apps/v1
 kind: Deployment

@@ -1,4 +1,7 @@
-# A web server whose pages and settings are a ConfigMap, behind an Ingress, scaled by load.
+# nginx with its pages and configuration in a ConfigMap, an Ingress and a HorizontalPodAutoscaler.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+#
+#   kubectl apply -f examples/apps/static-site.yaml
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -1,4 +1,7 @@
-# A team's share of a cluster: a namespace with limits, defaults, walls and rights, and an application that fits in.
+# A team's namespace with a ResourceQuota, a LimitRange, network policy, RBAC and a Deployment that fits the quota.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+#
+#   kubectl apply -f examples/apps/tenant.yaml
 apiVersion: v1
 kind: Namespace
 metadata:

@@ -1,4 +1,7 @@
-# A model in training: pods that find each other by name, a class that others make way for, shared memory.
+# A distributed training Job: pods with DNS names, a non-preempting PriorityClass and shared memory.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+#
+#   kubectl apply -f examples/apps/training.yaml
 apiVersion: scheduling.k8s.io/v1
 kind: PriorityClass
 metadata: { name: training }

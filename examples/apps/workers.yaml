@@ -1,4 +1,7 @@
-# Workers of a queue, as many as there is work, by a kind of object that a scaler reads.
+# Queue workers with a ScaledObject custom resource, which an external autoscaler would read.
+# Try it on a hollow cluster (`naru up --runtime hollow`). The process runtime would run container commands on your host.
+#
+#   kubectl apply -f examples/apps/workers.yaml    # twice: the custom resource needs its definition first
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata: { name: scaledobjects.scaler.example.org }

@@ -1,4 +1,4 @@
-# web.mjs and worker.mjs in one image: tickets.yaml says which of them a container runs.
+# One image for web.mjs and worker.mjs. tickets.yaml sets each container's command and shows how to build and deploy it.
 FROM node:24-bookworm-slim
 WORKDIR /tickets
 COPY package.json ./

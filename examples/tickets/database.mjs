@@ -1,6 +1,6 @@
 import pg from 'pg';
 
-/** PGHOST, PGUSER and PGPASSWORD say where it is. */
+/** The PostgreSQL connection pool, configured by PGHOST, PGUSER and PGPASSWORD. */
 export const database = new pg.Pool({ connectionTimeoutMillis: 2000, query_timeout: 5000 });
-// Connections that break while nobody uses them are replaced by the next query.
+// An idle connection that fails is replaced on the next query.
 database.on('error', ({ message }) => void process.stderr.write(`${message}\n`));

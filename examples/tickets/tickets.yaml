@@ -1,4 +1,4 @@
-# An application of three tiers, for nodes that run images: a front, workers, and a database whose data outlives its pod.
+# A three-tier application: a web frontend, workers, and PostgreSQL with a persistent volume. It needs container nodes.
 #
 #   docker build -t tickets:1 examples/tickets && docker pull postgres:17
 #   docker save tickets:1 postgres:17 -o images.tar
@@ -54,7 +54,7 @@ spec:
     - metadata:
         name: data
       spec:
-        # Where its pod is deleted by force, the next one waits until that one has really ended.
+        # After a force deletion, the replacement pod waits until the old one has terminated.
         accessModes: [ReadWriteOncePod]
         resources:
           requests:
@@ -136,7 +136,7 @@ spec:
               port: http
             periodSeconds: 2
           lifecycle:
-            # Until every node's proxy has heard that this pod is leaving.
+            # Keep serving until every kube-proxy has removed this endpoint.
             preStop:
               sleep:
                 seconds: 2

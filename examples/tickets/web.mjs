@@ -1,4 +1,4 @@
-// The front. `POST /tickets?passenger=NAME` buys one, `GET /tickets` lists them with who has boarded them.
+// The frontend. `POST /tickets?passenger=NAME` buys a ticket; `GET /tickets` lists tickets and the worker that processed each.
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -34,7 +34,7 @@ const server = createServer(async (request, response) => {
 });
 server.listen(8080);
 
-// Busy clients are first told to connect anew: closing a kept connection would race with their next request.
+// Drain with `connection: close` first: closing a keep-alive connection would race with the client's next request.
 await once(process, 'SIGTERM');
 isLeaving = true;
 await delay(3000);

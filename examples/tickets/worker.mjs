@@ -1,4 +1,4 @@
-// Boards whoever has a ticket, one after the other. Any number of workers can do so at once.
+// The worker. It marks tickets as boarded, one at a time; any number of workers can run concurrently.
 import { hostname } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
 import { database } from './database.mjs';
