@@ -1,4 +1,4 @@
-// docs/flags.md: what every component's --help says. `node scripts/flags-doc.ts` writes it; test/e2e/flags.test.ts checks it.
+// Generates docs/flags.md and docs/cli.md from --help. `npm run docs` writes them; test/e2e/flags.test.ts checks them.
 import { execFile } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -19,20 +19,67 @@ export const components = [
 ] as const;
 
 export const flagsDocPath = join(root, 'docs', 'flags.md');
+export const cliDocPath = join(root, 'docs', 'cli.md');
 
 /** A component's main file. */
 export function mainOf(component: string): string {
   return join(root, 'packages', component, 'src', 'main.ts');
 }
 
-/** The text of docs/flags.md as it should be. */
-export async function flagsDoc(): Promise<string> {
-  const sections: string[] = [];
-  for (const component of components) {
-    const { stdout } = await promisify(execFile)(process.execPath, [mainOf(component), '--help']);
-    sections.push(`## ${component}\n\n\`\`\`text\n${stdout.trimEnd()}\n\`\`\`\n`);
-  }
-  return `# Flags\n\nWhat \`node packages/NAME/src/main.ts --help\` prints. Names are upstream's.\n\n${sections.join('\n')}`;
+async function helpOf(program: string, ...command: readonly string[]): Promise<string> {
+  return (await promisify(execFile)(process.execPath, [mainOf(program), ...command, '--help'])).stdout.trimEnd();
 }
 
-if (process.argv[1] === import.meta.filename) await writeFile(flagsDocPath, await flagsDoc());
+const section = (heading: string, help: string): string => `## ${heading}\n\n\`\`\`text\n${help}\n\`\`\`\n`;
+
+const GENERATED = 'This page is generated from `--help` by `npm run docs`; do not edit it.';
+
+/** The expected text of docs/flags.md. test/compat/public-interface.ts takes each `##` heading for a component. */
+export async function flagsDoc(): Promise<string> {
+  const sections: string[] = [];
+  for (const component of components) sections.push(section(component, await helpOf(component)));
+  return `# Component flags
+
+The flags of each cluster component. For the \`naru\` command itself, see [cli.md](cli.md).
+${GENERATED}
+
+- Where the upstream component has the same option, the flag has upstream's name. Only the flags listed here are accepted;
+  any other makes the component exit with status 2.
+- The defaults apply to a component that is started by hand (\`node packages/NAME/src/main.ts\` in a checkout). \`naru up\` and
+  Docker Compose set many of these flags themselves.
+- To set a flag in a cluster, use \`naru up --extra-config COMPONENT.FLAG=VALUE\`, where kv-raft is called \`kv\`, or
+  [\`FLAGS\`](compose.md#component-flags) with Compose.
+- [Flag syntax](cli.md#flag-syntax) is the same as for \`naru\`.
+
+${sections.join('\n')}`;
+}
+
+/** The expected text of docs/cli.md. */
+export async function cliDoc(): Promise<string> {
+  const overview = await helpOf('naru');
+  const sections: string[] = [];
+  for (const command of overview.match(/(?<=^ {2})[a-z][-a-z]*/gmu) ?? [])
+    sections.push(section(`naru ${command}`, await helpOf('naru', command)));
+  return `# CLI reference
+
+Every \`naru\` command and its flags. In a checkout, the command is \`bin/naru.mjs\`. For the flags of the cluster's components,
+see [flags.md](flags.md). ${GENERATED}
+
+${section('Commands, exit status and environment', overview)}
+## Flag syntax
+
+Arguments come before flags: \`naru logs kv-1 -f\`. A flag is written \`--name value\` or \`--name=value\`.
+
+| Type       | Syntax                                                                   |
+| ---------- | ------------------------------------------------------------------------ |
+| \`boolean\`  | \`--name\`, \`--name=true\` or \`--name=false\`                                |
+| \`duration\` | A Go duration, such as \`300ms\` or \`1m30s\`; a bare number is milliseconds |
+| \`list\`     | Comma-separated values; repeating the flag adds to the list              |
+
+${sections.join('\n')}`;
+}
+
+if (process.argv[1] === import.meta.filename) {
+  await writeFile(flagsDocPath, await flagsDoc());
+  await writeFile(cliDocPath, await cliDoc());
+}

@@ -2,7 +2,10 @@ import { spawnSync } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import t from 'tap';
 import { componentMain } from '@naru/testkit';
-import { components, flagsDoc, flagsDocPath } from '../../scripts/flags-doc.ts';
+import { cliDoc, cliDocPath, components, flagsDoc, flagsDocPath } from '../../scripts/flags-doc.ts';
+
+// It starts about forty processes, which is slow on a busy machine.
+t.setTimeout(180_000);
 
 await t.test('a bad flag ends every component with status 2 and the name of the flag', async (t) => {
   for (const component of components) {
@@ -16,6 +19,12 @@ await t.test('a bad flag ends every component with status 2 and the name of the 
   }
 });
 
-await t.test('docs/flags.md is what --help says', async (t) => {
-  t.equal(await readFile(flagsDocPath, 'utf8'), await flagsDoc(), 'run: node scripts/flags-doc.ts');
+await t.test('docs/flags.md matches the --help of the components', async (t) => {
+  t.equal(await readFile(flagsDocPath, 'utf8'), await flagsDoc(), 'to update it: npm run docs');
+});
+
+await t.test('docs/cli.md matches the --help of every naru command', async (t) => {
+  const page = await cliDoc();
+  t.equal(await readFile(cliDocPath, 'utf8'), page, 'to update it: npm run docs');
+  t.match(page, /^## naru up$[^]*^## naru service$/mu, 'the commands were found in naru --help');
 });

@@ -123,8 +123,10 @@ export async function stopAll(dataDir: string, context: CommandContext): Promise
 
 export const downCommand: Command = {
   summary: 'Stop a cluster or a joined node, and keep its data',
-  details: `Pods are terminated gracefully before the control plane stops. Their Pod objects are kept, so the next
-start runs them again. To shorten a shutdown in progress, run this command again with --grace-period.`,
+  details: `Pods are terminated gracefully before the control plane stops. The Pod objects are kept: at the next start,
+containers restart according to their restartPolicy.
+
+To shorten a shutdown in progress, run this command again with --grace-period.`,
   usage: 'naru down [flags]',
   flags: downFlags,
   stopsPods: true,

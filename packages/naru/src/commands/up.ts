@@ -303,7 +303,7 @@ metrics-server, kubelet and kube-proxy.
 
 Examples:
   naru up --detach --nodes 3
-  naru up --data-dir .naru-2 --port-base 6540                          # a second cluster
+  naru up --data-dir ~/naru-2 --port-base 6540                         # a second cluster
   sudo naru up --runtime containerd --egress --data-dir /var/lib/naru  # pull and run images`,
   usage: 'naru up [flags]',
   flags: upFlags,
