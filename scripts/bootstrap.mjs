@@ -38,7 +38,8 @@ function isInstalled() {
   const installed = JSON.parse(readFileSync(hidden, 'utf8')).packages;
   const locked = JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8')).packages;
   return Object.entries(locked).every(([path, entry]) => {
-    if (!path.startsWith('node_modules/') || entry.link === true) return true;
+    if (!path.startsWith('node_modules/')) return true;
+    if (entry.link === true) return existsSync(join(root, path));
     const found = installed[path];
     return found === undefined ? entry.optional === true : found.version === entry.version;
   });

@@ -8,20 +8,21 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   api: [],
   etcd: [],
   'etcd-client': ['etcd', 'component'],
-  component: [],
+  node: [],
+  component: ['node'],
   cel: ['api'],
   client: ['api', 'component'],
   testkit: ['api', 'etcd', 'component', 'client'],
-  'kv-raft': ['etcd', 'component'],
-  apiserver: ['api', 'cel', 'etcd', 'etcd-client', 'component'],
-  'controller-manager': ['api', 'client', 'component'],
+  'kv-raft': ['etcd', 'component', 'node'],
+  apiserver: ['api', 'cel', 'etcd', 'etcd-client', 'component', 'node'],
+  'controller-manager': ['api', 'client', 'component', 'node'],
   scheduler: ['api', 'cel', 'client', 'component'],
-  kubelet: ['api', 'client', 'component'],
-  'kube-proxy': ['api', 'client', 'component'],
+  kubelet: ['api', 'client', 'component', 'node'],
+  'kube-proxy': ['api', 'client', 'component', 'node'],
   'cluster-dns': ['api', 'client', 'component'],
   ingress: ['api', 'client', 'component'],
   'metrics-server': ['api', 'client', 'component'],
-  naru: ['api', 'client', 'component', 'etcd', 'etcd-client'],
+  naru: ['api', 'client', 'component', 'etcd', 'etcd-client', 'node'],
 };
 
 /**
@@ -106,7 +107,7 @@ const impure =
 const ownPlace = /import\.meta\.(dirname|filename)/u;
 
 /** The guard against deleting through a mount or unmounting the host's file systems. Nothing else in a src does either. */
-const deletionGuard = /^packages\/(?:component\/src\/(?:remove-tree|mounts)\.ts$|testkit\/)/u;
+const deletionGuard = /^packages\/(?:node\/src\/(?:remove-tree|mounts)\.ts$|testkit\/)/u;
 const unguardedDeletion =
   /\brm(?:dir)?(?:Sync)?\([^;]*\brecursive\b|\bremoveFolder\(|\bumount\b|\brm(?:', \[[^\]]*'| )(?:-[a-z]*[rR]|--recursive)/u;
 
@@ -158,7 +159,7 @@ function checkImports(root: string, file: string, source: string): string[] {
       if (deep !== undefined && !entries.has(specifier)) problems.push(`${path}: deep import ${specifier}`);
       const allowed =
         part === 'test'
-          ? [...(mayImport[name] ?? []), name, 'testkit', 'api', 'etcd', 'etcd-client', 'component', 'client']
+          ? [...(mayImport[name] ?? []), name, 'testkit', 'api', 'etcd', 'etcd-client', 'component', 'client', 'node']
           : (mayImport[name] ?? []);
       if (!allowed.includes(target)) problems.push(`${path}: ${name} may not import @naru/${target}`);
     } else if (specifier.startsWith('.')) {
@@ -185,7 +186,7 @@ function checkPure(path: string, source: string): string[] {
 function checkDeletion(path: string, source: string): string[] {
   if (!/^packages\/[^/]+\/src\//u.test(path) || deletionGuard.test(path)) return [];
   return unguardedDeletion.test(stripProse(source))
-    ? [`${path}: delete directories with removeTree, and unmount with unmountTree, from @naru/component`]
+    ? [`${path}: delete directories with removeTree, and unmount with unmountTree, from @naru/node`]
     : [];
 }
 

@@ -2,14 +2,14 @@
 import { Ajv } from 'ajv';
 import standalone from 'ajv/dist/standalone/index.js';
 import type { NamedSchema } from '../packages/component/src/configuration/json-schema.ts';
-import { durationPattern } from '../packages/component/src/flags.ts';
+import { durationPattern } from '../packages/component/src/process/flags.ts';
 import * as admission from '../packages/apiserver/src/admission/admission-config-schema.ts';
 import * as podSecurity from '../packages/apiserver/src/admission/pod-security/pod-security-config-schema.ts';
 import * as audit from '../packages/apiserver/src/audit/audit-policy-schema.ts';
 import * as authentication from '../packages/apiserver/src/authentication/authentication-config-schema.ts';
 import * as authorization from '../packages/apiserver/src/authorization/authorization-config-schema.ts';
 import * as encryption from '../packages/apiserver/src/storage/encryption/encryption-config-schema.ts';
-import * as kubeconfig from '../packages/component/src/kubeconfig-schema.ts';
+import * as kubeconfig from '../packages/component/src/configuration/kubeconfig-schema.ts';
 import * as kubeProxy from '../packages/kube-proxy/src/config-schema.ts';
 import * as naru from '../packages/naru/src/options-file-schema.ts';
 import * as scheduler from '../packages/scheduler/src/config/config-schema.ts';

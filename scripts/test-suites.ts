@@ -28,7 +28,7 @@ export const systemTests = [
   ...filesOf(
     // Root, for network namespaces and mounts.
     'test/robustness/{naru-up,networks-and-disks}',
-    'packages/component/test/mounts',
+    'packages/node/test/mounts',
     'packages/kubelet/test/volume-mounts',
     // Kubernetes' own programs, etcd and etcdctl.
     'test/interop/{*-differential,upstream,kube-apiserver,etcd-*}',

@@ -88,7 +88,7 @@ await t.test('only the guard deletes recursively or unmounts', async (t) => {
     [path, '// umount would fail here.\nawait removeTree(root);'],
     ['packages/kubelet/test/a.ts', 'rmSync(root, { recursive: true });'],
     ['packages/testkit/src/a.ts', 'rmSync(root, { recursive: true });'],
-    ['packages/component/src/mounts.ts', "await run('umount', [root]);"],
+    ['packages/node/src/mounts.ts', "await run('umount', [root]);"],
     ['packages/component/src/a.ts', "await run('umount', [root]);", problem],
   ];
   await check(t, table);

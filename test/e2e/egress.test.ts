@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
-import { unmountBelow } from '@naru/component';
+import { unmountBelow } from '@naru/node';
 import { eventually } from '@naru/testkit';
 import { containerNetwork } from '../../packages/naru/src/machine/container-network.ts';
 import { imageArchive } from '../../packages/naru/src/machine/oci-archive.ts';

@@ -75,3 +75,8 @@ export function safeEncodeString(text: string): string {
   for (let i = 0; i < text.length; i++) encoded += alphanumerics.charAt(text.charCodeAt(i) % alphanumerics.length);
   return encoded;
 }
+
+/** The object's namespace, or `''` if it is cluster-scoped. */
+export function namespaceOf(object: WithMetadata): string {
+  return object.metadata.namespace ?? '';
+}

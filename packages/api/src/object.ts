@@ -19,12 +19,15 @@ export type Typed<T> = Omit<Wire<T>, 'apiVersion' | 'kind' | 'metadata'> & KubeO
 export type ObjectMeta = Wire<models.V1ObjectMeta>;
 export type OwnerReference = Wire<models.V1OwnerReference>;
 
-/** What every stored object has. */
+/** The fields that every API object has. Its name and UID may be missing until the API server has stored it. */
 export interface KubeObject {
   apiVersion: string;
   kind: string;
   metadata: ObjectMeta;
 }
+
+/** An object that was read from the API server or the store, and therefore has a name and a UID. See also `namespaceOf`. */
+export type Stored<T extends KubeObject = KubeObject> = T & { metadata: { name: string; uid: string } };
 
 /** An object whose other fields are reached by name: what generic code works on. */
 export type UnstructuredObject = KubeObject & { [field: string]: unknown };

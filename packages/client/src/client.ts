@@ -1,4 +1,4 @@
-import type { DeleteOptions, KubeList, KubeObject, Resource, WatchEventType } from '@naru/api';
+import type { DeleteOptions, KubeList, KubeObject, Resource, Stored, WatchEventType } from '@naru/api';
 
 export interface CallOptions {
   readonly signal?: AbortSignal;
@@ -38,7 +38,7 @@ export interface WatchOptions extends ListOptions {
 
 export interface WatchEvent<T extends KubeObject> {
   readonly type: Exclude<WatchEventType, 'ERROR'>;
-  readonly object: T;
+  readonly object: Stored<T>;
 }
 
 /** How a patch body is read; the value is its content type. */
@@ -56,11 +56,11 @@ export type PatchType = keyof typeof patchTypes;
  * isNotFound, isConflict…), and with another Error when it cannot be reached. Nothing is retried here.
  */
 export interface Client {
-  get<T extends KubeObject>(resource: Resource<T>, name: string, options?: SubresourceOptions): Promise<T>;
-  list<T extends KubeObject>(resource: Resource<T>, options?: ListOptions): Promise<KubeList<T>>;
+  get<T extends KubeObject>(resource: Resource<T>, name: string, options?: SubresourceOptions): Promise<Stored<T>>;
+  list<T extends KubeObject>(resource: Resource<T>, options?: ListOptions): Promise<KubeList<Stored<T>>>;
   /** One watch request: ends when the server ends it. An ERROR event is thrown as a StatusError (410: list again). */
   watch<T extends KubeObject>(resource: Resource<T>, options?: WatchOptions): AsyncIterable<WatchEvent<T>>;
-  create<T extends KubeObject>(resource: Resource<T>, object: T, options?: NamespaceOptions): Promise<T>;
+  create<T extends KubeObject>(resource: Resource<T>, object: T, options?: NamespaceOptions): Promise<Stored<T>>;
   /** POST to a subresource such as `binding` or `eviction`; the body is of another kind. */
   createSubresource<T extends KubeObject>(
     resource: Resource<T>,
@@ -70,14 +70,14 @@ export interface Client {
     options?: NamespaceOptions,
   ): Promise<KubeObject>;
   /** PUT; the object's resourceVersion, when set, must be the stored one. */
-  update<T extends KubeObject>(resource: Resource<T>, object: T, options?: SubresourceOptions): Promise<T>;
+  update<T extends KubeObject>(resource: Resource<T>, object: T, options?: SubresourceOptions): Promise<Stored<T>>;
   patch<T extends KubeObject>(
     resource: Resource<T>,
     name: string,
     type: PatchType,
     patch: unknown,
     options?: PatchOptions,
-  ): Promise<T>;
+  ): Promise<Stored<T>>;
   delete<T extends KubeObject>(
     resource: Resource<T>,
     name: string,

@@ -1,19 +1,18 @@
-import { keyOf, type KubeObject } from '@naru/api';
-import type { Lister } from './informer.ts';
+import { keyOf, namespaceOf, type KubeObject } from '@naru/api';
 
 export type IndexFunction<T> = (object: T) => readonly string[];
 
 const NAMESPACE = 'namespace';
 
 /** Objects by key, and by the values of any number of indexes. */
-export class Indexer<T extends KubeObject> implements Lister<T> {
+export class Indexer<T extends KubeObject> {
   readonly #objects = new Map<string, T>();
   readonly #functions = new Map<string, IndexFunction<T>>();
   /** By index, then by value, the objects by key. Invariant: no empty inner maps. */
   readonly #indexes = new Map<string, Map<string, Map<string, T>>>();
 
   constructor(indexers: Readonly<Record<string, IndexFunction<T>>> = {}) {
-    this.addIndex(NAMESPACE, (object) => [object.metadata.namespace ?? '']);
+    this.addIndex(NAMESPACE, (object) => [namespaceOf(object)]);
     for (const [name, values] of Object.entries(indexers)) this.addIndex(name, values);
   }
 

@@ -1,9 +1,9 @@
-import type { KubeObject, Resource } from '@naru/api';
+import type { KubeObject, Resource, Stored } from '@naru/api';
 
-export interface InformerHandlers<T> {
-  readonly added?: (object: T) => void;
-  readonly updated?: (object: T, old: T) => void;
-  readonly deleted?: (object: T) => void;
+export interface InformerHandlers<T extends KubeObject> {
+  readonly added?: (object: Stored<T>) => void;
+  readonly updated?: (object: Stored<T>, old: Stored<T>) => void;
+  readonly deleted?: (object: Stored<T>) => void;
 }
 
 export interface InformerOptions<T extends KubeObject> {
@@ -13,16 +13,16 @@ export interface InformerOptions<T extends KubeObject> {
   /** Asks the server for type meta and metadata only. */
   readonly metadataOnly?: boolean;
   /** Secondary indexes: each maps an object to the keys under which `byIndex` finds it. */
-  readonly indexers?: Readonly<Record<string, (object: T) => readonly string[]>>;
-  /** Reduces an object before it is cached, to save memory. */
-  readonly transform?: (object: T) => T;
+  readonly indexers?: Readonly<Record<string, (object: Stored<T>) => readonly string[]>>;
+  /** Reduces an object before it is cached, to save memory. It must keep the name, namespace and UID. */
+  readonly transform?: (object: Stored<T>) => T;
 }
 
 /** Read access to an informer's cache. Objects are shared: never change one. All answers are in memory and synchronous. */
 export interface Lister<T extends KubeObject> {
-  get(namespace: string, name: string): T | undefined;
-  list(namespace?: string): readonly T[];
-  byIndex(index: string, key: string): readonly T[];
+  get(namespace: string, name: string): Stored<T> | undefined;
+  list(namespace?: string): readonly Stored<T>[];
+  byIndex(index: string, key: string): readonly Stored<T>[];
 }
 
 /**

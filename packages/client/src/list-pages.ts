@@ -1,4 +1,4 @@
-import { isGone, type KubeList, type KubeObject, type Resource } from '@naru/api';
+import { isGone, type KubeList, type KubeObject, type Resource, type Stored } from '@naru/api';
 import type { Client, ListOptions } from './client.ts';
 
 /** Objects per page: upstream's. */
@@ -12,7 +12,7 @@ export async function* listPages<T extends KubeObject>(
   client: Client,
   resource: Resource<T>,
   options: Omit<ListOptions, 'limit' | 'continue'> & { readonly pageSize?: number } = {},
-): AsyncGenerator<{ readonly page: KubeList<T>; readonly restarted: boolean }> {
+): AsyncGenerator<{ readonly page: KubeList<Stored<T>>; readonly restarted: boolean }> {
   const { pageSize: limit = PAGE_SIZE, resourceVersion, ...selection } = options;
   let page = await client.list(resource, {
     ...selection,
@@ -39,8 +39,8 @@ export async function listAll<T extends KubeObject>(
   client: Client,
   resource: Resource<T>,
   options: Omit<ListOptions, 'limit' | 'continue'> & { readonly pageSize?: number } = {},
-): Promise<{ readonly items: T[]; readonly resourceVersion: string }> {
-  let items: T[] = [];
+): Promise<{ readonly items: Stored<T>[]; readonly resourceVersion: string }> {
+  let items: Stored<T>[] = [];
   let resourceVersion = '';
   for await (const { page, restarted } of listPages(client, resource, options)) {
     items = restarted || items.length === 0 ? page.items : items.concat(page.items);

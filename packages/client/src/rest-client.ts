@@ -10,6 +10,7 @@ import {
   type Resource,
   type Status,
   type StatusReason,
+  type Stored,
 } from '@naru/api';
 import {
   DynamicTls,
@@ -131,15 +132,19 @@ export class RestClient implements Client, AsyncDisposable {
     return { ...this.#headers, authorization: `Bearer ${await this.#tokenFile.read()}` };
   }
 
-  async get<T extends KubeObject>(resource: Resource<T>, name: string, options: SubresourceOptions = {}): Promise<T> {
+  async get<T extends KubeObject>(
+    resource: Resource<T>,
+    name: string,
+    options: SubresourceOptions = {},
+  ): Promise<Stored<T>> {
     const path = pathOf(resource, { namespace: options.namespace, name, subresource: options.subresource });
-    return (await this.#call('GET', path, options)) as T;
+    return (await this.#call('GET', path, options)) as Stored<T>;
   }
 
-  async list<T extends KubeObject>(resource: Resource<T>, options: ListOptions = {}): Promise<KubeList<T>> {
+  async list<T extends KubeObject>(resource: Resource<T>, options: ListOptions = {}): Promise<KubeList<Stored<T>>> {
     const path = `${pathOf(resource, { namespace: options.namespace })}${queryOf(listQuery(options))}`;
     const accept = options.metadataOnly === true ? METADATA_LIST_ACCEPT : undefined;
-    const list = (await this.#call('GET', path, { ...options, accept, read: parseList })) as KubeList<T>;
+    const list = (await this.#call('GET', path, { ...options, accept, read: parseList })) as KubeList<Stored<T>>;
     for (const item of list.items) setTypeMeta(item, resource);
     return list;
   }
@@ -183,9 +188,13 @@ export class RestClient implements Client, AsyncDisposable {
     }
   }
 
-  async create<T extends KubeObject>(resource: Resource<T>, object: T, options: NamespaceOptions = {}): Promise<T> {
+  async create<T extends KubeObject>(
+    resource: Resource<T>,
+    object: T,
+    options: NamespaceOptions = {},
+  ): Promise<Stored<T>> {
     const namespace = options.namespace ?? object.metadata.namespace;
-    return (await this.#call('POST', pathOf(resource, { namespace }), { ...options, body: object })) as T;
+    return (await this.#call('POST', pathOf(resource, { namespace }), { ...options, body: object })) as Stored<T>;
   }
 
   async createSubresource<T extends KubeObject>(
@@ -199,14 +208,18 @@ export class RestClient implements Client, AsyncDisposable {
     return (await this.#call('POST', path, { ...options, body })) as KubeObject;
   }
 
-  async update<T extends KubeObject>(resource: Resource<T>, object: T, options: SubresourceOptions = {}): Promise<T> {
+  async update<T extends KubeObject>(
+    resource: Resource<T>,
+    object: T,
+    options: SubresourceOptions = {},
+  ): Promise<Stored<T>> {
     const { name, namespace } = object.metadata;
     const path = pathOf(resource, {
       namespace: options.namespace ?? namespace,
       name: name ?? '',
       subresource: options.subresource,
     });
-    return (await this.#call('PUT', path, { ...options, body: object })) as T;
+    return (await this.#call('PUT', path, { ...options, body: object })) as Stored<T>;
   }
 
   async patch<T extends KubeObject>(
@@ -215,14 +228,14 @@ export class RestClient implements Client, AsyncDisposable {
     type: PatchType,
     patch: unknown,
     options: PatchOptions = {},
-  ): Promise<T> {
+  ): Promise<Stored<T>> {
     const path = pathOf(resource, { namespace: options.namespace, name, subresource: options.subresource });
     const query = queryOf({ fieldManager: options.fieldManager, force: options.force });
     return (await this.#call('PATCH', `${path}${query}`, {
       ...options,
       body: patch,
       contentType: patchTypes[type],
-    })) as T;
+    })) as Stored<T>;
   }
 
   async delete<T extends KubeObject>(

@@ -1,4 +1,4 @@
-import { isGone, isNotFound, isStatusError, keyOf, type KubeObject, type Resource } from '@naru/api';
+import { isGone, isNotFound, isStatusError, keyOf, type KubeObject, type Resource, type Stored } from '@naru/api';
 import { backoffMs, type Clock, type Logger } from '@naru/component';
 import type { Client } from './client.ts';
 import { Indexer } from './indexer.ts';
@@ -46,7 +46,7 @@ export class SharedInformer<T extends KubeObject> implements Informer<T> {
   readonly resource: Resource<T>;
   readonly #options: InformerOptions<T>;
   readonly #dependencies: SharedInformerDependencies;
-  readonly #indexer: Indexer<T>;
+  readonly #indexer: Indexer<Stored<T>>;
   readonly #handlers: InformerHandlers<T>[] = [];
   readonly #stop = new AbortController();
   readonly #synced = Promise.withResolvers<void>();
@@ -74,19 +74,19 @@ export class SharedInformer<T extends KubeObject> implements Informer<T> {
     return this.#resourceVersion;
   }
 
-  get(namespace: string, name: string): T | undefined {
+  get(namespace: string, name: string): Stored<T> | undefined {
     return this.#indexer.get(namespace, name);
   }
 
-  list(namespace?: string): readonly T[] {
+  list(namespace?: string): readonly Stored<T>[] {
     return this.#indexer.list(namespace);
   }
 
-  byIndex(index: string, value: string): readonly T[] {
+  byIndex(index: string, value: string): readonly Stored<T>[] {
     return this.#indexer.byIndex(index, value);
   }
 
-  addIndex(name: string, values: (object: T) => readonly string[]): void {
+  addIndex(name: string, values: (object: Stored<T>) => readonly string[]): void {
     this.#indexer.addIndex(name, values);
   }
 
@@ -175,7 +175,7 @@ export class SharedInformer<T extends KubeObject> implements Informer<T> {
     this.#synced.resolve();
   }
 
-  #replace(items: readonly T[], resourceVersion: string): void {
+  #replace(items: readonly Stored<T>[], resourceVersion: string): void {
     const gone = new Set(this.#indexer.keys());
     for (const item of items) {
       gone.delete(keyOf(item));
@@ -230,12 +230,12 @@ export class SharedInformer<T extends KubeObject> implements Informer<T> {
     };
   }
 
-  #transform(received: T): T {
+  #transform(received: Stored<T>): Stored<T> {
     const object = this.#dependencies.transform?.(received) ?? received;
-    return this.#options.transform?.(object) ?? object;
+    return (this.#options.transform?.(object) ?? object) as Stored<T>;
   }
 
-  #upsert(received: T): void {
+  #upsert(received: Stored<T>): void {
     const object = this.#transform(received);
     const old = this.#indexer.getByKey(keyOf(object));
     if (old === undefined) {
@@ -250,7 +250,7 @@ export class SharedInformer<T extends KubeObject> implements Informer<T> {
     for (const { updated } of this.#handlers) this.#call(() => updated?.(object, old));
   }
 
-  #remove(key: string, received?: T): void {
+  #remove(key: string, received?: Stored<T>): void {
     const old = this.#indexer.delete(key);
     if (old === undefined) return;
     const last = received === undefined ? old : this.#transform(received);

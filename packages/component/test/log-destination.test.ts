@@ -1,5 +1,5 @@
 import t from 'tap';
-import { LogDestination } from '../src/log-destination.ts';
+import { LogDestination } from '../src/process/log-destination.ts';
 
 await t.test('lines that cannot be written are dropped and counted', (t) => {
   let output = '';

@@ -1,7 +1,7 @@
 import type { LookupAddress } from 'node:dns';
 import { promisify } from 'node:util';
 import t from 'tap';
-import { rememberingLookup, type Resolve } from '../src/name-lookup.ts';
+import { rememberingLookup, type Resolve } from '../src/http/name-lookup.ts';
 
 const address = (text: string): LookupAddress[] => [{ address: text, family: 4 }];
 

@@ -5,7 +5,7 @@ import { promisify } from 'node:util';
 import t from 'tap';
 
 const run = promisify(execFile);
-const source = join(import.meta.dirname, '..', 'src', 'run-bundle.ts');
+const source = join(import.meta.dirname, '..', 'src', 'process', 'run-bundle.ts');
 
 await t.test('what V8 compiled is kept for the next run of the same bundle, and of no other', async (t) => {
   const folder = t.testdir({ internal: {}, cache: {} });

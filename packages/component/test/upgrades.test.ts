@@ -6,7 +6,7 @@ import { Readable } from 'node:stream';
 import { connect as connectTls } from 'node:tls';
 import { eventually, selfSignedCertificate, VirtualClock } from '@naru/testkit';
 import t, { type Test } from 'tap';
-import { onUpgrade, UPGRADE_WAIT_MS, upgradeResponse } from '../src/upgrades.ts';
+import { onUpgrade, UPGRADE_WAIT_MS, upgradeResponse } from '../src/http/upgrades.ts';
 
 const certificate = await selfSignedCertificate('server', ['127.0.0.1']);
 const get = (path: string): string => `GET ${path} HTTP/1.1\r\nhost: a\r\n\r\n`;

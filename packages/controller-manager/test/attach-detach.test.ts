@@ -11,7 +11,7 @@ import {
   type Pod,
   type VolumeAttachment,
 } from '@naru/api';
-import { attachmentNameOf } from '@naru/component';
+import { attachmentNameOf } from '@naru/node';
 import { AttachDetachController } from '../src/attachdetach/attach-detach-controller.ts';
 import {
   FORCE_MS,

@@ -2,7 +2,8 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { nodes, type Node } from '@naru/api';
 import type { Informer, InformerFactory } from '@naru/client';
-import { backoffMs, removeRoutes, setRoute, type Clock, type Logger } from '@naru/component';
+import { backoffMs, type Clock, type Logger } from '@naru/component';
+import { removeRoutes, setRoute } from '@naru/node';
 
 const run = promisify(execFile);
 const RETRY = { baseMs: 500, maxMs: 30_000 } as const;

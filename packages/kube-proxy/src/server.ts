@@ -11,12 +11,12 @@ import {
   collectProcessMetrics,
   formatHostPort,
   HealthServer,
-  lowestBindablePort,
   systemClock,
   type Clock,
   type Component,
   type Logger,
 } from '@naru/component';
+import { lowestBindablePort } from '@naru/node';
 import { Registry } from 'prom-client';
 import { Iptables } from './iptables/iptables.ts';
 import { IptablesProxier } from './iptables/iptables-proxier.ts';

@@ -1,7 +1,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Client } from '@naru/client';
-import { mountsBelow, removeTree, unmountTree } from '@naru/component';
+import { mountsBelow, removeTree, unmountTree } from '@naru/node';
 import { CsiDrivers } from './csi/csi-drivers.ts';
 import { hasCsiVolumes } from './csi/csi-plugin.ts';
 import { messageOf } from './errors.ts';

@@ -6,7 +6,6 @@ import {
   DynamicTls,
   formatHostPort,
   HealthServer,
-  lowestBindablePort,
   parseDuration,
   parseHostPort,
   runMain,
@@ -19,6 +18,7 @@ import {
   type Logger,
   type TlsMaterial,
 } from '@naru/component';
+import { lowestBindablePort } from '@naru/node';
 import { bootstrapIdentity } from './certificate/bootstrap.ts';
 import { CertificateManager } from './certificate/certificate-manager.ts';
 import { CertificateStore, lifeOf } from './certificate/certificate-store.ts';

@@ -200,7 +200,7 @@ await t.test('a node without an identity gets one by its bootstrap kubeconfig', 
       for (const request of (await client.list(certificateSigningRequests)).items) {
         if (request.status?.certificate !== undefined) continue;
         const status = { certificate: await sign(request, clock.now()) };
-        const { name = '' } = request.metadata;
+        const { name } = request.metadata;
         await client.patch(certificateSigningRequests, name, 'merge', { status }, { subresource: 'status' });
       }
       return isDone;

@@ -16,7 +16,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
 import type { Container, Pod, Volume } from '@naru/api';
-import { removeTree } from '@naru/component';
+import { removeTree } from '@naru/node';
 import { mountsOf, readOnlyVolumesOf } from '../src/pod/container-mounts.ts';
 import { writeAtomically, type Payload } from '../src/volume/atomic-writer.ts';
 import { setUpHostPath } from '../src/volume/host-path.ts';

@@ -13,7 +13,8 @@ import {
   type VolumeAttachment,
 } from '@naru/api';
 import { RestClient } from '@naru/client';
-import { attachmentNameOf, silentLogger, systemClock } from '@naru/component';
+import { silentLogger, systemClock } from '@naru/component';
+import { attachmentNameOf } from '@naru/node';
 import { eventually, FakeApiServer } from '@naru/testkit';
 import { CsiDrivers } from '../src/csi/csi-drivers.ts';
 import { CsiNodeRecord } from '../src/csi/csi-node-record.ts';

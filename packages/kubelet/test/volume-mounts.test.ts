@@ -16,7 +16,7 @@ import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
 import t from 'tap';
 import type { KubeObject, PersistentVolume, Pod, PodSpec } from '@naru/api';
-import { isMountPoint, mountsAt, mountsBelow, removeTree, unmountTree } from '@naru/component';
+import { isMountPoint, mountsAt, mountsBelow, removeTree, unmountTree } from '@naru/node';
 import { applyFsGroup } from '../src/volume/volume-ownership.ts';
 import { DRIVER, TestDriver } from './support/test-driver.ts';
 import { TestNode } from './support/test-node.ts';

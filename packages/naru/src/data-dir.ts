@@ -2,7 +2,8 @@
 import { existsSync, type Dirent } from 'node:fs';
 import { open, readdir, realpath, rm, rmdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { isMountPoint, mountsAt, removeTree, unmountBelow, UsageError, writeDurably } from '@naru/component';
+import { UsageError, writeDurably } from '@naru/component';
+import { isMountPoint, mountsAt, removeTree, unmountBelow } from '@naru/node';
 import { lastGoodOptions } from './cluster-file.ts';
 import { entryOf, layouts, type DataDirKind, type Layout } from './data-dir-layout.ts';
 import { lastGoodJoinOptions } from './joining/node-file.ts';

@@ -4,7 +4,7 @@ import { mkdtemp, chmod } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { promisify } from 'node:util';
 import { parseQuantity, type CoreEvent, type Node, type PersistentVolumeClaim, type Pod } from '@naru/api';
-import { mountsAt } from '@naru/component';
+import { mountsAt } from '@naru/node';
 import { eventually } from '@naru/testkit';
 import { shellFunctions, type KubeletCase, type Outcome, type Step } from './kubelet-case.ts';
 import type { KubeletCluster } from './kubelet-cluster.ts';

@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { isMountPoint, unmountTree } from '@naru/component';
+import { isMountPoint, unmountTree } from '@naru/node';
 import { eventually } from '@naru/testkit';
 import { GrpcServer } from '../../../packages/kubelet/src/grpc/grpc-server.ts';
 import type { KubeletCluster } from './kubelet-cluster.ts';

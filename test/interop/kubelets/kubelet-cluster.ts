@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import type { Node } from '@naru/api';
-import { removeTree, unmountTree } from '@naru/component';
+import { removeTree, unmountTree } from '@naru/node';
 import { eventually } from '@naru/testkit';
 import { writeBusyboxImage } from '../../e2e/busybox-image.ts';
 import { Machines } from '../../e2e/machines.ts';

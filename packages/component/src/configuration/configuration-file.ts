@@ -1,8 +1,8 @@
 /** Configuration files (apiserver.config.k8s.io and the like): decoded strictly, and read again when they change. */
 import { readFile } from 'node:fs/promises';
-import type { Clock } from '../clock.ts';
-import { UsageError } from '../flags.ts';
-import type { Logger } from '../logger.ts';
+import type { Clock } from '../time/clock.ts';
+import { UsageError } from '../process/flags.ts';
+import type { Logger } from '../process/logger.ts';
 import { decodeText } from './decode-text.ts';
 import type { NamedSchema } from './json-schema.ts';
 import { validate } from './validate.ts';

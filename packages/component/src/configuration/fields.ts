@@ -1,5 +1,5 @@
 /** Exported by release 3c4077a and kept for programs that use it. naru's own files are validated by schemas: see validate.ts. */
-import { parseDuration, UsageError } from '../flags.ts';
+import { parseDuration, UsageError } from '../process/flags.ts';
 import { decodeDocument, isObject, type ConfigurationType } from './configuration-file.ts';
 import { unsupportedValue } from './validate.ts';
 

@@ -1,7 +1,7 @@
 /** Runs the validators that ajv has compiled ahead of time, and words their errors. */
 import { createRequire } from 'node:module';
 import type { ErrorObject } from 'ajv';
-import { UsageError } from '../flags.ts';
+import { UsageError } from '../process/flags.ts';
 import type { NamedSchema, Schema } from './json-schema.ts';
 
 interface Validator {

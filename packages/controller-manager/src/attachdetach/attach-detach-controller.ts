@@ -17,7 +17,7 @@ import {
   type VolumeAttachment,
 } from '@naru/api';
 import type { EventRecorder, Informer } from '@naru/client';
-import { attachmentNameOf, uniqueVolumeNameOf } from '@naru/component';
+import { attachmentNameOf, uniqueVolumeNameOf } from '@naru/node';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { BY_CLAIM, claimIndex, claimKeysOf } from '../persistentvolume/claim-index.ts';

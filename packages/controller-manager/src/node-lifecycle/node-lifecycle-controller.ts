@@ -195,7 +195,7 @@ export class NodeLifecycleController implements ControlLoop {
     const { clock, client } = this.#context;
     for (const pod of this.#pods.byIndex(BY_NODE, node)) {
       if (!isPodReady(pod) || pod.metadata.deletionTimestamp !== undefined) continue;
-      const { name = '', namespace, uid } = pod.metadata;
+      const { name, namespace, uid } = pod.metadata;
       const condition = { type: 'Ready', status: 'False', lastTransitionTime: formatTime(clock.now()) };
       const patch = { metadata: { uid }, status: { conditions: [condition] } };
       try {

@@ -54,7 +54,7 @@ export class TaintEvictionController extends KeyedLoop {
     const pod = this.#pods.get(namespace, name);
     const node = this.#nodes.get('', pod?.spec?.nodeName ?? '');
     if (pod === undefined || node === undefined) return {};
-    const { uid = '', deletionTimestamp } = pod.metadata;
+    const { uid, deletionTimestamp } = pod.metadata;
     // Those that have ended go, too: nobody reads their logs there any more.
     if (deletionTimestamp !== undefined) return {};
     const seconds = tolerationSeconds(node.spec?.taints, pod.spec?.tolerations);

@@ -87,7 +87,7 @@ export class TokensController implements ControlLoop {
     const plan = planTokenSecret(secret, account, options.rootCa?.current.ca);
     try {
       if (plan.type === 'delete') {
-        const { uid = '' } = secret.metadata;
+        const { uid } = secret.metadata;
         await client.delete(secrets, name, { namespace, signal, body: { preconditions: { uid } } });
       } else if (plan.type === 'fill') {
         const { claims } = plan;

@@ -62,13 +62,13 @@ export class StatefulSetController extends KeyedLoop {
     });
     // A name that is free again is what a set may wait for, whoever had it.
     this.#owned.informer.addHandlers({
-      deleted: ({ metadata: { namespace = '', name = '' } }) => {
+      deleted: ({ metadata: { namespace = '', name } }) => {
         const statefulSet = this.#statefulSets.get(namespace, parsePodName(name)?.set ?? '');
         if (statefulSet !== undefined) enqueue(statefulSet);
       },
     });
     this.#claims.addHandlers({
-      deleted: ({ metadata: { namespace, name = '' } }) => {
+      deleted: ({ metadata: { namespace, name } }) => {
         for (const each of this.#statefulSets.list(namespace))
           if (each.spec?.volumeClaimTemplates?.some(({ metadata }) => name.startsWith(`${metadata?.name}-`)) === true)
             enqueue(each);

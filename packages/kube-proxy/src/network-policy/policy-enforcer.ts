@@ -8,6 +8,7 @@ import {
   type Namespace,
   type NetworkPolicy,
   type Pod,
+  type KubeObject,
 } from '@naru/api';
 import type { Informer, InformerFactory, InformerHandlers } from '@naru/client';
 import type { Clock, Logger } from '@naru/component';
@@ -71,7 +72,7 @@ export class PolicyEnforcer implements AsyncDisposable {
       clock.after(this.#pauseMs, () => void this.#sync());
     };
     /** Only what a policy could be about: pods say much else, all the time. */
-    const when = <T>(facts: (object: T) => unknown): InformerHandlers<T> => ({
+    const when = <T extends KubeObject>(facts: (object: T) => unknown): InformerHandlers<T> => ({
       added: changed,
       updated: (object, old) => {
         if (!equalJson(facts(object), facts(old))) changed();

@@ -3,7 +3,7 @@ import { mkdtemp, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { removeTree } from '@naru/component';
+import { removeTree } from '@naru/node';
 import type { IPFamily } from '../plan/endpoints.ts';
 import { POLICY_TABLE, removePolicyTable } from '../plan/network-policy.ts';
 import { protocolWord } from '../plan/nftables-rules.ts';

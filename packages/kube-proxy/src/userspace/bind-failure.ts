@@ -1,4 +1,4 @@
-import { allowPortCommand } from '@naru/component';
+import { allowPortCommand } from '@naru/node';
 
 /** Why a Service's address could not be bound, and the remedy. `lowestPort` is the lowest that this process may bind. */
 export function explainBindFailure(error: NodeJS.ErrnoException, port: number, lowestPort: number): string {

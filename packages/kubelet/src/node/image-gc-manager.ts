@@ -1,5 +1,6 @@
 import { statfsSync } from 'node:fs';
-import { parseImage, type Clock, type Logger } from '@naru/component';
+import type { Clock, Logger } from '@naru/component';
+import { parseImage } from '@naru/node';
 import { messageOf } from '../errors.ts';
 import type { ImageStore, RuntimeService, StoredImage } from '../runtime/runtime-service.ts';
 

@@ -1,7 +1,7 @@
 import { chmodSync, mkdirSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { LOCAL_PROVISIONER, volumeAnnotations, type PersistentVolume } from '@naru/api';
-import { removeTree } from '@naru/component';
+import { removeTree } from '@naru/node';
 
 /** The directory, in the kubelet's root directory, that holds the provisioned volumes. */
 export const LOCAL_VOLUMES_DIRECTORY = 'local-volumes';

@@ -1,5 +1,5 @@
 import type { Secret } from '@naru/api';
-import { DEFAULT_REGISTRY, locateImage } from '@naru/component';
+import { DEFAULT_REGISTRY, locateImage } from '@naru/node';
 import type { AuthConfig } from '../runtime/runtime-service.ts';
 
 interface Entry {

@@ -2,7 +2,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import { join } from 'node:path';
 import type { Container, Pod } from '@naru/api';
-import { limitCgroup, removeCgroup } from '@naru/component';
+import { limitCgroup, removeCgroup } from '@naru/node';
 import { containerResources, podCgroup, podCgroups, podResources, widerResources } from '../plan/linux-resources.ts';
 import {
   dnsConfig,

@@ -1,4 +1,4 @@
-import { removeTree } from '@naru/component';
+import { removeTree } from '@naru/node';
 import { removeLogs } from '../log/log-manager.ts';
 import { runtimePod, type PodContext } from './pod-context.ts';
 import type { RuntimePod } from '../plan/runtime-pod.ts';

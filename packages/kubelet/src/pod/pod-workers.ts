@@ -2,7 +2,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { equalJson, isMirrorPod, type Pod } from '@naru/api';
 import type { Informer } from '@naru/client';
-import { removeTree } from '@naru/component';
+import { removeTree } from '@naru/node';
 import { messageOf } from '../errors.ts';
 import { restoredPod } from '../plan/restored-pod.ts';
 import { labels } from '../runtime/runtime-service.ts';

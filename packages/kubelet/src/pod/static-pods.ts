@@ -139,7 +139,7 @@ export class StaticPods {
         statuses.mirror(uid, mirror);
         continue;
       }
-      const { namespace = '', name = '' } = mirror.metadata;
+      const { namespace = '', name } = mirror.metadata;
       const body = { gracePeriodSeconds: 0, preconditions: { uid: uidOf(mirror) } };
       await client.delete(pods, name, { namespace, signal, body }).catch((error: unknown) => {
         if (!isNotFound(error)) throw error;

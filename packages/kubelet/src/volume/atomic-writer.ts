@@ -20,7 +20,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join, posix } from 'node:path';
-import { removeTree } from '@naru/component';
+import { removeTree } from '@naru/node';
 import { groupModes } from './volume-ownership.ts';
 
 export interface ProjectedFile {

@@ -2,7 +2,7 @@
 import { chmodSync, existsSync, mkdirSync, readdirSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { parseQuantity, podLimits } from '@naru/api';
-import { removeTree } from '@naru/component';
+import { removeTree } from '@naru/node';
 import type { DownwardFacts } from '../plan/downward-api.ts';
 import { runMount } from './mount-command.ts';
 

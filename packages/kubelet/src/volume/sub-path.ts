@@ -13,7 +13,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
-import { isMountPoint, readMounts, removeTree, unmountTree } from '@naru/component';
+import { isMountPoint, readMounts, removeTree, unmountTree } from '@naru/node';
 import { runMount } from './mount-command.ts';
 
 /** open(2)'s O_PATH, which Node has no name for: a handle on a file of any kind, without reading it. */

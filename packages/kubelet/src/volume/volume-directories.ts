@@ -1,7 +1,7 @@
 /** Listing and removing the directories that volumes are mounted on. */
 import { existsSync, lstatSync, readdirSync, rmdirSync, unlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { isMountPoint } from '@naru/component';
+import { isMountPoint } from '@naru/node';
 
 /** The paths of the directories in `parent`, which need not exist. */
 export function directoriesIn(parent: string): readonly string[] {

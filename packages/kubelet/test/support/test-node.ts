@@ -13,9 +13,11 @@ import {
   type Pod,
   type PodSpec,
   type PodStatus,
+  type Stored,
 } from '@naru/api';
 import type { Client, Informer, InformerHandlers } from '@naru/client';
-import { removeTree, silentLogger, unmountTree } from '@naru/component';
+import { silentLogger } from '@naru/component';
+import { removeTree, unmountTree } from '@naru/node';
 import { eventually, VirtualClock } from '@naru/testkit';
 import { CsiDrivers } from '../../src/csi/csi-drivers.ts';
 import { CrashLoopBackoff } from '../../src/plan/crash-loop-backoff.ts';
@@ -78,7 +80,7 @@ export class TestNode implements AsyncDisposable {
   /** What the runtime can. */
   features: RuntimeFeatures = { handlers: [] };
   workers: PodWorkers;
-  readonly #pods = new Map<string, Pod>();
+  readonly #pods = new Map<string, Stored<Pod>>();
   readonly #objects = new Map<string, KubeObject>();
   #handlers: InformerHandlers<Pod>[] = [];
   #stop = new AbortController();
@@ -244,10 +246,11 @@ export class TestNode implements AsyncDisposable {
   #put(pod: Pod): void {
     const name = pod.metadata.name ?? '';
     const old = this.#pods.get(name);
-    this.#pods.set(name, pod);
+    const stored = pod as Stored<Pod>;
+    this.#pods.set(name, stored);
     for (const { added, updated } of this.#handlers) {
-      if (old === undefined) added?.(pod);
-      else updated?.(pod, old);
+      if (old === undefined) added?.(stored);
+      else updated?.(stored, old);
     }
   }
 
@@ -268,7 +271,7 @@ export class TestNode implements AsyncDisposable {
       },
       update: async (_resource, object) => {
         this.putObject(object);
-        return object;
+        return object as never;
       },
       patch: async (_resource, name, _type, patch) => {
         const pod = this.#pods.get(name);

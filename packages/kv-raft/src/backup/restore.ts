@@ -1,6 +1,6 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { removeTree } from '@naru/component';
+import { removeTree } from '@naru/node';
 import { nodeDisk as disk } from '../disk/node-disk.ts';
 import { clusterIdOf, memberIdOf, Membership, type InitialMember } from '../driver/membership.ts';
 import { emptyConfState } from '../raft/conf-change.ts';

@@ -1,7 +1,8 @@
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { mountsBelow, parseFlags, unmountBelow, UsageError, type FlagTable } from '@naru/component';
+import { parseFlags, UsageError, type FlagTable } from '@naru/component';
+import { mountsBelow, unmountBelow } from '@naru/node';
 import { lastGoodOptions } from '../cluster-file.ts';
 import { NotRunningError, RefusedError } from '../errors.ts';
 import { refuseCompose } from '../find-cluster.ts';

@@ -1,4 +1,4 @@
-import { allowPortCommand } from '@naru/component';
+import { allowPortCommand } from '@naru/node';
 import type { ClusterOptions } from '../topology.ts';
 
 /** The lowest port among the cluster's own Services: kube-dns. */

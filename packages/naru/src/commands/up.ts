@@ -2,14 +2,8 @@ import { existsSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { isIPv4 } from 'node:net';
 import { join, resolve } from 'node:path';
-import {
-  createLogger,
-  lowestBindablePort,
-  parseFlags,
-  UsageError,
-  type FlagTable,
-  type FlagValues,
-} from '@naru/component';
+import { createLogger, parseFlags, UsageError, type FlagTable, type FlagValues } from '@naru/component';
+import { lowestBindablePort } from '@naru/node';
 import { resolveOptions, saveOptions } from '../cluster-file.ts';
 import { claimDataDir } from '../data-dir.ts';
 import { refuseCompose } from '../find-cluster.ts';

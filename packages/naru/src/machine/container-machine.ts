@@ -1,4 +1,4 @@
-import { removeCgroup, removeTree, unmountTree } from '@naru/component';
+import { removeCgroup, removeTree, unmountTree } from '@naru/node';
 import { clusterDnsAddress, containerdFolder, type ClusterOptions, type Topology } from '../topology.ts';
 import type { ContainerNetwork } from './container-network.ts';
 import { ContainerRuntimes, requireContainers } from './container-runtimes.ts';

@@ -2,7 +2,7 @@
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { promisify } from 'node:util';
-import { removeCgroup, removeRoutes, removeTree, setRoute, unmountTree } from '@naru/component';
+import { removeCgroup, removeRoutes, removeTree, setRoute, unmountTree } from '@naru/node';
 import type { JoinedNode } from '../joining/joined-node.ts';
 import { ContainerRuntimes, requireContainers } from './container-runtimes.ts';
 import { addRules, removeRules, type Rule } from './firewall.ts';

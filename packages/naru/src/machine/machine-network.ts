@@ -1,7 +1,8 @@
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { promisify } from 'node:util';
-import { removeRoutes, setRoute, type HostPort } from '@naru/component';
+import type { HostPort } from '@naru/component';
+import { removeRoutes, setRoute } from '@naru/node';
 import { closeEgress, openEgress } from './egress.ts';
 import { restoreSettings } from './kernel-settings.ts';
 import { closeToMachines, openToMachines } from './neighbours.ts';

@@ -1,6 +1,6 @@
 import { accessSync, constants, existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
-import { cgroupControllers, hasCapability } from '@naru/component';
+import { cgroupControllers, hasCapability } from '@naru/node';
 
 /** Programs of a container node, with Debian's package of each. nft is optional: kube-proxy falls back to iptables. */
 const programs = [

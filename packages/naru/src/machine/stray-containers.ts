@@ -6,7 +6,7 @@ import { globSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { unmountTree } from '@naru/component';
+import { unmountTree } from '@naru/node';
 import { namespaceFile } from './container-network.ts';
 
 const POLL_MS = 50;

@@ -2,7 +2,8 @@
 import { existsSync } from 'node:fs';
 import { open, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { removeTree, writeDurably } from '@naru/component';
+import { writeDurably } from '@naru/component';
+import { removeTree } from '@naru/node';
 import type { CommandContext } from '../commands/command.ts';
 import { RefusedError } from '../errors.ts';
 import type { Placement } from '../placement.ts';

@@ -4,7 +4,7 @@ import { mkdtemp, open, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join, relative, resolve } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import { removeTree } from '@naru/component';
+import { removeTree } from '@naru/node';
 import { Agent } from 'undici';
 import type { CommandContext } from '../commands/command.ts';
 import { NotRunningError, RefusedError } from '../errors.ts';

@@ -36,7 +36,7 @@ const programs = [...components.map((name) => sourceOf(name)), sourceOf('naru', 
 
 /** Other bundles by the names of their files, without the `.mjs`. */
 const modules: { readonly in: string; readonly out: string }[] = [
-  { ...sourceOf('component', 'run-bundle.ts'), out: 'internal/run-bundle' },
+  { ...sourceOf('component', 'process/run-bundle.ts'), out: 'internal/run-bundle' },
   { ...sourceOf('naru', 'index.ts'), out: 'index' },
   // What a pod runs, not somebody at a terminal.
   { ...sourceOf('kubelet', join('hello', 'main.ts')), out: 'internal/hello' },

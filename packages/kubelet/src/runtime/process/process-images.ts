@@ -1,7 +1,7 @@
 import { accessSync, constants, existsSync, statSync } from 'node:fs';
 import { isAbsolute, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { HELLO_IMAGE, parseImage } from '@naru/component';
+import { HELLO_IMAGE, parseImage } from '@naru/node';
 import { RuntimeError, StartError } from '../../errors.ts';
 import type { Image, ImageService } from '../runtime-service.ts';
 

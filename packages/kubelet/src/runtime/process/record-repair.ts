@@ -1,7 +1,8 @@
 /** Makes the process runtime's records safe to load after a power loss, and after the root directory was moved or copied. */
 import { existsSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { removeTree, type Logger } from '@naru/component';
+import type { Logger } from '@naru/component';
+import { removeTree } from '@naru/node';
 import { POD_LOGS_DIRECTORY } from '../../log/log-path.ts';
 import { readJson, readStarted, writeJson, type ContainerRecord, type SandboxRecord } from './container-record.ts';
 import { unlinkRelocated } from './mount-links.ts';

@@ -1,7 +1,7 @@
 import type { Server } from 'node:net';
 import { createSecureContext, type SecureContextOptions, type Server as TlsServer } from 'node:tls';
-import type { Cancel, Clock } from './clock.ts';
-import type { Logger } from './logger.ts';
+import type { Cancel, Clock } from '../time/clock.ts';
+import type { Logger } from '../process/logger.ts';
 import { readTlsFiles, type TlsFiles, type TlsMaterial } from './tls.ts';
 
 /** How often files are looked at. */

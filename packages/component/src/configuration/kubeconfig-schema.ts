@@ -1,5 +1,5 @@
 /** The entries of a kubeconfig. Only those of the chosen context are validated, and unknown fields are ignored. */
-import { jsonSchema } from './configuration/json-schema.ts';
+import { jsonSchema } from './json-schema.ts';
 
 const { boolean, named, object, string } = jsonSchema;
 

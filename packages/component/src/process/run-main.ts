@@ -1,4 +1,5 @@
 import { collectGarbage } from './collect-garbage.ts';
+import { systemEnvironment, type Environment } from './environment.ts';
 import { createLogger, logLevels, type Logger, type LogLevel } from './logger.ts';
 import { setV8Flags } from './v8-flags.ts';
 import { helpText, parseFlags, UsageError, type FlagTable, type FlagValues } from './flags.ts';
@@ -20,11 +21,8 @@ export interface MainOptions<T extends FlagTable> {
   readonly flags: T;
   /** Flags of the upstream program that this one lacks. */
   readonly unsupported?: readonly string[];
-  /** Builds and starts the component. `signal` aborts when the process was asked to stop while it still starts. */
-  start(
-    values: FlagValues<T & typeof logFlags>,
-    context: { readonly logger: Logger; readonly signal: AbortSignal },
-  ): Promise<Component>;
+  /** Converts the flags to options, and starts the component. */
+  start(values: FlagValues<T & typeof logFlags>, environment: Environment): Promise<Component>;
 }
 
 /** Flags of every component. */
@@ -86,7 +84,7 @@ export async function runMain<const T extends FlagTable>(options: MainOptions<T>
   try {
     const values = parseFlags<T & typeof logFlags>(table, argv, { unsupported: options.unsupported ?? [] });
     log = logger((values as { readonly 'log-level': LogLevel })['log-level']);
-    const component = await options.start(values, { logger: log, signal: stop.signal });
+    const component = await options.start(values, systemEnvironment(log, stop.signal));
     setTimeout(settle, STARTED_MS).unref();
     const { failed, ended, stopDelayMs = 0 } = component;
     await Promise.race([stopped, ...(failed === undefined ? [] : [failed]), ...(ended === undefined ? [] : [ended])]);

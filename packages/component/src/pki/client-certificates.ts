@@ -2,7 +2,7 @@ import type { X509Certificate } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { readSubject, type CertificateSubject } from './certificate-subject.ts';
-import type { Clock } from './clock.ts';
+import type { Clock } from '../time/clock.ts';
 
 /** Certificates of a chain that are looked at. */
 const CHAIN_LENGTH_MAX = 10;

@@ -1,5 +1,5 @@
 import { readFile } from 'node:fs/promises';
-import type { Clock } from './clock.ts';
+import type { Clock } from '../time/clock.ts';
 
 /** How long a token that was read is used, as upstream's client has it. */
 const REREAD_MS = 60_000;

@@ -1,6 +1,6 @@
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { collectDefaultMetrics, Gauge, type Registry } from 'prom-client';
-import { TIMER_MS_MAX } from './clock.ts';
+import { TIMER_MS_MAX } from '../time/clock.ts';
 
 /** Between two looks at the event loop. With prom-client's 10 ms an idle process wakes a hundred times a second. */
 const SAMPLE_MS = 100;

@@ -1,6 +1,6 @@
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import { Registry } from 'prom-client';
-import { http } from './http.ts';
+import { http } from '../http/http.ts';
 import type { Logger } from './logger.ts';
 import { collectProcessMetrics } from './process-metrics.ts';
 

@@ -1,10 +1,10 @@
 /** Files in kubeconfig format, as client-go reads them: fields that are not known are left alone, those that are have their type. */
 import { readFile } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
-import type { NamedSchema, ValueOf } from './configuration/json-schema.ts';
-import { validate } from './configuration/validate.ts';
+import type { NamedSchema, ValueOf } from './json-schema.ts';
+import { validate } from './validate.ts';
 import { clusterSchema, contextSchema, userSchema } from './kubeconfig-schema.ts';
-import type { TlsMaterial } from './tls.ts';
+import type { TlsMaterial } from '../pki/tls.ts';
 
 type Entry = Readonly<Record<string, unknown>>;
 
@@ -94,7 +94,7 @@ async function parse(bytes: Buffer): Promise<unknown> {
   try {
     return JSON.parse(bytes.toString()) as unknown;
   } catch {
-    const { decodeYaml } = await import('./configuration/yaml-decoder.ts');
+    const { decodeYaml } = await import('./yaml-decoder.ts');
     return decodeYaml(bytes).value;
   }
 }

@@ -1,0 +1,15 @@
+export { cgroupControllers, limitCgroup, removeCgroup, type CgroupLimits } from './cgroups.ts';
+export { DEFAULT_REGISTRY, HELLO_IMAGE, locateImage, parseImage } from './image-name.ts';
+export {
+  isMountPoint,
+  mountsAt,
+  mountsBelow,
+  readMounts,
+  unmountBelow,
+  unmountTree,
+  type MountEntry,
+} from './mounts.ts';
+export { allowPortCommand, hasCapability, lowestBindablePort } from './privileges.ts';
+export { removeFolder, removeTree } from './remove-tree.ts';
+export { removeRoutes, setRoute } from './routes.ts';
+export { attachmentNameOf, uniqueVolumeNameOf } from './volume-attachment.ts';
