@@ -16,6 +16,12 @@ interface DiscoveredResource {
 const file = join(import.meta.dirname, '..', '..', '..', 'docs', 'api-coverage.md');
 const [begin, end] = ['<!-- resources: begin -->\n', '<!-- resources: end -->\n'] as const;
 const stored = ['create', 'delete', 'deletecollection', 'get', 'list', 'patch', 'update', 'watch'];
+/** The formatter would pad every row to the width of the longest. */
+const head = [
+  '<!-- prettier-ignore -->',
+  '| API version | Resource | Kind | Scope | Verbs | Subresources | Validation |',
+  '| --- | --- | --- | --- | --- | --- | --- |',
+];
 
 await using store = await startStore();
 await using api = await ApiFixture.start(store);
@@ -36,23 +42,23 @@ async function servedRows(): Promise<string[]> {
         .toSorted();
       const all = stored.every((verb) => verbs.includes(verb));
       const rules = hasOwnStrategy({ group: parseApiVersion(version).group, resource: name }) ? 'own' : 'schema';
-      rows.push(
-        `${version} ${name} ${kind} ${namespaced ? 'namespaced' : 'cluster'} ${all ? 'all' : verbs.toSorted().join(',')} ${subresources.join(',') || '-'} ${rules}`,
-      );
+      const scope = namespaced ? 'namespaced' : 'cluster';
+      const served = all ? 'all' : verbs.toSorted().join(', ');
+      rows.push(`| ${[version, name, kind, scope, served, subresources.join(', ') || '-', rules].join(' | ')} |`);
     }
   }
   return rows.toSorted();
 }
 
 await t.test('the table lists what discovery lists, no more and no less', async (t) => {
-  const rows = await servedRows();
+  const rows = [...head, ...(await servedRows())];
   const text = await readFile(file, 'utf8');
   const [from, to] = [text.indexOf(begin) + begin.length, text.indexOf(end)];
   if (process.env['UPDATE'] === '1')
-    await writeFile(file, `${text.slice(0, from)}\n\`\`\`text\n${rows.join('\n')}\n\`\`\`\n\n${text.slice(to)}`);
+    await writeFile(file, `${text.slice(0, from)}\n${rows.join('\n')}\n\n${text.slice(to)}`);
   const documented = text
     .slice(from, to)
     .split('\n')
-    .filter((line) => line !== '' && !line.startsWith('```'));
+    .filter((line) => line !== '');
   t.same(documented, rows);
 });
