@@ -88,7 +88,7 @@ await t.test('a stopped cluster is backed up from its most advanced member, and 
   await cluster.naru('kill', 'kv-1');
   await create('missed-by-kv-1');
   await cluster.naru('kill', 'kv-2');
-  t.match(await naru('backup', file), { code: 0, stderr: /kv-3 has no quorum/u });
+  t.match(await naru('backup', file), { code: 0, stderr: /no quorum, so the backup from kv-3 may be missing/u });
   await cluster.naru('down');
   t.match(await naru('backup', file), { code: 0, stderr: /^the store is stopped; .* of kv-[23]\n$/u });
 
