@@ -1,6 +1,7 @@
 export { eventually } from './eventually.ts';
 export { FakeApiServer, type FakeReactor, type FakeRequest } from './fake-api-server.ts';
 export { VirtualClock } from './virtual-clock.ts';
+export { testEnvironment } from './test-environment.ts';
 export { startRealEtcd, type RealEtcd } from './real-etcd.ts';
 export { RealEtcdCluster } from './real-etcd-cluster.ts';
 export { startStore, type Store, type StoreKind } from './test-store.ts';
