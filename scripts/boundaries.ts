@@ -64,6 +64,26 @@ const folders: Readonly<Record<string, readonly string[]>> = {
     'aggregation',
     'custom-resources',
   ],
+  kubelet: [
+    'errors.ts',
+    'runtime-service.ts',
+    'plan',
+    'read-runtime-pod.ts',
+    'object-cache.ts',
+    'grpc',
+    'certificate',
+    'log',
+    'streaming',
+    'plugins',
+    'devices',
+    'volume',
+    'probe',
+    'runtime',
+    'pod',
+    'node',
+    'server',
+    'hello',
+  ],
 };
 
 /** What packages offer beside their main entry. */

@@ -2,7 +2,7 @@ import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { silentLogger, systemClock } from '@naru/component';
 import { openRuntime, type OpenedRuntime } from '../../packages/kubelet/src/runtime/open-runtime.ts';
-import type { PodSandboxConfig } from '../../packages/kubelet/src/runtime/runtime-service.ts';
+import type { PodSandboxConfig } from '../../packages/kubelet/src/runtime-service.ts';
 
 interface CriPodsOptions {
   readonly folder: string;

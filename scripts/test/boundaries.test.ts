@@ -47,7 +47,7 @@ await t.test('who may import whom, and what names and pure code may be', async (
   await check(t, table);
 });
 
-await t.test('folders of the API server and of the store import only from those below them', async (t) => {
+await t.test('folders of the API server, the store and the kubelet import only from those below them', async (t) => {
   const table: readonly Case[] = [
     ['packages/apiserver/src/registry/a.ts', "import { x } from '../storage/x.ts';"],
     ['packages/apiserver/src/registry/strategies/core/a.ts', "import { x } from '../../../cache/x.ts';"],
@@ -70,6 +70,8 @@ await t.test('folders of the API server and of the store import only from those 
       "import type { X } from '../consensus.ts';",
       /raft may not import consensus\.ts/u,
     ],
+    ['packages/kubelet/src/pod/a.ts', "import { x } from '../volume/csi/x.ts';"],
+    ['packages/kubelet/src/volume/csi/a.ts', "import { x } from '../../pod/x.ts';", /volume may not import pod/u],
   ];
   await check(t, table);
 });

@@ -10,7 +10,7 @@ import { eventually, ProcessCluster } from '@naru/testkit';
 import { request } from 'undici';
 import { CriClient } from '../../packages/kubelet/src/runtime/cri/cri-client.ts';
 import { CriImages } from '../../packages/kubelet/src/runtime/cri/cri-images.ts';
-import type { StoredImage } from '../../packages/kubelet/src/runtime/runtime-service.ts';
+import type { StoredImage } from '../../packages/kubelet/src/runtime-service.ts';
 import { imageArchive } from '../../packages/naru/src/machine/oci-archive.ts';
 import { imageArchitecture } from '../../packages/naru/src/machine/own-images.ts';
 import { machineLimits } from '../../scripts/machine-limits.ts';

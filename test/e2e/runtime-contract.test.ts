@@ -22,7 +22,7 @@ import type {
   PodSandboxConfig,
   RuntimeFeatures,
   RuntimeService,
-} from '../../packages/kubelet/src/runtime/runtime-service.ts';
+} from '../../packages/kubelet/src/runtime-service.ts';
 import { ContainerRuntimes, importImages } from '../../packages/naru/src/machine/container-runtimes.ts';
 import { pluginFolder } from '../../packages/naru/src/machine/requirements.ts';
 import { machineLimits } from '../../scripts/machine-limits.ts';

@@ -1,2 +1,2 @@
 export { Kubelet, kubeletVersion, type KubeletOptions } from './kubelet.ts';
-export * from './runtime/runtime-service.ts';
+export * from './runtime-service.ts';

@@ -11,12 +11,12 @@ import {
   type Logger,
 } from '@naru/component';
 import { Gauge, Registry } from 'prom-client';
-import { CsiDrivers } from './csi/csi-drivers.ts';
+import { CsiDrivers } from './volume/csi/csi-drivers.ts';
 import { DeviceManager } from './devices/device-manager.ts';
-import { CsiNodeRecord } from './csi/csi-node-record.ts';
+import { CsiNodeRecord } from './volume/csi/csi-node-record.ts';
 import { LogManager } from './log/log-manager.ts';
 import { POD_LOGS_DIRECTORY } from './log/log-path.ts';
-import { LOCAL_VOLUMES_DIRECTORY, LocalVolumes } from './node/local-volumes.ts';
+import { LOCAL_VOLUMES_DIRECTORY, LocalVolumes } from './volume/local-volumes.ts';
 import { EvictionManager, type EvictionPolicy } from './node/eviction-manager.ts';
 import { observeMachine, readMachine } from './node/machine.ts';
 import { ImageGCManager, type ImageGCPolicy } from './node/image-gc-manager.ts';
@@ -35,8 +35,9 @@ import { refuseGroupsPolicy } from './plan/runtime-features.ts';
 import { ImagePuller } from './pod/image-puller.ts';
 import { LifecycleHooks } from './pod/lifecycle-hooks.ts';
 import { LinuxPods, type LinuxPodsOptions } from './pod/linux-pods.ts';
-import { ObjectCache } from './pod/object-cache.ts';
-import { containerFieldPath, podLogFolder, runtimePod, type PodContext } from './pod/pod-context.ts';
+import { ObjectCache } from './object-cache.ts';
+import { containerFieldPath, podLogFolder, type PodContext } from './pod/pod-context.ts';
+import { readRuntimePod } from './read-runtime-pod.ts';
 import { PluginWatcher } from './plugins/plugin-watcher.ts';
 import { StaticPods } from './pod/static-pods.ts';
 import { PodWorkers } from './pod/pod-workers.ts';
@@ -45,8 +46,8 @@ import { HollowProbes } from './probe/hollow-probes.ts';
 import { ProbeManager } from './probe/probe-manager.ts';
 import { Prober } from './probe/prober.ts';
 import { openRuntime, type OpenedRuntime, type RuntimeName } from './runtime/open-runtime.ts';
-import type { StoredImage } from './runtime/runtime-service.ts';
-import { StreamTargets } from './server/stream-targets.ts';
+import type { StoredImage } from './runtime-service.ts';
+import { StreamTargets } from './streaming/stream-targets.ts';
 import { KubeletAuthenticator } from './server/kubelet-authenticator.ts';
 import { KubeletAuthorizer } from './server/kubelet-authorizer.ts';
 import { KubeletServer, type KubeletServerOptions } from './server/kubelet-server.ts';
@@ -547,7 +548,7 @@ export class Kubelet implements AsyncDisposable {
     if (said === undefined) return { status: 400, message: `container ${container} not found in pod ${pod}` };
     const found = logContainerId(said, { pod, previous: which === 'previous' });
     if ('message' in found) return { status: 400, message: found.message };
-    const status = (await runtimePod(runtime, worker.uid)).containers.find(({ id }) => id === found.id);
+    const status = (await readRuntimePod(runtime, worker.uid)).containers.find(({ id }) => id === found.id);
     if (status === undefined) return { status: 400, message: `unable to retrieve container logs for ${found.id}` };
     return {
       path: status.logPath,

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import type { KubeObject, PersistentVolume, PersistentVolumeClaim, Pod } from '@naru/api';
 import { unprivileged } from '@naru/testkit';
-import { LocalVolumes } from '../src/node/local-volumes.ts';
+import { LocalVolumes } from '../src/volume/local-volumes.ts';
 import { devicesOf } from '../src/pod/container-mounts.ts';
 import { TestNode } from './support/test-node.ts';
 

@@ -10,7 +10,7 @@ import { refuseGroupsPolicy, userNamespaceProblem } from '../src/plan/runtime-fe
 import { LinuxPods } from '../src/pod/linux-pods.ts';
 import { userNamespaceOf } from '../src/pod/user-namespaces.ts';
 import { openRuntime, type OpenedRuntime } from '../src/runtime/open-runtime.ts';
-import type { ContainerConfig, PodSandboxConfig } from '../src/runtime/runtime-service.ts';
+import type { ContainerConfig, PodSandboxConfig } from '../src/runtime-service.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'kubelet-cri-'));
 t.teardown(() => rmSync(folder, { recursive: true, force: true }));

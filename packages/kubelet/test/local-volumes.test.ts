@@ -13,7 +13,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
 import { LOCAL_PROVISIONER, volumeAnnotations, type PersistentVolume } from '@naru/api';
-import { LocalVolumes } from '../src/node/local-volumes.ts';
+import { LocalVolumes } from '../src/volume/local-volumes.ts';
 
 const scratch = mkdtempSync(join(tmpdir(), 'kubelet-local-volumes-'));
 t.teardown(() => rmSync(scratch, { recursive: true, force: true }));

@@ -16,7 +16,7 @@ import { sortRuntimePod, type RuntimePod } from '../src/plan/runtime-pod.ts';
 import { readTerminationMessage, terminationMessageMount } from '../src/pod/termination-message.ts';
 import { ProbeManager } from '../src/probe/probe-manager.ts';
 import { Prober, type Probed } from '../src/probe/prober.ts';
-import type { ContainerStatus, RuntimeService, StoredImage } from '../src/runtime/runtime-service.ts';
+import type { ContainerStatus, RuntimeService, StoredImage } from '../src/runtime-service.ts';
 import { RuntimeError } from '../src/errors.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'kubelet-parts-'));

@@ -15,7 +15,7 @@ import { unenforcedFields } from '../src/plan/process-limits.ts';
 import { initialState, observe, probeParameters, wantsProbe } from '../src/plan/probe-state.ts';
 import { noResize } from '../src/plan/resize.ts';
 import { sortRuntimePod, type RuntimePod } from '../src/plan/runtime-pod.ts';
-import { annotations, type ContainerStatus, type PodSandbox } from '../src/runtime/runtime-service.ts';
+import { annotations, type ContainerStatus, type PodSandbox } from '../src/runtime-service.ts';
 
 type ContainerPort = NonNullable<Container['ports']>[number];
 

@@ -21,7 +21,7 @@ import { parseLogEntry } from '../src/log/cri-log.ts';
 import { LoopbackNetwork } from '../src/runtime/process/loopback-network.ts';
 import { isAlive, readProcStat } from '../src/runtime/process/proc-stat.ts';
 import { ProcessRuntime } from '../src/runtime/process/process-runtime.ts';
-import type { ContainerConfig, ContainerEvent, PodSandboxConfig } from '../src/runtime/runtime-service.ts';
+import type { ContainerConfig, ContainerEvent, PodSandboxConfig } from '../src/runtime-service.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'kubelet-runtime-'));
 t.teardown(() => rmSync(folder, { recursive: true, force: true, maxRetries: 20, retryDelay: 50 }));

@@ -1,8 +1,8 @@
 // SPDY, by bytes that nobody sent: a session reads them or ends, and what is cut anywhere arrives whole.
 import fc from 'fast-check';
 import t from 'tap';
-import { SpdyHeaders } from '../src/server/spdy-headers.ts';
-import { SpdySession, type SpdyStream } from '../src/server/spdy-session.ts';
+import { SpdyHeaders } from '../src/streaming/spdy-headers.ts';
+import { SpdySession, type SpdyStream } from '../src/streaming/spdy-session.ts';
 import { SpdyFrames } from './support/spdy-client.ts';
 
 const run = { seed: 1, numRuns: 500 } as const;

@@ -26,7 +26,7 @@ import { openRuntime } from '../src/runtime/open-runtime.ts';
 import { readStarted } from '../src/runtime/process/container-record.ts';
 import { LogPump } from '../src/runtime/process/log-pump.ts';
 import { isAlive, signalProcess } from '../src/runtime/process/proc-stat.ts';
-import type { PodSandboxConfig, RuntimeService } from '../src/runtime/runtime-service.ts';
+import type { PodSandboxConfig, RuntimeService } from '../src/runtime-service.ts';
 import { selfSignedCertificate } from '../src/server/serving-certificate.ts';
 
 const scratch = mkdtempSync(join(tmpdir(), 'kubelet-state-'));

@@ -17,11 +17,11 @@ import { WebSocket } from 'ws';
 import { LoopbackNetwork } from '../src/runtime/process/loopback-network.ts';
 import { ProcessRuntime } from '../src/runtime/process/process-runtime.ts';
 import { TerminalResizer } from '../src/runtime/process/terminal-size.ts';
-import { portForwardTunnel, portsAt, servePortForward } from '../src/server/port-forward.ts';
+import { portForwardTunnel, portsAt, servePortForward } from '../src/streaming/port-forward.ts';
 import { selfSignedCertificate } from '../src/server/serving-certificate.ts';
-import { spdyDictionary } from '../src/server/spdy-headers.ts';
-import { StreamTargets } from '../src/server/stream-targets.ts';
-import { serveStreams } from '../src/server/streaming.ts';
+import { spdyDictionary } from '../src/streaming/spdy-headers.ts';
+import { StreamTargets } from '../src/streaming/stream-targets.ts';
+import { serveStreams } from '../src/streaming/streaming.ts';
 import { SpdyClient, SpdyFrames } from './support/spdy-client.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'kubelet-streaming-'));

@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import type { Clock, Logger } from '@naru/component';
-import type { RuntimeService } from '../runtime/runtime-service.ts';
+import type { RuntimeService } from '../runtime-service.ts';
 
 interface LogManagerOptions {
   readonly runtime: RuntimeService;

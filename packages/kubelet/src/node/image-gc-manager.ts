@@ -2,7 +2,7 @@ import { statfsSync } from 'node:fs';
 import type { Clock, Logger } from '@naru/component';
 import { parseImage } from '@naru/node';
 import { messageOf } from '../errors.ts';
-import type { ImageStore, RuntimeService, StoredImage } from '../runtime/runtime-service.ts';
+import type { ImageStore, RuntimeService, StoredImage } from '../runtime-service.ts';
 
 /** Upstream's ImageGCPeriod. */
 const PERIOD_MS = 300_000;

@@ -2,22 +2,8 @@ import { createHash } from 'node:crypto';
 import { readFileSync, statfsSync } from 'node:fs';
 import { arch, cpus, freemem, hostname, release, totalmem } from 'node:os';
 import type { Observation, Observations } from '../plan/eviction.ts';
+import type { Machine } from '../plan/node-status.ts';
 import { bootId } from '../runtime/process/proc-stat.ts';
-
-/** What the kubelet says of the machine it runs on. */
-export interface Machine {
-  readonly cpu: number;
-  readonly memoryBytes: number;
-  readonly ephemeralStorageBytes: number;
-  readonly hostname: string;
-  /** In Go's words: `amd64`, `arm64`. */
-  readonly architecture: string;
-  readonly kernelVersion: string;
-  readonly osImage: string;
-  readonly machineID: string;
-  readonly systemUUID: string;
-  readonly bootID: string;
-}
 
 const architectures: Readonly<Record<string, string>> = { x64: 'amd64', ia32: '386' };
 

@@ -22,7 +22,7 @@ import {
   nodeStatusPatch,
   type NodeFacts,
 } from '../plan/node-status.ts';
-import type { RuntimeFeatures, StoredImage } from '../runtime/runtime-service.ts';
+import type { RuntimeFeatures, StoredImage } from '../runtime-service.ts';
 import type { Pressure } from '../plan/eviction.ts';
 import { readMachine } from './machine.ts';
 

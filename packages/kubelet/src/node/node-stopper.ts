@@ -7,7 +7,7 @@ import { restoredPod } from '../plan/restored-pod.ts';
 import { isRunning, sortRuntimePod, type RuntimePod } from '../plan/runtime-pod.ts';
 import type { ContainerKiller } from '../pod/container-killer.ts';
 import { GracePeriod } from '../pod/grace-period.ts';
-import { labels, type RuntimeService } from '../runtime/runtime-service.ts';
+import { labels, type RuntimeService } from '../runtime-service.ts';
 
 const PROGRESS_MS = 5000;
 const NAMED_PODS_MAX = 5;

@@ -4,7 +4,7 @@ import type { Clock } from '@naru/component';
 import { hollowUsage } from '../plan/hollow-life.ts';
 import { allContainerStatuses } from '../plan/pod-spec.ts';
 import type { Amounts, ContainerUsage, NodeUsage, PodUsage, Usage } from '../plan/usage.ts';
-import type { ContainerStats, RuntimeService } from '../runtime/runtime-service.ts';
+import type { ContainerStats, RuntimeService } from '../runtime-service.ts';
 import type { ClaimPlace } from '../volume/claimed-volumes.ts';
 import { readVolumeUsage } from './volume-usage.ts';
 

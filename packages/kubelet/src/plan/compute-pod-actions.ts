@@ -1,5 +1,5 @@
 import type { Container, Pod } from '@naru/api';
-import { annotations, type ContainerStatus } from '../runtime/runtime-service.ts';
+import { annotations, type ContainerStatus } from '../runtime-service.ts';
 import { allContainerStatuses, containerHash, isSidecar, specOf } from './pod-spec.ts';
 import { needsRestart, noResize, type ResizeProgress } from './resize.ts';
 import { isRestartable, roundBegan, shouldRestart, type KilledContainers } from './restart-policy.ts';

@@ -1,5 +1,5 @@
 import { formatTime, type Container, type ContainerStatus as ApiContainerStatus, type Pod } from '@naru/api';
-import type { ContainerStatus } from '../runtime/runtime-service.ts';
+import type { ContainerStatus } from '../runtime-service.ts';
 import { allContainerStatuses, isEphemeral, isInitContainer, isSidecar, specOf } from './pod-spec.ts';
 import type { ResizeProgress, ResourceRequirements } from './resize.ts';
 import { shouldRestart, type KilledContainers } from './restart-policy.ts';

@@ -1,5 +1,5 @@
 import { parseQuantity, type Container, type Pod } from '@naru/api';
-import type { LinuxContainerResources } from '../runtime/runtime-service.ts';
+import type { LinuxContainerResources } from '../runtime-service.ts';
 import { allContainers, isInitContainer, isSidecar, qosClass, specOf, type QosClass } from './pod-spec.ts';
 
 /** Upstream's figures, of pkg/kubelet/cm and pkg/kubelet/qos. */

@@ -1,10 +1,24 @@
 import { canonicalQuantity, equalJson, type Node, type Taint } from '@naru/api';
-import type { Machine } from '../node/machine.ts';
-import type { RuntimeFeatures, StoredImage } from '../runtime/runtime-service.ts';
+import type { RuntimeFeatures, StoredImage } from '../runtime-service.ts';
 import type { Pressure } from './eviction.ts';
 
 type NodeStatus = NonNullable<Node['status']>;
 type NodeCondition = NonNullable<NodeStatus['conditions']>[number];
+
+/** The machine's capacity and identity, as reported in the Node's status. */
+export interface Machine {
+  readonly cpu: number;
+  readonly memoryBytes: number;
+  readonly ephemeralStorageBytes: number;
+  readonly hostname: string;
+  /** As GOARCH: `amd64`, `arm64`. */
+  readonly architecture: string;
+  readonly kernelVersion: string;
+  readonly osImage: string;
+  readonly machineID: string;
+  readonly systemUUID: string;
+  readonly bootID: string;
+}
 
 export interface NodeFacts {
   readonly name: string;

@@ -1,5 +1,5 @@
 import type { Pod } from '@naru/api';
-import type { DNSConfig, PortMapping } from '../runtime/runtime-service.ts';
+import type { DNSConfig, PortMapping } from '../runtime-service.ts';
 import { specOf } from './pod-spec.ts';
 
 /** The kernel's limit. */

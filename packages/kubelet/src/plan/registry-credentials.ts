@@ -1,6 +1,6 @@
 import type { Secret } from '@naru/api';
 import { DEFAULT_REGISTRY, locateImage } from '@naru/node';
-import type { AuthConfig } from '../runtime/runtime-service.ts';
+import type { AuthConfig } from '../runtime-service.ts';
 
 interface Entry {
   readonly username?: string;

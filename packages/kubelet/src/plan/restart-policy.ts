@@ -1,5 +1,5 @@
 import type { Container, Pod } from '@naru/api';
-import type { ContainerStatus } from '../runtime/runtime-service.ts';
+import type { ContainerStatus } from '../runtime-service.ts';
 import { specOf } from './pod-spec.ts';
 import { hasExited, isRunning, type RuntimePod } from './runtime-pod.ts';
 

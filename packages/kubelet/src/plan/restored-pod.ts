@@ -1,5 +1,5 @@
 import type { Container, Pod } from '@naru/api';
-import { annotations, type ContainerStatus, type PodSandbox } from '../runtime/runtime-service.ts';
+import { annotations, type ContainerStatus, type PodSandbox } from '../runtime-service.ts';
 import { isSidecar, specOf } from './pod-spec.ts';
 
 /** Lets `restoredPod` tell a sidecar, and its position. */

@@ -1,6 +1,6 @@
 /** What pods ask for that not every container runtime can, and what upstream's kubelet says where it cannot. */
 import type { Pod } from '@naru/api';
-import type { RuntimeFeatures, RuntimeHandler } from '../runtime/runtime-service.ts';
+import type { RuntimeFeatures, RuntimeHandler } from '../runtime-service.ts';
 import type { Refusal } from './admit.ts';
 import { specOf } from './pod-spec.ts';
 

@@ -1,4 +1,4 @@
-import type { ContainerStatus, PodSandbox } from '../runtime/runtime-service.ts';
+import type { ContainerStatus, PodSandbox } from '../runtime-service.ts';
 
 /** What the runtime has of a pod; both lists newest first. */
 export interface RuntimePod {

@@ -7,7 +7,7 @@ import type {
   NamespaceOption,
   SecurityProfile,
   UserNamespace,
-} from '../runtime/runtime-service.ts';
+} from '../runtime-service.ts';
 import { allContainers, specOf } from './pod-spec.ts';
 
 type PodSecurityContext = NonNullable<NonNullable<Pod['spec']>['securityContext']>;

@@ -1,7 +1,7 @@
 import type { Container, Pod } from '@naru/api';
 import { allContainers, gracePeriodSeconds, isSidecar, specOf } from '../plan/pod-spec.ts';
 import { isRunning, type RuntimePod } from '../plan/runtime-pod.ts';
-import type { ContainerStatus } from '../runtime/runtime-service.ts';
+import type { ContainerStatus } from '../runtime-service.ts';
 import { GracePeriod } from './grace-period.ts';
 import { hookFailure } from './lifecycle-hooks.ts';
 import { containerFieldPath, type PodContext } from './pod-context.ts';

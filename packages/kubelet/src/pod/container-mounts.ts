@@ -4,7 +4,7 @@ import { StartError } from '../errors.ts';
 import { expand } from '../plan/expansion.ts';
 import { allContainers, specOf } from '../plan/pod-spec.ts';
 import { isRecursivelyReadOnly } from '../plan/runtime-features.ts';
-import type { Device, ImageSpec, Mount } from '../runtime/runtime-service.ts';
+import type { Device, ImageSpec, Mount } from '../runtime-service.ts';
 import { makeMountPoint } from '../volume/atomic-writer.ts';
 import { createSubPath, locateSubPath, mountSubPath } from '../volume/sub-path.ts';
 

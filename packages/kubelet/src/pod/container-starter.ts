@@ -22,12 +22,13 @@ import {
   type Mount,
   type PodSandbox,
   type UserNamespace,
-} from '../runtime/runtime-service.ts';
+} from '../runtime-service.ts';
 import type { ContainerKiller } from './container-killer.ts';
 import { devicesOf, mountsOf, readOnlyVolumesOf } from './container-mounts.ts';
 import { hookFailure } from './lifecycle-hooks.ts';
 import { readFileWithin } from '../volume/sub-path.ts';
-import { containerFieldPath, podFolder, podLabels, runtimePod, sandboxConfig, type PodContext } from './pod-context.ts';
+import { containerFieldPath, podFolder, podLabels, sandboxConfig, type PodContext } from './pod-context.ts';
+import { readRuntimePod } from '../read-runtime-pod.ts';
 import { terminationMessageMount } from './termination-message.ts';
 
 /** Containers write such files, and the kubelet reads them whole. */
@@ -236,7 +237,7 @@ export class ContainerStarter {
     const ephemeral = specOf(pod).ephemeralContainers?.find(({ name }) => name === container.name);
     const name = ephemeral?.targetContainerName ?? '';
     if (name === '') return undefined;
-    const target = newestContainer(await runtimePod(this.#context.runtime, pod.metadata.uid ?? ''), name);
+    const target = newestContainer(await readRuntimePod(this.#context.runtime, pod.metadata.uid ?? ''), name);
     if (target === undefined) throw new Error(`unable to find target container ${name}`);
     return target.id;
   }

@@ -4,8 +4,8 @@ import { messageOf, StartError } from '../errors.ts';
 import { CrashLoopBackoff } from '../plan/crash-loop-backoff.ts';
 import { specOf } from '../plan/pod-spec.ts';
 import { registryCredentials } from '../plan/registry-credentials.ts';
-import type { Image, ImageService } from '../runtime/runtime-service.ts';
-import type { ObjectCache } from './object-cache.ts';
+import type { Image, ImageService } from '../runtime-service.ts';
+import type { ObjectCache } from '../object-cache.ts';
 
 interface ImagePullerOptions {
   readonly images: ImageService;

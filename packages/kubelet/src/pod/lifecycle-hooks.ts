@@ -3,7 +3,7 @@ import type { Clock } from '@naru/component';
 import { messageOf } from '../errors.ts';
 import { HttpProber } from '../probe/http-probe.ts';
 import { httpTarget } from '../probe/prober.ts';
-import type { RuntimeService } from '../runtime/runtime-service.ts';
+import type { RuntimeService } from '../runtime-service.ts';
 
 type LifecycleHandler = NonNullable<NonNullable<Container['lifecycle']>['postStart']>;
 

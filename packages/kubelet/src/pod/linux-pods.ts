@@ -21,7 +21,7 @@ import type {
   Mount,
   PodSandboxConfig,
   UserNamespace,
-} from '../runtime/runtime-service.ts';
+} from '../runtime-service.ts';
 import { userNamespaceOf } from './user-namespaces.ts';
 
 const HOSTS_PATH = '/etc/hosts';

@@ -5,7 +5,6 @@ import type { DirectApiAccess } from '../plan/api-endpoint.ts';
 import type { DeviceManager } from '../devices/device-manager.ts';
 import type { CrashLoopBackoff } from '../plan/crash-loop-backoff.ts';
 import { isEphemeral, isInitContainer, specOf } from '../plan/pod-spec.ts';
-import { sortRuntimePod, type RuntimePod } from '../plan/runtime-pod.ts';
 import type { Probes } from '../probe/probe-manager.ts';
 import {
   labels,
@@ -13,12 +12,12 @@ import {
   type PodSandboxConfig,
   type RuntimeFeatures,
   type RuntimeService,
-} from '../runtime/runtime-service.ts';
+} from '../runtime-service.ts';
 import type { Refusal } from '../plan/admit.ts';
 import type { ImagePuller } from './image-puller.ts';
 import type { LifecycleHooks } from './lifecycle-hooks.ts';
 import type { LinuxPods } from './linux-pods.ts';
-import type { ObjectCache } from './object-cache.ts';
+import type { ObjectCache } from '../object-cache.ts';
 import type { VolumeManager } from '../volume/volume-manager.ts';
 import type { StatusManager } from './status-manager.ts';
 
@@ -59,12 +58,6 @@ export interface PodContext {
   readonly admit: (pod: Pod) => Refusal | undefined;
   /** Why a pod that runs here cannot have what it asks for now, or undefined if it can. */
   readonly admitResize: (pod: Pod) => Refusal | undefined;
-}
-
-export async function runtimePod(runtime: RuntimeService, uid: string): Promise<RuntimePod> {
-  const filter = { labelSelector: { [labels.podUid]: uid } };
-  const [sandboxes, containers] = await Promise.all([runtime.listPodSandbox(filter), runtime.listContainers(filter)]);
-  return sortRuntimePod(sandboxes, containers);
 }
 
 export function podLogFolder(podLogsFolder: string, pod: Pod): string {

@@ -1,6 +1,7 @@
 import { removeTree } from '@naru/node';
 import { removeLogs } from '../log/log-manager.ts';
-import { runtimePod, type PodContext } from './pod-context.ts';
+import { type PodContext } from './pod-context.ts';
+import { readRuntimePod } from '../read-runtime-pod.ts';
 import type { RuntimePod } from '../plan/runtime-pod.ts';
 
 /** Dead containers kept per name, besides the latest: for `kubectl logs --previous` (upstream's MaxPerPodContainer). */
@@ -26,7 +27,7 @@ export async function collectGarbage(context: PodContext, pod: RuntimePod): Prom
 
 /** Removes all that the runtime has of a pod, and its logs. */
 export async function removePod(context: PodContext, uid: string, logFolder: string): Promise<void> {
-  const { sandboxes } = await runtimePod(context.runtime, uid);
+  const { sandboxes } = await readRuntimePod(context.runtime, uid);
   for (const { id } of sandboxes) await context.runtime.removePodSandbox(id);
   context.linux?.pods.removeCgroup(uid);
   if (!context.isHollow) await removeTree(logFolder);

@@ -16,17 +16,11 @@ import { allContainers, containerHash, gracePeriodSeconds, isTerminalPhase, spec
 import { podStatus, withProbeResults, type PodFailure } from '../plan/pod-status.ts';
 import { handlerSupports, userNamespaceProblem } from '../plan/runtime-features.ts';
 import { isRunning, readySandbox, type RuntimePod } from '../plan/runtime-pod.ts';
-import type { PodSandboxConfig } from '../runtime/runtime-service.ts';
+import type { PodSandboxConfig } from '../runtime-service.ts';
 import type { ContainerKiller } from './container-killer.ts';
 import { downwardFacts, type ContainerStarter } from './container-starter.ts';
-import {
-  containerFieldPath,
-  podFolder,
-  podLogFolder,
-  runtimePod,
-  sandboxConfig,
-  type PodContext,
-} from './pod-context.ts';
+import { containerFieldPath, podFolder, podLogFolder, sandboxConfig, type PodContext } from './pod-context.ts';
+import { readRuntimePod } from '../read-runtime-pod.ts';
 import { collectGarbage, removePod } from './pod-garbage.ts';
 import { PodResizer } from './pod-resizer.ts';
 import { readTerminationMessage } from './termination-message.ts';
@@ -226,7 +220,7 @@ export class PodWorker {
       await this.#terminate();
       return undefined;
     }
-    const runtime = await runtimePod(context.runtime, this.uid);
+    const runtime = await readRuntimePod(context.runtime, this.uid);
     await this.#admit(runtime);
     const deadline = this.#checkDeadline();
     if (this.#failure !== undefined || isTerminalPhase(this.#status().phase)) {
@@ -338,7 +332,7 @@ export class PodWorker {
     context.probes.remove(this.uid);
     await killer.killPod(this.#pod, runtime, Math.max(1, grace));
     for (const { id } of runtime.sandboxes) await context.runtime.stopPodSandbox(id);
-    this.#report(await runtimePod(context.runtime, this.uid));
+    this.#report(await readRuntimePod(context.runtime, this.uid));
     if (context.isHollow) return;
     await context.objects.release(this.uid);
     await context.volumes.unmount(this.uid);
@@ -362,7 +356,7 @@ export class PodWorker {
       await killer.killPod(this.#pod, runtime, gracePeriodSeconds(this.#pod));
       for (const { id } of runtime.sandboxes) await context.runtime.stopPodSandbox(id);
       if (actions.createSandbox === undefined) {
-        this.#report(await runtimePod(context.runtime, this.uid));
+        this.#report(await readRuntimePod(context.runtime, this.uid));
         return undefined;
       }
     }
@@ -378,7 +372,7 @@ export class PodWorker {
     if (sandbox === undefined) return undefined;
     const resize = await this.#updateContainers(actions.containersToUpdate);
     const next = this.#earliest(resize, await this.#startContainers(actions, { sandbox, volumes }));
-    await collectGarbage(context, await runtimePod(context.runtime, this.uid));
+    await collectGarbage(context, await readRuntimePod(context.runtime, this.uid));
     return this.#earliest(next, context.isHollow ? undefined : this.#volumesDue());
   }
 
@@ -397,7 +391,7 @@ export class PodWorker {
   /** Looks again within this call, so that a pod gets from its sandbox to its containers without waiting for an event. */
   async #again(): Promise<number | undefined> {
     const { context } = this.#options;
-    const runtime = await runtimePod(context.runtime, this.uid);
+    const runtime = await readRuntimePod(context.runtime, this.uid);
     this.#report(runtime);
     return await this.#act(runtime);
   }
@@ -492,7 +486,7 @@ export class PodWorker {
     }
     if (!started && actions.containersToStart.length === 0) return next;
     const { context } = this.#options;
-    const runtime = await runtimePod(context.runtime, this.uid);
+    const runtime = await readRuntimePod(context.runtime, this.uid);
     context.probes.sync(this.#withStatus(), runtime);
     this.#report(runtime);
     // A sidecar that has started lets others start, and nothing more need happen for that.
@@ -505,7 +499,7 @@ export class PodWorker {
   async #updateContainers(containers: PodActions['containersToUpdate']): Promise<number | undefined> {
     if (containers.length === 0) return undefined;
     const next = await this.#resizer.update(this.#pod, containers);
-    this.#report(await runtimePod(this.#options.context.runtime, this.uid));
+    this.#report(await readRuntimePod(this.#options.context.runtime, this.uid));
     return next;
   }
 
@@ -557,13 +551,13 @@ export class PodWorker {
   async #terminate(): Promise<void> {
     const { context, killer } = this.#options;
     this.#isTerminating = true;
-    const runtime = await runtimePod(context.runtime, this.uid);
+    const runtime = await readRuntimePod(context.runtime, this.uid);
     context.probes.stopLiveness(this.uid);
     await killer.killPod(this.#pod, runtime, this.#terminationGraceSeconds());
     context.probes.remove(this.uid);
     for (const { id } of runtime.sandboxes) await context.runtime.stopPodSandbox(id);
     // How a hollow pod ended says nothing to anybody: one write less for each.
-    if (!this.#isGone && !context.isHollow) this.#report(await runtimePod(context.runtime, this.uid));
+    if (!this.#isGone && !context.isHollow) this.#report(await readRuntimePod(context.runtime, this.uid));
     this.#isTerminated = true;
     this.#dirty = true;
   }

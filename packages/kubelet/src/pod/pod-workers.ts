@@ -5,7 +5,7 @@ import type { Informer } from '@naru/client';
 import { removeTree } from '@naru/node';
 import { messageOf } from '../errors.ts';
 import { restoredPod } from '../plan/restored-pod.ts';
-import { labels } from '../runtime/runtime-service.ts';
+import { labels } from '../runtime-service.ts';
 import { ContainerKiller } from './container-killer.ts';
 import { ContainerStarter } from './container-starter.ts';
 import type { PodContext } from './pod-context.ts';

@@ -2,7 +2,7 @@ import { chmodSync, closeSync, fstatSync, mkdirSync, openSync, readSync, writeFi
 import { dirname, join } from 'node:path';
 import type { Container } from '@naru/api';
 import { LOG_LINE_BYTES_MAX, parseLogEntry } from '../log/cri-log.ts';
-import type { ContainerStatus, Mount } from '../runtime/runtime-service.ts';
+import type { ContainerStatus, Mount } from '../runtime-service.ts';
 
 /** Upstream's bounds: of a message, and of a log that stands for one. */
 const MESSAGE_BYTES_MAX = 4096;

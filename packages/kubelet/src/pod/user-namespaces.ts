@@ -2,7 +2,7 @@ import { randomInt } from 'node:crypto';
 import { mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { writeDurablySync } from '@naru/component';
-import type { IDMapping, UserNamespace } from '../runtime/runtime-service.ts';
+import type { IDMapping, UserNamespace } from '../runtime-service.ts';
 
 /** Upstream's idsPerPod. */
 const IDS_PER_POD = 65_536;

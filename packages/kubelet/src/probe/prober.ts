@@ -1,6 +1,6 @@
 import type { Container, Pod, Probe } from '@naru/api';
 import { messageOf, RuntimeError } from '../errors.ts';
-import type { RuntimeService } from '../runtime/runtime-service.ts';
+import type { RuntimeService } from '../runtime-service.ts';
 import { probeGrpc } from './grpc-probe.ts';
 import { HttpProber, type HttpTarget, type ProbeAnswer } from './http-probe.ts';
 import { probeTcp } from './tcp-probe.ts';

@@ -12,7 +12,7 @@ import { LoopbackNetwork } from './process/loopback-network.ts';
 import { ProcessImages } from './process/process-images.ts';
 import { ProcessRuntime } from './process/process-runtime.ts';
 import { repairRecords } from './process/record-repair.ts';
-import type { ImageService, ImageStore, PodNetwork, RuntimeFeatures, RuntimeService } from './runtime-service.ts';
+import type { ImageService, ImageStore, PodNetwork, RuntimeFeatures, RuntimeService } from '../runtime-service.ts';
 
 export const runtimeNames = ['process', 'hollow', 'remote'] as const;
 export type RuntimeName = (typeof runtimeNames)[number];

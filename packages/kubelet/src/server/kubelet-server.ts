@@ -5,11 +5,11 @@ import { refusePlainHttp, renewServer, withoutSchemas, type DynamicTls, type Log
 import { fastify, type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
 import type { Registry } from 'prom-client';
 import { readLog } from '../log/log-reader.ts';
-import type { LocalVolumes } from '../node/local-volumes.ts';
-import type { Machine } from '../node/machine.ts';
+import type { LocalVolumes } from '../volume/local-volumes.ts';
+import type { Machine } from '../plan/node-status.ts';
 import { cadvisorMetrics, resourceMetrics, statsSummary, type Usage } from '../plan/usage.ts';
-import { queryOf, serveStreams } from './streaming.ts';
-import type { StreamTargets } from './stream-targets.ts';
+import { queryOf, serveStreams } from '../streaming/streaming.ts';
+import type { StreamTargets } from '../streaming/stream-targets.ts';
 import type { KubeletAuthenticator } from './kubelet-authenticator.ts';
 import type { KubeletAuthorizer } from './kubelet-authorizer.ts';
 import { parseLogQuery, type LogQuery } from './log-query.ts';

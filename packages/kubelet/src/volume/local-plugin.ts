@@ -2,7 +2,7 @@ import { mkdirSync, statSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import type { PersistentVolume, Pod } from '@naru/api';
 import { isMountPoint, unmountTree } from '@naru/node';
-import type { LocalVolumes } from '../node/local-volumes.ts';
+import type { LocalVolumes } from './local-volumes.ts';
 import { allContainers } from '../plan/pod-spec.ts';
 import { setUpHostPath } from './host-path.ts';
 import { runMount } from './mount-command.ts';

@@ -1,7 +1,7 @@
 import type { Pod, Volume } from '@naru/api';
 import { fieldValue, resourceValue, type DownwardFacts } from '../plan/downward-api.ts';
 import { allContainers, specOf } from '../plan/pod-spec.ts';
-import type { ObjectCache } from '../pod/object-cache.ts';
+import type { ObjectCache } from '../object-cache.ts';
 import type { Payload, ProjectedFile } from './atomic-writer.ts';
 import type { ServiceAccountTokens } from './service-account-token.ts';
 

@@ -1,7 +1,7 @@
 import { claimReferencesOf, volumeIsAt, type Node, type PersistentVolume, type Pod, type Volume } from '@naru/api';
 import type { Client } from '@naru/client';
-import { ephemeralCsiVolume, persistentCsiVolume } from '../csi/csi-volume.ts';
-import type { CsiPlugin } from '../csi/csi-plugin.ts';
+import { ephemeralCsiVolume, persistentCsiVolume } from './csi/csi-volume.ts';
+import type { CsiPlugin } from './csi/csi-plugin.ts';
 import { messageOf } from '../errors.ts';
 import { findClaimedVolume, finishExpansion, type ClaimedVolume } from './claimed-volumes.ts';
 import type { LocalPlugin } from './local-plugin.ts';

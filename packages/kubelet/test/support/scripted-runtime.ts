@@ -13,7 +13,7 @@ import {
   type PodSandbox,
   type PodSandboxConfig,
   type RuntimeService,
-} from '../../src/runtime/runtime-service.ts';
+} from '../../src/runtime-service.ts';
 
 /** What a container does, by its name. */
 export interface Program {

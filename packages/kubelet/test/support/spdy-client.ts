@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
 import type { Socket } from 'node:net';
-import { SpdyHeaders } from '../../src/server/spdy-headers.ts';
+import { SpdyHeaders } from '../../src/streaming/spdy-headers.ts';
 
 const FIN = 1;
 const FRAME_HEAD_BYTES = 8;

@@ -1,5 +1,5 @@
 import { mkdirSync, rmSync } from 'node:fs';
-import { CsiDrivers } from '../../src/csi/csi-drivers.ts';
+import { CsiDrivers } from '../../src/volume/csi/csi-drivers.ts';
 import { GrpcServer } from '../../src/grpc/grpc-server.ts';
 
 export type Request = Readonly<Record<string, unknown>>;

@@ -1,5 +1,5 @@
 import { messageOf, RuntimeError, StartError } from '../../errors.ts';
-import type { AuthConfig, Image, ImageService, ImageStore, Int64Value, StoredImage } from '../runtime-service.ts';
+import type { AuthConfig, Image, ImageService, ImageStore, Int64Value, StoredImage } from '../../runtime-service.ts';
 import type { CriClient } from './cri-client.ts';
 
 interface ImageMessage {

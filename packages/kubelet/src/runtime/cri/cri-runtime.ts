@@ -22,7 +22,7 @@ import {
   type PodSandboxConfig,
   type RuntimeService,
   type RuntimeVersion,
-} from '../runtime-service.ts';
+} from '../../runtime-service.ts';
 import type { CriClient } from './cri-client.ts';
 import { attachByUrl, execByUrl, forwardByUrl } from './stream-client.ts';
 

@@ -1,6 +1,6 @@
 import type { Clock, Logger } from '@naru/component';
 import { messageOf } from '../../errors.ts';
-import type { RuntimeFeatures, RuntimeHandler } from '../runtime-service.ts';
+import type { RuntimeFeatures, RuntimeHandler } from '../../runtime-service.ts';
 import type { CriClient } from './cri-client.ts';
 
 /** How often the runtime is asked how it is, as upstream. */

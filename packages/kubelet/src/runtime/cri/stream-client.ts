@@ -1,10 +1,10 @@
 import { request } from 'node:http';
 import { Duplex, PassThrough, Writable } from 'node:stream';
-import { drained } from '../../server/drained.ts';
+import { drained } from '../../streaming/drained.ts';
 import { RuntimeError } from '../../errors.ts';
-import { openSpdySession } from '../../server/spdy-remote-command.ts';
-import type { SpdySession, SpdyStream } from '../../server/spdy-session.ts';
-import type { Attachment, ExecProcess, TerminalSize } from '../runtime-service.ts';
+import { openSpdySession } from '../../streaming/spdy-remote-command.ts';
+import type { SpdySession, SpdyStream } from '../../streaming/spdy-session.ts';
+import type { Attachment, ExecProcess, TerminalSize } from '../../runtime-service.ts';
 
 const UPGRADE_TIMEOUT_MS = 30_000;
 /** Exit code of a program that could not be waited for, as upstream's. */

@@ -1,7 +1,7 @@
 import { parseIp } from '@naru/api';
 import { RuntimeError } from '../../errors.ts';
 import { ipv4Text, podAddressesOf, type PodAddresses } from '../pod-addresses.ts';
-import type { PodNetwork } from '../runtime-service.ts';
+import type { PodNetwork } from '../../runtime-service.ts';
 
 /** Addresses for hollow pods: unique, out of the node's podCIDR, and in memory only. */
 export class HollowNetwork implements PodNetwork {

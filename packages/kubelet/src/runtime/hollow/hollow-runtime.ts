@@ -19,7 +19,7 @@ import {
   type PodSandbox,
   type PodSandboxConfig,
   type RuntimeService,
-} from '../runtime-service.ts';
+} from '../../runtime-service.ts';
 
 /** When and how a container ends, as JSON. */
 const lifeAnnotation = 'hollow.naru.dev/life';

@@ -1,7 +1,7 @@
 import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { writeDurablySync } from '@naru/component';
-import type { ContainerConfig, PodSandboxConfig } from '../runtime-service.ts';
+import type { ContainerConfig, PodSandboxConfig } from '../../runtime-service.ts';
 import { parseProcStat, type ProcessIdentity } from './proc-stat.ts';
 
 /** A sandbox on disk: `sandboxes/ID.json`. */

@@ -4,7 +4,7 @@ import { rmSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import { messageOf, RuntimeError } from '../../errors.ts';
-import type { ExecProcess } from '../runtime-service.ts';
+import type { ExecProcess } from '../../runtime-service.ts';
 import { killLeftovers, readProcStat } from './proc-stat.ts';
 import { TerminalResizer } from './terminal-size.ts';
 

@@ -2,7 +2,7 @@ import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { join } from 'node:path';
 import { RuntimeError } from '../../errors.ts';
 import { ipv4Text, podAddressesOf, type PodAddresses } from '../pod-addresses.ts';
-import type { PodNetwork } from '../runtime-service.ts';
+import type { PodNetwork } from '../../runtime-service.ts';
 
 interface LoopbackNetworkOptions {
   /** Folder with one file per address in use, named for it, that holds the sandbox's id. */

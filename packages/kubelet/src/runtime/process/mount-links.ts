@@ -17,7 +17,7 @@ import {
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { messageOf, RuntimeError } from '../../errors.ts';
 import { resolveWithin } from '../../volume/sub-path.ts';
-import type { Mount } from '../runtime-service.ts';
+import type { Mount } from '../../runtime-service.ts';
 
 /** Begins the target of a link in a volume. It changes nothing about the path, and tells these links from the user's. */
 const MARK = '/./.';

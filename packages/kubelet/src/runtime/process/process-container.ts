@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import type { Cancel, Clock, Logger } from '@naru/component';
 import { removeTree } from '@naru/node';
 import { messageOf, RuntimeError } from '../../errors.ts';
-import type { Attachment, ContainerEventType, ContainerStatus } from '../runtime-service.ts';
+import type { Attachment, ContainerEventType, ContainerStatus } from '../../runtime-service.ts';
 import { endInput, openInput, readOutput, type AttachmentOptions } from './attachment.ts';
 import { TerminalResizer } from './terminal-size.ts';
 import { readExit, readJson, readStarted, runScript, writeJson, type ContainerRecord } from './container-record.ts';

@@ -3,7 +3,7 @@ import { isAbsolute, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { HELLO_IMAGE, parseImage } from '@naru/node';
 import { RuntimeError, StartError } from '../../errors.ts';
-import type { Image, ImageService } from '../runtime-service.ts';
+import type { Image, ImageService } from '../../runtime-service.ts';
 
 /** The file that the hello image runs. */
 const helloMain = fileURLToPath(import.meta.resolve('#kubelet/src/hello/main.ts'));

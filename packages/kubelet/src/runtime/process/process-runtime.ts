@@ -20,7 +20,7 @@ import {
   type PodSandbox,
   type PodSandboxConfig,
   type RuntimeService,
-} from '../runtime-service.ts';
+} from '../../runtime-service.ts';
 import { readJson, writeJson, type ContainerRecord, type SandboxRecord } from './container-record.ts';
 import { exitCodeOf, startExec } from './exec-process.ts';
 import { linkMounts, unlinkMounts } from './mount-links.ts';

@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { TerminalSize } from '../runtime-service.ts';
+import type { TerminalSize } from '../../runtime-service.ts';
 
 /** How often a size that came first looks for the terminal, and for how long: a busy machine is slow, and one without script(1) has none. */
 const RETRY_MS = 20;

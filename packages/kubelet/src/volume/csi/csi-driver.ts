@@ -1,5 +1,5 @@
-import { GrpcStatusError } from '../errors.ts';
-import { GrpcClient, type CallOptions } from '../grpc/grpc-client.ts';
+import { GrpcStatusError } from '../../errors.ts';
+import { GrpcClient, type CallOptions } from '../../grpc/grpc-client.ts';
 
 /** What a driver may be able to do on nodes. */
 type NodeCapability =

@@ -1,4 +1,4 @@
-import type { PluginHandler, PluginInfo } from '../plugins/plugin-watcher.ts';
+import type { PluginHandler, PluginInfo } from '../../plugins/plugin-watcher.ts';
 import { CsiDriver, type CsiNodeInfo } from './csi-driver.ts';
 import type { CsiNodeRecord } from './csi-node-record.ts';
 

@@ -1,7 +1,7 @@
 /** What the kubelet asks of a CSI driver for a volume (pkg/volume/csi). */
 import { createHash } from 'node:crypto';
 import type { CSIDriver, PersistentVolume, Pod, Volume } from '@naru/api';
-import { specOf } from '../plan/pod-spec.ts';
+import { specOf } from '../../plan/pod-spec.ts';
 
 type Strings = Readonly<Record<string, string>>;
 

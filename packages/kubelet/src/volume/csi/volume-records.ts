@@ -2,7 +2,7 @@
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { writeDurably } from '@naru/component';
-import { removeMountPoint } from '../volume/volume-directories.ts';
+import { removeMountPoint } from '../volume-directories.ts';
 import type { CsiVolume } from './csi-volume.ts';
 
 export type VolumeIdentity = Pick<CsiVolume, 'driver' | 'volumeHandle' | 'lifecycle'>;

@@ -4,7 +4,7 @@ import type { WebSocket } from 'ws';
 import { messageOf } from '../errors.ts';
 import { channelCodecOf, type ChannelCodec } from './channel-codec.ts';
 import { drained } from './drained.ts';
-import type { ExecProcess, TerminalSize } from '../runtime/runtime-service.ts';
+import type { ExecProcess, TerminalSize } from '../runtime-service.ts';
 
 /** Subprotocols of exec and attach, best first (k8s.io/apimachinery/pkg/util/remotecommand). */
 export const channelProtocols = [

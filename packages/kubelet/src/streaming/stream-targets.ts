@@ -3,8 +3,8 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { readLog } from '../log/log-reader.ts';
 import type { LogStream } from '../log/cri-log.ts';
 import { newestContainer, readySandbox } from '../plan/runtime-pod.ts';
-import { runtimePod } from '../pod/pod-context.ts';
-import type { Attachment, ExecProcess, RuntimeService } from '../runtime/runtime-service.ts';
+import { readRuntimePod } from '../read-runtime-pod.ts';
+import type { Attachment, ExecProcess, RuntimeService } from '../runtime-service.ts';
 import { portsAt, type PortForwardTarget } from './port-forward.ts';
 
 /** How often a log that the container has not begun is looked for. */
@@ -46,7 +46,7 @@ export class StreamTargets {
   async container(target: ContainerTarget): Promise<string> {
     const { runtime } = this.#options;
     const uid = this.#uid(target.namespace, target.pod);
-    const found = newestContainer(await runtimePod(runtime, uid), target.container);
+    const found = newestContainer(await readRuntimePod(runtime, uid), target.container);
     if (found?.state !== 'CONTAINER_RUNNING')
       throw new StreamRefusal(
         500,
@@ -58,7 +58,7 @@ export class StreamTargets {
   /** How to reach the ports of a pod that runs. Rejects with a StreamRefusal. */
   async ports(namespace: string, pod: string): Promise<PortForwardTarget['connect']> {
     const { runtime } = this.#options;
-    const sandbox = readySandbox(await runtimePod(runtime, this.#uid(namespace, pod)));
+    const sandbox = readySandbox(await readRuntimePod(runtime, this.#uid(namespace, pod)));
     if (sandbox === undefined) throw new StreamRefusal(500, `unable to upgrade connection: pod ${pod} is not running`);
     return runtime.portForward?.bind(runtime, sandbox.id) ?? portsAt(sandbox.ip);
   }

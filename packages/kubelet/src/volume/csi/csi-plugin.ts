@@ -5,11 +5,11 @@ import { csiDrivers, formatTime, isNotFound, secrets, volumeAttachments, type CS
 import type { Client } from '@naru/client';
 import type { Clock, Logger } from '@naru/component';
 import { attachmentNameOf, uniqueVolumeNameOf } from '@naru/node';
-import { messageOf } from '../errors.ts';
-import type { ServiceAccountTokens } from '../volume/service-account-token.ts';
-import { directoriesIn } from '../volume/volume-directories.ts';
-import { applyFsGroup, fsGroupOf } from '../volume/volume-ownership.ts';
-import { runStep, type ActualState, type Mounter, type MountRequest } from '../volume/volume-plugin.ts';
+import { messageOf } from '../../errors.ts';
+import type { ServiceAccountTokens } from '../service-account-token.ts';
+import { directoriesIn } from '../volume-directories.ts';
+import { applyFsGroup, fsGroupOf } from '../volume-ownership.ts';
+import { runStep, type ActualState, type Mounter, type MountRequest } from '../volume-plugin.ts';
 import { isFinalError, type CsiDriver } from './csi-driver.ts';
 import type { CsiDrivers } from './csi-drivers.ts';
 import {
