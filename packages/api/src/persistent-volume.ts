@@ -21,16 +21,16 @@ export const volumeAnnotations = {
   storageProvisioner: 'volume.kubernetes.io/storage-provisioner',
   betaStorageProvisioner: 'volume.beta.kubernetes.io/storage-provisioner',
   isDefaultClass: 'storageclass.kubernetes.io/is-default-class',
+  /** Predates `spec.storageClassName` and overrides it. */
+  betaStorageClass: 'volume.beta.kubernetes.io/storage-class',
 } as const;
-
-const BETA_CLASS = 'volume.beta.kubernetes.io/storage-class';
 
 /** A StorageClass with this provisioner has only volumes that somebody makes by hand. */
 export const NO_PROVISIONER = 'kubernetes.io/no-provisioner';
 
 /** The class of a claim or a volume: '' for none, undefined for a claim that says nothing of it. */
 export function storageClassNameOf({ metadata, spec }: PersistentVolumeClaim | PersistentVolume): string | undefined {
-  return metadata.annotations?.[BETA_CLASS] ?? spec?.storageClassName;
+  return metadata.annotations?.[volumeAnnotations.betaStorageClass] ?? spec?.storageClassName;
 }
 
 /** Of several default classes the newest counts; of as new ones, the first by name. */

@@ -1,5 +1,6 @@
 /** Defaults of pods and pod templates; upstream's pkg/apis/core/v1/defaults.go. */
 import type { Container, PodSpec, Probe, Volume } from './object.ts';
+import { allContainers } from './pod-containers.ts';
 
 const DEFAULT_MODE = 0o644;
 const DEFAULT_TERMINATION_GRACE_PERIOD_SECONDS = 30;
@@ -33,11 +34,6 @@ export function setPodSpecDefaults(spec: PodSpec, { isPod }: PodDefaultsOptions)
   if (isPod && spec.resources?.limits !== undefined) {
     spec.resources.requests = { ...spec.resources.limits, ...spec.resources.requests };
   }
-}
-
-/** Init, regular and ephemeral containers, in this order. */
-function allContainers(spec: PodSpec): Container[] {
-  return [...(spec.initContainers ?? []), ...(spec.containers ?? []), ...(spec.ephemeralContainers ?? [])];
 }
 
 function setContainerDefaults(container: Container, { hostPorts }: { readonly hostPorts: boolean }): void {

@@ -1,17 +1,15 @@
 import type { PodSpec } from './object.ts';
+import { initAndRegularContainers } from './pod-containers.ts';
 import { parseQuantity } from './quantity.ts';
 
-type QosClass = 'Guaranteed' | 'Burstable' | 'BestEffort';
+export type QosClass = 'Guaranteed' | 'Burstable' | 'BestEffort';
 
 const computeResources = ['cpu', 'memory'] as const;
 
-/** The QoS class of a pod, from the cpu and memory of its containers. */
+/** The QoS class of a pod, from its pod-level cpu and memory, or else its containers'. Ephemeral containers do not count. */
 export function podQosClass(spec: PodSpec): QosClass {
-  const containers = [...(spec.initContainers ?? []), ...(spec.containers ?? [])];
   const requirements =
-    spec.resources === undefined
-      ? [...containers, ...(spec.ephemeralContainers ?? [])].map((each) => each.resources)
-      : [spec.resources];
+    spec.resources === undefined ? initAndRegularContainers(spec).map((each) => each.resources) : [spec.resources];
   let isBestEffort = true;
   let isGuaranteed = true;
   for (const { requests = {}, limits = {} } of requirements.map((each) => each ?? {})) {

@@ -1,5 +1,6 @@
 /** What objects of the API a pod needs on its node (k8s.io/kubernetes/pkg/api/v1/pod). */
 import type { PersistentVolume, Pod, PodSpec, Volume } from './object.ts';
+import { allContainers } from './pod-containers.ts';
 
 /** Marks the pods by which a kubelet shows what it runs on its own account. */
 export const mirrorAnnotation = 'kubernetes.io/config.mirror';
@@ -9,10 +10,6 @@ export function isMirrorPod({ metadata }: Pod): boolean {
 }
 
 type Name = string | undefined;
-
-function containersOf(spec: PodSpec): readonly Pick<PodSpec['containers'][number], 'env' | 'envFrom'>[] {
-  return [...spec.containers, ...(spec.initContainers ?? []), ...(spec.ephemeralContainers ?? [])];
-}
 
 function volumeSecrets(volume: Volume): readonly Name[] {
   const { azureFile, cephfs, cinder, flexVolume, iscsi, rbd, scaleIO, storageos } = volume;
@@ -28,7 +25,7 @@ function volumeSecrets(volume: Volume): readonly Name[] {
 function secretsOf(spec: PodSpec): readonly Name[] {
   return [
     ...(spec.imagePullSecrets ?? []).map(({ name }) => name),
-    ...containersOf(spec).flatMap(({ env = [], envFrom = [] }) => [
+    ...allContainers(spec).flatMap(({ env = [], envFrom = [] }) => [
       ...env.map(({ valueFrom }) => valueFrom?.secretKeyRef?.name),
       ...envFrom.map(({ secretRef }) => secretRef?.name),
     ]),
@@ -38,7 +35,7 @@ function secretsOf(spec: PodSpec): readonly Name[] {
 
 function configMapsOf(spec: PodSpec): readonly Name[] {
   return [
-    ...containersOf(spec).flatMap(({ env = [], envFrom = [] }) => [
+    ...allContainers(spec).flatMap(({ env = [], envFrom = [] }) => [
       ...env.map(({ valueFrom }) => valueFrom?.configMapKeyRef?.name),
       ...envFrom.map(({ configMapRef }) => configMapRef?.name),
     ]),

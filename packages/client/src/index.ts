@@ -4,7 +4,7 @@ export { Controller, type ControllerOptions, type ReconcileResult } from './cont
 export { EventRecorder, type EventNote, type EventRecorderOptions } from './event-recorder.ts';
 export { Indexer, type IndexFunction } from './indexer.ts';
 export type * from './informer.ts';
-export { followKubeconfig, KubeconfigError, loadKubeconfig } from './kubeconfig.ts';
+export { apiAccessFromFlags, followKubeconfig, KubeconfigError, loadKubeconfig } from './kubeconfig.ts';
 export {
   defaultLeaderElection,
   leaderElectionFlags,

@@ -6,6 +6,7 @@ import {
   readKubeconfig,
   UsageError,
   type Clock,
+  type Environment,
   type KubeconfigContext,
   type Logger,
   type TlsMaterial,
@@ -71,4 +72,18 @@ export async function followKubeconfig(
   const tls = new DynamicTls(await read(), read);
   void tls.follow(context, context.signal);
   return { ...(await loadKubeconfig(path)), tls };
+}
+
+/**
+ * Client options from `--kubeconfig` and `--master`. The latter overrides the kubeconfig's server; alone, it gives anonymous access.
+ * @throws UsageError if neither is set or the kubeconfig is invalid.
+ */
+export async function apiAccessFromFlags(
+  { kubeconfig, master }: { readonly kubeconfig?: string | undefined; readonly master?: string | undefined },
+  environment: Pick<Environment, 'clock' | 'logger' | 'signal'>,
+): Promise<RestClientOptions> {
+  const loaded = kubeconfig === undefined ? undefined : await followKubeconfig(kubeconfig, environment);
+  const server = master ?? loaded?.server;
+  if (server === undefined) throw new UsageError('required flag: --kubeconfig');
+  return { ...loaded, server };
 }

@@ -4,8 +4,9 @@ import type { UnstructuredObject } from '../object.ts';
 import { type Application, typeIn } from './entries.ts';
 import { difference, union, type FieldSet } from './field-set.ts';
 import { changedFields, removedFields, setOf } from './typed-value.ts';
+import { wellKnownAnnotations } from '../well-known-names.ts';
 
-const LAST_APPLIED = 'kubectl.kubernetes.io/last-applied-configuration';
+const LAST_APPLIED = wellKnownAnnotations.lastApplied;
 /** Bytes of all annotations of an object, keys and values. */
 const ANNOTATIONS_BYTES_MAX = 256 * 1024;
 

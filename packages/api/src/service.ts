@@ -1,0 +1,17 @@
+/** The cluster IPs of a Service. */
+
+interface ClusterIPs {
+  readonly clusterIP?: string | undefined;
+  readonly clusterIPs?: readonly string[] | undefined;
+}
+
+/** Whether the Service asks for no cluster IP (`None`). An ExternalName Service has none either, but is not headless. */
+export function isHeadless(spec: ClusterIPs | undefined): boolean {
+  return spec?.clusterIP === 'None' || spec?.clusterIPs?.[0] === 'None';
+}
+
+/** The allocated cluster IPs, primary first. Empty for headless and ExternalName Services. */
+export function clusterIPsOf(spec: ClusterIPs | undefined): string[] {
+  const { clusterIP = '', clusterIPs = [] } = spec ?? {};
+  return (clusterIPs.length > 0 ? clusterIPs : [clusterIP]).filter((ip) => ip !== '' && ip !== 'None');
+}
