@@ -1,8 +1,8 @@
-/** `authorizer.group('apps').resource('deployments').namespace('x').check('create').allowed()`. */
+/** The Kubernetes authorizer library: `authorizer.group('apps').resource('deployments').check('create').allowed()`. */
 import type { Environment } from '@marcbachmann/cel-js';
 import { isDns1123Label, isDns1123Subdomain } from '@naru/api';
 
-/** What an expression asks: whether a verb is allowed for a path, or for a resource. Selectors are text. */
+/** The attributes of an authorization check: a non-resource path or a resource. Selectors are unparsed strings. */
 export interface AccessCheck {
   readonly path?: string;
   readonly group?: string;
@@ -14,25 +14,25 @@ export interface AccessCheck {
   readonly labelSelector?: string;
 }
 
-/** Answers for one user. */
+/** Makes authorization decisions for one user. */
 export interface AccessReviewer {
   review(verb: string, check: AccessCheck): { readonly allowed: boolean; readonly reason: string };
-  /** Answers for a ServiceAccount instead. */
+  /** Returns a reviewer for the given ServiceAccount. */
   forServiceAccount(namespace: string, name: string): AccessReviewer;
 }
 
-/** The variable `authorizer`. */
+/** The value of the `authorizer` variable. */
 export class AuthorizerValue {
   readonly reviewer: AccessReviewer;
   readonly #request: AccessCheck | undefined;
 
-  /** `request`: what the request that is judged is about. */
+  /** `request` holds the resource attributes of the request under admission. */
   constructor(reviewer: AccessReviewer, request?: AccessCheck) {
     this.reviewer = reviewer;
     this.#request = request;
   }
 
-  /** Asks about the same object as the request. */
+  /** A check preconfigured with the resource of the request under admission. */
   get requestResource(): AuthorizerValue {
     if (this.#request === undefined) throw new Error('no such key: requestResource');
     return new ResourceCheck(this, this.#request);
@@ -55,7 +55,7 @@ class GroupCheck extends AuthorizerValue {
   }
 }
 
-/** What `authorizer.group(…).resource(…)` is. */
+/** The result of `authorizer.group(…).resource(…)`. */
 class ResourceCheck extends AuthorizerValue {
   readonly check: AccessCheck;
   constructor(from: AuthorizerValue, check: AccessCheck) {

@@ -1,18 +1,19 @@
 /**
- * The library's syntax tree, as far as its types leave it out: it has no hook for the cost of an evaluation and does not say
- * what a macro becomes. All that depends on its inside is here and in `cost-meter.ts`; its version is pinned for that.
+ * The internals of the cel-js syntax tree that its published types omit. cel-js has no hook for runtime cost and does not expose
+ * macro expansions. The code that relies on these internals is here and in `cost-meter.ts`, and the cel-js version is pinned for
+ * that reason.
  */
 
 import { Optional } from '@marcbachmann/cel-js';
 
-/** Runs a node (or what its macro has made of it) in an evaluator and a context, which are the library's. */
+/** Evaluates a node, or its macro expansion, with a cel-js evaluator and context. */
 export type Evaluate = (evaluator: Evaluator, node: unknown, context: Scope) => unknown;
 
 export interface Evaluator {
   run(node: CelNode, scope: Scope): unknown;
 }
 
-/** The variables that a node sees, with their types when it is checked and their values when it is evaluated. */
+/** The variables visible to a node: their types during type checking, their values during evaluation. */
 export interface Scope {
   forkWithVariable(name: string, type: CheckedType): Scope;
   reuse(parent: Scope): Scope;
@@ -36,33 +37,33 @@ export interface CelNode {
   readonly checkedType?: CheckedType;
   readonly meta: {
     readonly evaluate: Evaluate;
-    /** What is evaluated in its place: a comprehension, or a constant. */
+    /** The node that is evaluated in place of this one: a comprehension or a constant. */
     readonly alternate?: CelNode;
     readonly macro?: Macro;
   };
   evaluate: Evaluate;
-  /** How calls and operators are applied to the values of their operands. */
+  /** Applies a function or operator to its evaluated operands. */
   handle?: (...args: readonly unknown[]) => unknown;
 }
 
-/** A macro that goes through what its range holds. */
+/** A comprehension macro that iterates over a list, map or optional; see `folds.ts`. */
 export interface Fold {
   readonly name: string;
   readonly range: CelNode;
   readonly variables: readonly string[];
-  /** Evaluated for each; a condition comes first, where there is one. */
+  /** The expressions evaluated per element. A filter predicate, if any, comes first. */
   readonly bodies: readonly CelNode[];
-  /** Before each round; by whoever counts costs. */
+  /** Called before each iteration with the size of the range. Set by the cost meter. */
   onRound?: (size: number) => void;
 }
 
 export interface Macro {
   readonly evaluate: Evaluate;
   readonly typeCheck: (checker: TypeChecker, macro: unknown, scope: Scope) => CheckedType;
-  /** Of `has(a.b.c)`: `a.b`. */
+  /** For `has(a.b.c)`, the operand `a.b`. */
   readonly hasOperand?: CelNode;
   readonly fold?: Fold;
-  /** Of `cel.bind(name, value, expression)`. */
+  /** Present only on `cel.bind(name, value, expression)`. */
   readonly bindCtx?: unknown;
   readonly [part: string]: unknown;
 }
@@ -74,15 +75,15 @@ export interface CheckedType {
   readonly valueType?: CheckedType;
 }
 
-/** What `all`, `exists`, `exists_one`, `map` and `filter` are. */
+/** The cel-js expansion of `all`, `exists`, `exists_one`, `map` and `filter`. */
 export interface Comprehension {
   readonly kind?: 'quantifier';
-  /** Of quantifiers only `exists_one` has it. */
+  /** Among the quantifiers, true only for `exists_one`. */
   readonly errorsAreFatal: boolean;
   readonly iterable: CelNode;
   readonly init: CelNode;
   readonly step: CelNode;
-  /** Whether to go on; asked before each element. */
+  /** The loop condition, evaluated before each element. */
   condition?: (accumulated: unknown) => unknown;
 }
 
@@ -90,28 +91,28 @@ export function isNode(value: unknown): value is CelNode {
   return typeof value === 'object' && value !== null && 'op' in value && 'args' in value && 'meta' in value;
 }
 
-/** Names of variables, fields and elements; what cel-go calls an attribute. */
+/** Whether the node is an attribute in cel-go's sense: an identifier, a field selection, an index or a conditional. */
 export function isAttribute({ op, meta }: CelNode): boolean {
   return meta.alternate === undefined && meta.macro === undefined && attributeOps.has(op);
 }
 
 const attributeOps: ReadonlySet<string> = new Set(['id', '.', '.?', '[]', '[?]', '?:']);
 
-/** Constants; the minus before a number is a part of it. */
+/** Whether the node is a literal. A negated literal counts as one. */
 export function isLiteral({ op, args }: CelNode): boolean {
   return op === 'value' || (op === '-_' && isNode(args) && args.op === 'value');
 }
 
 export interface Call {
-  /** As upstream names functions and operators: `sets.contains`, `_+_` is `+`. */
+  /** The function name (`sets.contains`) or the bare operator (`+` for cel-go's `_+_`). */
   readonly name: string;
-  /** The receiver first. */
+  /** The arguments, preceded by the receiver in a method call. */
   readonly operands: readonly CelNode[];
 }
 
 const binaryOps: ReadonlySet<string> = new Set('!= == in + - * / % < <= > >= && ||'.split(' '));
 
-/** A function's or an operator's call; undefined: the node is none. */
+/** Returns the node as a function or operator call, or undefined if it is neither. */
 export function callOf({ op, args }: CelNode): Call | undefined {
   switch (op) {
     case 'call': {
@@ -132,15 +133,18 @@ export function callOf({ op, args }: CelNode): Call | undefined {
   }
 }
 
-/** The name of a name space of functions, which is a constant to the library. */
+/** The function namespace that the node names, if any. cel-js represents a namespace as a constant. */
 function spaceOf({ op, args, meta }: CelNode): string | undefined {
   return op === 'id' && meta.alternate !== undefined ? (args as string) : undefined;
 }
 
-/** The name of `matches()` that takes linear time, as the library's own cannot be replaced. */
+/** The internal name of the linear-time `matches()`. The cel-js built-in cannot be overridden under its own name. */
 export const LINEAR_MATCHES = 'matchesInLinearTime';
 
-/** Lets `string.matches(string)` and `has()` be ours, whose own are slower or narrower; before the expression is checked. */
+/**
+ * Rewrites the tree to use our `string.matches(string)` and `has()`: the cel-js versions are slower or accept less. Must run
+ * before type checking.
+ */
 export function useOwnFunctions(node: unknown, seen: Set<object> = new Set()): void {
   if (typeof node !== 'object' || node === null || seen.has(node)) return;
   seen.add(node);
@@ -155,7 +159,7 @@ export function useOwnFunctions(node: unknown, seen: Set<object> = new Set()): v
   for (const each of Object.values(node)) useOwnFunctions(each, seen);
 }
 
-/** `has(e.f)`, of whatever `e` is an expression. */
+/** Implements `has(e.f)` for an arbitrary expression `e`. */
 function presenceOf(select: CelNode): Macro {
   const [hasOperand, field] = select.args as readonly [CelNode, string];
   return {

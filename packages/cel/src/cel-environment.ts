@@ -1,4 +1,4 @@
-/** CEL as Kubernetes has it: the standard functions and its own (k8s.io/apiserver/pkg/cel/library). */
+/** The Kubernetes CEL environment: the standard library plus the extensions of k8s.io/apiserver/pkg/cel/library. */
 import { Environment } from '@marcbachmann/cel-js';
 import { registerAuthorizerFunctions } from './authorizer-functions.ts';
 import { registerConversions } from './conversions.ts';
@@ -10,10 +10,10 @@ import { registerQuantityFunctions } from './quantity-functions.ts';
 import { registerSemverFunctions } from './semver-functions.ts';
 import { registerStringFunctions } from './string-functions.ts';
 
-/** Longest expression and deepest nesting that is compiled. */
+/** Parser limits on the size and nesting depth of an expression. */
 const limits = { maxAstNodes: 10_000, maxDepth: 100, maxListElements: 1000, maxMapEntries: 1000, maxCallArguments: 32 };
 
-/** May be compared with null, as messages may. */
+/** Types that can be compared with null, like protobuf messages. */
 const objectTypes = [
   'google.protobuf.Duration',
   'google.protobuf.Timestamp',
@@ -49,7 +49,7 @@ function baseEnvironment(): Environment {
   return made;
 }
 
-/** An environment in which these variables are known; of each the type is open. */
+/** Returns an environment that declares the given variables. All are `dyn`, except `authorizer`. */
 export function celEnvironment(variables: readonly string[]): Environment {
   const environment = baseEnvironment().clone();
   for (const name of variables)

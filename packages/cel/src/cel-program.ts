@@ -5,26 +5,26 @@ import { attachMeter, CostMeter, type CostBudget } from './cost-meter.ts';
 import { PER_CALL_COST_MAX } from './cost-model.ts';
 import type { SizedType } from './sized-type.ts';
 
-/** An expression, compiled once. */
+/** A compiled expression that can be evaluated repeatedly. */
 export interface CelProgram {
   readonly expression: string;
   /**
-   * What it came to, as CEL's value. It may cost PER_CALL_COST_MAX, and no more than is left of the budget that it is given.
-   * @throws CelError, and CelBudgetError where nothing is left.
+   * Returns the result as a CEL value. The runtime cost is limited by PER_CALL_COST_MAX and by the remaining `budget`.
+   * @throws CelError if evaluation fails; CelBudgetError if the budget is exhausted.
    */
   evaluate(variables: Readonly<Record<string, unknown>>, budget?: CostBudget): unknown;
-  /** The most that it can cost, by what is known of its variables. */
+  /** Estimates the worst-case cost from the sized types of the variables. */
   estimate(variables: ReadonlyMap<string, SizedType>): number;
-  /** What the last evaluation cost. */
+  /** The runtime cost of the last evaluation. */
   readonly cost: number;
 }
 
-/** Why an expression cannot be compiled or has no value. */
+/** A compilation or evaluation error. */
 export class CelError extends Error {
   override readonly name: string = 'CelError';
 }
 
-/** What evaluations may cost together is spent: no others are to be tried. */
+/** The shared cost budget is exhausted. Callers must not evaluate further expressions. */
 export class CelBudgetError extends CelError {
   override readonly name = 'CelBudgetError';
   constructor() {
@@ -32,7 +32,7 @@ export class CelBudgetError extends CelError {
   }
 }
 
-/** One evaluation has reached its limit. */
+/** A single evaluation exceeded the per-call cost limit. */
 export class CelLimitError extends CelError {
   override readonly name = 'CelLimitError';
   constructor() {
@@ -40,7 +40,10 @@ export class CelLimitError extends CelError {
   }
 }
 
-/** @throws CelError with what is wrong. `resultType`: what it must come to, where that can be told. */
+/**
+ * Parses and type-checks an expression. `resultType` is the required type; an expression of type `dyn` always passes.
+ * @throws CelError if the expression is invalid.
+ */
 export function compileCel(environment: Environment, expression: string, resultType?: string): CelProgram {
   try {
     const parsed = environment.parse(expression);

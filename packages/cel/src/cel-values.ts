@@ -1,7 +1,7 @@
-/** JSON to CEL's values and back. CEL's int is a bigint and its double a number. */
+/** Conversion between JSON and CEL values. A CEL int is a bigint and a CEL double is a number. */
 import { Optional } from '@marcbachmann/cel-js';
 
-/** A JSON value as CEL sees it: whole numbers are ints. Copies; what is missing is null. */
+/** Deep-copies a JSON value into a CEL value. Safe integers become ints, and `undefined` becomes null. */
 export function toCel(value: unknown): unknown {
   if (typeof value === 'number') return Number.isSafeInteger(value) ? BigInt(value) : value;
   if (Array.isArray(value)) return value.map(toCel);
@@ -14,10 +14,10 @@ export function toCel(value: unknown): unknown {
   return value ?? null;
 }
 
-/** A value may hold another many times, which JSON cannot. */
+/** Limits the output: a CEL value can reference the same list many times, and each reference is expanded in JSON. */
 const JSON_VALUES_MAX = 1_000_000;
 
-/** The JSON value of what an expression came to. @throws TypeError for what JSON has no word for, and what is too large. */
+/** Converts a CEL value to JSON. @throws TypeError if the value has no JSON representation or is too large. */
 export function fromCel(value: unknown): unknown {
   return jsonOf(value, { left: JSON_VALUES_MAX });
 }

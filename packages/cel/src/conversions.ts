@@ -1,11 +1,11 @@
-/** Conversions and comparisons of cel-go's standard library that the JavaScript one leaves out. */
+/** Conversions and comparisons from cel-go's standard library that cel-js lacks. */
 import type { Environment } from '@marcbachmann/cel-js';
 import { Duration } from '@marcbachmann/cel-js/evaluator';
 
 const NANOS_PER_SECOND = 1_000_000_000n;
 const nanosOf = (duration: Duration): bigint => duration.seconds * NANOS_PER_SECOND + BigInt(duration.nanos);
 
-/** RFC 3339, with as many digits of a second as there are. */
+/** Formats a timestamp as RFC 3339, without trailing zeros in the fractional seconds. */
 const timeText = (time: Date): string => time.toISOString().replace(/\.?0*Z$/u, 'Z');
 
 function secondsText(duration: Duration): string {

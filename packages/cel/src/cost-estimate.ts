@@ -1,6 +1,6 @@
 /**
- * The most that an expression can cost, before it is evaluated: its cost for the largest values that the types of its variables
- * admit (google/cel-go checker/cost.go).
+ * Static cost estimation: the worst-case cost of an expression, given the largest values that the types of its variables allow
+ * (google/cel-go checker/cost.go).
  */
 import {
   callOf,
@@ -48,7 +48,7 @@ interface Estimate {
 
 type Scope = ReadonlyMap<string, SizedType>;
 
-/** UNBOUNDED, at most. */
+/** Returns the worst-case cost of an expression, capped at UNBOUNDED. */
 export function estimateCost(root: CelNode, variables: Scope): number {
   return Math.min(estimate(root, variables).cost, UNBOUNDED);
 }
@@ -116,7 +116,7 @@ function estimateAccess(node: CelNode, scope: Scope): Estimate {
   }
   const field = type.fields?.get(key);
   if (field !== undefined) return { cost: cost + ACCESS_COST, type: node.op === '.' ? field : undeclared(field) };
-  // By name, upstream loses sight of what the schema says of values in a map; of what has no type, names cost nothing.
+  // As upstream, selecting a map value by field name drops the schema's size bounds, and selecting on `dyn` is free.
   const isFree = node.op === '.' && type.kind === 'dyn';
   return { cost: cost + (isFree ? 0 : ACCESS_COST), type: type.items === undefined ? dynType : undeclared(type.items) };
 }
@@ -200,13 +200,13 @@ function estimateCall(node: CelNode, { name, operands }: Call, scope: Scope): Es
   const [first, second] = sized;
   const own =
     name === 'join' && first !== undefined
-      ? // Upstream charges twice as much when the text is there.
+      ? // Upstream's runtime cost is twice this estimate.
         charactersCost(joinedCharacters(first, second))
       : callCost(name, sized);
   return { cost: sum(estimates) + Math.min(own, UNBOUNDED), type: resultType(node, name, types) };
 }
 
-/** The largest value of a type. */
+/** The largest value of a type, as an operand for the cost model. */
 function operandOf({ kind, size: { max }, items }: SizedType): Operand {
   const isText = items !== undefined && mayBe(items, 'string', 'bytes');
   const itemSize = isText ? items.size.max : 0;
@@ -262,14 +262,14 @@ function resultType(node: CelNode, name: string, types: readonly SizedType[]): S
   }
 }
 
-/** Length of the longest text that a replacement makes. */
+/** An upper bound on the length of the result of `replace()`. */
 function replacedMax(text: Size, from: Size, to: Size): number {
   if (from.min === 0) return unboundedProduct(text.max + 1, to.max) + text.max;
   if (to.max <= from.min) return text.max;
   return unboundedProduct(Math.ceil(text.max / from.min), to.max);
 }
 
-/** A type as the library has found it, of which no sizes are known. */
+/** Converts a type inferred by the cel-js checker to a SizedType with unknown sizes. */
 function checkedType(type: CheckedType | undefined): SizedType {
   if (type === undefined) return dynType;
   switch (type.kind) {

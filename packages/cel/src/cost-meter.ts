@@ -1,4 +1,4 @@
-/** Counts what an evaluation costs while it runs, and stops it at its limit. */
+/** Tracks the runtime cost of an evaluation and aborts it at the cost limit. */
 import {
   callOf,
   type Fold,
@@ -22,14 +22,14 @@ import {
 } from './cost-model.ts';
 import { floorCost, ValueOperand } from './value-operand.ts';
 
-/** What goes round in a loop for nothing upstream costs a little here, so that no loop is free. */
+/** Charged per iteration of a loop whose condition is free upstream, so that every loop is bounded by the cost limit. */
 const ROUND_COST = 1 / 16;
 
 export class CostMeter {
   #limit = 0;
   #cost = 0;
 
-  /** Starts anew. */
+  /** Resets the meter for a new evaluation. */
   start(limit: number): void {
     this.#limit = limit;
     this.#cost = 0;
@@ -39,19 +39,19 @@ export class CostMeter {
     return Math.floor(this.#cost);
   }
 
-  /** Nothing that came of the evaluation is to be believed then: `||`, `exists` and the like pass over errors. */
+  /** If true, the result must be discarded: `||`, `exists` and similar operators can swallow the cost limit error. */
   get isExceeded(): boolean {
     return this.#cost > this.#limit;
   }
 
-  /** @throws Error beyond the limit, and from then on. */
+  /** @throws Error on every call once the accumulated cost exceeds the limit. */
   charge(cost: number): void {
     this.#cost += cost;
     if (this.#cost > this.#limit) throw new Error('operation cancelled: actual cost limit exceeded');
   }
 }
 
-/** What evaluations may cost together. */
+/** A cost budget shared by several evaluations. */
 export class CostBudget {
   #remaining: number;
 
@@ -63,7 +63,7 @@ export class CostBudget {
     return this.#remaining;
   }
 
-  /** False: there was less, and nothing is left. */
+  /** Deducts `cost`. If it exceeds the remaining budget, empties the budget and returns false. */
   spend(cost: number): boolean {
     const isThere = cost <= this.#remaining;
     this.#remaining = isThere ? this.#remaining - cost : 0;
@@ -71,21 +71,21 @@ export class CostBudget {
   }
 }
 
-/** Lets a checked expression count its costs in a meter. */
+/** Instruments a type-checked expression so that evaluating it charges `meter`. */
 export function attachMeter(root: CelNode, meter: CostMeter): void {
   new Attachment(meter).visit(root, { embedded: false });
 }
 
 class Attachment {
   readonly #meter: CostMeter;
-  /** Macros share the nodes of their arguments. */
+  /** Prevents instrumenting a node twice: a macro expansion shares nodes with the macro's arguments. */
   readonly #seen = new Set<CelNode>();
 
   constructor(meter: CostMeter) {
     this.#meter = meter;
   }
 
-  /** `embedded`: an attribute within another one, such as the index `i` in `list[i]`; its access is a part of that one's. */
+  /** `embedded` marks an attribute nested in another, such as `i` in `list[i]`. The outer attribute pays for its access. */
   visit(node: CelNode, { embedded }: { readonly embedded: boolean }): void {
     if (this.#seen.has(node)) return;
     this.#seen.add(node);
@@ -136,13 +136,13 @@ class Attachment {
     const isOfAttribute = isAttribute(operand);
     this.visit(operand, { embedded: isOfAttribute && embedded });
     if (isNode(key)) this.visit(key, { embedded: isAttribute(key) });
-    // What a call comes to is accessed as an attribute of its own.
+    // An operand that is not an attribute, such as a call result, costs one extra access.
     this.#price(node, ACCESS_COST + (isOfAttribute || embedded ? 0 : ACCESS_COST));
   }
 
   #visitMacro(node: CelNode): void {
     const { macro } = node.meta;
-    // Whether a field is there is asked for nothing; the way to it is not.
+    // The presence test itself is free; only its operand is charged.
     if (macro?.hasOperand !== undefined) return this.visit(macro.hasOperand, { embedded: false });
     if (macro?.fold !== undefined) return this.#visitFold(node, macro.fold);
     this.#visitAll(Object.values(macro ?? {}).filter((part) => isNode(part) && part !== node) as CelNode[]);
@@ -164,7 +164,7 @@ class Attachment {
     if (cost.step > 0) this.#price(loop.step, cost.step);
     const meter = this.#meter;
     const { condition } = loop;
-    // Unlike what the step throws, what the condition throws ends the loop.
+    // Charge in the loop condition: an error thrown there aborts the loop, whereas one from the step can be swallowed.
     loop.condition = (accumulated) => {
       meter.charge(cost.condition === 0 ? ROUND_COST : cost.condition);
       return condition === undefined || condition(accumulated);
@@ -176,11 +176,12 @@ class Attachment {
     if (call === undefined) return;
     this.#visitAll(call.operands);
     const { handle } = node;
-    // `&&` and `||` have none, and cost nothing.
+    // `&&` and `||` have no handler and are free.
     if (handle === undefined) return;
     const meter = this.#meter;
     const { name, operands } = call;
-    // Values come one by one to operators, in a list to functions, with the name space of a function as its first.
+    // Operators receive their operands as separate arguments. Functions receive one array, which starts with the namespace, if
+    // any.
     const count = operands.length;
     const isFunction = node.op === 'call' || node.op === 'rcall';
     node.handle = (...args) => {
@@ -188,13 +189,13 @@ class Attachment {
       const cost = costOfCall(name, count === 0 ? [] : values);
       meter.charge(cost);
       const result = handle(...args);
-      // Each match takes its time.
+      // Charge at least one unit per match.
       if (name === 'findAll' && Array.isArray(result)) meter.charge(Math.max(0, result.length - cost));
       return result;
     };
   }
 
-  /** The evaluation of the node costs this beside that of its parts. */
+  /** Makes each evaluation of the node charge `cost`, in addition to the cost of its children. */
   #price(node: CelNode, cost: number): void {
     if (cost === 0) return;
     const meter = this.#meter;
@@ -218,12 +219,12 @@ function costOfLoop({ kind, errorsAreFatal, init }: Comprehension): (typeof loop
 function costOfCall(name: string, values: readonly unknown[]): number {
   const [first, second] = values;
   if (isPlain(first) && isPlain(second)) return ACCESS_COST;
-  // By far the most frequent.
+  // Fast path: string comparison is by far the most common call.
   if (typeof first === 'string' && typeof second === 'string' && (name === '==' || name === '!='))
     return charactersCost(Math.min(first.length, second.length));
   const operands = values.map((value) => new ValueOperand(value));
   return Math.max(callCost(name, operands), floorCost(name, operands));
 }
 
-/** Numbers and booleans, and what is not there: calls of nothing else all cost 1. */
+/** Whether the value is a number, a boolean or undefined. A call with only such operands costs 1. */
 const isPlain = (value: unknown): boolean => typeof value !== 'string' && typeof value !== 'object';

@@ -1,46 +1,46 @@
 /**
- * What an evaluation costs, in upstream's units (google/cel-go interpreter/runtimecost.go, k8s.io/apiserver/pkg/cel/library/cost.go):
- * an access or a call is about 1, what traverses text or lists is more. The same formulas price values when they are
- * there (`cost-meter.ts`) and the largest values that a schema admits (`cost-estimate.ts`).
+ * The cost model, in upstream's units (google/cel-go interpreter/runtimecost.go, k8s.io/apiserver/pkg/cel/library/cost.go). An
+ * access or a call costs about 1; traversing a string or list costs more. The same formulas give the runtime cost
+ * (`cost-meter.ts`) and the static estimate (`cost-estimate.ts`).
  */
 
-/** One evaluation of an expression. */
+/** Runtime cost limit for one evaluation of an expression. */
 export const PER_CALL_COST_MAX = 1_000_000;
-/** All rules of a custom resource, or all validations of a policy and a binding. */
+/** Runtime cost budget for all rules of a custom resource, or for all validations of one policy binding. */
 export const REQUEST_COST_MAX = 10_000_000;
-/** All `matchConditions` of a webhook or a policy. */
+/** Runtime cost budget for all `matchConditions` of a webhook or a policy. */
 export const MATCH_CONDITIONS_COST_MAX = 2_500_000;
-/** The largest estimate of a rule in a CustomResourceDefinition. */
+/** Limit on the estimated cost of one rule in a CustomResourceDefinition. */
 export const RULE_ESTIMATE_MAX = 10_000_000;
-/** The largest estimate of all rules of a version of it. */
+/** Limit on the total estimated cost of the rules in one version of a CustomResourceDefinition. */
 export const DEFINITION_ESTIMATE_MAX = 100_000_000;
 
 export const ACCESS_COST = 1;
 export const LIST_COST = 10;
 export const MAP_COST = 30;
 const CALL_COST = 1;
-/** Per character of text. */
+/** Cost per character of a traversed string. */
 const TRAVERSAL_FACTOR = 0.1;
-/** Per character of a regular expression. */
+/** Cost per character of a regular expression. */
 const PATTERN_FACTOR = 0.25;
-/** A question to the authorizers: two of them fit in an evaluation. */
+/** Cost of one authorization check. Two checks fit within the per-call limit. */
 const AUTHORIZATION_COST = 350_000;
-/** Length of the longest expression of a named format. */
+/** The regular expression length assumed for every named format. */
 const FORMAT_PATTERN_CHARACTERS = 128;
 
 export type OperandKind = 'string' | 'bytes' | 'list' | 'map' | 'object' | 'scalar' | 'dyn';
 
-/** A value that a call is applied to, or what is known of it beforehand. */
+/** An operand of a call: an actual value at run time, or its upper bound during estimation. */
 export interface Operand {
-  /** `dyn`: it may be anything. */
+  /** `dyn` means that the kind is unknown. */
   readonly kind: OperandKind;
-  /** Characters, bytes, elements or entries; 1 for what has no size. */
+  /** The number of characters, bytes, elements or entries; 1 for a scalar. */
   readonly size: number;
-  /** Cost of looking at all that is in it. */
+  /** The cost of traversing the whole value. */
   traversal(): number;
-  /** Characters of all strings in a list. */
+  /** The total length of the strings in a list. */
   characters(): number;
-  /** Characters of the pattern that it is; more, if it is short for a large one. */
+  /** The size of the operand as a regular expression: its length, or more if it compiles to a large program. */
   patternSize(): number;
 }
 
@@ -49,7 +49,7 @@ export const mayBe = ({ kind }: Pick<Operand, 'kind'>, ...kinds: readonly Operan
 
 export const charactersCost = (characters: number): number => Math.ceil(characters * TRAVERSAL_FACTOR);
 
-/** `second` is the first where there is but one of `count`. */
+/** `count` is the number of operands. If there is only one, `second` equals `first`. */
 type CallCost = (first: Operand, second: Operand, count: number) => number;
 
 const fixed =
@@ -63,15 +63,15 @@ const pairs =
   (factor: number): CallCost =>
   (a, b) =>
     CALL_COST + a.size * b.size * factor;
-// A pattern of nothing is not free to look for, and neither is any pattern in an empty text.
+// As upstream, add 1 to the text length so that matching against an empty string is not free.
 const matching: CallCost = (text, pattern) =>
   charactersCost(text.size + 1) * Math.ceil(pattern.patternSize() * PATTERN_FACTOR);
 const equality = (a: Operand, b: Operand): number => charactersCost(Math.min(a.size, b.size));
 const isText = (operand: Operand): boolean => mayBe(operand, 'string', 'bytes');
-/** Of what is text to be read first, where it is. */
+/** The cost of parsing an operand that is passed as a string; 0 for an already parsed value. */
 const textCost = (operand: Operand): number => (operand.kind === 'string' ? charactersCost(operand.size) : 0);
 const order: CallCost = (a, b) => (isText(a) && isText(b) ? equality(a, b) : CALL_COST);
-/** Length of what `join` makes. */
+/** The length of the result of `join`. */
 export const joinedCharacters = (list: Operand, separator: Operand | undefined): number =>
   list.characters() + (separator?.size ?? 0) * Math.max(list.size - 1, 0);
 const conversionFrom =
@@ -79,7 +79,7 @@ const conversionFrom =
   (value) =>
     mayBe(value, kind) ? charactersCost(value.size) : CALL_COST;
 
-/** Each element is compared with the others. */
+/** The cost of comparing every element with every other. */
 const quadratic: CallCost = ({ size }) => LIST_COST + CALL_COST + 2 * size * size;
 
 const each = (names: string, cost: CallCost): readonly (readonly [string, CallCost])[] =>
@@ -105,7 +105,7 @@ const callCosts: ReadonlyMap<string, CallCost> = new Map<string, CallCost>([
   ['lists.range', fixed(LIST_COST + CALL_COST)],
   ['jsonpatch.escapeKey', perCharacter],
   ...each('ip.isCanonical replace split', perCharacterTwice),
-  // It traverses what it makes.
+  // The cost is proportional to the length of the result.
   [
     'join',
     (list, separator, count) =>
@@ -119,10 +119,10 @@ const callCosts: ReadonlyMap<string, CallCost> = new Map<string, CallCost>([
   ['check', fixed(AUTHORIZATION_COST)],
 ]);
 
-/** Whether calls cost what their operands say; all others cost 1. */
+/** Whether the function has its own cost formula. All other functions cost 1. */
 export const isPriced = (name: string): boolean => callCosts.has(name);
 
-/** Of a call by its name (see `callOf`), without that of its operands. */
+/** The cost of a call, excluding the evaluation of its operands. `name` is as returned by `callOf`. */
 export function callCost(name: string, operands: readonly Operand[]): number {
   const cost = callCosts.get(name);
   const [first, second = first] = operands;
@@ -130,29 +130,29 @@ export function callCost(name: string, operands: readonly Operand[]): number {
   return cost(first, second, operands.length);
 }
 
-/** What a macro costs beside the values of its expressions. */
+/** The overhead of a comprehension macro, excluding the expressions passed to it. */
 export interface LoopCost {
-  /** Before each element: whether to go on. */
+  /** The cost of the loop condition, per element. */
   readonly condition: number;
-  /** For each element: what its value is added to. */
+  /** The cost of reading the accumulator, per element. */
   readonly step: number;
   readonly result: number;
 }
 
-/** Lists grow by a list of one. */
+/** The cost of appending one element, which cel-go expands to `accumulator + [element]`. */
 export const APPEND_COST = ACCESS_COST + LIST_COST + CALL_COST;
-/** A count grows by one. */
+/** The cost of incrementing the counter of `exists_one`. */
 export const COUNT_COST = ACCESS_COST + CALL_COST;
 
 export const loopCosts = {
   all: { condition: 2, step: ACCESS_COST, result: ACCESS_COST },
   exists: { condition: 3, step: ACCESS_COST, result: ACCESS_COST },
   exists_one: { condition: 0, step: 0, result: ACCESS_COST + CALL_COST },
-  /** `map` and `filter`, whose steps are costs of their own. */
+  /** For `map` and `filter`, whose steps are charged separately. */
   list: { condition: 0, step: 0, result: ACCESS_COST },
 } as const satisfies Record<string, LoopCost>;
 
-/** Of a macro with variables of its own (see `folds.ts`): once, and each of as many rounds as the range is large. */
+/** The overhead of a macro from `folds.ts`: `result` is charged once, `round` per element. `size` is the size of the range. */
 export function foldCost(name: string, size: number): { readonly result: number; readonly round: number } {
   switch (name) {
     case 'all':

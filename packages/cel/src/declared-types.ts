@@ -1,12 +1,12 @@
-/** Types of kinds, for expressions that are checked beforehand; they are never evaluated with them. */
+/** CEL type declarations for Kubernetes kinds. They are used only for type checking, never for evaluation. */
 import type { Environment } from '@marcbachmann/cel-js';
 import { additionalOf, schemaOf, type FieldType, type JsonSchema } from '@naru/api';
 import { escapedName } from './schema-values.ts';
 
-/** What the objects of a kind are: a built-in model, or the schema of a custom resource. */
+/** The schema of a kind: the name of a built-in model, or the OpenAPI schema of a custom resource. */
 export type KindSchema = { readonly model: string } | { readonly schema: JsonSchema };
 
-/** Registers types with an environment; a type's name is what variables are registered with. */
+/** Registers types with an environment. Each method returns the type name to declare a variable with. */
 export class DeclaredTypes {
   readonly #environment: Environment;
   readonly #known = new Set<string>();
@@ -15,7 +15,7 @@ export class DeclaredTypes {
     this.#environment = environment;
   }
 
-  /** `name`: of a custom kind. */
+  /** `name` is the type name to use for a custom resource; a built-in kind uses its model name. */
   ofKind(kind: KindSchema, name: string): string {
     if ('model' in kind) return this.#ofModel(kind.model);
     const { schema } = kind;
@@ -26,7 +26,7 @@ export class DeclaredTypes {
   ofFields(name: string, fields: Readonly<Record<string, string>>): string {
     this.#environment
       .registerType(name, { fields: { ...fields } })
-      // Objects may not be there: nothing else is comparable with null.
+      // An object can be absent, and a type needs this overload to be comparable with null.
       .registerOperator(`${name} == null`, () => false);
     return name;
   }
@@ -62,7 +62,7 @@ export class DeclaredTypes {
       case 'ref':
         return this.#ofModel(type.ref);
       default:
-        // Quantities and times are strings of some form; to say so would warn of what works.
+        // Quantities and timestamps are formatted strings. Declaring them as `string` would warn about valid expressions.
         return 'dyn';
     }
   }

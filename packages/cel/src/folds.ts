@@ -1,17 +1,17 @@
 /**
- * Macros that the library does not have: those with a variable for the index (or key) and one for the value, and `existsOne`,
- * `sortBy`, `optMap` and `optFlatMap`.
+ * Macros that cel-js lacks: two-variable comprehensions (index or key, and value), `existsOne`, `sortBy`, `optMap` and
+ * `optFlatMap`.
  */
 import { Optional, type Environment } from '@marcbachmann/cel-js';
 import type { CelNode, CheckedType, Evaluator, Fold, Macro, Scope, TypeChecker } from './cel-ast.ts';
 import { compare } from './list-functions.ts';
 
 type Entry = readonly [key: unknown, value: unknown];
-/** What a fold makes of its rounds. `run` evaluates the bodies for an entry. */
+/** The iterations of a fold. `run` evaluates a body expression with the variables bound to `entry`. */
 type Rounds = Iterable<{ readonly entry: Entry; readonly run: (body: CelNode | undefined) => unknown }>;
 
 interface FoldKind {
-  /** Each with the names of its parameters; `a` and `b` are variables. */
+  /** The macro's overloads. Parameters named `a` and `b` are iteration variables. */
   readonly signatures: readonly string[];
   readonly type: (checker: TypeChecker, body: CheckedType) => CheckedType;
   readonly evaluate: (fold: Fold, rounds: Rounds) => unknown;
@@ -28,7 +28,7 @@ function truthOf(value: unknown): boolean {
   throw new Error('predicate must return bool');
 }
 
-/** `all` and `exists`: an error counts only where no other element decides. */
+/** Implements `all` and `exists`. An error is thrown only if no other element determines the result. */
 const quantifier =
   (decisive: boolean) =>
   ({ bodies: [predicate] }: Fold, rounds: Rounds): boolean => {
@@ -50,7 +50,7 @@ function existsOne({ bodies: [predicate] }: Fold, rounds: Rounds): boolean {
   return count === 1;
 }
 
-/** The entries that the condition admits, and what the last body makes of them. */
+/** Yields the key and the transformed value of each entry that passes the optional filter predicate. */
 function* transformed({ bodies }: Fold, rounds: Rounds): Iterable<Entry> {
   const condition = bodies.length > 1 ? bodies[0] : undefined;
   for (const { entry, run } of rounds)
@@ -125,11 +125,11 @@ function entriesOf(range: unknown, { name, variables }: Fold): readonly Entry[] 
   if (typeof range !== 'object' || range === null)
     throw new Error(`cannot be range of a comprehension (must be list, map, or dynamic)`);
   const entries = range instanceof Map ? [...(range as Map<unknown, unknown>)] : Object.entries(range);
-  // With one variable, it is the key.
+  // A one-variable comprehension over a map binds the key.
   return variables.length === 1 ? entries.map(([key]) => [key, key]) : entries;
 }
 
-/** Types of the variables, the key's first. */
+/** The types of the iteration variables; the index or key comes first. */
 function variableTypes(checker: TypeChecker, fold: Fold, range: CheckedType): readonly CheckedType[] {
   const dyn = checker.getType('dyn');
   const value = range.valueType ?? dyn;

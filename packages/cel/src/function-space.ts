@@ -1,6 +1,6 @@
 import type { Environment } from '@marcbachmann/cel-js';
 
-/** A value that stands for a name space of functions, such as `sets` in `sets.contains(a, b)`. */
+/** A value that represents a function namespace, such as `sets` in `sets.contains(a, b)`. */
 export class FunctionSpace {
   readonly name: string;
   constructor(name: string) {
@@ -8,7 +8,7 @@ export class FunctionSpace {
   }
 }
 
-/** Makes `name` a space whose functions are registered as methods of `type`. */
+/** Declares the namespace `name`. Register its functions as methods of `type`. */
 export function registerSpace(environment: Environment, name: string, type: string): void {
   class Space extends FunctionSpace {}
   environment.registerType(type, { ctor: Space, fields: {} }).registerConstant(name, type, new Space(name));

@@ -1,4 +1,4 @@
-/** Functions of lists, of Kubernetes (`isSorted`, `sum`…) and of cel-go's extensions (`distinct`, `flatten`…), and of sets. */
+/** The Kubernetes list library (`isSorted`, `sum`, …) and cel-go's list (`distinct`, `flatten`, …) and set extensions. */
 import type { Environment } from '@marcbachmann/cel-js';
 import { registerSpace, type FunctionSpace } from './function-space.ts';
 
@@ -12,7 +12,7 @@ export function compare(a: unknown, b: unknown): number {
 export function equal(a: unknown, b: unknown): boolean {
   if (a === b) return true;
   if (typeof a === 'bigint' || typeof b === 'bigint')
-    // An int equals a double of the same amount.
+    // An int equals a double with the same numeric value.
     // oxlint-disable-next-line eqeqeq
     return (typeof a === 'number' || typeof b === 'number') && a == b;
   if (a instanceof Date && b instanceof Date) return a.getTime() === b.getTime();
@@ -35,7 +35,7 @@ function sum(list: readonly unknown[]): unknown {
     : numbers.reduce((total, each) => Number(total) + Number(each), 0);
 }
 
-/** A list holds no more than it could if it were a literal in a request. */
+/** Limits `lists.range()` to roughly the longest list that fits in a request body. */
 const RANGE_MAX = 1_000_000n;
 
 function range(end: bigint): bigint[] {

@@ -1,6 +1,6 @@
 /**
- * `Object{spec: Object.spec{replicas: 1}}` and `JSONPatch{op: "add", …}`: mutations are written as messages, which are maps
- * to the evaluator. Their type names go, and their field names become strings:
+ * Rewrites the message literals of mutations, such as `Object{spec: Object.spec{replicas: 1}}` and `JSONPatch{op: "add", …}`,
+ * as map literals, which cel-js can evaluate. Type names are dropped and field names are quoted:
  *
  *     message = TYPE { "." NAME } "{" [ FIELD ":" expression { "," FIELD ":" expression } ] "}"
  */
@@ -8,13 +8,13 @@ const messageTypes: ReadonlySet<string> = new Set(['Object', 'JSONPatch']);
 const tokens =
   /[rRbB]{0,2}(?:"""[\s\S]*?"""|'''[\s\S]*?'''|"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*')|\/\/[^\n]*|[A-Za-z_]\w*(?:\s*\.\s*[A-Za-z_]\w*)*\s*\{|[A-Za-z_]\w*|[\s\S]/gu;
 
-/** What surrounds a place in the expression: a message or something else in brackets. */
+/** The kind of an open bracket: a message literal or any other. */
 type Bracket = 'message' | 'other';
 
 export function withoutMessages(expression: string): string {
   const open: Bracket[] = [];
   let result = '';
-  /** Whether the next name in a message is that of a field. */
+  /** Whether the next identifier in a message literal is a field name. */
   let expectsField = false;
   for (const [token] of expression.matchAll(tokens)) {
     const isMessage = token.length > 1 && token.endsWith('{') && messageTypes.has(/^\w+/u.exec(token)?.[0] ?? '');

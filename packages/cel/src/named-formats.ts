@@ -1,4 +1,4 @@
-/** Formats that expressions name: `format.dns1123Label().validate(self)`. */
+/** The Kubernetes format library: `format.dns1123Label().validate(self)`. */
 import { Optional } from '@marcbachmann/cel-js';
 import {
   hasFormat,
@@ -9,7 +9,7 @@ import {
   isValidLabelValue,
 } from '@naru/api';
 
-/** A prefix may end in a dash, for what follows it. */
+/** Masks a trailing dash, which is valid in a name prefix because a suffix follows. */
 const asPrefix = (text: string): string => (text.endsWith('-') ? `${text.slice(0, -1)}a` : text);
 const byFormat =
   (format: string, problem: string) =>
@@ -32,7 +32,7 @@ export const namedFormats: Readonly<Record<string, (text: string) => string[]>> 
   datetime: byFormat('date-time', 'invalid datetime'),
 };
 
-/** What is wrong with the text; nothing: none. */
+/** Returns the validation errors, or `optional.none()` if the text is valid. */
 export function validateFormat(name: string, text: string): Optional<readonly string[]> {
   const problems = namedFormats[name]?.(text) ?? [];
   return problems.length === 0 ? Optional.none() : Optional.of(problems);

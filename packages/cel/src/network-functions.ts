@@ -1,4 +1,4 @@
-/** Kubernetes' functions of URLs, IP addresses and CIDR ranges. */
+/** The Kubernetes URL, IP address and CIDR libraries. */
 import type { Environment } from '@marcbachmann/cel-js';
 import {
   cidrContains,
@@ -27,7 +27,7 @@ class CidrValue {
   }
 }
 
-/** An IPv4 address in IPv6 clothes is none, as upstream. */
+/** False for an IPv4-mapped IPv6 address, which upstream rejects. */
 const isPlain = ({ family, number }: IpAddress): boolean => family === 4 || number >> 32n !== 0xffffn;
 
 function ipOf(text: string): IpValue {

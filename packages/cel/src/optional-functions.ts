@@ -1,4 +1,4 @@
-/** Functions and comparisons of optional values that the library leaves out. */
+/** Functions and comparisons for optional values that cel-js lacks. */
 import { Optional, type Environment } from '@marcbachmann/cel-js';
 import { equal } from './list-functions.ts';
 
@@ -20,7 +20,7 @@ const present = (list: readonly Optional[]): unknown[] =>
 export function registerOptionalFunctions(environment: Environment): void {
   environment
     .registerOperator('optional == optional', equalOptionals)
-    // Null is a value of its own, which no optional one equals.
+    // No optional equals null, not even `optional.none()`.
     .registerOperator('optional == null', () => false)
     .registerFunction('OptionalNamespace.ofNonZeroValue(A): optional<A>', (_space: unknown, value: unknown) =>
       isZero(value) ? Optional.none() : Optional.of(value),

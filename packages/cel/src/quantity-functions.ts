@@ -1,4 +1,4 @@
-/** Kubernetes' functions of quantities: quantity("1.5Gi").isLessThan(…). */
+/** The Kubernetes quantity library: `quantity("1.5Gi").isLessThan(…)`. */
 import type { Environment } from '@marcbachmann/cel-js';
 import { newQuantity, parseQuantity, Quantity, QuantityError } from '@naru/api';
 

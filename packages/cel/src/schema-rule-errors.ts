@@ -1,5 +1,5 @@
 /**
- * What is wrong with the rules of a CustomResourceDefinition: that they are no expressions, or that they may cost too much
+ * Validates the CEL rules of a CustomResourceDefinition: they must compile and stay within the estimated cost limits
  * (k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/validation).
  */
 import {
@@ -21,10 +21,10 @@ interface Expensive {
   readonly cost: number;
 }
 
-/** How many of the most expensive expressions are named where all together cost too much. */
+/** The number of most expensive expressions to report when the total cost limit is exceeded. */
 const NAMED_MAX = 4;
 
-/** Whether the schema has the first field of a path, such as `.name` or `['a b']`, which tells typing errors. */
+/** Whether the schema has the first field of a `fieldPath` such as `.name` or `['a b']`. This catches typos. */
 function hasField({ properties = {}, ...schema }: JsonSchema, path: string): boolean {
   const [, name, quoted] = /^\.([^.[]+)|^\['([^']+)'\]/u.exec(path) ?? [];
   const field = name ?? quoted;
@@ -32,11 +32,11 @@ function hasField({ properties = {}, ...schema }: JsonSchema, path: string): boo
 }
 
 interface RuleErrorOptions {
-  /** Rules were accepted before: what they may cost is not asked again. */
+  /** Skips the cost estimate, because the same rules were accepted before. */
   readonly isUnchanged?: boolean;
 }
 
-/** Paths are those of the definition. */
+/** `path` is the field path of `schema` in the CustomResourceDefinition, and prefixes the path of each error. */
 export function schemaRuleErrors(
   schema: JsonSchema,
   path: string,
@@ -49,7 +49,7 @@ export function schemaRuleErrors(
 
 interface Place {
   readonly path: string;
-  /** How often there can be such a value in an object; undefined: nothing says so. */
+  /** The maximum number of occurrences of this value in one object; undefined if the schema sets no bound. */
   readonly cardinality: number | undefined;
   readonly isRoot?: boolean;
 }
@@ -89,7 +89,7 @@ class RuleReview {
           text: source.messageExpression,
           program: message,
           type,
-          // One message is enough.
+          // As upstream, a message expression's cost is not multiplied by the cardinality.
           times: 1,
         });
     }
@@ -127,7 +127,7 @@ class RuleReview {
     const expensive = this.#costs.toSorted((a, b) => b.cost - a.cost).slice(0, NAMED_MAX);
     return [
       ...expensive
-        // What is no hundredth of the limit has no part in it.
+        // Do not report expressions that cost less than 1% of the limit.
         .filter(({ cost }) => cost >= DEFINITION_ESTIMATE_MAX / 100)
         .map((each) =>
           fieldForbidden(

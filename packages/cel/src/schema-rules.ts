@@ -1,6 +1,7 @@
 /**
- * `x-kubernetes-validations`: rules of a custom resource's schema, in CEL (k8s.io/apiextensions-apiserver/pkg/apiserver/schema/cel).
- * A rule that names `oldSelf` is about changes: it holds where there was an old value to compare with.
+ * Evaluates the `x-kubernetes-validations` rules of a custom resource (k8s.io/apiextensions-apiserver/pkg/apiserver/schema/cel).
+ * A rule that references `oldSelf` is a transition rule: it applies only if there is an old value, unless `optionalOldSelf` is
+ * set.
  */
 import { Optional } from '@marcbachmann/cel-js';
 import {
@@ -36,7 +37,7 @@ interface CompiledRule {
   readonly usesOldSelf: boolean;
 }
 
-/** The rules of a schema, and of what is in it; only parts with rules are there. */
+/** The compiled rules of a schema node and its descendants. Subtrees without rules are omitted. */
 interface RuleNode {
   readonly schema: JsonSchema;
   readonly rules: readonly CompiledRule[];
@@ -45,7 +46,7 @@ interface RuleNode {
   readonly items: RuleNode | undefined;
 }
 
-/** Checks objects by all rules of a schema; undefined: it has none. */
+/** Validates an object against all rules of a schema. `old` is undefined on create. */
 type RuleValidator = (value: unknown, old: unknown) => FieldError[];
 
 const reasons: Readonly<Record<string, FieldErrorType>> = {
@@ -55,7 +56,7 @@ const reasons: Readonly<Record<string, FieldErrorType>> = {
   FieldValueRequired: 'FieldValueRequired',
 };
 
-/** What a rule may say that a value which breaks it is. */
+/** The allowed values of a rule's `reason`. */
 export const ruleReasons: readonly string[] = Object.keys(reasons);
 
 export function compileSchemaRules(schema: JsonSchema): RuleValidator | undefined {
@@ -72,7 +73,7 @@ export function compileSchemaRules(schema: JsonSchema): RuleValidator | undefine
   };
 }
 
-/** At the root, expressions see the type and the names of the object, beside what the schema has. */
+/** Adds the fields that rules can always access on a resource root: `apiVersion`, `kind`, `metadata.name` and `generateName`. */
 export function withMetadata(schema: JsonSchema): JsonSchema {
   const text: JsonSchema = { type: 'string' };
   const metadata: JsonSchema = { type: 'object', properties: { name: text, generateName: text } };
@@ -123,20 +124,20 @@ export function tryRule({ rule = '', messageExpression }: ValidationRule): {
   };
 }
 
-/** What is left to be said of an object whose rules cost too much is said. */
+/** Aborts validation after a cost limit is exceeded. The field error has already been recorded. */
 class NoFurtherRules extends Error {}
 
 interface Validation {
   readonly old: unknown;
   readonly path: string;
-  /** What is found is added. */
+  /** Validation errors are appended to this array. */
   readonly errors: FieldError[];
   readonly budget: CostBudget;
 }
 
-/** @throws NoFurtherRules */
+/** @throws NoFurtherRules if a cost limit is exceeded. */
 function validate(node: RuleNode, value: unknown, { old, path, errors, budget }: Validation): void {
-  // What does not change need not be better than it was.
+  // Validation ratcheting: unchanged values are not revalidated.
   if (value === null || value === undefined || (old !== undefined && equalJson(value, old))) return;
   if (node.rules.length > 0) {
     const self = celOfSchema(value, node.schema);
@@ -167,7 +168,7 @@ interface RuleInput extends Pick<Validation, 'path' | 'errors' | 'budget'> {
   readonly type: string | undefined;
 }
 
-/** @throws NoFurtherRules */
+/** @throws NoFurtherRules if a cost limit is exceeded. */
 function checkRule({ source, program, message, usesOldSelf }: CompiledRule, input: RuleInput): void {
   const { self, oldSelf, path, type = 'object', errors, budget } = input;
   const isOptional = source.optionalOldSelf === true;
@@ -177,7 +178,7 @@ function checkRule({ source, program, message, usesOldSelf }: CompiledRule, inpu
   const rule = (source.rule ?? '').trim();
   const shown = source.message ?? `failed rule: ${rule}`;
   const where = source.fieldPath === undefined || source.fieldPath === '' ? path : joined(path, source.fieldPath);
-  // The path of the whole object, as upstream prints it.
+  // Upstream prints the root path as `<nil>`.
   const at = where === '' ? '<nil>' : where;
   const add = (detail: string): void => void errors.push(fieldInvalid(at, type, detail));
   try {
@@ -195,7 +196,7 @@ function checkRule({ source, program, message, usesOldSelf }: CompiledRule, inpu
       );
       throw new NoFurtherRules();
     }
-    // What cannot be told of a value is told of all of it, and by the rule itself.
+    // An evaluation error is reported at the rule's own path, ignoring `fieldPath`, `reason` and `messageExpression`.
     errors.push(
       fieldInvalid(path === '' ? '<nil>' : path, type, `${error.message} evaluating rule: ${source.message ?? rule}`),
     );
@@ -203,7 +204,7 @@ function checkRule({ source, program, message, usesOldSelf }: CompiledRule, inpu
   }
   const kind = reasons[source.reason ?? ''] ?? 'FieldValueInvalid';
   const detail = messageOf(message, variables, budget) ?? shown;
-  // What is forbidden or missing has no value to be told.
+  // Forbidden and Required errors carry no value.
   const isValueless = kind === 'FieldValueForbidden' || kind === 'FieldValueRequired';
   errors.push(isValueless ? { type: kind, field: at, detail } : { ...fieldInvalid(at, type, detail), type: kind });
 }
@@ -212,7 +213,7 @@ function joined(path: string, fieldPath: string): string {
   return path === '' ? fieldPath.replace(/^\./u, '') : `${path}${fieldPath}`;
 }
 
-/** Undefined: the expression says nothing that can be told. */
+/** Evaluates a `messageExpression`. Returns undefined if it is absent, fails or does not yield a non-blank string. */
 function messageOf(
   program: CelProgram | undefined,
   variables: Readonly<Record<string, unknown>>,

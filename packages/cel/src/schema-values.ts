@@ -1,4 +1,4 @@
-/** Values of custom resources as expressions see them, by their schema. */
+/** Converts custom resource values to CEL values according to their schema. */
 import { additionalOf, isJsonObject, propertyOf, type JsonSchema } from '@naru/api';
 import { toCel } from './cel-values.ts';
 
@@ -8,7 +8,7 @@ const reserved: ReadonlySet<string> = new Set(
   ),
 );
 
-/** The name by which an expression says a property: `a-b` is `a__dash__b`. Undefined: it cannot be said. */
+/** Escapes a property name as a CEL identifier: `a-b` becomes `a__dash__b`. Undefined if the name cannot be escaped. */
 export function escapedName(name: string): string | undefined {
   if (reserved.has(name)) return `__${name}__`;
   if (!/^[A-Za-z_][\w.\-/]*$/u.test(name)) return undefined;
@@ -19,7 +19,9 @@ export function escapedName(name: string): string | undefined {
     .replaceAll('/', '__slash__');
 }
 
-/** The value for the evaluator: numbers by their schema's type, times as times, properties by their escaped names. */
+/**
+ * Converts a value to CEL: numbers follow the schema's type, `date-time` strings become timestamps, property names are escaped.
+ */
 export function celOfSchema(value: unknown, schema: JsonSchema | undefined): unknown {
   if (schema === undefined || value === null || value === undefined) return toCel(value);
   if (typeof value === 'number' && schema.type === 'number') return value;
@@ -32,7 +34,7 @@ export function celOfSchema(value: unknown, schema: JsonSchema | undefined): unk
   for (const [name, each] of Object.entries(value)) {
     const property = propertyOf(schema, name);
     if (property === undefined) {
-      // Values of maps keep their keys; what the schema does not know is not seen.
+      // Map keys are not escaped. Unknown fields are dropped unless the schema preserves them.
       if (additional !== undefined) result[name] = celOfSchema(each, additional);
       else if (schema['x-kubernetes-preserve-unknown-fields'] === true) result[name] = toCel(each);
       continue;

@@ -1,4 +1,4 @@
-/** Versions as semver.org has them: semver("1.2.3").isLessThan(…). */
+/** The Kubernetes semantic version library (semver.org): `semver("1.2.3").isLessThan(…)`. */
 import type { Environment } from '@marcbachmann/cel-js';
 
 const number = '(0|[1-9]\\d*)';
@@ -25,7 +25,7 @@ class Semver {
       const theirs = other.numbers[i] ?? 0n;
       if (mine !== theirs) return mine < theirs ? -1 : 1;
     }
-    // What has no pre-release is the release itself.
+    // A release sorts after its pre-releases.
     if (this.preRelease.length === 0 || other.preRelease.length === 0)
       return Math.sign(other.preRelease.length - this.preRelease.length);
     for (const [i, mine] of this.preRelease.entries()) {
@@ -44,11 +44,11 @@ function compareIdentifiers(a: string, b: string): number {
   return a < b ? -1 : 1;
 }
 
-/** `v1.02` is `1.2.0`: a `v` before it goes, and so do zeros before a number; numbers that are missing are 0. */
+/** Strips a leading `v` and leading zeros, and pads missing components with 0: `v1.02` becomes `1.2.0`. */
 function normalized(text: string): string {
   const [, numbers = '', rest = ''] = /^v?([\d.]*)(.*)$/su.exec(text) ?? [];
   const parts = numbers.split('.').map((part) => part.replace(/^0+(?=\d)/u, ''));
-  // Only a version of numbers alone may be short.
+  // A version with a pre-release or build suffix is not padded.
   const missing = rest === '' ? Math.max(0, 3 - parts.length) : 0;
   return [...parts, ...Array.from({ length: missing }, () => '0')].join('.') + rest;
 }

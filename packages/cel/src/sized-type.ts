@@ -1,4 +1,4 @@
-/** Types of values with the sizes that they can have, as upstream takes them from schemas (k8s.io/apiserver/pkg/cel/common). */
+/** Types with size bounds for cost estimation, derived from schemas as in k8s.io/apiserver/pkg/cel/common. */
 import { additionalOf, type JsonSchema } from '@naru/api';
 import type { OperandKind } from './cost-model.ts';
 import { escapedName } from './schema-values.ts';
@@ -11,33 +11,33 @@ export interface Size {
 export interface SizedType {
   readonly kind: OperandKind;
   readonly size: Size;
-  /** Of lists, and values of maps. */
+  /** The type of a list's elements or a map's values. */
   readonly items?: SizedType | undefined;
   readonly fields?: ReadonlyMap<string, SizedType>;
 }
 
 export interface SchemaType extends SizedType {
-  /** Bytes of the shortest JSON. */
+  /** The length in bytes of the shortest valid JSON encoding. */
   readonly minSerializedSize: number;
 }
 
-/** More than any request has; sums and products do not go beyond it by much. */
+/** Stands for an unknown size or cost, larger than any request. Products saturate at this value. */
 export const UNBOUNDED = 2 ** 64;
 export const unboundedProduct = (a: number, b: number): number => Math.min(a * b, UNBOUNDED);
 export const unknownSize: Size = { min: 0, max: UNBOUNDED };
 export const dynType: SizedType = { kind: 'dyn', size: unknownSize };
-/** Of a computed number or the like. */
+/** The type of a computed number, boolean or other scalar. */
 export const scalarType: SizedType = { kind: 'scalar', size: { min: 1, max: 1 } };
 export const textOf = (size: Size): SizedType => ({ kind: 'string', size });
-/** Upstream does not count what keys of maps can be. */
+/** The type of map keys. Upstream estimates their size as 0. */
 export const keyType: SizedType = textOf({ min: 0, max: 0 });
 
 export const REQUEST_BYTES_MAX = 3 * 1024 * 1024;
-/** Without quotes. */
+/** The longest string that fits in a request, excluding its quotes. */
 const TEXT_MAX = REQUEST_BYTES_MAX - 2;
 const UTF8_CHARACTER_BYTES_MAX = 4;
 
-/** Shortest JSON and longest text of formats that are no strings to an expression. */
+/** Minimum JSON length and maximum size of the string formats that upstream maps to durations and timestamps. */
 const formats: Readonly<Record<string, readonly [minSerializedSize: number, max: number]>> = {
   duration: [3, 32],
   date: [12, 12],
@@ -50,12 +50,12 @@ const declared = (kind: OperandKind, max: number, minSerializedSize: number): Sc
   minSerializedSize,
 });
 
-/** Undefined: expressions do not see such values. */
+/** Returns the sized type of a schema, or undefined if its values are not accessible from CEL. */
 export function schemaType(schema: JsonSchema): SchemaType | undefined {
   const { maxLength, maxItems, maxProperties, format = '' } = schema;
   if (schema['x-kubernetes-int-or-string'] === true) return declared('dyn', charactersMax(maxLength), 1);
   switch (schema.type) {
-    // Upstream says of declared numbers and booleans that they have no size, and so costs nothing to compare.
+    // Upstream gives declared numbers and booleans size 0, so comparing them is estimated as free.
     case 'boolean':
       return declared('scalar', 0, 4);
     case 'integer':
@@ -85,7 +85,7 @@ function objectType(schema: JsonSchema, maxProperties: number | undefined): Sche
   if (additional !== undefined) {
     const items = schemaType(additional);
     if (items === undefined) return undefined;
-    // A key, its quotes, a colon and a comma.
+    // Each entry also needs a key, its quotes, a colon and a comma.
     const max = maxProperties ?? Math.floor(TEXT_MAX / (items.minSerializedSize + 6));
     return { ...declared('map', max, 2), items };
   }
@@ -110,7 +110,7 @@ function longestOf(values: readonly unknown[] | undefined): number {
   return values.reduce((max: number, each) => (typeof each === 'string' ? Math.max(max, each.length) : max), 0);
 }
 
-/** The same kinds of values, of which no schema says how large they are. */
+/** Returns the same type without the size bounds from its schema. */
 export function undeclared(type: SizedType): SizedType {
   const { kind, items, fields } = type;
   return {
@@ -127,11 +127,11 @@ export function unionOf(a: SizedType, b: SizedType): SizedType {
   const size = { min: Math.min(a.size.min, b.size.min), max: Math.max(a.size.max, b.size.max) };
   if (a.kind !== b.kind) return { kind: 'dyn', size };
   const items = unionOfItems(a, b);
-  // Both are of one object's type, where the expression is well typed.
+  // In a well-typed expression both sides have the same object type, so the fields of `a` suffice.
   return { kind: a.kind, size, ...(items === undefined ? {} : { items }), ...(a.fields && { fields: a.fields }) };
 }
 
-/** `[]` says nothing of what the other may hold. */
+/** The union of two element types. An empty list or map does not constrain it. */
 function unionOfItems(a: SizedType, b: SizedType): SizedType | undefined {
   if (a.size.max === 0) return b.items;
   if (b.size.max === 0) return a.items;

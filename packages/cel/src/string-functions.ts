@@ -1,4 +1,4 @@
-/** Functions of strings that Kubernetes adds: find, findAll, format, replace, charAt, reverse, and named formats. */
+/** The Kubernetes string extensions: find, findAll, format, replace, charAt, reverse and named formats. */
 import { Optional, type Environment } from '@marcbachmann/cel-js';
 import { compilePattern } from '@naru/api';
 import { LINEAR_MATCHES } from './cel-ast.ts';
@@ -6,7 +6,7 @@ import { validateFormat, namedFormats } from './named-formats.ts';
 import { fromCel } from './cel-values.ts';
 import { registerSpace, type FunctionSpace } from './function-space.ts';
 
-/** What `format()` makes of one value for a verb such as `%d` or `%.2f`. */
+/** Formats one argument of `format()` for a verb such as `%d` or `%.2f`. */
 function formatted(value: unknown, verb: string, precision: string | undefined): string {
   switch (verb) {
     case 's':
@@ -91,7 +91,7 @@ const escapes: Readonly<Record<string, string>> = {
 const quoted = (text: string): string =>
   `"${Array.from(text, (character) => escapes[character] ?? character).join('')}"`;
 
-/** @throws Error as CEL's programs have it. */
+/** @throws Error with the prefix `invalid_argument` if the regular expression is invalid. */
 function patternOf(text: string): ReturnType<typeof compilePattern> {
   try {
     return compilePattern(text);
@@ -107,7 +107,7 @@ function findAll(text: string, pattern: string, limit = Infinity): string[] {
   return all;
 }
 
-/** The value of `format.NAME()`: something with `validate`. */
+/** The result of `format.NAME()`, on which expressions call `validate`. */
 class NamedFormat {
   readonly name: string;
   constructor(name: string) {

@@ -1,7 +1,7 @@
-/** What is wrong with an expression by the types of its variables, as cel-go says it. */
+/** Type-checks an expression and reports errors in cel-go's wording and format. */
 import { ParseError, TypeError as CelTypeError, type Environment } from '@marcbachmann/cel-js';
 
-/** The type of an expression, or what is wrong with it. */
+/** The type of an expression, or its type-checking error. */
 type TypeCheck = { readonly type: string } | { readonly issue: string };
 
 export function checkTypes(environment: Environment, expression: string): TypeCheck {
@@ -19,7 +19,7 @@ interface Problem {
   readonly range?: { readonly start: number };
 }
 
-/** `list<string>` is `list(string)`. */
+/** Converts a type name to cel-go's notation: `list<string>` becomes `list(string)`. */
 const named = (type: string): string => type.replaceAll('<', '(').replaceAll('>', ')');
 
 function messageOf({ code, summary }: Problem): string {
@@ -39,7 +39,7 @@ function messageOf({ code, summary }: Problem): string {
   return summary;
 }
 
-/** Where cel-go would point: at the operator, the parenthesis, or the dot. */
+/** The offset that cel-go reports for the error: that of the operator, the opening parenthesis or the dot. */
 function placeOf({ node, range }: Problem, expression: string): number {
   const start = range?.start ?? 0;
   const [first] = Array.isArray(node?.args) ? (node.args as readonly unknown[]) : [];

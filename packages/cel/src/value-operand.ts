@@ -1,14 +1,14 @@
-/** Values as the cost model sees them, and what they cost here that is free upstream. */
+/** Runtime values as operands of the cost model, and minimum costs for calls that upstream undercharges. */
 import { compilePattern } from '@naru/api';
 import { isPriced, type Operand, type OperandKind } from './cost-model.ts';
 
 type Container = readonly unknown[] | ReadonlySet<unknown> | ReadonlyMap<unknown, unknown> | object;
 
-/** Longest pattern whose program is looked at. */
+/** The longest regular expression that is compiled to measure its program size. */
 const COMPILED_PATTERN_CHARACTERS_MAX = 1000;
-/** What a repetition such as `x{1000}` can make of each of its characters. */
+/** The expansion factor assumed for a longer regular expression with a counted repetition such as `x{1000}`. */
 const REPETITION_FACTOR = 143;
-/** More is dearer than any limit admits. */
+/** Caps the number of values visited when sizing a value. A larger value exceeds the cost limit anyway. */
 const WEIGHT_MAX = 10_000_000;
 
 export class ValueOperand implements Operand {
@@ -67,7 +67,7 @@ function* partsOf(value: Container): Iterable<unknown> {
     }
 }
 
-/** Upstream's traversalCost. Lists may hold the same list many times: `left` bounds how much is looked at. */
+/** Upstream's traversalCost. A list can reference the same list many times, so `bound.left` caps the values visited. */
 function traversalCost(value: unknown, bound: { left: number }): number {
   if (bound.left-- <= 0) return 1;
   if (typeof value === 'string' || value instanceof Uint8Array) return Math.floor(value.length / 10);
@@ -77,7 +77,7 @@ function traversalCost(value: unknown, bound: { left: number }): number {
   return cost;
 }
 
-/** Values in a value, long strings for several. */
+/** Counts the values nested in a value. Long strings count as several. */
 function weightOf(value: unknown, bound = { left: WEIGHT_MAX }): number {
   if (bound.left-- <= 0) return WEIGHT_MAX;
   if (typeof value === 'string' || value instanceof Uint8Array) return 1 + value.length / 16;
@@ -87,14 +87,14 @@ function weightOf(value: unknown, bound = { left: WEIGHT_MAX }): number {
   return weight;
 }
 
-/** Values, or entries, that one unit pays for where each is looked at. */
+/** The number of values or entries that can be visited for one cost unit. */
 const VALUES_PER_UNIT = 8;
-/** Characters and elements that one unit pays for where they are copied or counted. */
+/** The number of characters or elements that can be copied or counted for one cost unit. */
 const CELLS_PER_UNIT = 64;
 
 /**
- * What a call takes at least: upstream has some for 1 whose time depends on the size of what they are given. Ordinary
- * values are too small to make a difference.
+ * The minimum cost of a call. Upstream charges 1 for some calls whose running time grows with the size of their operands. Typical
+ * values are too small for this minimum to matter.
  */
 export function floorCost(name: string, operands: readonly ValueOperand[]): number {
   const entries = operands.reduce((sum, { value }) => sum + enumeratedEntries(value), 0);
@@ -141,7 +141,7 @@ const isContainer = (operand: ValueOperand | undefined): boolean => operand?.kin
 const cells = (operands: readonly ValueOperand[]): number =>
   operands.reduce((sum, each) => sum + (each.kind === 'map' ? 0 : each.size), 0) / CELLS_PER_UNIT;
 
-/** The library tells the type of a value by enumerating it, and what is first in it. */
+/** Counts the map entries that cel-js enumerates to infer a value's type. It descends into the first element at each level. */
 function enumeratedEntries(value: unknown): number {
   let entries = 0;
   let each = value;
@@ -158,7 +158,7 @@ function enumeratedEntries(value: unknown): number {
   }
 }
 
-/** The most that can come of it. */
+/** An upper bound on the number of characters that `replace()` inserts. */
 function replacedCharacters([text, from, to]: readonly ValueOperand[]): number {
   const [size, length] = [text?.size ?? 0, from?.size ?? 0];
   return (length === 0 ? size + 1 : size / length) * (to?.size ?? 0);
