@@ -2,42 +2,42 @@ import { existsSync, readdirSync, readFileSync, rmdirSync, writeFileSync } from 
 import { join } from 'node:path';
 
 const ROOT = '/sys/fs/cgroup';
-/** Only version 2 has it at the root. */
+/** This file exists in the cgroup root only under cgroup v2. */
 const CONTROLLERS = 'cgroup.controllers';
 
-/** Version 2 has one tree of groups, version 1 one for each controller. */
+/** The roots of the cgroup hierarchies: a single one under cgroup v2, one per controller under v1. */
 function cgroupTrees(): readonly string[] {
   if (!existsSync(ROOT) || existsSync(join(ROOT, CONTROLLERS))) return [ROOT];
   return readdirSync(ROOT).map((each) => join(ROOT, each));
 }
 
-/** What the groups of a machine can limit: `cpu`, `memory`, … Its files are below `machine`. */
+/** The enabled cgroup controllers: `cpu`, `memory`, … `machine` is the root directory that contains `/sys` and `/proc`. */
 export function cgroupControllers(machine = '/'): readonly string[] {
   const unified = join(machine, ROOT, CONTROLLERS);
   if (existsSync(unified)) return readFileSync(unified, 'utf8').trim().split(' ');
-  // With version 2, newer kernels leave out of it what version 1 lacks.
+  // /proc/cgroups is only a fallback for v1: newer kernels omit controllers that have no v1 support.
   const table = readFileSync(join(machine, 'proc', 'cgroups'), 'utf8');
   return [...table.matchAll(/^(\w+)\s.*\s1$/gmu)].map(([, name = '']) => name);
 }
 
-/** Removes a group (`/kubepods/…`) and all in it, the inner ones first; one that still has processes stays. */
+/** Removes a cgroup (`/kubepods/…`) and its descendants, depth first. A cgroup that still has processes is left in place. */
 export function removeCgroup(group: string): void {
   for (const tree of cgroupTrees()) removeGroup(join(tree, group));
 }
 
 function removeGroup(path: string): void {
   if (!existsSync(path)) return;
-  // Their files are the kernel's and go with them.
+  // The control files cannot be unlinked; rmdir removes them with the cgroup.
   for (const entry of readdirSync(path, { withFileTypes: true }))
     if (entry.isDirectory()) removeGroup(join(path, entry.name));
   try {
     rmdirSync(path);
   } catch {
-    // Somebody is still in it.
+    // The cgroup still has processes.
   }
 }
 
-/** What all processes of a group may have together; 0 and undefined: no limit. */
+/** Resource limits for all processes of a cgroup together. 0 or undefined means no limit. */
 export interface CgroupLimits {
   readonly cpuShares?: number;
   readonly cpuQuota?: number;
@@ -45,10 +45,10 @@ export interface CgroupLimits {
   readonly memoryLimitInBytes?: number;
 }
 
-/** Sets the limits of a group that is there. Controllers that the machine does not have are left out. */
+/** Sets the limits of an existing cgroup. Controllers that the host lacks are skipped. */
 export function limitCgroup(group: string, limits: CgroupLimits): void {
   const { cpuShares = 0, cpuQuota = 0, cpuPeriod = 100_000, memoryLimitInBytes = 0 } = limits;
-  // runc's own conversion from version 1's shares (2 to 262144) to version 2's weight (1 to 10000).
+  // runc's conversion from v1 CPU shares (2 to 262144) to v2 CPU weight (1 to 10000).
   const weight = 1 + Math.floor(((cpuShares - 2) * 9999) / 262_142);
   const settings: readonly (readonly [string, string | undefined])[] = [
     ['cpu.shares', cpuShares === 0 ? undefined : String(cpuShares)],

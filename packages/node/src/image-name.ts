@@ -1,4 +1,4 @@
-/** Where images come from that name no registry. */
+/** The registry of image references that do not name one. */
 export const DEFAULT_REGISTRY = 'docker.io';
 
 /** The registry of an image and the image's path in it: `busybox:1` is docker.io's `library/busybox:1`. */

@@ -48,7 +48,7 @@ export function mountsAt(path: string): readonly MountEntry[] {
   return existsSync(parent) ? mountsWithin(join(realpathSync(parent), basename(resolve(path))), path) : [];
 }
 
-/** `real` is the kernel's name for `path`; the result uses the caller's. */
+/** `real` is `path` with symbolic links resolved, as in mountinfo. The returned mount points start with `path`. */
 function mountsWithin(real: string, path: string): readonly MountEntry[] {
   return readMounts()
     .filter((mount) => mount.path === real || mount.path.startsWith(`${real}/`))
@@ -81,7 +81,7 @@ function* unmountCommands(list: () => readonly MountEntry[]): Generator<readonly
     mounts.filter(({ id, peerGroup }) => peerGroup !== undefined && mounts.some(({ parentId }) => parentId === id));
   for (const { path } of sharedParents(list())) yield ['mount', '--make-rprivate', path];
   const mounts = list();
-  // A mount that another one covers cannot be made private. That matters only if it has a peer elsewhere.
+  // A mount hidden under another mount cannot be made private. That matters only if it has a peer outside the tree.
   const ids = new Set(mounts.map(({ id }) => id));
   const covered = sharedParents(mounts).find(({ peerGroup }) =>
     readMounts().some((other) => other.peerGroup === peerGroup && !ids.has(other.id)),

@@ -1,15 +1,15 @@
-/** Kernel routes that carry naru's protocol number, so that they can be told from those of other programs. */
+/** Kernel routes tagged with naru's routing protocol number, which distinguishes them from other programs' routes. */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 
-/** Not assigned in rtnetlink.h or in iproute2's rt_protos. */
+/** This protocol number is unassigned in rtnetlink.h and in iproute2's rt_protos. */
 const PROTOCOL = ['proto', '110'] as const;
 
 async function ipRoute(cidr: string, ...args: readonly string[]): Promise<string> {
   return (await promisify(execFile)('ip', [cidr.includes(':') ? '-6' : '-4', 'route', ...args, ...PROTOCOL])).stdout;
 }
 
-/** A route by a gateway, or one that makes a range local with `src` as source address. */
+/** A route through the gateway `via`, or a local route with the source address `src`. */
 type Route = { readonly cidr: string } & ({ readonly via: string } | { readonly src: string });
 
 /** Adds or updates naru's route. Another program's route to the same range stays, and applies again once naru's is removed. */
@@ -20,7 +20,7 @@ export async function setRoute(wanted: Route): Promise<void> {
   await ipRoute(cidr, verb, ...target);
 }
 
-/** Removes naru's routes to a range and to parts of it. */
+/** Removes naru's routes to a CIDR and to its subnets. */
 export async function removeRoutes(cidr: string): Promise<void> {
   await ipRoute(cidr, 'flush', 'table', 'all', 'root', cidr);
 }

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 
-/** The name of the VolumeAttachment of a CSI volume to a node, which its attacher, its kubelet and its controller all know. */
+/** The VolumeAttachment name for a CSI volume and a node. The attach/detach controller and the kubelet must agree on it. */
 export function attachmentNameOf(
   volume: { readonly driver: string; readonly volumeHandle: string },
   node: string,
@@ -8,6 +8,6 @@ export function attachmentNameOf(
   return `csi-${createHash('sha256').update(`${volume.volumeHandle}${volume.driver}${node}`).digest('hex')}`;
 }
 
-/** What a Node's status calls a CSI volume (volumesAttached, volumesInUse). */
+/** The name of a CSI volume in a Node's `status.volumesAttached` and `status.volumesInUse`. */
 export const uniqueVolumeNameOf = (volume: { readonly driver: string; readonly volumeHandle: string }): string =>
   `kubernetes.io/csi/${volume.driver}^${volume.volumeHandle}`;
