@@ -1,6 +1,5 @@
 import { isConflict } from '@naru/api';
-import { systemClock, type Clock, type Logger } from '@naru/component';
-import { WorkQueue } from './work-queue.ts';
+import { systemClock, WorkQueue, type Clock, type Logger } from '@naru/component';
 
 /** What a reconcile may ask for: to be called again after a while, as time alone may change what is to be done. */
 export interface ReconcileResult {
@@ -39,9 +38,21 @@ export class Controller implements AsyncDisposable {
   /** Starts the workers; returns at once. They end with the signal or on disposal. */
   start(signal: AbortSignal): void {
     const stop = AbortSignal.any([signal, this.#stop.signal]);
-    if (stop.aborted) this.queue.shutDown();
-    stop.addEventListener('abort', () => this.queue.shutDown(), { once: true });
-    this.#workers = Promise.all(Array.from({ length: this.#options.workers ?? 1 }, () => this.#work(stop)));
+    const { workers = 1, logger } = this.#options;
+    this.#workers = this.queue.run(
+      {
+        workers,
+        reconcile: async (key) => await this.#options.reconcile(key, { signal: stop }),
+        failed: (key, err) => {
+          // A conflict means that the cache is stale, which is routine and resolved by the retry.
+          logger[isConflict(err) ? 'debug' : 'warn'](
+            { key, err, retries: this.queue.numRequeues(key) },
+            'reconcile failed',
+          );
+        },
+      },
+      stop,
+    );
   }
 
   /** Stops and waits for the reconciles that are under way. */
@@ -49,26 +60,5 @@ export class Controller implements AsyncDisposable {
     this.#stop.abort(new Error(`${this.name} is disposed`));
     this.queue.shutDown();
     await this.#workers;
-  }
-
-  async #work(signal: AbortSignal): Promise<void> {
-    for (;;) {
-      const key = await this.queue.get();
-      if (key === undefined) return;
-      try {
-        const result = await this.#options.reconcile(key, { signal });
-        this.queue.forget(key);
-        if (result?.requeueAfterMs !== undefined) this.queue.addAfter(key, result.requeueAfterMs);
-      } catch (error) {
-        if (!signal.aborted) {
-          // A conflict says that the cache is behind: usual, and gone at the next try.
-          const level = isConflict(error) ? 'debug' : 'warn';
-          this.#options.logger[level]({ key, err: error, retries: this.queue.numRequeues(key) }, 'reconcile failed');
-          this.queue.addRateLimited(key);
-        }
-      } finally {
-        this.queue.done(key);
-      }
-    }
   }
 }

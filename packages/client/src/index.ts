@@ -16,4 +16,8 @@ export { listAll, listPages, PAGE_SIZE } from './list-pages.ts';
 export { RestClient, type RestClientOptions } from './rest-client.ts';
 export { SharedInformer, withoutManagedFields, type SharedInformerDependencies } from './shared-informer.ts';
 export { SharedInformerFactory } from './shared-informer-factory.ts';
-export { WorkQueue, type WorkQueueOptions } from './work-queue.ts';
+export {
+  /** @deprecated Import it from `@naru/component`. */
+  WorkQueue,
+  type WorkQueueOptions,
+} from '@naru/component';

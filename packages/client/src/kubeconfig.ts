@@ -71,7 +71,7 @@ export async function followKubeconfig(
   const read = async (): Promise<TlsMaterial> => ({ ...(await loadKubeconfig(path)).tls, ...(await readPair?.()) });
   const tls = new DynamicTls(await read(), read);
   void tls.follow(context, context.signal);
-  return { ...(await loadKubeconfig(path)), tls };
+  return { ...(await loadKubeconfig(path)), tls, clock: context.clock };
 }
 
 /**

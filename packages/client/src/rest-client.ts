@@ -16,6 +16,7 @@ import {
   DynamicTls,
   RenewedConnections,
   systemClock,
+  type Clock,
   TokenFile,
   trustedAuthorities,
   type TlsMaterial,
@@ -45,6 +46,8 @@ export interface RestClientOptions {
   readonly bearerToken?: string;
   /** Path of a token that is read again as time goes by; comes before `bearerToken`. */
   readonly bearerTokenFile?: string;
+  /** Schedules the rereading of `bearerTokenFile`. Request deadlines always use real time. Default: the system clock. */
+  readonly clock?: Clock;
   /** Name that the server's certificate must have, where it is not the URL's host. */
   readonly tlsServerName?: string;
   readonly insecureSkipTlsVerify?: boolean;
@@ -111,7 +114,9 @@ export class RestClient implements Client, AsyncDisposable {
       ...(options.bearerToken === undefined ? {} : { authorization: `Bearer ${options.bearerToken}` }),
     };
     this.#tokenFile =
-      options.bearerTokenFile === undefined ? undefined : new TokenFile(options.bearerTokenFile, systemClock);
+      options.bearerTokenFile === undefined
+        ? undefined
+        : new TokenFile(options.bearerTokenFile, options.clock ?? systemClock);
     const isChecked = url.protocol === 'https:' && options.insecureSkipTlsVerify !== true;
     const agentOf = (material: TlsMaterial, connections: number | null): Agent => {
       const connect = newConnector({

@@ -1,4 +1,5 @@
-import { Controller, type ReconcileResult, type WorkQueue } from '@naru/client';
+import { Controller, type ReconcileResult } from '@naru/client';
+import type { WorkQueue } from '@naru/component';
 import type { ControllerContext, ControlLoop } from './controller-context.ts';
 
 /** A control loop that brings the objects of a queue of keys, one by one, closer to what they ask for. */

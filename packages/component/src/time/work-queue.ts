@@ -1,4 +1,5 @@
-import { backoffMs, systemClock, type Cancel, type Clock } from '@naru/component';
+import { backoffMs } from './backoff.ts';
+import { systemClock, type Cancel, type Clock } from './clock.ts';
 
 export interface WorkQueueOptions {
   readonly clock?: Clock;
@@ -6,6 +7,16 @@ export interface WorkQueueOptions {
   readonly baseDelayMs?: number;
   /** Longest delay of `addRateLimited`; default 1000 s, upstream's. */
   readonly maxDelayMs?: number;
+}
+
+/** The workers of `WorkQueue.run`. */
+export interface QueueWorkers<K> {
+  /** Number of keys that are processed concurrently. */
+  readonly workers: number;
+  /** A rejection requeues the key with exponential backoff; success resets the backoff. */
+  reconcile(key: K): Promise<{ readonly requeueAfterMs?: number | undefined } | void>;
+  /** Called for each rejection, unless the queue is shut down. */
+  failed(key: K, error: unknown): void;
 }
 
 /**
@@ -120,5 +131,30 @@ export class WorkQueue<K extends string | number> {
     for (const { cancel } of this.#delayed.values()) cancel();
     this.#delayed.clear();
     for (const getter of this.#getters.splice(0)) getter(undefined);
+  }
+
+  /** Processes keys until the signal aborts or the queue is shut down, then waits for the reconciles in progress. */
+  async run(workers: QueueWorkers<K>, signal: AbortSignal): Promise<void> {
+    const shutDown = (): void => this.shutDown();
+    if (signal.aborted) shutDown();
+    signal.addEventListener('abort', shutDown, { once: true });
+    await Promise.all(Array.from({ length: workers.workers }, async () => await this.#work(workers)));
+    signal.removeEventListener('abort', shutDown);
+  }
+
+  async #work(workers: QueueWorkers<K>): Promise<void> {
+    for (let key = await this.get(); key !== undefined; key = await this.get()) {
+      try {
+        const result = await workers.reconcile(key);
+        this.forget(key);
+        if (result?.requeueAfterMs !== undefined) this.addAfter(key, result.requeueAfterMs);
+      } catch (error) {
+        if (this.#shutDown) return;
+        workers.failed(key, error);
+        this.addRateLimited(key);
+      } finally {
+        this.done(key);
+      }
+    }
   }
 }
