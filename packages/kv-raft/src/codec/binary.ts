@@ -17,7 +17,7 @@ export class BinaryWriter {
     this.#buffer[this.#length++] = value;
   }
 
-  /** A safe integer from 0 on: 7 bits a byte, least significant first, the high bit says that more follow. */
+  /** Writes a non-negative safe integer in LEB128: 7 bits per byte, least significant first; the high bit marks continuation. */
   uvarint(value: number): void {
     this.#reserve(8);
     let rest = value;
@@ -28,7 +28,7 @@ export class BinaryWriter {
     this.#buffer[this.#length++] = rest;
   }
 
-  /** A safe integer of either sign: a byte for the sign (1: negative), then the amount as uvarint. */
+  /** Writes a signed safe integer: a sign byte (1 for negative), then the absolute value as a uvarint. */
   varint(value: number): void {
     this.u8(value < 0 ? 1 : 0);
     this.uvarint(Math.abs(value));
@@ -49,7 +49,7 @@ export class BinaryWriter {
     this.raw(value);
   }
 
-  /** Without their length. */
+  /** Writes bytes without a length prefix. */
   raw(value: Buffer): void {
     this.#reserve(value.length);
     value.copy(this.#buffer, this.#length);
@@ -63,17 +63,17 @@ export class BinaryWriter {
     this.#length += value.length;
   }
 
-  /** Forgets what was written, as by a caller that failed half-way. */
+  /** Discards the written bytes, such as those left by a caller that failed midway. */
   reset(): void {
     this.#length = 0;
   }
 
-  /** What was written; valid until the next call. */
+  /** Returns a view of the written bytes, valid until the next call. */
   view(): Buffer {
     return this.#buffer.subarray(0, this.#length);
   }
 
-  /** A copy of what was written, in memory of its own; then starts anew. */
+  /** Returns an unpooled copy of the written bytes and resets the writer. */
   take(): Buffer {
     const taken = Buffer.allocUnsafeSlow(this.#length);
     this.#buffer.copy(taken, 0, 0, this.#length);
@@ -89,7 +89,7 @@ export class BinaryWriter {
   }
 }
 
-/** Reads what BinaryWriter wrote. @throws RangeError at a truncated or impossible value */
+/** Decodes the output of BinaryWriter. @throws RangeError for a truncated or out-of-range value */
 export class BinaryReader {
   readonly #buffer: Buffer;
   #offset = 0;
@@ -136,7 +136,10 @@ export class BinaryReader {
     return value;
   }
 
-  /** Bytes that outlive the source: a view where most of the source's memory is this value, otherwise a copy. */
+  /**
+   * Reads length-prefixed bytes for long-term retention. Returns a view if they make up at least half of the backing buffer, and
+   * otherwise a copy, so that a small value does not pin a large buffer.
+   */
   bytes(): Buffer {
     const length = this.uvarint();
     if (length === 0) return noBytes;
@@ -147,7 +150,7 @@ export class BinaryReader {
     return copy;
   }
 
-  /** Bytes as they stand in the source. */
+  /** Reads length-prefixed bytes as a view of the source, without copying. */
   view(): Buffer {
     const length = this.uvarint();
     const at = this.#take(length);
@@ -160,7 +163,7 @@ export class BinaryReader {
     return this.#buffer.toString('latin1', at, at + length);
   }
 
-  /** Where the next `length` bytes begin, which are taken. */
+  /** Consumes `length` bytes and returns their start offset. */
   #take(length: number): number {
     if (length > this.remaining) throw new RangeError('binary: truncated');
     const at = this.#offset;

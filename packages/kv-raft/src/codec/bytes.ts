@@ -25,7 +25,7 @@ export class ByteWriter {
   }
 
   u8(value: number): this {
-    // Reserved first: the buffer may be another one afterwards.
+    // Reserve first, because that may reallocate `#bytes`.
     const at = this.#reserve(1);
     this.#bytes[at] = value;
     return this;
@@ -37,7 +37,7 @@ export class ByteWriter {
     return this;
   }
 
-  /** A safe integer, as 64 bits. */
+  /** Writes a non-negative safe integer as 64 bits. */
   u53(value: number): this {
     assert(Number.isSafeInteger(value) && value >= 0, 'value must be a non-negative safe integer');
     const at = this.#reserve(8);
@@ -52,14 +52,14 @@ export class ByteWriter {
     return this;
   }
 
-  /** Bytes without their length. */
+  /** Writes bytes without a length prefix. */
   raw(value: Uint8Array): this {
     const at = this.#reserve(value.length);
     this.#bytes.set(value, at);
     return this;
   }
 
-  /** Length (u32) and bytes. */
+  /** Writes bytes with a u32 length prefix. */
   bytes(value: Uint8Array): this {
     return this.u32(value.length).raw(value);
   }
@@ -74,23 +74,26 @@ export class ByteWriter {
     return this;
   }
 
-  /** What was written: a view, good until the next write. */
+  /** Returns a view of the written bytes, valid until the next write. */
   view(): Buffer {
     return this.#bytes.subarray(0, this.#length);
   }
 
-  /** Starts anew in the same buffer. */
+  /** Resets the length to zero and reuses the buffer. */
   clear(): void {
     this.#length = 0;
   }
 }
 
-/** Bytes that are not what the grammar says. */
+/** The input does not match the binary format. */
 export class DecodeError extends Error {
   override readonly name = 'DecodeError';
 }
 
-/** Reads big-endian fields. Byte fields are views of the input. @throws DecodeError at the end, or for a number out of range */
+/**
+ * Reads big-endian fields. Byte fields are views of the input.
+ * @throws DecodeError for truncated input or an out-of-range number
+ */
 export class ByteReader {
   readonly #bytes: Buffer;
   #at = 0;
@@ -144,14 +147,14 @@ export class ByteReader {
     return this.bytes().toString('utf8');
   }
 
-  /** A count of items of at least `itemBytesMin` each: never more than the rest of the input can hold. */
+  /** Reads an item count, and rejects it unless the remaining input can hold that many items of `itemBytesMin` bytes. */
   count(itemBytesMin: number): number {
     const count = this.u32();
     if (count * itemBytesMin > this.remaining) throw new DecodeError('count out of range');
     return count;
   }
 
-  /** @throws DecodeError when bytes are left */
+  /** @throws DecodeError if unread bytes remain */
   end(): void {
     if (this.remaining > 0) throw new DecodeError('trailing bytes');
   }

@@ -1,4 +1,6 @@
-/** Takes exact counts of bytes out of a stream of pieces: views where a piece holds them, else copied once. */
+/**
+ * Reads exact byte counts from a stream of chunks. Returns a view when one chunk has all the bytes, and otherwise copies once.
+ */
 export class PieceReader {
   readonly #pieces: AsyncIterator<Uint8Array>;
   #piece: Buffer = Buffer.alloc(0);
@@ -7,7 +9,7 @@ export class PieceReader {
     this.#pieces = pieces[Symbol.asyncIterator]();
   }
 
-  /** The next `count` bytes; fewer only where the stream ends. */
+  /** Reads the next `count` bytes, or fewer at the end of the stream. */
   async take(count: number): Promise<Buffer> {
     if (this.#piece.length >= count) return this.#cut(count);
     const parts: Buffer[] = [];

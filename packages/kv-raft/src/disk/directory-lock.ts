@@ -9,12 +9,13 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import type { DirectoryLock } from './disk.ts';
 
-/** Where util-linux and BusyBox install `flock`, then whatever the PATH has. */
+/** The paths where util-linux and BusyBox install `flock`, followed by a PATH lookup. */
 const FLOCK_PROGRAMS = ['/usr/bin/flock', '/bin/flock', 'flock'];
 
 /**
- * Locks a directory for this process. Neither lock leaves a file behind or depends on the path, so the directory can be copied.
- * @throws Error when another process holds it
+ * Locks a directory for this process, with both a socket and flock(2). Neither lock leaves a file in the directory or depends on
+ * its path, so the directory can be copied.
+ * @throws Error if another process holds the lock
  */
 export async function lockDirectory(
   path: string,
@@ -48,7 +49,7 @@ async function lockByFlock(path: string, programs: readonly string[]): Promise<D
   const directory = await open(path, constants.O_RDONLY | constants.O_DIRECTORY);
   try {
     const outcome = await runFlock(directory.fd, programs);
-    // Status 1 without a message is how both implementations report a lock that is held.
+    // Both util-linux and BusyBox report a contended lock as exit status 1 with no message.
     if (outcome?.code === 1 && outcome.message === '') throw inUse(path);
     const failure = outcome === undefined ? 'the flock program is not installed' : `flock failed: ${outcome.message}`;
     return {
@@ -80,13 +81,13 @@ async function runFlock(
 }
 
 /**
- * A listening socket that is named after the directory's device and inode. On Linux the name belongs to the network namespace.
- * Older releases take only this lock.
+ * Locks by listening on a socket named after the directory's device and inode. On Linux the name is scoped to the network
+ * namespace. Older releases take only this lock.
  */
 async function lockBySocket(path: string): Promise<AsyncDisposable> {
   const { dev, ino } = await stat(path);
   const name = `naru-kv-raft-${createHash('sha256').update(`${dev}:${ino}`).digest('hex').slice(0, 16)}`;
-  // Only Linux has names that live outside the file system; elsewhere a dead process leaves its file behind.
+  // Only Linux has abstract sockets. Elsewhere a crashed process leaves a stale socket file.
   const address = process.platform === 'linux' ? `\0${name}` : join(tmpdir(), `${name}.sock`);
   const server = net.createServer((socket) => socket.destroy());
   try {

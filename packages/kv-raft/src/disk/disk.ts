@@ -1,27 +1,27 @@
 /**
- * What log and snapshots need of a file system, so that a simulated one can take its place. Every method rejects with the
- * system's error. What is written is durable only after `datasync`; a created or renamed name only after `syncDirectory`.
+ * The file system operations that the WAL and snapshots use, so that tests can substitute a simulated disk. Methods reject with
+ * the system's error. Data is durable only after `datasync`, and a created or renamed directory entry only after `syncDirectory`.
  */
 export interface Disk {
-  /** Creates the folder and its parents, durably. */
+  /** Creates the directory and its parents, durably. */
   makeDirectory(path: string): Promise<void>;
-  /** Names in a folder, in no order. */
+  /** Returns the names in a directory, unsorted. */
   list(path: string): Promise<readonly string[]>;
-  /** Creates a file, or empties it, for writing. */
+  /** Creates or truncates a file and opens it for writing. */
   create(path: string, options?: OpenOptions): Promise<DiskFile>;
   /** Opens an existing file for reading and writing. */
   open(path: string, options?: OpenOptions): Promise<DiskFile>;
-  /** Gives a file another name, replacing one that has it. */
+  /** Renames a file, replacing any existing file at `to`. */
   rename(from: string, to: string): Promise<void>;
   remove(path: string): Promise<void>;
   syncDirectory(path: string): Promise<void>;
-  /** Takes the folder for this process alone. @throws Error when another has it; a dead process holds nothing */
+  /** Locks the directory exclusively. The lock is released if the process dies. @throws Error if another process holds it */
   lock(path: string): Promise<DirectoryLock>;
 }
 
-/** Held until it is disposed of, or the process ends. */
+/** A lock that is held until it is disposed of or the process exits. */
 export interface DirectoryLock extends AsyncDisposable {
-  /** Why the lock holds only within this network namespace; undefined when it holds across them. */
+  /** The reason why the lock is limited to this network namespace; undefined if it works across namespaces. */
   readonly limitation?: string | undefined;
 }
 
@@ -32,7 +32,7 @@ export interface OpenOptions {
 
 export interface DiskFile {
   size(): Promise<number>;
-  /** Fills `target` from `position` on. @returns the count of bytes read, fewer only at the end of the file */
+  /** Fills `target` from file offset `position`. @returns the number of bytes read, which is short only at end of file */
   read(target: Uint8Array, position: number): Promise<number>;
   /** Writes all of `bytes` at `position`. */
   write(bytes: Uint8Array, position: number): Promise<void>;
@@ -41,7 +41,6 @@ export interface DiskFile {
   close(): Promise<void>;
 }
 
-/** Reads a whole file. */
 export async function readWhole(disk: Disk, path: string): Promise<Buffer> {
   const file = await disk.open(path);
   try {
@@ -53,17 +52,17 @@ export async function readWhole(disk: Disk, path: string): Promise<Buffer> {
   }
 }
 
-/** Reads on their way while a piece is dealt with: with one alone, whoever is fast waits for the system. */
+/** Number of chunks to read ahead. With only one, a fast consumer would wait for the disk. */
 const READS_AHEAD = 2;
 
-/** A file's bytes from its beginning, in pieces of at most `size`; while one is dealt with the next are being read. */
+/** Yields a file's contents in chunks of at most `size` bytes, reading ahead while the consumer processes each chunk. */
 export async function* readPieces(file: DiskFile, size: number): AsyncGenerator<Buffer> {
   const ahead: Promise<Buffer>[] = [];
   let position = 0;
   const readNext = (): void => {
     const piece = Buffer.allocUnsafeSlow(size);
     const reading = file.read(piece, position).then((count) => piece.subarray(0, count));
-    // Whoever comes for the piece is told; nobody may.
+    // Avoids an unhandled rejection if the chunk is never consumed. A consumer that awaits it still gets the error.
     reading.catch(() => undefined);
     ahead.push(reading);
     position += size;

@@ -6,12 +6,12 @@ import type { Disk, DiskFile, OpenOptions } from './disk.ts';
 
 const { O_CREAT, O_DSYNC, O_RDWR, O_TRUNC, O_WRONLY } = fs.constants;
 
-/** The machine's file system. */
+/** The Disk implementation backed by the real file system. */
 export const nodeDisk: Disk = {
   async makeDirectory(path) {
     const first = await mkdir(path, { recursive: true, mode: 0o700 });
     if (first === undefined) return;
-    // Every folder that is new must be found again after a crash: its parent holds its name.
+    // Sync the parent of each new directory, so that its entry survives a crash.
     for (let at = resolve(path); at.length >= resolve(first).length; at = dirname(at)) await syncDirectory(dirname(at));
   },
   list: (path) => readdir(path),
@@ -24,8 +24,8 @@ export const nodeDisk: Disk = {
 };
 
 /**
- * With O_DSYNC a write and its sync are one trip to the thread pool, and the sync need not wait for a busy event loop. Only Linux
- * promises as much for it as for fdatasync.
+ * With O_DSYNC, a write and its sync take one trip to the thread pool, so a busy event loop cannot delay the sync. It is used
+ * only on Linux, where it gives the same guarantee as fdatasync.
  */
 function openFile(path: string, flags: number, { syncsEachWrite = false }: OpenOptions = {}): Promise<DiskFile> {
   const writesThrough = syncsEachWrite && process.platform === 'linux';
@@ -56,10 +56,10 @@ export async function writeWhole(fd: number, bytes: Uint8Array, position: number
   }
 }
 
-/** Callbacks instead of FileHandle: a write and a sync are on the way of every proposal. */
+/** Uses the callback API instead of FileHandle, because write and sync are on the critical path of every proposal. */
 class NodeFile implements DiskFile {
   readonly #fd: number;
-  /** Whether all changes so far were durable when they returned. */
+  /** True while every change so far was durable on return (O_DSYNC), so that `datasync` can be skipped. */
   #writesThrough: boolean;
 
   constructor(fd: number, { writesThrough }: { readonly writesThrough: boolean }) {

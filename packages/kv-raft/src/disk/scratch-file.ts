@@ -5,20 +5,20 @@ import { crc32 } from 'node:zlib';
 import type { Logger } from '@naru/component';
 import { writeWhole } from './node-disk.ts';
 
-/** The unit in which the file is written, and its space used again. */
+/** The unit in which the file is written and its space is reused. */
 const PAGE_BYTES = 256 << 10;
 const CHECKSUM_BYTES = 4;
 
 interface Page {
-  /** Its bytes until they are written, then their offset in the file. */
+  /** The page's bytes while it is in memory, or its file offset once it is written. */
   place: Buffer | number;
-  /** Bytes not released yet, those that are still to be appended included. */
+  /** The number of unreleased bytes, including the page's unfilled space. */
   liveBytes: number;
 }
 
 /**
- * Bytes in a file without a name, which is never synced and goes with the process, however that ends. Appends never wait and never
- * fail: a page stays in memory until the disk has taken it. Reads are synchronous, as those of etcd's mapped file are.
+ * Append-only storage in an unlinked file that is never synced and disappears when the process exits. Appends never block or
+ * fail, because a page stays in memory until it is written. Reads are synchronous, like reads from etcd's memory-mapped file.
  *
  *     item = crc32:u32le bytes          positions count all items ever appended; an item may span pages
  */
@@ -30,7 +30,7 @@ export class ScratchFile implements Disposable {
   readonly #unwritten = new Set<Page>();
   readonly #freeOffsets: number[] = [];
   readonly #checksum = Buffer.alloc(CHECKSUM_BYTES);
-  /** A snapshot reads all items, and the C library would keep the memory of a buffer for each. */
+  /** Reusable read buffer. A snapshot reads every item, and malloc would retain the memory of one buffer per item. */
   #read = Buffer.alloc(0);
   #end = 0;
   #fileBytes = 0;
@@ -38,18 +38,18 @@ export class ScratchFile implements Disposable {
   #writing: Promise<void> = Promise.resolve();
   #isFailing = false;
 
-  /** The file is made at `path` when the first page is full, and unlinked at once. */
+  /** The file is created at `path` when the first page fills, and is unlinked immediately. */
   constructor(path: string, logger: Logger) {
     this.#path = path;
     this.#logger = logger;
   }
 
-  /** The most that the file has had to hold at one time. */
+  /** The size of the file, which is the high-water mark of its contents. */
   get fileBytes(): number {
     return this.#fileBytes;
   }
 
-  /** Resolves when the disk has taken, or refused, all full pages. */
+  /** Resolves when the writes of all full pages have succeeded or failed. */
   async idle(): Promise<void> {
     await this.#writing;
   }
@@ -62,7 +62,7 @@ export class ScratchFile implements Disposable {
     return position;
   }
 
-  /** Valid until the next read. @throws Error when the disk does not give back what it was given */
+  /** Reads an item. The result is valid until the next read. @throws Error on a short read or a checksum mismatch */
   read(position: number, length: number): Buffer {
     const size = CHECKSUM_BYTES + length;
     if (this.#read.length < size) this.#read = Buffer.allocUnsafeSlow(size);
@@ -95,7 +95,7 @@ export class ScratchFile implements Disposable {
     this.#unwritten.clear();
     const fd = this.#fd;
     this.#fd = undefined;
-    // Not under a write: its descriptor could be another file's by then.
+    // Close only after pending writes, which could otherwise hit another file that reuses the descriptor.
     if (fd !== undefined) this.#writing = this.#writing.then(async () => await promisify(fs.close)(fd)).catch(() => {});
   }
 
@@ -112,7 +112,7 @@ export class ScratchFile implements Disposable {
     this.#end += bytes.length;
   }
 
-  /** Calls `visit` with the part that each page has of a range. */
+  /** Calls `visit` for each page that overlaps the byte range, with the overlapping part. */
   #visit(
     position: number,
     length: number,
@@ -129,7 +129,7 @@ export class ScratchFile implements Disposable {
     }
   }
 
-  /** After a failure the next full page brings the next try. */
+  /** Writes all full pages. After a failure, the write is retried when the next page fills. */
   async #writeAll(): Promise<void> {
     try {
       for (const page of this.#unwritten) await this.#write(page);
@@ -150,7 +150,7 @@ export class ScratchFile implements Disposable {
     this.#fileBytes = Math.max(this.#fileBytes, offset + PAGE_BYTES);
     try {
       await writeWhole(fd, page.place as Buffer, offset);
-      // Unless it was released meanwhile.
+      // The page may have been released during the write.
       if (this.#unwritten.delete(page)) page.place = offset;
     } finally {
       if (page.place !== offset) this.#freeOffsets.push(offset);

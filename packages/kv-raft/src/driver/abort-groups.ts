@@ -1,6 +1,6 @@
 /**
- * Items that are given up when a signal aborts. Many share one signal, and an EventTarget looks through all of its listeners
- * whenever one comes or goes: so there is one listener for all items of a signal.
+ * Cancels items when their AbortSignal fires, using one listener per signal. Many items share a signal, and EventTarget scans all
+ * its listeners on every add and remove, so one listener per item would take quadratic time.
  */
 export class AbortGroups<T> {
   readonly #onAbort: (item: T) => void;

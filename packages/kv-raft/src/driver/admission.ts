@@ -1,6 +1,8 @@
-/*
- * Decides what a member without a log may do. It may have lost its log, and with it its vote and the entries that it
- * acknowledged; if it then voted under the same ID, it could elect a leader that lacks committed entries.
+/**
+ * Decides whether a member without a log may bootstrap or join. Such a member may have lost its log, including its vote and the
+ * entries it acknowledged. If it then voted under the same ID, it could elect a leader that lacks committed entries.
+ *
+ * A founder is a member listed in `--initial-cluster` when the cluster is bootstrapped.
  */
 import type { MemberInfo } from '../consensus.ts';
 import type { LogPosition, PeerReport, RemoteCluster } from '../peer/discovery.ts';
@@ -10,16 +12,19 @@ import type { WalMetadata } from '../wal/record.ts';
 import { joinCluster } from './join-cluster.ts';
 import type { InitialMember } from './membership.ts';
 
-/** How long founders that are a majority wait for the others: one that is only slow to start may know of earlier history. */
+/**
+ * How long a majority of the initial members waits for the rest before bootstrapping. A member that is slow to start may know
+ * that the cluster already has history.
+ */
 export const ABSENT_FOUNDER_WAIT_MS = 2000;
 
 export type Applicant =
-  /** `--initial-cluster-state=new`: the IDs follow from the flags. */
+  /** `--initial-cluster-state=new`: the IDs are derived from the flags. */
   | { readonly state: 'new'; readonly ids: WalMetadata; readonly founderIds: readonly bigint[] }
   /** `--initial-cluster-state=existing`: the cluster assigned the ID. */
   | { readonly state: 'existing'; readonly name: string; readonly initialCluster: readonly InitialMember[] };
 
-/** `bootstrap`: write the founding entries. `join`: start with an empty log, which the leader fills. */
+/** `bootstrap`: write the entries that add the initial members. `join`: start with an empty log and replicate from the leader. */
 export interface Admitted {
   readonly type: 'bootstrap' | 'join';
   readonly ids: WalMetadata;
@@ -32,18 +37,18 @@ export class LostLogError extends Error {
   override readonly name = 'LostLogError';
 }
 
-/** One start's decision, made from successive rounds of peer reports. */
+/** Decides from successive rounds of peer reports whether this member may start. Use one instance per startup. */
 export class Admission {
   readonly #applicant: Applicant;
   #majoritySinceMs: number | undefined;
-  /** The most up-to-date log among the first witnesses. It holds every entry that was committed before this start. */
+  /** The end of the most up-to-date log in the first usable round. That log has every entry committed before this startup. */
   #target: LogPosition | undefined;
 
   constructor(applicant: Applicant) {
     this.#applicant = applicant;
   }
 
-  /** @throws LostLogError, or Error when the flags do not fit the cluster */
+  /** @throws LostLogError if the member has participated before; Error if the flags do not match the cluster */
   decide(answers: readonly PeerReport[], nowMs: number): Verdict {
     const applicant = this.#applicant;
     // Two URLs may lead to one member.
@@ -58,7 +63,7 @@ export class Admission {
       ? undefined
       : this.#found(ids, founderIds, ofCluster, nowMs);
     if (verdict?.type === 'bootstrap') return verdict;
-    // Peers of older releases never confirm a new cluster, so a founder joins them.
+    // Peers on older releases never confirm that a cluster is new, so an initial member joins them instead of bootstrapping.
     if (verdict === undefined || ofCluster.some(({ phase }) => phase === 'unknown'))
       return this.#join(ofCluster, (cluster) => founderIn(cluster, ids));
     if (ofCluster.length === reports.length) return verdict;
@@ -94,10 +99,10 @@ export class Admission {
     const ids = idsIn(cluster);
     refuseParticipant(ids, reports);
     const voters = votersOf(cluster);
-    // A learner's acknowledgements never counted. With an even number of voters any two quorums share a second member.
+    // A learner's acknowledgments never counted. With an even number of voters, any two quorums share a second member.
     if (voters.length % 2 === 0 || !voters.some(({ id }) => id === ids.memberId)) return { type: 'join', ids };
-    // The member may have acknowledged entries just before it lost its log, and no peer may remember that. Its vote is
-    // harmless once a majority without it has those entries.
+    // The member may have acknowledged entries just before it lost its log, with no peer remembering that. It can vote safely
+    // once a majority of the voters, not counting itself, has those entries.
     const target = (this.#target ??= witnesses
       .map(({ lastEntry }) => lastEntry ?? { term: 0, index: 0 })
       .reduce((a, b) => (isAtLeast(a, b) ? a : b)));
@@ -108,8 +113,8 @@ export class Admission {
 }
 
 /**
- * Voters that agree on the member list and overlap every quorum of it; empty when there are too few. Their list is the
- * current one, and whatever was committed is in the log of at least one of them.
+ * Returns the reports of voters that agree on the member list and intersect every quorum of it, or none if there are too few.
+ * Their member list is authoritative, and every committed entry is in at least one of their logs.
  */
 function witnessesOf(reports: readonly PeerReport[]): readonly PeerReport[] {
   const settled = reports.filter(
@@ -118,7 +123,7 @@ function witnessesOf(reports: readonly PeerReport[]): readonly PeerReport[] {
   const groups = [...Map.groupBy(settled, configurationKey).values()].filter((group) =>
     group.every((report) => group.length >= votersOf(report).length / 2),
   );
-  // Peers of older releases do not report pending changes, so two groups of them can disagree for a moment.
+  // Peers on older releases do not report pending changes, so two groups of them can briefly disagree.
   return groups.length === 1 ? groups.flat() : [];
 }
 

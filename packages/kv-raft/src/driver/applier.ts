@@ -12,11 +12,11 @@ import { decodeEnvelope, type PeerUrlsUpdate, type RequestId } from './envelope.
 import { decodeConfChangeContext, type Membership } from './membership.ts';
 import type { PendingProposals } from './proposals.ts';
 
-/** Snapshot files that are kept: an older one serves when the newest turns out to be damaged. */
+/** Number of snapshot files to retain. An older one is the fallback if the newest is corrupt. */
 const SNAPSHOTS_KEPT = 3;
 /**
- * The log since the last snapshot is in memory, so large entries bring the next one sooner than their count would. Not before they
- * outweigh the last one, which keeps the work for snapshots in proportion to what is written.
+ * Log size that triggers a snapshot before `snapshotCount` is reached, because the log since the last snapshot is in memory. The
+ * log must also be as large as the last snapshot, which keeps snapshot work proportional to write volume.
  */
 const LOG_BYTES_MIN = 32 << 20;
 
@@ -36,16 +36,16 @@ interface ApplierOptions<R> {
   readonly fail: (error: unknown) => void;
 }
 
-/** Applies what is committed, and makes and restores snapshots of what is applied. */
+/** Applies committed entries to the state machine, and creates and restores snapshots. */
 export class Applier<R> {
   readonly #options: ApplierOptions<R>;
   #marks: SnapshotMark[];
   #snapshotIndex: number;
-  /** Of the last one that this process made, and of the entries since. */
+  /** Size of the last snapshot that this process saved. `#logBytes` is the size of the entries applied since. */
   #snapshotBytes = 0;
   #logBytes = 0;
   #appliedTerm: number;
-  /** Snapshots are made and restored one after the other. */
+  /** Serializes snapshot saves and restores. */
   #tasks: Promise<void> = Promise.resolve();
   #taskCount = 0;
 
@@ -56,7 +56,7 @@ export class Applier<R> {
     this.#appliedTerm = options.raft.snapshot.term;
   }
 
-  /** Resolves when no snapshot is being made or restored. */
+  /** Resolves when no snapshot is being saved or restored. */
   async idle(): Promise<void> {
     await this.#tasks;
   }
@@ -73,7 +73,7 @@ export class Applier<R> {
         this.#applyConfChange(entry);
         continue;
       }
-      // A leader opens its term with an empty entry.
+      // Skip the no-op entry that a leader appends at the start of its term.
       if (entry.data.length === 0) continue;
       const envelope = decodeEnvelope(entry.data);
       if (envelope.type === 'attributes') {
@@ -101,7 +101,7 @@ export class Applier<R> {
     const { raft, membership, proposals, logger } = this.#options;
     const change = decodeConfChange(entry.data);
     const context = decodeConfChangeContext(change.context);
-    // Checked here and not only where it was proposed: another change may have come in between.
+    // Validate at apply time, because another change may have been committed since this one was proposed.
     let code = membership.refusal(change, context);
     if (code === undefined) {
       const outcome = raft.applyConfChange(change);
@@ -136,12 +136,12 @@ export class Applier<R> {
     this.#snapshotIndex = applied;
     this.#run(
       () => this.#makeSnapshot(applied),
-      // The log still has everything; the next one may succeed. A disk that is broken shows at the next write of the log.
+      // Not fatal: the WAL still has every entry, and the next snapshot may succeed. A broken disk fails the next WAL write.
       (error) => logger.error({ err: error, index: applied }, 'failed to save snapshot'),
     );
   }
 
-  /** Starts `task` after the one before it: at once, within this turn, when there is none. */
+  /** Queues `task` behind earlier snapshot tasks. If there are none, it starts synchronously. */
   #run(task: () => Promise<void>, failed: (error: unknown) => void): void {
     const started = this.#taskCount++ === 0 ? task() : this.#tasks.then(task);
     this.#tasks = started.catch(failed).finally(() => {
@@ -150,7 +150,7 @@ export class Applier<R> {
     });
   }
 
-  /** Pins the state now, then writes it while later entries are applied. */
+  /** Pins the current state synchronously, then writes it while later entries are applied. */
   async #makeSnapshot(index: number): Promise<void> {
     const { raft, wal, snapshots, membership, stateMachine, logger } = this.#options;
     const metadata = { index, term: this.#appliedTerm, confState: raft.status.confState };
@@ -165,7 +165,7 @@ export class Applier<R> {
     await this.#prune();
   }
 
-  /** The log knows the snapshot: it serves at the next start. */
+  /** Records that the WAL references this snapshot, which makes it usable at the next startup. */
   markDurable(mark: SnapshotMark): void {
     this.#marks.push({ index: mark.index, term: mark.term });
   }
@@ -177,7 +177,7 @@ export class Applier<R> {
     await this.#options.wal.release(oldest.index);
   }
 
-  /** Writes a snapshot that another member sends. */
+  /** Saves a snapshot received from the leader to disk. */
   async receive(content: AsyncIterable<Uint8Array>, expected: SnapshotMark): Promise<void> {
     const { header, chunks } = await decodeSnapshot(content);
     if (header.index !== expected.index || header.term !== expected.term) {
@@ -187,9 +187,9 @@ export class Applier<R> {
     await this.#options.snapshots.save(header, chunks);
   }
 
-  /** Replaces the state by a snapshot that is on disk. The core hands out nothing to apply until that is done. */
+  /** Replaces the applied state with a snapshot on disk. The Raft core returns no committed entries until that completes. */
   restore(snapshot: SnapshotMetadata): void {
-    // What was submitted from here may be among the entries that are skipped.
+    // The snapshot may cover in-flight proposals from this member, whose results would then never arrive.
     this.#options.proposals.rejectSubmitted('leader-lost');
     this.#run(() => this.#restore(snapshot), this.#options.fail);
   }

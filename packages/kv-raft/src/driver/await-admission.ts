@@ -3,9 +3,9 @@ import { emptyReport, type Discovery, type PeerReport } from '../peer/discovery.
 import { Admission, type Admitted, type Applicant } from './admission.ts';
 import type { InitialMember } from './membership.ts';
 
-/** How long a member with `--initial-cluster-state=existing` waits for an authoritative answer. A founder waits without limit. */
+/** How long a member with `--initial-cluster-state=existing` waits to be admitted. With `new` it waits indefinitely. */
 export const JOIN_TIMEOUT_MS = 30_000;
-/** The pause between two rounds is this share of the time waited so far, within the bounds. */
+/** The polling interval is this fraction of the time waited so far, clamped to the bounds. */
 const POLL = { share: 0.02, minMs: 25, maxMs: 1000 };
 /** How often an unchanged reason for waiting is logged again. */
 const LOG_INTERVAL_MS = 10_000;
@@ -21,8 +21,8 @@ interface AwaitAdmissionOptions {
 }
 
 /**
- * Asks the peers until it is known how a member without a log may start.
- * @throws LostLogError; Error when it cannot join; the signal's reason
+ * Polls the peers until a member without a log is allowed to bootstrap or join.
+ * @throws LostLogError; Error if the member cannot join; the signal's reason on abort
  */
 export async function awaitAdmission(options: AwaitAdmissionOptions): Promise<Admitted> {
   const { applicant, initialCluster, discovery } = options;
@@ -31,7 +31,7 @@ export async function awaitAdmission(options: AwaitAdmissionOptions): Promise<Ad
     throw new Error(
       'cannot fetch cluster info from peer urls: the data directory has no log and there is no other member to ask; restore a backup',
     );
-  // A member that expects an existing cluster must not help to found a new one.
+  // A member that expects an existing cluster must not count toward bootstrapping a new one.
   const serving = applicant.state === 'new' ? await discovery.serve(emptyReport(applicant.ids)) : undefined;
   try {
     return await poll(options, discovery);

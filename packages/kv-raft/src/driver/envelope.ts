@@ -1,20 +1,20 @@
 import { ByteReader, ByteWriter, DecodeError } from '../codec/bytes.ts';
 
-/** Who proposed an entry, so that the member where `propose` was called can answer it. */
+/** Identifies a proposal, so that the proposing member can resolve it when the entry is applied. */
 export interface RequestId {
-  /** Drawn at random at each start of a member: an entry of its former life is nobody's any more. */
+  /** Random per process start, so that entries proposed before a restart match no pending request. */
   readonly instance: bigint;
   readonly request: number;
 }
 
-/** What a member says of itself when it starts: the rest of the cluster knows only its peer URLs. */
+/** The attributes that a member publishes at startup. Until then the cluster knows only its peer URLs. */
 export interface MemberAttributes {
   readonly id: bigint;
   readonly name: string;
   readonly clientUrls: readonly string[];
 }
 
-/** Where a member listens for the others from now on. */
+/** A change of a member's peer URLs. */
 export interface PeerUrlsUpdate {
   readonly id: bigint;
   readonly peerUrls: readonly string[];

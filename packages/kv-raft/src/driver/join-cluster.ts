@@ -7,8 +7,9 @@ function urlsKey(urls: readonly string[]): string {
 }
 
 /**
- * The ids of a member that joins: it must have been added to the cluster, and `--initial-cluster` must tell all its members.
- * @throws Error with what does not fit
+ * Returns the member and cluster IDs of a joining member. The member must already have been added to the cluster, and
+ * `--initial-cluster` must list exactly the cluster's members.
+ * @throws Error that describes the mismatch
  */
 export function joinCluster(members: readonly InitialMember[], name: string, remote: RemoteCluster): WalMetadata {
   if (members.length !== remote.members.length)

@@ -25,10 +25,10 @@ import { PendingReads } from './pending-reads.ts';
 import { ConfChangePendingError, PendingProposals } from './proposals.ts';
 import { checkReconfiguration } from './reconfiguration.ts';
 
-/** Where time, chance and the event loop come in. */
+/** Injectable sources of time, randomness and event loop scheduling. */
 export interface MemberPorts {
   readonly clock: Clock;
-  /** Calls back when what the event loop has at hand is done: what comes until then is one batch. Default setImmediate. */
+  /** Runs `fn` after the event loop's pending I/O, so that all input until then forms one batch. Default setImmediate. */
   readonly defer: (fn: () => void) => void;
   /** A number in [0, 1). */
   readonly random: () => number;
@@ -42,7 +42,7 @@ interface MemberOptions<R> {
   readonly raft: Raft;
   readonly wal: Wal;
   readonly snapshots: SnapshotStore;
-  /** Snapshots that the log knows. */
+  /** The snapshots recorded in the WAL. */
   readonly marks: readonly SnapshotMark[];
   readonly membership: Membership;
   readonly stateMachine: StateMachine<R>;
@@ -50,27 +50,27 @@ interface MemberOptions<R> {
   readonly ports: MemberPorts;
   readonly tickMs: number;
   readonly electionTicks: number;
-  /** Entries after which a snapshot is made. */
+  /** Number of applied entries that triggers a snapshot. */
   readonly snapshotCount: number;
-  /** Entries that are kept behind a snapshot for members that lag a little. */
+  /** Number of entries before a snapshot to retain, so that a slightly lagging follower needs no snapshot. */
   readonly snapshotCatchUpEntries: number;
-  /** Refuse changes of the members that would endanger the quorum. */
+  /** Reject membership changes that could cause quorum loss. */
   readonly strictReconfigCheck: boolean;
   readonly logger: Logger;
-  /** Released last. */
+  /** The data directory lock, released last on shutdown. */
   readonly lock: AsyncDisposable;
 }
 
-/** Election timeouts that a removed member stays for: the others may need its vote to learn that it is removed. */
+/** Election timeouts that a removed member keeps running. The others may need its vote to learn that the removal is committed. */
 const REMOVED_STAY_ELECTIONS = 2;
-/** Election timeouts that a leader's disk may take for one write before another member, whose disk is quicker, is to lead. */
+/** Election timeouts that one WAL write may take before the leader transfers leadership to a member with a faster disk. */
 const HUNG_DISK_ELECTIONS = 3;
-/** Election timeouts after which a member tells its name again, unless it was heard. */
+/** Election timeouts after which a member retries publishing its name and client URLs. */
 const PUBLISH_ELECTIONS = 5;
 
 /**
- * One member's consensus: drives the core with time, messages and proposals, and carries out what it says: persist, then
- * send, then apply. All transitions are synchronous; only disk and network are waited for.
+ * Drives one member's Raft core: feeds it ticks, messages and proposals, and processes each Ready by persisting, then sending,
+ * then applying. All state transitions are synchronous; only disk and network I/O is awaited.
  */
 export class Member<R> implements Consensus<R> {
   readonly failed: Promise<never>;
@@ -80,7 +80,7 @@ export class Member<R> implements Consensus<R> {
   readonly #reads: PendingReads;
   readonly #applier: Applier<R>;
   readonly #stop = new AbortController();
-  /** Members whose votes or acknowledgements have arrived: each of them had a log. */
+  /** Members that have sent a vote, a vote request or an append response, which proves that they had a log. */
   readonly #heardFrom = new Set<bigint>();
   #fail!: (error: Error) => void;
   #failure: Error | undefined;
@@ -102,7 +102,7 @@ export class Member<R> implements Consensus<R> {
     this.failed = new Promise<never>((_resolve, reject) => {
       this.#fail = reject;
     });
-    // Whoever watches it gets the rejection; nobody has to.
+    // Avoids an unhandled rejection, because awaiting `failed` is optional.
     this.failed.catch(() => undefined);
     this.#applier = new Applier({
       ...options,
@@ -113,7 +113,7 @@ export class Member<R> implements Consensus<R> {
     });
   }
 
-  /** Starts the clock and the transport. */
+  /** Starts the transport and the tick timer. */
   async start(): Promise<void> {
     await this.#options.transport.start({
       messages: (messages) => {
@@ -138,7 +138,7 @@ export class Member<R> implements Consensus<R> {
     });
     this.#membershipChanged();
     this.#tickLater();
-    // A cluster of one need not wait for its own election timeout.
+    // A single-member cluster need not wait for an election timeout.
     if (this.#raft.memberIds.length === 1) this.#raft.campaign();
     else this.#raft.hurryFirstElection();
     this.#wake();
@@ -189,10 +189,10 @@ export class Member<R> implements Consensus<R> {
     this.#checkStrictly(change);
     const { id, type, encode } = proposalOf(change, ports.random);
     const before = membership.get(id);
-    // Who leaves and leads would leave the others without a leader.
+    // A leader that removes itself transfers leadership first, so that the cluster is not left without a leader.
     if (change.type === 'remove' && id === memberId) await this.handOver();
     for (;;) {
-      // Not by what this member knew before there was a leader: the members may have become others.
+      // Check again after a linearizable read, because the local member list may be stale.
       await this.readIndex(options);
       this.#checkStrictly(change);
       try {
@@ -211,7 +211,7 @@ export class Member<R> implements Consensus<R> {
     }
   }
 
-  /** @throws MembershipError for a change that would endanger the quorum */
+  /** @throws MembershipError if the change could cause quorum loss */
   #checkStrictly(change: MembershipChange): void {
     const { memberId, membership, transport, ports, strictReconfigCheck } = this.#options;
     if (!strictReconfigCheck) return;
@@ -224,7 +224,7 @@ export class Member<R> implements Consensus<R> {
     if (code !== undefined) throw new MembershipError(code);
   }
 
-  /** Hands the leadership to `transferee`; resolves when another member leads. */
+  /** Transfers leadership to `transferee`, and resolves when that member is the leader. */
   async transferLeader(transferee: bigint, options: { readonly signal: AbortSignal }): Promise<void> {
     this.#raft.transferLeader(transferee);
     this.#wake();
@@ -251,7 +251,9 @@ export class Member<R> implements Consensus<R> {
     await this.#options.lock[Symbol.asyncDispose]();
   }
 
-  /** A leader that is stopped hands over first: the cluster need not wait for an election timeout. */
+  /**
+   * If this member is the leader, transfers leadership so that the cluster need not wait for an election timeout. Best effort.
+   */
   async handOver(): Promise<void> {
     const transferee = this.#isStopped ? undefined : this.#raft.bestTransferee;
     if (transferee === undefined) return;
@@ -273,7 +275,10 @@ export class Member<R> implements Consensus<R> {
     });
   }
 
-  /** What a leader cannot write it can neither apply nor answer, though the others go on: another one leads better. */
+  /**
+   * Transfers leadership if a WAL write has stalled and a follower is ahead. The leader cannot apply or acknowledge entries that
+   * it has not persisted, even if the followers have committed them.
+   */
   #yieldToQuickerDisk(): void {
     const { wal, ports, tickMs, electionTicks, logger } = this.#options;
     const since = wal.writingSince;
@@ -314,7 +319,7 @@ export class Member<R> implements Consensus<R> {
   }
 
   #turn(): void {
-    // Not before a change of the leader is noted.
+    // After a leader change, submit nothing until `#noteLeader` has processed it.
     if (this.#raft.leaderId === this.#leader.leaderId && this.#raft.term === this.#leader.term) this.#submit();
     if (this.#raft.hasReady) this.#carryOut(this.#raft.ready());
     this.#reads.applied(this.#raft.appliedIndex);
@@ -346,7 +351,7 @@ export class Member<R> implements Consensus<R> {
     if (ready.mustSync) {
       written = wal.append({ reset: snapshot, entries, hardState });
     } else {
-      // The commit index is a hint: it goes with the next write. What is promised may rest on writes that are on their way.
+      // The commit index is only a hint, so it is written with the next append. Responses may still depend on in-flight writes.
       if (hardState !== undefined) wal.appendLazily({ hardState });
       written = wal.lastAppend;
     }
@@ -401,7 +406,7 @@ export class Member<R> implements Consensus<R> {
     try {
       const { index, term } = message.snapshot;
       const { commitIndex } = this.#raft;
-      // What is in the log already needs no file; the core answers how far it is.
+      // A snapshot at or below the commit index is not saved. The Raft core just responds with its commit index.
       if (index > commitIndex) await this.#applier.receive(content, { index, term });
     } finally {
       this.#receivingSnapshot = false;
@@ -418,7 +423,7 @@ export class Member<R> implements Consensus<R> {
     const changed = before.leaderId !== leaderId || before.term !== term;
     if (changed) {
       this.#reads.leaderChanged();
-      // The answer shows whether the new leader has all that is committed here, even if it never appends another entry.
+      // This read detects a new leader that lacks entries committed here, even if that leader never appends another entry.
       if (leaderId !== NONE && !leading) this.#reads.add(this.#stop.signal).catch(() => undefined);
       const leader = leaderId === NONE ? undefined : leaderId.toString(16);
       this.#options.logger.info({ leader, term, role }, 'leader changed');
@@ -444,14 +449,14 @@ export class Member<R> implements Consensus<R> {
     ports.clock.after(REMOVED_STAY_ELECTIONS * electionTicks * tickMs, () => this.#failWith(new MemberRemovedError()));
   }
 
-  /** Tells the others this member's name and client URLs; they know its peer URLs only. */
+  /** Publishes this member's name and client URLs through the log, retrying until they are applied. */
   async #publishAttributes(): Promise<void> {
     const { memberId: id, name, clientUrls, membership, logger, ports, tickMs, electionTicks } = this.#options;
     while (!this.#isStopped) {
       const known = membership.get(id);
       if (known !== undefined && known.name === name && known.clientUrls.join() === clientUrls.join()) return;
       const attributes = { id, name, clientUrls };
-      // What is lost on its way to the leader is never answered.
+      // A proposal that is lost on its way to the leader never resolves, so it needs a timeout.
       const timeout = new AbortController();
       const cancel = ports.clock.after(PUBLISH_ELECTIONS * electionTicks * tickMs, () => timeout.abort());
       try {
@@ -461,7 +466,7 @@ export class Member<R> implements Consensus<R> {
         await published;
         return;
       } catch (error) {
-        // To say the same again changes nothing, so this may be repeated where a command may not.
+        // Publishing is idempotent, so unlike a command it is safe to retry.
         if (this.#isStopped) return;
         logger.debug({ err: error }, 'failed to publish member attributes, retrying');
         await ports.clock.sleep(tickMs, { signal: this.#stop.signal }).catch(() => undefined);
@@ -471,7 +476,7 @@ export class Member<R> implements Consensus<R> {
     }
   }
 
-  /** The member stops for good: what it would say from now on might not be true. */
+  /** Stops the member permanently after a fatal error, because its state can no longer be trusted. */
   #failWith(error: unknown): void {
     if (this.#isStopped) return;
     assert(error !== undefined, 'a failure must have a cause');

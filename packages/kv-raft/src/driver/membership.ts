@@ -5,10 +5,10 @@ import { encodeConfChange, type ConfChange, type ConfChangeSingle } from '../raf
 import type { EntryType } from '../raft/message.ts';
 import { encodePeerUrls, type MemberAttributes, type PeerUrlsUpdate, type RequestId } from './envelope.ts';
 
-/** Learners that a cluster may have: each costs the leader as much as a voter. As etcd has it. */
+/** Maximum number of learners, as in etcd. A learner costs the leader as much as a voter. */
 const LEARNERS_MAX = 1;
 
-/** A member as `--initial-cluster` has it. */
+/** A member listed in `--initial-cluster`. */
 export interface InitialMember {
   readonly name: string;
   readonly peerUrls: readonly string[];
@@ -20,12 +20,12 @@ function idOf(...parts: readonly (string | Buffer)[]): bigint {
   return hash.digest().readBigUInt64BE(0);
 }
 
-/** A member's id, as etcd derives it: from its peer URLs and the cluster's token. */
+/** Derives a member ID from the peer URLs and the cluster token, as etcd does. */
 export function memberIdOf(peerUrls: readonly string[], token: string): bigint {
   return idOf([...peerUrls].sort().join(''), token);
 }
 
-/** A cluster's id, as etcd derives it: from the ids of its first members. */
+/** Derives the cluster ID from the IDs of the initial members, as etcd does. */
 export function clusterIdOf(memberIds: readonly bigint[]): bigint {
   const writer = new ByteWriter();
   for (const id of [...memberIds].sort((a, b) => (a < b ? -1 : a > b ? 1 : 0))) writer.u64(id);
@@ -53,7 +53,7 @@ function readMember(reader: ByteReader): MemberInfo {
   return { id, name, peerUrls: urls(), clientUrls: urls(), isLearner: reader.u8() === 1 };
 }
 
-/** What a change of the configuration carries besides ids: who asked, and the member that is added. */
+/** The context of a ConfChange: the proposal's request ID and, for an addition, the new member. */
 interface ConfChangeContext {
   readonly id: RequestId;
   readonly member: MemberInfo | undefined;
@@ -65,7 +65,7 @@ export function encodeConfChangeContext(context: ConfChangeContext): Uint8Array 
   return writer.view();
 }
 
-/** @returns undefined for a change without a context: the one with which a joint configuration is left */
+/** @returns undefined for an empty context, as in the change that leaves a joint configuration */
 export function decodeConfChangeContext(bytes: Uint8Array): ConfChangeContext | undefined {
   const reader = new ByteReader(bytes);
   if (reader.remaining === 0) return undefined;
@@ -73,7 +73,7 @@ export function decodeConfChangeContext(bytes: Uint8Array): ConfChangeContext | 
   return { id, member: reader.remaining > 0 ? readMember(reader) : undefined };
 }
 
-/** How a change of the members goes into the log, and the id of the member that it is about. */
+/** Builds the Raft proposal for a membership change, along with the ID of the affected member. */
 export function proposalOf(
   change: MembershipChange,
   random: () => number,
@@ -82,7 +82,7 @@ export function proposalOf(
     const { id, peerUrls } = change;
     return { id, type: 'normal', encode: (request) => encodePeerUrls(request, { id, peerUrls }) };
   }
-  // Not the URLs alone make the id: those of a removed member may come back, its id may not.
+  // The ID is randomized because a removed member's URLs may be reused, but its ID may not.
   const id = change.type === 'add' ? memberIdOf(change.peerUrls, `${random()}/${random()}`) : change.id;
   const added =
     change.type === 'add'
@@ -96,14 +96,14 @@ export function proposalOf(
   return { id, type: 'conf-change', encode };
 }
 
-/** The members by what the log says of them: replicated state, like the state machine's, and part of every snapshot. */
+/** The cluster's member list. It is replicated through the log and included in every snapshot. */
 export class Membership {
   readonly #members = new Map<bigint, MemberInfo>();
-  /** Ids are never used again, so that a removed member stays out whatever it believes. */
+  /** IDs of removed members. They are never reused, so a removed member cannot rejoin with stale state. */
   readonly #removed = new Set<bigint>();
   #sorted: readonly MemberInfo[] | undefined;
 
-  /** By id. The same array until something changes: every response's header asks for the status. */
+  /** The members, sorted by ID. The array is cached because every response header reads the status. */
   get members(): readonly MemberInfo[] {
     this.#sorted ??= [...this.#members.values()].sort((a, b) => (a.id < b.id ? -1 : a.id > b.id ? 1 : 0));
     return this.#sorted;
@@ -117,7 +117,7 @@ export class Membership {
     return this.#removed.has(id);
   }
 
-  /** Why `change` is not made. Every member says the same, as it depends on the log only. */
+  /** Returns the reason to reject `change`, if any. The result depends only on the log, so all members agree. */
   refusal(change: ConfChange, context: ConfChangeContext | undefined): MembershipErrorCode | undefined {
     for (const single of change.changes) {
       const code = this.#refusalOf(single, context?.member?.id === single.id ? context.member : undefined);
@@ -143,7 +143,7 @@ export class Membership {
     return this.members.some(({ id, peerUrls }) => id !== by && peerUrls.some((url) => urls.includes(url)));
   }
 
-  /** Changes where a member listens for the others. @returns why not */
+  /** Updates a member's peer URLs. @returns the error code if the update is rejected */
   applyPeerUrls({ id, peerUrls }: PeerUrlsUpdate): MembershipErrorCode | undefined {
     const member = this.#members.get(id);
     if (member === undefined) return 'member-not-found';
@@ -183,7 +183,7 @@ export class Membership {
     return writer.view();
   }
 
-  /** Takes the place of what is known. @throws DecodeError, and then nothing has changed */
+  /** Replaces the membership with an encoded one. @throws DecodeError, leaving the membership unchanged */
   restore(bytes: Uint8Array): void {
     const reader = new ByteReader(bytes);
     const members = Array.from({ length: reader.count(1) }, () => readMember(reader));

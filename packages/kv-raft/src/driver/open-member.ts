@@ -19,42 +19,42 @@ import { encodeConfChangeContext, Membership, clusterIdOf, memberIdOf, type Init
 import { FOUNDING_TERM } from './peer-report.ts';
 
 export interface OpenMemberOptions<R> {
-  /** Upstream's `--name`: one of `initialCluster`. */
+  /** Upstream's `--name`. Must name an entry of `initialCluster`. */
   readonly name: string;
   readonly dataDir: string;
-  /** The members of a cluster that is being made or joined, this one among them. Ignored when the data dir has a log. */
+  /** The members of the cluster to bootstrap or join, including this one. Ignored when the data dir has a log. */
   readonly initialCluster: readonly InitialMember[];
   /** `existing`: the member never bootstraps, it only joins. Ignored when the data dir has a log. Default `new`. */
   readonly initialClusterState?: 'new' | 'existing';
   /** Needed when the data dir has no log and `initialCluster` has other members. */
   readonly discovery?: Discovery;
-  /** Ends the wait for peers of a member without a log. */
+  /** Aborts the wait for peers when the data dir has no log. */
   readonly signal?: AbortSignal;
   /** Default `etcd-cluster`. */
   readonly initialClusterToken?: string;
   readonly advertiseClientUrls: readonly string[];
   /** Default 100. */
   readonly heartbeatIntervalMs?: number;
-  /** Default 1000; at least five heartbeats, should be ten. */
+  /** Default 1000. Must be at least five heartbeat intervals; ten are recommended. */
   readonly electionTimeoutMs?: number;
-  /** Entries after which a snapshot is made; default 100000. */
+  /** Number of applied entries that triggers a snapshot; default 100000. */
   readonly snapshotCount?: number;
-  /** Entries kept behind a snapshot for members that lag a little; default 5000. */
+  /** Number of entries before a snapshot to retain for slightly lagging followers; default 5000. */
   readonly snapshotCatchUpEntries?: number;
   /** Upstream's `--strict-reconfig-check`; default true. */
   readonly strictReconfigCheck?: boolean;
   /** Default 64 MiB. */
   readonly walSegmentBytes?: number;
-  /** Bytes of entries in one message to a member, and applied in one go; default 1 MiB. */
+  /** Maximum bytes of entries per append message and per apply batch; default 1 MiB. */
   readonly batchBytesMax?: number;
-  /** Empty; it is filled from snapshot and log. */
+  /** Must be empty; it is populated from the snapshot and the log. */
   readonly stateMachine: StateMachine<R>;
-  /** How the members reach each other, made when the ids are known. */
+  /** Creates the peer transport once the member and cluster IDs are known. */
   readonly transport: (ids: WalMetadata) => Transport;
   readonly logger: Logger;
-  /** Called after each sync of the log with its duration. */
+  /** Called with the duration of each WAL sync. */
   readonly onSync?: (ms: number) => void;
-  /** Default: the machine's. */
+  /** Defaults to the real file system. */
   readonly disk?: Disk;
   readonly ports?: Partial<MemberPorts>;
 }
@@ -64,9 +64,9 @@ const INFLIGHT = { messagesMax: 256, bytesMax: 16 << 20 };
 const UNCOMMITTED_BYTES_MAX = 64 << 20;
 
 /**
- * Opens a member from its data dir. Without a log it first waits until its peers admit it (`admission.ts`). It is started, and
- * may not know a leader yet.
- * @throws WalCorruptError, LostLogError, or Error when the data dir is in use, belongs to another member, or has no usable snapshot
+ * Opens and starts a member from its data dir. Without a log, it first waits until its peers admit it (`admission.ts`). The
+ * returned member may not know a leader yet.
+ * @throws WalCorruptError, LostLogError, or Error if the data dir is in use, belongs to another member, or has no usable snapshot
  */
 export async function openMember<R>(options: OpenMemberOptions<R>): Promise<Member<R>> {
   const disk = options.disk ?? nodeDisk;
@@ -91,7 +91,7 @@ async function openLocked<R>(options: OpenMemberOptions<R>, disk: Disk, lock: As
   const log = await openLog(options, disk, newest);
   const membership = new Membership();
   const snapshot = await restoreNewest(options, snapshots, log.replay, membership);
-  // Of a snapshot that is older than the newest, which cannot be used, the log must make up for the difference.
+  // If the newest snapshot is unusable, replay the whole WAL to recover the entries after the older snapshot.
   const replay = snapshot.index < newest ? await replayWal(disk, walDirectory(options)) : log.replay;
   const ports: MemberPorts = {
     clock: systemClock,
@@ -148,7 +148,7 @@ function walDirectory<R>(options: OpenMemberOptions<R>): string {
   return join(options.dataDir, 'member', 'wal');
 }
 
-/** Opens the log, without the entries up to index `after`. */
+/** Opens or creates the WAL. The replay omits entries up to index `after`. */
 async function openLog<R>(options: OpenMemberOptions<R>, disk: Disk, after: number): Promise<OpenLog> {
   const clock = options.ports?.clock ?? systemClock;
   const walOptions = {
@@ -163,7 +163,7 @@ async function openLog<R>(options: OpenMemberOptions<R>, disk: Disk, after: numb
     const { wal, replay } = found;
     if (replay.tornBytes > 0)
       options.logger.warn({ bytes: replay.tornBytes }, 'truncated a torn write at the end of the log');
-    // A crash came before the first write, or the log was truncated: either way it counts as no log.
+    // An empty WAL counts as no log: the member crashed before its first write, or the WAL was truncated.
     const isEmpty = replay.lastIndex === 0 && replay.marks.length === 0 && replay.hardState.term === 0;
     if (!isEmpty) return found;
     await wal.close();
@@ -182,7 +182,7 @@ async function openLog<R>(options: OpenMemberOptions<R>, disk: Disk, after: numb
     signal: options.signal ?? new AbortController().signal,
   });
   const wal = await Wal.create(walOptions, ids);
-  // The term marks the log as begun, also for a member that gets its entries from the leader.
+  // A nonzero term marks the WAL as initialized, even for a joining member that has no entries yet.
   const entries = type === 'bootstrap' ? foundingEntries(options) : [];
   const hardState: HardState = { term: FOUNDING_TERM, vote: 0n, commit: entries.length };
   await wal.append({ entries, hardState });
@@ -210,8 +210,8 @@ function newCluster<R>(options: OpenMemberOptions<R>): {
 }
 
 /**
- * The log of a new cluster begins, on each first member alike, with committed entries that add these members: so whoever
- * joins later learns of them in the same way.
+ * Returns the committed ConfChange entries that add the initial members. They start the log identically on each initial member,
+ * so members that join later learn the initial membership through normal replication.
  */
 function foundingEntries<R>(options: OpenMemberOptions<R>): Entry[] {
   return newCluster(options).members.map(({ id, peerUrls }, i): Entry => {
@@ -222,7 +222,7 @@ function foundingEntries<R>(options: OpenMemberOptions<R>): Entry[] {
   });
 }
 
-/** Fills state machine and members from the newest snapshot that is in the log and not damaged. */
+/** Restores the state machine and membership from the newest intact snapshot that the WAL references. */
 async function restoreNewest<R>(
   options: OpenMemberOptions<R>,
   snapshots: SnapshotStore,
@@ -245,7 +245,7 @@ async function restoreNewest<R>(
   return { index: 0, term: 0, confState: emptyConfState };
 }
 
-/** @throws Error when entries are missing: after the snapshot, or up to what is known as committed */
+/** @throws Error if there is a gap after the snapshot, or the log ends before the commit index */
 function entriesAfter(snapshot: SnapshotMetadata, replay: OpenLog['replay']): readonly Entry[] {
   const entries = replay.entries.filter(({ index }) => index > snapshot.index);
   const first = entries[0];

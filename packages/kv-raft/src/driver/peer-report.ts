@@ -4,7 +4,7 @@ import type { WalMetadata } from '../wal/record.ts';
 import { decodeEnvelope } from './envelope.ts';
 import type { Membership } from './membership.ts';
 
-/** The term of the founding entries. The first election opens the next one. */
+/** The term of the bootstrap entries. The first election starts the next term. */
 export const FOUNDING_TERM = 1;
 
 interface Reporter extends WalMetadata {
@@ -12,7 +12,7 @@ interface Reporter extends WalMetadata {
   readonly membership: Membership;
 }
 
-/** A running member's report. `heardFrom`: the members whose votes or acknowledgements it has received since it started. */
+/** Builds a running member's report. `heardFrom` lists the members that have sent it votes or acknowledgments since startup. */
 export function peerReportOf(reporter: Reporter, heardFrom: ReadonlySet<bigint>): PeerReport {
   const { clusterId, memberId, raft } = reporter;
   const { members } = reporter.membership;
@@ -25,7 +25,8 @@ export function peerReportOf(reporter: Reporter, heardFrom: ReadonlySet<bigint>)
     if (envelope?.type === 'attributes') participants.add(envelope.attributes.id);
     if (type === 'conf-change' || envelope?.type === 'peer-urls') isReconfiguring = true;
   }
-  // A restored member has data although it has seen no election; one that joined has no founding entries of its own.
+  // A member restored from a backup has data without an election, and a member that joined has no bootstrap entries of its own.
+  // Neither counts as new.
   const isNew = raft.term === FOUNDING_TERM && raft.snapshot.index === 0 && raft.commitIndex > 0;
   return {
     clusterId,

@@ -3,11 +3,11 @@ import { checkReadIndex } from '../raft/divergence.ts';
 import type { ReadState } from '../raft/state.ts';
 import { AbortGroups } from './abort-groups.ts';
 
-/** Reads of this member that may wait. */
+/** Maximum number of pending linearizable reads on this member. */
 const READS_PENDING_MAX = 50_000;
-/** Rounds that may be on their way: more reads join the next one. */
+/** Maximum number of in-flight ReadIndex requests. Further reads join the next one. */
 const ROUNDS_MAX = 64;
-/** A round without an answer for this long is asked again: the question or the answer got lost. */
+/** Ticks after which an unanswered ReadIndex request is assumed lost and retried. */
 const ROUND_TICKS_MAX = 5;
 
 interface Reader {
@@ -20,25 +20,25 @@ interface Reader {
 interface Round {
   readonly readers: Reader[];
   readonly tick: number;
-  /** This member's commit index when it asked. */
+  /** This member's commit index when it sent the request. */
   readonly committed: number;
 }
 
 /**
- * Reads that wait for their index, then until it is applied. All reads of one turn share one round. To ask again is safe: a
- * later index serves an earlier read.
+ * Linearizable reads that wait for a read index, and then for that index to be applied. Reads from one event loop turn share one
+ * ReadIndex request (a round). Retrying is safe, because a later index also satisfies an earlier read.
  */
 export class PendingReads {
   readonly #aborts = new AbortGroups<Reader>((reader) => this.#settle(reader, 'timeout'));
   #context: number;
   #waiting: Reader[] = [];
   readonly #rounds = new Map<number, Round>();
-  /** Reads with an index that is not applied yet. */
+  /** Reads whose read index is not applied yet. */
   #applying: { readonly index: number; readonly readers: readonly Reader[] }[] = [];
   #size = 0;
   #tick = 0;
 
-  /** `context` starts the numbers of the rounds: drawn at random, as late answers to a former life must not match. */
+  /** `context` is the initial round number. It must be random, so that late responses from before a restart do not match. */
   constructor(context: number) {
     this.#context = context;
   }
@@ -58,7 +58,7 @@ export class PendingReads {
     });
   }
 
-  /** Opens a round for all that wait, if there is a leader to ask. */
+  /** Sends one ReadIndex request for all waiting reads. Call it only when a leader is known. */
   submit(committed: number, readIndex: (context: number) => void): void {
     if (this.#waiting.length === 0 || this.#rounds.size >= ROUNDS_MAX) return;
     const readers = this.#waiting.filter((reader) => !reader.settled);
@@ -93,7 +93,7 @@ export class PendingReads {
     this.#askAgain((round) => this.#tick - round.tick > ROUND_TICKS_MAX);
   }
 
-  /** Another leader: the rounds that were on their way are lost. */
+  /** Requeues all in-flight rounds, which are lost when the leader changes. */
   leaderChanged(): void {
     this.#askAgain(() => true);
   }

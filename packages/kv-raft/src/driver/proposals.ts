@@ -4,13 +4,13 @@ import type { ProposeOutcome } from '../raft/proposals.ts';
 import { AbortGroups } from './abort-groups.ts';
 import type { RequestId } from './envelope.ts';
 
-/** Proposals of this member that may wait for a leader or for their result, and the bytes of those that wait for a leader. */
+/** Limits on this member's unresolved proposals, and on the bytes of those still queued for a leader. */
 const PROPOSALS_PENDING_MAX = 20_000;
 const PROPOSALS_QUEUED_BYTES_MAX = 64 << 20;
-/** Bytes that go into the core at once. */
+/** Maximum bytes per batch passed to the Raft core. */
 const BATCH_BYTES_MAX = 1 << 20;
 
-/** Another change of the configuration is on its way: this one was not taken, and may be proposed again. */
+/** The change was dropped because another configuration change is in progress. It is safe to retry. */
 export class ConfChangePendingError extends Error {
   override readonly name = 'ConfChangePendingError';
 }
@@ -18,7 +18,7 @@ export class ConfChangePendingError extends Error {
 function dropError(reason: DropReason): Error {
   switch (reason) {
     case 'no-leader':
-    // A leader that hands over takes nothing in, as if there were none: the caller may try again.
+    // A leader drops proposals during a leadership transfer. Report no leader, so that the caller can retry.
     case 'transferring':
       return new ConsensusError('no-leader');
     case 'too-many-requests':
@@ -38,17 +38,17 @@ interface Pending<R> {
   readonly resolve: (result: R) => void;
   readonly reject: (error: Error) => void;
   readonly signal: AbortSignal;
-  /** It may only be proposed by the leader of this term. */
+  /** If set, the proposal is submitted only while this member is the leader in this term. */
   readonly term: number | undefined;
-  /** The MsgProp that it went with, once it was given to the core. */
+  /** The context of the batch that it was submitted in; undefined while it is queued. */
   context: number | undefined;
-  /** Of the leader that got it. */
+  /** The term in which the proposal was submitted. */
   submittedTerm: number;
 }
 
 /**
- * What was proposed here and has no result yet. While there is no leader proposals wait in the queue: nobody has them, so
- * to give up then is safe. Once submitted their fate is the log's.
+ * This member's unresolved proposals. They are queued while there is no leader, and canceling a queued proposal guarantees that
+ * it is never applied. A submitted proposal may still commit after it is canceled.
  */
 export class PendingProposals<R> {
   readonly instance: bigint;
@@ -56,7 +56,7 @@ export class PendingProposals<R> {
   #context = 0;
   #queue: Pending<R>[] = [];
   #queuedBytes = 0;
-  /** The newest term of which an entry was applied. */
+  /** The term of the latest applied entry. */
   #appliedTerm = 0;
   readonly #pending = new Map<number, Pending<R>>();
   readonly #aborts = new AbortGroups<number>((request) => this.#abort(request));
@@ -73,7 +73,7 @@ export class PendingProposals<R> {
     return this.#queue.length;
   }
 
-  /** Queues a proposal; `encode` makes its entry from its request id. */
+  /** Queues a proposal. `encode` builds the entry data from the request ID. */
   add(type: Proposal['type'], encode: (id: RequestId) => Uint8Array, options: ProposeOptions): Promise<R> {
     const { signal, term } = options;
     if (signal.aborted) return Promise.reject(new ConsensusError('timeout', { cause: signal.reason }));
@@ -90,7 +90,7 @@ export class PendingProposals<R> {
     });
   }
 
-  /** Gives up what is queued for another term than the one in which this member leads, if it does. */
+  /** Rejects queued proposals that require a term other than `leading`, which is undefined unless this member is the leader. */
   keepTerm(leading: number | undefined): void {
     if (!this.#queue.some(({ term }) => term !== undefined && term !== leading)) return;
     const outdated = this.#queue.filter(({ term }) => term !== undefined && term !== leading);
@@ -101,7 +101,9 @@ export class PendingProposals<R> {
     }
   }
 
-  /** Gives what is queued to the core, in batches, until it takes no more. */
+  /**
+   * Passes queued proposals to the Raft core in batches. They stay queued while there is no leader or a transfer is in progress.
+   */
   submit(propose: (proposals: readonly Proposal[], context: number) => ProposeOutcome, leaderTerm: number): void {
     while (this.#queue.length > 0) {
       const batch = this.#nextBatch();
@@ -123,7 +125,7 @@ export class PendingProposals<R> {
     }
   }
 
-  /** A change of the configuration goes alone. */
+  /** Returns the next batch from the queue. A configuration change always gets a batch of its own. */
   #nextBatch(): readonly Pending<R>[] {
     let bytes = 0;
     let count = 0;
@@ -136,29 +138,30 @@ export class PendingProposals<R> {
     return this.#queue.slice(0, count);
   }
 
-  /** The entry of `id` was applied here. */
+  /** Resolves the proposal `id` after its entry was applied, if this process proposed it. */
   resolve(id: RequestId, result: R): void {
     if (id.instance !== this.instance) return;
     const pending = this.#remove(id.request);
     pending?.resolve(result);
   }
 
-  /** The entry of `id` was refused when it was to be applied. */
+  /** Rejects the proposal `id` after its entry failed validation at apply time. */
   fail(id: RequestId, error: Error): void {
     if (id.instance !== this.instance) return;
     const pending = this.#pending.get(id.request);
     if (pending !== undefined) this.#rejectWith(pending, error);
   }
 
-  /** The leader did not take the MsgProp of `context`, or it was never sent. */
+  /** Rejects the proposals of a MsgProp that the leader refused or that was never sent. */
   rejectContext(context: number, reason: DropReason): void {
     for (const pending of this.#pending.values())
       if (pending.context === context) this.#rejectWith(pending, dropError(reason));
   }
 
   /**
-   * An entry of `term` was applied. What the leaders before had committed has been applied by now: it is not known what became of
-   * the rest of what they got, as it may have been on its way. Until then there is hope, above all where a leader handed over.
+   * Rejects the proposals submitted before `term`, once an entry of that term is applied. Everything that earlier leaders
+   * committed has been applied by then. The outcome of the rest is unknown, as they may still be in transit. Waiting until this
+   * point lets proposals survive a leader change, especially a leadership transfer.
    */
   termApplied(term: number): void {
     if (term <= this.#appliedTerm) return;
@@ -167,7 +170,7 @@ export class PendingProposals<R> {
       if (pending.context !== undefined && pending.submittedTerm < term) this.#reject(pending, 'leader-lost');
   }
 
-  /** A snapshot takes the place of entries: whether they are among these is not known. What is queued waits. */
+  /** Rejects all submitted proposals, because a received snapshot may or may not include them. Queued proposals stay queued. */
   rejectSubmitted(code: ConsensusErrorCode): void {
     for (const pending of this.#pending.values()) if (pending.context !== undefined) this.#reject(pending, code);
   }

@@ -1,20 +1,20 @@
 import type { MemberInfo, MembershipChange, MembershipErrorCode } from '../consensus.ts';
 
-/** How long members must have been connected for a change: one that comes and goes is no basis for a new majority. */
+/** How long a member must have been connected to count as healthy. A flapping member must not count toward a new quorum. */
 export const HEALTH_INTERVAL_MS = 5000;
 
-/** What a member sees of its cluster. */
+/** One member's view of the cluster's membership and connectivity. */
 interface ClusterView {
   readonly self: bigint;
   readonly members: readonly MemberInfo[];
-  /** Since when there is a connection to the member, in the milliseconds of `now`; undefined: there is none. */
+  /** The time at which the connection to a member opened, on the clock of `now`; undefined if it is disconnected. */
   readonly activeSince: (id: bigint) => number | undefined;
   readonly now: number;
 }
 
 /**
- * Whether a change would endanger the quorum: etcd's `--strict-reconfig-check`, with its rules. A member counts as started
- * once it has told its name.
+ * Returns an error code if a membership change could cause quorum loss, by the rules of etcd's `--strict-reconfig-check`. A
+ * member counts as started once it has published its name.
  */
 export function checkReconfiguration(change: MembershipChange, view: ClusterView): MembershipErrorCode | undefined {
   const voters = view.members.filter(({ isLearner }) => !isLearner);
@@ -32,7 +32,7 @@ export function checkReconfiguration(change: MembershipChange, view: ClusterView
       if (view.members.some(({ id, isLearner }) => id === change.id && isLearner)) return undefined;
       const left = voters.filter(({ id }) => id !== change.id);
       if (!hasQuorum(started(left), left.length)) return 'not-enough-started';
-      // Who is down is no part of the working majority: it may go.
+      // A member that is down is not part of the active quorum, so removing it is safe.
       if (change.id !== view.self && view.activeSince(change.id) === undefined) return undefined;
       const active = voters.filter(({ id }) => isConnected(id)).length;
       return active - 1 < 1 + Math.floor((voters.length - 1) / 2) ? 'unhealthy' : undefined;
@@ -53,7 +53,7 @@ function hasQuorum(count: number, of: number): boolean {
 }
 
 function mayAddVoter(voters: readonly MemberInfo[]): boolean {
-  // The second member of a cluster of one: how else could it grow?
+  // Always allow a second member, or a single-member cluster could never grow.
   if (voters.length === 1 && started(voters) === 1) return true;
   return hasQuorum(started(voters), voters.length + 1);
 }

@@ -6,11 +6,14 @@ import { CLUSTER_HEADER, HASH_PATH, MEMBERS_PATH, REPORT_PATH } from './peer-pro
 import { decodeId, decodeMembers, decodeReport } from './report-codec.ts';
 
 const FETCH_TIMEOUT_MS = 2000;
-/** To hash gigabytes takes seconds. */
+/** Hashing gigabytes of data takes seconds. */
 const HASH_TIMEOUT_MS = 60_000;
 const RESPONSE_BYTES_MAX = 1 << 20;
 
-/** Asks a peer for its report. For a peer of an older release it is derived from its member list. @throws Error when there is none */
+/**
+ * Fetches a peer's report. For a peer on an older release, the report is derived from its member list.
+ * @throws Error if the peer returns neither
+ */
 export async function fetchReport(
   peerUrl: string,
   tls: DynamicTls,
@@ -35,7 +38,7 @@ export async function fetchReport(
   };
 }
 
-/** A member's answer to the question for its hash: of what it says is not true of other revisions, see KeySpaceHash. */
+/** A peer's response to a hash request. The hash is valid only for these revisions; see KeySpaceHash. */
 export interface HashAnswer {
   readonly hash: number;
   readonly revision: number;
@@ -44,7 +47,10 @@ export interface HashAnswer {
   readonly hashVersion?: number;
 }
 
-/** Asks a member for the hash of its keys. @throws EtcdError when it has no such hash, Error when it does not answer */
+/**
+ * Fetches a peer's key-space hash at `revision`.
+ * @throws EtcdError if the peer cannot hash that revision; Error if it does not respond
+ */
 export async function fetchHash(peerUrls: readonly string[], revision: number, tls: DynamicTls): Promise<HashAnswer> {
   const [peerUrl] = peerUrls;
   if (peerUrl === undefined) throw new Error('the member has no peer URL');
@@ -58,7 +64,7 @@ export async function fetchHash(peerUrls: readonly string[], revision: number, t
   return { hash, revision: at, compactRevision, ...(hashVersion === undefined ? {} : { hashVersion }) };
 }
 
-/** A small answer of a member's peer port. @throws Error when there is none */
+/** Sends a GET to a peer port and buffers the response. @throws Error on a network error, a timeout or an oversized response */
 function get(
   url: URL,
   tls: DynamicTls,

@@ -1,7 +1,7 @@
 import type { MemberInfo } from '../consensus.ts';
 import type { WalMetadata } from '../wal/record.ts';
 
-/** A cluster as one of its members has applied it. */
+/** The cluster ID and member list according to one peer's applied state. */
 export interface RemoteCluster {
   readonly clusterId: bigint;
   readonly members: readonly MemberInfo[];
@@ -12,15 +12,15 @@ export interface LogPosition {
   readonly index: number;
 }
 
-/** What a peer tells a member that starts without a log. */
+/** The state that a peer reports to a member that starts without a log. */
 export interface PeerReport extends RemoteCluster {
   readonly memberId: bigint;
   /**
-   * `new`: the peer has no log, or only the founding entries and has seen no election. `unknown`: a peer of an older release
-   * that shows no history, which may also be because it lags.
+   * `new`: the peer has no log, or has only the bootstrap entries and has seen no election. `unknown`: the peer runs an older
+   * release and shows no history, possibly because it lags.
    */
   readonly phase: 'new' | 'running' | 'unknown';
-  /** IDs that the peer knows to have taken part in the cluster. */
+  /** IDs of the members that the peer knows have participated in the cluster. */
   readonly participants: readonly bigint[];
   /** Whether the peer's log holds a membership change that `members` does not show yet. */
   readonly isReconfiguring: boolean;
@@ -28,15 +28,15 @@ export interface PeerReport extends RemoteCluster {
   readonly lastEntry: LogPosition | undefined;
 }
 
-/** How a member without a log talks to its peers, before it takes part in Raft. */
+/** Exchanges peer reports on behalf of a member without a log, before it joins Raft. */
 export interface Discovery {
-  /** The report of the first URL that answers; undefined when none does. Never rejects. */
+  /** Returns the report from the first URL that responds, or undefined if none does. Never rejects. */
   ask(peerUrls: readonly string[], options: { readonly signal: AbortSignal }): Promise<PeerReport | undefined>;
-  /** Answers the peers with `report` until it is disposed of. */
+  /** Serves `report` to peers until the result is disposed of. */
   serve(report: PeerReport): Promise<AsyncDisposable>;
 }
 
-/** The report of a founder that waits to bootstrap. */
+/** The report of an initial member that is waiting to bootstrap. */
 export function emptyReport(ids: WalMetadata): PeerReport {
   const lastEntry = { term: 0, index: 0 };
   return { ...ids, phase: 'new', members: [], participants: [], isReconfiguring: false, lastEntry };

@@ -16,30 +16,30 @@ interface HttpTransportOptions {
   readonly ids: WalMetadata;
   /** Upstream's `--listen-peer-urls`. */
   readonly listenUrls: readonly string[];
-  /** Where the others reach this member, as it tells them; default `listenUrls`. */
+  /** The peer URLs that this member advertises; default `listenUrls`. */
   readonly advertiseUrls?: readonly string[];
   readonly tls?: DynamicTls;
   /** Upstream's `--peer-client-cert-auth`. */
   readonly clientCertAuth?: boolean;
-  /** The hash of this member's keys at a revision, for the others to compare. @throws EtcdError */
+  /** Computes this member's key-space hash at a revision, for peers' corruption checks. @throws EtcdError */
   readonly hashKv?: (revision: number) => Promise<HashAnswer>;
-  /** How long the receiver of a snapshot may be silent. Default 60 s. */
+  /** Idle timeout while sending a snapshot. Default 60 s. */
   readonly snapshotSilenceMs?: number;
   readonly logger: Logger;
   readonly clock?: Clock;
   readonly random?: () => number;
 }
 
-/** Members that may be answered without being among the peers. */
+/** Maximum number of remotes: members that have connected but are not in the local member list. */
 const REMOTES_MAX = 16;
 
-/** The members' network: HTTP streams, with mutual TLS where the URLs say https. */
+/** The peer transport: long-lived HTTP streams, with mutual TLS for https URLs. */
 export class HttpTransport implements Transport {
   readonly #options: HttpTransportOptions;
   readonly #streams = new Map<bigint, { readonly urls: string; readonly stream: PeerStream }>();
   readonly #lookup = rememberingLookup();
   #peers = new Map<bigint, Peer>();
-  /** Who has connected, but is not among the peers yet. */
+  /** Members that have connected but are not in the local member list yet, like etcd's remotes. */
   readonly #remotes = new Map<bigint, Peer>();
   readonly #tls: DynamicTls;
   #server: PeerServer | undefined;
@@ -51,7 +51,7 @@ export class HttpTransport implements Transport {
     this.#tls = options.tls ?? new DynamicTls({});
   }
 
-  /** The ports that it listens on, as `listenUrls` has them. */
+  /** The bound ports, in the order of `listenUrls`. */
   get ports(): readonly number[] {
     return this.#ports;
   }
@@ -91,7 +91,7 @@ export class HttpTransport implements Transport {
   }
 
   #connected(id: bigint, urls: readonly string[]): void {
-    // Who connects is there: a stream to it that waits to be tried again need not wait.
+    // An inbound connection shows that the peer is up, so skip the outbound stream's reconnect backoff.
     this.#streams.get(id)?.stream.retry();
     if (this.#peers.has(id) || this.#remotes.size >= REMOTES_MAX || !urls.every(isHttpUrl)) return;
     const known = this.#remotes.get(id);
@@ -142,7 +142,7 @@ export class HttpTransport implements Transport {
     for (const [id, queue] of byPeer) {
       if (this.#streams.get(id)?.stream.send(queue) === true) continue;
       dropped.push(...queue);
-      // Not within the caller's turn: it is told what was dropped, and may be in the middle of a transition.
+      // Deferred because the caller may be in the middle of a state transition. It gets the dropped messages as the result.
       if (queue.some(({ type }) => type === 'MsgApp')) queueMicrotask(() => this.#handlers?.unreachable(id));
     }
     return dropped;
@@ -164,7 +164,7 @@ export class HttpTransport implements Transport {
     request.setSocketKeepAlive(true, KEEPALIVE_TIMEOUT_MS);
     request.setTimeout(snapshotSilenceMs, () => request.destroy(new Error('timed out sending the snapshot')));
     const responded = once(request, 'response', options) as Promise<[IncomingMessage]>;
-    // The receiver may answer before it has read everything: then its answer counts, not the broken pipe.
+    // The receiver may respond before reading the whole body. Report its response then, rather than the broken pipe.
     const sent = pipeline(snapshotBody(message, content), request, options);
     sent.catch(() => undefined);
     try {

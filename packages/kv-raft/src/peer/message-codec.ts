@@ -4,7 +4,7 @@ import type { Entry, EntryType, Message, MessageType, Proposal } from '../raft/m
 import { readConfState, writeConfState } from '../snapshot/snapshot-file.ts';
 
 /*
- * frame      := length:u32 message                                       length: of the message; 0: a sign of life
+ * frame      := length:u32 message                                       length: of the message; 0: a ping
  * message    := kind:u8 from:u64 to:u64 term:u64 body                    all big-endian
  * body       := index:u64 log-term:u64 transfer:u8                       MsgVote, MsgPreVote
  *             | reject:u8                                                MsgVoteResp, MsgPreVoteResp
@@ -19,7 +19,7 @@ import { readConfState, writeConfState } from '../snapshot/snapshot-file.ts';
  *             | context:u64 index:u64                                    MsgReadIndexResp
  *             | context:u64 count:u32 proposal*                          MsgProp
  *             | context:u64 reason:u8                                    MsgPropReject
- * entry      := term:u64 type:u8 length:u32 data                         indexes follow on MsgApp's
+ * entry      := term:u64 type:u8 length:u32 data                         indexes continue from MsgApp's index
  * proposal   := type:u8 length:u32 data
  */
 const kinds = [
@@ -45,10 +45,10 @@ const reasons = ['no-leader', 'transferring', 'too-many-requests', 'conf-change-
 const ENTRY_BYTES_MIN = 13;
 const PROPOSAL_BYTES_MIN = 5;
 
-/** A frame may not be longer: far above what the bounds of a message allow. */
+/** Maximum frame size, far above what the message size limits allow. */
 export const FRAME_BYTES_MAX = 64 << 20;
 
-/** Appends a frame. */
+/** Appends `message` to `writer` as a length-prefixed frame. */
 export function writeFrame(writer: ByteWriter, message: Message): void {
   const at = writer.length;
   writer.u32(0);
@@ -114,7 +114,7 @@ function writeMessage(writer: ByteWriter, message: Message): void {
   }
 }
 
-/** A message from a frame's bytes. Data of entries are views of them. @throws DecodeError */
+/** Decodes a frame's payload. Entry data are views of `bytes`. @throws DecodeError */
 export function decodeMessage(bytes: Uint8Array): Message {
   const reader = new ByteReader(bytes);
   const message = readMessage(reader);
@@ -201,16 +201,16 @@ function frameLength(bytes: Buffer): number {
   return length;
 }
 
-/** Cuts a stream of bytes into messages. */
+/** Decodes a byte stream into messages incrementally. */
 export class FrameDecoder {
   #parts: Buffer[] = [];
   #length = 0;
 
-  /** The messages that `chunk` completes, and the count of empty frames among them. @throws DecodeError */
+  /** Returns the messages that `chunk` completes and the number of pings (empty frames). @throws DecodeError */
   push(chunk: Buffer): { readonly messages: readonly Message[]; readonly pings: number } {
     this.#parts.push(chunk);
     this.#length += chunk.length;
-    // A long frame comes in many chunks: they are joined once, when it is complete.
+    // Concatenate the chunks of a large frame only once, when the frame is complete.
     if (this.#length < this.#needed()) return { messages: [], pings: 0 };
     let bytes = this.#parts.length === 1 ? chunk : Buffer.concat(this.#parts);
     const messages: Message[] = [];

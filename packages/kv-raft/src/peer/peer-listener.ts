@@ -6,7 +6,7 @@ export interface PeerListenerOptions {
   /** Upstream's `--listen-peer-urls`. */
   readonly listenUrls: readonly string[];
   readonly tls: DynamicTls;
-  /** Accept only clients with a certificate of the CA. */
+  /** Require a client certificate signed by the trusted CA. */
   readonly clientCertAuth: boolean;
 }
 
@@ -40,10 +40,10 @@ export class PeerListener implements AsyncDisposable {
   }
 
   #createServer(url: URL): Server {
-    // A stream is one request that never ends: only its silence is a reason to give it up.
+    // A peer stream is one endless request, so only the idle timeout applies to it.
     const limits = { requestTimeout: 0, noDelay: true };
     const server = url.protocol === 'https:' ? this.#createSecure(limits) : http.createServer(limits, this.#listener);
-    // The TCP socket, so that a connection in the middle of its handshake cannot hold up the close.
+    // Track the raw TCP socket, so that a connection in a TLS handshake cannot delay shutdown.
     server.on('connection', (socket: Socket) => {
       this.#sockets.add(socket);
       socket.on('close', () => this.#sockets.delete(socket));

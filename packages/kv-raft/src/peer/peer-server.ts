@@ -24,18 +24,18 @@ interface PeerServerOptions extends PeerListenerOptions {
   readonly ids: WalMetadata;
   readonly logger: Logger;
   readonly isRemoved: (id: bigint) => boolean;
-  /** The hash of this member's keys at a revision. @throws EtcdError */
+  /** Computes this member's key-space hash at a revision. @throws EtcdError */
   readonly hashKv?: ((revision: number) => Promise<HashAnswer>) | undefined;
-  /** A member has connected, and says where it listens. */
+  /** Called when a member opens a stream, with the peer URLs that it advertises. */
   readonly onConnected: (id: bigint, urls: readonly string[]) => void;
 }
 
-/** Takes in what other members send. */
+/** Serves the peer port: Raft message streams, snapshots, and membership and hash queries. */
 export class PeerServer implements AsyncDisposable {
   readonly #options: PeerServerOptions;
   readonly #handlers: TransportHandlers;
   readonly #listener: PeerListener;
-  /** One stream of each member: a new one means that the old one is dead. */
+  /** The inbound stream of each member. A new stream replaces the old one, which is assumed dead. */
   readonly #streams = new Map<string, IncomingMessage>();
 
   constructor(options: PeerServerOptions, handlers: TransportHandlers) {
@@ -55,7 +55,7 @@ export class PeerServer implements AsyncDisposable {
     await this.#listener[Symbol.asyncDispose]();
   }
 
-  /** Cuts off members that were removed: when they try again they are told so. */
+  /** Closes the streams of removed members. When they reconnect, they get 410 Gone. */
   dropRemoved(): void {
     for (const [from, request] of this.#streams) if (this.#options.isRemoved(BigInt(`0x${from}`))) request.destroy();
   }
@@ -71,7 +71,7 @@ export class PeerServer implements AsyncDisposable {
     else void this.#receiveSnapshot(request, response);
   }
 
-  /** Answers a question about this member. @returns whether it was one */
+  /** Serves the member list, report and hash routes. @returns whether `path` matched one of them */
   #answer(path: string, response: ServerResponse): boolean {
     const { ids, hashKv } = this.#options;
     const headers = { 'content-type': 'application/json', [CLUSTER_HEADER]: idText(ids.clusterId) };
@@ -146,7 +146,10 @@ export class PeerServer implements AsyncDisposable {
   }
 }
 
-/** What comes in, while the sender may not be silent for long. Its silence does not count where this member's disk is slow. */
+/**
+ * Yields the request body with an idle timeout. The timeout is suspended while the consumer processes a chunk, so that a slow
+ * local disk does not trigger it.
+ */
 async function* heard(request: IncomingMessage): AsyncGenerator<Buffer, void, undefined> {
   const { socket } = request;
   socket.setTimeout(KEEPALIVE_TIMEOUT_MS);

@@ -16,7 +16,7 @@ import {
   TO_HEADER,
 } from './peer-protocol.ts';
 
-/** Bytes that may wait for a peer that reads slowly; more is dropped, and Raft sends it again when it is needed. */
+/** Maximum bytes buffered for a slow peer. Further messages are dropped, and Raft retransmits as needed. */
 const QUEUE_BYTES_MAX = 32 << 20;
 const BACKOFF = { baseMs: 20, maxMs: 1000, jitter: 0.2 };
 const CONNECT_TIMEOUT_MS = 2000;
@@ -26,22 +26,22 @@ interface PeerStreamOptions {
   readonly peerId: bigint;
   readonly urls: readonly string[];
   readonly tls: DynamicTls;
-  /** Where this member listens for the others. */
+  /** This member's advertised peer URLs. */
   readonly ownUrls: readonly string[];
-  /** Of peers' names; one for all connections of the process. */
+  /** Resolves peer host names; shared by all connections of the process. */
   readonly lookup: LookupFunction;
   readonly clock: Clock;
   readonly random: () => number;
   readonly logger: Logger;
-  /** The stream is open. */
+  /** Called when the stream opens. */
   readonly onReachable: () => void;
-  /** The stream broke, or could not be made: what was sent may be lost. */
+  /** Called when the stream breaks or fails to connect. Messages already sent may be lost. */
   readonly onUnreachable: () => void;
-  /** The peer says that this member was removed. */
+  /** Called when the peer responds that this member was removed from the cluster. */
   readonly onRemoved: () => void;
 }
 
-/** Starts a request to a peer, whose body the caller writes. */
+/** Starts a POST request to a peer. The caller writes the body. */
 export function openRequest(
   options: Pick<PeerStreamOptions, 'ids' | 'peerId' | 'tls' | 'ownUrls' | 'lookup'>,
   url: string,
@@ -55,14 +55,14 @@ export function openRequest(
     [TO_HEADER]: idText(options.peerId),
     [PEER_URLS_HEADER]: options.ownUrls.join(),
   };
-  // A connection of its own: nothing else may wait behind a body that does not end.
+  // Use a dedicated connection, so that no request queues behind an endless body.
   const common = { method: 'POST', headers, agent: false, lookup: options.lookup } as const;
   return target.protocol === 'https:'
     ? https.request(target, { ...common, ...options.tls.current })
     : http.request(target, common);
 }
 
-/** The stream to one peer: made again with backoff whenever it breaks. */
+/** The outbound message stream to one peer. It reconnects with backoff whenever it breaks. */
 export class PeerStream {
   readonly #options: PeerStreamOptions;
   #request: ClientRequest | undefined;
@@ -79,17 +79,17 @@ export class PeerStream {
     this.#connect();
   }
 
-  /** Since when the stream is open, in milliseconds of the clock; undefined: it is not. */
+  /** The monotonic time in milliseconds at which the stream opened; undefined if it is not open. */
   get openSince(): number | undefined {
     return this.#isOpen ? this.#openedAt : undefined;
   }
 
-  /** Bytes that wait to be sent. */
+  /** Bytes buffered for sending. */
   get queuedBytes(): number {
     return this.#request?.writableLength ?? 0;
   }
 
-  /** @returns whether the messages are on their way; false when there is no stream, or its queue is full */
+  /** @returns whether the messages were queued; false if the stream is not open or its buffer is full */
   send(messages: readonly Message[]): boolean {
     const request = this.#request;
     if (!this.#isOpen || request === undefined || request.writableLength > QUEUE_BYTES_MAX) return false;
@@ -99,7 +99,7 @@ export class PeerStream {
     return true;
   }
 
-  /** Tries to open the stream now, if it waits for its next try. */
+  /** Reconnects immediately if the stream is in backoff. */
   retry(): void {
     if (this.#request !== undefined || this.#closed) return;
     this.#cancelTimer?.();
@@ -113,7 +113,7 @@ export class PeerStream {
     this.#request?.destroy();
   }
 
-  /** Sends what is queued, then closes: what a removed member is told last is that it is removed. */
+  /** Flushes the queued messages and then closes, so that a removed member still learns of its removal. */
   finish(): void {
     const request = this.#request;
     if (!this.#isOpen || request === undefined) {
@@ -191,7 +191,7 @@ export class PeerStream {
       return;
     }
     const { clock, random, peerId, logger, onUnreachable } = this.#options;
-    // The first of a row of failures is news, the others are the same.
+    // Warn only about the first of consecutive failures.
     const log = this.#failures === 0 ? logger.warn.bind(logger) : logger.debug.bind(logger);
     log({ peer: idText(peerId), url, reason: reason instanceof Error ? reason.message : reason }, 'peer stream lost');
     this.#cancelTimer?.();

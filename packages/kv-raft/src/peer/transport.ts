@@ -2,45 +2,45 @@ import type { MemberInfo } from '../consensus.ts';
 import type { PeerReport } from './discovery.ts';
 import type { Message, MsgSnap } from '../raft/message.ts';
 
-/** Where a member listens for the others. */
+/** A member's ID and peer URLs. */
 export interface Peer {
   readonly id: bigint;
   readonly peerUrls: readonly string[];
 }
 
-/** What arrives from other members. */
+/** Callbacks for inbound messages, peer queries and connection events. */
 export interface TransportHandlers {
   messages(messages: readonly Message[]): void;
-  /** A member cannot be reached, or what was sent to it may be lost. Called once per such event. */
+  /** Called once each time a member becomes unreachable or messages to it may have been lost. */
   unreachable(id: bigint): void;
-  /** A member can be reached, at first or again. */
+  /** Called when a connection to a member opens or reopens. */
   reachable(id: bigint): void;
-  /** A snapshot: resolves when it is taken in, rejects when it is not. */
+  /** Receives a snapshot. Resolves when it is accepted, and rejects otherwise. */
   snapshot(message: MsgSnap, content: AsyncIterable<Uint8Array>): Promise<void>;
-  /** A member that was removed: nothing is taken from it. */
+  /** Whether a member was removed from the cluster. The transport rejects its requests. */
   readonly isRemoved: (id: bigint) => boolean;
-  /** Another member says that this one was removed. */
+  /** Called when a peer reports that this member was removed. */
   removed(): void;
-  /** What this member knows of the cluster, for those who join. */
+  /** Returns the local member list, which is served to joining members. */
   members(): readonly MemberInfo[];
-  /** What this member tells a member that starts without a log. */
+  /** Returns the report that is served to members that start without a log. */
   report(): PeerReport;
 }
 
 /**
- * Carries messages between members. It may lose them, and then says so where it knows; it keeps the order between two
- * members and never delivers one twice. Who sends a message can be answered even when it is not among the peers yet: a
- * member that joins, or was away for long, learns of some members only by what they send.
+ * Carries Raft messages between members. Delivery is at most once, and in order between any two members. Known losses are
+ * reported. The transport can also respond to a sender that is not in the peer list yet, because a new or long-absent member
+ * learns of some members only from their messages.
  */
 export interface Transport extends AsyncDisposable {
   start(handlers: TransportHandlers): Promise<void>;
-  /** The members there are, without this one. What was sent before to one that is gone still goes out. */
+  /** Sets the peer list, which excludes this member. Messages already queued for a removed peer are still sent. */
   setPeers(peers: readonly Peer[]): void;
-  /** Since when the member can be reached, in monotonic milliseconds of the member's clock; undefined: it cannot. */
+  /** The monotonic time in milliseconds since which the member has been reachable; undefined if it is unreachable. */
   activeSince(id: bigint): number | undefined;
-  /** Never waits: what a peer's queue cannot hold is dropped and returned. */
+  /** Sends without blocking. Returns the messages that were dropped because a peer is disconnected or its queue is full. */
   send(messages: readonly Message[]): readonly Message[];
-  /** Resolves when the member has taken the snapshot in. */
+  /** Resolves when the receiver has accepted the snapshot. */
   sendSnapshot(
     message: MsgSnap,
     content: AsyncIterable<Uint8Array>,

@@ -1,15 +1,18 @@
 import type { ConfState } from './message.ts';
 
 /**
- * Changes of the configuration (Raft thesis, chapter 4): one voter at a time, or any number by way of a joint
- * configuration, in which both the old and the new majority must agree.
+ * A configuration change (Raft thesis, chapter 4). It changes either one voter, or any number through a joint configuration,
+ * which requires both the old and the new majority.
  */
 export interface ConfChange {
-  /** `auto`: joint only where it is needed. `joint-implicit` leaves by itself, `joint-explicit` waits for an empty change. */
+  /**
+   * `auto` uses a joint configuration only when needed. `joint-implicit` always uses one and leaves it automatically.
+   * `joint-explicit` stays joint until an empty change is applied.
+   */
   readonly transition: 'auto' | 'joint-implicit' | 'joint-explicit';
-  /** None: leave the joint configuration. */
+  /** An empty list leaves the joint configuration. */
   readonly changes: readonly ConfChangeSingle[];
-  /** Opaque to the core: what the driver keeps of the member. */
+  /** Opaque to the Raft core. The driver stores the request ID and member details here. */
   readonly context: Uint8Array;
 }
 
@@ -18,7 +21,7 @@ export interface ConfChangeSingle {
   readonly id: bigint;
 }
 
-/** A configuration in force. Invariant: no id is both a voter (of either half) and a learner. */
+/** An active configuration. Invariant: no ID is both a voter (incoming or outgoing) and a learner. */
 export interface Config {
   readonly voters: ReadonlySet<bigint>;
   readonly votersOutgoing: ReadonlySet<bigint>;
@@ -67,17 +70,17 @@ export function isVoter(config: Config, id: bigint): boolean {
   return config.voters.has(id) || config.votersOutgoing.has(id);
 }
 
-/** All members, voters first, each once. */
+/** Returns the distinct IDs of all members, voters first. */
 export function memberIds(config: Config): bigint[] {
   return [...new Set([...config.voters, ...config.votersOutgoing, ...config.learners, ...config.learnersNext])];
 }
 
 export type ConfChangeOutcome =
   | { readonly ok: true; readonly config: Config }
-  /** The change cannot be made in this configuration; it is skipped, by every member alike. */
+  /** The change is invalid for the current configuration, and every member skips it. */
   | { readonly ok: false; readonly reason: string };
 
-/** The configuration after `change`. Every member computes the same, from the same log. */
+/** Computes the configuration after `change`. It is deterministic, so all members get the same result. */
 export function changeConfig(config: Config, change: ConfChange): ConfChangeOutcome {
   if (change.changes.length === 0) return leaveJoint(config);
   if (isJoint(config)) return { ok: false, reason: 'already in a joint configuration' };
@@ -91,7 +94,7 @@ export function changeConfig(config: Config, change: ConfChange): ConfChangeOutc
     learners.delete(id);
     learnersNext.delete(id);
     if (type === 'add-voter') voters.add(id);
-    // Who still votes in the outgoing half becomes a learner when that half is left.
+    // A voter of the outgoing configuration becomes a learner only when the joint configuration is left.
     else if (type === 'add-learner') (votersOutgoing.has(id) ? learnersNext : learners).add(id);
   }
   if (voters.size === 0) return { ok: false, reason: 'the last voter cannot be removed' };
@@ -136,7 +139,7 @@ export function encodeConfChange(change: ConfChange): Uint8Array {
   return bytes;
 }
 
-/** @throws RangeError when the bytes are no conf-change */
+/** @throws RangeError if the bytes are not a valid ConfChange */
 export function decodeConfChange(bytes: Uint8Array): ConfChange {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const transition = transitions[view.getUint8(0)];

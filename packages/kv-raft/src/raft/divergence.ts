@@ -16,7 +16,7 @@ export class LogConflictError extends Error {
 }
 
 /**
- * Compares one entry of the leader's log, with its data if they were sent, to this member's committed entries.
+ * Checks an entry of the leader's log against this member's committed entries: its term, and its data if present.
  * @throws LogConflictError
  */
 export function checkCommitted(
@@ -39,7 +39,7 @@ export function checkCommitted(
 }
 
 /**
- * Compares the leader's answer to a ReadIndex request with the commit index that this member had when it asked.
+ * Checks that the leader's ReadIndex response is not below this member's commit index at the time of the request.
  * @throws LogConflictError
  */
 export function checkReadIndex(indexes: { readonly committed: number; readonly answered: number }): void {

@@ -2,7 +2,7 @@ import { NONE, type MsgVote, type MsgVoteResp } from './message.ts';
 import { appendProposals } from './replication.ts';
 import type { RaftState } from './state.ts';
 
-/** Counts a tick of a member that does not lead; campaigns when no leader was heard from for too long. */
+/** Advances a non-leader's election timer, and campaigns when it expires. */
 export function tickElection(state: RaftState): void {
   state.electionElapsed++;
   if (!state.isPromotable || state.electionElapsed < state.randomizedElectionTicks) return;
@@ -13,17 +13,17 @@ export function tickElection(state: RaftState): void {
 }
 
 /**
- * Members that wait for about the same time disturb each other again and again where votes take longer than the election
- * timeout, as on slow disks: the random part of the wait grows up to so many election timeouts.
+ * Upper bound on the randomized part of the election timeout, in election timeouts. The range doubles after each failed election.
+ * Otherwise candidates would keep disrupting each other when voting takes longer than the timeout, as on slow disks.
  */
 const SPREAD_MAX = 16;
 
-/** Of the election timeout: how much of it a follower at most waits who has reason to believe that nobody leads. */
+/** The maximum wait before campaigning when a follower suspects there is no leader, as a fraction of the election timeout. */
 const SUSPICION_SHARE = 0.3;
 
 /**
- * A member that has just started waits only a little before its first pre-vote: where all members start, none leads. Where one
- * does, it is heard from in time, or its followers refuse.
+ * Shortens the first election timeout after startup, because there is no leader when all members start together. If there is a
+ * leader, its heartbeat arrives in time or its followers refuse the pre-vote.
  */
 export function hurryFirstElection(state: RaftState): void {
   const { electionTicks, random } = state.options;
@@ -31,9 +31,9 @@ export function hurryFirstElection(state: RaftState): void {
 }
 
 /**
- * The connection to the leader broke, as it does at once when the leader's process dies: the lease that it was given ends,
- * and an election follows soon, unless the leader is heard from again. One member that errs does no harm, as the others
- * still hear the leader and refuse their pre-votes.
+ * Expires the leader lease and schedules an early election. Called when the connection to the leader breaks, which happens
+ * immediately if its process dies. A message from the leader cancels the election. A false alarm is harmless, because followers
+ * that still receive heartbeats refuse the pre-vote.
  */
 export function suspectLeader(state: RaftState): void {
   if (state.role !== 'follower' || !state.inLease) return;
@@ -42,12 +42,12 @@ export function suspectLeader(state: RaftState): void {
   state.randomizedElectionTicks = electionTicks + 1 + Math.floor(random() * SUSPICION_SHARE * electionTicks);
 }
 
-/** Starts an election, unless this member leads, has no vote, or does not know yet who votes. */
+/** Starts an election, unless this member is the leader, is not a voter, or has an unapplied configuration change. */
 export function hup(state: RaftState, options: { readonly transfer: boolean }): void {
   if (state.role === 'leader' || !state.isPromotable) return;
-  // With a committed but unapplied change of the configuration it would count the wrong majority.
+  // With a committed but unapplied configuration change, the member would count votes against the wrong quorum.
   if (state.log.hasConfChange(state.log.applied + 1, state.log.committed)) return;
-  // The leader that hands over has just shown that an election can be won.
+  // A leadership transfer skips the pre-vote, because the leader has confirmed that this member's log is up to date.
   if (options.transfer) campaign(state, { transfer: true });
   else preCampaign(state);
 }
@@ -63,7 +63,7 @@ function preCampaign(state: RaftState): void {
 
 function campaign(state: RaftState, options: { readonly transfer: boolean }): void {
   state.becomeCandidate();
-  // The own vote counts when it is on disk, like everybody else's.
+  // The candidate's own vote counts only once it is persisted, like any other vote.
   state.send({ type: 'MsgVoteResp', from: state.id, to: state.id, term: state.term, reject: false });
   requestVotes(state, { type: 'MsgVote', term: state.term, transfer: options.transfer });
 }
@@ -76,13 +76,13 @@ function requestVotes(state: RaftState, request: Pick<MsgVote, 'type' | 'term' |
   }
 }
 
-/** Answers a request for a vote of this term, or for a pre-vote of a later one. */
+/** Handles a MsgVote for the current term, or a MsgPreVote for a later one. */
 export function handleVoteRequest(state: RaftState, message: MsgVote): void {
   const free = state.vote === NONE && state.leaderId === NONE;
   const canVote = state.vote === message.from || free || (message.type === 'MsgPreVote' && message.term > state.term);
   const grant = canVote && state.log.isUpToDate(message.index, message.logTerm);
   const type = message.type === 'MsgVote' ? 'MsgVoteResp' : 'MsgPreVoteResp';
-  // A granted pre-vote speaks of the term that was asked for, or the candidate would take it for an old one.
+  // A granted pre-vote carries the requested term. Otherwise the candidate could discard it as stale.
   const term = grant ? message.term : state.term;
   state.send({ type, from: state.id, to: message.from, term, reject: !grant });
   if (grant && message.type === 'MsgVote') {
@@ -91,7 +91,7 @@ export function handleVoteRequest(state: RaftState, message: MsgVote): void {
   }
 }
 
-/** Counts a vote for this candidate. */
+/** Tallies a vote or pre-vote response, and acts on the result. */
 export function handleVoteResponse(state: RaftState, message: MsgVoteResp): void {
   const { tracker, role } = state;
   if (role !== 'candidate' && role !== 'pre-candidate') return;
@@ -102,14 +102,16 @@ export function handleVoteResponse(state: RaftState, message: MsgVoteResp): void
     else if (result === 'lost') state.becomeFollower(state.term, NONE);
     return;
   }
-  // Votes for the present term count while the next election is only asked for: nobody else can win them.
+  // Late votes for the current term still count during the next pre-vote, because no other candidate can get them.
   if (state.vote !== state.id) return;
   const result = tracker.recordVote(tracker.votes, message.from, !message.reject);
   if (result === 'won') lead(state);
   else if (result === 'lost' && role === 'candidate') state.becomeFollower(state.term, NONE);
 }
 
-/** Opens the term with an empty entry: only an entry of the own term can be committed by counting (Raft thesis, 3.6.2). */
+/**
+ * Becomes leader and appends a no-op entry, because only current-term entries commit by counting replicas (Raft thesis, 3.6.2).
+ */
 function lead(state: RaftState): void {
   state.becomeLeader();
   appendProposals(state, [{ type: 'normal', data: new Uint8Array(0) }]);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { Entry, SnapshotMetadata } from './message.ts';
 import { SlabAllocator } from './slab-allocator.ts';
 
-/** Bytes that an entry costs in a message or the log besides its data. */
+/** Per-entry overhead in a message or the WAL, in addition to the entry's data. */
 const ENTRY_OVERHEAD_BYTES = 24;
 
 export function entryBytes(entry: { readonly data: Uint8Array }): number {
@@ -15,10 +15,10 @@ interface PendingWrite {
 }
 
 /**
- * The log after its compacted prefix, in memory, with the cursors that the driver moves.
+ * The in-memory Raft log after its compacted prefix, with the stable, committed and applied indexes.
  *
- * Invariant: compactedIndex <= applied <= committed <= lastIndex; stableIndex <= lastIndex; only what is committed and
- * stable is handed out for applying.
+ * Invariant: compactedIndex <= applied <= committed <= lastIndex; stableIndex <= lastIndex. Only entries that are both committed
+ * and stable are returned for applying.
  */
 export class RaftLog {
   /** Entry i of the log is at #entries[i - compactedIndex - 1]. */
@@ -26,19 +26,19 @@ export class RaftLog {
   readonly #slabs = new SlabAllocator();
   #compactedIndex: number;
   #compactedTerm: number;
-  /** The newest snapshot, which a member that lags too far is sent. */
+  /** The latest snapshot, which is sent to followers that need compacted entries. */
   snapshot: SnapshotMetadata;
   committed: number;
   applied: number;
-  /** Last index handed out for applying. */
+  /** Last index returned to the driver for applying. */
   #applying: number;
   /** Last index that is on this member's disk. */
   stableIndex: number;
-  /** Last index handed out for writing. */
+  /** Last index returned to the driver for persisting. */
   #writing: number;
-  /** Writes handed out and not yet acknowledged, in order. */
+  /** Writes that the driver has not acknowledged yet, in order. */
   readonly #writes: PendingWrite[] = [];
-  /** Set while a snapshot that was received waits to be handed out. */
+  /** A received snapshot that has not been returned in a Ready yet. */
   #incoming: SnapshotMetadata | undefined;
 
   constructor(snapshot: SnapshotMetadata, entries: readonly Entry[]) {
@@ -50,7 +50,7 @@ export class RaftLog {
     this.#applying = snapshot.index;
     this.stableIndex = snapshot.index;
     this.#writing = snapshot.index;
-    // Their data are parts of large buffers already.
+    // These entries need no copy into slabs: their data are already views of large buffers.
     this.#entries = [...entries];
     this.stableIndex = this.lastIndex;
     this.#writing = this.lastIndex;
@@ -72,7 +72,7 @@ export class RaftLog {
     return this.#entries.at(-1)?.term ?? this.#compactedTerm;
   }
 
-  /** The term of entry `index`; undefined where it is compacted or does not exist yet. */
+  /** Returns the term of entry `index`, or undefined if it is compacted or does not exist yet. */
   term(index: number): number | undefined {
     if (index === this.#compactedIndex) return this.#compactedTerm;
     return this.#entries[index - this.#compactedIndex - 1]?.term;
@@ -82,12 +82,12 @@ export class RaftLog {
     return this.term(index) === term;
   }
 
-  /** Whether a log that ends so is at least as up to date as this one (Raft thesis, 3.6.1). */
+  /** Whether a log with this last index and term is at least as up to date as this one (Raft thesis, 3.6.1). */
   isUpToDate(index: number, term: number): boolean {
     return term > this.lastTerm || (term === this.lastTerm && index >= this.lastIndex);
   }
 
-  /** Appends entries that follow on each other, replacing what is there from the first one's index on. */
+  /** Appends consecutive entries, first truncating any existing entries from the first one's index. */
   append(entries: readonly Entry[]): void {
     const first = entries[0];
     if (first === undefined) return;
@@ -101,14 +101,14 @@ export class RaftLog {
     this.#entries.length = index - this.#compactedIndex;
     this.stableIndex = Math.min(this.stableIndex, index);
     this.#writing = Math.min(this.#writing, index);
-    // What an outstanding write still promises ends before the cut: its acknowledgement must not count for the entries
-    // that come in their place, not even if they are the same ones again.
+    // Cap in-flight writes at the truncation point. Their acknowledgments must not mark the replacement entries as stable, even
+    // if those entries are identical.
     for (const write of this.#writes) write.lastIndex = Math.min(write.lastIndex, index);
   }
 
   /**
-   * Appends a leader's entries after `index` if the logs agree there.
-   * @returns the last index that now matches the leader's log, or undefined when they do not agree at `index`.
+   * Appends the leader's entries after `index` if the local entry at `index` has `term`.
+   * @returns the last index known to match the leader's log, or undefined if the logs differ at `index`
    */
   maybeAppend(index: number, term: number, entries: readonly Entry[]): number | undefined {
     if (!this.matches(index, term)) return undefined;
@@ -118,8 +118,8 @@ export class RaftLog {
   }
 
   /**
-   * The last index at or before `index` whose term is at most `term`: where logs can agree at all. Its term is undefined
-   * when it is compacted.
+   * Returns the last index at or before `index` whose term is at most `term`: the latest point at which the logs can match. The
+   * returned term is undefined if that entry is compacted.
    */
   findConflictByTerm(index: number, term: number): { readonly index: number; readonly term: number | undefined } {
     let at = index;
@@ -138,7 +138,7 @@ export class RaftLog {
     return true;
   }
 
-  /** Entries from `from` on, at least one if there is one, up to `bytesMax`. */
+  /** Returns the entries in [from, to], limited to `bytesMax`. The first entry is returned even if it exceeds the limit. */
   slice(from: number, bytesMax: number, to: number = this.lastIndex): readonly Entry[] {
     assert(from > this.#compactedIndex, 'requested entries must not be compacted');
     const start = from - this.#compactedIndex - 1;
@@ -155,7 +155,7 @@ export class RaftLog {
     return this.#entries.slice(start, end);
   }
 
-  /** The configuration changes with which the log begins: they add the founders. */
+  /** Returns the configuration changes at the start of the log, which add the initial members. Empty after compaction. */
   foundingEntries(): readonly Entry[] {
     const end = this.#entries.findIndex(({ type }) => type !== 'conf-change');
     return this.#compactedIndex > 0 ? [] : this.#entries.slice(0, end === -1 ? undefined : end);
@@ -172,7 +172,7 @@ export class RaftLog {
     return this.#writing < this.lastIndex || this.#incoming !== undefined;
   }
 
-  /** Takes what is to be written as write `id`. */
+  /** Returns the entries and snapshot that need persisting, and tracks them as write `id`. */
   takeUnwritten(id: number): { readonly entries: readonly Entry[]; readonly snapshot: SnapshotMetadata | undefined } {
     const entries = this.#writing < this.lastIndex ? this.#entries.slice(this.#writing - this.#compactedIndex) : [];
     const snapshot = this.#incoming;
@@ -182,7 +182,7 @@ export class RaftLog {
     return { entries, snapshot };
   }
 
-  /** Write `id`, and so each one before it, is on disk. */
+  /** Marks write `id` and all earlier writes as persisted. */
   written(id: number): void {
     while (this.#writes[0] !== undefined && this.#writes[0].id <= id) {
       const write = this.#writes.shift();
@@ -194,12 +194,12 @@ export class RaftLog {
     return !this.#restoring && this.#applying < Math.min(this.committed, this.stableIndex);
   }
 
-  /** A snapshot is being restored: nothing is applied until that is done. */
+  /** True while a snapshot is being restored. No entries are applied until that completes. */
   get #restoring(): boolean {
     return this.applied < this.#compactedIndex;
   }
 
-  /** Takes committed entries that are also on this member's own disk. */
+  /** Returns the next entries to apply: those that are committed and persisted locally. */
   takeCommitted(bytesMax: number): readonly Entry[] {
     if (!this.hasCommitted) return [];
     const entries = this.slice(this.#applying + 1, bytesMax, Math.min(this.committed, this.stableIndex));
@@ -213,7 +213,7 @@ export class RaftLog {
     this.applied = index;
   }
 
-  /** Replaces the whole log by a snapshot that the leader sent. */
+  /** Replaces the whole log with a snapshot from the leader. */
   restore(snapshot: SnapshotMetadata): void {
     assert(snapshot.index > this.committed, 'a snapshot must not roll back committed entries');
     this.#entries = [];
@@ -223,19 +223,19 @@ export class RaftLog {
     this.committed = snapshot.index;
     this.#applying = snapshot.index;
     this.#writing = snapshot.index;
-    // The snapshot was on disk before the core heard of it; outstanding writes can promise nothing beyond it.
+    // The snapshot file is already on disk. In-flight writes of the discarded entries must not advance the stable index.
     for (const write of this.#writes) write.lastIndex = Math.min(write.lastIndex, this.stableIndex);
     this.stableIndex = Math.min(this.stableIndex, snapshot.index);
     this.#incoming = snapshot;
   }
 
-  /** Remembers a snapshot that was made here. */
+  /** Records a snapshot that this member created. */
   snapshotMade(snapshot: SnapshotMetadata): void {
     assert(snapshot.index <= this.applied, 'a snapshot must contain only applied entries');
     if (snapshot.index > this.snapshot.index) this.snapshot = snapshot;
   }
 
-  /** Forgets the entries up to `index`, which the newest snapshot must hold. */
+  /** Discards the entries up to `index`, which the latest snapshot must cover. */
   compact(index: number): void {
     if (index <= this.#compactedIndex) return;
     assert(index <= this.snapshot.index && index <= this.stableIndex, 'compaction must not pass the snapshot index');

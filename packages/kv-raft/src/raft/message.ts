@@ -1,4 +1,4 @@
-/** The vocabulary of the core: entries, persistent state and messages. Everything is data; nothing here has behaviour. */
+/** The Raft core's data types: entries, persistent state and messages. */
 
 export type EntryType = 'normal' | 'conf-change';
 
@@ -6,14 +6,14 @@ export interface Entry {
   readonly index: number;
   readonly term: number;
   readonly type: EntryType;
-  /** Opaque for `normal`; a `ConfChange` in its codec for `conf-change`. Empty in the entry with which a leader opens its term. */
+  /** Opaque for `normal`; an encoded `ConfChange` for `conf-change`. Empty in the no-op entry that starts a leader's term. */
   readonly data: Uint8Array;
 }
 
-/** An entry before the leader gives it its place in the log. */
+/** An entry that the leader has not assigned an index and term yet. */
 export type Proposal = Pick<Entry, 'type' | 'data'>;
 
-/** What must survive a crash besides the log. `commit` is a hint: it may lag, as the leader tells it again. */
+/** The state that must survive a crash, besides the log. `commit` is only a hint and may lag, because the leader resends it. */
 export interface HardState {
   readonly term: number;
   /** The candidate voted for in `term`; 0n for none. */
@@ -21,14 +21,14 @@ export interface HardState {
   readonly commit: number;
 }
 
-/** A configuration of the cluster. While `votersOutgoing` is not empty it is a joint one (Raft thesis, 4.3). */
+/** A cluster configuration. It is joint while `votersOutgoing` is not empty (Raft thesis, 4.3). */
 export interface ConfState {
   readonly voters: readonly bigint[];
   readonly votersOutgoing: readonly bigint[];
   readonly learners: readonly bigint[];
   /** Voters of the outgoing configuration that become learners when the joint configuration is left. */
   readonly learnersNext: readonly bigint[];
-  /** The leader leaves the joint configuration by itself as soon as it is applied. */
+  /** Whether the leader automatically proposes leaving the joint configuration once it is applied. */
   readonly autoLeave: boolean;
 }
 
@@ -45,13 +45,13 @@ interface Envelope {
   readonly term: number;
 }
 
-/** Asks for a vote. Of MsgPreVote, `term` is the term that the candidate would campaign in. */
+/** Requests a vote. In a MsgPreVote, `term` is the term that the candidate would campaign in. */
 export interface MsgVote extends Envelope {
   readonly type: 'MsgVote' | 'MsgPreVote';
   /** Index and term of the candidate's last entry. */
   readonly index: number;
   readonly logTerm: number;
-  /** The leader asked for this election: the check-quorum lease does not hold it up. */
+  /** True for a leadership transfer, which bypasses the check-quorum leader lease. */
   readonly transfer: boolean;
 }
 
@@ -71,10 +71,10 @@ export interface MsgApp extends Envelope {
 
 export interface MsgAppResp extends Envelope {
   readonly type: 'MsgAppResp';
-  /** Last index that matches; of a rejection, the `index` that was refused. */
+  /** The last matching index or, in a rejection, the `index` of the rejected MsgApp. */
   readonly index: number;
   readonly reject: boolean;
-  /** Of a rejection: where the follower's log may match, and its term there. */
+  /** In a rejection: the last index at which the follower's log may match. `logTerm` is its term at that index. */
   readonly rejectHint: number;
   readonly logTerm: number;
 }
@@ -82,7 +82,7 @@ export interface MsgAppResp extends Envelope {
 export interface MsgHeartbeat extends Envelope {
   readonly type: 'MsgHeartbeat';
   readonly commit: number;
-  /** The newest read round; echoed by the answer. */
+  /** The latest ReadIndex round, which the response echoes. */
   readonly round: number;
 }
 
@@ -91,7 +91,7 @@ export interface MsgHeartbeatResp extends Envelope {
   readonly round: number;
 }
 
-/** Announces a snapshot; its content travels beside it. */
+/** Carries a snapshot's metadata. The transport streams the content separately. */
 export interface MsgSnap extends Envelope {
   readonly type: 'MsgSnap';
   readonly snapshot: SnapshotMetadata;
@@ -101,7 +101,7 @@ interface MsgTimeoutNow extends Envelope {
   readonly type: 'MsgTimeoutNow';
 }
 
-/** Asks the leader to hand over to `transferee`. */
+/** Asks the leader to transfer leadership to `transferee`. */
 export interface MsgTransferLeader extends Envelope {
   readonly type: 'MsgTransferLeader';
   readonly transferee: bigint;
@@ -110,7 +110,7 @@ export interface MsgTransferLeader extends Envelope {
 /** A follower asks the leader for an index at which a read is linearizable. */
 export interface MsgReadIndex extends Envelope {
   readonly type: 'MsgReadIndex';
-  /** Unique among all requests of this member, over its restarts too. */
+  /** Unique among this member's requests, even across restarts. */
   readonly context: number;
 }
 
@@ -120,14 +120,14 @@ export interface MsgReadIndexResp extends Envelope {
   readonly index: number;
 }
 
-/** Forwards proposals to the leader. A network must deliver it at most once: nothing removes duplicates. */
+/** Forwards proposals to the leader. The transport must deliver it at most once, because proposals are not deduplicated. */
 export interface MsgProp extends Envelope {
   readonly type: 'MsgProp';
   readonly proposals: readonly Proposal[];
   readonly context: number;
 }
 
-/** The receiver of the MsgProp of `context` has not appended it, and will not. */
+/** Reports that the MsgProp with this `context` was not appended and never will be. */
 export interface MsgPropReject extends Envelope {
   readonly type: 'MsgPropReject';
   readonly context: number;
@@ -151,16 +151,16 @@ export type Message =
 
 export type MessageType = Message['type'];
 
-/** Why a proposal was not taken: nobody has it, so it may be proposed again. */
+/** The reason a proposal was dropped. A dropped proposal is in no log, so it is safe to retry. */
 export type DropReason =
   | 'no-leader'
   | 'transferring'
   | 'too-many-requests'
   | 'conf-change-pending'
-  /** A learner was to become a voter, but lacks too much of the log. */
+  /** The learner is too far behind to be promoted to a voter. */
   | 'learner-not-ready';
 
 export type Role = 'follower' | 'pre-candidate' | 'candidate' | 'leader';
 
-/** No member: no vote, no leader. */
+/** The null member ID, meaning no vote or no leader. */
 export const NONE = 0n;

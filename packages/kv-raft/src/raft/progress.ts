@@ -2,8 +2,8 @@ import { entryBytes } from './log.ts';
 import type { Entry } from './message.ts';
 
 /**
- * How entries go to a peer. `probe`: one message at a time until it is known where the logs match; `replicate`:
- * optimistically, as many as the bounds allow; `snapshot`: none, a snapshot is on its way.
+ * How the leader replicates to a follower. `probe`: one append at a time, until the match index is found. `replicate`: appends
+ * are pipelined up to the in-flight limits. `snapshot`: appends are paused while a snapshot is in flight.
  */
 type ProgressState = 'probe' | 'replicate' | 'snapshot';
 
@@ -17,25 +17,25 @@ interface Inflight {
   readonly bytes: number;
 }
 
-/** What a leader knows of one member's log. */
+/** The leader's view of one member's replication progress. */
 export class Progress {
   /** Highest index known to be on the member's disk. Invariant: match < next. */
   match = 0;
   /** The next index to send. */
   next: number;
   state: ProgressState = 'probe';
-  /** Of `snapshot`: the index of the snapshot that is on its way. */
+  /** In the `snapshot` state: the index of the in-flight snapshot. */
   pendingSnapshot = 0;
-  /** Heard from since the last check of the quorum. */
+  /** Whether the member has responded since the last quorum check. */
   recentActive = false;
   isLearner: boolean;
-  /** Of `probe`: a probe is out, wait for its answer or the next heartbeat. */
+  /** In the `probe` state: appends are paused until the probe or the next heartbeat gets a response. */
   probeSent = false;
   /** The highest commit index that was sent. */
   sentCommit = 0;
-  /** Send an append, if only an empty one: the answer shows what got lost. */
+  /** Forces an append, even an empty one. Its response reveals whether earlier appends were lost. */
   pingNeeded = false;
-  /** The newest read round that the member has acknowledged. */
+  /** The latest ReadIndex round that the member has acknowledged. */
   ackedRound = 0;
   readonly #bounds: InflightBounds;
   #inflights: Inflight[] = [];
@@ -57,7 +57,7 @@ export class Progress {
   }
 
   becomeProbe(): void {
-    // After a snapshot that arrived the member has at least that.
+    // After a successful snapshot, probe from the index that follows it.
     const next = this.state === 'snapshot' ? Math.max(this.match + 1, this.pendingSnapshot + 1) : this.match + 1;
     this.#reset('probe');
     this.next = next;
@@ -76,7 +76,7 @@ export class Progress {
     this.sentCommit = index;
   }
 
-  /** No entries may be sent now. */
+  /** Whether sending entries to this member is paused. */
   get isPaused(): boolean {
     switch (this.state) {
       case 'probe':
@@ -98,7 +98,7 @@ export class Progress {
     return this.#inflights.length;
   }
 
-  /** Notes that `entries` (not empty when replicating) were sent. */
+  /** Records a sent append: pauses probing, or advances `next` and the in-flight window. */
   sent(entries: readonly Entry[]): void {
     const last = entries.at(-1);
     if (this.state === 'probe') {
@@ -111,7 +111,7 @@ export class Progress {
     }
   }
 
-  /** The member has everything up to `index`. @returns whether that is news */
+  /** Records that the member's log matches up to `index`. @returns whether `match` advanced */
   maybeUpdate(index: number): boolean {
     this.next = Math.max(this.next, index + 1);
     if (index <= this.match) return false;
@@ -131,8 +131,8 @@ export class Progress {
   }
 
   /**
-   * The member refused an append at `rejected`; its log may match at `hint`.
-   * @returns whether that is news; an old answer that came late is not.
+   * Lowers `next` after the member rejected an append at index `rejected`. Its log may match at `hint`.
+   * @returns false if the rejection is stale
    */
   maybeDecrease(rejected: number, hint: number): boolean {
     if (this.state === 'snapshot') return false;
@@ -141,7 +141,7 @@ export class Progress {
       this.next = this.match + 1;
       return true;
     }
-    // A probe's answer must be about the probe that is out.
+    // Ignore rejections that are not for the outstanding probe.
     if (this.next - 1 !== rejected) return false;
     this.next = Math.max(Math.min(rejected, hint + 1), this.match + 1);
     this.probeSent = false;

@@ -4,13 +4,13 @@ import { NONE, type DropReason, type MsgProp, type MsgPropReject, type Proposal 
 import { appendProposals } from './replication.ts';
 import type { RaftState } from './state.ts';
 
-/** What became of proposals. A dropped one is nowhere; the fate of a forwarded one shows when it is applied. */
+/** The result of `propose`. Dropped proposals are in no log. Forwarded ones are confirmed only when they are applied. */
 export type ProposeOutcome =
   | { readonly outcome: 'appended' }
   | { readonly outcome: 'forwarded' }
   | { readonly outcome: 'dropped'; readonly reason: DropReason };
 
-/** All or none of the proposals are appended, here or, by way of a MsgProp with this context, at the leader. */
+/** Appends the proposals atomically on the leader. A follower forwards them in a MsgProp with this context. */
 export function propose(state: RaftState, proposals: readonly Proposal[], context: number): ProposeOutcome {
   if (state.role !== 'leader') {
     if (state.leaderId === NONE) return { outcome: 'dropped', reason: 'no-leader' };
@@ -23,13 +23,13 @@ export function propose(state: RaftState, proposals: readonly Proposal[], contex
   return { outcome: 'appended' };
 }
 
-/** Why a leader does not take these proposals. Notes a change of the configuration as pending when it does. */
+/** Returns the reason for the leader to drop these proposals, if any. If they are accepted, updates `pendingConfIndex`. */
 function refusal(state: RaftState, proposals: readonly Proposal[]): DropReason | undefined {
-  // Removed from the configuration while it led.
+  // The leader was removed from the configuration.
   if (!state.tracker.progress.has(state.id)) return 'no-leader';
   if (state.leadTransferee !== NONE) return 'transferring';
   const bytes = proposals.reduce((sum, proposal) => sum + entryBytes(proposal), 0);
-  // One large batch always passes when nothing else is waiting, or it never could.
+  // Always accept a batch when nothing is uncommitted, or an oversized batch could never be proposed.
   if (state.uncommittedBytes > 0 && state.uncommittedBytes + bytes > state.options.uncommittedBytesMax)
     return 'too-many-requests';
   let { pendingConfIndex } = state;
@@ -45,7 +45,7 @@ function refusal(state: RaftState, proposals: readonly Proposal[]): DropReason |
   return undefined;
 }
 
-/** A learner gets a vote only when it has nearly all of the log: a majority must not have to wait for it. */
+/** Fraction of the leader's log that a learner needs to be promoted, so that the quorum does not wait for it to catch up. */
 const LEARNER_READY_SHARE = 0.9;
 
 function lags(state: RaftState, id: bigint): boolean {
@@ -53,7 +53,7 @@ function lags(state: RaftState, id: bigint): boolean {
   return progress?.isLearner === true && progress.match < state.log.lastIndex * LEARNER_READY_SHARE;
 }
 
-/** A follower forwards proposals. Only a leader takes them: they are not passed on, so they cannot wander about. */
+/** Handles proposals forwarded by a follower. A non-leader rejects them instead of forwarding again, which prevents loops. */
 export function handleProposal(state: RaftState, message: MsgProp): void {
   const outcome =
     state.role === 'leader' ? propose(state, message.proposals, message.context) : ({ reason: 'no-leader' } as const);

@@ -1,4 +1,4 @@
-/** Majorities of one configuration and of a joint one, which needs a majority in each of its halves. */
+/** Quorum calculations. A joint configuration needs a majority of both the incoming and the outgoing voters. */
 
 export type VoteResult = 'pending' | 'won' | 'lost';
 
@@ -11,7 +11,7 @@ export function majority(size: number): number {
   return Math.floor(size / 2) + 1;
 }
 
-/** The highest value that a majority of `voters` has reached; Infinity for no voters, as they hold nothing back. */
+/** The highest value that a majority of `voters` has reached. An empty set returns Infinity, so it imposes no limit. */
 function reachedByMajority(voters: ReadonlySet<bigint>, valueOf: (id: bigint) => number): number {
   if (voters.size === 0) return Number.POSITIVE_INFINITY;
   const values: number[] = [];
@@ -20,7 +20,7 @@ function reachedByMajority(voters: ReadonlySet<bigint>, valueOf: (id: bigint) =>
   return values[values.length - majority(values.length)] ?? 0;
 }
 
-/** The highest value reached by a majority of each half: the committed index when `valueOf` is the match index. */
+/** The highest value reached by a majority of both voter sets. This is the commit index when `valueOf` is the match index. */
 export function reachedByQuorum(config: JointVoters, valueOf: (id: bigint) => number): number {
   return Math.min(reachedByMajority(config.voters, valueOf), reachedByMajority(config.votersOutgoing, valueOf));
 }

@@ -1,39 +1,39 @@
 /*
- * Raft, as one member runs it. The core decides, its driver (`driver/member.ts`) does: it tells of time, messages and proposals, and
- * carries out what each Ready asks for.
+ * The Raft core of one member. Its driver (`driver/member.ts`) feeds it ticks, messages and proposals, and performs the I/O that
+ * each Ready describes.
  *
  *   raft.tick() | raft.step(message) | raft.propose(…) | raft.readIndex(…)
  *   while (raft.hasReady) {
  *     const ready = raft.ready();
  *     send(ready.messages);
  *     write(ready.snapshot, ready.entries, ready.hardState);     with a sync if ready.mustSync
- *     send(ready.messagesAfterPersist);                          votes and acknowledgements: they promise what is on disk
+ *     send(ready.messagesAfterPersist);                          votes and acknowledgments, which must be durable first
  *     raft.advance({ persisted: ready.id });
  *     apply(ready.snapshot, ready.committedEntries);             may lag behind the writes
  *     raft.advance({ applied });
- *     answer(ready.readStates, ready.rejectedProposals);         those who asked
+ *     answer(ready.readStates, ready.rejectedProposals);         resolves pending requests
  *   }
  *
  * `step.ts` compares a message's term with the member's and passes it to its handler:
  *
- * MsgPreVote, MsgVote: whoever has not heard a leader for an election timeout asks first whether it would be elected, which
- * changes nobody's term, then for votes. Members that hear a leader refuse, unless that leader hands over. (`election.ts`)
+ * MsgPreVote, MsgVote: after an election timeout without a leader, a member runs a pre-vote, which changes no term, and then
+ * requests votes. Members with an active leader refuse both, except in a leadership transfer. (`election.ts`)
  *
- * MsgApp: the leader sends entries, and the index and term of the one before them. The follower appends them if it has that one,
- * else its MsgAppResp says where the logs may match. What a majority has acknowledged is committed. (`replication.ts`)
+ * MsgApp: the leader sends entries, with the index and term of the preceding entry. The follower appends them if that entry
+ * matches, and otherwise rejects them with a hint. Entries commit once a majority acknowledges them. (`replication.ts`)
  *
- * MsgSnap: the leader no longer has the entries that a member lacks. The snapshot itself travels beside the message.
+ * MsgSnap: the leader has compacted entries that a follower needs. The transport streams the snapshot's content separately.
  * (`snapshots.ts`)
  *
- * MsgHeartbeat: keeps followers from campaigning. Its answer confirms a read round: a majority still follows this leader.
+ * MsgHeartbeat: resets followers' election timers. Responses from a majority confirm leadership for a ReadIndex round.
  *
- * MsgReadIndex: a follower asks for the commit index at which it may read, and gets it when a read round after its question is
- * confirmed. (`read-index.ts`)
+ * MsgReadIndex: a follower requests the index for a linearizable read. The leader responds once a round that started after the
+ * request is confirmed. (`read-index.ts`)
  *
- * MsgProp: a follower forwards proposals; MsgPropReject says that the receiver has not taken them. (`proposals.ts`)
+ * MsgProp: a follower forwards proposals. MsgPropReject reports that the receiver dropped them. (`proposals.ts`)
  *
- * MsgTransferLeader, MsgTimeoutNow: the leader is asked to hand over; it tells the member chosen, once that has the whole log,
- * to campaign at once. (`transfer.ts`)
+ * MsgTransferLeader, MsgTimeoutNow: a follower requests a leadership transfer. Once the transferee's log is up to date, the
+ * leader tells it to campaign immediately. (`transfer.ts`)
  */
 import assert from 'node:assert/strict';
 import {
@@ -57,20 +57,21 @@ import { RaftState, type RaftOptions, type ReadState, type RejectedProposal } fr
 import { step } from './step.ts';
 import { bestTransferee, transferLeader } from './transfer.ts';
 
-/** What a member has on its disk when it starts. */
+/** The persisted state from which a member starts. */
 export interface RaftStart {
   readonly hardState: HardState;
-  /** Where the log begins; index 0 for a log from the beginning. */
+  /** The snapshot that precedes `entries`; its index is 0 if the log starts at the beginning. */
   readonly snapshot: SnapshotMetadata;
   readonly entries: readonly Entry[];
-  /** The configuration in force, when it is not the snapshot's: of a cluster that is being made. */
+  /** Overrides the snapshot's configuration, for a cluster that is being bootstrapped. */
   readonly confState?: ConfState;
 }
 
 /**
- * All that is to be done since the last Ready. In this order: send `messages`; write `snapshot`, `entries` and `hardState`,
- * with a sync if `mustSync`; then send `messagesAfterPersist` and call `advance({ persisted: id })`. Apply `snapshot` and then
- * `committedEntries` and call `advance({ applied })`. A later Ready may be taken meanwhile, but what it writes must follow.
+ * The work accumulated since the last Ready. The driver must, in order: send `messages`; write `snapshot`, `entries` and
+ * `hardState`, with a sync if `mustSync`; send `messagesAfterPersist`; and call `advance({ persisted: id })`. It also applies
+ * `snapshot`, then `committedEntries`, and calls `advance({ applied })`. It may take the next Ready before finishing, but writes
+ * must stay in order.
  */
 export interface Ready {
   readonly id: number;
@@ -78,15 +79,15 @@ export interface Ready {
   readonly term: number;
   readonly leaderId: bigint;
   readonly messages: readonly Message[];
-  /** Present when it has changed. */
+  /** Undefined if unchanged since the last Ready. */
   readonly hardState: HardState | undefined;
-  /** A snapshot received from the leader: its content replaces log and state machine. */
+  /** A snapshot received from the leader, which replaces the log and the state machine. */
   readonly snapshot: SnapshotMetadata | undefined;
-  /** Replace what was written from the first one's index on. */
+  /** Entries to persist. They overwrite any persisted entries from the first one's index onward. */
   readonly entries: readonly Entry[];
   readonly mustSync: boolean;
   readonly messagesAfterPersist: readonly Message[];
-  /** Committed, and on this member's disk. */
+  /** Entries to apply, which are committed and persisted locally. */
   readonly committedEntries: readonly Entry[];
   readonly readStates: readonly ReadState[];
   readonly rejectedProposals: readonly RejectedProposal[];
@@ -105,15 +106,15 @@ interface RaftStatus {
 }
 
 /**
- * One member's Raft as a pure state machine: inputs are ticks, messages and calls, outputs are in the Ready. It does no
- * I/O and knows no time but ticks. Pre-vote and check-quorum are always on.
+ * One member's Raft core, as a pure state machine. Its inputs are ticks, messages and method calls, and its output is the Ready.
+ * It does no I/O and measures time only in ticks. Pre-vote and check-quorum are always on.
  */
 export class Raft {
   readonly #state: RaftState;
   #readyId = 0;
   #lastHardState: HardState;
   #lastSeen: { readonly role: Role; readonly leaderId: bigint };
-  /** Messages of this member to itself, each due when the write of its Ready is on disk. */
+  /** Self-addressed messages, each delivered once its Ready is persisted. */
   #toSelf: { readonly readyId: number; readonly message: Message }[] = [];
 
   constructor(options: RaftOptions, start: RaftStart) {
@@ -143,7 +144,7 @@ export class Raft {
     };
   }
 
-  /** The newest snapshot that the core knows. */
+  /** The metadata of the latest snapshot. */
   get snapshot(): SnapshotMetadata {
     return this.#state.log.snapshot;
   }
@@ -180,7 +181,7 @@ export class Raft {
     return this.#state.role === 'leader';
   }
 
-  /** Time passes. */
+  /** Advances the logical clock, which drives elections, heartbeats and quorum checks. */
   tick(): void {
     const state = this.#state;
     if (state.role !== 'leader') {
@@ -199,7 +200,7 @@ export class Raft {
     broadcastHeartbeat(state);
   }
 
-  /** A leader that hears of no quorum any more steps down, so that its clients find another (Raft thesis, 6.2). */
+  /** Steps down if a quorum has not responded since the last check, so that clients find another leader (Raft thesis, 6.2). */
   #checkQuorum(): boolean {
     const state = this.#state;
     const own = state.tracker.progress.get(state.id);
@@ -210,7 +211,7 @@ export class Raft {
     return active;
   }
 
-  /** Right after the start: the first election, if one is needed, comes soon. */
+  /** Shortens the first election timeout. Call it right after startup. */
   hurryFirstElection(): void {
     hurryFirstElection(this.#state);
   }
@@ -220,27 +221,27 @@ export class Raft {
     hup(this.#state, { transfer: false });
   }
 
-  /** A message of another member. */
+  /** Processes a message from another member. */
   step(message: Message): void {
     step(this.#state, message);
   }
 
-  /** Proposes entries, all or none. `context` comes back in `rejectedProposals` when a leader refuses forwarded ones. */
+  /** Proposes entries atomically. If the leader rejects a forwarded batch, its `context` appears in `rejectedProposals`. */
   propose(proposals: readonly Proposal[], context: number): ProposeOutcome {
     return propose(this.#state, proposals, context);
   }
 
-  /** Asks for an index at which a read is linearizable; the answer, if it comes, is a ReadState with this context. */
+  /** Requests an index for a linearizable read. The result is a ReadState with this context, unless the request is lost. */
   readIndex(context: number): void {
     requestRead(this.#state, context);
   }
 
-  /** The voter that could take over soonest; undefined when this member does not lead or nobody can. */
+  /** The most up-to-date active voter; undefined if there is none or this member is not the leader. */
   get bestTransferee(): bigint | undefined {
     return bestTransferee(this.#state);
   }
 
-  /** The same, if it has something on its disk that this member has not. */
+  /** Like `bestTransferee`, but only if that voter has persisted more entries than this member. */
   get transfereeAhead(): bigint | undefined {
     return bestTransferee(this.#state, this.#state.log.stableIndex);
   }
@@ -249,7 +250,7 @@ export class Raft {
     transferLeader(this.#state, transferee);
   }
 
-  /** The connection to the member is broken: what was sent to it may be lost. */
+  /** Reports that the connection to a member broke, so messages to it may have been lost. */
   reportUnreachable(id: bigint): void {
     const state = this.#state;
     if (state.role === 'leader') {
@@ -260,7 +261,7 @@ export class Raft {
     }
   }
 
-  /** The connection to the member is open again: it is told at once who leads, and what it may have missed. */
+  /** Reports that a member is connected again. A leader immediately sends it an append, to announce itself and detect losses. */
   reportReachable(id: bigint): void {
     const state = this.#state;
     if (state.role !== 'leader') return;
@@ -270,12 +271,14 @@ export class Raft {
     progress.pingNeeded = true;
   }
 
-  /** Whether the member got the snapshot that it was sent. */
+  /** Reports whether a snapshot was delivered to a member. */
   reportSnapshot(id: bigint, result: { readonly ok: boolean }): void {
     reportSnapshot(this.#state, id, result.ok);
   }
 
-  /** Applies a committed change of the configuration. The caller records `confState` when `ok`; else nothing changed. */
+  /**
+   * Applies a committed configuration change. The caller records `confState` if the outcome is `ok`; otherwise nothing changed.
+   */
   applyConfChange(change: ConfChange): ConfChangeOutcome {
     const state = this.#state;
     const outcome = changeConfig(state.tracker.config, change);
@@ -283,19 +286,19 @@ export class Raft {
     state.tracker.setConfig(outcome.config, state.log.lastIndex + 1);
     if (state.role === 'leader') {
       if (!state.tracker.isVoter(state.id)) state.becomeFollower(state.term, NONE);
-      // A smaller quorum may have committed more.
+      // A smaller quorum may allow more entries to commit.
       else maybeCommit(state);
     }
     if (state.leadTransferee !== NONE && !isVoter(outcome.config, state.leadTransferee)) state.leadTransferee = NONE;
     return outcome;
   }
 
-  /** A snapshot of the applied state is on disk. */
+  /** Records that a snapshot of the applied state was saved to disk. */
   snapshotMade(snapshot: SnapshotMetadata): void {
     this.#state.log.snapshotMade(snapshot);
   }
 
-  /** Forgets the entries up to `index`, at most the newest snapshot's. */
+  /** Discards the entries up to `index`, which must not exceed the latest snapshot's index. */
   compact(index: number): void {
     this.#state.log.compact(index);
   }
@@ -316,7 +319,7 @@ export class Raft {
     );
   }
 
-  /** Takes what is to be done. Nothing of it comes again. */
+  /** Returns the pending work. Each item appears in exactly one Ready. */
   ready(): Ready {
     const state = this.#state;
     if (state.role === 'leader') flushAppends(state);
@@ -349,20 +352,23 @@ export class Raft {
     return ready;
   }
 
-  /** Term and vote must not be forgotten; nor a configuration, so that nobody votes in one that is long gone. */
+  /**
+   * A new term or vote must be synced. So must the commit of a configuration change, or a restarted member could vote under an
+   * obsolete configuration.
+   */
   #mustSync(hardState: HardState, last: HardState): boolean {
     if (hardState.term !== last.term || hardState.vote !== last.vote) return true;
     return this.#state.log.hasConfChange(last.commit + 1, hardState.commit);
   }
 
-  /** Keeps this member's messages to itself until write `readyId` is on disk; returns the others. */
+  /** Holds back self-addressed messages until Ready `readyId` is persisted, and returns the other messages. */
   #keepOwn(readyId: number, messages: readonly Message[]): readonly Message[] {
     if (!messages.some((message) => message.to === this.#state.id)) return messages;
     for (const message of messages) if (message.to === this.#state.id) this.#toSelf.push({ readyId, message });
     return messages.filter((message) => message.to !== this.#state.id);
   }
 
-  /** Tells what was done of the Readies. `persisted` includes all Readies before that one. */
+  /** Acknowledges persisted Readies and applied entries. `persisted` is a Ready ID and covers all earlier ones. */
   advance(done: { readonly persisted?: number; readonly applied?: number }): void {
     const state = this.#state;
     const { persisted, applied } = done;
@@ -379,7 +385,7 @@ export class Raft {
     }
   }
 
-  /** The joint configuration is in force everywhere that counts: on to the new one (Raft thesis, 4.3). */
+  /** Proposes leaving an auto-leave joint configuration once the leader has applied it (Raft thesis, 4.3). */
   #maybeLeaveJoint(): void {
     const state = this.#state;
     if (state.role !== 'leader' || !state.tracker.config.autoLeave) return;
@@ -388,7 +394,7 @@ export class Raft {
     this.propose([{ type: 'conf-change', data: leave }], 0);
   }
 
-  /** All members of the configuration in force. */
+  /** The IDs of all members of the current configuration. */
   get memberIds(): readonly bigint[] {
     return memberIds(this.#state.tracker.config);
   }

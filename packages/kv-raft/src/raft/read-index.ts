@@ -7,14 +7,14 @@ interface Read {
   readonly context: number;
 }
 
-/** A read of this member: answered by a ReadState, now or later, or never: the driver asks again. */
+/** Starts a local ReadIndex request, which yields a ReadState. The request may be dropped silently; the driver retries. */
 export function requestRead(state: RaftState, context: number): void {
   if (state.role === 'leader') addRead(state, { from: state.id, context });
   else if (state.leaderId !== NONE)
     state.send({ type: 'MsgReadIndex', from: state.id, to: state.leaderId, term: 0, context });
 }
 
-/** A member asks for a read. Only the leader answers; it is not passed on, as the asker will find the leader itself. */
+/** Handles a follower's ReadIndex request. A non-leader drops it, because the follower retries with the current leader. */
 export function handleReadRequest(state: RaftState, message: MsgReadIndex): void {
   if (state.role === 'leader') addRead(state, message);
 }
@@ -37,11 +37,11 @@ function openRound(state: RaftState, read: Read): void {
   state.reads.add({ from: read.from, context: read.context, index: state.log.committed });
   const own = state.tracker.progress.get(state.id);
   if (own !== undefined) own.ackedRound = state.reads.round;
-  // One voter is its own quorum; else the round goes out with the next flush.
+  // A single voter is its own quorum and responds immediately. Otherwise the next flush broadcasts the round.
   answerReads(state);
 }
 
-/** The leader has committed in its term: reads that waited for that can go. */
+/** Starts the reads that were postponed until the leader committed an entry in its term. */
 export function releaseEarlyReads(state: RaftState): void {
   for (const read of state.reads.takeEarly()) openRound(state, read);
 }

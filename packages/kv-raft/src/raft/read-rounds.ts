@@ -1,4 +1,4 @@
-/** A read that waits until a quorum has shown that the leader is still the leader. */
+/** A read that is waiting for a quorum to confirm the leader's leadership. */
 interface PendingRead {
   readonly from: bigint;
   readonly context: number;
@@ -11,20 +11,20 @@ interface EarlyRead {
   readonly context: number;
 }
 
-/** Reads that may wait at a leader; more are dropped, and asked again by those who wait. */
+/** Maximum number of pending reads on the leader. Further requests are dropped, and their senders retry. */
 export const PENDING_READS_MAX = 10_000;
 
 /**
- * Reads at a leader (ReadIndex: Raft thesis, 6.4). Each heartbeat carries the number of the newest round; an answer to round
- * n acknowledges all rounds up to n, so one exchange of heartbeats serves every read that came before it.
+ * The leader's pending ReadIndex requests (Raft thesis, 6.4). Each heartbeat carries the latest round number. A response to round
+ * n acknowledges all rounds up to n, so one heartbeat exchange confirms every earlier read.
  */
 export class ReadRounds {
-  /** Numbers the rounds of one leadership. */
+  /** The latest round number. It restarts at 0 with each leadership term. */
   round = 0;
-  /** A round was opened that no heartbeat has carried yet. */
+  /** Whether the latest round still has to be sent in a heartbeat. */
   needsBroadcast = false;
   #pending: PendingRead[] = [];
-  /** Reads that came before the leader committed an entry of its own term: its commit index may lag behind until then. */
+  /** Reads received before the leader committed an entry in its term. Until then its commit index may be stale. */
   #early: EarlyRead[] = [];
 
   get size(): number {
@@ -46,7 +46,7 @@ export class ReadRounds {
     return this.#early.splice(0);
   }
 
-  /** Takes the reads of the rounds up to `round`. */
+  /** Removes and returns the reads of all rounds up to `round`. */
   takeAcked(round: number): readonly PendingRead[] {
     const waiting = this.#pending.findIndex((read) => read.round > round);
     return this.#pending.splice(0, waiting === -1 ? this.#pending.length : waiting);

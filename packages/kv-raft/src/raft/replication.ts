@@ -5,7 +5,7 @@ import type { Progress } from './progress.ts';
 import { answerReads, releaseEarlyReads } from './read-index.ts';
 import type { RaftState } from './state.ts';
 
-/** Gives proposals their place in the leader's log. */
+/** Assigns indexes and the current term to proposals, and appends them to the leader's log. */
 export function appendProposals(state: RaftState, proposals: readonly Proposal[]): void {
   let index = state.log.lastIndex;
   const entries = proposals.map(({ type, data }): Entry => ({ index: ++index, term: state.term, type, data }));
@@ -13,15 +13,15 @@ export function appendProposals(state: RaftState, proposals: readonly Proposal[]
   for (const entry of entries) state.uncommittedBytes += entryBytes(entry);
 }
 
-/** The leader's own disk has everything up to the log's stable index: counts like any member's acknowledgement. */
+/** Advances the leader's own match index to its stable index. Its local write counts like a follower's acknowledgment. */
 export function acknowledgeOwn(state: RaftState): void {
   const own = state.tracker.progress.get(state.id);
   if (own !== undefined && own.maybeUpdate(state.log.stableIndex)) maybeCommit(state);
 }
 
 /**
- * Commits what a quorum has. Only entries of the leader's own term are counted; older ones are committed with them (Raft
- * thesis, 3.6.2).
+ * Advances the commit index to the highest index stored on a quorum. Only entries of the current term commit by counting
+ * replicas; earlier entries commit with them (Raft thesis, 3.6.2).
  */
 export function maybeCommit(state: RaftState): void {
   const index = Math.min(state.tracker.committedIndex(), state.log.lastIndex);
@@ -33,12 +33,12 @@ export function maybeCommit(state: RaftState): void {
   releaseEarlyReads(state);
 }
 
-/** Makes the appends that each member needs now, as many as the bounds allow. Called once per Ready: that is the batching. */
+/** Sends each follower its pending entries, up to the in-flight limits. Deferring this until the Ready batches the appends. */
 export function flushAppends(state: RaftState): void {
   for (const [id, progress] of state.tracker.progress) {
     if (id === state.id) continue;
     while (!progress.isPaused && progress.next <= state.log.lastIndex && sendAppend(state, id, progress));
-    // A full window does not hold up the news of a commit: it costs no window.
+    // A commit index update is sent even when the in-flight window is full, because an empty append takes no slot.
     const mayTalk = progress.state === 'replicate' || (progress.state === 'probe' && !progress.probeSent);
     if (mayTalk && (progress.pingNeeded || progress.sentCommit < state.log.committed))
       sendEmptyAppend(state, id, progress);
@@ -46,12 +46,12 @@ export function flushAppends(state: RaftState): void {
   if (state.reads.needsBroadcast) broadcastHeartbeat(state);
 }
 
-/** @returns whether more may follow */
+/** Sends one batch of entries, or a snapshot if they are compacted. @returns whether another append may be pipelined */
 function sendAppend(state: RaftState, to: bigint, progress: Progress): boolean {
   const index = progress.next - 1;
   const logTerm = state.log.term(index);
   if (logTerm === undefined) return sendSnapshot(state, to, progress);
-  // In one message: with only the first of them, the founder that it adds would take itself for the only voter.
+  // Send all bootstrap entries in one message. With only the first, the member that it adds would consider itself the sole voter.
   const founding = index === 0 ? state.log.foundingEntries() : [];
   const batch = state.log.slice(progress.next, state.options.messageBytesMax);
   const entries = batch.length < founding.length ? founding : batch;
@@ -60,7 +60,7 @@ function sendAppend(state: RaftState, to: bigint, progress: Progress): boolean {
   return progress.state === 'replicate';
 }
 
-/** Tells the commit index where there is nothing else to say, and finds out whether earlier appends arrived. */
+/** Sends an append without entries, to propagate the commit index and detect lost appends. */
 function sendEmptyAppend(state: RaftState, to: bigint, progress: Progress): void {
   const index = progress.next - 1;
   const logTerm = state.log.term(index);
@@ -81,7 +81,7 @@ function send(
   state.send({ type: 'MsgApp', from: state.id, to, term: state.term, ...append, commit });
 }
 
-/** The entries that the member needs are compacted: it gets the newest snapshot, if it is there to receive it. */
+/** Sends the latest snapshot to a follower that needs compacted entries, provided that it was recently active. */
 function sendSnapshot(state: RaftState, to: bigint, progress: Progress): boolean {
   if (!progress.recentActive) return false;
   const { snapshot } = state.log;
@@ -90,7 +90,7 @@ function sendSnapshot(state: RaftState, to: bigint, progress: Progress): boolean
   return false;
 }
 
-/** A follower's answer to an append of the leader of its term. */
+/** Handles a MsgApp from the current leader. */
 export function handleAppend(state: RaftState, message: MsgApp): void {
   const { log } = state;
   const answer = { type: 'MsgAppResp', from: state.id, to: message.from, term: state.term } as const;
@@ -106,18 +106,18 @@ export function handleAppend(state: RaftState, message: MsgApp): void {
     state.send({ ...answer, index: last, reject: false, rejectHint: 0, logTerm: 0 });
     return;
   }
-  // The leader's log cannot match where ours has a term above its term there, so those entries are passed over at once.
+  // Entries with a term above the leader's `logTerm` cannot match its log, so the hint skips all of them.
   const hint = log.findConflictByTerm(Math.min(message.index, log.lastIndex), message.logTerm);
   state.send({ ...answer, index: message.index, reject: true, rejectHint: hint.index, logTerm: hint.term ?? 0 });
 }
 
-/** A leader learns how far a member's log is. */
+/** Updates a follower's progress on the leader, and commits if possible. */
 export function handleAppendResponse(state: RaftState, message: MsgAppResp): void {
   const progress = state.tracker.progress.get(message.from);
   if (progress === undefined) return;
   progress.recentActive = true;
   if (message.reject) {
-    // Skip our entries of terms above the follower's term at the hint: they are not in its log.
+    // Skip the leader's entries with a term above the follower's term at the hint, because they cannot match.
     const hint =
       message.logTerm > 0
         ? state.log.findConflictByTerm(Math.min(message.rejectHint, state.log.lastIndex), message.logTerm).index
@@ -133,7 +133,7 @@ export function handleAppendResponse(state: RaftState, message: MsgAppResp): voi
       progress.becomeReplicate();
       break;
     case 'snapshot':
-      // It may also have caught up by appends that were on their way already.
+      // The follower may also have caught up through appends that were already in flight.
       if (progress.match + 1 >= state.log.firstIndex) {
         progress.becomeProbe();
         progress.becomeReplicate();
@@ -147,26 +147,26 @@ export function handleAppendResponse(state: RaftState, message: MsgAppResp): voi
   maybeHandOver(state, message.from);
 }
 
-/** The transferee of a leadership transfer is told to campaign as soon as it has everything (Raft thesis, 3.10). */
+/** Sends MsgTimeoutNow to the target of a leadership transfer once its log is up to date (Raft thesis, 3.10). */
 export function maybeHandOver(state: RaftState, id: bigint): void {
   if (state.leadTransferee !== id) return;
   if (state.tracker.progress.get(id)?.match !== state.log.lastIndex) return;
   state.send({ type: 'MsgTimeoutNow', from: state.id, to: id, term: state.term });
 }
 
-/** Sends a heartbeat to all, with the newest read round. */
+/** Sends a heartbeat with the latest ReadIndex round to every other member. */
 export function broadcastHeartbeat(state: RaftState): void {
   state.reads.needsBroadcast = false;
   for (const [id, progress] of state.tracker.progress) {
     if (id === state.id) continue;
-    // Never beyond what the member is known to have: its log may still differ there.
+    // Cap the commit index at the follower's match index, because its log may differ beyond that.
     const commit = Math.min(progress.match, state.log.committed);
     state.send({ type: 'MsgHeartbeat', from: state.id, to: id, term: state.term, commit, round: state.reads.round });
   }
 }
 
 export function handleHeartbeat(state: RaftState, message: MsgHeartbeat): void {
-  // A heartbeat commits only what the member has acknowledged.
+  // A heartbeat's commit index never exceeds what this member acknowledged, so a shorter log has lost entries.
   if (message.commit > state.log.lastIndex)
     throw new Error(
       `entries are missing: the log ends at index ${state.log.lastIndex}, but this member acknowledged index ${message.commit}; the log was truncated or replaced by an older copy: remove the member and add it again`,
@@ -186,7 +186,7 @@ export function handleHeartbeatResponse(state: RaftState, message: MsgHeartbeatR
   if (progress === undefined) return;
   progress.recentActive = true;
   progress.probeSent = false;
-  // Something is missing at the member: an append got lost, or is still on its way.
+  // The follower is behind: an append was lost or is still in flight.
   if (progress.match < state.log.lastIndex) progress.pingNeeded = true;
   if (message.round > progress.ackedRound) {
     progress.ackedRound = message.round;

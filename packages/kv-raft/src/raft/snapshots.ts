@@ -3,7 +3,7 @@ import { checkCommitted } from './divergence.ts';
 import type { MsgSnap } from './message.ts';
 import type { RaftState } from './state.ts';
 
-/** A follower's answer to a snapshot, whose content the driver has received already. */
+/** Handles a MsgSnap on a follower. The driver has already received the snapshot's content. */
 export function handleSnapshot(state: RaftState, message: MsgSnap): void {
   const { log } = state;
   const { snapshot } = message;
@@ -11,7 +11,7 @@ export function handleSnapshot(state: RaftState, message: MsgSnap): void {
   checkCommitted(log, snapshot);
   if (snapshot.index > log.committed) {
     if (log.matches(snapshot.index, snapshot.term)) {
-      // All of it is in the log already: only the commit index is news.
+      // The log already contains the snapshot's entries, so only the commit index advances.
       log.commitTo(snapshot.index);
     } else {
       log.restore(snapshot);
@@ -21,12 +21,12 @@ export function handleSnapshot(state: RaftState, message: MsgSnap): void {
   state.send({ ...answer, index: log.committed, reject: false, rejectHint: 0, logTerm: 0 });
 }
 
-/** The driver tells whether a member got the snapshot that a MsgSnap announced. */
+/** Moves a follower back to the probe state after the driver reports whether its snapshot was delivered. */
 export function reportSnapshot(state: RaftState, id: bigint, ok: boolean): void {
   const progress = state.tracker.progress.get(id);
   if (state.role !== 'leader' || progress?.state !== 'snapshot') return;
   if (!ok) progress.pendingSnapshot = 0;
   progress.becomeProbe();
-  // Its answer, or the next heartbeat's, starts the appends again: a failed snapshot is not sent again at once.
+  // Pause appends until the next append or heartbeat response, so that a failed snapshot is not resent immediately.
   progress.probeSent = true;
 }

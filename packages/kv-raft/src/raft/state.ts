@@ -7,37 +7,37 @@ import { Tracker } from './tracker.ts';
 export interface RaftOptions {
   readonly id: bigint;
   /**
-   * Ticks without a leader's message after which a follower campaigns; each wait is drawn from [electionTicks,
-   * 2 * electionTicks). Should be ten heartbeats, at least more than one.
+   * Ticks without a message from the leader before a follower campaigns. Each timeout is randomized in [electionTicks, 2 *
+   * electionTicks). Must exceed `heartbeatTicks`; ten times that is recommended.
    */
   readonly electionTicks: number;
   /** Ticks between a leader's heartbeats. */
   readonly heartbeatTicks: number;
-  /** Bytes of entries in one MsgApp; one entry is sent even if it is larger. */
+  /** Maximum bytes of entries in one MsgApp. A single larger entry is still sent. */
   readonly messageBytesMax: number;
-  /** MsgApps, and their bytes, that may be on their way to one member unanswered. */
+  /** Limits on the number and total size of unacknowledged MsgApps per follower. */
   readonly inflight: InflightBounds;
-  /** Bytes of proposals that are not committed yet; more are dropped with `too-many-requests`. */
+  /** Maximum bytes of uncommitted proposals. Further proposals are dropped with `too-many-requests`. */
   readonly uncommittedBytesMax: number;
-  /** Bytes of committed entries handed out in one Ready. */
+  /** Maximum bytes of committed entries in one Ready. */
   readonly applyBytesMax: number;
-  /** A number in [0, 1): the only source of chance. */
+  /** Returns a number in [0, 1). This is the core's only source of randomness. */
   readonly random: () => number;
 }
 
-/** The index from which a read is linearizable, for the request with this context. */
+/** The result of a ReadIndex request: the read is linearizable once `index` is applied. */
 export interface ReadState {
   readonly context: number;
   readonly index: number;
 }
 
-/** A forwarded proposal that the member it was sent to did not take. */
+/** A forwarded proposal that its receiver rejected. */
 export interface RejectedProposal {
   readonly context: number;
   readonly reason: DropReason;
 }
 
-/** The state that the core's functions share, and the few transitions that all of them need. */
+/** The state shared by the Raft core's handlers, and the role transitions. */
 export class RaftState {
   readonly options: RaftOptions;
   readonly id: bigint;
@@ -48,20 +48,20 @@ export class RaftState {
   vote: bigint;
   role: Role = 'follower';
   leaderId: bigint = NONE;
-  /** Ticks since the last sign of a leader; of a leader, since the last check of the quorum. */
+  /** Ticks since the last message from the leader or, on the leader, since the last quorum check. */
   electionElapsed = 0;
   heartbeatElapsed = 0;
   randomizedElectionTicks = 0;
-  /** How many election timeouts the random part of a wait is at most: more with each election that nobody won. */
+  /** The range of the election timeout's random part, in election timeouts. It doubles after each failed election. */
   electionSpread = 1;
-  /** Whom the leader is handing over to. */
+  /** The target of the leadership transfer in progress. */
   leadTransferee: bigint = NONE;
-  /** No second change of the configuration before this index is applied. */
+  /** No further configuration change is accepted until this index is applied. */
   pendingConfIndex = 0;
   uncommittedBytes = 0;
-  /** May be sent at once. */
+  /** Messages that may be sent before the Ready is persisted. */
   messages: Message[] = [];
-  /** Promise something that must be on disk first: votes, acknowledged entries. Those to oneself as well. */
+  /** Votes and append responses, including self-addressed ones. They may be sent only after the Ready is persisted. */
   messagesAfterPersist: Message[] = [];
   readStates: ReadState[] = [];
   rejectedProposals: RejectedProposal[] = [];
@@ -80,12 +80,12 @@ export class RaftState {
     return { term: this.term, vote: this.vote, commit: this.log.committed };
   }
 
-  /** A voter of the configuration in force; others never campaign. */
+  /** Whether this member is a voter in the current configuration. Only voters campaign. */
   get isPromotable(): boolean {
     return this.tracker.isVoter(this.id);
   }
 
-  /** There is a leader that was heard from lately: no one needs an election (Raft thesis, 4.2.3). */
+  /** Whether the leader was active within the election timeout. Vote requests are ignored while it is (Raft thesis, 4.2.3). */
   get inLease(): boolean {
     return this.leaderId !== NONE && this.electionElapsed < this.options.electionTicks;
   }
@@ -133,8 +133,8 @@ export class RaftState {
   }
 
   /**
-   * Asks first whether an election could be won: neither term nor vote changes (Raft thesis, 9.6). Nor do the votes of this
-   * term: where disks are slow the last ones may still be on their way.
+   * Starts a pre-vote, which changes neither term nor vote (Raft thesis, 9.6). The current term's vote tally is kept, because
+   * with slow disks the last votes may still be in flight.
    */
   becomePreCandidate(): void {
     this.role = 'pre-candidate';
@@ -158,7 +158,7 @@ export class RaftState {
       own.becomeReplicate();
       own.recentActive = true;
     }
-    // Unapplied changes of the configuration may be among the entries of former terms.
+    // Entries from earlier terms may include unapplied configuration changes.
     this.pendingConfIndex = this.log.lastIndex;
   }
 }

@@ -8,7 +8,7 @@ import { handleSnapshot } from './snapshots.ts';
 import type { RaftState } from './state.ts';
 import { handleTimeoutNow, handleTransferLeader } from './transfer.ts';
 
-/** Takes in a message of another member, or of this one to itself: first its term, then what it says. */
+/** Processes a message: compares its term with the member's, then dispatches it by type. */
 export function step(state: RaftState, message: Message): void {
   if (message.to !== state.id) return;
   if (message.term > state.term) {
@@ -20,17 +20,17 @@ export function step(state: RaftState, message: Message): void {
   dispatch(state, message);
 }
 
-/** @returns whether the message is to be handled further */
+/** Handles a message with a higher term, stepping down if necessary. @returns whether to dispatch the message */
 function acceptNewerTerm(state: RaftState, message: Message): boolean {
   switch (message.type) {
     case 'MsgPreVote':
     case 'MsgVote':
-      // A member that cannot hear the leader, or was removed, must not disturb those who can (Raft thesis, 4.2.3).
+      // A partitioned or removed member must not disrupt followers that have an active leader (Raft thesis, 4.2.3).
       if (!message.transfer && state.inLease) return false;
       if (message.type === 'MsgVote') state.becomeFollower(message.term, NONE);
       return true;
     case 'MsgPreVoteResp':
-      // Granted: the term of the election to come. Refused: the member's own, which is news.
+      // A granted pre-vote carries the prospective term. A rejection carries the sender's actual term, which must be adopted.
       if (message.reject) state.becomeFollower(message.term, NONE);
       return true;
     case 'MsgApp':
@@ -50,8 +50,8 @@ function refuseOlderTerm(state: RaftState, message: Message): void {
     case 'MsgApp':
     case 'MsgHeartbeat':
     case 'MsgSnap':
-      // A leader of the past steps down when it sees the newer term. Without this answer a member whose term ran ahead
-      // could never come back, as its votes are held up by the lease.
+      // This response makes a stale leader step down. Without it, a member with a higher term could never rejoin, because the
+      // leader lease makes the others ignore its vote requests.
       state.send({ type: 'MsgAppResp', ...answer, index: 0, reject: true, rejectHint: 0, logTerm: 0 });
       return;
     case 'MsgPreVote':
@@ -112,7 +112,7 @@ function dispatch(state: RaftState, message: Message): void {
   }
 }
 
-/** The leader of this term has spoken. */
+/** Follows the sender as the current term's leader, and resets the election timer. */
 function followLeader(state: RaftState, leaderId: bigint): void {
   assert(state.role !== 'leader', 'a term must have at most one leader');
   if (state.role !== 'follower') state.becomeFollower(state.term, leaderId);

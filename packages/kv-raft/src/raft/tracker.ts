@@ -3,16 +3,16 @@ import type { ConfState } from './message.ts';
 import { Progress, type InflightBounds } from './progress.ts';
 import { reachedByQuorum, voteResult, type VoteResult } from './quorum.ts';
 
-/** Who granted its vote, and who refused. */
+/** Maps each voter that responded to whether it granted its vote. */
 type Votes = Map<bigint, boolean>;
 
-/** The members by configuration: how far each one's log is (of a leader), and who granted its vote (of a candidate). */
+/** Tracks the configuration, each member's replication progress (on a leader) and the vote tally (on a candidate). */
 export class Tracker {
   config: Config;
   readonly progress = new Map<bigint, Progress>();
-  /** Of the present term. */
+  /** Votes for the current term. */
   readonly votes: Votes = new Map();
-  /** Of the term after it, which may never begin. */
+  /** Pre-votes for the next term. */
   readonly preVotes: Votes = new Map();
   readonly #bounds: InflightBounds;
 
@@ -22,7 +22,7 @@ export class Tracker {
     this.setConfig(this.config, 1);
   }
 
-  /** Adopts a configuration; members new to it start with `next`. */
+  /** Switches to a configuration. New members start with `next` as their next index. */
   setConfig(config: Config, next: number): void {
     this.config = config;
     const ids = new Set(memberIds(config));
@@ -35,13 +35,13 @@ export class Tracker {
         continue;
       }
       const progress = new Progress({ next, isLearner, bounds: this.#bounds });
-      // Else the first check of the quorum could count a new member as dead before it had a chance to answer.
+      // Otherwise the first quorum check could count a new member as inactive before it can respond.
       progress.recentActive = true;
       this.progress.set(id, progress);
     }
   }
 
-  /** Forgets all that was known of the members' logs, at the start of a term. */
+  /** Resets every member's replication progress, at the start of a term. */
   resetProgress(next: number): void {
     for (const [id, old] of this.progress)
       this.progress.set(id, new Progress({ next, isLearner: old.isLearner, bounds: this.#bounds }));
@@ -60,7 +60,7 @@ export class Tracker {
     return Number.isFinite(committed) ? committed : 0;
   }
 
-  /** The newest read round that a quorum has acknowledged. */
+  /** The latest ReadIndex round that a quorum has acknowledged. */
   ackedRound(): number {
     const round = reachedByQuorum(this.config, (id) => this.progress.get(id)?.ackedRound ?? 0);
     return Number.isFinite(round) ? round : 0;
@@ -72,7 +72,7 @@ export class Tracker {
     return voteResult(this.config, active) === 'won';
   }
 
-  /** Counts a member's vote, of which the first is valid. */
+  /** Records a member's vote and returns the election's result so far. Only its first response counts. */
   recordVote(votes: Votes, id: bigint, granted: boolean): VoteResult {
     if (!votes.has(id)) votes.set(id, granted);
     return voteResult(this.config, votes);

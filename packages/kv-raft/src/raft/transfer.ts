@@ -3,7 +3,7 @@ import { NONE, type MsgTransferLeader } from './message.ts';
 import { maybeHandOver } from './replication.ts';
 import type { RaftState } from './state.ts';
 
-/** Hands the leadership to a voter (Raft thesis, 3.10); from a follower, asks the leader to. */
+/** Starts a leadership transfer to a voter (Raft thesis, 3.10). A follower forwards the request to the leader. */
 export function transferLeader(state: RaftState, transferee: bigint): void {
   if (state.role !== 'leader') {
     if (state.leaderId === NONE) return;
@@ -15,7 +15,7 @@ export function transferLeader(state: RaftState, transferee: bigint): void {
     return;
   }
   if (!state.tracker.isVoter(transferee) || state.leadTransferee === transferee) return;
-  // It must be done within an election timeout, or is given up: no proposals are taken meanwhile.
+  // Proposals are blocked during the transfer, so it is aborted after one election timeout.
   state.electionElapsed = 0;
   state.leadTransferee = transferee;
   maybeHandOver(state, transferee);
@@ -29,7 +29,7 @@ export function handleTimeoutNow(state: RaftState): void {
   if (state.role === 'follower') hup(state, { transfer: true });
 }
 
-/** The voter whom to hand over to: the one that is heard from and lacks the least, but has more than up to index `above`. */
+/** Returns the recently active voter with the highest match index, provided that the index exceeds `above`. */
 export function bestTransferee(state: RaftState, above = -1): bigint | undefined {
   let best: { readonly id: bigint; readonly match: number } | undefined;
   if (state.role !== 'leader') return undefined;

@@ -3,25 +3,25 @@ import { ByteReader, ByteWriter, DecodeError } from '../codec/bytes.ts';
 import { PieceReader } from '../codec/piece-reader.ts';
 import type { ConfState, SnapshotMetadata } from '../raft/message.ts';
 
-/** What a snapshot says of itself before its content. */
+/** The metadata at the start of a snapshot file. */
 export interface SnapshotHeader extends SnapshotMetadata {
-  /** What the driver keeps besides the state machine: the members. */
+  /** The driver's state outside the state machine: the encoded membership. */
   readonly context: Uint8Array;
 }
 
 /*
  * snapshot   := magic:u32 block(header) block(chunk)* end         all big-endian
  * block      := length:u32 crc:u32 bytes                          crc: CRC-32C of all bytes of this block and those before
- * end        := 0:u32 crc:u32                                     the crc of everything: a file that ends early has none
+ * end        := 0:u32 crc:u32                                     the final crc; a truncated file lacks this block
  * header     := index:u64 term:u64 conf-state context-length:u32 context
  * conf-state := ids(voters) ids(outgoing) ids(learners) ids(learners-next) auto-leave:u8
  * ids        := count:u32 id:u64*
  *
- * The same bytes are on disk and on the wire.
+ * The format is the same on disk and on the wire.
  */
 const MAGIC = 0x4e52534e;
 const BLOCK_HEADER_BYTES = 8;
-/** A block may hold this much; larger chunks are cut. */
+/** Maximum block size. Larger chunks are split. */
 const BLOCK_BYTES_MAX = 1 << 20;
 
 function writeIds(writer: ByteWriter, ids: readonly bigint[]): void {
@@ -52,7 +52,7 @@ export function readConfState(reader: ByteReader): ConfState {
   };
 }
 
-/** The bytes of a snapshot, in pieces. */
+/** Encodes a header and state machine chunks as a stream of checksummed blocks. */
 export async function* encodeSnapshot(
   header: SnapshotHeader,
   chunks: AsyncIterable<Uint8Array>,
@@ -93,7 +93,7 @@ async function readBlock(
 }
 
 /**
- * Reads a snapshot from its bytes. `chunks` must be read to the end or returned; it throws where the snapshot is damaged.
+ * Decodes a snapshot stream. The caller must exhaust `chunks` or call its `return`; it throws at a corrupt block.
  * @throws DecodeError
  */
 export async function decodeSnapshot(

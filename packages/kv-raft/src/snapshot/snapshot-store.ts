@@ -13,11 +13,11 @@ function snapshotName(mark: SnapshotMark): string {
 
 interface OpenSnapshot {
   readonly header: SnapshotHeader;
-  /** Must be read to the end or returned. Throws where the file is damaged. */
+  /** The caller must exhaust it or call its `return`. It throws at a corrupt block. */
   readonly chunks: AsyncGenerator<Uint8Array>;
 }
 
-/** The snapshots in a folder. A file has its name only when it is complete and on disk. */
+/** Manages the snapshot files in a directory. A file is renamed to its final name only once it is complete and synced. */
 export class SnapshotStore {
   readonly #disk: Disk;
   readonly #directory: string;
@@ -28,14 +28,14 @@ export class SnapshotStore {
     this.#directory = options.directory;
   }
 
-  /** Makes the folder, and removes what a crash left half-written. */
+  /** Creates the directory and removes temporary files left by a crash. */
   async start(): Promise<void> {
     await this.#disk.makeDirectory(this.#directory);
     for (const name of await this.#disk.list(this.#directory))
       if (name.endsWith('.tmp')) await this.#disk.remove(join(this.#directory, name));
   }
 
-  /** The snapshots there are, newest first. */
+  /** Lists the snapshots, newest first. */
   async list(): Promise<SnapshotMark[]> {
     const marks: SnapshotMark[] = [];
     for (const name of await this.#disk.list(this.#directory)) {
@@ -46,12 +46,12 @@ export class SnapshotStore {
     return marks.sort((a, b) => b.index - a.index || b.term - a.term);
   }
 
-  /** Writes a snapshot; it is on disk when this resolves with its size, and leaves nothing when it rejects. `chunks` are ended either way. */
+  /** Writes a snapshot durably and resolves with its size. A failed write leaves no file. `chunks` is closed in either case. */
   async save(header: SnapshotHeader, chunks: AsyncIterable<Uint8Array>): Promise<number> {
     const path = join(this.#directory, snapshotName(header));
     const temporary = `${path}.${++this.#temporary}.tmp`;
     const file = await this.#disk.create(temporary).catch(async (error: unknown) => {
-      // Not begun: whatever the stream holds on to is let go only when it is told so.
+      // Iteration never started, so close the stream explicitly to release its resources.
       await chunks[Symbol.asyncIterator]().return?.();
       throw error;
     });
@@ -73,7 +73,7 @@ export class SnapshotStore {
     return position;
   }
 
-  /** The bytes of a snapshot as they are sent to another member. */
+  /** Streams a snapshot file's raw bytes, as sent to another member. */
   async *readBytes(mark: SnapshotMark): AsyncGenerator<Uint8Array> {
     const file = await this.#disk.open(join(this.#directory, snapshotName(mark)));
     try {
@@ -83,12 +83,12 @@ export class SnapshotStore {
     }
   }
 
-  /** @throws DecodeError when the header is damaged */
+  /** @throws DecodeError if the header is corrupt */
   async open(mark: SnapshotMark): Promise<OpenSnapshot> {
     return await decodeSnapshot(this.readBytes(mark));
   }
 
-  /** Removes all but the `keep` newest of `valid`. @returns the oldest that is kept */
+  /** Deletes old snapshots, retaining the newest `keep` of those in `valid`. @returns the oldest retained snapshot */
   async prune(valid: readonly SnapshotMark[], keep: number): Promise<SnapshotMark | undefined> {
     const names = new Set(valid.map(snapshotName));
     const there = await this.list();
@@ -96,7 +96,7 @@ export class SnapshotStore {
     const keptNames = new Set(kept.map(snapshotName));
     const newest = kept[0];
     for (const mark of there) {
-      // A newer one may have just been received, and not be in the log yet.
+      // Keep newer files: a snapshot that was just received may not be recorded in the WAL yet.
       if (keptNames.has(snapshotName(mark)) || (newest !== undefined && mark.index > newest.index)) continue;
       await this.#disk.remove(join(this.#directory, snapshotName(mark)));
     }

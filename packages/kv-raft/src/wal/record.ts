@@ -3,13 +3,13 @@ import { ByteReader, DecodeError, type ByteWriter } from '../codec/bytes.ts';
 import type { PieceReader } from '../codec/piece-reader.ts';
 import type { Entry, HardState } from '../raft/message.ts';
 
-/** Whose log it is; written once at the head of every segment. */
+/** Identifies the member and cluster that own the WAL. Written at the start of every segment. */
 export interface WalMetadata {
   readonly memberId: bigint;
   readonly clusterId: bigint;
 }
 
-/** Names a snapshot file. */
+/** Identifies a snapshot file by its last index and term. */
 export interface SnapshotMark {
   readonly index: number;
   readonly term: number;
@@ -19,9 +19,9 @@ export type WalItem =
   | { readonly type: 'metadata'; readonly metadata: WalMetadata }
   | { readonly type: 'entry'; readonly entry: Entry }
   | { readonly type: 'hard-state'; readonly hardState: HardState }
-  /** A snapshot was made here and is on disk; the log goes on. */
+  /** A snapshot created by this member is on disk. Earlier entries remain valid. */
   | { readonly type: 'snapshot'; readonly mark: SnapshotMark }
-  /** A snapshot of the leader is on disk and takes the place of the whole log. */
+  /** A snapshot received from the leader is on disk, and replaces all earlier entries. */
   | { readonly type: 'reset'; readonly mark: SnapshotMark };
 
 /*
@@ -34,12 +34,12 @@ export type WalItem =
  *             | 4 index:u64 term:u64                                     snapshot
  *             | 5 index:u64 term:u64                                     reset
  *
- * All big-endian. A record is what one write and one sync make durable, and it is written only when the record before it
- * is: so only the last record of the last segment can be torn. Sequence numbers count records over all segments.
+ * All big-endian. Each record takes one write and one sync, and is written only after the previous one is durable. Therefore only
+ * the last record of the last segment can be torn. Sequence numbers count records across all segments.
  */
 const MAGIC = 0x4e52574c;
 export const RECORD_HEADER_BYTES = 20;
-/** A record's payload is cut at about this size; one entry may make it larger. */
+/** A new record starts once the pending one exceeds this size. The last batch may overshoot it. */
 export const RECORD_BYTES_TARGET = 4 << 20;
 const RECORD_BYTES_MAX = 256 << 20;
 const ITEM_METADATA = 1;
@@ -50,13 +50,13 @@ const ITEM_RESET = 5;
 
 const entryTypes = ['normal', 'conf-change'] as const;
 
-/** Leaves room for the header of a record, whose items follow. */
+/** Clears the writer and reserves space for a record header. */
 export function beginRecord(writer: ByteWriter): void {
   writer.clear();
   writer.u32(MAGIC).u32(0).u53(0).u32(0);
 }
 
-/** Fills in the header. @returns the record's bytes, good until the writer is used again */
+/** Fills in the record header. @returns the record's bytes, valid until the writer is reused */
 export function endRecord(writer: ByteWriter, sequence: number): Buffer {
   const bytes = writer.view();
   bytes.writeUInt32BE(bytes.length - RECORD_HEADER_BYTES, 4);
@@ -114,7 +114,7 @@ function readItem(reader: ByteReader): WalItem {
   }
 }
 
-/** A record's header; undefined when it is none. */
+/** Parses a record header; undefined if it is invalid. */
 function readHeader(bytes: Buffer): { readonly length: number; readonly sequence: number } | undefined {
   if (bytes.length < RECORD_HEADER_BYTES || bytes.readUInt32BE(0) !== MAGIC) return undefined;
   const length = bytes.readUInt32BE(4);
@@ -131,7 +131,7 @@ interface WalRecord {
   readonly payload: Buffer;
 }
 
-/** The next record; undefined when there is no intact one. */
+/** Reads the next record; undefined at the end of the stream, or if the record is torn or corrupt. */
 export async function takeRecord(reader: PieceReader): Promise<WalRecord | undefined> {
   const head = await reader.take(RECORD_HEADER_BYTES);
   const header = readHeader(head);
@@ -142,11 +142,11 @@ export async function takeRecord(reader: PieceReader): Promise<WalRecord | undef
 }
 
 interface RecordAt extends WalRecord {
-  /** Where the next record begins. */
+  /** The offset of the next record. */
   readonly end: number;
 }
 
-/** The record at `offset`; undefined when there is no intact one. */
+/** Parses the record at `offset`; undefined if it is torn or corrupt. */
 export function recordAt(segment: Buffer, offset: number): RecordAt | undefined {
   const head = segment.subarray(offset, offset + RECORD_HEADER_BYTES);
   const header = readHeader(head);
@@ -168,7 +168,7 @@ export function hasRecordAfter(segment: Buffer, offset: number, sequence: number
   return false;
 }
 
-/** Data of entries are views of the payload. @throws DecodeError */
+/** Decodes a record's items. Entry data are views of `payload`. @throws DecodeError */
 export function readItems(payload: Buffer): WalItem[] {
   const reader = new ByteReader(payload);
   const items: WalItem[] = [];

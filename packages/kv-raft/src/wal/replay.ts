@@ -12,7 +12,7 @@ import {
   type WalMetadata,
 } from './record.ts';
 
-/** The log is damaged in a place where a crash cannot have damaged it: acknowledged data may be lost. */
+/** The WAL has corruption that a torn write cannot explain. Acknowledged data may be lost. */
 export class WalCorruptError extends Error {
   override readonly name = 'WalCorruptError';
   readonly path: string;
@@ -27,13 +27,13 @@ export class WalCorruptError extends Error {
 
 export interface SegmentName {
   readonly name: string;
-  /** Position among the segments. */
+  /** The segment's sequence number. */
   readonly number: number;
-  /** Index of the next entry when the segment was begun: every entry that counts below it is in a segment before. */
+  /** The next entry index when the segment was created. Entries below it are in earlier segments, unless overwritten later. */
   readonly firstIndex: number;
 }
 
-/** Segments are read in pieces of this size; each is in memory as long as one of its entries, which are views of it. */
+/** Read size for segments. Entries are views of these chunks, so a chunk stays in memory as long as any of its entries. */
 const PIECE_BYTES = 4 << 20;
 
 const segmentPattern = /^([0-9a-f]{16})-([0-9a-f]{16})\.wal$/u;
@@ -43,7 +43,7 @@ export function segmentName(number: number, firstIndex: number): string {
   return `${hex(number)}-${hex(firstIndex)}.wal`;
 }
 
-/** The segments of a folder in order. */
+/** Lists the WAL segments in a directory, in order. */
 export async function listSegments(disk: Disk, directory: string): Promise<SegmentName[]> {
   const segments: SegmentName[] = [];
   for (const name of await disk.list(directory)) {
@@ -64,25 +64,25 @@ export async function listSegments(disk: Disk, directory: string): Promise<Segme
   return segments;
 }
 
-/** What a log says when it is read from its beginning. */
+/** The state recovered by replaying a WAL from its start. */
 export class WalReplay {
   metadata: WalMetadata | undefined;
   hardState: HardState = { term: 0, vote: 0n, commit: 0 };
-  /** Entries that follow on each other, from `after` on. */
+  /** The consecutive entries above index `after`. */
   entries: Entry[] = [];
-  /** Of the last entry, whether it is kept or not; 0: there is none. */
+  /** Index of the last entry, whether or not it is retained in `entries`; 0 if there is none. */
   lastIndex = 0;
-  /** Snapshots that were complete when the log was written. */
+  /** The snapshots recorded in the WAL. Each was complete on disk when it was recorded. */
   marks: SnapshotMark[] = [];
   /** Sequence number of the last record. */
   sequence = 0;
-  /** The last record, as it stands in its segment. */
+  /** The location of the last intact record. */
   lastRecord: { readonly path: string; readonly offset: number; readonly end: number } | undefined;
-  /** Bytes that were cut off as the rest of a write that a crash interrupted. */
+  /** Bytes of a torn final write that were truncated. */
   tornBytes = 0;
   readonly #after: number;
 
-  /** Entries up to index `after` are checked, but not kept: a snapshot has them. */
+  /** Entries up to index `after` are validated but not retained, because a snapshot covers them. */
   constructor(after = 0) {
     this.#after = after;
   }
@@ -115,7 +115,7 @@ export class WalReplay {
     if (this.lastIndex !== 0 && entry.index > this.lastIndex + 1)
       throw new Error(`entry ${entry.index} does not follow entry ${this.lastIndex}`);
     this.lastIndex = entry.index;
-    // Written again: it replaces the entry and all after it.
+    // An entry with an existing index replaces that entry and all later ones.
     const first = this.entries[0];
     if (first !== undefined)
       this.entries.length = Math.max(0, Math.min(this.entries.length, entry.index - first.index));
@@ -124,7 +124,7 @@ export class WalReplay {
 }
 
 /**
- * Reads a log; entries up to index `after` are not kept. What a crash left half-written at the very end is cut off, durably.
+ * Replays a WAL, without retaining entries up to index `after`. A torn write at the end is truncated durably.
  * @throws WalCorruptError
  */
 export async function replayWal(disk: Disk, directory: string, after = 0): Promise<WalReplay> {
@@ -149,8 +149,8 @@ export async function replayWal(disk: Disk, directory: string, after = 0): Promi
 }
 
 /**
- * After a sync that failed the system's cache has what the disk has not, and a later sync does not try again: it must be
- * written anew to count as durable. Only the last record can be so, as it was written when all before it was on disk.
+ * Rewrites and syncs a record. After a failed fsync, the page cache can hold data that never reached the disk, and a later fsync
+ * does not retry it. Only the last record can be affected, because each record is written after the previous one is durable.
  */
 async function writeAgain(
   disk: Disk,
@@ -169,7 +169,7 @@ async function writeAgain(
   await disk.syncDirectory(directory);
 }
 
-/** @returns where the intact records end, and the segment's size */
+/** @returns the end offset of the last intact record, and the segment's size */
 async function replaySegment(
   replay: WalReplay,
   disk: Disk,

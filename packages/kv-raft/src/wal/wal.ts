@@ -15,7 +15,7 @@ import {
 } from './record.ts';
 import { listSegments, replayWal, segmentName, type SegmentName, type WalReplay } from './replay.ts';
 
-/** A segment is closed when it is larger than this, and the next one begun. */
+/** The WAL rotates to a new segment when the current one reaches this size. */
 const SEGMENT_BYTES_DEFAULT = 64 << 20;
 
 export interface WalOptions {
@@ -23,20 +23,20 @@ export interface WalOptions {
   readonly directory: string;
   /** Default 64 MiB. */
   readonly segmentBytes?: number;
-  /** Called after each write and sync with their duration. */
+  /** Called after each write and sync, with their combined duration. */
   readonly onSync?: (ms: number) => void;
-  /** Milliseconds that never go backwards; default performance.now. */
+  /** A monotonic clock in milliseconds; default performance.now. */
   readonly monotonic?: () => number;
 }
 
-/** What is written together. */
+/** Items that are written atomically, in one record. */
 interface WalBatch {
-  /** A received snapshot that takes the place of the log; its file is on disk. */
+  /** A received snapshot that replaces the log. Its file must already be on disk. */
   readonly reset?: SnapshotMark | undefined;
-  /** Replace what was written from the first one's index on. */
+  /** These overwrite any earlier entries from the first one's index onward. */
   readonly entries?: readonly Entry[];
   readonly hardState?: HardState | undefined;
-  /** A snapshot that was made here; its file is on disk. */
+  /** A snapshot created by this member. Its file must already be on disk. */
   readonly snapshot?: SnapshotMark | undefined;
 }
 
@@ -49,8 +49,8 @@ interface PendingRecord {
 }
 
 /**
- * The write-ahead log. Group commit: while one record is being written and synced, everything that comes gathers in the
- * next. After a failed write or sync nothing is written any more: what the disk holds then is unknown.
+ * The write-ahead log, with group commit: appends that arrive while one record is being written and synced are batched into the
+ * next. After a failed write or sync all appends fail, because the state on disk is unknown.
  */
 export class Wal {
   readonly #options: Required<Omit<WalOptions, 'onSync'>> & Pick<WalOptions, 'onSync'>;
@@ -59,12 +59,12 @@ export class Wal {
   #file: DiskFile;
   #offset: number;
   #sequence: number;
-  /** The last one on disk. What waits to be written must not get there before the entries that it goes with. */
+  /** The last persisted hard state, which starts each new segment. A pending one must not reach the disk before its entries. */
   #hardState: HardState;
   /** Index after the last entry on disk. */
   #nextIndex: number;
   #pending: PendingRecord[] = [];
-  /** Writers to use again. */
+  /** Pool of reusable writers. */
   readonly #spare: ByteWriter[] = [];
   #flushing: Promise<void> | undefined;
   #lastAppend: Promise<void> | undefined;
@@ -93,7 +93,7 @@ export class Wal {
     this.#nextIndex = start.nextIndex;
   }
 
-  /** Begins a log in an empty folder. */
+  /** Creates a WAL in an empty directory. */
   static async create(options: WalOptions, metadata: WalMetadata): Promise<Wal> {
     await options.disk.makeDirectory(options.directory);
     const hardState = { term: 0, vote: 0n, commit: 0 };
@@ -103,7 +103,8 @@ export class Wal {
   }
 
   /**
-   * Reads the log of a folder and goes on behind it; undefined when there is none. Entries up to index `after` are not kept.
+   * Replays the WAL in a directory and opens it for appending; undefined if there is none. Entries up to index `after` are not
+   * retained.
    * @throws WalCorruptError
    */
   static async open(
@@ -135,12 +136,12 @@ export class Wal {
     return this.#metadata;
   }
 
-  /** Bytes of the segment that is being written. */
+  /** Size in bytes of the current segment. */
   get segmentOffset(): number {
     return this.#offset;
   }
 
-  /** Resolves when `batch`, and everything before it, is on disk. Rejects when it may not be; then so does every later call. */
+  /** Resolves when `batch` and all earlier batches are durable. After one rejection, every later call rejects too. */
   append(batch: WalBatch): Promise<void> {
     if (this.#error !== undefined) return Promise.reject(this.#error);
     const record = this.#add(batch);
@@ -154,17 +155,17 @@ export class Wal {
     return appended;
   }
 
-  /** Of the newest `append` that is not on disk yet; undefined when all are. */
+  /** The promise of the latest pending `append`; undefined if all appends are durable. */
   get lastAppend(): Promise<void> | undefined {
     return this.#lastAppend;
   }
 
-  /** Since when the disk has been at the present write, in the clock's milliseconds; undefined when it is at none. */
+  /** The monotonic time in milliseconds at which the current write started; undefined if none is in progress. */
   get writingSince(): number | undefined {
     return this.#writingSince;
   }
 
-  /** Writes `batch` along with whatever is appended next: for what may get lost. */
+  /** Buffers `batch` until the next `append`, without a sync of its own. Use it only for data that may be lost in a crash. */
   appendLazily(batch: WalBatch): void {
     if (this.#error === undefined) this.#add(batch);
   }
@@ -195,7 +196,7 @@ export class Wal {
 
   async #flush(): Promise<void> {
     try {
-      // What nobody waits for is not worth a sync of its own.
+      // A record with only lazy appends has no waiters, and stays pending to save a sync.
       for (let next = this.#pending[0]; next !== undefined && next.waiting.length > 0; next = this.#pending[0])
         await this.#flushRecord(next);
     } catch (error) {
@@ -207,7 +208,7 @@ export class Wal {
   }
 
   async #flushRecord(record: PendingRecord): Promise<void> {
-    // Taken out of the queue only now that it is written, so that nothing joins it.
+    // Dequeue the record as its write starts, so that no later append joins it.
     this.#pending.shift();
     const { writer, waiting } = record;
     try {
@@ -252,17 +253,20 @@ export class Wal {
     await old.close();
   }
 
-  /** Deletes the segments that are not needed with the snapshot of `index`: its mark, which may be the last in its segment, is. */
+  /**
+   * Deletes the segments that the snapshot at `index` makes obsolete. The segment with the snapshot's mark is retained, even if
+   * the mark is its last item.
+   */
   async release(index: number): Promise<void> {
     const { disk, directory } = this.#options;
     const keep = this.#segments.findLastIndex((segment) => segment.firstIndex <= index);
     if (keep <= 0) return;
-    // The oldest first: what is left has no gap at any time.
+    // Delete the oldest first, so that the remaining segments never have a gap.
     for (const segment of this.#segments.splice(0, keep)) await disk.remove(join(directory, segment.name));
     await disk.syncDirectory(directory);
   }
 
-  /** Writes what waits and closes the file. */
+  /** Flushes pending records and closes the file. */
   async close(): Promise<void> {
     if (this.#pending.length > 0) await this.append({}).catch(() => undefined);
     await this.#flushing;
@@ -271,7 +275,7 @@ export class Wal {
   }
 }
 
-/** A segment appears complete with its first record, or not at all. */
+/** Creates a segment atomically: its first record is synced to a temporary file, which is then renamed. */
 async function createSegment(
   options: WalOptions,
   start: {
