@@ -1,4 +1,4 @@
-/** Messages of etcd's Auth service in protobuf's JSON mapping, as a server reads and writes them. */
+/** Server-side codecs for etcd's Auth service messages in protobuf's JSON mapping. */
 import { Buffer } from 'node:buffer';
 import { booleanOf, bytesOf, enumOf, field, objectOf, stringOf } from './json-fields.ts';
 import type { AuthPermission, AuthPermissionType, ResponseHeader } from './messages.ts';
@@ -21,23 +21,25 @@ export function decodeAuthUserAddRequest(value: unknown): {
   };
 }
 
-/** AuthenticateRequest and AuthUserChangePasswordRequest. */
+/** Decodes an AuthenticateRequest or AuthUserChangePasswordRequest. */
 export function decodeAuthPasswordRequest(value: unknown): { readonly name: string; readonly password: string } {
   const source = objectOf(value, 'etcdserverpb.AuthenticateRequest');
   return { name: stringOf(source.name), password: stringOf(source.password) };
 }
 
-/** AuthUserGetRequest, AuthUserDeleteRequest and AuthRoleAddRequest. */
+/** Decodes an AuthUserGetRequest, AuthUserDeleteRequest or AuthRoleAddRequest. */
 export function decodeAuthNameRequest(value: unknown): { readonly name: string } {
   return { name: stringOf(objectOf(value, 'etcdserverpb.AuthUserGetRequest').name) };
 }
 
-/** AuthRoleGetRequest and AuthRoleDeleteRequest. */
+/** Decodes an AuthRoleGetRequest or AuthRoleDeleteRequest. */
 export function decodeAuthRoleRequest(value: unknown): { readonly role: string } {
   return { role: stringOf(objectOf(value, 'etcdserverpb.AuthRoleGetRequest').role) };
 }
 
-/** AuthUserGrantRoleRequest and AuthUserRevokeRoleRequest, which call the user `user` and `name`. */
+/**
+ * Decodes an AuthUserGrantRoleRequest or AuthUserRevokeRoleRequest. Their user name fields are `user` and `name` respectively.
+ */
 export function decodeAuthUserRoleRequest(value: unknown): { readonly name: string; readonly role: string } {
   const source = objectOf(value, 'etcdserverpb.AuthUserGrantRoleRequest');
   return { name: stringOf(source.user) || stringOf(source.name), role: stringOf(source.role) };
@@ -45,7 +47,7 @@ export function decodeAuthUserRoleRequest(value: unknown): { readonly name: stri
 
 export function decodeAuthRoleGrantPermissionRequest(value: unknown): {
   readonly role: string;
-  /** Undefined: none was given. */
+  /** Undefined if the request has no `perm` field. */
   readonly permission: AuthPermission | undefined;
 } {
   const source = objectOf(value, 'etcdserverpb.AuthRoleGrantPermissionRequest');
@@ -82,7 +84,7 @@ export function encodeAuthenticateResponse(response: {
   return `{"header":${encodeHeader(response.header)},"token":${JSON.stringify(response.token)}}`;
 }
 
-/** AuthUserGetResponse, AuthUserListResponse and AuthRoleListResponse: a header and a list of names. */
+/** Encodes an AuthUserGetResponse, AuthUserListResponse or AuthRoleListResponse: a header and a list of names. */
 export function encodeAuthNamesResponse(
   name: 'roles' | 'users',
   response: { readonly header: ResponseHeader; readonly names: readonly string[] },

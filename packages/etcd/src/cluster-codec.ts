@@ -1,4 +1,4 @@
-/** Requests that change the members, and their responses, in protobuf's JSON mapping. */
+/** Codecs for membership change requests and responses in protobuf's JSON mapping. */
 import { booleanOf, field, memberIdOf, objectOf, stringsOf } from './json-fields.ts';
 import type { Member, MemberListResponse, ResponseHeader } from './messages.ts';
 import { encodeHeader, encodeMember, encodeMemberListResponse } from './response-codec.ts';
@@ -13,7 +13,7 @@ export interface MemberUpdateRequest {
   readonly peerUrls: readonly string[];
 }
 
-/** What a change of the members answers; `member` is the one that was added. */
+/** The response to a membership change. `member` is the new member, set only by MemberAdd. */
 export interface MemberChangeResponse extends MemberListResponse {
   readonly header: ResponseHeader;
   readonly member?: Member | undefined;
@@ -32,7 +32,7 @@ export function decodeMemberUpdateRequest(value: unknown): MemberUpdateRequest {
   return { id: memberIdOf(source.ID), peerUrls: stringsOf(field(source, 'peerURLs', 'peerUrls')) };
 }
 
-/** Requests that name a member: remove, promote. */
+/** Decodes a MemberRemoveRequest or MemberPromoteRequest. */
 export function decodeMemberRequest(value: unknown): { readonly id: bigint } {
   return { id: memberIdOf(objectOf(value, 'etcdserverpb.MemberRemoveRequest').ID) };
 }

@@ -21,7 +21,7 @@ export const grpcCodes = {
 
 export type GrpcCodeName = keyof typeof grpcCodes;
 
-/** How etcd 3.4's gateway maps gRPC codes to HTTP. */
+/** The HTTP status that etcd 3.4's gateway returns for each gRPC code. */
 export const httpStatusByGrpcCode: Readonly<Record<GrpcCodeName, number>> = {
   OK: 200,
   Canceled: 408,
@@ -42,7 +42,7 @@ export const httpStatusByGrpcCode: Readonly<Record<GrpcCodeName, number>> = {
   Unauthenticated: 401,
 };
 
-/** etcd's own errors: the code that programs ask for, the gRPC code and the text that go over the wire. */
+/** etcd's server errors: maps each stable error code to the gRPC code and message sent on the wire. */
 export const etcdErrors = {
   emptyKey: ['InvalidArgument', 'etcdserver: key is not provided'],
   keyNotFound: ['InvalidArgument', 'etcdserver: key not found'],
@@ -103,14 +103,16 @@ export const etcdErrors = {
   authOldRevision: ['InvalidArgument', 'etcdserver: revision of auth store is old'],
 } as const satisfies Readonly<Record<string, readonly [GrpcCodeName, string]>>;
 
-/** Codes of errors that a server answers with. */
+/** The codes of errors that a server returns. */
 export type ServerErrorCode = keyof typeof etcdErrors;
 
 /**
- * All codes. Beyond the server's: `invalidRequest` (the server could not read the request), `unavailable` (no endpoint
- * could be reached and nothing was sent, or a read could not be answered), `unknownFate` (a write was sent and its
- * answer lost: it may or may not have been applied; never retry it blindly), `protocol` (an answer that is no etcd
- * message), `unknown` (an error of a server that this list lacks).
+ * The server's error codes, plus:
+ * - `invalidRequest`: the server could not parse the request.
+ * - `unavailable`: no endpoint was reachable and nothing was sent, or a read got no response.
+ * - `unknownFate`: a write was sent but its response was lost. It may have been applied, so never retry it blindly.
+ * - `protocol`: the response is not a valid etcd message.
+ * - `unknown`: a server error that is not in `etcdErrors`.
  */
 export type EtcdErrorCode = ServerErrorCode | 'invalidRequest' | 'unavailable' | 'unknownFate' | 'protocol' | 'unknown';
 
@@ -129,7 +131,7 @@ const codesByMessage: ReadonlyMap<string, ServerErrorCode> = new Map(
   ]),
 );
 
-/** An etcd error: ask for `code`; `message` is etcd's text. */
+/** An etcd error. Match on `code`; `message` is etcd's error text. */
 export class EtcdError extends Error {
   override readonly name = 'EtcdError';
   readonly code: EtcdErrorCode;
@@ -153,7 +155,7 @@ export class EtcdError extends Error {
     return httpStatusByGrpcCode[this.grpcCode];
   }
 
-  /** The error that a server's gRPC code and message stand for. */
+  /** Converts a server's gRPC code and message to an EtcdError. */
   static fromWire(grpcCode: number, message: string): EtcdError {
     const name = (Object.keys(grpcCodes) as GrpcCodeName[]).find((each) => grpcCodes[each] === grpcCode) ?? 'Unknown';
     const code = codesByMessage.get(message) ?? (name === 'InvalidArgument' ? 'invalidRequest' : 'unknown');

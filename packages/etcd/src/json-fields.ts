@@ -1,6 +1,6 @@
 /**
- * Reading protobuf's JSON mapping as grpc-gateway does: a field in snake_case or camelCase, int64 as string or number,
- * bytes as base64, enums by name or number, null as the default, unknown fields ignored.
+ * Parses protobuf's JSON mapping as grpc-gateway does. Field names may be snake_case or camelCase, int64 a string or a number,
+ * and enums a name or a number. Bytes are base64, null means the default, and unknown fields are ignored.
  */
 import { Buffer } from 'node:buffer';
 import { EtcdError } from './errors.ts';
@@ -22,14 +22,14 @@ function mismatch(value: unknown, goType: string): EtcdError {
   return invalid(`json: cannot unmarshal ${kindOf(value)} into Go value of type ${goType}`);
 }
 
-/** A message; null and absence are the empty one. */
+/** Reads a message field. Null or undefined yields the empty message. */
 export function objectOf(value: unknown, goType: string): JsonObject {
   if (value === undefined || value === null) return empty;
   if (typeof value !== 'object' || Array.isArray(value)) throw mismatch(value, goType);
   return value as JsonObject;
 }
 
-/** A field by its protobuf name or its camelCase form. */
+/** Looks up a field by its protobuf name, then by its camelCase name. */
 export function field(source: JsonObject, name: string, camel: string): unknown {
   const value = source[name];
   return value === undefined ? source[camel] : value;
@@ -47,7 +47,7 @@ export function booleanOf(value: unknown): boolean {
   return value;
 }
 
-/** An int64 as a safe integer. */
+/** Reads an int64 as a safe integer. */
 export function integerOf(value: unknown): number {
   if (value === undefined || value === null) return 0;
   if (typeof value === 'number') {
@@ -58,14 +58,14 @@ export function integerOf(value: unknown): number {
   if (typeof value !== 'string') throw mismatch(value, 'int64');
   if (!/^-?\d{1,19}$/u.test(value)) throw invalid(`json: cannot unmarshal string into Go value of type int64`);
   const number = Number(value);
-  // Beyond 2^53 only extremes make sense ("any revision up to MaxInt64"): they are clamped.
+  // Clamp to the safe range. Larger values are meaningful only as sentinels, such as MaxInt64 for "any revision".
   return Math.max(Number.MIN_SAFE_INTEGER, Math.min(Number.MAX_SAFE_INTEGER, number));
 }
 
 const INT64_MAX = 2n ** 63n - 1n;
 const UINT64_MAX = 2n ** 64n - 1n;
 
-/** A 64-bit id: int64, or uint64 where `max` says so. */
+/** Reads a 64-bit ID: an int64 by default, or a uint64 if `max` is UINT64_MAX. */
 export function idOf(value: unknown, max: bigint = INT64_MAX): bigint {
   if (value === undefined || value === null) return 0n;
   if (typeof value !== 'string' && typeof value !== 'number') throw mismatch(value, 'int64');
@@ -83,13 +83,15 @@ export function memberIdOf(value: unknown): bigint {
   return idOf(value, UINT64_MAX);
 }
 
-/** Bytes, as base64 or (from protobuf) as they are; undefined when absent or empty, which protobuf does not tell apart. */
+/**
+ * Reads a bytes field from base64 or a Buffer. Returns undefined if it is absent or empty, which protobuf does not distinguish.
+ */
 export function bytesOf(value: unknown): Buffer | undefined {
   if (value === undefined || value === null || value === '') return undefined;
   if (Buffer.isBuffer(value)) return value.length === 0 ? undefined : value;
   if (typeof value !== 'string') throw mismatch(value, '[]uint8');
   const bytes = Buffer.from(value, 'base64');
-  // Buffer.from skips what is not base64: then the length is not what the text promised.
+  // Buffer.from silently skips invalid characters, so detect them by the decoded length.
   const padding = value.endsWith('==') ? 2 : value.endsWith('=') ? 1 : 0;
   if (value.length % 4 !== 0 || bytes.length !== (value.length / 4) * 3 - padding)
     throw invalid(`illegal base64 data at input byte ${illegalAt(value)}`);
@@ -101,7 +103,7 @@ function illegalAt(text: string): number {
   return at === -1 ? text.length - (text.length % 4) : at;
 }
 
-/** An enum by name or number; `names` in the order of their numbers. */
+/** Reads an enum by name or number. `names` must be in numeric order. */
 export function enumOf<T extends string>(value: unknown, names: readonly [T, ...T[]], goType: string): T {
   if (value === undefined || value === null) return names[0];
   if (typeof value === 'number') {

@@ -1,4 +1,4 @@
-/** Maintenance messages in protobuf's JSON mapping that only a server reads or writes. */
+/** Server-side codecs for Maintenance service messages in protobuf's JSON mapping. */
 import { enumOf, field, integerOf, memberIdOf, objectOf } from './json-fields.ts';
 import type { AlarmAction, AlarmRequest, AlarmResponse, AlarmType } from './messages.ts';
 

@@ -1,12 +1,12 @@
 /**
- * The etcd v3 messages as callers see them: names as in etcd's rpc.proto in camelCase, bytes as Buffers, revisions,
- * versions, counts and seconds as safe-integer numbers, 64-bit ids (lease, member, cluster) as bigints, enums as their names.
- * A request's optional field that is absent has the protobuf default: 0, false, empty, the first enum name.
+ * The etcd v3 message types. Field names are those of etcd's rpc.proto in camelCase. Bytes are Buffers; revisions, versions,
+ * counts and seconds are safe integers; 64-bit IDs (lease, member, cluster) are bigints; enums are their names. An absent
+ * optional request field has the protobuf default: 0, false, empty, or the first enum value.
  */
 export interface ResponseHeader {
   readonly clusterId: bigint;
   readonly memberId: bigint;
-  /** The store's revision when the request was applied. 0 where etcd leaves it out. */
+  /** The store's revision when the request was applied; 0 in responses where etcd omits it. */
   readonly revision: number;
   readonly raftTerm: number;
 }
@@ -16,9 +16,9 @@ export interface KeyValue {
   readonly value: Buffer;
   readonly createRevision: number;
   readonly modRevision: number;
-  /** 1 at creation, one more with each put. */
+  /** Starts at 1 when the key is created, and increments with each put. */
   readonly version: number;
-  /** 0n: no lease. */
+  /** The ID of the attached lease; 0n for none. */
   readonly lease: bigint;
 }
 
@@ -27,15 +27,15 @@ export type SortTarget = 'KEY' | 'VERSION' | 'CREATE' | 'MOD' | 'VALUE';
 
 export interface RangeRequest {
   readonly key: Buffer;
-  /** Absent: the key alone. One zero byte: all keys from `key` on. Otherwise [key, rangeEnd). */
+  /** The exclusive end of the range. If absent, only `key` is selected. A single zero byte selects all keys >= `key`. */
   readonly rangeEnd?: Buffer | undefined;
-  /** 0: no limit. */
+  /** Maximum number of keys to return; 0 for no limit. */
   readonly limit?: number | undefined;
-  /** 0: the newest. */
+  /** The revision to read at; 0 for the latest. */
   readonly revision?: number | undefined;
   readonly sortOrder?: SortOrder | undefined;
   readonly sortTarget?: SortTarget | undefined;
-  /** Answered from the member's own state, perhaps stale; false: linearizable. */
+  /** If true, the member serves the read from its local state, which may be stale. The default is a linearizable read. */
   readonly serializable?: boolean | undefined;
   readonly keysOnly?: boolean | undefined;
   readonly countOnly?: boolean | undefined;
@@ -49,7 +49,7 @@ export interface RangeResponse {
   readonly header: ResponseHeader;
   readonly kvs: readonly KeyValue[];
   readonly more: boolean;
-  /** Keys in the range, regardless of `limit`. */
+  /** The total number of keys in the range, regardless of `limit`. */
   readonly count: number;
 }
 
@@ -81,7 +81,7 @@ export interface DeleteRangeResponse {
 
 export type CompareResult = 'EQUAL' | 'GREATER' | 'LESS' | 'NOT_EQUAL';
 
-/** What is compared of each key in the range; a missing key has version, create and mod revision 0. */
+/** The field and operand to compare for each key in the range. A missing key's version, create and mod revision are 0. */
 export type CompareTarget =
   | { readonly target: 'VERSION'; readonly version: number }
   | { readonly target: 'CREATE'; readonly createRevision: number }
@@ -101,7 +101,7 @@ export type RequestOp =
   | { readonly requestDeleteRange: DeleteRangeRequest }
   | { readonly requestTxn: TxnRequest };
 
-/** Applied as one: `success` if all comparisons hold, otherwise `failure`. */
+/** An atomic transaction: runs `success` if all comparisons are true, and otherwise `failure`. */
 export interface TxnRequest {
   readonly compare?: readonly Compare[] | undefined;
   readonly success?: readonly RequestOp[] | undefined;
@@ -122,7 +122,7 @@ export interface TxnResponse {
 
 export interface CompactionRequest {
   readonly revision: number;
-  /** Answer only when the space is given back. */
+  /** Respond only after the compacted versions are physically removed. */
   readonly physical?: boolean | undefined;
 }
 
@@ -135,13 +135,13 @@ export type WatchFilter = 'NOPUT' | 'NODELETE';
 export interface WatchCreateRequest {
   readonly key: Buffer;
   readonly rangeEnd?: Buffer | undefined;
-  /** First revision of interest; 0: from now on. */
+  /** The first revision to watch, inclusive; 0 starts after the current revision. */
   readonly startRevision?: number | undefined;
-  /** An empty response now and then while there are no events. */
+  /** Requests periodic progress notifications (empty responses) while there are no events. */
   readonly progressNotify?: boolean | undefined;
   readonly filters?: readonly WatchFilter[] | undefined;
   readonly prevKv?: boolean | undefined;
-  /** 0: the server chooses. */
+  /** The ID to give the watch; 0 lets the server choose. */
   readonly watchId?: number | undefined;
   /** Lets the server split one revision's events over several responses. */
   readonly fragment?: boolean | undefined;
@@ -154,18 +154,18 @@ export type WatchRequest =
 
 export interface WatchEvent {
   readonly type: 'PUT' | 'DELETE';
-  /** Of a DELETE only key and modRevision are set. */
+  /** For a DELETE event, only `key` and `modRevision` are set. */
   readonly kv: KeyValue;
   readonly prevKv?: KeyValue | undefined;
 }
 
 export interface WatchResponse {
   readonly header: ResponseHeader;
-  /** -1: the answer to a progress request, about all watches of the stream. */
+  /** -1 in the response to a progress request, which applies to all watches on the stream. */
   readonly watchId: number;
   readonly created: boolean;
   readonly canceled: boolean;
-  /** Not 0: the watch was canceled because its start was compacted; this is the least revision to start from. */
+  /** Nonzero if the watch was canceled because its revision was compacted. It is the oldest revision that can be watched. */
   readonly compactRevision: number;
   readonly cancelReason: string;
   readonly fragment: boolean;
@@ -173,9 +173,9 @@ export interface WatchResponse {
 }
 
 export interface LeaseGrantRequest {
-  /** Seconds. */
+  /** The lease's time to live in seconds. */
   readonly ttl: number;
-  /** 0n: the server chooses. */
+  /** The ID to give the lease; 0n lets the server choose. */
   readonly id?: bigint | undefined;
 }
 
@@ -192,14 +192,14 @@ export interface LeaseRevokeResponse {
 export interface LeaseKeepAliveResponse {
   readonly header: ResponseHeader;
   readonly id: bigint;
-  /** Seconds; 0: there is no such lease any more. */
+  /** The renewed TTL in seconds; 0 if the lease does not exist. */
   readonly ttl: number;
 }
 
 export interface LeaseTimeToLiveResponse {
   readonly header: ResponseHeader;
   readonly id: bigint;
-  /** Seconds left; -1: there is no such lease. */
+  /** The remaining TTL in seconds; -1 if the lease does not exist. */
   readonly ttl: number;
   readonly grantedTtl: number;
   readonly keys: readonly Buffer[];
@@ -241,7 +241,7 @@ export type AlarmAction = 'GET' | 'ACTIVATE' | 'DEACTIVATE';
 
 export interface AlarmRequest {
   readonly action: AlarmAction;
-  /** 0n: all members. */
+  /** The member that the alarm is for; 0n for all members. */
   readonly memberId: bigint;
   readonly alarm: AlarmType;
 }
@@ -257,7 +257,7 @@ export interface AlarmResponse {
 
 export type AuthPermissionType = 'READ' | 'WRITE' | 'READWRITE';
 
-/** A role's right on one key (no `rangeEnd`), a range, or with one zero byte as its end all keys from `key` on. */
+/** A role's permission on one key (empty `rangeEnd`), on a range, or on all keys >= `key` (`rangeEnd` is one zero byte). */
 export interface AuthPermission {
   readonly permType: AuthPermissionType;
   readonly key: Buffer;

@@ -1,6 +1,6 @@
 import { Buffer } from 'node:buffer';
 
-/** The range_end that makes [key, range_end) all keys that begin with `prefix`: a zero byte (no end) if there is none. */
+/** Returns the range_end that selects all keys with `prefix`. It is a zero byte (unbounded) for an empty or all-0xff prefix. */
 export function prefixRangeEnd(prefix: Buffer): Buffer {
   for (let i = prefix.length - 1; i >= 0; i--) {
     const byte = prefix[i] ?? 0;

@@ -1,6 +1,6 @@
 /**
- * Requests in protobuf's JSON mapping. `encodeX` writes the text that a client sends (fields in snake_case, defaults
- * left out); `decodeX` reads what JSON.parse made of a body and throws an EtcdError `invalidRequest` with the gateway's text.
+ * Codecs for requests in protobuf's JSON mapping. `encodeX` returns a request body with snake_case fields and defaults omitted.
+ * `decodeX` takes a parsed JSON body; for invalid input it throws an `invalidRequest` EtcdError with the gateway's message.
  */
 import { Buffer } from 'node:buffer';
 import { EtcdError } from './errors.ts';
@@ -47,7 +47,7 @@ export const watchFilters: readonly [WatchFilter, ...WatchFilter[]] = ['NOPUT', 
 
 const noBytes = Buffer.alloc(0);
 
-/** `"name":"base64"`, or nothing for empty bytes. Base64 needs no escaping. */
+/** Encodes a bytes field as `,"name":"base64"`, or omits it if empty. Base64 needs no JSON escaping. */
 function bytes(name: string, value: Buffer | undefined): string {
   return value === undefined || value.length === 0 ? '' : `,"${name}":"${value.toString('base64')}"`;
 }
@@ -64,7 +64,7 @@ function enumeration(name: string, value: string | undefined, fallback: string):
   return value === undefined || value === fallback ? '' : `,"${name}":"${value}"`;
 }
 
-/** Puts an object around members that each begin with a comma. */
+/** Wraps encoded fields, each with a leading comma, in a JSON object. */
 function object(members: string): string {
   return `{${members.slice(1)}}`;
 }
@@ -269,7 +269,7 @@ function decodeWatchCreateRequest(source: JsonObject): WatchCreateRequest {
   };
 }
 
-/** Undefined when none of the three requests is set: etcd ignores such a message. */
+/** Returns undefined if no create, cancel or progress request is set. etcd ignores such a message. */
 export function decodeWatchRequest(value: unknown): WatchRequest | undefined {
   const source = objectOf(value, 'etcdserverpb.WatchRequest');
   const create = field(source, 'create_request', 'createRequest');
@@ -292,7 +292,7 @@ export function decodeLeaseGrantRequest(value: unknown): LeaseGrantRequest {
   return { ttl: integerOf(source.TTL), id: idOf(source.ID) };
 }
 
-/** Requests that name a lease: revoke, keepalive, timetolive. */
+/** Decodes a LeaseRevoke, LeaseKeepAlive or LeaseTimeToLive request. */
 export function decodeLeaseRequest(value: unknown): { readonly id: bigint; readonly keys: boolean } {
   const source = objectOf(value, 'etcdserverpb.LeaseTimeToLiveRequest');
   return { id: idOf(source.ID), keys: booleanOf(source.keys) };

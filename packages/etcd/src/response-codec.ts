@@ -1,6 +1,6 @@
 /**
- * Responses in protobuf's JSON mapping, as etcd 3.4's gateway writes them: fields in snake_case in the order of their
- * numbers, defaults left out, 64-bit integers as strings. `encodeX` makes the text a server sends, `decodeX` reads it.
+ * Codecs for responses in protobuf's JSON mapping. The encoding matches etcd 3.4's gateway: snake_case fields in field number
+ * order, defaults omitted, and 64-bit integers as strings. Servers use `encodeX`, and clients `decodeX`.
  */
 import { Buffer } from 'node:buffer';
 import { EtcdError } from './errors.ts';
@@ -54,12 +54,12 @@ function list(name: string, items: readonly string[]): string {
   return items.length === 0 ? '' : `,"${name}":[${items.join(',')}]`;
 }
 
-/** Puts an object around members that each begin with a comma. */
+/** Wraps encoded fields, each with a leading comma, in a JSON object. */
 function object(members: string): string {
   return `{${members.slice(1)}}`;
 }
 
-/** Inside a txn's responses only the revision is set. */
+/** Omits zero fields, because the headers nested in a txn response have only a revision. */
 export function encodeHeader(header: ResponseHeader): string {
   return object(
     integer('cluster_id', header.clusterId) +
@@ -190,7 +190,7 @@ export function decodeTxnResponse(value: unknown): TxnResponse {
   };
 }
 
-/** Compaction, lease revocation and other answers that are a header only. */
+/** Encodes a response that has only a header, such as that of Compact or LeaseRevoke. */
 export function encodeHeaderResponse(response: { readonly header: ResponseHeader }): string {
   return object(header(response));
 }
@@ -205,9 +205,7 @@ export function encodeWatchEvent(event: WatchEvent): string {
   }}`;
 }
 
-/**
- * `events` may be given already encoded, as when many watchers get the same ones.
- */
+/** Pass pre-encoded `events` to share their encoding among many watchers. */
 export function encodeWatchResponse(
   response: WatchResponse,
   events: readonly string[] = response.events.map(encodeWatchEvent),
