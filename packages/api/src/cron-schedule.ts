@@ -47,6 +47,12 @@ const macros: Readonly<Record<string, string>> = {
   '@hourly': '0 * * * *',
 };
 
+/**
+ * Go's duration grammar, as in `parseDuration` of @naru/component: neither package may import the other.
+ * A test in cron-schedule.test.ts keeps the two in agreement.
+ */
+const durationPattern = /^(?:0|[+-]?(?:(?:\d+(?:\.\d*)?|\.\d+)(?:ns|us|µs|ms|s|m|h))+)$/u;
+
 const unitsMs: Readonly<Record<string, number>> = {
   ns: 1e-6,
   us: 1e-3,
@@ -97,12 +103,12 @@ export function parseCronSchedule(text: string, timeZone?: string): CronSchedule
 /** Counts from the time that it is asked for, to the full second. */
 function everySchedule(text: string): CronSchedule {
   const duration = text.slice('@every '.length);
-  if (!/^(\d+(\.\d*)?(ns|us|µs|ms|s|m|h))+$/u.test(duration))
+  if (!durationPattern.test(duration))
     throw new CronScheduleError(`failed to parse duration ${text}: time: invalid duration ${JSON.stringify(duration)}`);
   let ms = 0;
   for (const [, amount, unit = ''] of duration.matchAll(/([\d.]+)([a-zµ]+)/gu))
     ms += Number(amount) * (unitsMs[unit] ?? 0);
-  const delayMs = Math.max(1000, Math.floor(ms / 1000) * 1000);
+  const delayMs = duration.startsWith('-') ? 1000 : Math.max(1000, Math.floor(ms / 1000) * 1000);
   return { next: (from) => Math.floor(from / 1000) * 1000 + delayMs };
 }
 

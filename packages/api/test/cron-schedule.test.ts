@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import t from 'tap';
+import { parseDuration } from '@naru/component';
 import { CronScheduleError, parseCronSchedule } from '../src/cron-schedule.ts';
 
 function times(text: string, from: string, count: number, timeZone = 'UTC'): string[] {
@@ -100,5 +101,15 @@ void t.test('what cannot be read', (t) => {
   ] as const)
     t.throws(() => parseCronSchedule(text), new CronScheduleError(message), text);
   t.throws(() => parseCronSchedule('* * * * *', 'Nowhere/City'), { message: 'unknown time zone Nowhere/City' });
+  t.end();
+});
+
+await t.test('@every accepts the same Go durations as flags do, with a minimum of one second', (t) => {
+  for (const text of ['0', '1', '', '.5h', '1.h', '.h', '+2m', '-2m', '1h2m3.5s', '2500ms', '3000000µs', '1d', '1 s']) {
+    const ms = parseDuration(text);
+    const next = (): number | undefined => parseCronSchedule(`@every ${text}`).next(0);
+    if (ms === undefined) t.throws(next, CronScheduleError, text);
+    else t.equal(next(), Math.max(1000, ms - (ms % 1000)), text);
+  }
   t.end();
 });
