@@ -1,6 +1,20 @@
-import { leaderElectionFlags } from '@naru/client';
-import type { FlagTable } from '@naru/component';
-import { signingFlags } from './certificates/signing-flags.ts';
+import { createPrivateKey, type KeyObject } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
+import { parseCidr, type Cidr } from '@naru/api';
+import { defaultLeaderElection, followKubeconfig, leaderElectionFlags, leaderElectionOf } from '@naru/client';
+import {
+  DynamicTls,
+  parseHostPort,
+  UsageError,
+  type Environment,
+  type FlagTable,
+  type FlagValues,
+} from '@naru/component';
+import { readSigningOptions, signingFlags } from './certificates/signing-flags.ts';
+import { selectControllers } from './controllers.ts';
+import { messageOf } from './message-of.ts';
+import type { ControllerManagerOptions } from './options.ts';
+import type { ServerOptions } from './server.ts';
 
 /** Upstream's flags, as far as they mean something here. */
 export const controllerManagerFlags = {
@@ -160,4 +174,123 @@ export const controllerManagerFlags = {
 
 function syncs(count: number, what: string): { type: 'integer'; default: number; min: 1; description: string } {
   return { type: 'integer', default: count, min: 1, description: `Number of concurrent workers for ${what}.` };
+}
+
+type Values = FlagValues<typeof controllerManagerFlags>;
+
+/**
+ * Validates the flags and reads the files that they name. The kubeconfig's certificates are reloaded until the signal aborts.
+ * @throws UsageError
+ */
+export async function toOptions(
+  values: Values,
+  environment: Pick<Environment, 'clock' | 'logger' | 'signal'>,
+): Promise<ServerOptions> {
+  const { controllers, 'healthz-bind-address': address } = values;
+  // Reports an unknown name before any file is read.
+  selectControllers(controllers);
+  return {
+    controllers,
+    leaderElection: leaderElectionOf(values, defaultLeaderElection('kube-controller-manager')),
+    healthz: address === '' ? undefined : parseHostPort('healthz-bind-address', address),
+    ...(await controllerOptionsOf(values)),
+    api: await followKubeconfig(values.kubeconfig, environment),
+  };
+}
+
+function parseLoadBalancerCidr(text: string): Cidr | undefined {
+  if (text === '') return undefined;
+  const cidr = parseCidr(text);
+  if (cidr === undefined)
+    throw new UsageError(`invalid argument ${JSON.stringify(text)} for "--load-balancer-cidr" flag: must be a CIDR`);
+  return cidr;
+}
+
+async function controllerOptionsOf(values: Values): Promise<ControllerManagerOptions> {
+  const rootCaFile = values['root-ca-file'];
+  if (values['allocate-node-cidrs'] && values['cluster-cidr'] === '')
+    throw new UsageError('--cluster-cidr is required with --allocate-node-cidrs');
+  return {
+    concurrentSyncs: {
+      cronJob: values['concurrent-cron-job-syncs'],
+      daemonSet: values['concurrent-daemonset-syncs'],
+      deployment: values['concurrent-deployment-syncs'],
+      endpoint: values['concurrent-endpoint-syncs'],
+      ephemeralVolume: values['concurrent-ephemeralvolume-syncs'],
+      garbageCollector: values['concurrent-gc-syncs'],
+      horizontalPodAutoscaler: values['concurrent-horizontal-pod-autoscaler-syncs'],
+      job: values['concurrent-job-syncs'],
+      mirroringServiceEndpoint: values['mirroring-concurrent-service-endpoint-syncs'],
+      namespace: values['concurrent-namespace-syncs'],
+      replicationController: values['concurrent-rc-syncs'],
+      replicaSet: values['concurrent-replicaset-syncs'],
+      resourceQuota: values['concurrent-resource-quota-syncs'],
+      service: values['concurrent-service-endpoint-syncs'],
+      serviceAccount: values['concurrent-serviceaccount-token-syncs'],
+      statefulSet: values['concurrent-statefulset-syncs'],
+      ttlAfterFinished: values['concurrent-ttl-after-finished-syncs'],
+    },
+    maxEndpointsPerSlice: values['max-endpoints-per-slice'],
+    mirroringMaxEndpointsPerSubset: values['mirroring-max-endpoints-per-subset'],
+    allocateNodeCidrs: values['allocate-node-cidrs'],
+    clusterCidr: values['cluster-cidr'],
+    nodeCidrMaskSize: values['node-cidr-mask-size'],
+    loadBalancerCidr: parseLoadBalancerCidr(values['load-balancer-cidr']),
+    localStorageClass: values['local-storage-class'],
+    podAutoscaler: {
+      syncPeriodMs: values['horizontal-pod-autoscaler-sync-period'],
+      downscaleStabilizationMs: values['horizontal-pod-autoscaler-downscale-stabilization'],
+      tolerance: numberOf(values, 'horizontal-pod-autoscaler-tolerance'),
+      cpuInitializationPeriodMs: values['horizontal-pod-autoscaler-cpu-initialization-period'],
+      initialReadinessDelayMs: values['horizontal-pod-autoscaler-initial-readiness-delay'],
+    },
+    nodeMonitorPeriodMs: values['node-monitor-period'],
+    nodeMonitorGracePeriodMs: values['node-monitor-grace-period'],
+    nodeStartupGracePeriodMs: values['node-startup-grace-period'],
+    nodeEvictionRatePerSecond: numberOf(values, 'node-eviction-rate'),
+    terminatedPodGcThreshold: values['terminated-pod-gc-threshold'],
+    resourceQuotaSyncPeriodMs: values['resource-quota-sync-period'],
+    rootCa: rootCaFile === '' ? undefined : await readRootCa(rootCaFile),
+    serviceAccountKey: await readKey(values['service-account-private-key-file']),
+    signing: await readSigningOptions(values),
+    legacyServiceAccountTokens: !gateOf(values['feature-gates'], 'LegacyServiceAccountTokenNoAutoGeneration', true),
+  };
+}
+
+/** @throws UsageError when it is none, or negative */
+function numberOf(values: Values, flag: 'horizontal-pod-autoscaler-tolerance' | 'node-eviction-rate'): number {
+  const number = values[flag].trim() === '' ? Number.NaN : Number(values[flag]);
+  if (!(number >= 0)) throw new UsageError(`invalid argument for "--${flag}" flag: must be a number`);
+  return number;
+}
+
+async function readKey(file: string): Promise<KeyObject | undefined> {
+  if (file === '') return undefined;
+  try {
+    return createPrivateKey(await readFile(file));
+  } catch (error) {
+    throw new UsageError(`--service-account-private-key-file: ${messageOf(error)}`, { cause: error });
+  }
+}
+
+/** Whether a feature is on; the last word counts. Features that are not there are accepted. */
+function gateOf(gates: readonly string[], name: string, byDefault: boolean): boolean {
+  let on = byDefault;
+  for (const gate of gates) {
+    const match = /^([A-Za-z0-9]+)=(true|false)$/u.exec(gate);
+    if (match === null)
+      throw new UsageError(
+        `invalid argument ${JSON.stringify(gate)} for "--feature-gates" flag: must be NAME=true|false`,
+      );
+    if (match[1] === name) on = match[2] === 'true';
+  }
+  return on;
+}
+
+async function readRootCa(file: string): Promise<DynamicTls> {
+  try {
+    return await DynamicTls.ofFiles({ ca: file });
+  } catch (error) {
+    throw new UsageError(`--root-ca-file: ${messageOf(error)}`, { cause: error });
+  }
 }

@@ -1,5 +1,6 @@
 export { selectControllers } from './controllers.ts';
 export type { ControllerContext, ControlLoop } from './controller-context.ts';
+export { startControllerManager } from './deprecated.ts';
 export { controllerManagerFlags } from './flags.ts';
 export { defaultOptions, type ControllerManagerOptions } from './options.ts';
-export { startControllerManager } from './server.ts';
+export { start, type ControllerManager, type ServerOptions } from './server.ts';

@@ -1,10 +1,10 @@
 import { runMain } from '@naru/component';
-import { controllerManagerFlags } from './flags.ts';
-import { startControllerManager } from './server.ts';
+import { controllerManagerFlags, toOptions } from './flags.ts';
+import { start } from './server.ts';
 
 void runMain({
   name: 'kube-controller-manager',
   description: 'Runs the controllers that reconcile the cluster with its desired state.',
   flags: controllerManagerFlags,
-  start: startControllerManager,
+  start: async (values, environment) => await start(await toOptions(values, environment), environment),
 });

@@ -1,5 +1,4 @@
 import { hostname } from 'node:os';
-import { randomUUID } from 'node:crypto';
 import { Registry } from 'prom-client';
 import {
   EventRecorder,
@@ -13,9 +12,10 @@ import {
 import {
   collectProcessMetrics,
   HealthServer,
-  systemClock,
   type Clock,
   type Component,
+  type Environment,
+  type HostPort,
   type Logger,
 } from '@naru/component';
 import { ClusterState } from './cluster-state.ts';
@@ -32,48 +32,57 @@ import { Scheduler } from './scheduler.ts';
 /** Connections to the API server: room for all bindings and status writes at once. */
 const CONNECTIONS = 64;
 
-export interface ServerOptions {
+export interface SchedulerOptions {
   readonly api: RestClientOptions;
   readonly config: SchedulerConfig;
-  /** Where health and metrics are served; undefined: nowhere. */
-  readonly healthz: { readonly host: string; readonly port: number } | undefined;
-  readonly logger: Logger;
-  readonly clock?: Clock;
+  /** Address of the health and metrics server. Default: none. */
+  readonly healthz?: HostPort | undefined;
 }
 
-/** Starts a kube-scheduler: follows the cluster at once, places pods while it leads. */
-export async function startScheduler(options: ServerOptions, signal: AbortSignal): Promise<Component> {
-  const { config, logger, clock = systemClock } = options;
+export interface SchedulerServer extends Component {
+  /** Port of the health and metrics server, if there is one. */
+  readonly healthzPort: number | undefined;
+}
+
+/** Starts a kube-scheduler. It fills its caches immediately, and schedules pods whenever it is the leader. */
+export async function start(options: SchedulerOptions, environment: Environment): Promise<SchedulerServer> {
+  const { config, healthz } = options;
+  const { clock, random, logger } = environment;
   const stop = new AbortController();
   await using cleanup = new AsyncDisposableStack();
-  cleanup.defer(() => stop.abort(new Error('the scheduler is shutting down')));
-  const api = { ...options.api, userAgent: 'kube-scheduler' };
+  const api = { ...options.api, clock, userAgent: 'kube-scheduler' };
   const client = cleanup.use(new RestClient({ ...api, connections: CONNECTIONS }));
   const leaseClient = cleanup.use(newLeaderElectionClient(api, config.leaderElection));
   const component = config.profiles[0]?.schedulerName ?? DEFAULT_SCHEDULER_NAME;
   const recorder = cleanup.use(new EventRecorder({ client, component, logger, clock }));
   const registry = new Registry();
-  const identity = `${hostname()}_${randomUUID()}`;
-  const parts = { config, client, leaseClient, identity, recorder, registry, clock, logger };
+  const identity = `${hostname()}_${environment.uuid()}`;
+  const parts = { config, client, leaseClient, identity, recorder, registry, clock, random, logger };
   let candidacy = startCandidacy(parts, stop.signal);
-  if (options.healthz !== undefined) {
-    const synced = (): void => {
-      if (!candidacy.hasSynced()) throw new Error('informers have not synced');
-    };
-    const readyChecks = { 'informer-sync': synced };
-    await cleanup.use(new HealthServer({ ...options.healthz, logger, registry, readyChecks })).start();
-  }
-  signal.throwIfAborted();
   const running = (async () => {
-    // A lost Lease ends what was led, not the process: it stands again, with nothing that it assumed before.
+    // After losing the Lease, run for election again with empty caches: assumed pods must not survive.
     while ((await candidacy.ended) === 'lost') candidacy = startCandidacy(parts, stop.signal);
   })();
+  const failed = failureOf(running, stop.signal);
+  failed.catch(() => {});
+  cleanup.defer(async () => {
+    stop.abort(new Error('the scheduler is shutting down'));
+    await running.catch(() => undefined);
+  });
+  const synced = (): void => {
+    if (!candidacy.hasSynced()) throw new Error('informers have not synced');
+  };
+  const health =
+    healthz && new HealthServer({ ...healthz, logger, registry, readyChecks: { 'informer-sync': synced } });
+  const healthzPort = await cleanup.use(health)?.start();
+  environment.signal.throwIfAborted();
   const started = cleanup.move();
   return {
-    failed: failureOf(running, stop.signal),
+    failed,
+    healthzPort,
     async [Symbol.asyncDispose]() {
+      // Stop scheduling before the health server closes.
       stop.abort(new Error('the scheduler is shutting down'));
-      await running.catch(() => undefined);
       await started.disposeAsync();
     },
   };
@@ -93,11 +102,11 @@ interface Candidacy {
 
 /** Follows the cluster, and places pods from when this process is elected until it leads no more. */
 function startCandidacy(parts: CandidacyParts, signal: AbortSignal): Candidacy {
-  const { config, client, identity, registry, clock, logger } = parts;
+  const { config, client, identity, registry, clock, random, logger } = parts;
   const cleanup = new AsyncDisposableStack();
   registry.clear();
   collectProcessMetrics(registry);
-  const informers = cleanup.use(new SharedInformerFactory({ client, clock, logger }));
+  const informers = cleanup.use(new SharedInformerFactory({ client, clock, random, logger }));
   const { scheduler, state } = assemble({ ...parts, informers }, cleanup);
   informers.start(signal);
   const lead = async (leading: AbortSignal): Promise<void> => {
@@ -109,7 +118,7 @@ function startCandidacy(parts: CandidacyParts, signal: AbortSignal): Candidacy {
     await using _ = cleanup;
     return await runElected(
       config.leaderElection,
-      { client: parts.leaseClient, identity, clock, logger },
+      { client: parts.leaseClient, identity, clock, random, logger },
       lead,
       signal,
     );
@@ -124,6 +133,7 @@ interface Parts {
   readonly recorder: EventRecorder;
   readonly registry: Registry;
   readonly clock: Clock;
+  readonly random: () => number;
   readonly logger: Logger;
 }
 
@@ -135,7 +145,7 @@ function assemble(parts: Parts, cleanup: AsyncDisposableStack): { scheduler: Sch
   const frameworks = new Map(
     config.profiles.map((profile) => [
       profile.schedulerName,
-      new Framework(profile, { random: Math.random, nominations: nominator }),
+      new Framework(profile, { random: parts.random, nominations: nominator }),
     ]),
   );
   const plugins = new Map(config.profiles.flatMap(({ filters }) => filters.map((each) => [each.name, each])));
@@ -172,7 +182,7 @@ function assemble(parts: Parts, cleanup: AsyncDisposableStack): { scheduler: Sch
 /** Runs `lead` while this process holds the Lease, or right away without an election. */
 async function runElected(
   config: LeaderElectionConfig,
-  parts: Pick<CandidacyParts, 'client' | 'identity' | 'clock' | 'logger'>,
+  parts: Pick<CandidacyParts, 'client' | 'identity' | 'clock' | 'random' | 'logger'>,
   lead: (signal: AbortSignal) => Promise<void>,
   signal: AbortSignal,
 ): Promise<'lost' | 'stopped'> {

@@ -1,9 +1,9 @@
 import { events, nodes, pods, type Node, type Pod } from '@naru/api';
 import { RestClient } from '@naru/client';
-import { silentLogger, type Component } from '@naru/component';
-import { eventually, FakeApiServer, type FakeReactor } from '@naru/testkit';
+import { type Component } from '@naru/component';
+import { eventually, FakeApiServer, testEnvironment, type FakeReactor } from '@naru/testkit';
 import { defaultConfig, type SchedulerConfig } from '../src/config/config.ts';
-import { startScheduler } from '../src/server.ts';
+import { start } from '../src/server.ts';
 import { newNode, newPod, type NodeShorthand, type PodShorthand } from './fixtures.ts';
 
 export const quick: SchedulerConfig = {
@@ -56,9 +56,7 @@ export class Cluster implements AsyncDisposable {
   }
 
   async scheduler(config: SchedulerConfig = unelected): Promise<Component> {
-    const api = { server: this.server.url };
-    const options = { api, config, healthz: undefined, logger: silentLogger() };
-    return this.#stack.use(await startScheduler(options, new AbortController().signal));
+    return this.#stack.use(await start({ api: { server: this.server.url }, config }, testEnvironment()));
   }
 
   async createNode(node: NodeShorthand): Promise<Node> {

@@ -1,0 +1,31 @@
+import { apiAccessFromFlags, leaderElectionFlags, leaderElectionOf } from '@naru/client';
+import { parseHostPort, type Environment, type FlagTable, type FlagValues } from '@naru/component';
+import { loadConfigurationFile } from '@naru/component/configuration';
+import { defaultConfig, parseConfig } from './config/config.ts';
+import type { SchedulerOptions } from './server.ts';
+
+export const flags = {
+  config: { type: 'string', description: 'KubeSchedulerConfiguration file (kubescheduler.config.k8s.io/v1).' },
+  kubeconfig: { type: 'string', description: 'Kubeconfig file for connecting to the API server.' },
+  master: { type: 'string', description: 'URL of the API server; overrides the server in the kubeconfig.' },
+  'healthz-bind-address': {
+    type: 'string',
+    default: '127.0.0.1:10259',
+    description: 'HOST:PORT for /healthz, /livez, /readyz and /metrics; empty disables them.',
+  },
+  ...leaderElectionFlags,
+} as const satisfies FlagTable;
+
+/**
+ * Validates the flags and reads the files that they name. The kubeconfig's certificates are reloaded until the signal aborts.
+ * @throws UsageError
+ */
+export async function toOptions(values: FlagValues<typeof flags>, environment: Environment): Promise<SchedulerOptions> {
+  const { config: path, master, 'healthz-bind-address': address } = values;
+  const config = path === undefined ? defaultConfig() : await loadConfigurationFile('config', path, parseConfig);
+  return {
+    config: { ...config, leaderElection: leaderElectionOf(values, config.leaderElection) },
+    api: await apiAccessFromFlags({ kubeconfig: values.kubeconfig ?? config.kubeconfig, master }, environment),
+    healthz: address === '' ? undefined : parseHostPort('healthz-bind-address', address),
+  };
+}
