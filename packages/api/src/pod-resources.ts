@@ -1,5 +1,6 @@
 /** What a pod asks for and may use as a whole (k8s.io/component-helpers/resource; KEP-753 sidecars, KEP-2837 pod level). */
 import type { Pod, PodSpec } from './object.ts';
+import { isSidecar } from './pod-containers.ts';
 import { parseQuantity, QuantityError, zeroQuantity, type Quantity } from './quantity.ts';
 
 /** Amounts by name of the resource, exact. */
@@ -108,7 +109,7 @@ function aggregate(spec: PodSpec | undefined, of: (container: Container) => Amou
   const initPeak = new Map<string, Quantity>();
   for (const container of spec?.initContainers ?? []) {
     const needs = of(container);
-    if (container.restartPolicy === 'Always') {
+    if (isSidecar(container)) {
       addAmounts(total, needs);
       addAmounts(sidecars, needs);
       raiseAmounts(initPeak, sidecars);

@@ -25,6 +25,7 @@ export const wellKnownAnnotations = {
   lastApplied: 'kubectl.kubernetes.io/last-applied-configuration',
   /** On Endpoints that serve as a legacy leader election lock. */
   leader: 'control-plane.alpha.kubernetes.io/leader',
+  /** On Endpoints and EndpointSlices: the time of the change that caused the last write, for measuring latency. */
   lastChangeTriggerTime: 'endpoints.kubernetes.io/last-change-trigger-time',
   ingressClass: 'kubernetes.io/ingress.class',
   isDefaultIngressClass: 'ingressclass.kubernetes.io/is-default-class',

@@ -6,6 +6,7 @@ import {
   persistentVolumes,
   pods,
   volumeAttachments,
+  wellKnownAnnotations,
   type Node,
   type PersistentVolume,
   type Pod,
@@ -13,13 +14,7 @@ import {
 } from '@naru/api';
 import { attachmentNameOf } from '@naru/node';
 import { AttachDetachController } from '../src/attachdetach/attach-detach-controller.ts';
-import {
-  FORCE_MS,
-  isPodTerminated,
-  MANAGED_ANNOTATION,
-  multiAttachMessage,
-  planAttachments,
-} from '../src/attachdetach/plan.ts';
+import { FORCE_MS, isPodTerminated, multiAttachMessage, planAttachments } from '../src/attachdetach/plan.ts';
 import { Running } from './running.ts';
 
 const namespace = 'default';
@@ -44,7 +39,7 @@ function node(name: string, { ready = true, inUse = false, taints = [] as string
   return {
     apiVersion: 'v1',
     kind: 'Node',
-    metadata: { name, annotations: { [MANAGED_ANNOTATION]: 'true' } },
+    metadata: { name, annotations: { [wellKnownAnnotations.controllerManagedAttachDetach]: 'true' } },
     spec: { taints: taints.map((key) => ({ key, effect: 'NoExecute' })) },
     status: {
       conditions: [{ type: 'Ready', status: ready ? 'True' : 'Unknown' }],

@@ -9,6 +9,7 @@ import {
   formatTime,
   isNotFound,
   nodes,
+  signerNames,
   type CertificateSigningRequest,
   type Node,
 } from '@naru/api';
@@ -24,15 +25,7 @@ import t from 'tap';
 import { CsrApprovingController } from '../src/certificates/csr-approving-controller.ts';
 import { CsrCleanerController } from '../src/certificates/csr-cleaner-controller.ts';
 import { CsrSigningController } from '../src/certificates/csr-signing-controller.ts';
-import {
-  deletionMs,
-  durationMs,
-  recognize,
-  signerNames,
-  signerRefusal,
-  validity,
-  withCondition,
-} from '../src/certificates/plan.ts';
+import { deletionMs, durationMs, recognize, signerRefusal, validity, withCondition } from '../src/certificates/plan.ts';
 import { readSigningOptions, signingFlags } from '../src/certificates/signing-flags.ts';
 import { Running } from './running.ts';
 

@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import t from 'tap';
-import type { Endpoints, EndpointSlice, Pod, Service } from '@naru/api';
+import { wellKnownAnnotations, type Endpoints, type EndpointSlice, type Pod, type Service } from '@naru/api';
 import { planEndpoints } from '../src/endpoints/plan.ts';
-import { LAST_CHANGE, TriggerTimes, withTriggerTime } from '../src/endpointslice/trigger-times.ts';
+import { TriggerTimes, withTriggerTime } from '../src/endpointslice/trigger-times.ts';
 import { planEndpointSlices, type EndpointSlicePlan } from '../src/endpointslice/plan.ts';
 import { endpointChanged } from '../src/endpointslice/service-selection.ts';
 import { isMirrored, planMirroring } from '../src/endpointslicemirroring/plan.ts';
@@ -323,7 +323,9 @@ await t.test('endpoints say which change they were written for first', (t) => {
   t.equal(times.next(web, [a]), '2026-01-01T00:00:01Z', 'a new Service');
   t.equal(times.next(web, [a, b, since('a2', '2026-01-01T00:00:09Z')]), '2026-01-01T00:00:07Z');
   t.equal(times.next(web, [a, c]), undefined, 'nothing that has a time');
-  t.strictSame(withTriggerTime({ [LAST_CHANGE]: 'before', x: 'y' }, undefined), { x: 'y' });
+  t.strictSame(withTriggerTime({ [wellKnownAnnotations.lastChangeTriggerTime]: 'before', x: 'y' }, undefined), {
+    x: 'y',
+  });
   t.end();
 });
 

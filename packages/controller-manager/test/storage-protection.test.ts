@@ -3,6 +3,7 @@ import {
   persistentVolumeClaims,
   persistentVolumes,
   pods,
+  wellKnownFinalizers,
   type ObjectMeta,
   type PersistentVolume,
   type PersistentVolumeClaim,
@@ -10,7 +11,7 @@ import {
   type Volume,
 } from '@naru/api';
 import { eventually } from '@naru/testkit';
-import { planFinalizer, podUsesClaim, PV_FINALIZER, PVC_FINALIZER } from '../src/storage-protection/plan.ts';
+import { planFinalizer, podUsesClaim } from '../src/storage-protection/plan.ts';
 import { PvProtectionController } from '../src/storage-protection/pv-protection-controller.ts';
 import { PvcProtectionController } from '../src/storage-protection/pvc-protection-controller.ts';
 import { Running } from './running.ts';
@@ -38,10 +39,11 @@ function pod(
 const of = (claimName: string): Omit<Volume, 'name'> => ({ persistentVolumeClaim: { claimName } });
 
 await t.test('what is to be done about the finalizer', (t) => {
-  const plan = (metadata: ObjectMeta): unknown => planFinalizer(claim('c', metadata), PVC_FINALIZER);
+  const plan = (metadata: ObjectMeta): unknown =>
+    planFinalizer(claim('c', metadata), wellKnownFinalizers.pvcProtection);
   t.equal(plan({}), 'add');
-  t.equal(plan({ finalizers: ['x', PVC_FINALIZER] }), undefined);
-  t.equal(plan({ deletionTimestamp, finalizers: ['x', PVC_FINALIZER] }), 'remove-if-unused');
+  t.equal(plan({ finalizers: ['x', wellKnownFinalizers.pvcProtection] }), undefined);
+  t.equal(plan({ deletionTimestamp, finalizers: ['x', wellKnownFinalizers.pvcProtection] }), 'remove-if-unused');
   t.equal(plan({ deletionTimestamp, finalizers: ['x'] }), undefined);
   t.end();
 });
@@ -75,10 +77,10 @@ await t.test('claims that pods use stay', async (t) => {
       if (present.join() !== wanted.join()) throw new Error(`${name} has ${present.join()}`);
     });
   await client.create(persistentVolumeClaims, claim('old'));
-  await untilFinalizers('old', [PVC_FINALIZER]);
+  await untilFinalizers('old', [wellKnownFinalizers.pvcProtection]);
 
   const user = await client.create(pods, pod('user', of('used')));
-  const deleted = { deletionTimestamp, finalizers: [PVC_FINALIZER, 'example.com/own'] };
+  const deleted = { deletionTimestamp, finalizers: [wellKnownFinalizers.pvcProtection, 'example.com/own'] };
   await client.create(persistentVolumeClaims, claim('used', deleted));
   await client.create(persistentVolumeClaims, claim('unused', deleted));
   await untilFinalizers('unused', ['example.com/own']);
@@ -98,13 +100,13 @@ await t.test('volumes that are bound stay', async (t) => {
   });
   const finalizers = async (name: string): Promise<readonly string[]> =>
     (await client.get(persistentVolumes, name)).metadata.finalizers ?? [];
-  const deleted = { deletionTimestamp, finalizers: [PV_FINALIZER, 'example.com/own'] };
+  const deleted = { deletionTimestamp, finalizers: [wellKnownFinalizers.pvProtection, 'example.com/own'] };
   const bound = await client.create(persistentVolumes, volume('bound', 'Bound', deleted));
   await client.create(persistentVolumes, volume('free', 'Released', deleted));
   await client.create(persistentVolumes, volume('old', 'Bound'));
   await eventually(async () => {
     const all = await Promise.all(['free', 'old'].map(finalizers));
-    if (all.flat().join() !== `example.com/own,${PV_FINALIZER}`) throw new Error(all.flat().join());
+    if (all.flat().join() !== `example.com/own,${wellKnownFinalizers.pvProtection}`) throw new Error(all.flat().join());
   });
   t.strictSame(await finalizers('bound'), deleted.finalizers);
   await client.update(persistentVolumes, { ...bound, status: { phase: 'Released' } });

@@ -3,6 +3,8 @@
  * and PersistentVolumeClaims use resources of their own; of every kind the number of objects can be limited.
  */
 import type { KubeObject, PersistentVolumeClaim, Pod, ResourceQuota, Service } from '../object.ts';
+import { volumeAnnotations } from '../persistent-volume.ts';
+import { initAndRegularContainers } from '../pod-containers.ts';
 import {
   addAmounts,
   isExtendedResource,
@@ -154,7 +156,7 @@ const podEvaluator: QuotaEvaluator = {
     // Requests and limits of the pod as a whole are as good as those of each container.
     const podLevel = computeUsage(amounts(spec?.resources?.requests), amounts(spec?.resources?.limits));
     const missing = new Map<string, Set<string>>();
-    for (const { name, resources } of [...(spec?.containers ?? []), ...(spec?.initContainers ?? [])]) {
+    for (const { name, resources } of initAndRegularContainers(spec)) {
       const given = computeUsage(amounts(resources?.requests), amounts(resources?.limits));
       for (const each of wanted)
         if (!given.has(each) && !podLevel.has(each)) missing.set(each, (missing.get(each) ?? new Set()).add(name));
@@ -223,8 +225,7 @@ const claimEvaluator: QuotaEvaluator = {
       ['count/persistentvolumeclaims', one],
       ['persistentvolumeclaims', one],
     ]);
-    const storageClass =
-      metadata.annotations?.['volume.beta.kubernetes.io/storage-class'] ?? spec?.storageClassName ?? '';
+    const storageClass = metadata.annotations?.[volumeAnnotations.betaStorageClass] ?? spec?.storageClassName ?? '';
     if (storageClass !== '') usage.set(`${storageClass}${CLASS_SUFFIX}persistentvolumeclaims`, one);
     const requested = storageOf(spec?.resources?.requests);
     const allocated = storageOf(status?.allocatedResources);

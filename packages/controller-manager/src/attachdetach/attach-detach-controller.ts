@@ -9,6 +9,7 @@ import {
   pods,
   splitKey,
   volumeAttachments,
+  wellKnownAnnotations,
   type CSIDriver,
   type Node,
   type PersistentVolume,
@@ -22,7 +23,7 @@ import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { BY_CLAIM, claimIndex, claimKeysOf } from '../persistentvolume/claim-index.ts';
 import { unlessGone } from '../unless-gone.ts';
-import { isPodTerminated, MANAGED_ANNOTATION, multiAttachMessage, planAttachments } from './plan.ts';
+import { isPodTerminated, multiAttachMessage, planAttachments } from './plan.ts';
 
 const BY_VOLUME = 'volume';
 const BY_NODE = 'node';
@@ -175,7 +176,11 @@ export class AttachDetachController extends KeyedLoop {
   }
 
   #isManaged(node: string): boolean {
-    return node !== '' && this.#nodes.get('', node)?.metadata.annotations?.[MANAGED_ANNOTATION] !== undefined;
+    return (
+      node !== '' &&
+      this.#nodes.get('', node)?.metadata.annotations?.[wellKnownAnnotations.controllerManagedAttachDetach] !==
+        undefined
+    );
   }
 
   /** Once for each node: it may take long. */

@@ -1,9 +1,6 @@
 /** Which nodes a volume is to be attached to (pkg/controller/volume/attachdetach). */
-import type { Node, PersistentVolume, Pod, VolumeAttachment } from '@naru/api';
+import { wellKnownTaints, type Node, type PersistentVolume, type Pod, type VolumeAttachment } from '@naru/api';
 
-/** Kubelets that leave attaching to the controller say so on their Node. */
-export const MANAGED_ANNOTATION = 'volumes.kubernetes.io/controller-managed-attach-detach';
-const OUT_OF_SERVICE = 'node.kubernetes.io/out-of-service';
 /** A node that is not ready keeps its volumes for so long: upstream's maxWaitForUnmountDuration. */
 export const FORCE_MS = 6 * 60_000;
 
@@ -57,7 +54,7 @@ function untilDetached(facts: AttachmentFacts, attachment: VolumeAttachment): nu
   const node = facts.node(attachment.spec.nodeName);
   if (node !== undefined) {
     if (node.status?.volumesInUse?.includes(facts.uniqueName) !== true) return 0;
-    if (node.spec?.taints?.some(({ key }) => key === OUT_OF_SERVICE) === true) return 0;
+    if (node.spec?.taints?.some(({ key }) => key === wellKnownTaints.outOfService) === true) return 0;
     if (node.status.conditions?.some(({ type, status }) => type === 'Ready' && status === 'True') === true)
       return Infinity;
   }

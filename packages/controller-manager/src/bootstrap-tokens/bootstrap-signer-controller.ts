@@ -1,9 +1,9 @@
 import { createHmac } from 'node:crypto';
-import { configMaps, isNotFound, secrets, type ConfigMap, type Secret } from '@naru/api';
+import { configMaps, isNotFound, secrets, secretTypes, type ConfigMap, type Secret } from '@naru/api';
 import type { Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
-import { planSignatures, TOKEN_TYPE, tokenOf, type BootstrapToken } from './plan.ts';
+import { planSignatures, tokenOf, type BootstrapToken } from './plan.ts';
 
 const NAMESPACE = 'kube-public';
 const NAME = 'cluster-info';
@@ -15,7 +15,7 @@ export class BootstrapSignerController extends KeyedLoop {
 
   constructor(context: ControllerContext) {
     super(context, { name: 'bootstrapsigner' });
-    this.#secrets = context.informers.informer(secrets, { fieldSelector: `type=${TOKEN_TYPE}` });
+    this.#secrets = context.informers.informer(secrets, { fieldSelector: `type=${secretTypes.bootstrapToken}` });
     this.#configMaps = context.informers.informer(configMaps, { fieldSelector: `metadata.name=${NAME}` });
     const enqueue = (): void => this.queue.add(NAME);
     const ofToken = (secret: Secret): void => {

@@ -1,7 +1,6 @@
 /** Bootstrap tokens: which sign the cluster-info, and when they are over. */
-import { parseTime, type ConfigMap, type Secret } from '@naru/api';
+import { parseTime, secretTypes, type ConfigMap, type Secret } from '@naru/api';
 
-export const TOKEN_TYPE = 'bootstrap.kubernetes.io/token';
 const TOKEN_NAMESPACE = 'kube-system';
 const TOKEN_PREFIX = 'bootstrap-token-';
 const KUBECONFIG = 'kubeconfig';
@@ -17,7 +16,7 @@ export interface BootstrapToken {
 
 /** The token of a Secret; undefined if it is none. */
 export function tokenOf({ metadata, type, data = {} }: Secret): BootstrapToken | undefined {
-  if (type !== TOKEN_TYPE || metadata.namespace !== TOKEN_NAMESPACE) return undefined;
+  if (type !== secretTypes.bootstrapToken || metadata.namespace !== TOKEN_NAMESPACE) return undefined;
   const textOf = (field: string): string => Buffer.from(data[field] ?? '', 'base64').toString('utf8');
   const id = textOf('token-id');
   if (!/^[a-z0-9]{6}$/u.test(id) || metadata.name !== TOKEN_PREFIX + id) return undefined;

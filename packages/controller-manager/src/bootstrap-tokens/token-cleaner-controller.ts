@@ -1,8 +1,8 @@
-import { isConflict, isNotFound, keyOf, secrets, splitKey, type Secret } from '@naru/api';
+import { isConflict, isNotFound, keyOf, secrets, secretTypes, splitKey, type Secret } from '@naru/api';
 import type { Informer, ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
-import { TOKEN_TYPE, tokenOf } from './plan.ts';
+import { tokenOf } from './plan.ts';
 
 /** Deletes bootstrap tokens that have expired. */
 export class TokenCleanerController extends KeyedLoop {
@@ -10,7 +10,7 @@ export class TokenCleanerController extends KeyedLoop {
 
   constructor(context: ControllerContext) {
     super(context, { name: 'tokencleaner' });
-    this.#secrets = context.informers.informer(secrets, { fieldSelector: `type=${TOKEN_TYPE}` });
+    this.#secrets = context.informers.informer(secrets, { fieldSelector: `type=${secretTypes.bootstrapToken}` });
     const enqueue = (secret: Secret): void => {
       if (tokenOf(secret) !== undefined) this.queue.add(keyOf(secret));
     };

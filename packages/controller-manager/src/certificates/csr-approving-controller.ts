@@ -4,6 +4,7 @@ import {
   formatTime,
   isNotFound,
   nodes,
+  signerNames,
   subjectAccessReviews,
   type CertificateSigningRequest,
   type Node,
@@ -13,7 +14,7 @@ import type { Informer } from '@naru/client';
 import { parseCertificateRequest } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
-import { isUndecided, NODE_PREFIX, recognize, signerNames, withCondition, type Recognition } from './plan.ts';
+import { isUndecided, NODE_PREFIX, recognize, withCondition, type Recognition } from './plan.ts';
 
 /** Approves kubelets' requests for certificates, for those whom RBAC lets have them. */
 export class CsrApprovingController extends KeyedLoop {

@@ -1,13 +1,6 @@
 /** Which CertificateSigningRequests are approved, signed and deleted: upstream's rules of the built-in signers. */
-import { parseTime, type CertificateSigningRequest, type Node } from '@naru/api';
+import { parseTime, signerNames, type CertificateSigningRequest, type Node } from '@naru/api';
 import type { RequestedCertificate } from '@naru/component';
-
-export const signerNames = {
-  client: 'kubernetes.io/kube-apiserver-client',
-  kubeletClient: 'kubernetes.io/kube-apiserver-client-kubelet',
-  kubeletServing: 'kubernetes.io/kubelet-serving',
-  legacyUnknown: 'kubernetes.io/legacy-unknown',
-} as const;
 
 /** Of nodes' user names. */
 export const NODE_PREFIX = 'system:node:';

@@ -1,7 +1,7 @@
 /** From `--cluster-signing-*` to signers: files are read and checked. */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
+import { signerNames } from '@naru/api';
 import { DynamicTls, UsageError, type FlagTable, type FlagValues } from '@naru/component';
-import { signerNames } from './plan.ts';
 
 export interface SigningOptions {
   /** Certificates and keys of the authorities by the name of the signer. */

@@ -7,6 +7,7 @@ import {
   selectorFromSet,
   services,
   splitKey,
+  wellKnownAnnotations,
   type Endpoints,
   type Pod,
   type Service,
@@ -101,5 +102,5 @@ export class EndpointsController implements ControlLoop {
 
 /** Old leader election keeps its records in Endpoints without a Service. */
 function isLeaderElectionRecord({ metadata }: Endpoints): boolean {
-  return metadata.annotations?.['control-plane.alpha.kubernetes.io/leader'] !== undefined;
+  return metadata.annotations?.[wellKnownAnnotations.leader] !== undefined;
 }

@@ -1,11 +1,10 @@
 /** The Endpoints of a Service: its pods' addresses, grouped by the ports that they share. */
-import { isBeingDeleted, type Endpoints, type Pod, type Service } from '@naru/api';
+import { clusterIPsOf, isBeingDeleted, wellKnownLabels, type Endpoints, type Pod, type Service } from '@naru/api';
 import { canonicalJson } from '../canonical-json.ts';
 import { endpointPorts, type EndpointPort } from '../endpointslice/plan.ts';
 import { withTriggerTime } from '../endpointslice/trigger-times.ts';
 import { isPodReady, isPodTerminal } from '../pod/plan/pod-state.ts';
 
-const HEADLESS = 'service.kubernetes.io/headless';
 const MANAGED_BY = 'endpoints.kubernetes.io/managed-by';
 const CONTROLLER_NAME = 'endpoint-controller';
 const OVER_CAPACITY = 'endpoints.kubernetes.io/over-capacity';
@@ -33,7 +32,7 @@ export function planEndpoints(
   const { subsets, truncated } = subsetsOf(service, pods);
   const labels = {
     ...service.metadata.labels,
-    ...(isHeadless(service) ? { [HEADLESS]: '' } : {}),
+    ...(clusterIPsOf(service.spec).length === 0 ? { [wellKnownLabels.headless]: '' } : {}),
     [MANAGED_BY]: CONTROLLER_NAME,
   };
   const annotations = withTriggerTime(present?.metadata.annotations, triggerTime);
@@ -54,10 +53,6 @@ export function planEndpoints(
       withTriggerTime(each.metadata.annotations, undefined),
     ]);
   return facts(endpoints) === facts(present) ? { type: 'none' } : { type: 'update', endpoints };
-}
-
-function isHeadless({ spec }: Service): boolean {
-  return spec?.clusterIP === 'None' || spec?.clusterIP === '' || spec?.clusterIP === undefined;
 }
 
 /** Servers and other writers may have another order. */
@@ -100,7 +95,7 @@ function subsetsOf(service: Service, pods: readonly Pod[]): { subsets: Subset[];
   const byPort = new Map<string, { readonly port: EndpointPort | undefined; readonly entries: Entry[] }>();
   for (const { pod, entry } of all.slice(0, ADDRESSES_MAX)) {
     const ports = endpointPorts(service, pod);
-    const headless = isHeadless(service) && (service.spec?.ports ?? []).length === 0;
+    const headless = clusterIPsOf(service.spec).length === 0 && (service.spec?.ports ?? []).length === 0;
     for (const port of headless ? [undefined] : ports) {
       const key = canonicalJson(port ?? null);
       const group = byPort.get(key);

@@ -6,6 +6,7 @@ import {
   selectorFromSet,
   services,
   splitKey,
+  wellKnownLabels,
   type EndpointSlice,
   type Node,
   type Pod,
@@ -15,7 +16,7 @@ import type { EventRecorder, Informer, ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { isNamespaceTerminating } from '../namespace/terminating.ts';
-import { CONTROLLER_NAME, MANAGED_BY, planEndpointSlices, SERVICE_NAME } from './plan.ts';
+import { CONTROLLER_NAME, planEndpointSlices } from './plan.ts';
 import { endpointChanged, ServiceSelection } from './service-selection.ts';
 import { SliceTracker } from './slice-tracker.ts';
 import { TriggerTimes } from './trigger-times.ts';
@@ -65,7 +66,7 @@ export class EndpointSliceController extends KeyedLoop {
     this.#nodes.addHandlers({
       added: (node) => this.#nodeChanged(node, podChanged),
       updated: (node, old) => {
-        const zone = 'topology.kubernetes.io/zone';
+        const zone = wellKnownLabels.zone;
         if (node.metadata.labels?.[zone] !== old.metadata.labels?.[zone]) this.#nodeChanged(node, podChanged);
       },
     });
@@ -137,9 +138,12 @@ export class EndpointSliceController extends KeyedLoop {
 }
 
 function isManaged({ metadata }: EndpointSlice): boolean {
-  return metadata.labels?.[MANAGED_BY] === CONTROLLER_NAME && metadata.labels[SERVICE_NAME] !== undefined;
+  return (
+    metadata.labels?.[wellKnownLabels.endpointSliceManagedBy] === CONTROLLER_NAME &&
+    metadata.labels[wellKnownLabels.serviceName] !== undefined
+  );
 }
 
 function serviceKeyOf({ metadata }: EndpointSlice): string {
-  return `${metadata.namespace}/${metadata.labels?.[SERVICE_NAME]}`;
+  return `${metadata.namespace}/${metadata.labels?.[wellKnownLabels.serviceName]}`;
 }

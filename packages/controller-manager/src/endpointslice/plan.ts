@@ -1,8 +1,11 @@
 /** The EndpointSlices of a Service: which endpoints its pods make, and how they fit into slices with few writes. */
 import {
+  clusterIPsOf,
+  longRunningContainers,
   newControllerRef,
   semanticDeepEqual,
   services,
+  wellKnownLabels,
   type EndpointSlice,
   type Node,
   type Pod,
@@ -12,13 +15,13 @@ import {
 import { isPodReady, isPodTerminal } from '../pod/plan/pod-state.ts';
 import { withTriggerTime } from './trigger-times.ts';
 
-export const MANAGED_BY = 'endpointslice.kubernetes.io/managed-by';
 export const CONTROLLER_NAME = 'endpointslice-controller.k8s.io';
-export const SERVICE_NAME = 'kubernetes.io/service-name';
-const HEADLESS = 'service.kubernetes.io/headless';
-const ZONE = 'topology.kubernetes.io/zone';
 /** Labels of slices that say what they are, and which no Service can give them. */
-const reserved: ReadonlySet<string> = new Set([HEADLESS, MANAGED_BY, SERVICE_NAME]);
+const reserved: ReadonlySet<string> = new Set([
+  wellKnownLabels.headless,
+  wellKnownLabels.endpointSliceManagedBy,
+  wellKnownLabels.serviceName,
+]);
 
 export type Endpoint = NonNullable<EndpointSlice['endpoints']>[number];
 export type EndpointPort = NonNullable<EndpointSlice['ports']>[number];
@@ -192,14 +195,10 @@ function sliceLabels(service: Service): Record<string, string> {
   const own = Object.entries(service.metadata.labels ?? {}).filter(([name]) => !reserved.has(name));
   return {
     ...Object.fromEntries(own),
-    ...(isHeadless(service) ? { [HEADLESS]: '' } : {}),
-    [SERVICE_NAME]: service.metadata.name ?? '',
-    [MANAGED_BY]: CONTROLLER_NAME,
+    ...(clusterIPsOf(service.spec).length === 0 ? { [wellKnownLabels.headless]: '' } : {}),
+    [wellKnownLabels.serviceName]: service.metadata.name ?? '',
+    [wellKnownLabels.endpointSliceManagedBy]: CONTROLLER_NAME,
   };
-}
-
-function isHeadless({ spec }: Service): boolean {
-  return spec?.clusterIP === 'None' || spec?.clusterIP === '' || spec?.clusterIP === undefined;
 }
 
 /** An endpoint is the same as long as its pod is. */
@@ -231,7 +230,7 @@ function endpointOf({ service, nodeOf }: ObservedService, pod: Pod, type: Addres
   const terminating = deletionTimestamp !== undefined;
   const ready = service.spec?.publishNotReadyAddresses === true || (serving && !terminating);
   const nodeName = pod.spec?.nodeName;
-  const zone = nodeName === undefined ? undefined : nodeOf(nodeName)?.metadata.labels?.[ZONE];
+  const zone = nodeName === undefined ? undefined : nodeOf(nodeName)?.metadata.labels?.[wellKnownLabels.zone];
   const hostname = pod.spec?.subdomain === service.metadata.name ? pod.spec?.hostname : undefined;
   const hints = ready ? hintsOf(service, { nodeName, zone }) : undefined;
   return {
@@ -280,8 +279,7 @@ export function endpointPorts(service: Service, pod: Pod): EndpointPort[] {
 function targetPort({ targetPort, port, protocol = 'TCP' }: ServicePort, pod: Pod): number | undefined {
   if (targetPort === undefined || targetPort === 0 || targetPort === '') return port;
   if (typeof targetPort === 'number') return targetPort;
-  const restartable = (pod.spec?.initContainers ?? []).filter(({ restartPolicy }) => restartPolicy === 'Always');
-  for (const container of [...(pod.spec?.containers ?? []), ...restartable])
+  for (const container of longRunningContainers(pod.spec))
     for (const each of container.ports ?? [])
       if (each.name === targetPort && (each.protocol ?? 'TCP') === protocol) return each.containerPort;
   return undefined;

@@ -1,7 +1,4 @@
-import { findCondition, keyOf, type Pod, type Service } from '@naru/api';
-
-/** Tells, in a Service's endpoints, when the change happened that they were written for: how long they took can be read off. */
-export const LAST_CHANGE = 'endpoints.kubernetes.io/last-change-trigger-time';
+import { findCondition, keyOf, wellKnownAnnotations, type Pod, type Service } from '@naru/api';
 
 interface Seen {
   readonly service: string;
@@ -38,8 +35,8 @@ export class TriggerTimes {
 
 /** Annotations of what is written now. */
 export function withTriggerTime(
-  { [LAST_CHANGE]: _before, ...others }: Readonly<Record<string, string>> = {},
+  { [wellKnownAnnotations.lastChangeTriggerTime]: _before, ...others }: Readonly<Record<string, string>> = {},
   triggerTime: string | undefined,
 ): Record<string, string> {
-  return triggerTime === undefined ? others : { ...others, [LAST_CHANGE]: triggerTime };
+  return triggerTime === undefined ? others : { ...others, [wellKnownAnnotations.lastChangeTriggerTime]: triggerTime };
 }

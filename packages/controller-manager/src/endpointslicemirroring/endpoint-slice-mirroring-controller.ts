@@ -4,6 +4,7 @@ import {
   keyOf,
   services,
   splitKey,
+  wellKnownLabels,
   type Endpoints,
   type EndpointSlice,
   type Service,
@@ -11,7 +12,6 @@ import {
 import type { EventRecorder, Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
-import { MANAGED_BY, SERVICE_NAME } from '../endpointslice/plan.ts';
 import { SliceTracker } from '../endpointslice/slice-tracker.ts';
 import { writeSlices } from '../endpointslice/write-slices.ts';
 import { isNamespaceTerminating } from '../namespace/terminating.ts';
@@ -103,9 +103,12 @@ export class EndpointSliceMirroringController extends KeyedLoop {
 }
 
 function isOurs({ metadata }: EndpointSlice): boolean {
-  return metadata.labels?.[MANAGED_BY] === CONTROLLER_NAME && metadata.labels[SERVICE_NAME] !== undefined;
+  return (
+    metadata.labels?.[wellKnownLabels.endpointSliceManagedBy] === CONTROLLER_NAME &&
+    metadata.labels[wellKnownLabels.serviceName] !== undefined
+  );
 }
 
 function serviceKeyOf({ metadata }: EndpointSlice): string {
-  return `${metadata.namespace}/${metadata.labels?.[SERVICE_NAME]}`;
+  return `${metadata.namespace}/${metadata.labels?.[wellKnownLabels.serviceName]}`;
 }

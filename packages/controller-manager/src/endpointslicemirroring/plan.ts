@@ -3,26 +3,19 @@ import {
   endpoints as endpointsResource,
   newControllerRef,
   parseIp,
+  wellKnownAnnotations,
+  wellKnownLabels,
   type Endpoints,
   type EndpointSlice,
 } from '@naru/api';
 import { canonicalJson } from '../canonical-json.ts';
-import {
-  MANAGED_BY,
-  portsKey,
-  SERVICE_NAME,
-  type Endpoint,
-  type EndpointPort,
-  type EndpointSlicePlan,
-} from '../endpointslice/plan.ts';
+import { portsKey, type Endpoint, type EndpointPort, type EndpointSlicePlan } from '../endpointslice/plan.ts';
 
 export const CONTROLLER_NAME = 'endpointslicemirroring-controller.k8s.io';
-const SKIP_MIRROR = 'endpointslice.kubernetes.io/skip-mirror';
-const LEADER = 'control-plane.alpha.kubernetes.io/leader';
 /** Annotations that are about the Endpoints themselves. */
 const ownAnnotations: ReadonlySet<string> = new Set([
-  'endpoints.kubernetes.io/last-change-trigger-time',
-  'kubectl.kubernetes.io/last-applied-configuration',
+  wellKnownAnnotations.lastChangeTriggerTime,
+  wellKnownAnnotations.lastApplied,
 ]);
 
 interface MirrorPlan extends EndpointSlicePlan {
@@ -34,7 +27,10 @@ interface MirrorPlan extends EndpointSlicePlan {
 
 /** Whether Endpoints may be mirrored, if their Service has no selector. */
 export function isMirrored({ metadata }: Endpoints): boolean {
-  return metadata.labels?.[SKIP_MIRROR] !== 'true' && metadata.annotations?.[LEADER] === undefined;
+  return (
+    metadata.labels?.[wellKnownLabels.skipMirror] !== 'true' &&
+    metadata.annotations?.[wellKnownAnnotations.leader] === undefined
+  );
 }
 
 interface Group {
@@ -122,7 +118,11 @@ function sliceOf(endpoints: Endpoints, group: Group): EndpointSlice {
     metadata: {
       generateName: `${name}-`,
       ...(namespace === undefined ? {} : { namespace }),
-      labels: { ...labels, [SERVICE_NAME]: name, [MANAGED_BY]: CONTROLLER_NAME },
+      labels: {
+        ...labels,
+        [wellKnownLabels.serviceName]: name,
+        [wellKnownLabels.endpointSliceManagedBy]: CONTROLLER_NAME,
+      },
       ...(copied.length === 0 ? {} : { annotations: Object.fromEntries(copied) }),
       ownerReferences: [newControllerRef(endpoints, endpointsResource)],
     },

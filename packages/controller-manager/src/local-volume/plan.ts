@@ -4,6 +4,7 @@ import {
   storageClassNameOf,
   storageOf,
   volumeAnnotations,
+  wellKnownLabels,
   type Node,
   type PersistentVolume,
   type PersistentVolumeClaim,
@@ -12,7 +13,6 @@ import {
 
 /** Keeps a volume until its data is gone: the name that upstream's library for provisioners gives it. */
 export const PROVISIONER_FINALIZER = 'external-provisioner.volume.kubernetes.io/finalizer';
-const HOSTNAME_LABEL = 'kubernetes.io/hostname';
 
 type ProvisionPlan =
   | { readonly kind: 'none' }
@@ -48,7 +48,7 @@ export function newLocalVolume(
   at: { readonly name: string; readonly path: string; readonly node: Node },
 ): PersistentVolume {
   const { reclaimPolicy = 'Delete', mountOptions = [] } = storageClass;
-  const hostname = at.node.metadata.labels?.[HOSTNAME_LABEL] ?? at.node.metadata.name ?? '';
+  const hostname = at.node.metadata.labels?.[wellKnownLabels.hostname] ?? at.node.metadata.name ?? '';
   const { name = '', namespace = '', uid = '', resourceVersion = '' } = claim.metadata;
   const storageClassName = storageClassNameOf(claim);
   return {
@@ -67,7 +67,9 @@ export function newLocalVolume(
       ...(mountOptions.length === 0 ? {} : { mountOptions }),
       nodeAffinity: {
         required: {
-          nodeSelectorTerms: [{ matchExpressions: [{ key: HOSTNAME_LABEL, operator: 'In', values: [hostname] }] }],
+          nodeSelectorTerms: [
+            { matchExpressions: [{ key: wellKnownLabels.hostname, operator: 'In', values: [hostname] }] },
+          ],
         },
       },
       persistentVolumeReclaimPolicy: reclaimPolicy,

@@ -1,5 +1,5 @@
 /** Whether a node is alive, by its heartbeats, and how fast the pods of dead nodes may be driven away. */
-import { findCondition, type Node } from '@naru/api';
+import { findCondition, wellKnownLabels, type Node } from '@naru/api';
 
 type NodeCondition = NonNullable<NonNullable<Node['status']>['conditions']>[number];
 
@@ -70,8 +70,8 @@ const SECONDARY_EVICTION_RATE = 0.01;
 
 export function zoneOf({ metadata }: Node): string {
   const { labels } = metadata;
-  const region = labels?.['topology.kubernetes.io/region'] ?? '';
-  const zone = labels?.['topology.kubernetes.io/zone'] ?? '';
+  const region = labels?.[wellKnownLabels.region] ?? '';
+  const zone = labels?.[wellKnownLabels.zone] ?? '';
   return region === '' && zone === '' ? '' : `${region}:\0:${zone}`;
 }
 

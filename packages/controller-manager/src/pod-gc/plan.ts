@@ -1,5 +1,5 @@
 /** Pods that nobody else will ever remove. */
-import { parseTime, type Node, type Pod } from '@naru/api';
+import { parseTime, wellKnownTaints, type Node, type Pod } from '@naru/api';
 import { isPodTerminal } from '../pod/plan/pod-state.ts';
 
 type PodGcReason = 'terminated' | 'orphaned' | 'unscheduled-terminating' | 'out-of-service';
@@ -8,8 +8,6 @@ export interface DoomedPod {
   readonly pod: Pod;
   readonly reason: PodGcReason;
 }
-
-const OUT_OF_SERVICE = 'node.kubernetes.io/out-of-service';
 
 /** `nodes` by name. Pods on nodes that are not among them are candidates: the caller must ask the server. */
 export function planPodGc(
@@ -38,7 +36,7 @@ export function planPodGc(
 
 function isOutOfService({ spec, status }: Node): boolean {
   const ready = status?.conditions?.find(({ type }) => type === 'Ready')?.status === 'True';
-  return !ready && spec?.taints?.some(({ key }) => key === OUT_OF_SERVICE) === true;
+  return !ready && spec?.taints?.some(({ key }) => key === wellKnownTaints.outOfService) === true;
 }
 
 function evictedThenOldest(a: Pod, b: Pod): number {

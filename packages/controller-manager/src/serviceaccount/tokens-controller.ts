@@ -1,17 +1,19 @@
 import type { KeyObject } from 'node:crypto';
-import { generateName, isNotFound, secrets, serviceAccounts, type Secret, type ServiceAccount } from '@naru/api';
+import {
+  generateName,
+  isNotFound,
+  secrets,
+  secretTypes,
+  serviceAccounts,
+  wellKnownAnnotations,
+  type Secret,
+  type ServiceAccount,
+} from '@naru/api';
 import { Controller, type Informer } from '@naru/client';
 import { signJwt, type Cancel } from '@naru/component';
 import type { ControllerContext, ControlLoop } from '../controller-context.ts';
 import { isNamespaceTerminating } from '../namespace/terminating.ts';
-import {
-  ACCOUNT_NAME,
-  isTokenOf,
-  newTokenSecret,
-  planTokenSecret,
-  SERVICE_ACCOUNT_TOKEN_TYPE,
-  withToken,
-} from './plan/token.ts';
+import { isTokenOf, newTokenSecret, planTokenSecret, withToken } from './plan/token.ts';
 
 /**
  * Fills Secrets of type kubernetes.io/service-account-token, and deletes those whose ServiceAccount is gone. Where the feature
@@ -30,7 +32,7 @@ export class TokensController implements ControlLoop {
     this.#context = context;
     this.#key = key;
     this.#accounts = context.informers.informer(serviceAccounts);
-    this.#secrets = context.informers.informer(secrets, { fieldSelector: `type=${SERVICE_ACCOUNT_TOKEN_TYPE}` });
+    this.#secrets = context.informers.informer(secrets, { fieldSelector: `type=${secretTypes.serviceAccountToken}` });
     const { clock, logger, options } = context;
     const workers = options.concurrentSyncs.serviceAccount;
     this.#secretController = new Controller({
@@ -51,7 +53,8 @@ export class TokensController implements ControlLoop {
     this.#secrets.addHandlers({ added: changed, updated: changed });
     const accountChanged = (account: ServiceAccount): void => {
       for (const secret of this.#secrets.list(account.metadata.namespace))
-        if (secret.metadata.annotations?.[ACCOUNT_NAME] === account.metadata.name) changed(secret);
+        if (secret.metadata.annotations?.[wellKnownAnnotations.serviceAccountName] === account.metadata.name)
+          changed(secret);
       if (options.legacyServiceAccountTokens) this.#accountController.queue.add(keyOf(account));
     };
     this.#accounts.addHandlers({ added: accountChanged, updated: accountChanged, deleted: accountChanged });
@@ -76,7 +79,7 @@ export class TokensController implements ControlLoop {
     const [namespace = '', name = ''] = key.split('/');
     const secret = this.#secrets.get(namespace, name);
     if (secret === undefined || secret.metadata.deletionTimestamp !== undefined) return;
-    const accountName = secret.metadata.annotations?.[ACCOUNT_NAME] ?? '';
+    const accountName = secret.metadata.annotations?.[wellKnownAnnotations.serviceAccountName] ?? '';
     let account = this.#accounts.get(namespace, accountName);
     try {
       // What the cache does not know may just be new.

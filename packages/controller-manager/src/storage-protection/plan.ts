@@ -1,9 +1,6 @@
 /** Volumes and claims in use stay until they are not (pkg/controller/volume/{pvc,pv}protection). */
 import type { KubeObject, PersistentVolume, PersistentVolumeClaim, Pod } from '@naru/api';
 
-export const PVC_FINALIZER = 'kubernetes.io/pvc-protection';
-export const PV_FINALIZER = 'kubernetes.io/pv-protection';
-
 /** What is to be done about the finalizer: put on what lacks it, or taken off what is being deleted, once nobody uses it. */
 type FinalizerStep = 'add' | 'remove-if-unused';
 

@@ -1,8 +1,8 @@
-import { isNotFound, persistentVolumes, type PersistentVolume } from '@naru/api';
+import { isNotFound, persistentVolumes, wellKnownFinalizers, type PersistentVolume } from '@naru/api';
 import type { Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
-import { isVolumeBound, planFinalizer, PV_FINALIZER, withFinalizer, withoutFinalizer } from './plan.ts';
+import { isVolumeBound, planFinalizer, withFinalizer, withoutFinalizer } from './plan.ts';
 
 /** Lets go of a volume that is being deleted when no claim is bound to it any more. */
 export class PvProtectionController extends KeyedLoop {
@@ -12,19 +12,20 @@ export class PvProtectionController extends KeyedLoop {
     super(context, { name: 'persistentvolume-protection' });
     this.#volumes = context.informers.informer(persistentVolumes);
     const enqueue = (volume: PersistentVolume): void => {
-      if (planFinalizer(volume, PV_FINALIZER) !== undefined) this.queue.add(volume.metadata.name ?? '');
+      if (planFinalizer(volume, wellKnownFinalizers.pvProtection) !== undefined)
+        this.queue.add(volume.metadata.name ?? '');
     };
     this.#volumes.addHandlers({ added: enqueue, updated: enqueue });
   }
 
   protected async reconcile(name: string, signal: AbortSignal): Promise<void> {
     const volume = this.#volumes.get('', name);
-    const step = volume === undefined ? undefined : planFinalizer(volume, PV_FINALIZER);
+    const step = volume === undefined ? undefined : planFinalizer(volume, wellKnownFinalizers.pvProtection);
     if (volume === undefined || step === undefined) return;
     if (step === 'remove-if-unused' && isVolumeBound(volume)) return;
     const change = step === 'add' ? withFinalizer : withoutFinalizer;
     try {
-      await this.context.client.update(persistentVolumes, change(volume, PV_FINALIZER), { signal });
+      await this.context.client.update(persistentVolumes, change(volume, wellKnownFinalizers.pvProtection), { signal });
     } catch (error) {
       if (!isNotFound(error)) throw error;
     }

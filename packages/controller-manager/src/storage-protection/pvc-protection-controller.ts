@@ -4,6 +4,7 @@ import {
   persistentVolumeClaims,
   pods,
   splitKey,
+  wellKnownFinalizers,
   type PersistentVolumeClaim,
   type Pod,
 } from '@naru/api';
@@ -11,7 +12,7 @@ import { listAll, type Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { BY_CLAIM, claimIndex, claimKeysOf } from '../persistentvolume/claim-index.ts';
-import { isShutDown, planFinalizer, podUsesClaim, PVC_FINALIZER, withFinalizer, withoutFinalizer } from './plan.ts';
+import { isShutDown, planFinalizer, podUsesClaim, withFinalizer, withoutFinalizer } from './plan.ts';
 
 /** Lets go of a claim that is being deleted when no pod uses it any more. */
 export class PvcProtectionController extends KeyedLoop {
@@ -24,7 +25,7 @@ export class PvcProtectionController extends KeyedLoop {
     this.#pods = context.informers.informer(pods, { indexers: claimIndex });
     const { queue } = this;
     const enqueue = (claim: PersistentVolumeClaim): void => {
-      if (planFinalizer(claim, PVC_FINALIZER) !== undefined) queue.add(keyOf(claim));
+      if (planFinalizer(claim, wellKnownFinalizers.pvcProtection) !== undefined) queue.add(keyOf(claim));
     };
     this.#claims.addHandlers({ added: enqueue, updated: enqueue });
     const podGone = (pod: Pod): void => {
@@ -43,12 +44,14 @@ export class PvcProtectionController extends KeyedLoop {
   protected async reconcile(key: string, signal: AbortSignal): Promise<void> {
     const { namespace, name } = splitKey(key);
     const claim = this.#claims.get(namespace, name);
-    const step = claim === undefined ? undefined : planFinalizer(claim, PVC_FINALIZER);
+    const step = claim === undefined ? undefined : planFinalizer(claim, wellKnownFinalizers.pvcProtection);
     if (claim === undefined || step === undefined) return;
     if (step === 'remove-if-unused' && (await this.#isUsed(claim, signal))) return;
     const change = step === 'add' ? withFinalizer : withoutFinalizer;
     try {
-      await this.context.client.update(persistentVolumeClaims, change(claim, PVC_FINALIZER), { signal });
+      await this.context.client.update(persistentVolumeClaims, change(claim, wellKnownFinalizers.pvcProtection), {
+        signal,
+      });
     } catch (error) {
       if (!isNotFound(error)) throw error;
     }

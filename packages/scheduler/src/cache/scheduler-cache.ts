@@ -1,4 +1,4 @@
-import { equalJson, type Node } from '@naru/api';
+import { equalJson, wellKnownLabels, type Node } from '@naru/api';
 import { NodeInfo, type GenerationCounter } from '../framework/node-info.ts';
 import type { PodInfo } from '../framework/pod-info.ts';
 import type { PodQuery, Snapshot, TermKind, TermUsage, Topology, VolumeSnapshot } from '../framework/plugin.ts';
@@ -7,8 +7,8 @@ import { PodCounterIndex } from './pod-counter-index.ts';
 import { TermIndex } from './term-index.ts';
 import { TopologyIndex } from './topology-index.ts';
 
-const ZONE_LABELS = ['topology.kubernetes.io/zone', 'failure-domain.beta.kubernetes.io/zone'] as const;
-const REGION_LABELS = ['topology.kubernetes.io/region', 'failure-domain.beta.kubernetes.io/region'] as const;
+const ZONE_LABELS = [wellKnownLabels.zone, wellKnownLabels.betaZone] as const;
+const REGION_LABELS = [wellKnownLabels.region, wellKnownLabels.betaRegion] as const;
 
 /** What the cache is told of by others. */
 export interface CacheSources {

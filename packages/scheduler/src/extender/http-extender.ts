@@ -1,7 +1,7 @@
 /** One extender, asked over HTTP in the words of upstream's extender/v1. */
 import { readFile } from 'node:fs/promises';
 import { trustedAuthorities } from '@naru/component';
-import type { Binding, Node, Pod } from '@naru/api';
+import { initAndRegularContainers, type Binding, type Node, type Pod } from '@naru/api';
 import { Agent, request } from 'undici';
 import type { ExtenderConfig } from './extender-config.ts';
 
@@ -38,7 +38,7 @@ export class HttpExtender implements AsyncDisposable {
   isInterested({ spec }: Pod): boolean {
     const { managedResources } = this.config;
     if (managedResources.size === 0) return true;
-    return [...(spec?.containers ?? []), ...(spec?.initContainers ?? [])].some(({ resources }) =>
+    return initAndRegularContainers(spec).some(({ resources }) =>
       [resources?.requests, resources?.limits].some((each) =>
         Object.keys(each ?? {}).some((name) => managedResources.has(name)),
       ),

@@ -1,4 +1,11 @@
-import { claimReferencesOf, reservedSpec, type Affinity, type ClaimReference, type Pod } from '@naru/api';
+import {
+  claimReferencesOf,
+  longRunningContainers,
+  reservedSpec,
+  type Affinity,
+  type ClaimReference,
+  type Pod,
+} from '@naru/api';
 import {
   DEFAULT_MEMORY_REQUEST_BYTES,
   DEFAULT_MILLI_CPU_REQUEST,
@@ -90,11 +97,7 @@ function compileTerm(term: PodAffinityTerm, pod: Pod): AffinityTerm {
 }
 
 function portsOf(pod: Pod): readonly HostPort[] {
-  const containers = [
-    ...(pod.spec?.containers ?? []),
-    ...(pod.spec?.initContainers ?? []).filter(({ restartPolicy }) => restartPolicy === 'Always'),
-  ];
-  return containers.flatMap(({ ports }) =>
+  return longRunningContainers(pod.spec).flatMap(({ ports }) =>
     (ports ?? []).flatMap(({ hostPort, hostIP, protocol }) =>
       hostPort === undefined || hostPort === 0
         ? []

@@ -1,3 +1,4 @@
+import { initAndRegularContainers } from '@naru/api';
 import { MAX_NODE_SCORE, type Plugin } from '../framework/plugin.ts';
 
 const MIB = 1024 * 1024;
@@ -24,7 +25,7 @@ export const imageLocality: Plugin<undefined, WantedImages> = {
   events: [],
   preScore(pod, _nodes, snapshot) {
     const spec = pod.pod.spec;
-    const containers = [...(spec?.initContainers ?? []), ...(spec?.containers ?? [])];
+    const containers = initAndRegularContainers(spec);
     const images = containers.flatMap(({ image }) => (image === undefined ? [] : [normalizeImageName(image)]));
     const spread = new Map(
       images.map((image) => [image, snapshot.nodesWithImage(image) / Math.max(1, snapshot.nodes.length)] as const),

@@ -1,7 +1,7 @@
-import { isTolerated } from '@naru/api';
+import { isTolerated, wellKnownTaints } from '@naru/api';
 import { unresolvable, type Plugin } from '../framework/plugin.ts';
 
-const taintOfCordon = { key: 'node.kubernetes.io/unschedulable', effect: 'NoSchedule' };
+const taintOfCordon = { key: wellKnownTaints.unschedulable, effect: 'NoSchedule' };
 
 /** Keeps pods off cordoned nodes, unless they tolerate that. */
 export const nodeUnschedulable: Plugin = {

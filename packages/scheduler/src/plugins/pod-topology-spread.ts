@@ -1,4 +1,4 @@
-import { equalJson, findUntoleratedTaint, type Pod } from '@naru/api';
+import { equalJson, findUntoleratedTaint, wellKnownLabels, type Pod } from '@naru/api';
 import type { NodeInfo } from '../framework/node-info.ts';
 import {
   MAX_NODE_SCORE,
@@ -12,9 +12,6 @@ import {
 import type { PodInfo } from '../framework/pod-info.ts';
 import { compileLabelSelector, type LabelMatcher } from '../framework/selector.ts';
 import { matchesNodeAffinity } from './node-affinity.ts';
-
-const HOSTNAME_LABEL = 'kubernetes.io/hostname';
-const ZONE_LABEL = 'topology.kubernetes.io/zone';
 
 const reasonConstraints = "node(s) didn't match pod topology spread constraints";
 const reasonMissingLabel = `${reasonConstraints} (missing required label)`;
@@ -109,8 +106,8 @@ export interface PodTopologySpreadOptions {
 }
 
 export const systemDefaultConstraints: readonly DefaultConstraint[] = [
-  { topologyKey: HOSTNAME_LABEL, whenUnsatisfiable: 'ScheduleAnyway', maxSkew: 3 },
-  { topologyKey: ZONE_LABEL, whenUnsatisfiable: 'ScheduleAnyway', maxSkew: 5 },
+  { topologyKey: wellKnownLabels.hostname, whenUnsatisfiable: 'ScheduleAnyway', maxSkew: 3 },
+  { topologyKey: wellKnownLabels.zone, whenUnsatisfiable: 'ScheduleAnyway', maxSkew: 5 },
 ];
 
 function compileConstraint(constraint: ConstraintOfPod, pod: PodInfo): Constraint {
@@ -234,7 +231,7 @@ function softConstraint(
   const query = queryOf(constraint.selector, pod);
   const countByNode = snapshot.podCounts(query);
   const { topologyKey } = constraint;
-  if (topologyKey === HOSTNAME_LABEL)
+  if (topologyKey === wellKnownLabels.hostname)
     return { ...constraint, countByNode, countByDomain: new Map(), weight: Math.log(candidates.length + 2) };
   const everyNode = everyNodeCounts(constraint, requiredKeys, snapshot);
   const totals = everyNode ? snapshot.podCountsByDomain(query, topologyKey) : undefined;
@@ -369,7 +366,9 @@ export function podTopologySpread(
         const domain = node.labels[topologyKey];
         if (domain === undefined) continue;
         const count =
-          topologyKey === HOSTNAME_LABEL ? (countByNode.get(node.name) ?? 0) : (countByDomain.get(domain) ?? 0);
+          topologyKey === wellKnownLabels.hostname
+            ? (countByNode.get(node.name) ?? 0)
+            : (countByDomain.get(domain) ?? 0);
         score += count * weight + (maxSkew - 1);
       }
       return Math.round(score);

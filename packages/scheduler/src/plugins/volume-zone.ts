@@ -1,14 +1,14 @@
-import type { PersistentVolume } from '@naru/api';
+import { wellKnownLabels, type PersistentVolume } from '@naru/api';
 import { unresolvable, type Plugin } from '../framework/plugin.ts';
 
 const reason = 'node(s) had no available volume zone';
 
 /** Labels that tell where a volume is, with the one by which a node may say the same. */
 const topologyLabels: Readonly<Record<string, string>> = {
-  'failure-domain.beta.kubernetes.io/zone': 'topology.kubernetes.io/zone',
-  'failure-domain.beta.kubernetes.io/region': 'topology.kubernetes.io/region',
-  'topology.kubernetes.io/zone': 'topology.kubernetes.io/zone',
-  'topology.kubernetes.io/region': 'topology.kubernetes.io/region',
+  [wellKnownLabels.betaZone]: wellKnownLabels.zone,
+  [wellKnownLabels.betaRegion]: wellKnownLabels.region,
+  [wellKnownLabels.zone]: wellKnownLabels.zone,
+  [wellKnownLabels.region]: wellKnownLabels.region,
 };
 
 interface Place {

@@ -1,5 +1,12 @@
 /** Which ReplicaSet is of which revision of a Deployment's pod template, and the annotations that say so. */
-import { parseTime, safeEncodeString, type Deployment, type PodTemplateSpec, type ReplicaSet } from '@naru/api';
+import {
+  parseTime,
+  safeEncodeString,
+  wellKnownAnnotations,
+  type Deployment,
+  type PodTemplateSpec,
+  type ReplicaSet,
+} from '@naru/api';
 import { canonicalJson } from '../../canonical-json.ts';
 
 export const HASH_LABEL = 'pod-template-hash';
@@ -12,7 +19,7 @@ const REVISION_HISTORY_LENGTH_MAX = 2000;
 
 /** Annotations that a Deployment does not hand on to its ReplicaSets. */
 const notCopied: ReadonlySet<string> = new Set([
-  'kubectl.kubernetes.io/last-applied-configuration',
+  wellKnownAnnotations.lastApplied,
   REVISION,
   REVISION_HISTORY,
   DESIRED_REPLICAS,

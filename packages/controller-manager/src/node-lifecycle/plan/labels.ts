@@ -1,9 +1,9 @@
-import type { Node } from '@naru/api';
+import { wellKnownLabels, type Node } from '@naru/api';
 
 /** Labels that older manifests choose nodes by, and those that they say the same as. */
 const followers: Readonly<Record<string, string>> = {
-  'beta.kubernetes.io/os': 'kubernetes.io/os',
-  'beta.kubernetes.io/arch': 'kubernetes.io/arch',
+  [wellKnownLabels.betaOs]: wellKnownLabels.os,
+  [wellKnownLabels.betaArch]: wellKnownLabels.arch,
 };
 
 /** Labels that the node lacks or has wrong; undefined: none. */

@@ -1,33 +1,32 @@
 /** Taints that tell of a node's conditions, and which pods they drive away. */
-import { findCondition, tolerates, type Node, type Taint, type Toleration } from '@naru/api';
-
-const NOT_READY = 'node.kubernetes.io/not-ready';
-const UNREACHABLE = 'node.kubernetes.io/unreachable';
-const UNSCHEDULABLE = 'node.kubernetes.io/unschedulable';
+import { findCondition, tolerates, wellKnownTaints, type Node, type Taint, type Toleration } from '@naru/api';
 
 /** By condition type and status. */
 const conditionTaints: readonly (readonly [type: string, status: string, key: string])[] = [
-  ['Ready', 'False', NOT_READY],
-  ['Ready', 'Unknown', UNREACHABLE],
-  ['MemoryPressure', 'True', 'node.kubernetes.io/memory-pressure'],
-  ['DiskPressure', 'True', 'node.kubernetes.io/disk-pressure'],
-  ['NetworkUnavailable', 'True', 'node.kubernetes.io/network-unavailable'],
-  ['PIDPressure', 'True', 'node.kubernetes.io/pid-pressure'],
+  ['Ready', 'False', wellKnownTaints.notReady],
+  ['Ready', 'Unknown', wellKnownTaints.unreachable],
+  ['MemoryPressure', 'True', wellKnownTaints.memoryPressure],
+  ['DiskPressure', 'True', wellKnownTaints.diskPressure],
+  ['NetworkUnavailable', 'True', wellKnownTaints.networkUnavailable],
+  ['PIDPressure', 'True', wellKnownTaints.pidPressure],
 ];
-const managedKeys: ReadonlySet<string> = new Set([...conditionTaints.map(([, , key]) => key), UNSCHEDULABLE]);
+const managedKeys: ReadonlySet<string> = new Set([
+  ...conditionTaints.map(([, , key]) => key),
+  wellKnownTaints.unschedulable,
+]);
 
 function isManaged({ key, effect }: Taint): boolean {
   if (effect === 'NoSchedule') return managedKeys.has(key);
-  return effect === 'NoExecute' && (key === NOT_READY || key === UNREACHABLE);
+  return effect === 'NoExecute' && (key === wellKnownTaints.notReady || key === wellKnownTaints.unreachable);
 }
 
 /** Key of the NoExecute taint that the node's readiness calls for. */
 export function evictionTaintKey({ status }: Node): string | undefined {
   switch (findCondition(status?.conditions, 'Ready')?.status) {
     case 'False':
-      return NOT_READY;
+      return wellKnownTaints.notReady;
     case 'Unknown':
-      return UNREACHABLE;
+      return wellKnownTaints.unreachable;
     default:
       return undefined;
   }
@@ -43,7 +42,7 @@ export function planTaints(node: Node, options: { readonly evict: boolean; reado
     .filter(([type, status]) => findCondition(node.status?.conditions, type)?.status === status)
     .map(([, , key]) => ({ key, effect: 'NoSchedule', timeAdded: options.now }));
   if (node.spec?.unschedulable === true)
-    wanted.push({ key: UNSCHEDULABLE, effect: 'NoSchedule', timeAdded: options.now });
+    wanted.push({ key: wellKnownTaints.unschedulable, effect: 'NoSchedule', timeAdded: options.now });
   const eviction = evictionTaintKey(node);
   const evicting = present.some((taint) => taint.effect === 'NoExecute' && isManaged(taint));
   if (eviction !== undefined && (options.evict || evicting))

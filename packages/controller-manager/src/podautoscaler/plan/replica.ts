@@ -1,5 +1,5 @@
 /** How many pods a metric asks for (upstream's replica calculator). Amounts are thousandths, as metrics have them. */
-import { parseQuantity, parseTime, podRequests, requestsAsWhole, type Pod } from '@naru/api';
+import { longRunningContainers, parseQuantity, parseTime, podRequests, requestsAsWhole, type Pod } from '@naru/api';
 import { isPodReady } from '../../pod/plan/pod-state.ts';
 
 export interface PodMetric {
@@ -105,8 +105,7 @@ function requestOf(pod: Pod, resource: string, container: string | undefined): n
     if (request === undefined) throw new Error(`missing pod-level request for ${resource} in Pod ${pod.metadata.name}`);
     return request.milliValue();
   }
-  const { containers = [], initContainers = [] } = pod.spec ?? {};
-  const all = [...containers, ...initContainers.filter(({ restartPolicy }) => restartPolicy === 'Always')];
+  const all = longRunningContainers(pod.spec);
   const counted = container === undefined ? all : all.filter(({ name }) => name === container);
   return sum(
     counted.map(({ name, resources }) => {

@@ -1,8 +1,6 @@
 /** Secrets with a ServiceAccount's token (type kubernetes.io/service-account-token). */
-import type { Secret, ServiceAccount } from '@naru/api';
+import { secretTypes, wellKnownAnnotations, type Secret, type ServiceAccount } from '@naru/api';
 
-export const SERVICE_ACCOUNT_TOKEN_TYPE = 'kubernetes.io/service-account-token';
-export const ACCOUNT_NAME = 'kubernetes.io/service-account.name';
 const ACCOUNT_UID = 'kubernetes.io/service-account.uid';
 const ISSUER = 'kubernetes/serviceaccount';
 const CLAIMS = 'kubernetes.io/serviceaccount';
@@ -32,7 +30,7 @@ export function planTokenSecret(
   if (isSame) return { type: 'none' };
   const annotations = {
     ...metadata.annotations,
-    [ACCOUNT_NAME]: account.metadata.name ?? '',
+    [wellKnownAnnotations.serviceAccountName]: account.metadata.name ?? '',
     [ACCOUNT_UID]: uid,
   };
   const claims = {
@@ -58,20 +56,23 @@ export function withToken(secret: Secret, token: string): Secret {
 export function isTokenOf(secret: Secret, { metadata }: ServiceAccount): boolean {
   const { annotations = {} } = secret.metadata;
   return (
-    secret.type === SERVICE_ACCOUNT_TOKEN_TYPE &&
-    annotations[ACCOUNT_NAME] === metadata.name &&
+    secret.type === secretTypes.serviceAccountToken &&
+    annotations[wellKnownAnnotations.serviceAccountName] === metadata.name &&
     (annotations[ACCOUNT_UID] === undefined || annotations[ACCOUNT_UID] === metadata.uid)
   );
 }
 
 /** The Secret that an account without a token gets, its token still missing. */
 export function newTokenSecret({ metadata }: ServiceAccount, name: string): Secret {
-  const annotations = { [ACCOUNT_NAME]: metadata.name ?? '', [ACCOUNT_UID]: metadata.uid ?? '' };
+  const annotations = {
+    [wellKnownAnnotations.serviceAccountName]: metadata.name ?? '',
+    [ACCOUNT_UID]: metadata.uid ?? '',
+  };
   return {
     apiVersion: 'v1',
     kind: 'Secret',
     metadata: { name, namespace: metadata.namespace ?? '', annotations },
-    type: SERVICE_ACCOUNT_TOKEN_TYPE,
+    type: secretTypes.serviceAccountToken,
     data: {},
   };
 }
