@@ -74,7 +74,7 @@ async function main(argv: readonly string[]): Promise<number> {
   const [name, ...rest] = argv;
   const command = commands.get(name ?? '');
   const stopsPods = command?.supervises === true || command?.stopsPods === true;
-  // The reader has gone: `naru status | head`, or Ctrl-C in `naru up | tee log`.
+  // EPIPE means that the reader has exited, as in `naru status | head` or on Ctrl-C in `naru up | tee log`.
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
     if (error.code !== 'EPIPE') throw error;
     if (!stopsPods) process.exit();
@@ -99,7 +99,7 @@ async function main(argv: readonly string[]): Promise<number> {
   let signalledAt = Number.NEGATIVE_INFINITY;
   for (const signal of ['SIGINT', 'SIGTERM'] as const) {
     process.on(signal, () => {
-      // A Ctrl-C comes twice: from the terminal, and from the wrapper that started this process.
+      // One Ctrl-C can arrive twice: from the terminal, and forwarded by the wrapper that started this process.
       if (performance.now() - signalledAt <= SECOND_SIGNAL_MS) return;
       signalledAt = performance.now();
       const stage = stages.shift();

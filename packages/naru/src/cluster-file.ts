@@ -10,9 +10,9 @@ type Chosen = { readonly [K in keyof Omit<ClusterOptions, 'dataDir'>]?: ClusterO
 const REMEDY = 'delete it and run `naru up` with the flags that the cluster was created with';
 
 /**
- * The options of a data dir's cluster: what was chosen now, else what it was made with, else the defaults. What the data
- * on disk depends on cannot change any more.
- * @throws UsageError
+ * Resolves a cluster's options from, in order of precedence, the given flags, cluster.json and the defaults.
+ * @throws UsageError if cluster.json is invalid, the directory holds a joined node, or a flag changes an option that is fixed
+ * when the cluster is created
  */
 export async function resolveOptions(dataDir: string, chosen: Chosen): Promise<ClusterOptions> {
   if (existsSync(join(dataDir, files.joinedNode)))
@@ -34,7 +34,10 @@ export async function resolveOptions(dataDir: string, chosen: Chosen): Promise<C
   return options;
 }
 
-/** For stopping and deleting: if cluster.json is damaged, the options of the last start; undefined if there are none. */
+/**
+ * Reads the options for `down` and `reset`, falling back to the last good copy if cluster.json is damaged. Undefined if neither
+ * is usable.
+ */
 export async function lastGoodOptions(dataDir: string): Promise<ClusterOptions | undefined> {
   const made = await readLastGood(join(dataDir, files.cluster), clusterFileSchema);
   return made === undefined ? undefined : merge(dataDir, {}, made);
@@ -63,7 +66,7 @@ export async function saveOptions(options: ClusterOptions): Promise<void> {
   await writeOptionsFile(join(options.dataDir, files.cluster), options);
 }
 
-/** From its next start on, a cluster that ran on etcd uses its own members. */
+/** Switches a cluster from an external etcd to the built-in store, effective at its next start. */
 export async function useOwnStore(dataDir: string): Promise<void> {
   await saveOptions({ ...(await resolveOptions(dataDir, {})), etcd: undefined });
 }

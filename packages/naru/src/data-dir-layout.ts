@@ -59,7 +59,7 @@ export const layouts = {
 
 export type DataDirKind = keyof typeof layouts;
 
-/** What a layout has under a name; undefined if naru creates no such entry. */
+/** Looks up a file name in a layout; undefined if naru creates no such entry. */
 export function entryOf(layout: Layout, name: string): Entry | undefined {
   return Object.entries(layout).find(([pattern, entry]) =>
     new RegExp(`^(${pattern})${entry === 'file' ? '((\\.\\d+)?\\.tmp)?' : ''}$`, 'u').test(name),

@@ -1,4 +1,7 @@
-/** A data directory may hold the user's files too. naru neither overwrites nor deletes them. */
+/**
+ * Tracks which files in a data directory belong to naru. It may hold the user's files too, which naru neither overwrites nor
+ * deletes.
+ */
 import { existsSync, type Dirent } from 'node:fs';
 import { open, readdir, realpath, rm, rmdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -11,17 +14,17 @@ import { readOptionsFile } from './options-file.ts';
 import { ownershipFileSchema } from './options-file-schema.ts';
 import { files } from './topology.ts';
 
-/** Written before any other file and deleted after all others. Earlier releases wrote none. */
+/** Written before any other file and deleted after all others. Earlier releases did not write it. */
 const OWNERSHIP_FILE = 'ownership.json';
 const optionsFiles = { cluster: files.cluster, 'joined-node': files.joinedNode } as const;
 
 interface Ownership {
   readonly kind: DataDirKind;
-  /** Relative paths that have one of naru's names, but existed before its first start. */
+  /** Relative paths that match naru's layout but existed before its first start. */
   readonly preexisting: readonly string[];
 }
 
-/** Undefined if naru has not used the directory. @throws UsageError if the record is damaged */
+/** Returns undefined if naru has not used the directory. @throws UsageError if the ownership file is damaged */
 export async function readOwnership(dataDir: string): Promise<Ownership | undefined> {
   const recorded = await readOptionsFile<Ownership & { readonly dataDir?: string }>(
     join(dataDir, OWNERSHIP_FILE),
@@ -29,7 +32,7 @@ export async function readOwnership(dataDir: string): Promise<Ownership | undefi
     'delete it',
   );
   if (recorded !== undefined) return recorded;
-  // Other programs also have files named cluster.json and node.json.
+  // Check more than the file name: other programs also have files named cluster.json and node.json.
   if (hasRun(dataDir, 'controller-manager') || (await lastGoodOptions(dataDir)) !== undefined)
     return { kind: 'cluster', preexisting: [] };
   if (hasRun(dataDir, 'kubelet') || (await lastGoodJoinOptions(dataDir)) !== undefined)
@@ -66,7 +69,9 @@ export async function claimDataDir(dataDir: string, kind: DataDirKind): Promise<
   };
 }
 
-/** The user may provide key pairs of the authorities and service accounts, or the whole `pki` of another cluster. */
+/**
+ * Whether the path is key material that the user may supply: a CA or service account key pair, or another cluster's whole `pki`.
+ */
 function isKeyToUse(dataDir: string, path: string): boolean {
   const has = (name: string): boolean => existsSync(join(dataDir, name));
   if (path.startsWith('pki/') && has('pki/etcd/kv-1.crt')) return true;
@@ -76,11 +81,11 @@ function isKeyToUse(dataDir: string, path: string): boolean {
 
 interface FoundEntry {
   readonly path: string;
-  /** A directory, where naru needs one. */
+  /** True if the entry is a directory and naru needs a directory at that path. */
   readonly isUsable: boolean;
 }
 
-/** The existing entries that have one of naru's names. Follows links, as a write would. */
+/** Lists the existing entries that match the layout. Follows symbolic links, as a write would. */
 async function findEntries(dataDir: string, directory: string, layout: Layout): Promise<readonly FoundEntry[]> {
   const found: FoundEntry[] = [];
   for (const name of await readdir(join(dataDir, directory)).catch(() => [])) {
@@ -95,8 +100,9 @@ async function findEntries(dataDir: string, directory: string, layout: Layout): 
 }
 
 /**
- * Deletes what naru created in a data directory. After a failure it can be run again: the files that mark the directory as naru's go last.
- * @returns the relative paths that are left, with the reason where it is not evident
+ * Deletes the files that naru created in a data directory. It is safe to retry, because the files that mark the directory as
+ * naru's are deleted last.
+ * @returns the relative paths that remain, each with the reason unless that is obvious
  */
 export async function emptyDataDir(dataDir: string, { kind, preexisting }: Ownership): Promise<readonly string[]> {
   const root = await realpath(dataDir);
@@ -121,7 +127,7 @@ export async function emptyDataDir(dataDir: string, { kind, preexisting }: Owner
       else left.push(label(path, found));
     }
   };
-  /** Deletes the directory too, if that leaves it empty and naru created it. */
+  /** Deletes naru's entries in a directory, then the directory itself if it is empty and naru created it. */
   const removeFrom = async (path: string, layout: Layout): Promise<void> => {
     const before = left.length;
     const names = await readdir(join(root, path));
@@ -143,7 +149,10 @@ export async function emptyDataDir(dataDir: string, { kind, preexisting }: Owner
 const label = (path: string, found: Dirent): string =>
   found.isSymbolicLink() ? `${path} (symbolic link, not followed)` : `${path}${found.isDirectory() ? '/' : ''}`;
 
-/** Earlier releases wrote the built-in images to images.tar, a name that users choose too. The archive's index is at its start. */
+/**
+ * Whether an images.tar is the archive of built-in images that earlier releases wrote, rather than a user's file. The index is at
+ * the start of that archive.
+ */
 async function isBuiltInImages(path: string): Promise<boolean> {
   await using file = await open(path).catch(() => undefined);
   const start = (await file?.read({ buffer: Buffer.alloc(4096) }))?.buffer.toString('latin1') ?? '';

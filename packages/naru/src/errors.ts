@@ -1,6 +1,6 @@
-// Failures that the command prints without a stack trace, with exit status 1.
+// Expected failures. The CLI prints them without a stack trace and exits with status 1.
 
-/** No cluster runs on the data directory. */
+/** No cluster is running in the data directory. */
 export class NotRunningError extends Error {
   override readonly name = 'NotRunningError';
 }

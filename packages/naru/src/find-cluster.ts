@@ -1,22 +1,22 @@
-/** Which cluster a data directory belongs to: one of `naru up`, or one of compose. */
+/** Finds the cluster that a data directory belongs to, whether `naru up` or Docker Compose runs it. */
 import { UsageError } from '@naru/component';
 import { resolveOptions } from './cluster-file.ts';
 import { describeCompose, readComposeNodes } from './compose/compose-cluster.ts';
 import { describeCluster, type Topology } from './topology.ts';
 
-/** The compose cluster whose volume this is, as its front service sees it; undefined for any other directory. */
+/** The topology of a Compose cluster as seen from its front service; undefined if the directory is not a Compose volume. */
 export async function findComposeCluster(dataDir: string): Promise<Topology | undefined> {
   const nodes = await readComposeNodes(dataDir);
-  // Only the flags depend on the address, and commands do not start these processes.
+  // A placeholder address is enough: it only affects component flags, and callers do not start the components.
   return nodes === undefined ? undefined : describeCompose({ dataDir, nodes, address: '192.0.2.1' });
 }
 
-/** @throws UsageError */
+/** The topology of the data directory's cluster. @throws UsageError if its options cannot be resolved */
 export async function findCluster(dataDir: string): Promise<Topology> {
   return (await findComposeCluster(dataDir)) ?? describeCluster(await resolveOptions(dataDir, {}));
 }
 
-/** For commands that manage processes themselves. @throws UsageError with `advice` if compose manages them */
+/** Guards commands that manage processes directly. @throws UsageError with `advice` if Compose manages the cluster */
 export async function refuseCompose(dataDir: string, advice: string): Promise<void> {
   if ((await readComposeNodes(dataDir)) !== undefined)
     throw new UsageError(`this cluster is managed by Docker Compose: ${advice}`);

@@ -1,5 +1,5 @@
-// The naru command of a checkout: its bundle, or where a source has changed since that was made, the sources. These are
-// hundreds of files, whose reading takes longer than most commands.
+// The CLI entry point in a checkout. Runs the bundle if it is up to date, and the sources otherwise. Loading the hundreds of
+// source files takes longer than most commands.
 import { enableCompileCache } from 'node:module';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';

@@ -1,4 +1,7 @@
-/** cluster.json, node.json and ownership.json. Unknown fields are ignored, so that a data directory that a later version has used still opens. */
+/**
+ * Schemas of cluster.json, node.json and ownership.json. Unknown fields are ignored, so that files from later releases stay
+ * readable.
+ */
 import { jsonSchema } from '@naru/component/configuration';
 import { containerRuntimes } from './topology.ts';
 

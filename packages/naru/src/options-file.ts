@@ -5,7 +5,10 @@ import { dirname } from 'node:path';
 import { UsageError, writeDurably } from '@naru/component';
 import { validate, type NamedSchema } from '@naru/component/configuration';
 
-/** The copy that each start leaves of an options file. Users edit the file itself, and `down` and `reset` must work regardless. */
+/**
+ * The backup copy of an options file, written at each start. Users edit the original, and `down` and `reset` must work even if
+ * they break it.
+ */
 const lastGoodOf = (path: string): string => `${path}.last-good`;
 
 interface Saved {
@@ -20,8 +23,8 @@ export async function writeOptionsFile(path: string, options: Required<Saved>): 
 }
 
 /**
- * The options in a file; undefined if it does not exist. Paths into the data directory follow it when it is moved or copied.
- * @param remedy what to do about a damaged file that has no good copy
+ * Reads an options file; undefined if it does not exist. Paths inside the data directory are rewritten if it was moved or copied.
+ * @param remedy the advice to print for a damaged file that has no good copy
  * @throws UsageError that names the file, the field and the remedy
  */
 export async function readOptionsFile<T extends Saved>(
@@ -41,7 +44,7 @@ export async function readOptionsFile<T extends Saved>(
   }
 }
 
-/** As `readOptionsFile`, but a damaged file is replaced by its copy; undefined if that is damaged too. */
+/** Like `readOptionsFile`, but reads the last good copy if the file is damaged; undefined if the copy is damaged too. */
 export async function readLastGood<T extends Saved>(path: string, schema: NamedSchema<T>): Promise<T | undefined> {
   if (!existsSync(path)) return undefined;
   return await read(path, schema).catch(async () => await read(lastGoodOf(path), schema).catch(() => undefined));
@@ -60,7 +63,7 @@ async function read<T extends Saved>(path: string, schema: NamedSchema<T>): Prom
   return options.dataDir === undefined ? options : relocate(options, { from: options.dataDir, to: dirname(path) });
 }
 
-/** Rewrites the paths below `from`, as whole values or after the `=` of a flag. */
+/** Moves paths under `from` to `to`, whether they are whole values or follow the `=` of a flag. */
 function relocate<T>(options: T, { from, to }: { readonly from: string; readonly to: string }): T {
   const rewrite = (_key: string, value: unknown): unknown => {
     if (typeof value !== 'string') return value;

@@ -1,4 +1,4 @@
-/** `naru backup` and `naru restore`: all that the store of a cluster holds, as a file. */
+/** `naru backup` and `naru restore`: save the cluster's store to a snapshot file, and restore it from one. */
 import { existsSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
@@ -42,14 +42,17 @@ const restoreFlags = {
   ...dataDirFlag,
 } as const satisfies FlagTable;
 
-/** @returns undefined for the native format. @throws UsageError */
+/**
+ * @returns the options for the etcd format, or undefined for the native format
+ * @throws UsageError for --disable-auth without --format etcd
+ */
 export function parseFormat(values: FlagValues<typeof formatFlags>): { readonly disableAuth: boolean } | undefined {
   if (values.format === 'etcd') return { disableAuth: values['disable-auth'] };
   if (values['disable-auth']) throw new UsageError('--disable-auth requires --format etcd');
   return undefined;
 }
 
-/** @throws UsageError */
+/** @throws UsageError if stdout is a terminal */
 export function refuseTerminal({ stdout }: CommandContext): void {
   if (stdout.isTTY === true)
     throw new UsageError(

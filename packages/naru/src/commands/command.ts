@@ -3,13 +3,13 @@ import type { Readable, Writable } from 'node:stream';
 import { parseFlags, UsageError, type FlagTable } from '@naru/component';
 import { parseExtraConfig } from '../topology.ts';
 
-/** What a command gets from the process. Only main.ts knows argv, the environment and signals. */
+/** The process state that is passed to a command. Only the entry point reads argv and the environment, and handles signals. */
 export interface CommandContext {
   /** Arguments after the command's name. */
   readonly argv: readonly string[];
   /** Aborts on the first SIGINT or SIGTERM. */
   readonly signal: AbortSignal;
-  /** Aborts on the second one, for a command that `stopsPods`. */
+  /** Aborts on the second SIGINT or SIGTERM, for commands that set `stopsPods`. */
   readonly secondSignal?: AbortSignal;
   readonly env: NodeJS.ProcessEnv;
   readonly cwd: string;
@@ -17,11 +17,11 @@ export interface CommandContext {
   /** For binary output; lines go through `print`. */
   readonly stdout: Writable & { readonly isTTY?: boolean };
   readonly print: (line: string) => void;
-  /** For people: programs that read what a command prints do not get it. */
+  /** Writes a line to stderr, so that it stays out of output that other programs parse. */
   readonly remark: (line: string) => void;
 }
 
-/** Resolves with the exit status. */
+/** A subcommand of `naru`. `run` resolves with the exit status. */
 export interface Command {
   /** One line for `naru --help`, without a final period. */
   readonly summary: string;
@@ -29,19 +29,19 @@ export interface Command {
   readonly details?: string;
   readonly usage: string;
   readonly flags: FlagTable;
-  /** It manages processes, so it must not exit just because its output is no longer read. */
+  /** The command supervises processes, so it must not exit when its stdout is closed. */
   readonly supervises?: true;
   /** A second Ctrl-C shortens the pods' grace periods, and only a third one exits. Implied by `supervises`. */
   readonly stopsPods?: true;
   run(context: CommandContext): Promise<number>;
 }
 
-/** Every command finds its cluster by this. */
+/** The flag by which every command selects its cluster. */
 export const dataDirFlag = {
   'data-dir': { type: 'string', default: '.naru', description: "The cluster's data directory." },
 } as const satisfies FlagTable;
 
-/** Of the commands that make certificates. */
+/** Shared by the commands that issue certificates. */
 export const validityFlag = {
   'certificate-validity-period': {
     type: 'duration',
@@ -50,7 +50,7 @@ export const validityFlag = {
   },
 } as const satisfies FlagTable;
 
-/** Of the commands that start components. */
+/** Shared by the commands that start components. */
 export const extraConfigFlag = {
   'extra-config': {
     type: 'list',
@@ -59,7 +59,7 @@ export const extraConfigFlag = {
   },
 } as const satisfies FlagTable;
 
-/** @throws UsageError */
+/** @throws UsageError if a value does not have the form COMPONENT.FLAG=VALUE */
 export function checkExtraConfig(values: readonly string[] = []): void {
   for (const each of values)
     if (parseExtraConfig(each) === undefined)
@@ -68,7 +68,7 @@ export function checkExtraConfig(values: readonly string[] = []): void {
       );
 }
 
-/** Splits `NAME --flag value` into the words before the first flag and the rest. A word can be `-`. */
+/** Splits `NAME --flag value` into the leading positional arguments and the rest. `-` counts as positional. */
 export function splitArguments(argv: readonly string[]): {
   readonly words: readonly string[];
   readonly flags: readonly string[];
@@ -77,7 +77,7 @@ export function splitArguments(argv: readonly string[]): {
   return first === -1 ? { words: argv, flags: [] } : { words: argv.slice(0, first), flags: argv.slice(first) };
 }
 
-/** Parses a command line of `wordCount` words and `--data-dir`. @throws UsageError */
+/** Parses a command line of exactly `wordCount` positional arguments and `--data-dir`. @throws UsageError */
 export function parseWords(
   context: CommandContext,
   wordCount: number,
@@ -88,7 +88,7 @@ export function parseWords(
   return { dataDir: resolve(context.cwd, parseFlags(dataDirFlag, flags)['data-dir']), words };
 }
 
-/** Left-aligned columns, two spaces apart. */
+/** Formats rows as left-aligned columns, two spaces apart. */
 export function formatTable(rows: readonly (readonly string[])[]): string[] {
   const widths = (rows[0] ?? []).map((_, column) => Math.max(...rows.map((row) => (row[column] ?? '').length)));
   return rows.map((row) =>

@@ -19,12 +19,12 @@ import { dataDirFlag, parseWords, splitArguments, type Command, type CommandCont
 import { followStopLimits } from './stop-limits.ts';
 import { endLeftovers, SECOND_CTRL_C, typed } from './supervise.ts';
 
-/** How long a supervisor may take to exit after its processes have. */
+/** How long to wait for the supervisor to exit after its child processes have exited. */
 const EXIT_TIMEOUT_MS = 120_000;
 const POLL_MS = 50;
-/** What `reset` leaves to pods. */
+/** The pod grace period used by `naru reset`. */
 const SHORT_GRACE_MS = 2000;
-/** A stop that takes longer says how to shorten it. */
+/** After this long, `naru down` prints a hint on how to shorten the shutdown. */
 const HINT_MS = 6000;
 
 const downFlags = {
@@ -36,7 +36,7 @@ const downFlags = {
   },
 } as const satisfies FlagTable;
 
-/** Asks the supervisor to stop and waits until its process is gone. @returns the errors of the stop */
+/** Requests a shutdown and waits for the supervisor's process to exit. @returns the shutdown errors */
 async function stopSupervisor(
   client: ControlClient,
   graceMs: number | undefined,
@@ -56,7 +56,10 @@ async function stopSupervisor(
   return errors;
 }
 
-/** What a data dir holds, and how this machine gets back what it has taken of it; undefined: nothing. */
+/**
+ * Returns the processes of the cluster or joined node in a data directory, and a function that releases its host resources.
+ * Undefined if the directory holds neither.
+ */
 export async function findInstallation(
   dataDir: string,
   { print }: CommandContext,
@@ -69,7 +72,7 @@ export async function findInstallation(
   }
   const options = await lastGoodOptions(dataDir);
   if (options === undefined) {
-    // Without readable options, the process table is all that is known.
+    // If the options file is unreadable, only the process table identifies the processes.
     const isDamaged = [files.cluster, files.joinedNode].some((each) => existsSync(join(dataDir, each)));
     return isDamaged ? { processes: [], release: async () => await Promise.resolve(false) } : undefined;
   }
@@ -77,7 +80,7 @@ export async function findInstallation(
   return { processes, release: async () => containers !== undefined && (await releaseMachine(containers, options)) };
 }
 
-/** Where the kubelets among `processes` mount volumes. */
+/** The directories under which the kubelets in `processes` mount volumes. */
 function volumeDirectories(processes: readonly ProcessSpec[]): readonly string[] {
   return processes.flatMap(({ role, args }) => {
     const root = args.findLast((each) => each.startsWith('--root-dir='))?.slice('--root-dir='.length);
@@ -86,8 +89,8 @@ function volumeDirectories(processes: readonly ProcessSpec[]): readonly string[]
 }
 
 /**
- * Stops what runs on a data dir, also where its supervisor was killed, and completes an earlier stop that failed.
- * @returns what still runs or is mounted, as error messages; undefined if there was nothing to stop
+ * Stops everything that runs from a data directory, even if its supervisor was killed or an earlier shutdown failed.
+ * @returns an error message for each remaining process or mount; undefined if there was nothing to stop
  */
 async function stopInstallation(
   dataDir: string,
@@ -103,10 +106,10 @@ async function stopInstallation(
   const ofPods = ofSupervisor ?? (await endLeftovers({ dataDir, processes, graceMs }, context));
   const mounted = volumeDirectories(processes).filter((each) => mountsBelow(each).length > 0);
   try {
-    // Also after a supervisor's own stop: it cannot report a failure of this last step.
+    // Release even after a clean shutdown: the supervisor cannot report a failure of this last step.
     const hasReleased = await release();
     if (ofPods !== undefined) return ofPods;
-    // A root directory elsewhere may be in use by the cluster that this directory is a copy of.
+    // If this data directory is a copy, a kubelet root directory outside it may still be in use by the original cluster.
     const own = mounted.filter((each) => hasReleased || each.startsWith(`${dataDir}/`));
     for (const each of own) unmountBelow(each);
     return hasReleased || own.length > 0 ? [] : undefined;
@@ -115,7 +118,10 @@ async function stopInstallation(
   }
 }
 
-/** For `reset`: a stop that leaves pods only a moment, and remarks on what it could not stop. @returns whether anything ran */
+/**
+ * Stops everything for `naru reset`, with a short pod grace period, and prints failures to stderr.
+ * @returns whether there was anything to stop
+ */
 export async function stopAll(dataDir: string, context: CommandContext): Promise<boolean> {
   const errors = await stopInstallation(dataDir, SHORT_GRACE_MS, { ...context, print: () => undefined });
   for (const error of errors ?? []) context.remark(error);

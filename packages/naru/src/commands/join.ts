@@ -49,11 +49,11 @@ const joinFlags = {
 
 type JoinFlags = FlagValues<typeof joinFlags>;
 
-/** This machine's address on the way to another one. */
+/** The local source address of the route to `address`. */
 async function addressTowards(address: string): Promise<string> {
   const socket = createSocket('udp4');
   try {
-    // Nothing is sent: the kernel only says which way it would go.
+    // Connecting a UDP socket sends no packet; it only makes the kernel select a route.
     socket.connect(9, address);
     await once(socket, 'connect');
     return socket.address().address;
@@ -62,7 +62,7 @@ async function addressTowards(address: string): Promise<string> {
   }
 }
 
-/** The machine that serves the API. @throws UsageError */
+/** Resolves the API server's URL to an IPv4 address. @throws UsageError */
 async function addressOf(server: string): Promise<string> {
   const { hostname: host } = new URL(server);
   if (isIPv4(host)) return host;
@@ -71,7 +71,7 @@ async function addressOf(server: string): Promise<string> {
   return found.address;
 }
 
-/** What can be chosen anew at each start. @throws UsageError */
+/** The options that flags can change at each start. @throws UsageError */
 function chosen({ 'node-ip': nodeIp, 'node-labels': labels, 'extra-config': extraConfig }: JoinFlags) {
   if (nodeIp !== undefined && !isIPv4(nodeIp))
     throw new UsageError(`invalid argument ${JSON.stringify(nodeIp)} for "--node-ip" flag: must be an IPv4 address`);
@@ -83,7 +83,7 @@ function chosen({ 'node-ip': nodeIp, 'node-labels': labels, 'extra-config': extr
   };
 }
 
-/** @throws UsageError */
+/** Joins the cluster with a bootstrap token, and saves the node's credentials and options. @throws UsageError */
 async function joinCluster(dataDir: string, server: string, values: JoinFlags): Promise<JoinOptions> {
   const { token, 'ca-hash': caHash } = values;
   if (!/^https:\/\/[^/]+$/u.test(server) || !URL.canParse(server))
@@ -91,7 +91,7 @@ async function joinCluster(dataDir: string, server: string, values: JoinFlags): 
   if (token === undefined || caHash === undefined) throw new UsageError('required flags: --token and --ca-hash');
   const choice = chosen(values);
   const recordClaim = await claimDataDir(dataDir, 'joined-node');
-  // Loaded only here: a node that has joined does not need it again.
+  // Loaded lazily, because only the first join needs discovery.
   const { discover } = await import('../joining/discovery.ts');
   const options = {
     dataDir,
@@ -108,7 +108,7 @@ async function joinCluster(dataDir: string, server: string, values: JoinFlags): 
   return options;
 }
 
-/** The node of an earlier time; its machine may have another address now. */
+/** Updates the options of a node that has already joined. The host's address may have changed since. */
 async function joinAgain(before: JoinOptions, values: JoinFlags): Promise<JoinOptions> {
   await checkIdentityFiles(before);
   const options = { ...before, ...chosen(values) };

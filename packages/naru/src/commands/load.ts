@@ -24,7 +24,7 @@ const localTarget = ({ name, runFolder }: { readonly name: string; readonly runF
   load: async (archive) => await importImages(runFolder, archive),
 });
 
-/** The nodes of a data directory. @throws UsageError if they run no images */
+/** The nodes to load images into. @throws UsageError if the cluster's runtime does not run images */
 async function findTargets(dataDir: string): Promise<readonly Target[]> {
   const joined = await readJoinOptions(dataDir);
   if (joined !== undefined) {
@@ -41,7 +41,7 @@ async function findTargets(dataDir: string): Promise<readonly Target[]> {
     throw new UsageError(
       `the ${options.runtime} runtime does not run images; create a cluster with --runtime containerd`,
     );
-  // Under compose. A stopped node has no socket, and must be reported.
+  // A Compose cluster. The default nodes are always included, so that a stopped node, which has no socket, is reported.
   return [...new Set([...nodeNames, ...(await listImageSockets(SOCKET_DIR))])].map((name) => ({
     name,
     load: async (archive) => await sendImages(SOCKET_DIR, name, archive),
@@ -53,7 +53,7 @@ const UNNAMED =
 /** containerd also runs the 32-bit variant of an architecture. */
 const narrowArchitectures: Readonly<Record<string, string>> = { amd64: '386', arm64: 'arm' };
 
-/** @throws Error if the nodes cannot run one of the images, or none has a name */
+/** @throws Error if an image is not built for the nodes' platform, or if no image has a name */
 function checkImages(images: readonly ArchivedImage[]): void {
   const architecture = imageArchitecture();
   const runnable = [architecture, narrowArchitectures[architecture]].map((each) => `linux/${each}`);
@@ -69,7 +69,7 @@ function checkImages(images: readonly ArchivedImage[]): void {
   }
 }
 
-/** @returns whether every node has the images */
+/** @returns whether the import succeeded on every node */
 async function loadArchive(
   archive: ImageArchive,
   targets: readonly Target[],

@@ -15,7 +15,7 @@ const logsFlags = {
 const FOLLOW_POLL_MS = 200;
 const CHUNK_BYTES = 64 * 1024;
 
-/** Prints from `offset` to the end. @returns the new offset */
+/** Prints the complete lines from `offset` to the end of the file. @returns the new offset */
 async function printFrom(file: FileHandle, offset: number, print: (line: string) => void): Promise<number> {
   const buffer = Buffer.alloc(CHUNK_BYTES);
   let rest = '';

@@ -21,9 +21,9 @@ const memberFlags = {
 } as const satisfies FlagTable;
 
 const POLL_MS = 200;
-/** Long enough for an election that is under way. */
+/** How long to retry the safety checks, so that a leader election in progress can finish. */
 const ELECTION_WAIT_MS = 5000;
-/** The store's own checks hold a change up for five seconds; only a longer wait is reported. */
+/** The store's own reconfiguration check delays a membership change by five seconds, so only longer waits are reported. */
 const REPORT_AFTER_MS = 10_000;
 
 async function list(topology: Topology, admin: StoreAdmin, context: CommandContext): Promise<number> {
@@ -53,7 +53,7 @@ async function list(topology: Topology, admin: StoreAdmin, context: CommandConte
   return 0;
 }
 
-/** @throws RefusedError */
+/** Returns the store's state once it is safe to replace the named members. @throws RefusedError if it stays unsafe */
 async function safeState(
   names: readonly string[],
   { members }: Topology,
@@ -73,7 +73,11 @@ async function safeState(
   }
 }
 
-/** The supervisor, or compose's service `naru`, does the work; it goes on if this command ends. @throws RefusedError */
+/**
+ * Waits for the replacements to finish. The supervisor or the Compose service `naru` performs them, and continues if this command
+ * exits.
+ * @throws RefusedError on timeout or interruption
+ */
 async function waitForReplacements(
   names: readonly string[],
   record: StoreRecord,

@@ -9,7 +9,7 @@ import { findInstallation, stopAll } from './control.ts';
 
 const LISTED_MAX = 20;
 
-/** Removes the empty data directory, unless it is in use as a link's target, a mount point or the working directory. */
+/** Removes the empty data directory, unless it is a symbolic link, a mount point or the working directory. */
 async function removeIfUnused(dataDir: string, cwd: string): Promise<boolean> {
   if ((await lstat(dataDir)).isSymbolicLink() || (await realpath(dataDir)) === (await realpath(cwd))) return false;
   return await rmdir(dataDir).then(

@@ -1,7 +1,7 @@
 import { allowPortCommand } from '@naru/node';
 import type { ClusterOptions } from '../topology.ts';
 
-/** The lowest port among the cluster's own Services: kube-dns. */
+/** The port of kube-dns, the lowest among the built-in Services. */
 const DNS_PORT = 53;
 
 interface Machine {

@@ -18,9 +18,9 @@ const DATA_DIR = '/naru';
 
 async function runPki(topology: Topology, context: CommandContext): Promise<number> {
   const { apiserverPort, kubernetesServiceIp, options } = topology;
-  // Before the certificates, for which the members wait.
+  // Create the store record first: the members start as soon as the certificates exist.
   await new StoreRecord(topology).initialize({ isNew: !existsSync(join(topology.pki, 'ca.crt')) });
-  // With process nodes this address is fixed, and pods may connect to it.
+  // With process nodes the advertised address is fixed and pods may connect to it, so the certificate must cover it.
   const advertised = options.runtime === 'process' ? [topology.advertiseAddress ?? LOOPBACK] : [];
   const flags = toArgs({
     'data-dir': DATA_DIR,
@@ -45,7 +45,7 @@ Flags, and those in the environment variable FLAGS, are passed on to the compone
     if (name === undefined) throw new UsageError(`usage: ${this.usage}`);
     const variable = (outer.env['FLAGS'] ?? '').split(/\s+/u).filter((each) => each !== '');
     const context = { ...outer, argv: [...flags, ...variable] };
-    // Nodes do not have the volume of the control plane.
+    // Node containers do not mount the control plane's volume.
     const nodes = name === 'node' ? 'images' : await readComposeNodes(DATA_DIR);
     if (nodes === undefined)
       throw new UsageError(`${DATA_DIR} is not the volume of a compose cluster; start it with \`docker compose up\``);

@@ -17,7 +17,7 @@ import { files, type Topology } from '../topology.ts';
 import { dataDirFlag, formatTable, parseWords, type Command, type CommandContext } from './command.ts';
 import { storeCommands } from './store-commands.ts';
 
-/** Long enough for an election that is under way. */
+/** How long to wait for a leader election in progress. */
 const ELECTION_WAIT_MS = 5000;
 const POLL_MS = 200;
 
@@ -57,7 +57,7 @@ async function supervisedRows(
   return [header, ...external, ...(await Promise.all(processes.map(row)))];
 }
 
-/** Only the engine knows pids and restarts; the state is that of each service's health check. */
+/** Rows for a Compose cluster. Only the container engine has PIDs and restart counts, so the state comes from health checks. */
 async function composeRows(
   topology: Topology,
   members: readonly StoreStatus[],
@@ -67,21 +67,21 @@ async function composeRows(
     probe.nodeStates(),
     Promise.all(topology.processes.map(async (each) => await probe.isHealthy(each))),
   ]);
-  // Without the API, the state of a node is unknown.
+  // A node's state stays `unknown` if the API server is unreachable.
   const states = new Map(nodeNames.map((name) => [name, 'unknown']));
   for (const { name, state } of nodes) states.set(name, state);
   return [
     ['NAME', 'ROLE', 'STATE', 'STORE'],
     ...topology.processes.map(({ name, role }, i) => {
       const store = storeColumn(members, name);
-      // A member without quorum answers, but fails its health check.
+      // A member without quorum fails its health check but still answers status requests, so it counts as running.
       return [name, role, healthy[i] === true || store !== '' ? 'running' : 'unavailable', store];
     }),
     ...Array.from(states, ([name, state]) => [name, 'node', state]),
   ];
 }
 
-/** What the cluster's own store needs from the user. */
+/** Warnings, with repair commands, if the built-in store is degraded or corrupt. */
 function storeAdvice(topology: Topology, members: readonly StoreStatus[], context: CommandContext): readonly string[] {
   const total = topology.members.length;
   if (total === 0) return [];

@@ -1,13 +1,13 @@
 import { UsageError } from '@naru/component';
 import type { CommandContext } from './command.ts';
 
-/** The part of NARU_STOP_TIMEOUT that is kept for CSI drivers, unmounting and the other processes. */
+/** The part of NARU_STOP_TIMEOUT that is reserved for stopping CSI drivers, unmounting volumes and stopping the components. */
 const CLEANUP_MS = 30_000;
 
 /**
- * Shortens the pods' grace periods: to nothing on a second Ctrl-C, and on the first signal to what fits into NARU_STOP_TIMEOUT, the
- * seconds after which Compose or systemd follows its SIGTERM with SIGKILL.
- * @throws UsageError
+ * Shortens the pods' grace periods on signals. The first signal cuts them to fit NARU_STOP_TIMEOUT, the seconds that Compose or
+ * systemd waits between SIGTERM and SIGKILL. A second signal cuts them to zero.
+ * @throws UsageError if NARU_STOP_TIMEOUT is not a number
  */
 export function followStopLimits(
   { env, signal, secondSignal }: Pick<CommandContext, 'env' | 'signal' | 'secondSignal'>,

@@ -3,7 +3,7 @@ import type { Topology } from '../topology.ts';
 import type { CommandContext } from './command.ts';
 import { typed } from './supervise.ts';
 
-/** The commands that repair this cluster's store, as its user types them. */
+/** The store repair commands to suggest to the user, in their `naru` or Docker Compose form. */
 export function storeCommands({ volume, options }: Topology, context: CommandContext): StoreCommands {
   return volume === undefined ? machineCommands((each) => typed(each, options.dataDir, context)) : composeCommands;
 }

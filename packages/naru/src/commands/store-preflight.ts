@@ -1,4 +1,4 @@
-/** What `naru up` checks of the store before it starts or changes anything. */
+/** Preflight checks of the store. `naru up` runs them before it starts or changes anything. */
 import { resolveOptions } from '../cluster-file.ts';
 import { RefusedError } from '../errors.ts';
 import { checkEtcd } from '../store/etcd-preflight.ts';
@@ -13,19 +13,19 @@ import { storeCommands } from './store-commands.ts';
 
 const membersOf = ({ processes }: Topology): readonly ProcessSpec[] => processes.filter(({ role }) => role === 'kv');
 
-/** Creates the record of a new cluster, or of one from a release that kept none. */
+/** Creates the store record if it is missing: for a new cluster, or one created by a release that kept no record. */
 export async function openStoreRecord(topology: Topology): Promise<void> {
   if (topology.etcd === undefined)
     await new StoreRecord(topology).initialize({ isNew: !membersOf(topology).some(hasLog) });
 }
 
-/** Whether the data directory's cluster has stored objects in its own members. Earlier releases kept no record. */
+/** Whether the built-in store has been bootstrapped. Without a store record (earlier releases), any Raft log counts. */
 async function isFounded(topology: Topology): Promise<boolean> {
   const record = new StoreRecord(topology);
   return record.exists() ? (await record.state()) === 'existing' : membersOf(topology).some(hasLog);
 }
 
-/** Call it before the options are saved. @throws RefusedError if the store cannot serve */
+/** Must be called before the new options are saved. @throws RefusedError if the store cannot serve */
 export async function checkStore(topology: Topology, context: CommandContext): Promise<void> {
   refuseInterruptedRestore(topology);
   const { etcd, options } = topology;
@@ -41,7 +41,7 @@ export async function checkStore(topology: Topology, context: CommandContext): P
   const members = membersOf(topology);
   const record = new StoreRecord(topology);
   const empty: string[] = [];
-  // A member that is being replaced may no longer count for the quorum.
+  // A member that is being replaced may already have left the membership, so it is not counted as lost.
   for (const member of members)
     if (!hasLog(member) && (await record.replacement(member.name)) === undefined) empty.push(member.name);
   if (members.length - empty.length < quorumOf(members.length))

@@ -1,4 +1,4 @@
-/** How commands that start processes run them, here or in the background, and tell how far they are. */
+/** Runs a supervisor in the foreground or background for `naru up` and `naru join`, and prints the startup progress. */
 import { spawn } from 'node:child_process';
 import { closeSync, openSync, unwatchFile, watchFile } from 'node:fs';
 import { access, mkdir } from 'node:fs/promises';
@@ -21,22 +21,22 @@ import { followStopLimits } from './stop-limits.ts';
 export interface Supervised {
   readonly dataDir: string;
   readonly processes: readonly ProcessSpec[];
-  /** How long to wait until all of them serve. */
+  /** How long to wait for all processes to become ready. */
   readonly timeoutMs: number;
-  /** Printed if the time is up and too many store members keep exiting. */
+  /** Printed on timeout if too many store members are failing for a quorum. */
   readonly noQuorumAdvice?: string;
 }
 
 const PROGRESS_POLL_MS = 100;
-/** Nobody looks at a silent terminal for longer. */
+/** After this long without output, the processes that are not ready yet are listed. */
 const SAY_WHAT_IS_MISSING_MS = 5_000;
 const NAMED_MAX = 5;
-/** Share of the timeout after which a cluster that serves is reported as degraded, rather than stopped. */
+/** Share of the timeout after which a usable cluster with missing store members is reported as degraded, rather than stopped. */
 const DEGRADED_TIMEOUT_SHARE = 0.75;
 const DELETION_POLL_MS = 2000;
 export const SECOND_CTRL_C = 'waiting for pods to terminate; press Ctrl-C again to kill them';
 
-/** What each process is a part of; in the order in which they become ready, as each needs those before. */
+/** The startup phase of each role, in dependency order. */
 const phaseOf = {
   kv: 'store',
   apiserver: 'API',
@@ -50,7 +50,10 @@ const phaseOf = {
   'kube-proxy': 'nodes',
 } as const satisfies Record<Role, string>;
 
-/** Prints a line for each phase that is done, and for whom it waits where that takes long. @returns whether all are in time */
+/**
+ * Prints each completed startup phase, and the pending processes if a phase is slow.
+ * @returns whether the cluster became ready before the timeout
+ */
 async function showProgress(
   status: () => Promise<ClusterStatus>,
   { processes, timeoutMs, noQuorumAdvice }: Omit<Supervised, 'dataDir'>,
@@ -77,7 +80,7 @@ async function showProgress(
       const missing = next.all.filter(({ name }) => !running.has(name)).map(({ name }) => name);
       const isLast = waiting.length === 1;
       const up = next.all.length - missing.length;
-      // The other members mostly follow at once, so a quorum is reported only when the cluster is ready without them.
+      // The remaining members usually follow shortly, so a bare quorum is reported only once the whole cluster is ready.
       const isDegraded = next.what === phaseOf.kv && up >= quorumOf(next.all.length) && now.ready;
       if ((missing.length === 0 || isDegraded) && (!isLast || now.ready)) {
         say(`  ${next.what} ready${missing.length === 0 ? '' : ` without ${names(missing)}`} (${seconds()})`);
@@ -105,7 +108,7 @@ async function showProgress(
   return false;
 }
 
-/** `naru COMMAND` for this data dir, as it is typed. */
+/** The command line that the user would type to run `naru COMMAND` on this data directory. */
 export function typed(command: string, dataDir: string, context: CommandContext): string {
   const isDefault = dataDir === resolve(context.cwd, dataDirFlag['data-dir'].default);
   return `${invocation(context)} ${command}${isDefault ? '' : ` --data-dir ${dataDir}`}`;
@@ -117,20 +120,20 @@ export interface SupervisedStore {
 }
 
 interface SupervisedHere extends Supervised {
-  /** The file in the data dir that says what runs there. */
+  /** The name of the options file in the data directory. Deleting the file stops the processes. */
   readonly optionsFile: string;
   readonly probe: Probe;
   readonly logger: Logger;
-  /** Set if the cluster has store members of its own. */
+  /** Set if the cluster uses the built-in store. */
   readonly store?: SupervisedStore | undefined;
-  /** Called once all serve; what it gives is ended before them. */
+  /** Called once all processes are ready. The result is disposed before they are stopped. */
   readonly onReady: (status: ClusterStatus) => Promise<AsyncDisposable | undefined>;
 }
 
-/** Calls back when the file is gone, also if it is by now. */
+/** Calls `deleted` when the file is deleted, or if it is already missing. */
 function onDeletion(file: string, deleted: () => void): Disposable {
   watchFile(file, { interval: DELETION_POLL_MS, persistent: false }, () => {
-    // The watcher does not say why it could not look.
+    // watchFile does not report why a stat failed, so check for ENOENT explicitly.
     access(file).catch((error: NodeJS.ErrnoException) => {
       if (error.code === 'ENOENT') deleted();
     });
@@ -138,7 +141,7 @@ function onDeletion(file: string, deleted: () => void): Disposable {
   return { [Symbol.dispose]: () => unwatchFile(file) };
 }
 
-/** Runs the processes until `stop` aborts, which somebody else may ask for, too. @returns the exit status */
+/** Runs the processes until `stop` is aborted, by the caller or through the control socket. @returns the exit status */
 export async function supervise(
   options: SupervisedHere,
   context: CommandContext,
@@ -150,7 +153,7 @@ export async function supervise(
   const env = componentEnvironment(context.env);
   const supervisor = new Supervisor({ dataDir, processes, command, env, logger, print, prepare: store?.prepare });
   followStopLimits(context, (graceMs) => supervisor.shortenStop(graceMs));
-  // It outlives the processes: `naru down` follows the stop through it, and may shorten it.
+  // The control server outlives the processes, because `naru down` uses it to follow and shorten the shutdown.
   await using control = new ControlServer({ supervisor, dataDir, onStop: () => stop.abort() });
   await using _processes = supervisor;
   const status = await serve(options, { supervisor, control, stop, print });
@@ -160,7 +163,7 @@ export async function supervise(
   return errors.length === 0 ? status : 1;
 }
 
-/** Starts the processes, and returns the exit status when they are to be stopped. */
+/** Starts the processes and waits for a stop request or the startup timeout. @returns the exit status */
 async function serve(
   options: SupervisedHere,
   parts: Pick<CommandContext, 'print'> & {
@@ -171,7 +174,7 @@ async function serve(
 ): Promise<number> {
   const { dataDir, probe, store, onReady } = options;
   const { supervisor, control, stop, print } = parts;
-  // Without the data dir no command can find these processes again, and they would hold their ports for ever.
+  // Without the data directory no command could find these processes, and they would hold their ports forever.
   using _deletion = onDeletion(join(dataDir, options.optionsFile), () => {
     print(`${options.optionsFile} was removed from ${dataDir}`);
     stop.abort();
@@ -198,8 +201,8 @@ async function serve(
 }
 
 /**
- * Ends what a supervisor that was killed has left: its processes, then the pods, as a stop does.
- * @returns what still runs or is mounted on the nodes; undefined if no process was left
+ * Cleans up after a killed supervisor: kills its orphaned processes, then stops the pods as in a normal shutdown.
+ * @returns an error message for each remaining container or mount; undefined if there were no orphaned processes
  */
 export async function endLeftovers(
   { dataDir, processes, graceMs }: Pick<Supervised, 'dataDir' | 'processes'> & { readonly graceMs: number | undefined },
@@ -218,18 +221,18 @@ export async function endLeftovers(
   if (graceMs !== undefined) supervisor.shortenStop(graceMs);
   followStopLimits(context, (ms) => supervisor.shortenStop(ms));
   const stopped = supervisor.stop();
-  // Another `naru down` finds this stop, and may shorten it.
+  // Serve the control socket, so that another `naru down` can follow and shorten this shutdown.
   await using control = new ControlServer({ supervisor, dataDir, onStop: () => undefined });
   await control.start();
   return await stopped;
 }
 
-/** Starts the command again in the background, and waits until all serve. @returns how they are then; undefined: not in time */
+/** Reruns the command as a detached process and waits for readiness. @returns the cluster's status, or undefined on timeout */
 export async function superviseInBackground(
   { command, dataDir, ...supervised }: Supervised & { readonly command: readonly string[] },
   context: CommandContext,
 ): Promise<ClusterStatus | undefined> {
-  // Here its progress is seen.
+  // Build the bundles in the foreground, where the user sees the progress.
   await componentCommand(context.print);
   await mkdir(join(dataDir, files.logs), { recursive: true });
   const logFile = join(dataDir, files.logs, 'supervisor.log');
@@ -257,7 +260,7 @@ export async function superviseInBackground(
     return now;
   };
   if (await showProgress(status, supervised, context)) return await client.status();
-  // It may not listen yet.
+  // Fall back to SIGTERM, because the control socket may not be listening yet.
   if (exit === undefined) await client.stop().catch(() => child.kill('SIGTERM'));
   return undefined;
 }

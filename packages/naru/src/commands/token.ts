@@ -56,16 +56,16 @@ async function adminClient(dataDir: string, server: string | undefined): Promise
   return new RestClient({ ...admin, server: server ?? admin.server });
 }
 
-/** A cluster as those see it who join it. */
+/** The details of a cluster that a joining node needs. */
 interface JoinableCluster {
   readonly server: string;
   readonly pki: string;
   readonly network: ClusterNetwork;
-  /** Makes the way for them. */
+  /** Sets up the routes and firewall rules that let other hosts reach the cluster's nodes. */
   readonly open: () => Promise<void>;
 }
 
-/** @throws UsageError where nobody can join */
+/** Describes a cluster started by `naru up`. @throws UsageError if other hosts cannot join it */
 async function ownCluster(dataDir: string): Promise<JoinableCluster> {
   await refuseCompose(dataDir, 'other hosts cannot join it; add a node service instead');
   const { options, containers, apiserverPort, pki } = describeCluster(await resolveOptions(dataDir, {}));
@@ -86,10 +86,10 @@ async function ownCluster(dataDir: string): Promise<JoinableCluster> {
   };
 }
 
-/** The tenth address of the Services is the DNS's. */
+/** By convention, the DNS Service has the tenth address of the Service CIDR. */
 const DNS_ADDRESS = 10n;
 
-/** One that was started by other means. @throws UsageError */
+/** Describes a cluster that was not started by `naru up`, from the flags. @throws UsageError */
 function otherCluster(dataDir: string, server: string, values: TokenFlags): JoinableCluster {
   const range = (flag: 'cluster-cidr' | 'service-cluster-ip-range' | 'load-balancer-cidr') => {
     const text = values[flag];
@@ -112,7 +112,7 @@ function otherCluster(dataDir: string, server: string, values: TokenFlags): Join
   };
 }
 
-/** Waits until there is a token for the kube-proxies. */
+/** Waits for the token controller to populate the kube-proxy token Secret. */
 async function untilProxyToken(client: RestClient): Promise<void> {
   for (const end = performance.now() + PROXY_TOKEN_TIMEOUT_MS; performance.now() < end; await delay(POLL_MS))
     if ((await client.get(secrets, PROXY_TOKEN.name, PROXY_TOKEN)).data?.['token'] !== undefined) return;
@@ -173,7 +173,7 @@ export const tokenCommand: Command = {
     if (!isKnown || more.length > 0) throw new UsageError(`usage: ${this.usage}`);
     const { server } = values;
     const dataDir = resolve(context.cwd, values['data-dir']);
-    // Who cannot be joined is told so before anything is asked.
+    // Check that the cluster is joinable before making any API request.
     const findCluster = async (): Promise<JoinableCluster> =>
       server === undefined ? await ownCluster(dataDir) : otherCluster(dataDir, server, values);
     const joinable = action === 'create' ? await findCluster() : undefined;

@@ -275,7 +275,7 @@ async function up(context: CommandContext): Promise<number> {
   await saveOptions(options);
   await openStoreRecord(topology);
   if (!existsSync(join(dataDir, files.adminPem))) context.print('generating certificates');
-  // Loaded only here: the X.509 library is large, and the other commands do not need it.
+  // Loaded lazily: the X.509 library is large, and the other commands do not need it.
   const { ensureClusterPki, keepRenewed } = await import('../pki/cluster-pki.ts');
   await ensureClusterPki({ ...pkiOptions(topology), print: context.print });
   context.print(`starting ${topology.processes.length} processes (API server: ${topology.server})`);

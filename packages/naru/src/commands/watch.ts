@@ -42,7 +42,7 @@ const watchFlags = {
   'when-ready': { type: 'string', description: 'Text to print when the cluster has become ready.' },
 } as const satisfies FlagTable;
 
-/** Prints a line for each change of state. */
+/** Returns a callback that prints a timestamped line whenever the store's state changes. */
 export function printStore(print: (line: string) => void): (view: StoreView) => void {
   const report = new StoreReport();
   return (view) => {
@@ -65,7 +65,7 @@ function healthServer(address: string | undefined, isReady: () => boolean): Heal
 }
 
 interface FollowOptions {
-  /** Default: the cluster is known to run. */
+  /** The readiness conditions to wait for first. By default the cluster is assumed to be running. */
   readonly waitFor?: Readiness;
   readonly healthAddress: string | undefined;
   readonly whenReady: string | undefined;

@@ -1,6 +1,6 @@
 import { createHash, X509Certificate } from 'node:crypto';
 
-/** What a joining machine knows the cluster's authority by: `sha256:` and the hash of its public key, as kubeadm has it. */
+/** The hash by which a joining node pins the cluster CA: `sha256:` and the digest of the public key, in kubeadm's format. */
 export function authorityHash(cert: string): string {
   const key = new X509Certificate(cert).publicKey.export({ type: 'spki', format: 'der' });
   return `sha256:${createHash('sha256').update(key).digest('hex')}`;

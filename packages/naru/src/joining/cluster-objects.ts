@@ -1,4 +1,4 @@
-/** What a cluster holds so that machines with a token can join it. Pure; the words are those of upstream's bootstrap tokens. */
+/** The API objects that let hosts join with a bootstrap token, named as upstream. Pure. */
 import {
   apiVersionOf,
   clusterRoleBindings,
@@ -21,15 +21,15 @@ export const TOKEN_NAMESPACE = 'kube-system';
 const BOOTSTRAPPERS = 'system:bootstrappers';
 const PROXY_ACCOUNT = 'kube-proxy';
 
-/** What a node elsewhere must know of the cluster's network. */
+/** The cluster network settings that a joining node needs. */
 export type ClusterNetwork = Readonly<
   Record<'podCidr' | 'serviceCidr' | 'loadBalancerCidr' | 'dnsServiceIp', string>
 > & {
-  /** Of the nodes behind the machine that serves the API; undefined: there are none. */
+  /** The CIDR of the container nodes on the control-plane host; undefined if there are none. */
   readonly nodeCidr?: string;
 };
 
-/** A token in its two parts: `ID.SECRET`. */
+/** A bootstrap token, written as `ID.SECRET`. */
 export interface JoinToken {
   readonly id: string;
   readonly secret: string;
@@ -48,7 +48,7 @@ const kept = <T extends KubeObject>(resource: Resource<T>, object: Omit<T, 'apiV
 const group = (name: string) => ({ kind: 'Group', name, apiGroup: 'rbac.authorization.k8s.io' });
 const roleRef = (kind: 'Role' | 'ClusterRole', name: string) => ({ kind, name, apiGroup: 'rbac.authorization.k8s.io' });
 
-/** A role of a namespace, and who has it. */
+/** A Role and RoleBinding that let the group `subject` get the named objects. */
 function grant(
   { namespace, name }: { readonly namespace: string; readonly name: string },
   subject: string,
@@ -73,7 +73,7 @@ const grantToAll = (name: string, role: string, subject: ReturnType<typeof group
     subjects: [subject as ReturnType<typeof group>],
   });
 
-/** All but the tokens. `kubeconfig`: says where the cluster is and whom it trusts, without any identity. */
+/** All objects except the token Secrets. `kubeconfig` holds the server URL and CA, and no credentials. */
 export function clusterObjects(network: ClusterNetwork, kubeconfig: string): readonly Kept[] {
   const proxy = { kind: 'ServiceAccount', name: PROXY_ACCOUNT, namespace: PROXY_TOKEN.namespace };
   const requests = 'system:certificates.k8s.io:certificatesigningrequests';
@@ -85,7 +85,7 @@ export function clusterObjects(network: ClusterNetwork, kubeconfig: string): rea
       configmaps: NETWORK.name,
       secrets: PROXY_TOKEN.name,
     }),
-    // Kubelets ask for their certificates, and get new ones by those that they have.
+    // TLS bootstrapping: kubelets may request certificates with a token, and renew them with their current certificate.
     grantToAll('node-bootstrapper', 'system:node-bootstrapper', group(BOOTSTRAPPERS)),
     grantToAll('node-client', `${requests}:nodeclient`, group(BOOTSTRAPPERS)),
     grantToAll('node-client-renewal', `${requests}:selfnodeclient`, group('system:nodes')),
@@ -100,7 +100,7 @@ export function clusterObjects(network: ClusterNetwork, kubeconfig: string): rea
       ],
     }),
     grantToAll('node-server', 'naru:node-server', group('system:nodes')),
-    // One identity for the kube-proxies of all joined machines.
+    // The kube-proxies of all joined nodes share one ServiceAccount.
     kept(serviceAccounts, { metadata: { name: PROXY_ACCOUNT, namespace: PROXY_TOKEN.namespace } }),
     kept(secrets, {
       metadata: { ...PROXY_TOKEN, annotations: { 'kubernetes.io/service-account.name': PROXY_ACCOUNT } },
@@ -111,7 +111,7 @@ export function clusterObjects(network: ClusterNetwork, kubeconfig: string): rea
   ];
 }
 
-/** The Secret that makes a token good until then. */
+/** The Secret that defines a bootstrap token, valid until `expiration`. */
 export function tokenSecret({ id, secret }: JoinToken, expiration: string): Secret {
   return {
     apiVersion: 'v1',

@@ -1,4 +1,4 @@
-/** How a machine that joins gets to know a cluster: whom to trust, its network, and the identity of its kube-proxy. */
+/** Token-based discovery: a joining node fetches the cluster CA, the network settings and the kube-proxy token. */
 import { join } from 'node:path';
 import { configMaps, isStatusError, secrets, type ConfigMap } from '@naru/api';
 import { RestClient } from '@naru/client';
@@ -10,7 +10,7 @@ import { identityFiles } from './joined-node.ts';
 interface JoinRequest {
   readonly server: string;
   readonly token: string;
-  /** What the cluster's authority must have. */
+  /** The expected hash of the cluster CA's public key. */
   readonly caHash: string;
 }
 
@@ -18,7 +18,7 @@ interface KubeconfigCluster {
   readonly clusters: readonly { readonly cluster: { readonly 'certificate-authority-data': string } }[];
 }
 
-/** The cluster's authority, asked for without any credentials and trusted by its hash alone. @throws UsageError */
+/** Fetches the cluster CA anonymously over unverified TLS, and authenticates it by its hash. @throws UsageError */
 async function findAuthority({ server, caHash }: JoinRequest): Promise<string> {
   await using stranger = new RestClient({ server, insecureSkipTlsVerify: true });
   const { data } = await stranger.get(configMaps, INFO.name, INFO).catch((error: unknown): ConfigMap => {
@@ -49,7 +49,11 @@ const kubeconfigOf = (server: string, ca: string, token: string): string => {
   return `${JSON.stringify(config, undefined, 2)}\n`;
 };
 
-/** Writes what the node's processes need to come into the cluster. @returns its network @throws UsageError */
+/**
+ * Writes the CA and the kubeconfigs for the kubelet and kube-proxy.
+ * @returns the cluster's network settings
+ * @throws UsageError if the server is unreachable, or the CA hash or token is wrong
+ */
 export async function discover(request: JoinRequest, dataDir: string): Promise<ClusterNetwork> {
   const { server, token } = request;
   const ca = await findAuthority(request);

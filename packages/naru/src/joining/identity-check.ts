@@ -5,7 +5,10 @@ import { RefusedError } from '../errors.ts';
 import { parses, readPem } from '../pki/pem-files.ts';
 import { identityFiles, type JoinOptions } from './joined-node.ts';
 
-/** Checks the files of a joined node that only joining can write. The kubelet repairs its own. @throws RefusedError */
+/**
+ * Checks the CA and the kube-proxy kubeconfig, which only a join can write. The kubelet repairs its own credentials.
+ * @throws RefusedError if either file is missing or damaged
+ */
 export async function checkIdentityFiles({ dataDir, server }: JoinOptions): Promise<void> {
   const refusal = (file: string): RefusedError =>
     new RefusedError(

@@ -1,4 +1,4 @@
-/** A node of a cluster on another machine: its processes, from what it was joined with. Pure. */
+/** Derives the processes of a joined node from its join options. Pure. */
 import { join } from 'node:path';
 import {
   configure,
@@ -13,26 +13,26 @@ import {
 import type { ClusterNetwork } from './cluster-objects.ts';
 
 export interface JoinOptions {
-  /** Absolute. Holds its identity, logs, images and pods. */
+  /** An absolute path. Holds the node's credentials, logs, images and pods. */
   readonly dataDir: string;
   /** URL of the API server. */
   readonly server: string;
   readonly nodeName: string;
-  /** This machine's address, by which the others know it. */
+  /** The address at which other nodes reach this host. */
   readonly nodeIp: string;
-  /** Whether that is whatever address leads to the cluster; otherwise it was chosen, and stays. */
+  /** Whether `nodeIp` is detected at each start from the route to the API server. False if the user set it. */
   readonly findsIp?: boolean;
   readonly labels: readonly string[];
-  /** Flags of components beside their own or in their place: `ROLE.FLAG=VALUE`. */
+  /** Flags that add to or override the components' defaults, as `ROLE.FLAG=VALUE`. */
   readonly extraConfig?: readonly string[] | undefined;
   readonly network: ClusterNetwork;
 }
 
 export interface JoinedNode {
   readonly options: JoinOptions;
-  /** The interface that joins its pods. */
+  /** The name of the bridge interface for the node's pods. */
   readonly bridge: string;
-  /** Where its containerd keeps images and containers. */
+  /** The directory in which containerd stores images and containers. */
   readonly folder: string;
   readonly runFolder: string;
   readonly cgroup: string;
@@ -56,7 +56,7 @@ export function describeJoinedNode(options: JoinOptions): JoinedNode {
     runFolder: runFolderOf(nodeName),
     cgroup: `/naru-${nodeName}`,
   };
-  // It has the machine's own way out.
+  // A joined node uses the host's own network, so it can pull images.
   const ofContainers = containerNodeFlags(place, network, { pulls: true });
   const kubelet = {
     kubeconfig: join(dataDir, identityFiles.kubelet),

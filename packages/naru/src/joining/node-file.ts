@@ -6,13 +6,16 @@ import type { JoinOptions } from './joined-node.ts';
 
 const REMEDY = 'delete it and run `naru join SERVER` again, with a token from `naru token create` and the same flags';
 
-/** The options that the node of a data directory joined with; undefined if it holds no node. @throws UsageError */
+/** Reads node.json; undefined if the directory holds no joined node. @throws UsageError if the file is damaged */
 export async function readJoinOptions(dataDir: string): Promise<JoinOptions | undefined> {
   const options = await readOptionsFile(join(dataDir, files.joinedNode), nodeFileSchema, REMEDY);
   return options === undefined ? undefined : { ...options, dataDir };
 }
 
-/** For stopping and deleting: if node.json is damaged, the options of the last start; undefined if those are lost too. */
+/**
+ * Reads the options for `down` and `reset`, falling back to the last good copy if node.json is damaged. Undefined if neither is
+ * usable.
+ */
 export async function lastGoodJoinOptions(dataDir: string): Promise<JoinOptions | undefined> {
   const options = await readLastGood(join(dataDir, files.joinedNode), nodeFileSchema);
   return options === undefined ? undefined : { ...options, dataDir };

@@ -7,7 +7,7 @@ import type { Probe } from '../supervisor/supervisor.ts';
 import type { ProcessSpec } from '../topology.ts';
 import { identityFiles, type JoinedNode } from './joined-node.ts';
 
-/** How a joined node is, in the words of the cluster and by the node's own identity. */
+/** Checks the health of a joined node. It reads the Node's Ready condition with the kubelet's credentials. */
 export class NodeProbe implements Probe, AsyncDisposable {
   readonly #node: JoinedNode;
   #client: RestClient | undefined;
@@ -23,7 +23,7 @@ export class NodeProbe implements Probe, AsyncDisposable {
   async readyNodes(): Promise<readonly string[]> {
     const { dataDir, nodeName } = this.#node.options;
     const kubeconfig = join(dataDir, identityFiles.kubelet);
-    // The kubelet writes it once it is let in.
+    // The kubelet writes its kubeconfig when TLS bootstrapping completes.
     if (!existsSync(kubeconfig)) return [];
     try {
       this.#client ??= new RestClient(await loadKubeconfig(kubeconfig));

@@ -7,8 +7,9 @@ interface CniConfig {
 }
 
 /**
- * containerd generates its CNI configuration from the template only once. That holds the absolute path of the IP allocations, which
- * must follow a data directory that was moved or copied. A damaged one is deleted, and containerd generates it again.
+ * Updates the absolute path of the IPAM directory in the CNI configuration after the data directory was moved or copied.
+ * containerd generates that configuration from the template only once. A damaged file is deleted, so that containerd regenerates
+ * it.
  */
 export async function repairCniConfig(containerdDir: string): Promise<void> {
   const path = join(containerdDir, 'cni', '10-containerd-net.conflist');

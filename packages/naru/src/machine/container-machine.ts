@@ -9,7 +9,7 @@ import { removeUnmarkedRoutes } from './unmarked-routes.ts';
 
 type Cluster = Pick<ClusterOptions, 'dataDir' | 'listen'>;
 
-/** What a cluster with container nodes needs of this machine, and gives back. */
+/** The host resources of a cluster with container nodes. Disposal releases them. */
 export class ContainerMachine implements AsyncDisposable {
   readonly #network: ContainerNetwork;
   readonly #cluster: Cluster;
@@ -22,8 +22,8 @@ export class ContainerMachine implements AsyncDisposable {
   }
 
   /**
-   * Makes the nodes' network and their runtimes' configuration; undefined for a cluster without containers.
-   * @throws UsageError that names all that the machine lacks
+   * Creates the node network and the containerd configurations. Returns undefined for a cluster without container nodes.
+   * @throws UsageError that lists all unmet host requirements
    * @throws RefusedError if another cluster has the same port base
    */
   static async prepare(topology: Topology, env: NodeJS.ProcessEnv): Promise<ContainerMachine | undefined> {
@@ -46,7 +46,7 @@ export class ContainerMachine implements AsyncDisposable {
     return new ContainerMachine(containers, options, runtimes);
   }
 
-  /** After the cluster's processes have ended. */
+  /** Must be called after the cluster's processes have exited. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#runtimes[Symbol.asyncDispose]();
     await releaseMachine(this.#network, this.#cluster);
@@ -54,7 +54,8 @@ export class ContainerMachine implements AsyncDisposable {
 }
 
 /**
- * Removes what a cluster's nodes have on this machine, except their images. Does nothing if another data directory owns it.
+ * Removes the containers, network, cgroups and run directory of a cluster's nodes, but keeps their images. Does nothing if
+ * another data directory owns them.
  * @returns whether there was something to remove
  */
 export async function releaseMachine(network: ContainerNetwork, cluster: Cluster): Promise<boolean> {

@@ -1,50 +1,50 @@
 /**
- * The addresses and names that a cluster with container nodes has on this machine. Pure: the port base decides everything, so
- * that clusters side by side do not meet.
+ * The addresses and resource names of a cluster with container nodes. Pure: everything derives from the port base, so that
+ * clusters on one host do not collide.
  *
- * A node is a network namespace; a bridge in a namespace of its own joins them and the machine itself, which so reaches nodes and
- * pods directly. Nothing in there has another way out.
+ * Each node is a network namespace. A bridge in a separate namespace connects the nodes and the host, which therefore reaches
+ * nodes and pods directly. By default the nodes have no route to any other network.
  */
 
 export interface ContainerNode {
   readonly name: string;
   readonly namespace: string;
   readonly address: string;
-  /** The cgroup of its pods. */
+  /** The parent cgroup of the node's pods. */
   readonly cgroup: string;
-  /** Of its container runtime: the socket, and what ends with the machine. */
+  /** The directory for containerd's socket and for state that does not survive a reboot. */
   readonly runFolder: string;
 }
 
 export interface ContainerNetwork {
-  /** The namespace of the bridge. */
+  /** The network namespace that contains the bridge. */
   readonly switchNamespace: string;
-  /** The machine's own interface, and its address. */
+  /** The host's veth interface to the bridge. Its address is `hostAddress`. */
   readonly hostInterface: string;
   readonly hostAddress: string;
   readonly nodeCidr: string;
   readonly podCidr: string;
   readonly serviceCidr: string;
   readonly loadBalancerCidr: string;
-  /** First address of the service range: the API's. */
+  /** The ClusterIP of the `kubernetes` Service: the first address of the Service CIDR. */
   readonly kubernetesServiceIp: string;
-  /** Its tenth: the DNS's. */
+  /** The ClusterIP of the DNS Service: the tenth address of the Service CIDR. */
   readonly dnsServiceIp: string;
-  /** Holds the nodes' cgroups. */
+  /** The parent of the nodes' cgroups. */
   readonly cgroup: string;
-  /** Holds the nodes' run folders. */
+  /** The parent of the nodes' run directories. */
   readonly runFolder: string;
   readonly nodes: readonly ContainerNode[];
 }
 
-/** Where `ip netns` keeps what it made. */
+/** The file to which `ip netns` binds a named network namespace. */
 export const namespaceFile = (name: string): string => `/run/netns/${name}`;
 
-/** As many clusters fit side by side: their ranges follow one another, away from each other's. */
+/** The number of disjoint address blocks, and so of clusters that can share a host. */
 const BLOCKS = 62;
 const DEFAULT_BLOCK = 64;
 const PORTS_PER_CLUSTER = 100;
-/** The last address of a node range is the machine's. */
+/** Nodes share one /24, whose last address belongs to the host. */
 export const CONTAINER_NODES_MAX = 250;
 
 export function containerNetwork(options: { readonly portBase: number; readonly nodes: number }): ContainerNetwork {

@@ -14,21 +14,21 @@ import { ownImages } from './own-images.ts';
 import { mayLowerOomScore, missingRequirements, pluginFolder } from './requirements.ts';
 
 const run = promisify(execFile);
-/** The namespace of containerd in which CRI's images are. */
+/** The containerd namespace that CRI uses. */
 const NAMESPACE = 'k8s.io';
 const SOCKET_POLL_MS = 50;
 
 /**
- * Imports an archive of `docker save` or of an OCI layout, a file's or a stream's, on a node. Rejects with ctr's error message.
- * @returns the names of its images, in full, as CRI knows them: an OCI layout may say `busybox:1`
+ * Imports a `docker save` or OCI layout archive, from a file or a stream, into a node. Rejects with ctr's error message.
+ * @returns the fully qualified image names that CRI uses; an OCI layout may contain short names such as `busybox:1`
  */
 export async function importImages(runFolder: string, archive: string | Readable): Promise<readonly string[]> {
   const images = ['--address', containerdSocket(runFolder), '--namespace', NAMESPACE, 'images'];
-  // From containerd 2 on, ctr cuts the names that it tells off, but for this.
+  // Since containerd 2, ctr truncates the image names in its output unless --local is given.
   const options = (await run('ctr', ['images', 'import', '--help'])).stdout.includes('--local') ? ['--local'] : [];
   const running = run('ctr', [...images, 'import', ...options, typeof archive === 'string' ? archive : '-']);
   const { stdin } = running.child;
-  // If either end fails, ctr reports why.
+  // Pipe errors are ignored, because ctr reports the failure.
   if (typeof archive !== 'string' && stdin !== null) void pipeline(archive, stdin).catch(() => undefined);
   const { stdout } = await running.catch((error: Error & { readonly stderr?: string }) => {
     throw new Error(error.stderr?.trim() || error.message, { cause: error });
@@ -48,7 +48,11 @@ export async function importImages(runFolder: string, archive: string | Readable
   return names;
 }
 
-/** The folder of the network plugins. @throws UsageError that names all that this machine lacks for nodes that run containers */
+/**
+ * Checks that this host can run container nodes.
+ * @returns the CNI plugin directory
+ * @throws UsageError that lists all unmet requirements
+ */
 export function requireContainers(env: NodeJS.ProcessEnv, wish: string): string {
   const missing = missingRequirements(env);
   const plugins = pluginFolder();
@@ -61,11 +65,11 @@ interface RuntimeFolders {
   /** Holds the images and containers. */
   readonly folder: string;
   readonly runFolder: string;
-  /** The interface that joins the pods of the node. */
+  /** The name of the bridge interface for the node's pods. */
   readonly bridge: string;
 }
 
-/** What the container runtimes of nodes need, before they are started and once they answer. */
+/** Configures the nodes' containerd instances, and imports the built-in images once they are up. */
 export class ContainerRuntimes implements AsyncDisposable {
   readonly #stop = new AbortController();
   readonly #imports: Promise<unknown>;
@@ -74,7 +78,7 @@ export class ContainerRuntimes implements AsyncDisposable {
     this.#imports = Promise.all(nodes.map(async ({ runFolder }) => await this.#import(runFolder, images)));
   }
 
-  /** Writes their configurations. */
+  /** Writes the containerd and CNI configuration of each node. */
   static async prepare(
     nodes: readonly RuntimeFolders[],
     { plugins }: { readonly plugins: string },
@@ -95,7 +99,7 @@ export class ContainerRuntimes implements AsyncDisposable {
     await this.#imports;
   }
 
-  /** Each node gets naru's own images as soon as its runtime answers. */
+  /** Imports the built-in images into a node, retrying until its containerd is up. */
   async #import(runFolder: string, archive: Buffer): Promise<void> {
     while (!this.#stop.signal.aborted) {
       const isThere = existsSync(containerdSocket(runFolder));

@@ -4,20 +4,22 @@ import { pauseImageName } from './own-images.ts';
 interface ContainerdOptions {
   /** Holds the images and containers of one node. */
   readonly folder: string;
-  /** Holds its socket and what a restart of the machine ends. */
+  /** Holds containerd's socket and the state that does not survive a reboot. */
   readonly runFolder: string;
   readonly pluginFolder: string;
-  /** Where the machine allows no lower oom_score_adj, containers get none. */
+  /** Set if the host does not allow lowering oom_score_adj. Containers then get no lower value than containerd's own. */
   readonly restrictOomScoreAdj: boolean;
 }
 
-/** Of the containerd with this `runFolder`. */
 export const containerdSocket = (runFolder: string): string => join(runFolder, 'containerd.sock');
 
-/** TOML and JSON write such strings alike. */
+/** Quotes a TOML string. JSON string syntax is valid TOML for these values. */
 const quote = (text: string): string => JSON.stringify(text);
 
-/** The configuration of a node's containerd: everything in its own folder, the pods' network by a template (below). */
+/**
+ * The config.toml of a node's containerd. It keeps all state in the node's own directories, and takes the pod network from
+ * `cniTemplate`.
+ */
 export function containerdConfig({ folder, runFolder, pluginFolder, restrictOomScoreAdj }: ContainerdOptions): string {
   const cri = 'plugins."io.containerd.grpc.v1.cri"';
   return `version = 2
@@ -51,7 +53,7 @@ disabled_plugins = [
 `;
 }
 
-/** The pods' network of a node, for containerd to fill in once the kubelet knows the node's range. */
+/** The CNI configuration template. containerd fills in the pod CIDR when the kubelet passes it on. */
 export function cniTemplate(folder: string, bridgeName: string): string {
   const ipam = {
     type: 'host-local',

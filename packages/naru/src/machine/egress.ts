@@ -1,4 +1,4 @@
-/** The way out of this machine for container nodes: forwarded, and behind the machine's own address. */
+/** Egress for container nodes: the host forwards and masquerades their traffic. */
 import { execFile } from 'node:child_process';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -10,9 +10,9 @@ import { FORWARDING, switchOn } from './kernel-settings.ts';
 
 const run = promisify(execFile);
 
-/** Rules of this machine's firewall, which may forward nothing by itself. Others may reach nodes only to answer. */
+/** The host's iptables rules. Its FORWARD policy may be DROP, so they accept outbound traffic and the replies to it. */
 function rulesOf({ hostInterface, nodeCidr, podCidr }: ContainerNetwork): readonly Rule[] {
-  // Pods on other machines know those here by their addresses.
+  // Traffic to the pod CIDR is not masqueraded, so that pods on other hosts see the real source address.
   const hide = (cidr: string): Rule =>
     `POSTROUTING -t nat -s ${cidr} ! -d ${podCidr} ! -o ${hostInterface} -j MASQUERADE`;
   return [
@@ -29,7 +29,8 @@ export async function openEgress(network: ContainerNetwork, dns: HostPort): Prom
   for (const { namespace } of network.nodes) {
     await run('ip', ['-n', namespace, 'route', 'replace', 'default', 'via', network.hostAddress]);
     const inNode = [`--net=${namespaceFile(namespace)}`];
-    // The machine's resolver may be at a loopback address, which is another one in the node: the cluster's DNS asks it instead.
+    // The host's resolver may be a loopback address, unreachable from the node's namespace. Redirect such queries to the cluster
+    // DNS.
     await run('nsenter', [...inNode, 'sysctl', '-qw', 'net.ipv4.conf.all.route_localnet=1']);
     const file = join(network.runFolder, 'resolver.nft');
     await mkdir(network.runFolder, { recursive: true, mode: 0o711 });
@@ -52,7 +53,7 @@ table ip naru-resolver {
 }
 `;
 
-/** Takes back what `openEgress` has done to the firewall; what is in nodes goes with them. */
+/** Removes the host rules that `openEgress` added. The rules inside the nodes disappear with their namespaces. */
 export async function closeEgress(network: ContainerNetwork): Promise<void> {
   await removeRules(rulesOf(network), network.hostInterface);
 }

@@ -1,4 +1,4 @@
-/** The input of `naru load`: an archive of `docker save` or an OCI layout, checked before any node gets it. */
+/** The input of `naru load`: a `docker save` or OCI layout archive. It is validated before it is sent to any node. */
 import { execFile } from 'node:child_process';
 import { createReadStream, createWriteStream } from 'node:fs';
 import { mkdtemp, open, stat, type FileHandle } from 'node:fs/promises';
@@ -11,7 +11,7 @@ import { removeTree } from '@naru/node';
 
 const run = promisify(execFile);
 const OUTPUT_BYTES_MAX = 16 * 1024 * 1024;
-/** An index may list indexes. Content addresses rule out cycles only in well-formed archives. */
+/** Bounds the traversal of nested indexes. Digests rule out cycles only in well-formed archives. */
 const DOCUMENTS_MAX = 2000;
 
 const compressions: readonly { readonly name: string; readonly magic: string; readonly open?: () => Duplex }[] = [
@@ -41,7 +41,7 @@ interface OciDocument {
   readonly architecture?: string;
 }
 
-/** A file without a name: it disappears when this process ends, however that happens. */
+/** Creates an unlinked temporary file, which disappears however this process exits. */
 async function anonymousFile(dir: string): Promise<FileHandle> {
   const temporary = await mkdtemp(join(dir, 'load-'));
   try {

@@ -1,4 +1,4 @@
-/** What a node that is this machine itself needs of it, and gives back. */
+/** Sets up and releases the host resources of a joined node, which runs directly in the host's network namespace. */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { promisify } from 'node:util';
@@ -15,7 +15,9 @@ import { removeUnmarkedRoutes } from './unmarked-routes.ts';
 const run = promisify(execFile);
 const BRIDGED = 'net.bridge.bridge-nf-call-iptables';
 
-/** Pods are reached by their addresses, and hidden from all but each other: nobody else knows the way to them. */
+/**
+ * Accepts forwarded pod traffic, and masquerades it when it leaves the pod CIDR, since outside hosts have no route to pod IPs.
+ */
 function rulesOf({ bridge, options: { network } }: JoinedNode): readonly Rule[] {
   const { podCidr } = network;
   return [
@@ -37,15 +39,15 @@ export class JoinedMachine implements AsyncDisposable {
   }
 
   /**
-   * Makes the ways to the cluster's other nodes, and the runtime's configuration.
-   * @throws UsageError that names all that the machine lacks
+   * Sets up routing to the cluster's other nodes, and writes the containerd configuration.
+   * @throws UsageError that lists all unmet host requirements
    */
   static async prepare(
     node: JoinedNode,
     options: {
-      /** Address of the machine that the cluster's own nodes are behind. */
+      /** The address of the control-plane host, which is the gateway to its container nodes. */
       readonly gateway: string;
-      /** How kube-proxy is run, which takes its rules back itself. */
+      /** The command that runs kube-proxy. It is run with --cleanup to remove kube-proxy's rules. */
       readonly kubeProxy: readonly string[];
       readonly env: NodeJS.ProcessEnv;
     },
@@ -58,16 +60,17 @@ export class JoinedMachine implements AsyncDisposable {
     await claimMachine({ runFolder, dataDir }, async () => await removeAll(node, kubeProxy));
     await switchOn(FORWARDING, runFolder);
     await run('modprobe', ['br_netfilter']).catch(() => undefined);
-    // Between pods of one node, answers of a Service pass the bridge alone: they need the rules that gave it its address.
+    // Service replies between pods on one node cross only the bridge, and must pass through netfilter to have their DNAT
+    // reversed.
     await switchOn(BRIDGED, runFolder);
     if (network.nodeCidr !== undefined) await setRoute({ cidr: network.nodeCidr, via: gateway });
-    // Whoever a Service's address belongs to, it never leaves the machine.
+    // Route the Service ranges locally, so that packets for them never leave the host.
     for (const cidr of serviceRanges(network)) await setRoute({ cidr, src: nodeIp });
     await addRules(rulesOf(node), node.bridge);
     return new JoinedMachine(node, await ContainerRuntimes.prepare([node], { plugins }), kubeProxy);
   }
 
-  /** After the node's processes have ended. */
+  /** Must be called after the node's processes have exited. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#runtimes[Symbol.asyncDispose]();
     await releaseJoinedMachine(this.#node, this.#kubeProxy);
@@ -75,7 +78,8 @@ export class JoinedMachine implements AsyncDisposable {
 }
 
 /**
- * Removes what the node has on this machine, except its images. Does nothing if another data directory owns it.
+ * Removes the node's containers, routes, firewall rules, cgroup and run directory, but keeps its images. Does nothing if another
+ * data directory owns them.
  * @returns whether there was something to remove
  */
 export async function releaseJoinedMachine(node: JoinedNode, kubeProxy: readonly string[]): Promise<boolean> {
@@ -109,7 +113,7 @@ async function removeAll(node: JoinedNode, kubeProxy: readonly string[]): Promis
   await removeTree(runFolder);
 }
 
-/** The plugin for ports of the machine leaves its chains when the last of them has gone. */
+/** Removes the iptables chains that the CNI portmap plugin leaves behind after the last hostPort is gone. */
 async function removeHostPortChains(): Promise<void> {
   const { stdout } = await run('iptables', ['-w', '-t', 'nat', '-S']).catch(() => ({ stdout: '' }));
   const lines = stdout.split('\n');

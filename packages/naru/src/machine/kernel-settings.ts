@@ -1,14 +1,14 @@
 import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
-/** Within the run folder: what settings were before. */
+/** The subdirectory of the run directory that stores the original sysctl values. */
 const FORMER = 'former-settings';
 
 export const FORWARDING = 'net.ipv4.ip_forward';
 
 const fileOf = (name: string): string => join('/proc/sys', name.replaceAll('.', '/'));
 
-/** Switches a setting of this machine on, and remembers in `runFolder` that it was off. */
+/** Sets a host sysctl to 1, and saves its previous value in the run directory. */
 export async function switchOn(name: string, runFolder: string): Promise<void> {
   const former = (await readFile(fileOf(name), 'utf8')).trim();
   if (former === '1') return;
@@ -18,7 +18,7 @@ export async function switchOn(name: string, runFolder: string): Promise<void> {
   await writeFile(fileOf(name), '1');
 }
 
-/** Makes all settings what they were. */
+/** Restores the sysctls that `switchOn` changed. */
 export async function restoreSettings(runFolder: string): Promise<void> {
   const folder = join(runFolder, FORMER);
   for (const name of await readdir(folder).catch(() => []))

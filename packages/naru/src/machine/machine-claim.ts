@@ -1,6 +1,7 @@
 /**
- * Which data directory owns a set of namespaces, sockets, cgroups, rules and routes. Their names follow from the port base or the node
- * name, which several directories can share. A copy has the same files too, so a directory is identified by its inode, which a rename keeps.
+ * Tracks which data directory owns a set of host resources: namespaces, sockets, cgroups, firewall rules and routes. Their names
+ * derive from the port base or the node name, which several directories can share. A copied directory has the same files too, so
+ * a directory is identified by its inode, which survives a rename.
  */
 import { existsSync, globSync, readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs';
 import { mkdir, writeFile } from 'node:fs/promises';
@@ -10,7 +11,7 @@ import { runFolderOf, type JoinOptions } from '../joining/joined-node.ts';
 import { files, type ClusterOptions } from '../topology.ts';
 import { containerNetwork } from './container-network.ts';
 
-/** In the run folder, which is created before all else and removed last. Earlier releases wrote none. */
+/** Stored in the run directory, which is created first and removed last. Earlier releases did not write it. */
 const OWNER_FILE = 'owner.json';
 
 export interface Claimant {
@@ -25,14 +26,14 @@ interface Directory {
 }
 
 type Owner =
-  /** Nothing of that name is on the machine. */
+  /** The host has no resources with these names. */
   | { readonly is: 'absent' }
   | { readonly is: 'self'; readonly hasMoved: boolean }
   | { readonly is: 'other'; readonly path: string }
-  /** Left by a killed cluster whose directory is no longer at `path`. */
+  /** The resources were left by a killed cluster whose data directory is not at `path` anymore. */
   | { readonly is: 'gone'; readonly path: string };
 
-/** Processes and their files can vanish at any time. */
+/** Returns undefined on any error: processes and their files can vanish at any time. */
 function attempt<T>(read: () => T): T | undefined {
   try {
     return read();
@@ -56,7 +57,10 @@ function runFolderOfDataDir(dataDir: string): string | undefined {
   return cluster?.runtime === 'containerd' ? containerNetwork({ ...cluster, nodes: 0 }).runFolder : undefined;
 }
 
-/** The directory whose processes use the run folder. In every release a supervised process has its data directory as working directory. */
+/**
+ * Finds the data directory whose running processes use the run directory. In every release, the data directory is the working
+ * directory of a supervised process.
+ */
 function findRunning(runFolder: string): Directory | undefined {
   for (const pid of readdirSync('/proc').filter((each) => /^\d+$/u.test(each))) {
     const cwd = `/proc/${pid}/cwd`;
@@ -64,14 +68,17 @@ function findRunning(runFolder: string): Directory | undefined {
     if (!/--(?:kubeconfig|etcd-servers|initial-cluster|config)\b/u.test(args)) continue;
     const table = (): readonly { pid: number }[] => readJson(join(cwd, files.processes)) as { pid: number }[];
     if (attempt(() => table().some((each) => each.pid === Number(pid))) !== true) continue;
-    // A container on this machine can have a run folder of the same name.
+    // Compare inodes too: a process in a container on this host can have a run directory with the same path.
     if (runFolderOfDataDir(cwd) === runFolder && idOf(`/proc/${pid}/root${runFolder}`) === idOf(runFolder))
       return { path: attempt(() => readlinkSync(cwd)) ?? cwd, id: idOf(cwd) };
   }
   return undefined;
 }
 
-/** The directory of the containers that a killed cluster of an earlier release left: each has a link into its containerd's root. */
+/**
+ * Finds the data directory from the containers left by a killed cluster of an earlier release. Each container's state has a
+ * symbolic link into containerd's root directory.
+ */
 function findByContainers(runFolder: string): Directory | undefined {
   for (const link of globSync('{,*/}state/io.containerd.runtime.v2.task/*/*/work', { cwd: runFolder })) {
     const target = attempt(() => readlinkSync(join(runFolder, link))) ?? '';
@@ -81,7 +88,9 @@ function findByContainers(runFolder: string): Directory | undefined {
   return undefined;
 }
 
-/** Whether a directory was at `path` when it was last started: its containerd's configuration has absolute paths. */
+/**
+ * Whether `dataDir` was located at `path` when it last started, judging by the absolute paths in its containerd configuration.
+ */
 function wasStartedAt(dataDir: string, path: string): boolean {
   const start = JSON.stringify(join(path, 'containerd')).slice(0, -1);
   return ['containerd', 'containerd-1'].some((each) =>
@@ -97,7 +106,7 @@ function findOwner({ runFolder, dataDir }: Claimant): Owner {
   const recorded = attempt(() => readJson(join(runFolder, OWNER_FILE)) as Directory);
   const running = findRunning(runFolder);
   const owner = running ?? recorded ?? findByContainers(runFolder);
-  // Without processes or containers there is nothing to lose.
+  // With no owner, processes or containers, it is safe to take over the resources.
   if (owner === undefined) return { is: 'self', hasMoved: false };
   const { path, id } = owner;
   const isInPlace = id !== undefined && idOf(path) === id;
@@ -106,14 +115,14 @@ function findOwner({ runFolder, dataDir }: Claimant): Owner {
   return wasStartedAt(dataDir, path) ? { is: 'self', hasMoved: true } : { is: 'gone', path };
 }
 
-/** Whether the machine has something under this name, and it belongs to this data directory. */
+/** Whether the host resources exist and belong to this data directory. */
 export const ownsMachine = (claimant: Claimant): boolean => findOwner(claimant).is === 'self';
 
-/** Whether what is on the machine was set up by an earlier release, which did not mark its routes. */
+/** Whether the host resources were set up by an earlier release, which did not tag its routes. */
 export const isFromEarlierRelease = ({ runFolder }: Pick<Claimant, 'runFolder'>): boolean =>
   existsSync(runFolder) && !existsSync(join(runFolder, OWNER_FILE));
 
-/** @throws RefusedError if another data directory owns the names */
+/** @throws RefusedError if another data directory owns the host resources */
 export function refuseOtherOwner(claimant: Claimant): void {
   const owner = findOwner(claimant);
   if (owner.is === 'other')
@@ -124,8 +133,8 @@ export function refuseOtherOwner(claimant: Claimant): void {
 }
 
 /**
- * Makes the data directory the owner. `release` removes what cannot be reused: everything that refers to a directory's former path.
- * @throws RefusedError if another data directory owns the names
+ * Records the data directory as the owner. Calls `release` first if the existing resources refer to an outdated directory path.
+ * @throws RefusedError if another data directory owns the host resources
  */
 export async function claimMachine(claimant: Claimant, release: () => Promise<void>): Promise<void> {
   const { runFolder, dataDir } = claimant;
@@ -134,6 +143,6 @@ export async function claimMachine(claimant: Claimant, release: () => Promise<vo
   if (owner.is === 'gone' || (owner.is === 'self' && owner.hasMoved)) await release();
   await mkdir(runFolder, { recursive: true, mode: 0o711 });
   const record: Directory = { path: dataDir, id: idOf(dataDir) };
-  // Of two clusters that start at the same moment, one fails here.
+  // The exclusive create makes one of two concurrently starting clusters fail.
   await writeFile(join(runFolder, OWNER_FILE), JSON.stringify(record), { flag: owner.is === 'absent' ? 'wx' : 'w' });
 }

@@ -15,29 +15,29 @@ async function ip(...args: readonly string[]): Promise<void> {
 }
 
 async function sysctl(namespace: string, setting: string): Promise<void> {
-  // Not `ip netns exec`, which mounts /sys anew.
+  // Use nsenter, because `ip netns exec` remounts /sys.
   await run('nsenter', [`--net=${namespaceFile(namespace)}`, 'sysctl', '-qw', setting]);
 }
 
-/** Ranges whose addresses belong to Services. */
+/** The CIDRs of ClusterIPs and LoadBalancer IPs. */
 export const serviceRanges = (
   network: Pick<ContainerNetwork, 'serviceCidr' | 'loadBalancerCidr'>,
 ): readonly string[] => [network.serviceCidr, network.loadBalancerCidr];
 
 interface WaysOut {
-  /** Where the machine's processes in nodes ask for names, when these have a way out; undefined: they have none. */
+  /** The DNS server for processes in the nodes' namespaces. Setting it enables egress. */
   readonly dns: HostPort | undefined;
-  /** Where this machine listens for others that are nodes, too; undefined: there are none. */
+  /** The address on which this host listens for joined nodes; undefined if the cluster is not joinable. */
   readonly machines: string | undefined;
 }
 
-/** Makes what of the network is not there yet. Rejects with the words of the command that failed. */
+/** Creates the missing parts of the node network. Rejects with the error message of the command that failed. */
 export async function createNetwork(network: ContainerNetwork, { dns, machines }: WaysOut): Promise<void> {
   await createSwitch(network);
   for (const node of network.nodes) await createNode(network, node);
   if (dns !== undefined) await openEgress(network, dns);
   if (machines !== undefined) await openToMachines(network, machines);
-  // Whoever a Service's address belongs to, it never leaves the machine.
+  // Route the Service ranges locally, so that packets for them never leave the host.
   for (const cidr of serviceRanges(network)) await setRoute({ cidr, src: network.hostAddress });
 }
 
@@ -46,14 +46,14 @@ async function createSwitch({ switchNamespace, hostInterface, hostAddress }: Con
   await ip('netns', 'add', switchNamespace);
   await ip('-n', switchNamespace, 'link', 'add', 'br0', 'type', 'bridge');
   await ip('-n', switchNamespace, 'link', 'set', 'br0', 'up');
-  // What passes the bridge is the nodes' business alone, not this machine's firewall's. Without br_netfilter it is anyway.
+  // Keep traffic between nodes out of netfilter. This fails without br_netfilter, where bridged traffic bypasses it anyway.
   await sysctl(switchNamespace, 'net.bridge.bridge-nf-call-iptables=0').catch(() => undefined);
   await connect(switchNamespace, { port: 'host', link: hostInterface, namespace: undefined });
   await ip('addr', 'add', `${hostAddress}/24`, 'dev', hostInterface);
   await ip('link', 'set', hostInterface, 'up');
 }
 
-/** A cable from the bridge to an interface `link` of a namespace, or of the machine. */
+/** Creates a veth pair from the bridge to the interface `link` in `namespace`, or on the host if that is undefined. */
 async function connect(
   switchNamespace: string,
   { port, link, namespace }: { readonly port: string; readonly link: string; readonly namespace: string | undefined },
@@ -73,7 +73,8 @@ async function createNode(network: ContainerNetwork, node: ContainerNode): Promi
     await inNode('addr', 'add', `${address}/24`, 'dev', 'eth0');
     await inNode('link', 'set', 'eth0', 'up');
     await sysctl(namespace, 'net.ipv4.ip_forward=1');
-    // Between pods of one node, answers of a Service pass the bridge alone: they need the rules that gave it its address.
+    // Service replies between pods on one node cross only the bridge, and must pass through netfilter to have their DNAT
+    // reversed.
     await run('modprobe', ['br_netfilter']).catch(() => undefined);
     await sysctl(namespace, 'net.bridge.bridge-nf-call-iptables=1');
     for (const cidr of serviceRanges(network))
@@ -81,15 +82,15 @@ async function createNode(network: ContainerNetwork, node: ContainerNode): Promi
   }
 }
 
-/** Removes all that `createNetwork` makes, as far as it is there. */
+/** Removes everything that `createNetwork` creates, skipping parts that do not exist. */
 export async function removeNetwork(network: ContainerNetwork): Promise<void> {
   const ignore = (): void => undefined;
-  // kube-proxy leaves its routes to pods when it stops.
+  // Include the pod CIDR, because kube-proxy does not remove its pod routes when it stops.
   for (const cidr of [...serviceRanges(network), network.podCidr]) await removeRoutes(cidr);
   await closeEgress(network);
   await closeToMachines(network);
   await restoreSettings(network.runFolder);
-  // The other end of its cable goes with it, and the routes by it.
+  // Deleting the veth also deletes its peer and the routes through it.
   await ip('link', 'del', network.hostInterface).catch(ignore);
   for (const name of [...network.nodes.map(({ namespace }) => namespace), network.switchNamespace])
     if (existsSync(namespaceFile(name))) await ip('netns', 'del', name);

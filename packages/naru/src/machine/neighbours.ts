@@ -1,4 +1,4 @@
-/** The way between container nodes and other machines that are nodes of the same cluster. */
+/** Routing between this host's container nodes and joined nodes on other hosts. */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { formatCidr, maskedCidr } from '@naru/api';
@@ -14,7 +14,7 @@ const rulesOf = ({ hostInterface }: ContainerNetwork): readonly Rule[] => [
   `FORWARD -o ${hostInterface} -j ACCEPT`,
 ];
 
-/** Lets the machines of the networks that are listened on, and nodes and pods here, reach each other by their own addresses. */
+/** Routes traffic, without NAT, between this host's nodes and pods and the networks of the `listen` address. */
 export async function openToMachines(network: ContainerNetwork, listen: string): Promise<void> {
   await switchOn(FORWARDING, network.runFolder);
   await addRules(rulesOf(network), network.hostInterface);
@@ -24,7 +24,7 @@ export async function openToMachines(network: ContainerNetwork, listen: string):
       await run('ip', ['-n', namespace, 'route', 'replace', cidr, 'via', network.hostAddress]);
 }
 
-/** Takes back what that has done to the firewall. */
+/** Removes the firewall rules that `openToMachines` added. */
 export async function closeToMachines(network: ContainerNetwork): Promise<void> {
   await removeRules(rulesOf(network), network.hostInterface);
 }

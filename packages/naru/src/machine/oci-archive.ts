@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 
 const BLOCK_BYTES = 512;
 
-/** A file of an image, or with `link` a symbolic link; folders come by themselves. */
+/** A file in an image, or a symbolic link if `link` is set. Parent directories are implicit. */
 interface ImageFile {
   readonly name: string;
   readonly data?: Buffer;
@@ -11,7 +11,7 @@ interface ImageFile {
   readonly link?: string;
 }
 
-/** A header of ustar: fields at fixed places, numbers in octal, a checksum over itself with that field blank. */
+/** Builds a ustar header. Numbers are octal, and the checksum is computed with its own field filled with spaces. */
 function tarHeader({ name, data = Buffer.alloc(0), mode = 0o644, link }: ImageFile): Buffer {
   const header = Buffer.alloc(BLOCK_BYTES);
   const octal = (value: number, length: number): string => `${value.toString(8).padStart(length - 1, '0')}\0`;
@@ -40,14 +40,14 @@ function tar(entries: readonly ImageFile[]): Buffer {
 
 export interface ImageSource {
   readonly name: string;
-  /** In Go's words. */
+  /** A GOARCH value, such as `amd64`. */
   readonly architecture: string;
   readonly files: readonly ImageFile[];
-  /** `Entrypoint`, `Cmd`, `Env`, `User`… */
+  /** The OCI image configuration: `Entrypoint`, `Cmd`, `Env`, `User`, … */
   readonly config: Readonly<Record<string, unknown>>;
 }
 
-/** Images of one layer each as an OCI archive, which `ctr images import` reads. The same sources give the same bytes. */
+/** Builds an OCI archive of single-layer images for `ctr images import`. The output is reproducible. */
 export function imageArchive(...images: readonly ImageSource[]): Buffer {
   const json = (value: unknown): Buffer => Buffer.from(JSON.stringify(value));
   const blobs = new Map<string, ImageFile>();

@@ -2,7 +2,7 @@ import { networkInterfaces } from 'node:os';
 import { formatIp, parseCidr, type Cidr } from '@naru/api';
 import { ANY_ADDRESS } from '../placement.ts';
 
-/** This machine's addresses at which others reach it, with their networks. `listen`: one of them, or 0.0.0.0 for all. */
+/** The host's external IPv4 addresses, with their prefix lengths. `listen` selects one of them, or all if it is 0.0.0.0. */
 export function networksOf(listen: string): readonly Cidr[] {
   return Object.entries(networkInterfaces())
     .filter(([name]) => !name.startsWith('naru-'))
@@ -12,7 +12,7 @@ export function networksOf(listen: string): readonly Cidr[] {
     .flatMap(({ cidr }) => parseCidr(cidr ?? '') ?? []);
 }
 
-/** By which addresses of this machine others know the API. */
+/** The addresses at which other hosts reach the API server, given `--listen`. */
 export function addressesOf(listen: string | undefined): readonly string[] {
   if (listen === undefined) return [];
   return listen === ANY_ADDRESS ? networksOf(listen).map((each) => formatIp(each)) : [listen];

@@ -2,12 +2,12 @@ import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { imageArchive, type ImageSource } from './oci-archive.ts';
 
-/** The image of pods' sandboxes, made here so that nodes need no registry. */
+/** The pod sandbox image. It is built locally, so that nodes need no registry. */
 export const pauseImageName = 'naru.dev/pause:1';
 
 const architectures: Readonly<Record<string, string>> = { x64: 'amd64', arm64: 'arm64' };
 
-/** This machine's architecture in Go's words. @throws Error where container nodes do not run */
+/** The host's architecture as a GOARCH value. @throws Error if container nodes do not support it */
 export function imageArchitecture(): string {
   const architecture = architectures[process.arch];
   if (architecture === undefined)
@@ -19,12 +19,12 @@ function program(name: string): Buffer {
   return readFileSync(fileURLToPath(import.meta.resolve(`#naru/images/${name}-${process.arch}`)));
 }
 
-/** Tags of the web server that examples start. On other nodes any tag will do. */
+/** The tags of the hello image that the examples use. The process runtime accepts any tag. */
 const helloVersions = ['1', '2', '3'] as const;
 
 /**
- * An archive of the images that each node has from its start: that of sandboxes, and naru.dev/hello, which answers as on nodes that run
- * processes.
+ * An archive of the images preloaded on every container node: the sandbox image, and naru.dev/hello, which responds as it does
+ * under the process runtime.
  */
 export function ownImages(): Buffer {
   const architecture = imageArchitecture();

@@ -2,7 +2,7 @@ import { accessSync, constants, existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { cgroupControllers, hasCapability } from '@naru/node';
 
-/** Programs of a container node, with Debian's package of each. nft is optional: kube-proxy falls back to iptables. */
+/** The programs that a container node needs, each with its Debian package. nft is optional: kube-proxy falls back to iptables. */
 const programs = [
   ['containerd', 'containerd'],
   ['ctr', 'containerd'],
@@ -18,7 +18,7 @@ const plugins = ['bridge', 'host-local', 'loopback', 'portmap'] as const;
 const pluginFolders = ['/opt/cni/bin', '/usr/lib/cni', '/usr/libexec/cni'] as const;
 const controllers = ['cpu', 'memory', 'pids'] as const;
 
-/** Whether `path`, a value of PATH, has the program. */
+/** Whether the program is in `path`, a PATH-style directory list. */
 export function hasProgram(name: string, path: string): boolean {
   return path.split(delimiter).some((folder) => {
     try {
@@ -30,12 +30,12 @@ export function hasProgram(name: string, path: string): boolean {
   });
 }
 
-/** The folder that has all CNI plugins which the nodes' network is made of. */
+/** The first standard directory that contains all required CNI plugins. */
 export function pluginFolder(): string | undefined {
   return pluginFolders.find((folder) => plugins.every((each) => existsSync(join(folder, each))));
 }
 
-/** What this machine lacks for container nodes, each with what mends it; all of it at once. */
+/** Lists every requirement for container nodes that this host does not meet, with remedies. */
 export function missingRequirements(env: NodeJS.ProcessEnv): readonly string[] {
   if (process.platform !== 'linux') return ['not running Linux: use `docker compose up` instead'];
   const missing: string[] = [];
@@ -51,12 +51,12 @@ export function missingRequirements(env: NodeJS.ProcessEnv): readonly string[] {
   return missing;
 }
 
-/** What `--egress` needs in addition and this machine lacks, with the remedy: nodes redirect DNS queries with nftables. */
+/** The unmet additional requirement of `--egress`, if any, with its remedy. Nodes need nftables to redirect DNS queries. */
 export function missingForEgress(env: NodeJS.ProcessEnv): string | undefined {
   return hasProgram('nft', env['PATH'] ?? '') ? undefined : 'missing programs: apt-get install nftables';
 }
 
-/** Whether processes of root may be protected from the kernel's search for memory: without CAP_SYS_RESOURCE they may not. */
+/** Whether this process may lower oom_score_adj. Even root needs CAP_SYS_RESOURCE for that. */
 export function mayLowerOomScore(): boolean {
   return hasCapability('SYS_RESOURCE');
 }

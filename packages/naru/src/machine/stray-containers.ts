@@ -1,6 +1,6 @@
 /**
- * What still runs of a node after its pods were stopped and its runtime has ended. CRI does not list it: a sandbox whose start
- * was cut off, or what `ctr` has run.
+ * Kills containers that remain after a node's pods were stopped and its containerd has exited. CRI does not list them: they are
+ * sandboxes whose creation was interrupted, or containers started with `ctr`.
  */
 import { globSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { readFile, rm } from 'node:fs/promises';
@@ -13,13 +13,13 @@ const POLL_MS = 50;
 const TIMEOUT_MS = 10_000;
 
 interface Nodes {
-  /** Holds the sockets of their runtimes. */
+  /** The directory that contains the nodes' containerd sockets. */
   readonly runFolder: string;
-  /** Holds their pods. */
+  /** The cgroup that contains the nodes' pods. */
   readonly cgroup: string;
 }
 
-/** A file of a process; empty once it has ended. */
+/** Reads /proc/PID/FILE; empty if the process has exited. */
 function read(pid: string, file: string): string {
   try {
     return readFileSync(`/proc/${pid}/${file}`, 'utf8');
@@ -31,7 +31,7 @@ function read(pid: string, file: string): string {
 function isShim(pid: string, { runFolder }: Nodes): boolean {
   const [program = '', ...args] = read(pid, 'cmdline').split('\0');
   if (!program.includes('containerd-shim') || !args.some((each) => each.startsWith(`${runFolder}/`))) return false;
-  // A node in a container of this machine may have a folder of the same name.
+  // Compare inodes too: a node in a container on this host may have a run directory with the same path.
   try {
     const [own, its] = [statSync(runFolder), statSync(`/proc/${pid}/root${runFolder}`)];
     return own.dev === its.dev && own.ino === its.ino;
@@ -48,11 +48,13 @@ function kill(pid: string): void {
   try {
     process.kill(Number(pid), 'SIGKILL');
   } catch {
-    // It has ended by itself.
+    // The process has already exited.
   }
 }
 
-/** The network namespaces of the sandboxes. All runtimes of the machine keep theirs in one directory. */
+/**
+ * The network namespaces of these nodes' sandboxes, read from their OCI specs, because all runtimes on the host share /run/netns.
+ */
 async function podNamespaces({ runFolder }: Nodes): Promise<readonly string[]> {
   const names: string[] = [];
   for (const file of globSync('{,*/}state/io.containerd.runtime.v2.task/*/*/config.json', { cwd: runFolder })) {
@@ -62,7 +64,7 @@ async function podNamespaces({ runFolder }: Nodes): Promise<readonly string[]> {
   return names;
 }
 
-/** Ends these nodes' remaining containers, and removes their network namespaces. */
+/** Kills the nodes' remaining containers and removes their network namespaces. */
 export async function killStrayContainers(nodes: Nodes): Promise<void> {
   const namespaces = await podNamespaces(nodes);
   await killProcesses(nodes);
@@ -72,7 +74,7 @@ export async function killStrayContainers(nodes: Nodes): Promise<void> {
   }
 }
 
-/** Kills the shims of these nodes' runtimes, what they have started, and all in the groups of their pods; waits until they are gone. */
+/** Kills the nodes' containerd shims, their children and every process in the pod cgroups, and waits for them to exit. */
 async function killProcesses(nodes: Nodes): Promise<void> {
   for (let waited = 0; waited < TIMEOUT_MS; waited += POLL_MS) {
     const all = readdirSync('/proc').filter((each) => /^\d+$/u.test(each));
@@ -80,7 +82,7 @@ async function killProcesses(nodes: Nodes): Promise<void> {
     const isOfShim = (pid: string): boolean => shims.includes(/^PPid:\s(\d+)/mu.exec(read(pid, 'status'))?.[1] ?? '');
     const contained = all.filter((pid) => isInPod(pid, nodes) || isOfShim(pid));
     if (shims.length + contained.length === 0) return;
-    // A shim's own socket is in a folder that all runtimes of the machine share.
+    // Delete each shim's socket individually, because all runtimes on the host share that directory.
     for (const pid of shims) {
       const [socket] =
         /\/run\/containerd\/s\/\w+/u.exec(read(pid, 'cwd/address') + read(pid, 'cwd/bootstrap.json')) ?? [];

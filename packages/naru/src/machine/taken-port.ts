@@ -1,4 +1,4 @@
-/** Whether the ports of a cluster are free, asked before anything is started. */
+/** Checks that a cluster's ports are free before any process is started. */
 import { createServer } from 'node:net';
 import type { ProcessSpec } from '../topology.ts';
 
@@ -7,9 +7,9 @@ interface Listener {
   readonly port: number;
 }
 
-/** Where a process will listen, by its flags and where it answers for its health. */
+/** The addresses on which a process will listen, derived from its flags and its health URL. */
 function listenersOf({ healthUrl, args, networkNamespace }: ProcessSpec): readonly Listener[] {
-  // A network of its own has nobody else's ports.
+  // A process in its own network namespace cannot conflict with the host's ports.
   if (networkNamespace !== undefined || healthUrl.startsWith('unix:')) return [];
   const flags = new Map(args.map((each) => [each.slice(2, each.indexOf('=')), each.slice(each.indexOf('=') + 1)]));
   const [address, port] = [flags.get('address'), flags.get('port')];
@@ -23,15 +23,15 @@ function listenersOf({ healthUrl, args, networkNamespace }: ProcessSpec): readon
 async function isTaken({ host, port }: Listener): Promise<boolean> {
   const server = createServer();
   return await new Promise((resolve) => {
-    // Other errors are the process's own to tell.
+    // Only EADDRINUSE counts. The process reports any other error itself when it starts.
     server.once('error', (error: NodeJS.ErrnoException) => resolve(error.code === 'EADDRINUSE'));
     server.listen({ host, port, exclusive: true }, () => server.close(() => resolve(false)));
   });
 }
 
 /**
- * The first port of the processes that somebody else has, and what to do, in one line; undefined: all are free. `portBase`: what the
- * ports that can be chosen are counted from.
+ * A one-line message that names the first port already in use and the remedy; undefined if all ports are free. `portBase` is used
+ * to suggest another port range.
  */
 export async function describeTakenPort(
   processes: readonly ProcessSpec[],

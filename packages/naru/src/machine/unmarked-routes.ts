@@ -1,4 +1,7 @@
-/** Earlier releases did not mark their routes, so what a killed one left is recognized by its exact form. */
+/**
+ * Removes routes left by a killed cluster of an earlier release. Those routes are untagged, so they are matched by their exact
+ * form.
+ */
 import { execFile } from 'node:child_process';
 import { BlockList } from 'node:net';
 import { promisify } from 'node:util';
@@ -6,12 +9,12 @@ import { formatIp } from '@naru/api';
 import { networksOf } from './own-addresses.ts';
 
 interface Ranges {
-  /** Ranges that were made local. */
+  /** The CIDRs that have local routes. */
   readonly localCidrs: readonly string[];
   readonly podCidr: string;
-  /** On a joined machine, the range of the cluster's own nodes. */
+  /** On a joined node, the CIDR of the container nodes on the control-plane host. */
   readonly nodeCidr?: string | undefined;
-  /** This machine's address on the network of the other machines; undefined if none can join. */
+  /** This host's address on the network that it shares with the other hosts; undefined if none can join. */
   readonly address: string | undefined;
 }
 
@@ -25,7 +28,7 @@ export async function removeUnmarkedRoutes({ localCidrs, podCidr, nodeCidr, addr
   for (const network of networksOf(address)) machines.addSubnet(formatIp(network), network.prefixLength);
   const ranges = nodeCidr === undefined ? [podCidr] : [podCidr, nodeCidr];
   const listed = await Promise.all(ranges.map(async (range) => await ipRoute('show', 'root', range)));
-  // The range of one node, by another machine, with no metric or other attribute.
+  // Match only a per-node /24 through another host, with no metric or other attribute.
   for (const [, cidr = '', via = ''] of listed.join('').matchAll(/^(\S+\/24) via (\S+) dev \S+ (?:linkdown )?$/gmu))
     if (machines.check(via)) await ipRoute('del', cidr, 'via', via);
 }

@@ -15,17 +15,17 @@ import { damagedCredentials, isPair, parses, readPem } from '../pki/pem-files.ts
 import type { MemberEndpoint } from '../store/store-admin.ts';
 import { files, storeTlsFiles, type EtcdOptions } from '../topology.ts';
 
-/** Where a cluster answers, and the folder of its certificates. */
+/** The URLs of a cluster and the directory of its certificates. */
 export interface ClusterEndpoints {
   readonly server: string;
   /** Client URLs of the store's members: kv-1, kv-2, … */
   readonly storeEndpoints: readonly string[];
   readonly pki: string;
-  /** Set if the store is not the cluster's own. */
+  /** Set if the cluster uses an external etcd. */
   readonly etcd?: EtcdOptions | undefined;
 }
 
-/** The members of the store. Those of an etcd are named by their addresses. */
+/** The store's members. Members of an external etcd are named by their host and port. */
 export function storeMembersOf({ storeEndpoints, etcd }: ClusterEndpoints): readonly MemberEndpoint[] {
   return storeEndpoints.map((url, i) => ({ name: etcd === undefined ? `kv-${i + 1}` : new URL(url).host, url }));
 }
@@ -37,14 +37,14 @@ async function checkStoreFiles({ ca = '', cert = '', key = '' }: TlsFiles): Prom
 }
 
 /**
- * The identities that are asked with: an admin's towards the API servers and kubelets, an API server's towards the store. They are
- * renewed until the signal aborts.
+ * Loads the CLI's TLS credentials: the admin's for the API servers and kubelets, and the API server's client certificate for the
+ * store. Both are reloaded from disk until the signal aborts.
  */
 export async function followIdentities(
   { pki, etcd }: ClusterEndpoints,
   signal: AbortSignal,
 ): Promise<{ readonly cluster: DynamicTls; readonly store: DynamicTls }> {
-  // It is beside the certificates, or above their folder.
+  // The admin kubeconfig is in the certificate directory or its parent.
   const folders = [pki, dirname(pki)];
   const kubeconfig = folders.map((each) => join(each, files.adminKubeconfig)).find((each) => existsSync(each));
   if (kubeconfig === undefined)
@@ -57,7 +57,7 @@ export async function followIdentities(
   if (admin === undefined || !isPair({ cert: '', key: '', ...admin })) throw damagedCredentials(kubeconfig);
   const cluster = new DynamicTls(admin, readAdmin);
   const storeFiles = storeTlsFiles(pki, etcd);
-  // The files of an etcd are the user's, and `naru up` checks them.
+  // The TLS files of an external etcd belong to the user, and `naru up` checks them.
   if (etcd === undefined) await checkStoreFiles(storeFiles);
   const store = await DynamicTls.ofFiles(storeFiles);
   for (const each of [cluster, store]) void each.follow({ clock: systemClock, logger: silentLogger() }, signal);

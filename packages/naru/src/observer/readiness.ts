@@ -1,4 +1,4 @@
-/** Waits until a cluster that no supervisor manages can run pods. */
+/** Waits until a cluster without a naru supervisor, such as a Compose cluster, can run pods. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { quorumOf } from '../store/store-status.ts';
 import { HealthProbe } from '../supervisor/health.ts';
@@ -9,22 +9,22 @@ import type { ClusterEndpoints } from './cluster-access.ts';
 export interface Readiness {
   readonly processes: readonly Pick<ProcessSpec, 'name' | 'role' | 'healthUrl'>[];
   readonly nodes: number;
-  /** Called if the cluster serves without a minority of the store's members. */
+  /** Called if the cluster is ready except for a minority of store members. */
   readonly onDegraded?: (down: readonly string[]) => void;
 }
 
-/** Waiting that lasts longer than this is reported. */
+/** Minimum delay before a "waiting for" message is printed. */
 const REPORT_AFTER_MS = 5_000;
 const POLL_MS = 250;
 
 interface Missing {
-  /** What the cluster cannot serve without. */
+  /** The unready parts that the cluster needs in order to serve. */
   readonly required: readonly string[];
   /** Store members that are down while the others have a quorum. */
   readonly members: readonly string[];
 }
 
-/** The store and the API first, since everything else waits for them. */
+/** Checks the store and the API server first, since everything else depends on them. */
 async function findMissing(endpoints: ClusterEndpoints, { processes, nodes }: Readiness): Promise<Missing> {
   await using probe = await HealthProbe.open(endpoints);
   const unhealthy = async (group: Readiness['processes']): Promise<readonly string[]> => {

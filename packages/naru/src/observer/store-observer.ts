@@ -6,31 +6,31 @@ import { storeStatusOf } from '../store/store-status.ts';
 import { followIdentities, storeMembersOf, type ClusterEndpoints } from './cluster-access.ts';
 import type { MemberView, StoreView, WritesView } from './store-view.ts';
 
-/** How often members are asked: while all is well, and while it is not. */
+/** Intervals between status polls of the members: normally, and while writes are being probed. */
 const CALM_POLL_MS = 1_000;
 const DISTURBED_POLL_MS = 50;
-/** A member that has not answered by now may be about to be missed: writes are measured from when it was asked. */
+/** A status response slower than this may indicate a failure. Write probing starts, timed from when the request was sent. */
 const SLOW_ANSWER_MS = 150;
 const ANSWER_TIMEOUT_MS = 1_000;
-/** A store that was only slow is not suspected for its slowness for so long: measuring would make a busy machine busier. */
+/** After a false alarm, slow responses are ignored for this long, because probing would add load to a busy host. */
 const FALSE_ALARM_MS = 30_000;
-/** Without a successful write for so long, writes wait. */
+/** Writes are reported as blocked after this long without a successful one. */
 const WRITES_WAIT_MS = 1_000;
 const WRITE_PAUSE_MS = 20;
 const FAILED_WRITE_PAUSE_MS = 200;
 const WRITE_TIMEOUT_MS = 15_000;
-/** Writes are measured until they have been undisturbed for so long. */
+/** Write probing stops after this long without a disruption. */
 const SETTLED_MS = 2_000;
 
 const NO_API = 'no API server is reachable';
 
-/** The object that is written; it is there only while writes are measured. */
+/** Probe writes go to this Lease, which exists only during probing. */
 const leases = '/apis/coordination.k8s.io/v1/namespaces/kube-system/leases';
 const leaseName = 'naru-watch';
 
 /**
- * Follows a store's members, and measures writes through the API while one is missing or none leads. Costs next to nothing as
- * long as nothing happens: a member's death is known by its connection.
+ * Monitors the store's members, and probes writes through the API when a member goes down or there is no leader. It is nearly
+ * free while the store is healthy, because a closed connection signals a member's failure.
  */
 export class StoreObserver implements AsyncDisposable {
   readonly #server: string;
@@ -40,7 +40,7 @@ export class StoreObserver implements AsyncDisposable {
   readonly #stop: AbortController;
   #wake = new AbortController();
   #writes: WritesView | undefined;
-  /** Since a member was last lost. */
+  /** The longest time without a successful write since a member last disconnected. */
   #longestGapMs = 0;
   #falseAlarmAt = -Infinity;
   #measurement: Promise<void> | undefined;
@@ -54,7 +54,7 @@ export class StoreObserver implements AsyncDisposable {
   ) {
     this.#stop = stop;
     this.#server = endpoints.server;
-    // No connection is kept: behind a shared port, each request must be able to reach another apiserver.
+    // Disable keep-alive, so that each request to the shared port can reach a different API server.
     this.#api = new RenewedConnections(cluster, (connect) => new Agent({ pipelining: 0, connect }));
     this.#onChange = onChange;
     const lookup = rememberingLookup();
@@ -70,7 +70,7 @@ export class StoreObserver implements AsyncDisposable {
     });
   }
 
-  /** @param onChange is told what is seen, and again whenever that has changed */
+  /** @param onChange is called with the initial view, and again on every change */
   static async start(endpoints: ClusterEndpoints, onChange: (view: StoreView) => void): Promise<StoreObserver> {
     const stop = new AbortController();
     const identities = await followIdentities(endpoints, stop.signal);
@@ -150,7 +150,7 @@ export class StoreObserver implements AsyncDisposable {
     }
   }
 
-  /** Something may have happened at `since`: looks closely until all is calm again. */
+  /** Starts fast polling and write probing for a possible failure at time `since`, until the store is stable again. */
   #suspect(since: number): void {
     if (this.#stop.signal.aborted || this.#measurement !== undefined) return;
     this.#wake.abort();
@@ -167,7 +167,7 @@ export class StoreObserver implements AsyncDisposable {
     }, WRITES_WAIT_MS);
     while (!this.#stop.signal.aborted && performance.now() - disturbedAt < SETTLED_MS) {
       const message = await this.#write();
-      // The API servers are stopped before the store, which is no fault of the store.
+      // During a shutdown the API servers stop before the store. Do not report that as a store failure.
       if (this.#stop.signal.aborted || (message === NO_API && this.#isWhole && this.#writes?.state !== 'fail')) break;
       const now = performance.now();
       if (message === undefined) {

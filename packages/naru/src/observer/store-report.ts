@@ -1,10 +1,10 @@
 import { describeStore, type StoreView } from './store-view.ts';
 
-/** Turns the views of an observer into lines for a terminal: one per change of state, and one measured gap per disturbance. Pure. */
+/** Turns store views into terminal lines: one per state change, and one with the measured write gap per disruption. Pure. */
 export class StoreReport {
   #members: string | undefined;
   #trouble: string | undefined;
-  /** Whether the next successful write is news. */
+  /** Whether the next successful write should be reported. */
   #awaitsWrite = false;
 
   /** @returns the line to print, if any */
@@ -29,7 +29,7 @@ export class StoreReport {
       this.#trouble = undefined;
       return describeStore(view);
     }
-    // No measurement runs and none is due, as when a follower has returned.
+    // No write probe is running or expected, for example after a follower has come back.
     if (writes === undefined && hasLeader && !hadTrouble && view.members.every(({ up }) => up))
       this.#awaitsWrite = false;
     return hasChanged ? members : undefined;

@@ -1,9 +1,9 @@
-/** What is seen of a cluster's store, and the words for it. Pure. */
+/** The observed state of the store, and its one-line description. Pure. */
 import { listNames } from '../store/store-advice.ts';
 
 export interface MemberView {
   readonly name: string;
-  /** Whether it answers. */
+  /** Whether the member responds to status requests. */
   readonly up: boolean;
   readonly leads: boolean;
   readonly term: number;
@@ -11,22 +11,22 @@ export interface MemberView {
   readonly alarms?: readonly string[];
 }
 
-/** What becomes of writes through the API; measured while the store is disturbed. */
+/** The outcome of probe writes through the API, measured during a disruption. */
 export interface WritesView {
   readonly state: 'succeed' | 'wait' | 'fail';
-  /** Longest time without a successful write since the disturbance began. */
+  /** The longest time without a successful write since the disruption began. */
   readonly longestGapMs: number;
-  /** What the API says to the last one, if it fails. */
+  /** The error message of the last write, if it failed. */
   readonly message?: string;
 }
 
 export interface StoreView {
   readonly members: readonly MemberView[];
-  /** Undefined: nothing has happened that would disturb them. */
+  /** Undefined if there has been no disruption to measure. */
   readonly writes?: WritesView;
 }
 
-/** A gap that is worth a word. */
+/** Write gaps shorter than this are not reported. */
 const FELT_MS = 100;
 
 function describeWrites({ state, longestGapMs, message }: WritesView): string {
@@ -37,7 +37,7 @@ function describeWrites({ state, longestGapMs, message }: WritesView): string {
     : `writes succeed, longest gap ${(longestGapMs / 1000).toFixed(1)} s`;
 }
 
-/** The member that leads. A member that was cut off may still think that it does, in an older term. */
+/** The leader with the highest term. A partitioned member may still claim leadership in an older term. */
 function leaderOf(members: readonly MemberView[]): MemberView | undefined {
   return members.filter(({ up, leads }) => up && leads).toSorted((a, b) => b.term - a.term)[0];
 }

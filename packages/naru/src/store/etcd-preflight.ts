@@ -1,4 +1,4 @@
-/** What `naru up` checks of an etcd before it starts or changes anything. */
+/** Preflight checks of an external etcd. `naru up` runs them before it starts or changes anything. */
 import { createSecureContext } from 'node:tls';
 import { readTlsFiles, UsageError, type TlsMaterial } from '@naru/component';
 import { prefixRangeEnd } from '@naru/etcd';
@@ -6,7 +6,7 @@ import { checkEndpoint, EtcdClient, type EndpointProblem } from '@naru/etcd-clie
 import { RefusedError } from '../errors.ts';
 import { flagValue, type EtcdOptions, type Topology } from '../topology.ts';
 
-/** These pass without a change of configuration. */
+/** Endpoint problems that can resolve without a configuration change. */
 const transient: readonly EndpointProblem['cause'][] = ['unreachable', 'unavailable', 'learner'];
 
 async function readTls(etcd: EtcdOptions): Promise<TlsMaterial> {
@@ -36,8 +36,9 @@ async function hasObjects(
 }
 
 /**
- * @param options.isMoving whether the cluster has run on another store so far. On an empty one its kubelets would stop all pods.
- * @throws RefusedError, UsageError
+ * @param options.isMoving whether the cluster last ran on a different store. The new one must then contain data, or the kubelets
+ * would stop all pods.
+ * @throws RefusedError if etcd is unusable; UsageError if the TLS files are invalid
  */
 export async function checkEtcd(
   topology: Topology,

@@ -1,4 +1,4 @@
-/** The snapshot of a running store, kv-raft or etcd. */
+/** Streams a snapshot from a running store, either kv-raft or etcd. */
 import { createHash } from 'node:crypto';
 import { request, type Dispatcher } from 'undici';
 import { RefusedError } from '../errors.ts';
@@ -13,7 +13,7 @@ interface Member {
 }
 
 export interface LiveMember extends Member {
-  /** It has served a linearizable read, so it has applied every write that was acknowledged before. */
+  /** The member has served a linearizable read, so it has applied every previously acknowledged write. */
   readonly isUpToDate: boolean;
   readonly isCorrupt: boolean;
   readonly revision: number;
@@ -54,7 +54,7 @@ async function probe(member: Member, dispatcher: Dispatcher): Promise<LiveMember
   return { ...member, isUpToDate, isCorrupt, revision: Number(header.revision ?? 0) };
 }
 
-/** The members that answer, the best source of a backup first, and why the others do not. */
+/** Ranks the reachable members, best backup source first, and lists the errors of the unreachable ones. */
 export async function rankMembers(
   members: readonly Member[],
   dispatcher: Dispatcher,
@@ -74,7 +74,10 @@ export async function rankMembers(
   return { live, failures };
 }
 
-/** The snapshot of the first member that begins one. @throws RefusedError, also from `content` when it is incomplete */
+/**
+ * Opens a snapshot stream from the first member that accepts the request.
+ * @throws RefusedError if none does. Reading `content` throws it too if the stream is incomplete.
+ */
 export async function openSnapshot(
   members: readonly LiveMember[],
   options: { readonly dispatcher: Dispatcher; readonly signal: AbortSignal },
@@ -89,7 +92,7 @@ export async function openSnapshot(
   throw new RefusedError(['failed to get a snapshot from any store member', ...failures].join('\n'));
 }
 
-/** Unlike readline, this reads no further than its consumer: a line can be more than a megabyte. */
+/** Splits a stream into lines. Unlike readline it does not read ahead, which matters because a line can exceed a megabyte. */
 async function* linesOf(body: AsyncIterable<Buffer>): AsyncGenerator<string> {
   let rest = '';
   for await (const chunk of body) {
@@ -101,7 +104,7 @@ async function* linesOf(body: AsyncIterable<Buffer>): AsyncGenerator<string> {
   if (rest !== '') yield rest;
 }
 
-/** Decodes the gateway's stream, whose last bytes are the SHA-256 of the others. */
+/** Decodes the JSON gateway's snapshot stream and verifies its trailing SHA-256 checksum. */
 async function* verified({ name }: Member, body: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
   const hash = createHash('sha256');
   let tail = Buffer.alloc(0);

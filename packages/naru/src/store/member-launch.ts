@@ -1,4 +1,4 @@
-/** What happens before each start of a store member, under `naru up` and under compose. */
+/** Prepares each start of a store member, under both `naru up` and Compose. */
 import { existsSync, readdirSync } from 'node:fs';
 import { open, rename } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -10,7 +10,7 @@ const POLL_MS = 200;
 
 const memberDirOf = (args: readonly string[]): string => join(flagValue(args, 'data-dir') ?? '', 'member');
 
-/** Whether the member's directory has a Raft log. One that cannot be read counts: the member reports the error itself. */
+/** Whether the member's directory has a Raft log. An unreadable directory counts as one, so that the member reports the error. */
 export function hasLog({ args }: Pick<ProcessSpec, 'args'>): boolean {
   try {
     return readdirSync(join(memberDirOf(args), 'wal')).some((name) => name.endsWith('.wal'));
@@ -27,8 +27,8 @@ async function setAside(memberDir: string, { requestedAt }: Replacement): Promis
 }
 
 /**
- * The arguments with which the member starts. A member of an existing cluster that has no log is not started, because it has also
- * lost its vote: this waits until it has been added under a new ID, or its files are back.
+ * Returns the arguments to start a member with. A member of an existing cluster must not start without its Raft log, because it
+ * has also lost its vote. In that case this waits until the member is re-added under a new ID or its files reappear.
  * @throws the signal's reason
  */
 export async function prepareMember(

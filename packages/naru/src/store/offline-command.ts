@@ -1,25 +1,25 @@
-/** kv-raft's subcommands that work on files. */
+/** Runs kv-raft's offline subcommands, `backup` and `restore`. */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import type { CommandContext } from '../commands/command.ts';
 import { RefusedError } from '../errors.ts';
 import { componentCommand, componentEnvironment } from '../supervisor/component-command.ts';
 
-/** More than any store writes: 100,000 a second. */
+/** 100,000 revisions per second, which is more than any store can write. */
 const REVISIONS_PER_MS = 100;
 /** Applies only when the clock is behind the backup's revision. */
 const BUMP_REVISION = 1_000_000_000;
 
 /**
- * Flags that move the revision past every one that a client has seen. A fixed bump would repeat revisions when one backup is restored
- * twice, or an older one after a newer one, so the new revision follows the clock.
+ * Flags that bump the revision past any that a client has seen. The new revision derives from the clock. A fixed bump would
+ * repeat revisions if one backup is restored twice, or an older backup after a newer one.
  */
 export function bumpFlags(): readonly string[] {
   return [`--bump-revision=${BUMP_REVISION}`, `--bump-revision-to=${Date.now() * REVISIONS_PER_MS}`];
 }
 
 interface Outcome {
-  /** What `backup` has read. */
+  /** The data source that `kv-raft backup` read. */
   readonly source?: string;
   readonly warnings: readonly string[];
 }

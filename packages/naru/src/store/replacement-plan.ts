@@ -1,4 +1,4 @@
-/** Whether members may be replaced, and the next step of a replacement. Pure. */
+/** Decides whether members can be replaced safely, and plans the next step of a replacement. Pure. */
 import type { Member } from '@naru/etcd';
 import type { StoreMember } from '../placement.ts';
 import type { StoreState } from './store-admin.ts';
@@ -7,12 +7,14 @@ import { quorumOf } from './store-status.ts';
 
 export type ManagedMember = Pick<StoreMember, 'name' | 'peerUrl'>;
 
-/** A member keeps its peer URL through a replacement; its ID changes, and it has no name until it has started. */
+/**
+ * Finds a member by its peer URL, which survives a replacement. The ID changes, and the name is empty until the member starts.
+ */
 export function entryOf({ peerUrl }: ManagedMember, members: readonly Member[] = []): Member | undefined {
   return members.find(({ peerUrls }) => peerUrls.includes(peerUrl));
 }
 
-/** Why the named members must not be replaced now; undefined if all other voters are healthy and enough of them remain. */
+/** The reason why replacing the named members is unsafe; undefined if all other voters are healthy and enough of them remain. */
 export function findObstacle(
   names: readonly string[],
   managed: readonly ManagedMember[],
@@ -37,7 +39,7 @@ export type Step =
   | { readonly type: 'start'; readonly initialCluster: string }
   | { readonly type: 'add' | 'wait' | 'done' };
 
-/** Derived from the membership alone, so a step whose outcome is unknown, or a restart in between, does no harm. */
+/** The next step is derived from the current membership, so it is safe to retry after an unknown outcome or a restart. */
 export function nextStep(
   member: ManagedMember,
   { oldId, initialCluster }: Replacement,

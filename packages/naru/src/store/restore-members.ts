@@ -1,4 +1,4 @@
-/** Replaces the data of all members of the store by a backup. */
+/** Replaces the data of all store members with a backup. */
 import { existsSync } from 'node:fs';
 import { open, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -11,7 +11,7 @@ import { flagValue, type ProcessSpec, type Topology } from '../topology.ts';
 import { bumpFlags, runOffline } from './offline-command.ts';
 import { recordRestored } from './store-record.ts';
 
-/** The suffix under which a member's previous data stays. */
+/** The suffix of the directory that keeps a member's previous data. */
 export const KEPT = 'before-restore';
 
 export interface MemberPaths {
@@ -27,16 +27,16 @@ interface RestoreOptions {
   readonly file: string;
   readonly topology: Topology;
   readonly pathsOf: (member: ProcessSpec) => MemberPaths;
-  /** Further flags of `kv-raft restore`. */
+  /** Additional flags for `kv-raft restore`. */
   readonly flags: readonly string[];
   /** The last step: if it does not complete, the restore counts as interrupted. */
   readonly finish?: () => Promise<void>;
 }
 
-/** Exists from the first change to a member until the last. */
+/** A marker file that exists while the members' directories are being swapped. */
 const markerOf = ({ recordDir }: Pick<Placement, 'recordDir'>): string => join(recordDir, 'restoring');
 
-/** @throws RefusedError while the members are neither all old nor all restored */
+/** @throws RefusedError if a restore was interrupted while swapping the members' directories */
 export function refuseInterruptedRestore(placement: Pick<Placement, 'recordDir'>): void {
   if (existsSync(markerOf(placement)))
     throw new RefusedError(`a restore was interrupted; run it again. The previous data is kept as *.${KEPT}`);
@@ -48,8 +48,8 @@ async function syncParent(path: string): Promise<void> {
 }
 
 /**
- * Restores every member beside its data, then swaps the directories. A crash at any point loses nothing, and a second run completes the
- * job. Old and restored members are never in place at the same time.
+ * Restores each member into a staging directory, then swaps the directories. A crash at any point loses nothing, and a second run
+ * completes the restore. Old and restored members are never in place at the same time.
  * @throws RefusedError
  */
 export async function restoreMembers(options: RestoreOptions, context: CommandContext): Promise<void> {
@@ -67,7 +67,7 @@ export async function restoreMembers(options: RestoreOptions, context: CommandCo
       await writeDurably(marker, '');
     }
     for (const { current } of paths.filter((each) => existsSync(each.current))) {
-      // If the interrupted run has kept the previous data, this directory is one that it restored.
+      // If an interrupted run already set the previous data aside, this directory holds that run's restored data.
       const aside = `${current}.${existsSync(`${current}.${KEPT}`) ? 'interrupted-restore' : KEPT}`;
       await removeTree(aside);
       await rename(current, aside);
@@ -86,7 +86,7 @@ export async function restoreMembers(options: RestoreOptions, context: CommandCo
   }
 }
 
-/** @returns kv-raft's warnings */
+/** Restores the backup into each member's staging directory. @returns kv-raft's warnings */
 async function stage(
   members: readonly ProcessSpec[],
   { file, pathsOf, flags }: RestoreOptions,

@@ -4,7 +4,7 @@ import { request, type Dispatcher } from 'undici';
 import { storeStatusOf, type StoreStatus } from './store-status.ts';
 
 const STATUS_TIMEOUT_MS = 2000;
-/** Longer than the store's own limit for a proposal. */
+/** Longer than the store's own proposal timeout. */
 const MEMBERSHIP_TIMEOUT_MS = 10_000;
 
 export interface MemberEndpoint {
@@ -13,9 +13,9 @@ export interface MemberEndpoint {
 }
 
 export interface StoreState {
-  /** Of each member that answers. */
+  /** The status of each reachable member. */
   readonly statuses: readonly StoreStatus[];
-  /** The membership as a quorum confirms it; undefined without a quorum. */
+  /** The membership from a linearizable read; undefined without a quorum. */
   readonly members: readonly Member[] | undefined;
 }
 
@@ -28,7 +28,7 @@ export class StoreAdmin {
     this.#dispatcher = dispatcher;
   }
 
-  /** The status of each member that answers. */
+  /** The status of each reachable member. */
   async statuses(): Promise<StoreStatus[]> {
     const answers = this.#endpoints.map(async ({ name, url }) => {
       try {
@@ -47,22 +47,22 @@ export class StoreAdmin {
     return { statuses, members };
   }
 
-  /** The membership as one member knows it, which may be out of date. @throws Error */
+  /** One member's local view of the membership, which may be stale. @throws Error if the request fails */
   async knownMembers(name: string): Promise<readonly Member[]> {
     return await this.#clusterAt(name, 'list', {});
   }
 
-  /** @throws Error with the store's reason; the change may have been applied all the same */
+  /** @throws Error with the store's message; the change may still have been applied */
   async addLearner({ statuses }: StoreState, peerUrl: string): Promise<void> {
     await this.#cluster(statuses, 'add', { peerURLs: [peerUrl], isLearner: true });
   }
 
-  /** @throws Error with the store's reason; the change may have been applied all the same */
+  /** @throws Error with the store's message; the change may still have been applied */
   async change({ statuses }: StoreState, change: 'remove' | 'promote', id: bigint): Promise<void> {
     await this.#cluster(statuses, change, { ID: String(id) });
   }
 
-  /** Only the leader knows whether a learner has caught up. */
+  /** Sends a membership request, preferably to the leader: only the leader can check whether a learner has caught up. */
   async #cluster(statuses: readonly StoreStatus[], method: string, body: object): Promise<readonly Member[]> {
     const voters = statuses.filter(({ hasLeader, isLearner }) => hasLeader && !isLearner);
     const [best] = voters.toSorted((a, b) => b.term - a.term || Number(b.leader) - Number(a.leader));

@@ -1,11 +1,11 @@
-/** What users are told about a store that needs their help. Pure. */
+/** User-facing messages, with repair commands, for a degraded or failed store. Pure. */
 import type { StoreStatus } from './store-status.ts';
 
-/** The commands of this kind of cluster, as they are typed. */
+/** The repair commands for one kind of cluster (`naru up` or Compose), as the user types them. */
 export interface StoreCommands {
   readonly replace: (names: readonly string[]) => string;
   readonly logs: (name: string) => string;
-  /** Rebuilds the store from the members that are left. */
+  /** Rebuilds the store from the remaining members. */
   readonly recover: string;
   /** Deletes the cluster. */
   readonly reset: string;
@@ -43,7 +43,7 @@ export function describeDegraded(down: readonly string[], total: number, command
   ].join('\n');
 }
 
-/** For members without data that are too many for a quorum. */
+/** The message for when so many members have lost their data that there is no quorum. */
 export function describeLostQuorum(empty: readonly string[], total: number, commands: StoreCommands): string {
   const lost = `${listNames(empty)} ${empty.length === 1 ? 'has' : 'have'} no data`;
   return empty.length < total
@@ -51,7 +51,7 @@ export function describeLostQuorum(empty: readonly string[], total: number, comm
     : `${lost}, but this cluster has run before. Restore a backup, or delete the cluster:\n  ${commands.reset}`;
 }
 
-/** For members that exit, and are too many for a quorum. */
+/** The message for when so many members keep exiting that there is no quorum. */
 export function describeFailedQuorum({ logs, recover }: StoreCommands): string {
   return `The store has no quorum.\n  To see why: ${logs('NAME')}\n  If data is damaged, rebuild the store from the remaining members: ${recover}`;
 }

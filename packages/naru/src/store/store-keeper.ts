@@ -1,4 +1,7 @@
-/** Records the founding of the store and carries out member replacements. One runs per cluster: in the supervisor, or in compose's `naru`. */
+/**
+ * Records that the store has been bootstrapped, and performs member replacements. One instance runs per cluster, in the
+ * supervisor or in the Compose service `naru`.
+ */
 import { setTimeout as delay } from 'node:timers/promises';
 import { entryOf, findObstacle, nextStep, type ManagedMember } from './replacement-plan.ts';
 import type { StoreAdmin, StoreState } from './store-admin.ts';
@@ -9,7 +12,7 @@ import { quorumOf } from './store-status.ts';
 const IDLE_POLL_MS = 1000;
 const BUSY_POLL_MS = 200;
 const ALARM_POLL_MS = 5000;
-/** While a cluster starts, the other members are down for a moment; only a longer obstacle is reported. */
+/** Other members are briefly down during cluster startup, so a blocked replacement is reported only after this long. */
 const REPORT_OBSTACLE_AFTER_MS = 10_000;
 
 export interface StoreKeeperOptions {
@@ -18,16 +21,16 @@ export interface StoreKeeperOptions {
   readonly admin: Pick<StoreAdmin, 'statuses' | 'state' | 'addLearner' | 'change'>;
   readonly commands: StoreCommands;
   readonly print: (text: string) => void;
-  /** Starts the member's process again, where that is possible. */
+  /** Restarts the member's process. A no-op under Compose, where the container engine does that. */
   readonly restart: (name: string) => Promise<unknown>;
 }
 
 export class StoreKeeper implements AsyncDisposable {
   readonly #options: StoreKeeperOptions;
   readonly #stop = new AbortController();
-  /** A member that loses its data again points to a fault that a replacement does not cure. */
+  /** Each member is replaced automatically only once: repeated data loss indicates a fault that replacement does not fix. */
   readonly #replacedAutomatically = new Set<string>();
-  /** The last text of each topic, so that it is printed once. */
+  /** The last message printed for each topic, used to suppress repeats. */
   readonly #said = new Map<string, string | undefined>();
   #emptySinceMs: number | undefined;
   #alarmsCheckedMs = performance.now();
@@ -38,7 +41,7 @@ export class StoreKeeper implements AsyncDisposable {
     this.#options = options;
   }
 
-  /** Whether the founding is not yet recorded, or a replacement is under way or about to begin. */
+  /** True until the bootstrap is recorded, and while a replacement is in progress or about to begin. */
   get isBusy(): boolean {
     return this.#isBusy;
   }
@@ -52,7 +55,7 @@ export class StoreKeeper implements AsyncDisposable {
     await this.#loop;
   }
 
-  /** One pass over the record and the store. */
+  /** Runs one reconciliation pass: records the bootstrap, advances replacements and reports alarms. */
   async reconcile(nowMs: number): Promise<void> {
     const { members, record, admin, commands } = this.#options;
     if ((await record.state()) === 'new') {
@@ -91,13 +94,13 @@ export class StoreKeeper implements AsyncDisposable {
     }
   }
 
-  /** Requests a replacement for members that have no data. @returns what to tell the user if that is not safe */
+  /** Requests replacements for members that have no data. @returns a message for the user if that is unsafe */
   async #replaceEmpty(empty: readonly ManagedMember[], state: StoreState): Promise<string | undefined> {
     const { members, record, commands, print } = this.#options;
     const names = empty.map(({ name }) => name);
     if (state.members === undefined && members.length - names.length < quorumOf(members.length))
       return describeLostQuorum(names, members.length, commands);
-    // It was added by hand, or is a founder that starts late: it joins under the ID that it has.
+    // An unstarted member was added manually, or is an initial member that starts late. It joins under its existing ID.
     const unstarted = empty.filter((each) => entryOf(each, state.members)?.name === '');
     for (const { name } of unstarted) await record.requestReplacement(name, undefined);
     if (unstarted.length > 0) return undefined;
@@ -118,14 +121,15 @@ export class StoreKeeper implements AsyncDisposable {
 
   async #advance(member: ManagedMember, replacement: Replacement, state: StoreState): Promise<void> {
     const { record } = this.#options;
-    // The store refuses a change until all voters have been connected for five seconds, and a promotion until the learner has caught up.
+    // Errors are expected here: the store rejects a membership change until all voters have been connected for five seconds, and
+    // a promotion until the learner has caught up.
     const waitingFor = await this.#step(member, replacement, state).catch((error: Error) => error.message);
     const now = await record.replacement(member.name);
     if (now?.requestedAt === replacement.requestedAt && now.waitingFor !== waitingFor)
       await record.updateReplacement(member.name, { ...now, waitingFor });
   }
 
-  /** @returns what the replacement waits for */
+  /** Performs the next step of a replacement. @returns the reason why it is waiting, if it is */
   async #step(member: ManagedMember, replacement: Replacement, state: StoreState): Promise<string | undefined> {
     const { members: managed, record, admin, restart, print } = this.#options;
     const { name, peerUrl } = member;

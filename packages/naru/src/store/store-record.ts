@@ -1,10 +1,10 @@
 /**
- * What is known about the store outside its members' directories. A member that finds its own directory empty cannot tell a new
- * cluster from a lost disk; this record can. Each file is replaced atomically:
+ * Store state that is kept outside the members' directories. A member with an empty directory needs it to distinguish a new
+ * cluster from a lost disk. Each file is replaced atomically:
  *
  *   state             `new` until the store has had a leader, then `existing`
- *   NAME.empty        the member has no data, and waits
- *   NAME.replacement  a replacement is under way (JSON)
+ *   NAME.empty        the member has no data and is waiting to be replaced
+ *   NAME.replacement  a replacement is in progress (JSON)
  *   NAME.prepared     the replacement for which the member's old files have been set aside
  */
 import { existsSync } from 'node:fs';
@@ -14,11 +14,11 @@ import { writeDurably } from '@naru/component';
 import type { Placement } from '../placement.ts';
 
 export interface Replacement {
-  /** The time of the request, as part of a file name. Identifies the replacement. */
+  /** The request time, formatted for use in file names. It identifies the replacement. */
   readonly requestedAt: string;
   /** ID of the member to remove, in hexadecimal; undefined if there is none. */
   readonly oldId?: string | undefined;
-  /** The new member's `--initial-cluster`; set once it has been added. */
+  /** The new member's `--initial-cluster` value; set once the member has been added. */
   readonly initialCluster?: string | undefined;
   /** Why the last step has not been completed. */
   readonly waitingFor?: string | undefined;
@@ -31,7 +31,7 @@ export class StoreRecord {
     this.#dir = recordDir;
   }
 
-  /** Only a record that says so permits a bootstrap: a missing or damaged one means `existing`. */
+  /** Only an explicit `new` permits a bootstrap. A missing or damaged record means `existing`. */
   async state(): Promise<'new' | 'existing'> {
     return (await this.#read('state')) === 'new' ? 'new' : 'existing';
   }
@@ -44,7 +44,10 @@ export class StoreRecord {
     return existsSync(join(this.#dir, 'state'));
   }
 
-  /** Creates the record if there is none. Earlier releases kept no record, so the caller judges by the cluster's other files. */
+  /**
+   * Creates the record if there is none. Earlier releases kept no record, so the caller derives `isNew` from the cluster's other
+   * files.
+   */
   async initialize({ isNew }: { readonly isNew: boolean }): Promise<void> {
     if (!this.exists()) await this.setState(isNew ? 'new' : 'existing');
   }
@@ -61,7 +64,7 @@ export class StoreRecord {
     await this.#remove(`${name}.empty`);
   }
 
-  /** A damaged file counts as none; `naru member replace` writes it again. */
+  /** The member's pending replacement. A damaged file counts as none; `naru member replace` rewrites it. */
   async replacement(name: string): Promise<Replacement | undefined> {
     const text = await this.#read(`${name}.replacement`);
     if (text === undefined) return undefined;
@@ -79,7 +82,7 @@ export class StoreRecord {
     return replacement;
   }
 
-  /** Does nothing if a later request has taken its place. */
+  /** Does nothing if a later request has superseded this replacement. */
   async updateReplacement(name: string, replacement: Replacement): Promise<void> {
     if ((await this.replacement(name))?.requestedAt === replacement.requestedAt)
       await writeDurably(join(this.#dir, `${name}.replacement`), JSON.stringify(replacement));
@@ -111,7 +114,7 @@ export class StoreRecord {
   }
 }
 
-/** After a restore, every member has data of a new cluster, and unfinished replacements no longer apply. */
+/** Updates the record after a restore: every member has data, and unfinished replacements are obsolete. */
 export async function recordRestored(placement: Placement): Promise<void> {
   const record = new StoreRecord(placement);
   await record.setState('existing');

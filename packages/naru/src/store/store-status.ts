@@ -23,14 +23,14 @@ export function storeStatusOf(member: string, { header, leader, isLearner, error
   return { member, id, leader: hasLeader && leader === id, hasLeader, isLearner, term, revision, alarms };
 }
 
-/** The leader's name. A member that is cut off may still claim to lead, in an older term. */
+/** The name of the leader with the highest term. A partitioned member may still claim leadership in an older term. */
 export function leaderOf(members: readonly StoreStatus[]): string | undefined {
   return members.filter(({ leader }) => leader).toSorted((a, b) => b.term - a.term)[0]?.member;
 }
 
 export const quorumOf = (members: number): number => Math.floor(members / 2) + 1;
 
-/** `leader, term 3, revision 812`, and any alarms. */
+/** Formats a status as `leader, term 3, revision 812`, followed by any alarms. */
 export function describeStatus({ leader, isLearner, term, revision, alarms }: StoreStatus): string {
   const role = leader ? 'leader' : isLearner ? 'learner' : 'follower';
   return [role, `term ${term}`, `revision ${revision}`, ...alarms.map((each) => `alarm ${each}`)].join(', ');

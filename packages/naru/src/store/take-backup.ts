@@ -1,4 +1,4 @@
-/** A backup of the store, whether it runs or not. */
+/** Backs up a running or stopped store. */
 import { createReadStream } from 'node:fs';
 import { mkdtemp, open, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -15,15 +15,15 @@ import { bumpFlags, runOffline } from './offline-command.ts';
 
 interface BackupOptions {
   readonly topology: Topology;
-  /** Undefined: stdout. */
+  /** The output file; undefined for stdout. */
   readonly file: string | undefined;
-  /** The members' data directories, which are read when no member answers; or what to tell the user if they are out of reach. */
+  /** The fallback if no member responds: the members' data directories to read, or advice to print if they are inaccessible. */
   readonly stopped: { readonly dataDirs: readonly string[] } | { readonly advice: string };
   /** Set to convert the snapshot to etcd's format. */
   readonly forEtcd: { readonly disableAuth: boolean } | undefined;
 }
 
-/** Writes the whole file or none. Only its owner may read it: it holds the cluster's secrets. */
+/** Writes the file atomically. Its mode is 0600, because it contains the cluster's Secrets. */
 async function writeWhole(file: string, content: AsyncIterable<Buffer>): Promise<void> {
   const unfinished = `${file}.part`;
   await using handle = await open(unfinished, 'w', 0o600).catch((error: Error) => {
@@ -47,7 +47,7 @@ async function withTemporaryFile(use: (file: string) => Promise<void>): Promise<
   }
 }
 
-/** Runs `kv-raft backup` on `input`. @returns what it has read */
+/** Runs `kv-raft backup` on `input`. @returns the data source that it read */
 async function writeOffline(
   input: readonly string[],
   options: BackupOptions,
@@ -88,7 +88,7 @@ export async function takeBackup(options: BackupOptions, context: CommandContext
     ({ store }) => store.current,
     (error: Error) => {
       if (error instanceof NotRunningError) throw error;
-      // The members' files can be read without certificates.
+      // Not fatal: an offline backup needs no certificates.
       return error;
     },
   );
@@ -101,7 +101,7 @@ export async function takeBackup(options: BackupOptions, context: CommandContext
     if (live.length === 0) {
       if ('advice' in stopped)
         throw new RefusedError([`no store member is reachable: ${stopped.advice}`, ...failures].join('\n'));
-      // Relative paths read as the members' names, and a comma in the parent's path does not split the list.
+      // Relative paths double as member names in messages, and keep a comma in the parent path from splitting the list flag.
       const cwd = dirname(stopped.dataDirs[0] ?? '');
       const input = stopped.dataDirs.map((each) => `--data-dir=${relative(cwd, each)}`);
       const source = await writeOffline(input, options, { ...context, cwd });

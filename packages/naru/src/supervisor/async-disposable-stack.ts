@@ -1,4 +1,4 @@
-/** ECMAScript's AsyncDisposableStack, for bundles that run on a Node before 24, which knows `Symbol.asyncDispose` alone. */
+/** A polyfill of AsyncDisposableStack for bundles that run on Node before 24, which has only `Symbol.asyncDispose`. */
 class OrderedDisposal implements AsyncDisposable {
   #disposers: (() => unknown)[] = [];
   #disposed = false;
@@ -44,7 +44,7 @@ class OrderedDisposal implements AsyncDisposable {
   }
 }
 
-/** The last one first; all are called, and their errors thrown together as `await using` does. */
+/** Calls all disposers in reverse order, and combines their errors as `await using` does. */
 async function disposeFrom(disposers: readonly (() => unknown)[], index: number): Promise<void> {
   const dispose = disposers[index];
   if (dispose === undefined) return;
@@ -57,5 +57,5 @@ async function disposeFrom(disposers: readonly (() => unknown)[], index: number)
 }
 
 export const AsyncDisposableStack = globalThis.AsyncDisposableStack ?? OrderedDisposal;
-/** For its test. */
+/** Exported for tests. */
 export { OrderedDisposal };

@@ -1,9 +1,9 @@
 /**
- * A file per program. A process that reads its sources reads hundreds of files, and spends most of its start on that; one
- * that reads its bundle starts in half the time, and needs no package but those that the root's package.json depends on.
+ * Bundles each program into one file. Run from source, a process spends most of its startup reading hundreds of files. A bundle
+ * starts in half the time, and needs only the dependencies in the root package.json.
  *
- * Sources name files that they need at run time by subpath imports, `import.meta.resolve('#api/generated/schemas.json')`. Each
- * package's package.json says where they are for its sources, the root's for the bundles.
+ * Sources locate run-time files through subpath imports, such as `import.meta.resolve('#api/generated/schemas.json')`. Each
+ * package's package.json maps them for its sources, and the root package.json maps them for the bundles.
  */
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -13,7 +13,7 @@ import { basename, join, relative } from 'node:path';
 import { promisify } from 'node:util';
 import type { BuildOptions, Plugin } from 'esbuild';
 
-/** What a cluster consists of: packages with a `src/main.ts`. */
+/** The cluster's components. Each is a package with a `src/main.ts`. */
 export const components = [
   'kv-raft',
   'apiserver',
@@ -31,14 +31,14 @@ const sourceOf = (name: string, file = 'main.ts'): { readonly in: string; readon
   out: name,
 });
 
-/** What is run by itself. */
+/** The entry points of the executables: the components and the CLI. */
 const programs = [...components.map((name) => sourceOf(name)), sourceOf('naru', 'cli.ts')];
 
-/** Other bundles by the names of their files, without the `.mjs`. */
+/** The entry points of the ES module bundles. `out` is the output path without `.mjs`. */
 const modules: { readonly in: string; readonly out: string }[] = [
   { ...sourceOf('component', 'process/run-bundle.ts'), out: 'internal/run-bundle' },
   { ...sourceOf('naru', 'index.ts'), out: 'index' },
-  // What a pod runs, not somebody at a terminal.
+  // Internal because pods run it, not users.
   { ...sourceOf('kubelet', join('hello', 'main.ts')), out: 'internal/hello' },
   { ...sourceOf('apiserver', join('server', 'negotiation', 'yaml-worker.ts')), out: 'internal/yaml-worker' },
 ];
@@ -46,12 +46,12 @@ const modules: { readonly in: string; readonly out: string }[] = [
 /** Libraries that are loaded with `require` at first use. */
 const libraries = ['protobufjs', 'yaml'].map((name) => ({ in: name, out: `internal/${name}` }));
 
-/** What it exports stands for the global of that name, which Node 22 lacks, in the bundles that use it. */
+/** Injected into the bundles as a polyfill for the AsyncDisposableStack global, which Node 22 lacks. */
 const missingGlobal = join(import.meta.dirname, 'async-disposable-stack.ts');
 
 /**
- * undici's own index loads `fetch`, WebSockets, caches and mocks, too. Nothing here uses them, and every process would spend a tenth of its
- * start on them.
+ * Stubs out undici's `fetch`, WebSocket, cache, interceptor and mock modules. naru does not use them, and loading them would take
+ * a tenth of every process's startup time.
  */
 const unusedOfUndici: Plugin = {
   name: 'unused-of-undici',
@@ -63,7 +63,7 @@ const unusedOfUndici: Plugin = {
   },
 };
 
-/** Files that went into the bundles, relative to the root, and when they were last changed. */
+/** The modification time of each input file of the bundles, by path relative to the root. */
 type Inputs = Readonly<Record<string, number>>;
 
 const folderOf = (root: string): string => join(root, 'dist');
@@ -74,12 +74,12 @@ const outputsOf = (root: string): string[] => [
   ...libraries.map(({ out }) => join(folderOf(root), `${out}.cjs`)),
 ];
 
-/** CommonJS packages call it; a module has none. */
+/** Defines `require` in ES module bundles, for the CommonJS packages that they include. */
 const banner = `const require = process.getBuiltinModule('node:module').createRequire(import.meta.url);`;
 
 /**
- * A program's bundle is an expression: a function, which `run-bundle.ts` calls. So V8 can be given what it has compiled before, which it
- * takes for scripts, and not for modules: no source of a program may await anything at its top.
+ * Wraps a program's bundle in a function expression, which `run-bundle.ts` calls. This allows a V8 code cache, which V8 accepts
+ * for scripts but not for modules. As a result, programs must not use top-level await.
  */
 const asFunction = {
   format: 'cjs',
@@ -90,7 +90,7 @@ const asFunction = {
   ),
 } as const satisfies BuildOptions;
 
-/** The file that is run as a program, whose bundle is `contents`. */
+/** The source of the executable `.mjs` file that loads the bundle `contents`. */
 function launcher(name: string, contents: Uint8Array): string {
   const digest = createHash('sha256').update(contents).digest('hex').slice(0, 16);
   return `import { runBundle } from './internal/run-bundle.mjs';\nrunBundle('${name}', '${digest}', import.meta);\n`;
@@ -100,7 +100,7 @@ function changedMs(file: string): number | undefined {
   return statSync(file, { throwIfNoEntry: false })?.mtimeMs;
 }
 
-/** Whether the checkout at `root` has bundles, and no file that went into them has changed since. */
+/** Whether the checkout at `root` has bundles and none of their input files has changed since the build. */
 export function hasFreshBundles(root: string): boolean {
   let inputs: Inputs;
   try {
@@ -114,7 +114,7 @@ export function hasFreshBundles(root: string): boolean {
   );
 }
 
-/** The commit that is checked out at `root`, with `-dirty` where files differ from it; '' where git does not know. */
+/** The commit checked out at `root`, with `-dirty` if the working tree is modified; '' if git fails. */
 async function commitOf(root: string): Promise<string> {
   const describe = ['describe', '--always', '--abbrev=40', '--exclude=*', '--dirty'];
   return await promisify(execFile)('git', describe, { cwd: root }).then(
@@ -123,22 +123,21 @@ async function commitOf(root: string): Promise<string> {
   );
 }
 
-/** Written next to it and renamed: other processes read whole files only. */
+/** Replaces a file atomically by renaming, so that other processes never read a partial file. */
 async function replaceFile(file: string, contents: string | Uint8Array): Promise<void> {
   const temporary = `${file}.${process.pid}`;
   await writeFile(temporary, contents);
   await rename(temporary, file);
 }
 
-/** The bundle of a component of the naru at `root`. */
+/** The path of a component's bundle under `root`. */
 export function bundleOf(root: string, component: string): string {
   return join(folderOf(root), `${component}.mjs`);
 }
 
 /**
- * Makes the bundles of the checkout at `root`, unless they are there and no file that went into them has changed since;
- * `onStart` hears of it first.
- * @throws Error when the bundler is not installed, or cannot read the sources
+ * Builds the bundles of the checkout at `root`, unless they are up to date. Calls `onStart` before building.
+ * @throws Error if the bundler is not installed or cannot read the sources
  */
 export async function makeBundles(root: string, onStart?: () => void): Promise<void> {
   if (hasFreshBundles(root)) return;
@@ -162,7 +161,7 @@ export async function makeBundles(root: string, onStart?: () => void): Promise<v
     const define = { NARU_COMMIT: JSON.stringify(await commitOf(root)) };
     const ours = {
       ...common,
-      // The bundler is for checkouts, which have it.
+      // esbuild is needed only in checkouts, where it is installed.
       external: [...Object.keys(dependencies), 'esbuild'],
       inject: [missingGlobal],
       plugins: [unusedOfUndici],
@@ -197,7 +196,7 @@ export async function makeBundles(root: string, onStart?: () => void): Promise<v
       const name = basename(path, '.cjs');
       if (programs.some(({ out }) => out === name)) await replaceFile(bundleOf(root, name), launcher(name, contents));
     }
-    // What changed meanwhile may be in the bundles or not.
+    // An input that changed during the build may be missing from the bundles, so do not mark them as fresh.
     if (times.every(([, ms = 0]) => ms < startedMs))
       await replaceFile(inputsOf(root), JSON.stringify(Object.fromEntries(times)));
   } finally {

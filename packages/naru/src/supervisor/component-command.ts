@@ -1,11 +1,13 @@
-/** How components' processes are started. */
+/** The command lines and environment of component processes. */
 import { join } from 'node:path';
 import { compileCache, isSource, root } from '../installation.ts';
 import { namespaceFile } from '../machine/container-network.ts';
 import type { ProcessSpec } from '../topology.ts';
 import { bundleOf, makeBundles } from './bundle.ts';
 
-/** V8 settings of the components: their heaps are small, and a small young generation keeps them so. One thread collects it for less. */
+/**
+ * Node flags for the components. A small young generation keeps their heaps small, and single-threaded scavenging uses less CPU.
+ */
 const nodeFlags = [
   '--disable-warning=ExperimentalWarning',
   '--max-semi-space-size=8',
@@ -16,8 +18,8 @@ const nodeFlags = [
 export type ComponentCommand = (component: string) => readonly [string, ...string[]];
 
 /**
- * How the components are run: from their bundles, or where a checkout cannot make these, from their sources. `print` is told when
- * bundles are made, and when they cannot be.
+ * Returns the command that runs components from their bundles, or from source if a checkout cannot build the bundles. `print`
+ * reports the start and the failure of a build.
  */
 export async function componentCommand(print: (message: string) => void): Promise<ComponentCommand> {
   const node = [process.execPath, ...nodeFlags] as const;
@@ -32,7 +34,9 @@ export async function componentCommand(print: (message: string) => void): Promis
   }
 }
 
-/** What is run for a process of the cluster: a component, or a program of the machine; in its network namespace. */
+/**
+ * The command for a cluster process, either a component or containerd. It is wrapped in nsenter if it has a network namespace.
+ */
 export function processCommand(spec: ProcessSpec, command: ComponentCommand): readonly [string, ...string[]] {
   const own = spec.role === 'containerd' ? ([spec.package] as const) : command(spec.package);
   const { networkNamespace } = spec;
@@ -40,9 +44,8 @@ export function processCommand(spec: ProcessSpec, command: ComponentCommand): re
 }
 
 /**
- * The environment of a component's process: `env`, the compile cache, and glibc's default for how large a buffer has its own
- * mapping, which as a setting stays the same. Otherwise glibc raises it with each larger buffer that is freed, and the process
- * keeps the memory of buffers that it once needed.
+ * The environment of a component: `env`, the compile cache, and glibc's mmap threshold pinned to its default. Otherwise glibc
+ * raises the threshold whenever a larger buffer is freed, and the process stops returning such buffers to the OS.
  */
 export function componentEnvironment(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   return {

@@ -7,7 +7,7 @@ import type { ClusterStatus } from './supervisor.ts';
 
 const REQUEST_TIMEOUT_MS = 60_000;
 
-/** Talks to the supervisor of a data dir. */
+/** A client for the control socket of a data directory's supervisor. */
 export class ControlClient {
   readonly #dataDir: string;
 
@@ -26,23 +26,26 @@ export class ControlClient {
     );
   }
 
-  /** @throws RefusedError while the supervisor stops its processes */
+  /** @throws RefusedError if the supervisor is shutting down */
   async refuseWhileStopping(): Promise<void> {
     const status = await this.status().catch(() => undefined);
     if (status?.stopping === true)
       throw new RefusedError(`the cluster in ${this.#dataDir} is still stopping; run \`naru down\` to wait for it`);
   }
 
-  /** Begins the stop, unless it is under way. With `graceMs`, pods have at most that long from now. */
+  /** Starts the shutdown, unless it is in progress. `graceMs` caps the pods' remaining grace period. */
   async stop(graceMs?: number): Promise<void> {
     await this.#call('POST', graceMs === undefined ? '/stop' : `/stop?graceMs=${Math.ceil(graceMs)}`);
   }
 
-  /** Like `stop`, and prints its progress until all processes have ended. @returns what still runs or is mounted on the nodes */
+  /**
+   * Like `stop`, but prints the progress until all processes have exited.
+   * @returns an error message for each container or mount that remains on the nodes
+   */
   async stopAndFollow(graceMs: number | undefined, print: (line: string) => void): Promise<readonly string[]> {
     const path = `/stop?follow${graceMs === undefined ? '' : `&graceMs=${Math.ceil(graceMs)}`}`;
     return await this.#request('POST', path, async (body) => {
-      // The supervisor of an earlier release answers `{}` at once.
+      // The supervisor of an earlier release responds immediately with `{}`.
       let errors: readonly string[] = [];
       try {
         for await (const line of createInterface({ input: body })) {
@@ -57,7 +60,7 @@ export class ControlClient {
     });
   }
 
-  /** @returns the names of the processes that it was done to */
+  /** @returns the names of the affected processes */
   async act(action: ControlAction, name: string): Promise<readonly string[]> {
     const answer = await this.#call('POST', `/${action}/${encodeURIComponent(name)}`);
     return (answer as { readonly processes: readonly string[] }).processes;

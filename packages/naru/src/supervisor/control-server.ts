@@ -10,10 +10,10 @@ import { fastify, type FastifyInstance } from 'fastify';
 import { RefusedError } from '../errors.ts';
 import { UnknownProcessError, type Supervisor } from './supervisor.ts';
 
-/** Longest path of a unix socket on Linux is 107 bytes, on macOS 103. */
+/** Unix socket paths are limited to 107 bytes on Linux and 103 on macOS. */
 const SOCKET_PATH_MAX = 100;
 
-/** Where a cluster's supervisor listens. Long data dirs get a socket in the temporary folder. */
+/** The path of the supervisor's control socket. It is in the temporary directory if the data directory's path is too long. */
 export function controlSocketPath(dataDir: string): string {
   const path = join(dataDir, 'naru.sock');
   if (Buffer.byteLength(path) <= SOCKET_PATH_MAX) return path;
@@ -25,13 +25,13 @@ export type ControlAction = (typeof controlActions)[number];
 
 const PROGRESS_POLL_MS = 100;
 
-/** A line of `POST /stop?follow`. The last one has `errors`: what still runs or is mounted on the nodes. */
+/** One line of the response to `POST /stop?follow`. The last line has `errors`, which lists remaining containers and mounts. */
 export interface StopMessage {
   readonly progress?: string;
   readonly errors?: readonly string[];
 }
 
-/** Streams the progress of the stop as JSON lines, until it is over. */
+/** Streams the shutdown progress as JSON lines until the shutdown completes. */
 async function followStop(supervisor: Supervisor, response: ServerResponse): Promise<void> {
   const send = (message: StopMessage): boolean => response.write(`${JSON.stringify(message)}\n`);
   response.writeHead(200, { 'content-type': 'application/x-ndjson' }).flushHeaders();

@@ -14,7 +14,7 @@ interface NodeState {
   readonly state: 'running' | 'not ready' | 'unavailable';
 }
 
-/** Asks the processes of a cluster how they are, with the cluster's own certificates. */
+/** Runs health checks against a cluster's processes, using the cluster's certificates. */
 export class HealthProbe implements AsyncDisposable {
   readonly store: StoreAdmin;
   readonly #endpoints: ClusterEndpoints;
@@ -29,7 +29,7 @@ export class HealthProbe implements AsyncDisposable {
   ) {
     this.#endpoints = endpoints;
     const options = { headersTimeout: HEALTH_TIMEOUT_MS, bodyTimeout: HEALTH_TIMEOUT_MS };
-    // No connection is kept: behind the shared port, each request must be able to reach another apiserver.
+    // Disable keep-alive, so that each request to the shared port can reach a different API server.
     this.#cluster = new RenewedConnections(cluster, (connect) => new Agent({ ...options, pipelining: 0, connect }));
     this.#store = new RenewedConnections(store, (connect) => new Agent({ ...options, connect }));
     this.store = new StoreAdmin(storeMembersOf(endpoints), () => this.#store.current);
@@ -41,12 +41,11 @@ export class HealthProbe implements AsyncDisposable {
     return new HealthProbe(endpoints, await followIdentities(endpoints, stop.signal), stop);
   }
 
-  /** Whether the process answers its health check. */
   async isHealthy(spec: Pick<ProcessSpec, 'role' | 'healthUrl'>): Promise<boolean> {
     return await answers(spec.healthUrl, (spec.role === 'kv' ? this.#store : this.#cluster).current);
   }
 
-  /** Each store member that answers. */
+  /** The status of each reachable store member. */
   async storeStatus(): Promise<StoreStatus[]> {
     return await this.store.statuses();
   }
@@ -70,12 +69,12 @@ export class HealthProbe implements AsyncDisposable {
     return text === undefined ? [] : (JSON.parse(text) as { readonly items: readonly NodeObject[] }).items;
   }
 
-  /** Pods are refused until a controller has created the default ServiceAccount. */
+  /** Whether the default ServiceAccount exists. Admission rejects pods until a controller has created it. */
   async admitsPods(): Promise<boolean> {
     return await this.#succeeds('namespaces/default/serviceaccounts/default');
   }
 
-  /** Names of the nodes whose Ready condition is true; none while pods are refused. */
+  /** The names of the Ready nodes; empty until the cluster admits pods. */
   async readyNodes(): Promise<string[]> {
     const ready = (await this.#nodes()).filter(isReady).map(({ metadata }) => metadata.name ?? '');
     return (await this.admitsPods()) ? ready : [];
@@ -103,10 +102,10 @@ export class HealthProbe implements AsyncDisposable {
   }
 }
 
-/** Whether a health check (`ProcessSpec.healthUrl`) says that all is well. */
+/** Whether the health check at `healthUrl` passes; see `ProcessSpec.healthUrl`. */
 export async function answers(healthUrl: string, dispatcher?: Agent): Promise<boolean> {
   if (healthUrl.startsWith('unix:')) return await takesConnections({ path: healthUrl.slice('unix:'.length) });
-  // While it starts that is mostly the answer, and costs a fraction of a request.
+  // Try a TCP connection first: it usually fails during startup, and is much cheaper than an HTTP request.
   const { hostname, port } = new URL(healthUrl);
   if (!(await takesConnections({ host: hostname, port: Number(port) }))) return false;
   try {

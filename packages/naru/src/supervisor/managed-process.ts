@@ -5,7 +5,9 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { backoffMs, type Logger } from '@naru/component';
 import type { ProcessSpec } from '../topology.ts';
 
-/** `waiting` is held back by its `prepare`; `exited` waits for its restart; `killed` and `stopped` stay so until asked to start. */
+/**
+ * `waiting`: blocked by its `prepare` hook. `exited`: in restart backoff. `killed` and `stopped`: down until `start` is called.
+ */
 type ProcessState = 'waiting' | 'starting' | 'running' | 'paused' | 'exited' | 'killed' | 'stopped';
 
 export interface ProcessStatus {
@@ -19,7 +21,7 @@ export interface ProcessStatus {
   readonly startedAt?: string;
 }
 
-/** Runs before each start, and calls `onWait` if it holds the process back. @returns the arguments, in place of the spec's */
+/** A hook that runs before each start, and calls `onWait` if it delays the start. @returns arguments that replace the spec's */
 export type Prepare = (options: {
   readonly signal: AbortSignal;
   readonly onWait: () => void;
@@ -27,7 +29,7 @@ export type Prepare = (options: {
 
 interface ManagedProcessOptions {
   readonly spec: ProcessSpec;
-  /** Program and its first arguments; the spec's follow. */
+  /** The program and its leading arguments. The spec's arguments are appended. */
   readonly command: readonly string[];
   readonly prepare?: Prepare | undefined;
   readonly env: NodeJS.ProcessEnv;
@@ -39,15 +41,15 @@ interface ManagedProcessOptions {
 }
 
 const restartBackoff = { baseMs: 200, maxMs: 10_000 } as const;
-/** A process that ran this long starts over with the shortest backoff. */
+/** The restart backoff is reset after a process has run this long. */
 const STABLE_MS = 30_000;
 
-/** One process of the cluster: started, restarted with backoff when it dies unasked, killed, paused, stopped. */
+/** A supervised process. It is restarted with backoff if it exits unexpectedly, and can be killed, paused or stopped. */
 export class ManagedProcess {
   readonly spec: ProcessSpec;
   readonly #options: ManagedProcessOptions;
   #child: ChildProcess | undefined;
-  /** The one that `#child` takes over from. */
+  /** The old process during `replace`, while it overlaps with `#child`. */
   #former: ChildProcess | undefined;
   #exited: Promise<void> = Promise.resolve();
   #preparing: Promise<void> | undefined;
@@ -84,7 +86,7 @@ export class ManagedProcess {
     };
   }
 
-  /** Starts it unless it runs; also ends a wait for the next restart. */
+  /** Starts the process unless it is running. Cancels a pending restart backoff. */
   start(): void {
     if (this.#child !== undefined || this.#preparing !== undefined) return;
     this.#retry.abort();
@@ -114,7 +116,7 @@ export class ManagedProcess {
   #spawn(args: readonly string[]): void {
     const log = openSync(this.#options.logFile, 'a');
     const [program = '', ...prefix] = this.#options.command;
-    // Its own process group: a Ctrl-C in the terminal reaches the supervisor only, which stops all in order.
+    // Use a separate process group, so that Ctrl-C reaches only the supervisor, which then shuts down in order.
     const child = spawn(program, [...prefix, ...args], {
       cwd: this.#options.cwd,
       env: this.#options.env,
@@ -138,27 +140,27 @@ export class ManagedProcess {
     });
   }
 
-  /** Called when its health check answered. */
+  /** Called when the process passes its health check. */
   markRunning(): void {
     if (this.#state === 'starting' && this.#child !== undefined) this.#setState('running');
   }
 
-  /** SIGKILL; it stays dead until `start`. */
+  /** Sends SIGKILL. The process stays down until `start`. */
   async kill(): Promise<void> {
     await this.#end('killed', 'SIGKILL');
   }
 
-  /** SIGTERM, then SIGKILL after `graceMs`; it stays down until `start`. */
+  /** Sends SIGTERM, then SIGKILL after `graceMs`. The process stays down until `start`. */
   async stop(graceMs: number): Promise<void> {
     const over = new AbortController();
     const timer = setTimeout(() => this.#child?.kill('SIGKILL'), graceMs);
     over.signal.addEventListener('abort', () => clearTimeout(timer));
-    // A paused process would not see the signal.
+    // A paused process would not handle SIGTERM.
     this.#child?.kill('SIGCONT');
     await this.#end('stopped', 'SIGTERM').finally(() => over.abort());
   }
 
-  /** Starts another one while this one still serves, for `overlapMs`; then stops this one. */
+  /** Restarts without downtime: starts a new process, and stops the old one after `overlapMs`. */
   async replace({ overlapMs, graceMs }: { readonly overlapMs: number; readonly graceMs: number }): Promise<void> {
     const former = this.#child;
     if (former === undefined || this.#state !== 'running' || this.#former !== undefined) {
@@ -179,14 +181,14 @@ export class ManagedProcess {
     this.#former = undefined;
   }
 
-  /** @returns whether it ran */
+  /** Sends SIGSTOP. @returns whether there was a process to pause */
   pause(): boolean {
     if (this.#child?.kill('SIGSTOP') !== true) return false;
     this.#setState('paused');
     return true;
   }
 
-  /** @returns whether it was paused */
+  /** Sends SIGCONT. @returns whether the process was paused */
   resume(): boolean {
     if (this.#state !== 'paused' || this.#child?.kill('SIGCONT') !== true) return false;
     this.#setState('running');

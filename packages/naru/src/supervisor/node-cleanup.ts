@@ -5,9 +5,12 @@ import { dirname } from 'node:path';
 import type { ProcessSpec } from '../topology.ts';
 import { processCommand, type ComponentCommand } from './component-command.ts';
 
-/** A cleanup that still runs this long after the pods' deadline hangs, for example on a dead network mount, and is killed. */
+/**
+ * A cleanup still running this long after the pods' deadline is considered hung, for example on a dead network mount, and is
+ * killed.
+ */
 const OVERRUN_MS = 60_000;
-/** The longest delay of a timer. */
+/** The maximum delay that setTimeout supports. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 
 interface NodeCleanupOptions {
@@ -17,10 +20,10 @@ interface NodeCleanupOptions {
   readonly print: (line: string) => void;
 }
 
-/** One stop of one or more nodes. */
+/** Runs the cleanups of one shutdown, for one or more nodes, under a shared deadline. */
 export class NodeCleanup {
   readonly #options: NodeCleanupOptions;
-  /** One for each running cleanup: called when the deadline has changed. */
+  /** One listener per running cleanup, called when the deadline changes. */
   readonly #listeners = new Set<() => void>();
   #deadline = Number.POSITIVE_INFINITY;
 
@@ -28,13 +31,15 @@ export class NodeCleanup {
     this.#options = options;
   }
 
-  /** Leaves pods at most `graceMs` from now, also if their stop has begun. */
+  /** Caps the pods' remaining grace period at `graceMs`, even if they are already terminating. */
   shorten(graceMs: number): void {
     this.#deadline = Math.min(this.#deadline, performance.now() + graceMs);
     for (const listener of this.#listeners) listener();
   }
 
-  /** Appends the cleanup's log to `logFile`, if given. @returns what still runs or is mounted, as error messages */
+  /**
+   * Cleans up one node, appending the log to `logFile` if given. @returns an error message for each remaining container or mount
+   */
   async run(kubelet: ProcessSpec, logFile?: string): Promise<readonly string[]> {
     const { command, env, print } = this.#options;
     const [program, ...first] = processCommand(kubelet, command);
@@ -42,7 +47,7 @@ export class NodeCleanup {
     const grace = Number.isFinite(leftMs()) ? [`--cleanup-grace-period=${leftMs()}ms`] : [];
     // The data directory may have been deleted.
     const log = logFile === undefined || !existsSync(dirname(logFile)) ? 'ignore' : openSync(logFile, 'a');
-    // Detached, so that a Ctrl-C in the terminal does not reach it.
+    // Detached, so that Ctrl-C in the terminal does not interrupt the cleanup.
     const child = spawn(program, [...first, ...kubelet.args, '--cleanup', ...grace], {
       env,
       stdio: ['ignore', log, log, 'ipc'],

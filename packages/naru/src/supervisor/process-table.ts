@@ -1,4 +1,4 @@
-/** The pids of a supervisor's processes on disk, so that the next one can end what a killed supervisor left behind. */
+/** Persists the PIDs of supervised processes, so that a later command can kill the orphans of a killed supervisor. */
 import { readdir, readFile, readlink, realpath, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -8,7 +8,7 @@ import { files } from '../topology.ts';
 interface ProcessRecord {
   readonly name: string;
   readonly pid: number;
-  /** Start time in clock ticks since boot, from /proc: tells a process from a later one with its pid. '' where there is no /proc. */
+  /** The start time in clock ticks since boot, used to detect PID reuse. '' on systems without /proc. */
   readonly startTime: string;
 }
 
@@ -39,7 +39,7 @@ function signal(pid: number, name: NodeJS.Signals | 0): boolean {
 }
 
 export async function writeProcessTable(path: string, records: readonly ProcessRecord[]): Promise<void> {
-  // A data directory that was deleted or moved must not come back.
+  // Do not recreate a data directory that was deleted or moved.
   await writeDurably(path, JSON.stringify(records), { createDirectory: false });
 }
 
@@ -58,7 +58,7 @@ async function readProcessTable(path: string): Promise<readonly ProcessRecord[]>
   return await rebuildProcessTable(dirname(path));
 }
 
-/** A supervised process leads a session, and its standard output is its log in the data directory. */
+/** Rebuilds a damaged table from /proc. A supervised process is a session leader whose stdout is a log in the data directory. */
 async function rebuildProcessTable(dataDir: string): Promise<readonly ProcessRecord[]> {
   const logs = await realpath(join(dataDir, files.logs)).catch(() => undefined);
   const records: ProcessRecord[] = [];
@@ -73,15 +73,15 @@ async function rebuildProcessTable(dataDir: string): Promise<readonly ProcessRec
 }
 
 /**
- * Supervised processes have the data directory as their working directory. Its inode tells a copy, whose table lists the original's
- * processes, from the original under any name.
+ * Whether the process's working directory is `dataDir`. Comparing inodes recognizes a renamed directory, and rejects a copy,
+ * whose table lists the original's processes.
  */
 async function runsIn(dataDir: string, pid: number): Promise<boolean> {
   try {
     const [own, its] = await Promise.all([stat(dataDir, { bigint: true }), stat(`/proc/${pid}/cwd`, { bigint: true })]);
     return own.dev === its.dev && own.ino === its.ino;
   } catch {
-    // The link is hidden if the program has file capabilities; the arguments name files in the data directory.
+    // /proc/PID/cwd is unreadable if the program has file capabilities. Look for the data directory in its arguments instead.
     return (await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '')).includes(`=${dataDir}/`);
   }
 }

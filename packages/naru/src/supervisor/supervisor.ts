@@ -10,7 +10,7 @@ import { ManagedProcess, type Prepare, type ProcessStatus } from './managed-proc
 import { NodeCleanup } from './node-cleanup.ts';
 import { processStartTime, writeProcessTable } from './process-table.ts';
 
-/** How the processes are, and what became of them. */
+/** The health checks that the supervisor runs. */
 export interface Probe {
   isHealthy(spec: ProcessSpec): Promise<boolean>;
   /** Names of the nodes that are Ready. */
@@ -26,51 +26,51 @@ interface SupervisorOptions {
   readonly logger: Logger;
   /** Receives the progress of a stop. */
   readonly print?: (line: string) => void;
-  /** What runs before each start of a process, if anything. */
+  /** Returns the hook, if any, to run before each start of a process. */
   readonly prepare?: ((spec: ProcessSpec) => Prepare | undefined) | undefined;
 }
 
-/** When a cluster whose store has a quorum, but not all members, counts as ready. */
+/** Determines when a cluster counts as ready although a minority of its store members is down. */
 export interface StoreGrace {
   /** Whether members are being replaced. */
   readonly isBusy: () => boolean;
-  /** The time from the start after which the missing members are not waited for at all. */
+  /** The time since startup after which the supervisor stops waiting for the missing members. */
   readonly deadlineMs: number;
 }
 
 export interface ClusterStatus {
   readonly supervisorPid: number;
   readonly ready: boolean;
-  /** Seconds from start until everything was ready, once it was. */
+  /** The seconds from startup to readiness; undefined until the cluster is ready. */
   readonly readySeconds?: number;
   readonly readyNodes: number;
   readonly processes: readonly ProcessStatus[];
-  /** What the supervisor has printed about the store before the cluster was ready. */
+  /** Messages about the store that the supervisor printed before the cluster was ready. */
   readonly notices?: readonly string[];
   /** Set once the cluster is being stopped. */
   readonly stopping?: true;
 }
 
-/** What a request to the supervisor can be refused for. */
+/** The name in a control request matches no process or node. */
 export class UnknownProcessError extends Error {
   override readonly name = 'UnknownProcessError';
 }
 
 const HEALTH_POLL_MS = 100;
-/** How long a cluster that serves waits for store members that are still starting or being replaced. */
+/** How long an otherwise ready cluster waits for store members that are still starting or being replaced. */
 export const MEMBER_GRACE_MS = 15_000;
 const STOP_GRACE_MS = 10_000;
-/** Longer than a kube-proxy takes to know all Services. */
+/** Longer than a new kube-proxy takes to sync all Services. */
 const PROXY_OVERLAP_MS = 2000;
 /**
- * How long the controllers outlive the kubelets: long enough to take stopping pods out of Services, too short to find the nodes
- * unreachable and evict their pods.
+ * How long the controllers keep running after the kubelets stop. It is long enough to remove terminating pods from Service
+ * endpoints, and too short to mark the nodes unreachable and evict their pods.
  */
 const CONTROLLERS_OVERLAP_MS = 5000;
 const LOG_BYTES_MAX = 16 * 1024 * 1024;
 const LOG_CHECK_MS = 30_000;
 
-/** In the other modes the kernel goes on by itself. */
+/** Only a userspace proxy carries traffic itself. In the other modes the kernel keeps forwarding while kube-proxy restarts. */
 const isUserspaceProxy = ({ role, args }: ProcessSpec): boolean =>
   role === 'kube-proxy' && !args.some((each) => /^--proxy-mode=(?!userspace$)/u.test(each));
 
@@ -91,9 +91,9 @@ export class Supervisor implements AsyncDisposable {
   #readyNodes = 0;
   #readySeconds: number | undefined;
   #tableWrite: Promise<void> = Promise.resolve();
-  /** Whether a write is due that has not looked at the processes yet. */
+  /** Whether a write of the process table is queued but has not read the processes' state yet. */
   #isTableOutdated = false;
-  /** Ends the health loop's rest. */
+  /** Wakes the idle health check loop. */
   #wake = (): void => undefined;
   #loops: Promise<unknown>[] = [];
   readonly #cleanup: NodeCleanup;
@@ -128,7 +128,7 @@ export class Supervisor implements AsyncDisposable {
     );
   }
 
-  /** Starts every process; they wait for each other by themselves. `status().ready` tells when all serve. */
+  /** Starts all processes together; each waits for its own dependencies. `status().ready` reports readiness. */
   async start(probe: Probe, grace?: StoreGrace): Promise<void> {
     this.#probe = probe;
     await mkdir(join(this.#options.dataDir, files.logs), { recursive: true, mode: 0o700 });
@@ -153,19 +153,22 @@ export class Supervisor implements AsyncDisposable {
     };
   }
 
-  /** Keeps a line for the command that waits for this supervisor to be ready. */
+  /** Stores a message for the `--detach` command that is waiting for readiness. */
   addNotice(text: string): void {
     if (this.#readySeconds === undefined) this.#notices.push(text);
   }
 
-  /** SIGKILL. A node's name stands for its kubelet, kube-proxy and pods, as if the machine lost power. @returns the names */
+  /**
+   * Sends SIGKILL. A node name selects all of the node's processes and its pods, which simulates a power loss.
+   * @returns the names of the killed processes
+   */
   async kill(name: string): Promise<string[]> {
     const chosen = await this.#resolve(name);
     const isRuntime = ({ spec }: ManagedProcess): boolean => spec.role === 'containerd';
     await Promise.all(chosen.filter((each) => !isRuntime(each)).map(async (each) => await each.kill()));
     const kubelet = chosen.find(({ spec }) => spec.role === 'kubelet');
     if (kubelet !== undefined && kubelet.spec.node === name) await this.#killPods(kubelet.spec);
-    // Last: what ends the pods asks it.
+    // Kill containerd last, because the pod cleanup needs it.
     await Promise.all(chosen.filter(isRuntime).map(async (each) => await each.kill()));
     return chosen.map(({ spec }) => spec.name);
   }
@@ -178,7 +181,7 @@ export class Supervisor implements AsyncDisposable {
     return (await this.#resolve(name)).filter((each) => each.resume()).map(({ spec }) => spec.name);
   }
 
-  /** Stops it in order if it runs, then starts it; where it holds open what clients connect to, the other way round. */
+  /** Stops a process gracefully and starts it again. A userspace kube-proxy is started first, so that its ports stay open. */
   async restart(name: string): Promise<string[]> {
     const chosen = await this.#resolve(name);
     for (const each of chosen)
@@ -190,22 +193,25 @@ export class Supervisor implements AsyncDisposable {
     return chosen.map(({ spec }) => spec.name);
   }
 
-  /** Leaves pods at most `graceMs` from now in the stop that follows, or is under way. */
+  /** Caps the pods' remaining grace period at `graceMs`, for the current or next shutdown. */
   shortenStop(graceMs: number): void {
     this.#cleanup.shorten(graceMs);
   }
 
-  /** The progress lines of the stop so far. */
+  /** The shutdown progress lines so far. */
   get stopProgress(): readonly string[] {
     return this.#stopProgress;
   }
 
-  /** The result of `stop`, once that has been called. */
+  /** Resolves with the result of `stop`. */
   get stopped(): Promise<readonly string[]> {
     return this.#stopped.promise;
   }
 
-  /** Stops the pods, then the processes, the API and the store last. @returns what still runs or is mounted, as error messages */
+  /**
+   * Stops the pods, then the processes, with the API servers and the store last.
+   * @returns an error message for each remaining container or mount
+   */
   async stop(): Promise<readonly string[]> {
     if (!this.#stop.signal.aborted) this.#stopped.resolve(this.#stopInOrder());
     return await this.stopped;
@@ -219,7 +225,7 @@ export class Supervisor implements AsyncDisposable {
     this.#stop.abort();
     this.#wake();
     await Promise.all(this.#loops);
-    // Pods outlive a runtime that was killed, and cannot be ended without it.
+    // Pods outlive a killed or paused containerd, and cannot be stopped without it.
     for (const each of this.#withRoles(['containerd'])) if (!each.resume()) each.start();
     const nodes = Promise.all(
       this.#withRoles(['kubelet']).map(async (each) => {
@@ -268,7 +274,7 @@ export class Supervisor implements AsyncDisposable {
     if (errors.length > 0) logger.error({ errors }, 'failed to clean up the pods of the node');
   }
 
-  /** Only a minority of the store may be missing. */
+  /** True if the only missing processes are a minority of the store's members. */
   #canServeWithout(missing: readonly ManagedProcess[]): boolean {
     const members = this.#options.processes.filter(({ role }) => role === 'kv').length;
     return (
@@ -307,7 +313,7 @@ export class Supervisor implements AsyncDisposable {
     }
   }
 
-  /** Keeps each log file and one older copy of it below the limit; the processes append, so truncation is safe. */
+  /** Rotates oversized logs by copy and truncate, keeping one older copy. The processes append, so truncation is safe. */
   async #boundLogs(): Promise<void> {
     while (!this.#stop.signal.aborted) {
       for (const name of this.#processes.keys()) {
