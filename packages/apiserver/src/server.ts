@@ -1,6 +1,6 @@
 /** Wires the API server: store, caches, registries, security, HTTP. */
 import { builtInResources, customResourceDefinitions, newStatusError, podDisruptionBudgets, services } from '@naru/api';
-import { backoffMs, DynamicTls, type Clock, type Component, type Logger } from '@naru/component';
+import { backoffMs, DynamicTls, kubernetesVersion, type Clock, type Component, type Logger } from '@naru/component';
 import { EtcdClient } from '@naru/etcd-client';
 import type { FastifyInstance } from 'fastify';
 import { Aggregator } from './aggregation/aggregator.ts';
@@ -42,7 +42,6 @@ import { ResourceHandler } from './server/handlers/resource-handler.ts';
 import type { ServedResources } from './server/handlers/served-resource.ts';
 import { SubresourceHandler } from './server/handlers/subresource-handler.ts';
 import { viewOf } from './server/negotiation/version-view.ts';
-import { kubernetesVersion } from './server/version.ts';
 
 export interface ApiServerOptions {
   readonly config: ApiserverConfig;

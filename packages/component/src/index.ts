@@ -26,6 +26,7 @@ export { backoffMs, type BackoffOptions } from './time/backoff.ts';
 export { systemClock, type Cancel, type Clock } from './time/clock.ts';
 export { ExpiringCache } from './time/expiring-cache.ts';
 export { TurnBarrier } from './time/turn-barrier.ts';
+export { gitVersion, kubernetesRelease, kubernetesVersion, naruVersion } from './version.ts';
 export { WorkQueue, type QueueWorkers, type WorkQueueOptions } from './time/work-queue.ts';
 
 // Released exports that have moved. Import them from @naru/node.

@@ -6,6 +6,9 @@ import {
   CertificateAuthority,
   collectProcessMetrics,
   DynamicTls,
+  gitVersion,
+  kubernetesRelease,
+  naruVersion,
   systemClock,
   type Clock,
   type Logger,
@@ -54,9 +57,9 @@ import { KubeletServer, type KubeletServerOptions } from './server/kubelet-serve
 import { VolumeManager } from './volume/volume-manager.ts';
 
 /** Kubernetes' version as the kubelet claims it, with naru's own. */
-export const kubeletVersion = 'v1.36.0+naru.0.1.0';
-const runtimeVersion = '0.1.0';
-export const userAgent = 'kube-probe/1.36';
+export const kubeletVersion = gitVersion;
+const runtimeVersion = naruVersion;
+export const userAgent = `kube-probe/${kubernetesRelease.major}.${kubernetesRelease.minor}`;
 /** How often containers are listed, in case an event was missed. */
 const RELIST_MS = { process: 10_000, hollow: 300_000, remote: 60_000 } as const;
 

@@ -1,5 +1,5 @@
 // The naru command: `naru up`, `naru status`, …
-import { helpText, UsageError } from '@naru/component';
+import { helpText, naruVersion, UsageError } from '@naru/component';
 import { backupCommand, restoreCommand } from './commands/backup.ts';
 import { downCommand, killCommand, pauseCommand, restartCommand, resumeCommand } from './commands/control.ts';
 import type { Command } from './commands/command.ts';
@@ -15,7 +15,6 @@ import { tokenCommand } from './commands/token.ts';
 import { upCommand } from './commands/up.ts';
 import { watchCommand } from './commands/watch.ts';
 import { NotRunningError, RefusedError } from './errors.ts';
-import { version } from './installation.ts';
 
 /** The commands, under the headings of `naru --help`. */
 const groups: Readonly<Record<string, Readonly<Record<string, Command>>>> = {
@@ -84,7 +83,7 @@ async function main(argv: readonly string[]): Promise<number> {
     return name === undefined ? 2 : 0;
   }
   if (name === '--version' || name === 'version') {
-    process.stdout.write(`naru ${version()}\n`);
+    process.stdout.write(`naru ${naruVersion}\n`);
     return 0;
   }
   if (command === undefined)

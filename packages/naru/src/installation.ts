@@ -1,5 +1,5 @@
 /** Where naru itself is: a checkout, which runs the sources, or an installed package, which has bundles alone. */
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { hasProgram } from './machine/requirements.ts';
@@ -16,10 +16,6 @@ export const commandFile = isSource ? join(import.meta.dirname, 'main.ts') : imp
 const script = join(root, 'bin', 'naru.mjs');
 /** sudo replaces the PATH, so that neither this Node nor naru may be on it. */
 const scriptAsRoot = `sudo ${process.execPath} ${script}`;
-
-export function version(): string {
-  return (JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as { readonly version: string }).version;
-}
 
 /**
  * What the user types in `cwd` to run this naru. It is `npx naru` only where npx finds it locally: naru is not published on npm, so

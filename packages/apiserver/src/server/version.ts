@@ -1,5 +1,4 @@
-/** The Kubernetes release whose API this is. */
-export const kubernetesVersion = 'v1.36.0';
+import { gitVersion, kubernetesRelease } from '@naru/component';
 
 /** Of the sources that a bundle was made of, as `git describe --dirty` says it. Unknown where sources run, or there is no git. */
 declare const NARU_COMMIT: string | undefined;
@@ -8,9 +7,8 @@ const [commit = '', dirty] = typeof NARU_COMMIT === 'string' ? NARU_COMMIT.split
 /** `/version`: the Kubernetes version whose API this is. */
 export function versionDocument(): object {
   return {
-    major: '1',
-    minor: '36',
-    gitVersion: `${kubernetesVersion}+naru.0.1.0`,
+    ...kubernetesRelease,
+    gitVersion,
     gitCommit: commit,
     gitTreeState: dirty ?? 'clean',
     buildDate: '1970-01-01T00:00:00Z',
