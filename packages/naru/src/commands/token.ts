@@ -2,7 +2,7 @@ import { randomInt } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { formatIp, formatTime, maskedCidr, parseCidr, parseTime, secrets, type Secret } from '@naru/api';
+import { formatIp, formatTime, maskedCidr, parseCidr, parseTime, secrets, secretTypes, type Secret } from '@naru/api';
 import { loadKubeconfig, RestClient } from '@naru/client';
 import { parseFlags, UsageError, type FlagTable, type FlagValues } from '@naru/component';
 import { resolveOptions, saveOptions } from '../cluster-file.ts';
@@ -13,7 +13,6 @@ import {
   clusterObjects,
   PROXY_TOKEN,
   TOKEN_NAMESPACE,
-  TOKEN_TYPE,
   tokenSecret,
   type ClusterNetwork,
   type JoinToken,
@@ -130,7 +129,7 @@ async function create(
   const cluster = { server, 'certificate-authority-data': Buffer.from(ca).toString('base64') };
   const kubeconfig = { apiVersion: 'v1', kind: 'Config', clusters: [{ name: '', cluster }], users: [], contexts: [] };
   for (const { resource, object } of clusterObjects(network, JSON.stringify(kubeconfig))) {
-    const { name = '', namespace } = object.metadata;
+    const { name, namespace } = object.metadata;
     await client.patch(resource, name, 'apply', object, { namespace, fieldManager: FIELD_MANAGER, force: true });
   }
   const token: JoinToken = { id: letters(ID_LENGTH), secret: letters(SECRET_LENGTH) };
@@ -144,7 +143,7 @@ async function create(
 const textOf = ({ data }: Secret, field: string): string => Buffer.from(data?.[field] ?? '', 'base64').toString();
 
 async function list(client: RestClient, context: CommandContext): Promise<void> {
-  const fieldSelector = `type=${TOKEN_TYPE}`;
+  const fieldSelector = `type=${secretTypes.bootstrapToken}`;
   const { items } = await client.list(secrets, { namespace: TOKEN_NAMESPACE, fieldSelector });
   const rows = items.map((each) => {
     const expiration = textOf(each, 'expiration');

@@ -7,7 +7,9 @@ import {
   roleBindings,
   roles,
   secrets,
+  secretTypes,
   serviceAccounts,
+  wellKnownAnnotations,
   type KubeObject,
   type Resource,
   type Secret,
@@ -16,7 +18,6 @@ import {
 export const INFO = { namespace: 'kube-public', name: 'cluster-info' } as const;
 export const NETWORK = { namespace: 'kube-system', name: 'naru-network' } as const;
 export const PROXY_TOKEN = { namespace: 'kube-system', name: 'naru-kube-proxy-token' } as const;
-export const TOKEN_TYPE = 'bootstrap.kubernetes.io/token';
 export const TOKEN_NAMESPACE = 'kube-system';
 const BOOTSTRAPPERS = 'system:bootstrappers';
 const PROXY_ACCOUNT = 'kube-proxy';
@@ -35,12 +36,14 @@ export interface JoinToken {
   readonly secret: string;
 }
 
+type Named = { readonly metadata: { readonly name: string } };
+
 interface Kept<T extends KubeObject = KubeObject> {
   readonly resource: Resource<T>;
-  readonly object: T;
+  readonly object: T & Named;
 }
 
-const kept = <T extends KubeObject>(resource: Resource<T>, object: Omit<T, 'apiVersion' | 'kind'>): Kept => ({
+const kept = <T extends KubeObject>(resource: Resource<T>, object: Omit<T, 'apiVersion' | 'kind'> & Named): Kept => ({
   resource,
   object: { apiVersion: apiVersionOf(resource), kind: resource.kind, ...object },
 });
@@ -103,8 +106,8 @@ export function clusterObjects(network: ClusterNetwork, kubeconfig: string): rea
     // The kube-proxies of all joined nodes share one ServiceAccount.
     kept(serviceAccounts, { metadata: { name: PROXY_ACCOUNT, namespace: PROXY_TOKEN.namespace } }),
     kept(secrets, {
-      metadata: { ...PROXY_TOKEN, annotations: { 'kubernetes.io/service-account.name': PROXY_ACCOUNT } },
-      type: 'kubernetes.io/service-account-token',
+      metadata: { ...PROXY_TOKEN, annotations: { [wellKnownAnnotations.serviceAccountName]: PROXY_ACCOUNT } },
+      type: secretTypes.serviceAccountToken,
     }),
     grantToAll('node-proxier', 'system:node-proxier', proxy),
     grantToAll('network-policy', 'system:network-policy', proxy),
@@ -117,7 +120,7 @@ export function tokenSecret({ id, secret }: JoinToken, expiration: string): Secr
     apiVersion: 'v1',
     kind: 'Secret',
     metadata: { name: `bootstrap-token-${id}`, namespace: TOKEN_NAMESPACE },
-    type: TOKEN_TYPE,
+    type: secretTypes.bootstrapToken,
     stringData: {
       'token-id': id,
       'token-secret': secret,

@@ -1,5 +1,5 @@
 import { connect, type NetConnectOpts } from 'node:net';
-import type { Node as NodeObject } from '@naru/api';
+import { wellKnownTaints, type Node as NodeObject, type Stored } from '@naru/api';
 import { RenewedConnections } from '@naru/component';
 import { Agent, request } from 'undici';
 import { followIdentities, storeMembersOf, type ClusterEndpoints } from '../observer/cluster-access.ts';
@@ -64,9 +64,9 @@ export class HealthProbe implements AsyncDisposable {
     return (await this.#get(path).catch(() => undefined)) !== undefined;
   }
 
-  async #nodes(): Promise<readonly NodeObject[]> {
+  async #nodes(): Promise<readonly Stored<NodeObject>[]> {
     const text = await this.#get('nodes').catch(() => undefined);
-    return text === undefined ? [] : (JSON.parse(text) as { readonly items: readonly NodeObject[] }).items;
+    return text === undefined ? [] : (JSON.parse(text) as { readonly items: readonly Stored<NodeObject>[] }).items;
   }
 
   /** Whether the default ServiceAccount exists. Admission rejects pods until a controller has created it. */
@@ -76,7 +76,7 @@ export class HealthProbe implements AsyncDisposable {
 
   /** The names of the Ready nodes; empty until the cluster admits pods. */
   async readyNodes(): Promise<string[]> {
-    const ready = (await this.#nodes()).filter(isReady).map(({ metadata }) => metadata.name ?? '');
+    const ready = (await this.#nodes()).filter(isReady).map(({ metadata }) => metadata.name);
     return (await this.admitsPods()) ? ready : [];
   }
 
@@ -86,7 +86,7 @@ export class HealthProbe implements AsyncDisposable {
     const addresses = nodes.map(({ status }) => status?.addresses?.find(({ type }) => type === 'InternalIP')?.address);
     return await Promise.all(
       nodes.map(async (node, i): Promise<NodeState> => {
-        const { name = '' } = node.metadata;
+        const { name } = node.metadata;
         // After a restart, a node's last address may belong to another node.
         const isUnique = addresses.filter((each) => each === addresses[i]).length === 1;
         if (!isUnique || !(await this.#succeeds(`nodes/${name}/proxy/healthz`))) return { name, state: 'unavailable' };
@@ -131,7 +131,7 @@ export async function takesConnections(address: NetConnectOpts): Promise<boolean
   return answered;
 }
 
-const notReadyTaints = ['node.kubernetes.io/not-ready', 'node.kubernetes.io/unreachable'];
+const notReadyTaints: readonly string[] = [wellKnownTaints.notReady, wellKnownTaints.unreachable];
 
 const isReady = ({ status }: NodeObject): boolean =>
   status?.conditions?.some((each) => each.type === 'Ready' && each.status === 'True') === true;
