@@ -1,19 +1,22 @@
 import { execFile } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import t from 'tap';
 import { decodeYaml } from '@naru/component/configuration';
 import { followStopLimits } from '../src/commands/stop-limits.ts';
-import { describeCompose, type ComposeNodes } from '../src/compose/compose-cluster.ts';
+import { describeCompose, nodeNames, type ComposeNodes } from '../src/compose/compose-cluster.ts';
 import { forwardedPorts } from '../src/compose/front-service.ts';
-import { defaultOptions, describeCluster, type ProcessSpec, type Topology } from '../src/topology.ts';
+import { SOCKET_DIR } from '../src/compose/image-socket.ts';
+import { HEALTH_FILE, JOIN_FILE } from '../src/compose/service-files.ts';
+import { defaultOptions, describeCluster, files, type ProcessSpec, type Topology } from '../src/topology.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
 
 interface Service {
   readonly command?: readonly string[];
   readonly ports?: readonly string[];
+  readonly volumes?: readonly string[];
   readonly profiles?: readonly string[];
   readonly network_mode?: string;
   readonly restart?: string;
@@ -84,6 +87,40 @@ await t.test('every published port is forwarded', async (t) => {
     published,
     forwardedPorts(compose('images')).map(({ port }) => port),
   );
+});
+
+await t.test('each port is published under its own number by default, and preflight.sh checks it', async (t) => {
+  // Compose expands variables as a shell does.
+  const expand = async (text: string): Promise<string> =>
+    (await promisify(execFile)('/bin/sh', ['-c', `printf %s "${text}"`], { env: {} })).stdout;
+  const variables = base['preflight']?.environment ?? {};
+  const ports = base['naru']?.ports ?? [];
+  const targets = ports.map((each) => each.split(':').at(-1));
+  t.strictSame(await Promise.all(Object.values(variables).map(expand)), targets);
+  t.strictSame(
+    ports,
+    Object.values(variables).map((each, i) => `127.0.0.1:${each}:${targets[i]}`),
+  );
+  const preflight = await readFile(join(root, 'scripts', 'preflight.sh'), 'utf8');
+  t.match(preflight, `for variable in ${Object.keys(variables).join(' ')};`);
+});
+
+await t.test('the compose files and scripts use the same names and paths as the code', async (t) => {
+  const script = async (name: string): Promise<string> => await readFile(join(root, 'scripts', name), 'utf8');
+  t.match(await script('preflight.sh'), ` /naru/${files.composeNodes} `);
+  t.match(await script('healthy.sh'), `< ${HEALTH_FILE} `);
+  const { recordDir, volume, members } = compose('images');
+  for (const { name } of members)
+    t.strictSame(base[name]?.volumes, ['pki:/naru:ro', `store:${recordDir}`, `${name}:${volume}`]);
+  t.strictSame(
+    Object.keys(base).filter((name) => name.startsWith('node-')),
+    nodeNames,
+  );
+  for (const name of nodeNames) {
+    t.strictSame(base[name]?.command, [`--node-name=${name}`]);
+    t.ok(base[name]?.volumes?.includes(`token:${dirname(JOIN_FILE)}:ro`), 'join token');
+    t.ok(base[name]?.volumes?.includes(`sockets:${SOCKET_DIR}`), 'image sockets');
+  }
 });
 
 await t.test('an engine can start the services in any order', async (t) => {

@@ -7,7 +7,7 @@ import type { CommandContext } from '../commands/command.ts';
 /** The `naru join` command that the `token` service leaves for the nodes. */
 export const JOIN_FILE = '/token/join';
 /** Read by scripts/healthy.sh. */
-const HEALTH_FILE = '/run/health-check';
+export const HEALTH_FILE = '/run/health-check';
 const POLL_MS = 50;
 const REPORT_AFTER_POLLS = 200;
 
