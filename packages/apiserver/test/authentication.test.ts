@@ -1,5 +1,5 @@
 import { pods, secrets, serviceAccounts } from '@naru/api';
-import { decodeJwt, signJwt, verifyJwt } from '@naru/component';
+import { decodeJwt, isJwtSignedBy, issueJwt } from '@naru/component';
 import { VirtualClock } from '@naru/testkit';
 import { generateKeyPairSync } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
@@ -48,16 +48,16 @@ const requestWith = (url: string, authorization?: string): IncomingMessage =>
 
 void t.test('JWTs are verified by the algorithm of the key', async (t) => {
   for (const { privateKey, publicKey } of [rsa, ec]) {
-    const token = signJwt({ iss: 'x' }, privateKey);
-    t.ok(verifyJwt(token, [publicKey]));
-    t.ok(verifyJwt(token, [ec.publicKey, rsa.publicKey]), 'any of the keys');
+    const token = await issueJwt({ iss: 'x' }, privateKey);
+    t.ok(await isJwtSignedBy(token, [publicKey]));
+    t.ok(await isJwtSignedBy(token, [ec.publicKey, rsa.publicKey]), 'any of the keys');
     const [header = '', , signature = ''] = token.split('.');
     const forged = `${header}.${Buffer.from('{"iss":"y"}').toString('base64url')}.${signature}`;
-    t.notOk(verifyJwt(forged, [publicKey]), 'claims were changed');
+    t.notOk(await isJwtSignedBy(forged, [publicKey]), 'claims were changed');
   }
-  t.notOk(verifyJwt(signJwt({}, rsa.privateKey), [ec.publicKey]));
+  t.notOk(await isJwtSignedBy(await issueJwt({}, rsa.privateKey), [ec.publicKey]));
   const none = `${Buffer.from('{"alg":"none"}').toString('base64url')}.e30.`;
-  t.notOk(verifyJwt(none, [rsa.publicKey]), 'alg none');
+  t.notOk(await isJwtSignedBy(none, [rsa.publicKey]), 'alg none');
   t.equal(decodeJwt('a.b'), undefined);
 });
 
@@ -234,7 +234,7 @@ void t.test('a token of a Secret is good as long as the Secret holds it', async 
     'kubernetes.io/serviceaccount/service-account.name': 'sa',
     'kubernetes.io/serviceaccount/service-account.uid': 'sa-uid',
   };
-  const token = signJwt(claims, rsa.privateKey);
+  const token = await issueJwt(claims, rsa.privateKey);
   const secret = { metadata: { name: 's', namespace: 'ns' }, data: { token: Buffer.from(token).toString('base64') } };
   t.equal(await tokens.authenticate(token, []), undefined, 'no Secret');
   store.set(secrets, secret);

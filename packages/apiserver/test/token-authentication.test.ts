@@ -7,7 +7,7 @@ import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { ExpiringCache, keyIdOf, parseFlags, signJwt, silentLogger, UsageError } from '@naru/component';
+import { ExpiringCache, issueJwt, keyIdOf, parseFlags, silentLogger, UsageError } from '@naru/component';
 import { eventually, selfSignedCertificate, VirtualClock } from '@naru/testkit';
 import t from 'tap';
 import { OidcAuthenticator } from '../src/authentication/oidc-authenticator.ts';
@@ -155,7 +155,7 @@ void t.test('tokens of several kinds log in', async (t) => {
       groups: ['devs'],
       exp: nowSeconds() + 600,
     };
-    t.same(userOf(await whoAmI(fixture, signJwt(claims, privateKey))), {
+    t.same(userOf(await whoAmI(fixture, await issueJwt(claims, privateKey))), {
       username: `${issuer}#jane`,
       groups: ['oidc:devs', 'system:authenticated'],
     });
@@ -166,12 +166,16 @@ void t.test('tokens of several kinds log in', async (t) => {
       'not yet': { nbf: nowSeconds() + 600 },
       'without a name': { sub: '' },
     }))
-      t.equal((await whoAmI(fixture, signJwt({ ...claims, ...wrong }, privateKey))).status, 401, why);
+      t.equal((await whoAmI(fixture, await issueJwt({ ...claims, ...wrong }, privateKey))).status, 401, why);
     const other = generateKeyPairSync('rsa', { modulusLength: 2048 });
-    t.equal((await whoAmI(fixture, signJwt(claims, other.privateKey))).status, 401, 'signed by somebody else');
+    t.equal((await whoAmI(fixture, await issueJwt(claims, other.privateKey))).status, 401, 'signed by somebody else');
     const ec = generateKeyPairSync('ec', { namedCurve: 'P-256' });
     issuerKeys.push(ec.publicKey);
-    t.equal((await whoAmI(fixture, signJwt(claims, ec.privateKey))).status, 401, 'by an algorithm that is not wanted');
+    t.equal(
+      (await whoAmI(fixture, await issueJwt(claims, ec.privateKey))).status,
+      401,
+      'by an algorithm that is not wanted',
+    );
   });
 
   await t.test('tokens that a webhook knows, asked for once', async (t) => {
@@ -210,21 +214,27 @@ void t.test('an issuer’s new keys are found, but nobody makes the server ask a
   issuerKeys.splice(0, Infinity, first.publicKey);
   const fetched = (): number => asked.filter((each) => each === '/keys').length;
   const before = fetched();
-  t.match(await authenticator.authenticateToken(signJwt(claims, first.privateKey)), { name: 'jane@example.com' });
+  t.match(await authenticator.authenticateToken(await issueJwt(claims, first.privateKey)), {
+    name: 'jane@example.com',
+  });
   t.equal(fetched(), before + 1);
   const unverified = { ...claims, email_verified: false };
-  t.equal(await authenticator.authenticateToken(signJwt(unverified, first.privateKey)), undefined);
+  t.equal(await authenticator.authenticateToken(await issueJwt(unverified, first.privateKey)), undefined);
   issuerKeys.splice(0, Infinity, second.publicKey);
-  const rotated = signJwt(claims, second.privateKey);
+  const rotated = await issueJwt(claims, second.privateKey);
   t.equal(await authenticator.authenticateToken(rotated), undefined, 'keys were asked for a moment ago');
   t.equal(fetched(), before + 1);
   await clock.advance(10_000);
   t.match(await authenticator.authenticateToken(rotated), { name: 'jane@example.com', groups: [] });
   t.equal(fetched(), before + 2);
-  t.equal(await authenticator.authenticateToken(signJwt(claims, first.privateKey)), undefined, 'of a key that is gone');
+  t.equal(
+    await authenticator.authenticateToken(await issueJwt(claims, first.privateKey)),
+    undefined,
+    'of a key that is gone',
+  );
   await clock.advance(600_000);
   t.equal(await authenticator.authenticateToken(rotated), undefined, 'expired, though it was good');
-  t.equal(await authenticator.authenticateToken(signJwt({ ...claims, iss: 'x' }, second.privateKey)), undefined);
+  t.equal(await authenticator.authenticateToken(await issueJwt({ ...claims, iss: 'x' }, second.privateKey)), undefined);
 });
 
 void t.test('a webhook says who may do what, after those that have an opinion', async (t) => {

@@ -5,11 +5,22 @@ export { http, https, refusePlainHttp, withoutSchemas } from './http/http.ts';
 export { rememberingLookup } from './http/name-lookup.ts';
 export { onUpgrade, upgradeResponse } from './http/upgrades.ts';
 export { CertificateAuthority } from './pki/certificate-authority.ts';
+export { alternativeNames, CertificateSigner, newCertificateRequest, selfSign } from './pki/certificate-issuing.ts';
+export type { AlternativeName, CertificateProfile, KeyPairPem, SubjectFields } from './pki/certificate-issuing.ts';
 export type { CertificateRequest, RequestedCertificate } from './pki/certificate-request.ts';
 export { readSubject, type CertificateSubject } from './pki/certificate-subject.ts';
 export { ClientCertificates, type ClientCertificate } from './pki/client-certificates.ts';
 export { DynamicTls, renewServer, RenewedConnections } from './pki/dynamic-tls.ts';
-export { decodeJwt, jwsAlgorithmOf, keyIdOf, signJwt, verifyJwt, type Claims } from './pki/jwt.ts';
+export {
+  decodeJwt,
+  isJwtSignedBy,
+  issueJwt,
+  jwsAlgorithmOf,
+  keyIdOf,
+  signJwt,
+  verifyJwt,
+  type Claims,
+} from './pki/jwt.ts';
 export { parseCertificateRequest } from './pki/parse-certificate-request.ts';
 export { readTlsFiles, trustedAuthorities, type TlsFiles, type TlsMaterial } from './pki/tls.ts';
 export { TokenFile } from './pki/token-file.ts';

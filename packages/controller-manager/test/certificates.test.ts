@@ -1,9 +1,7 @@
-import 'reflect-metadata';
-import { createPublicKey, generateKeyPairSync, webcrypto, X509Certificate } from 'node:crypto';
+import { createPublicKey, generateKeyPairSync, X509Certificate, type KeyObject } from 'node:crypto';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import * as x509 from '@peculiar/x509';
 import {
   certificateSigningRequests,
   formatTime,
@@ -15,9 +13,12 @@ import {
 } from '@naru/api';
 import {
   DynamicTls,
+  newCertificateRequest,
   parseCertificateRequest,
   parseFlags,
+  selfSign,
   UsageError,
+  type AlternativeName,
   type RequestedCertificate,
 } from '@naru/component';
 import { eventually } from '@naru/testkit';
@@ -30,43 +31,24 @@ import { readSigningOptions, signingFlags } from '../src/certificates/signing-fl
 import { Running } from './running.ts';
 
 const HOUR = 3_600_000;
-const ecdsa = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' } as const;
-const rsa = {
-  name: 'RSASSA-PKCS1-v1_5',
-  hash: 'SHA-256',
-  modulusLength: 2048,
-  publicExponent: new Uint8Array([1, 0, 1]),
-} as const;
+const ecdsa = generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey;
+const rsa = generateKeyPairSync('rsa', { modulusLength: 2048 }).privateKey;
 
-async function authority(algorithm: typeof ecdsa | typeof rsa): Promise<{ cert: string; key: string }> {
-  const keys = await webcrypto.subtle.generateKey(algorithm, true, ['sign', 'verify']);
-  const certificate = await x509.X509CertificateGenerator.createSelfSigned({
-    name: [{ CN: ['the-ca'] }],
-    notBefore: new Date('2025-01-01'),
-    notAfter: new Date('2035-01-01'),
-    signingAlgorithm: algorithm,
-    keys,
-    extensions: [new x509.BasicConstraintsExtension(true, undefined, true)],
-  });
-  const key = x509.PemConverter.encode(await webcrypto.subtle.exportKey('pkcs8', keys.privateKey), 'PRIVATE KEY');
-  return { cert: certificate.toString('pem'), key };
+async function authority(key: KeyObject): Promise<{ cert: string; key: string }> {
+  const period = { notBeforeMs: Date.parse('2025-01-01'), notAfterMs: Date.parse('2035-01-01') };
+  const pem = key.export({ type: 'pkcs8', format: 'pem' }).toString();
+  return await selfSign({ subject: [{ CN: ['the-ca'] }], isCa: true, ...period }, pem);
 }
 
 interface Wanted {
   readonly cn: string;
   readonly organizations?: readonly string[];
-  readonly names?: x509.JsonGeneralNames;
+  readonly names?: readonly AlternativeName[];
 }
 
 async function requestPem({ cn, organizations = [], names }: Wanted): Promise<string> {
-  const keys = await webcrypto.subtle.generateKey(ecdsa, true, ['sign', 'verify']);
-  const request = await x509.Pkcs10CertificateRequestGenerator.create({
-    name: [...organizations.map((each) => ({ O: [each] })), { CN: [cn] }],
-    keys,
-    signingAlgorithm: ecdsa,
-    extensions: names === undefined ? [] : [new x509.SubjectAlternativeNameExtension(names)],
-  });
-  return request.toString('pem');
+  const subject = [...organizations.map((each) => ({ O: [each] })), { CN: [cn] }];
+  return (await newCertificateRequest(subject, names)).request;
 }
 
 function signingRequest(
@@ -186,8 +168,8 @@ void t.test('requests that are over are deleted', async (t) => {
 });
 
 void t.test('approved requests get certificates, by keys of every kind', async (t) => {
-  for (const algorithm of [ecdsa, rsa]) {
-    const ca = await authority(algorithm);
+  for (const key of [ecdsa, rsa]) {
+    const ca = await authority(key);
     const signers = new Map(Object.values(signerNames).map((signer) => [signer, new DynamicTls(ca)]));
     await using running = await Running.start((context) => [
       new CsrSigningController(context, { signers, durationMs: 24 * HOUR }),
@@ -225,10 +207,10 @@ void t.test('approved requests get certificates, by keys of every kind', async (
     );
     // A certificate that is for clients and nothing else says nothing of its key, or TLS would not take it.
     await client.create(certificateSigningRequests, approved(signingRequest('bare', pem, signerNames.client)));
-    const bare = new x509.X509Certificate(
+    const bare = new X509Certificate(
       Buffer.from((await stateOf('bare')).status?.certificate ?? '', 'base64').toString(),
     );
-    t.notOk(bare.extensions.some((each) => each instanceof x509.KeyUsagesExtension));
+    t.notOk(bare.raw.includes(Buffer.from('0603551d0f', 'hex')), 'no key usage extension (OID 2.5.29.15)');
     const names = [
       { type: 'dns', value: 'node-a' },
       { type: 'ip', value: '10.0.0.1' },

@@ -1,6 +1,6 @@
 import { generateKeyPairSync } from 'node:crypto';
 import { configMaps, namespaces, secrets, serviceAccounts, type Secret } from '@naru/api';
-import { decodeJwt, DynamicTls, verifyJwt } from '@naru/component';
+import { decodeJwt, DynamicTls, isJwtSignedBy } from '@naru/component';
 import { eventually, TestAuthority } from '@naru/testkit';
 import t from 'tap';
 import { RootCaPublisher } from '../src/serviceaccount/root-ca-publisher.ts';
@@ -57,7 +57,7 @@ void t.test('Secrets that ask for a token get it, and every account its own wher
     },
     { deadlineMs: 60_000 },
   );
-  t.ok(verifyJwt(generated, [publicKey]));
+  t.ok(await isJwtSignedBy(generated, [publicKey]));
   await client.create(secrets, tokenSecret(named));
   const asked = await eventually(async () => await tokenOf('s'), { deadlineMs: 60_000 });
   t.match(decodeJwt(asked)?.claims, {

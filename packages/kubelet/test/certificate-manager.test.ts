@@ -1,38 +1,24 @@
-import 'reflect-metadata';
-import { webcrypto, X509Certificate } from 'node:crypto';
+import { X509Certificate } from 'node:crypto';
 import { lstat, mkdtemp, readdir, readlink, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createSecureContext } from 'node:tls';
-import * as x509 from '@peculiar/x509';
 import t, { type Test } from 'tap';
 import { certificateSigningRequests, type CertificateSigningRequest } from '@naru/api';
 import { loadKubeconfig, RestClient } from '@naru/client';
-import { silentLogger } from '@naru/component';
-import { eventually, FakeApiServer, VirtualClock } from '@naru/testkit';
+import { CertificateSigner, parseCertificateRequest, silentLogger } from '@naru/component';
+import { eventually, FakeApiServer, selfSignedCertificate, VirtualClock } from '@naru/testkit';
 import { bootstrapIdentity } from '../src/certificate/bootstrap.ts';
 import { CertificateManager } from '../src/certificate/certificate-manager.ts';
 import { CertificateStore } from '../src/certificate/certificate-store.ts';
 
 const DAY_MS = 86_400_000;
-const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' } as const;
-const signing = await webcrypto.subtle.generateKey(algorithm, true, ['sign', 'verify']);
+const signer = await CertificateSigner.load(await selfSignedCertificate('ca'));
 
 /** What the signer of the controller manager makes of a request. */
 async function sign({ spec }: CertificateSigningRequest, nowMs: number): Promise<string> {
-  const request = new x509.Pkcs10CertificateRequest(Buffer.from(spec.request, 'base64').toString());
-  const certificate = await x509.X509CertificateGenerator.create({
-    serialNumber: '01',
-    subject: request.subjectName,
-    issuer: 'CN=ca',
-    notBefore: new Date(nowMs),
-    notAfter: new Date(nowMs + 100 * DAY_MS),
-    signingAlgorithm: algorithm,
-    signingKey: signing.privateKey,
-    publicKey: request.publicKey,
-    extensions: request.extensions,
-  });
-  return Buffer.from(certificate.toString('pem')).toString('base64');
+  const request = await parseCertificateRequest(spec.request);
+  return btoa(await signer.sign(request, { notBeforeMs: nowMs, notAfterMs: nowMs + 100 * DAY_MS }));
 }
 
 class Rotation implements AsyncDisposable {

@@ -1,11 +1,9 @@
 // The server between a kubelet and the API servers that ask it, each of them played.
-import 'reflect-metadata';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
-import * as x509 from '@peculiar/x509';
 import { apiServices, configMaps, nodes, pods, services } from '@naru/api';
 import { RestClient } from '@naru/client';
-import { DynamicTls, silentLogger } from '@naru/component';
+import { DynamicTls, selfSign, silentLogger } from '@naru/component';
 import { newSelfSignedCertificate } from '@naru/component/self-signed-certificate';
 import { eventually, FakeApiServer } from '@naru/testkit';
 import t from 'tap';
@@ -14,12 +12,8 @@ import { startMetricsServer } from '../src/server.ts';
 
 /** Its own authority, as the front proxy's is to extensions. */
 async function newClientCertificate(name: string): Promise<{ readonly cert: string; readonly key: string }> {
-  const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
-  const keys = await crypto.subtle.generateKey(algorithm, true, ['sign', 'verify']);
-  const extensions = [new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.clientAuth])];
-  const certificate = await x509.X509CertificateGenerator.createSelfSigned({ name: `CN=${name}`, keys, extensions });
-  const key = await crypto.subtle.exportKey('pkcs8', keys.privateKey);
-  return { cert: certificate.toString('pem'), key: x509.PemConverter.encode(key, 'PRIVATE KEY') };
+  const validity = { notBeforeMs: Date.now() - 60_000, notAfterMs: Date.now() + 3_600_000 };
+  return await selfSign({ subject: [{ CN: [name] }], usages: ['client auth'], ...validity });
 }
 
 const stack = new AsyncDisposableStack();

@@ -1,6 +1,14 @@
 /** OpenID Connect: ID tokens of an issuer whose keys are found by its discovery document (OpenID Connect Discovery 1.0). */
-import { constants, createHash, createPublicKey, verify, type JsonWebKey, type KeyObject } from 'node:crypto';
-import { decodeJwt, ExpiringCache, trustedAuthorities, type Claims, type Clock, type Logger } from '@naru/component';
+import { createHash, createPublicKey, type JsonWebKey, type KeyObject } from 'node:crypto';
+import {
+  decodeJwt,
+  ExpiringCache,
+  isJwtSignedBy,
+  trustedAuthorities,
+  type Claims,
+  type Clock,
+  type Logger,
+} from '@naru/component';
 import { Agent, request } from 'undici';
 import type { UserInfo } from './authenticator.ts';
 import { ClaimError, type MapClaims } from './claim-mapping.ts';
@@ -17,27 +25,18 @@ export interface OidcOptions {
   readonly ca: string | undefined;
 }
 
-interface Algorithm {
-  readonly digest: string;
-  readonly type: 'rsa' | 'ec';
-  readonly curve?: string;
-  readonly isPss?: boolean;
-}
-
-const algorithms: Readonly<Record<string, Algorithm>> = {
-  RS256: { digest: 'sha256', type: 'rsa' },
-  RS384: { digest: 'sha384', type: 'rsa' },
-  RS512: { digest: 'sha512', type: 'rsa' },
-  PS256: { digest: 'sha256', type: 'rsa', isPss: true },
-  PS384: { digest: 'sha384', type: 'rsa', isPss: true },
-  PS512: { digest: 'sha512', type: 'rsa', isPss: true },
-  ES256: { digest: 'sha256', type: 'ec', curve: 'prime256v1' },
-  ES384: { digest: 'sha384', type: 'ec', curve: 'secp384r1' },
-  ES512: { digest: 'sha512', type: 'ec', curve: 'secp521r1' },
-};
-
 /** What `--oidc-signing-algs` may name. */
-export const oidcAlgorithms: readonly string[] = Object.keys(algorithms);
+export const oidcAlgorithms: readonly string[] = [
+  'RS256',
+  'RS384',
+  'RS512',
+  'PS256',
+  'PS384',
+  'PS512',
+  'ES256',
+  'ES384',
+  'ES512',
+];
 
 /** How long a token that was good is not looked at again, as upstream has it. */
 const CACHE_TTL_MS = 10_000;
@@ -90,21 +89,18 @@ export class OidcAuthenticator {
   }
 
   async #isSigned(token: string, { alg, kid }: Claims): Promise<boolean> {
-    const algorithm = typeof alg === 'string' && this.#options.signingAlgs.includes(alg) ? algorithms[alg] : undefined;
-    if (algorithm === undefined) return false;
-    const dot = token.lastIndexOf('.');
-    const input = Buffer.from(token.slice(0, dot));
-    const signature = Buffer.from(token.slice(dot + 1), 'base64url');
-    const isOfSome = (): boolean =>
-      this.#keys.some(
-        (each) =>
-          (kid === undefined || each.kid === undefined || each.kid === kid) &&
-          (each.alg === undefined || each.alg === alg) &&
-          isSignedBy(each.key, algorithm, input, signature),
-      );
-    if (isOfSome()) return true;
-    // It may be of a key that is newer than ours.
-    return (await this.#refresh()) && isOfSome();
+    if (typeof alg !== 'string' || !oidcAlgorithms.includes(alg) || !this.#options.signingAlgs.includes(alg))
+      return false;
+    const candidates = (): KeyObject[] =>
+      this.#keys
+        .filter((each) => kid === undefined || each.kid === undefined || each.kid === kid)
+        .filter((each) => each.alg === undefined || each.alg === alg)
+        .map((each) => each.key);
+    const known = this.#keys;
+    if (await isJwtSignedBy(token, candidates(), alg)) return true;
+    // The issuer may have rotated its keys, and another request may have fetched them during the verification.
+    const hasNewKeys = this.#keys !== known || (await this.#refresh());
+    return hasNewKeys && (await isJwtSignedBy(token, candidates(), alg));
   }
 
   /** Asks for the issuer's keys; false: that was done a moment ago. */
@@ -176,24 +172,4 @@ export class OidcAuthenticator {
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#agent.destroy();
   }
-}
-
-function isSignedBy(
-  key: KeyObject,
-  { digest, type, curve, isPss }: Algorithm,
-  input: Buffer,
-  signature: Buffer,
-): boolean {
-  if (key.asymmetricKeyType !== type) return false;
-  if (type === 'ec') {
-    if (key.asymmetricKeyDetails?.namedCurve !== curve) return false;
-    return verify(digest, input, { key, dsaEncoding: 'ieee-p1363' }, signature);
-  }
-  const padding = isPss === true ? constants.RSA_PKCS1_PSS_PADDING : constants.RSA_PKCS1_PADDING;
-  return verify(
-    digest,
-    input,
-    { key, padding, ...(isPss === true ? { saltLength: constants.RSA_PSS_SALTLEN_DIGEST } : {}) },
-    signature,
-  );
 }

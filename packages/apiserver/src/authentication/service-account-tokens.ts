@@ -1,5 +1,5 @@
 import { nodes, pods, secrets, serviceAccounts, type KubeObject, type Resource } from '@naru/api';
-import { decodeJwt, signJwt, verifyJwt, type Claims, type Clock } from '@naru/component';
+import { decodeJwt, isJwtSignedBy, issueJwt, type Claims, type Clock } from '@naru/component';
 import { createPublicKey, randomUUID, type KeyObject } from 'node:crypto';
 import type { StoredObjects } from '../cache/stored-objects.ts';
 import { serviceAccountUser, type UserInfo } from './authenticator.ts';
@@ -80,7 +80,7 @@ export class ServiceAccountTokens {
   }
 
   /** Signs a token. `expirationSeconds` counts from now. */
-  issue(subject: TokenSubject): { readonly token: string; readonly issuedAtSeconds: number } {
+  async issue(subject: TokenSubject): Promise<{ readonly token: string; readonly issuedAtSeconds: number }> {
     const { signingKey, clock } = this.#options;
     if (signingKey === undefined) throw new Error('no signing key');
     const { namespace = '', name = '', uid = '' } = subject.serviceAccount.metadata;
@@ -104,7 +104,7 @@ export class ServiceAccountTokens {
       nbf: now,
       sub: `system:serviceaccount:${namespace}:${name}`,
     };
-    return { token: signJwt(claims, signingKey), issuedAtSeconds: now };
+    return { token: await issueJwt(claims, signingKey), issuedAtSeconds: now };
   }
 
   /** The user of a token, or undefined if it is not a good one. `audiences` empty means the API server's own. */
@@ -113,7 +113,7 @@ export class ServiceAccountTokens {
     if (claims === undefined) return undefined;
     const isLegacy = claims['iss'] === LEGACY_ISSUER;
     if (!isLegacy && !this.issuers.includes(String(claims['iss']))) return undefined;
-    if (!this.#isSigned(token)) return undefined;
+    if (!this.#verified.has(token) && !(await this.#verify(token))) return undefined;
     if (isLegacy) return await this.#authenticateLegacy(token, claims, audiences);
     if (!this.#isTimely(claims)) return undefined;
     const wanted = audiences.length === 0 ? this.audiences : audiences;
@@ -124,9 +124,8 @@ export class ServiceAccountTokens {
     return userOf(kubernetes, claims['jti']);
   }
 
-  #isSigned(token: string): boolean {
-    if (this.#verified.has(token)) return true;
-    if (!verifyJwt(token, this.#publicKeys)) return false;
+  async #verify(token: string): Promise<boolean> {
+    if (!(await isJwtSignedBy(token, this.#publicKeys))) return false;
     if (this.#verified.size >= VERIFIED_MAX) this.#verified.clear();
     this.#verified.add(token);
     return true;

@@ -61,7 +61,7 @@ export function createTokenRequest(options: TokenRequestOptions): VirtualSubreso
       if (dryRun) return answer;
       const isExtended =
         isOwnAudience && bound?.kind === 'Pod' && spec.expirationSeconds === WARN_ONLY_EXPIRATION_SECONDS;
-      const { token, issuedAtSeconds } = tokens.issue({
+      const { token, issuedAtSeconds } = await tokens.issue({
         serviceAccount: account,
         ...(bound === undefined ? {} : { bound }),
         ...(node === undefined ? {} : { node }),

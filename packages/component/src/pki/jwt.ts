@@ -1,81 +1,116 @@
-import { createHash, createPublicKey, sign, verify, type KeyObject } from 'node:crypto';
+/**
+ * Signs JWTs and verifies their signatures with jose, which is loaded on first use. Callers check the claims, because the rules for
+ * expiry and audience differ between service account, OIDC and etcd tokens.
+ */
+import { constants, createHash, createPublicKey, sign, verify, type KeyObject } from 'node:crypto';
 
 export type Claims = Readonly<Record<string, unknown>>;
 
-interface Algorithm {
+interface JwsHeader {
   readonly alg: string;
-  readonly digest: string;
+  readonly kid?: string;
+  readonly typ?: string;
 }
 
-/** The JWS algorithm of a key: RS256 for RSA, ES256, ES384 or ES512 by the curve. @throws Error for other keys. */
-function algorithmOf(key: KeyObject): Algorithm {
-  if (key.asymmetricKeyType === 'rsa') return { alg: 'RS256', digest: 'sha256' };
-  if (key.asymmetricKeyType === 'ec') {
-    switch (key.asymmetricKeyDetails?.namedCurve) {
-      case 'prime256v1':
-        return { alg: 'ES256', digest: 'sha256' };
-      case 'secp384r1':
-        return { alg: 'ES384', digest: 'sha384' };
-      case 'secp521r1':
-        return { alg: 'ES512', digest: 'sha512' };
-      default:
-    }
-  }
-  throw new Error('a service account key must be RSA or EC with curve P-256, P-384 or P-521');
-}
+const curveAlgorithms: Readonly<Record<string, string>> = {
+  prime256v1: 'ES256',
+  secp384r1: 'ES384',
+  secp521r1: 'ES512',
+};
 
-/** The `alg` of tokens that a key signs. @throws Error for keys that sign none. */
+/** The `alg` of service account tokens: RS256 for an RSA key; ES256, ES384 or ES512 by the curve. @throws Error for other keys */
 export function jwsAlgorithmOf(key: KeyObject): string {
-  return algorithmOf(key).alg;
+  const alg = key.asymmetricKeyType === 'rsa' ? 'RS256' : curveAlgorithms[key.asymmetricKeyDetails?.namedCurve ?? ''];
+  if (alg === undefined) throw new Error('a service account key must be RSA or EC with curve P-256, P-384 or P-521');
+  return alg;
 }
 
-/** Id of a public key: the hash of its DER form, as upstream computes it. */
+/** The `kid` of service account tokens: the hash of the public key's DER encoding, as upstream computes it. */
 export function keyIdOf(publicKey: KeyObject): string {
   return createHash('sha256')
     .update(publicKey.export({ type: 'spki', format: 'der' }))
     .digest('base64url');
 }
 
-/** Signs claims as a compact JWS. */
-export function signJwt(claims: Claims, privateKey: KeyObject): string {
-  const { alg, digest } = algorithmOf(privateKey);
-  const header = { alg, kid: keyIdOf(createPublicKey(privateKey)) };
-  const input = `${encode(header)}.${encode(claims)}`;
-  const signature = sign(digest, Buffer.from(input), { key: privateKey, dsaEncoding: 'ieee-p1363' });
-  return `${input}.${signature.toString('base64url')}`;
-}
+const serviceAccountHeader = (privateKey: KeyObject): JwsHeader => ({
+  alg: jwsAlgorithmOf(privateKey),
+  kid: keyIdOf(createPublicKey(privateKey)),
+});
 
-/** The claims of a compact JWS whether or not they are true, or undefined if it is none. */
+/** Decodes a JWT without verifying it, for example to find its issuer. Returns undefined if it is malformed. */
 export function decodeJwt(token: string): { readonly header: Claims; readonly claims: Claims } | undefined {
   const parts = token.split('.');
   if (parts.length !== 3) return undefined;
-  const header = decode(parts[0]);
-  const claims = decode(parts[1]);
+  const header = decodePart(parts[0]);
+  const claims = decodePart(parts[1]);
   return header === undefined || claims === undefined ? undefined : { header, claims };
 }
 
-/** Whether one of the keys has signed the token. The algorithm is the key's, never the token's to choose. */
-export function verifyJwt(token: string, publicKeys: readonly KeyObject[]): boolean {
-  const decoded = decodeJwt(token);
-  if (decoded === undefined) return false;
-  const dot = token.lastIndexOf('.');
-  const input = Buffer.from(token.slice(0, dot));
-  const signature = Buffer.from(token.slice(dot + 1), 'base64url');
-  return publicKeys.some((key) => {
-    const { alg, digest } = algorithmOf(key);
-    return alg === decoded.header['alg'] && verify(digest, input, { key, dsaEncoding: 'ieee-p1363' }, signature);
-  });
-}
-
-function encode(value: unknown): string {
-  return Buffer.from(JSON.stringify(value)).toString('base64url');
-}
-
-function decode(part: string | undefined): Claims | undefined {
+function decodePart(part: string | undefined): Claims | undefined {
   try {
     const value: unknown = JSON.parse(Buffer.from(part ?? '', 'base64url').toString('utf8'));
     return typeof value === 'object' && value !== null ? (value as Claims) : undefined;
   } catch {
     return undefined;
   }
+}
+
+/** Signs the claims as a compact JWS. The default header is that of a service account token. */
+export async function issueJwt(claims: Claims, key: KeyObject, header = serviceAccountHeader(key)): Promise<string> {
+  if (isShortRsaKey(key)) return signSync(claims, key, header);
+  const { CompactSign } = await import('jose/jws/compact/sign');
+  return await new CompactSign(Buffer.from(JSON.stringify(claims))).setProtectedHeader({ ...header }).sign(key);
+}
+
+/**
+ * Whether one of the keys signed the token with `alg`. The default is each key's `jwsAlgorithmOf`; a caller that takes `alg` from
+ * the token must first check it against a list of allowed algorithms.
+ */
+export async function isJwtSignedBy(token: string, keys: readonly KeyObject[], alg?: string): Promise<boolean> {
+  const { compactVerify } = await import('jose/jws/compact/verify');
+  for (const key of keys) {
+    const expected = alg ?? jwsAlgorithmOf(key);
+    const isSigned = isShortRsaKey(key)
+      ? /^[RP]S(?:256|384|512)$/u.test(expected) && verifySync(token, key, expected)
+      : await compactVerify(token, key, { algorithms: [expected] }).then(
+          () => true,
+          () => false,
+        );
+    if (isSigned) return true;
+  }
+  return false;
+}
+
+/** jose refuses RSA keys below 2048 bits, but Kubernetes and earlier releases accept them. They use the node:crypto functions below. */
+function isShortRsaKey(key: KeyObject): boolean {
+  return key.asymmetricKeyType === 'rsa' && (key.asymmetricKeyDetails?.modulusLength ?? 0) < 2048;
+}
+
+const digestOf = (alg: string): string => `sha${alg.slice(2)}`;
+
+const keyOptions = (key: KeyObject, alg: string) =>
+  alg.startsWith('PS')
+    ? { key, padding: constants.RSA_PKCS1_PSS_PADDING, saltLength: constants.RSA_PSS_SALTLEN_DIGEST }
+    : { key, dsaEncoding: 'ieee-p1363' as const };
+
+function signSync(claims: Claims, key: KeyObject, header: JwsHeader): string {
+  const input = [header, claims].map((each) => Buffer.from(JSON.stringify(each)).toString('base64url')).join('.');
+  return `${input}.${sign(digestOf(header.alg), Buffer.from(input), keyOptions(key, header.alg)).toString('base64url')}`;
+}
+
+function verifySync(token: string, key: KeyObject, alg: string): boolean {
+  if (decodeJwt(token)?.header['alg'] !== alg) return false;
+  const dot = token.lastIndexOf('.');
+  const signature = Buffer.from(token.slice(dot + 1), 'base64url');
+  return verify(digestOf(alg), Buffer.from(token.slice(0, dot)), keyOptions(key, alg), signature);
+}
+
+/** @deprecated Use `issueJwt`. */
+export function signJwt(claims: Claims, privateKey: KeyObject): string {
+  return signSync(claims, privateKey, serviceAccountHeader(privateKey));
+}
+
+/** @deprecated Use `isJwtSignedBy`. */
+export function verifyJwt(token: string, publicKeys: readonly KeyObject[]): boolean {
+  return publicKeys.some((key) => verifySync(token, key, jwsAlgorithmOf(key)));
 }

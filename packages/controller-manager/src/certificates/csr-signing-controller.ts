@@ -1,9 +1,8 @@
 import { certificateSigningRequests, formatTime, isNotFound, type CertificateSigningRequest } from '@naru/api';
 import type { Informer } from '@naru/client';
-import { parseCertificateRequest, type TlsMaterial } from '@naru/component';
+import { CertificateSigner, parseCertificateRequest, type TlsMaterial } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
-import type { CertificateSigner } from './certificate-signer.ts';
 import { awaitsSignature, durationMs, signerRefusal, validity, withCondition } from './plan.ts';
 import type { SigningOptions } from './signing-flags.ts';
 
@@ -38,7 +37,12 @@ export class CsrSigningController extends KeyedLoop {
     let changed: CertificateSigningRequest;
     if (refusal === undefined) {
       const lasting = durationMs(request, this.#options.durationMs);
-      const pem = await signer.sign(asked, usages, validity(lasting, clock.now(), signer.endMs));
+      const pem = await signer.sign(asked, {
+        ...validity(lasting, clock.now(), signer.endMs),
+        usages,
+        isCa: false,
+        hasKeyIdentifier: true,
+      });
       changed = { ...request, status: { ...request.status, certificate: Buffer.from(pem).toString('base64') } };
     } else {
       const condition = { type: 'Failed', reason: 'SignerValidationFailure', message: refusal } as const;
@@ -57,9 +61,7 @@ export class CsrSigningController extends KeyedLoop {
     let signer = this.#signers.get(pem);
     if (signer === undefined) {
       const { cert = '', key = '' } = pem;
-      signer = import('./certificate-signer.ts').then(
-        async ({ CertificateSigner }) => await CertificateSigner.load({ cert, key }),
-      );
+      signer = CertificateSigner.load({ cert, key });
       this.#signers.set(pem, signer);
     }
     return await signer;

@@ -10,7 +10,7 @@ import {
   type ServiceAccount,
 } from '@naru/api';
 import { Controller, type Informer } from '@naru/client';
-import { signJwt, type Cancel } from '@naru/component';
+import { issueJwt, type Cancel } from '@naru/component';
 import type { ControllerContext, ControlLoop } from '../controller-context.ts';
 import { isNamespaceTerminating } from '../namespace/terminating.ts';
 import { isTokenOf, newTokenSecret, planTokenSecret, withToken } from './plan/token.ts';
@@ -94,7 +94,7 @@ export class TokensController implements ControlLoop {
         await client.delete(secrets, name, { namespace, signal, body: { preconditions: { uid } } });
       } else if (plan.type === 'fill') {
         const { claims } = plan;
-        const filled = claims === undefined ? plan.secret : withToken(plan.secret, signJwt(claims, this.#key));
+        const filled = claims === undefined ? plan.secret : withToken(plan.secret, await issueJwt(claims, this.#key));
         await client.update(secrets, filled, { signal });
       }
     } catch (error) {

@@ -1,6 +1,6 @@
-import { certificateSigningRequests } from '@naru/api';
+import { certificateSigningRequests, signerNames } from '@naru/api';
 import type { Client } from '@naru/client';
-import { backoffMs, type Clock } from '@naru/component';
+import { alternativeNames, backoffMs, newCertificateRequest, type Clock } from '@naru/component';
 import type { StoredPair } from './certificate-store.ts';
 
 /** How long a request may wait for its certificate until another is made, as upstream has it. */
@@ -25,9 +25,8 @@ interface Context {
 export async function obtainCertificate(wanted: WantedCertificate, context: Context): Promise<StoredPair> {
   const { nodeName, purpose, hosts } = wanted;
   const { client, signal } = context;
-  // Loaded where it is needed: it is large.
-  const { newCertificateRequest } = await import('./new-certificate-request.ts');
-  const { request, key } = await newCertificateRequest(nodeName, hosts);
+  const subject = [{ O: ['system:nodes'] }, { CN: [`system:node:${nodeName}`] }];
+  const { request, key } = await newCertificateRequest(subject, alternativeNames(hosts));
   const created = await client.create(
     certificateSigningRequests,
     {
@@ -36,14 +35,13 @@ export async function obtainCertificate(wanted: WantedCertificate, context: Cont
       metadata: { generateName: 'csr-' },
       spec: {
         request: Buffer.from(request).toString('base64'),
-        signerName:
-          purpose === 'client' ? 'kubernetes.io/kube-apiserver-client-kubelet' : 'kubernetes.io/kubelet-serving',
+        signerName: purpose === 'client' ? signerNames.kubeletClient : signerNames.kubeletServing,
         usages: ['digital signature', `${purpose} auth`],
       },
     },
     { signal },
   );
-  return { cert: await issued(created.metadata.name ?? '', context), key };
+  return { cert: await issued(created.metadata.name, context), key };
 }
 
 async function issued(name: string, { client, clock, signal }: Context): Promise<string> {

@@ -1,5 +1,5 @@
 import { createPrivateKey, createPublicKey, createSecretKey, type KeyObject } from 'node:crypto';
-import { jwtVerify, SignJWT } from 'jose';
+import { decodeJwt, isJwtSignedBy, issueJwt } from '@naru/component';
 import type { AuthInfo } from '../auth/auth-store.ts';
 
 /** etcd's signing methods and the kind of key each takes. */
@@ -66,22 +66,17 @@ export class SignedTokens {
   /** Undefined: this member has no private key. */
   async sign(info: AuthInfo): Promise<string | undefined> {
     if (this.#signKey === undefined) return undefined;
-    return await new SignJWT({ username: info.user, revision: info.revision })
-      .setProtectedHeader({ alg: this.#method, typ: 'JWT' })
-      .setExpirationTime(Math.floor(this.#nowSeconds()) + this.#ttlSeconds)
-      .sign(this.#signKey);
+    const exp = Math.floor(this.#nowSeconds()) + this.#ttlSeconds;
+    const claims = { username: info.user, revision: info.revision, exp };
+    return await issueJwt(claims, this.#signKey, { alg: this.#method, typ: 'JWT' });
   }
 
-  /** Undefined: not one of ours, or too old. */
+  /** Returns undefined if the token is invalid or has expired. */
   async verify(token: string): Promise<AuthInfo | undefined> {
-    try {
-      const currentDate = new Date(this.#nowSeconds() * 1000);
-      const options = { algorithms: [this.#method], requiredClaims: ['exp'], currentDate };
-      const { payload } = await jwtVerify(token, this.#verifyKey, options);
-      const { username, revision } = payload;
-      return typeof username === 'string' && typeof revision === 'number' ? { user: username, revision } : undefined;
-    } catch {
-      return undefined;
-    }
+    const now = Math.floor(this.#nowSeconds());
+    if (!(await isJwtSignedBy(token, [this.#verifyKey], this.#method))) return undefined;
+    const { username, revision, exp, nbf = now } = decodeJwt(token)?.claims ?? {};
+    if (typeof exp !== 'number' || exp <= now || typeof nbf !== 'number' || nbf > now) return undefined;
+    return typeof username === 'string' && typeof revision === 'number' ? { user: username, revision } : undefined;
   }
 }

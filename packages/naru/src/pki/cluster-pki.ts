@@ -3,13 +3,12 @@ import { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { join } from 'node:path';
-import { kubeconfigTls, readKubeconfig, readSubject, systemClock, type Logger } from '@naru/component';
+import { kubeconfigTls, readKubeconfig, readSubject, systemClock, type KeyPairPem, type Logger } from '@naru/component';
 import { encodeYaml } from '@naru/component/configuration';
 import {
   CERTIFICATE_VALIDITY_MS,
   type CertificateAuthority,
   type CertificateRequest,
-  type KeyPairPem,
 } from './certificate-authority.ts';
 import { isDue } from './certificate-ends.ts';
 import { isPair, readPem, writePair, writePrivate } from './pem-files.ts';

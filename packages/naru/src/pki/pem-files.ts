@@ -1,9 +1,8 @@
 /** Reads and writes the files that hold certificates and keys. */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
-import { writeDurably } from '@naru/component';
+import { writeDurably, type KeyPairPem } from '@naru/component';
 import { RefusedError } from '../errors.ts';
-import type { KeyPairPem } from './certificate-authority.ts';
 
 /** Undefined if the file does not exist. @throws RefusedError if it cannot be read */
 export async function readPem(path: string): Promise<string | undefined> {
