@@ -1,5 +1,6 @@
+import { readFile } from 'node:fs/promises';
 import { parseDuration, UsageError } from '@naru/component';
-import { isSignMethod, type SignMethod } from './server/signed-tokens.ts';
+import { isSignMethod, SignedTokens, type SignMethod } from './server/signed-tokens.ts';
 
 /** What --auth-token says: etcd's simple tokens, or JWTs with keys in files. */
 type AuthTokenFlag =
@@ -11,6 +12,8 @@ type AuthTokenFlag =
       readonly privateKeyFile: string | undefined;
       readonly ttlSeconds: number;
     };
+
+export type JwtOptions = Omit<ConstructorParameters<typeof SignedTokens>[0], 'nowSeconds'>;
 
 const JWT_TTL_MS_DEFAULT = 300_000;
 
@@ -37,4 +40,22 @@ export function parseAuthToken(text: string): AuthTokenFlag {
   const ttlMs = ttl === undefined ? JWT_TTL_MS_DEFAULT : parseDuration(ttl);
   if (ttlMs === undefined || ttlMs < 1000) throw bad('ttl must be a duration of at least 1s');
   return { type, method, publicKeyFile, privateKeyFile, ttlSeconds: Math.floor(ttlMs / 1000) };
+}
+
+/** Reads the keys that --auth-token names. Returns undefined for simple tokens. @throws UsageError that names the flag */
+export async function readJwtOptions(text: string): Promise<JwtOptions | undefined> {
+  const flag = parseAuthToken(text);
+  if (flag.type === 'simple') return undefined;
+  const read = async (file: string | undefined): Promise<Buffer | undefined> =>
+    file === undefined ? undefined : await readFile(file);
+  try {
+    const { method, ttlSeconds } = flag;
+    const [publicKey, privateKey] = [await read(flag.publicKeyFile), await read(flag.privateKeyFile)];
+    const options = { method, ttlSeconds, publicKey, privateKey };
+    // oxlint-disable-next-line no-new -- the constructor checks that the keys fit the method
+    new SignedTokens({ ...options, nowSeconds: () => 0 });
+    return options;
+  } catch (error) {
+    throw new UsageError(`--auth-token ${text}: ${error instanceof Error ? error.message : String(error)}`);
+  }
 }

@@ -1,5 +1,8 @@
-import { parseDuration, UsageError, type FlagTable, type FlagValues } from '@naru/component';
-import { parseAuthToken } from './auth-token-flag.ts';
+import { readdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { DynamicTls, parseDuration, UsageError, type FlagTable, type FlagValues } from '@naru/component';
+import { parseAuthToken, readJwtOptions } from './auth-token-flag.ts';
+import type { KvRaftOptions } from './server.ts';
 import type { AutoCompaction } from './server/auto-compactor.ts';
 import { BCRYPT_COST_DEFAULT, BCRYPT_COST_MAX, BCRYPT_COST_MIN } from './server/passwords.ts';
 
@@ -233,7 +236,7 @@ export const unsupportedFlags: readonly string[] = [
   'wal-dir',
 ];
 
-export type Flags = FlagValues<typeof flags>;
+type Flags = FlagValues<typeof flags>;
 
 /** Those that say who the first members are. */
 type InitialFlags = Pick<Flags, 'name' | 'initial-cluster' | 'initial-advertise-peer-urls'>;
@@ -245,7 +248,7 @@ interface ParsedUrl {
 }
 
 /** @throws UsageError that names the flag */
-export function parseUrls(flag: keyof Flags, urls: readonly string[]): ParsedUrl[] {
+function parseUrls(flag: keyof Flags, urls: readonly string[]): ParsedUrl[] {
   return urls.map((text) => {
     const url = URL.canParse(text) ? new URL(text) : undefined;
     if (url === undefined || (url.protocol !== 'http:' && url.protocol !== 'https:'))
@@ -303,7 +306,7 @@ export function parseAutoCompaction(values: Flags): AutoCompaction | undefined {
   return retentionMs === 0 ? undefined : { mode: 'periodic', retentionMs };
 }
 
-export const QUOTA_BACKEND_BYTES_DEFAULT = 2048 * MEBIBYTE;
+const QUOTA_BACKEND_BYTES_DEFAULT = 2048 * MEBIBYTE;
 
 /** What the flags cannot say one by one. @throws UsageError that names the flag */
 export function checkFlags(values: Flags): void {
@@ -324,4 +327,55 @@ export function checkFlags(values: Flags): void {
   parseUrls('listen-metrics-urls', values['listen-metrics-urls']);
   parseUrls('advertise-client-urls', values['advertise-client-urls']);
   parseUrls('initial-advertise-peer-urls', values['initial-advertise-peer-urls']);
+}
+
+/** Validates the flags and reads the files that they name. @throws UsageError that names the flag */
+export async function toOptions(values: Flags): Promise<KvRaftOptions> {
+  checkFlags(values);
+  const initialCluster = parseInitialCluster(values);
+  const autoCompaction = parseAutoCompaction(values);
+  const dataDir = values['data-dir'] ?? `${values.name}.etcd`;
+  const segments = await readdir(join(dataDir, 'member', 'wal')).catch(() => []);
+  if (segments.length === 0) checkInitialCluster(values, initialCluster);
+  const readTls = async (prefix: '' | 'peer-'): Promise<DynamicTls> =>
+    await DynamicTls.ofFiles({
+      ca: values[`${prefix}trusted-ca-file`],
+      cert: values[`${prefix}cert-file`],
+      key: values[`${prefix}key-file`],
+    });
+  return {
+    member: {
+      name: values.name,
+      dataDir,
+      initialCluster,
+      initialClusterState: values['initial-cluster-state'] === 'existing' ? 'existing' : 'new',
+      initialClusterToken: values['initial-cluster-token'],
+      advertiseClientUrls: values['advertise-client-urls'],
+      heartbeatIntervalMs: values['heartbeat-interval'],
+      snapshotCount: values['snapshot-count'],
+      strictReconfigCheck: values['strict-reconfig-check'],
+    },
+    electionTimeoutMs: values['election-timeout'],
+    listenClient: parseUrls('listen-client-urls', values['listen-client-urls']),
+    listenMetrics: parseUrls('listen-metrics-urls', values['listen-metrics-urls']),
+    listenPeerUrls: values['listen-peer-urls'],
+    advertisePeerUrls: values['initial-advertise-peer-urls'],
+    tls: await readTls(''),
+    peerTls: await readTls('peer-'),
+    clientCertAuth: values['client-cert-auth'],
+    quotaBackendBytes: values['quota-backend-bytes'] || QUOTA_BACKEND_BYTES_DEFAULT,
+    requestBytesMax: values['max-request-bytes'],
+    txnOpsMax: values['max-txn-ops'],
+    autoCompaction,
+    authTokenTtlMs: values['auth-token-ttl'] * 1000,
+    bcryptCost: values['bcrypt-cost'],
+    jwt: await readJwtOptions(values['auth-token']),
+    corruptionCheck: {
+      initial: values['experimental-initial-corrupt-check'],
+      compactHashCheckMs: values['experimental-compact-hash-check-enabled']
+        ? values['experimental-compact-hash-check-time']
+        : undefined,
+      intervalMs: values['experimental-corrupt-check-time'],
+    },
+  };
 }

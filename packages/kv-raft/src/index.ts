@@ -5,7 +5,8 @@ export {
   type ConsensusStatus,
   type MemberInfo,
 } from './consensus.ts';
-export { Server, type ListenAddress, type ServerOptions } from './server.ts';
+export { start, type KvRaftOptions, type RunningKvRaft } from './server.ts';
+export { Server, type ListenAddress, type ServerOptions } from './store-server.ts';
 export { flags } from './flags.ts';
 export type { AutoCompaction } from './server/auto-compactor.ts';
 export { KvStateMachine, type CommandResult } from './state-machine/state-machine.ts';

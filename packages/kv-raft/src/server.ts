@@ -1,220 +1,141 @@
-import { DynamicTls, systemClock, type Clock, type Component, type Logger, type TlsMaterial } from '@naru/component';
-import type { FastifyInstance } from 'fastify';
-import { MemberRemovedError, type Consensus } from './consensus.ts';
-import { ScratchFile } from './disk/scratch-file.ts';
-import { LazyGrpcServer } from './grpc/lazy-grpc-server.ts';
-import { VersionArchive } from './mvcc/version-archive.ts';
-import { ClientCredentials } from './server/client-credentials.ts';
-import { sharePort } from './server/shared-port.ts';
-import { createGateway, createMetricsServer, type GatewayOptions, type MonitoringOptions } from './server/gateway.ts';
-import { startingHealth } from './server/health.ts';
-import { Replica, Services, type ServicesOptions } from './server/services.ts';
-import type { CommandResult, KvStateMachine } from './state-machine/state-machine.ts';
+import { join } from 'node:path';
+import { getHeapStatistics } from 'node:v8';
+import {
+  DynamicTls,
+  UsageError,
+  type Component,
+  type Environment,
+  type Logger,
+  type TlsMaterial,
+} from '@naru/component';
+import type { JwtOptions } from './auth-token-flag.ts';
+import type { Member } from './driver/member.ts';
+import { openMember, type OpenMemberOptions } from './driver/open-member.ts';
+import { fetchHash } from './peer/cluster-client.ts';
+import { HttpDiscovery } from './peer/http-discovery.ts';
+import { HttpTransport } from './peer/http-transport.ts';
+import type { CorruptionCheckOptions } from './server/corruption-checker.ts';
+import { SignedTokens } from './server/signed-tokens.ts';
+import { hashForPeer } from './state-machine/key-space-hash.ts';
+import type { CommandResult } from './state-machine/state-machine.ts';
+import { Server, type ListenAddress, type ServerOptions } from './store-server.ts';
 
-/** Where to listen; port 0 takes a free one. */
-export interface ListenAddress {
-  readonly host: string;
-  readonly port: number;
-  readonly tls: boolean;
+/** How long a stopping leader waits for another member to take over. */
+const TRANSFER_TIMEOUT_MS = 2000;
+/** Share of V8's heap that the store may use. The rest is for the log, requests and garbage. */
+const HEAP_SHARE = 0.6;
+/** Error codes that mean a directory is not writable. */
+const unwritable: ReadonlySet<string> = new Set(['EROFS', 'EACCES', 'EPERM', 'ENOTDIR']);
+
+export interface KvRaftOptions extends Omit<
+  ServerOptions,
+  'startConsensus' | 'transferLeadership' | 'scratchPath' | 'signedTokens' | 'corruptionCheck' | 'clock' | 'logger'
+> {
+  readonly member: Pick<
+    OpenMemberOptions<CommandResult>,
+    | 'name'
+    | 'dataDir'
+    | 'initialCluster'
+    | 'initialClusterState'
+    | 'initialClusterToken'
+    | 'advertiseClientUrls'
+    | 'heartbeatIntervalMs'
+    | 'snapshotCount'
+    | 'strictReconfigCheck'
+  >;
+  readonly listenPeerUrls: readonly string[];
+  readonly advertisePeerUrls: readonly string[];
+  /** For peer URLs with TLS. As in etcd, a `ca` makes client certificates required. */
+  readonly peerTls?: TlsMaterial | DynamicTls;
+  /** Default: simple tokens. */
+  readonly jwt?: JwtOptions | undefined;
+  /** Default: the members' key spaces are not compared. */
+  readonly corruptionCheck?: Omit<CorruptionCheckOptions, 'peerHash'>;
 }
 
-export interface ServerOptions extends Omit<ServicesOptions, 'clock'> {
-  readonly listenClient: readonly ListenAddress[];
-  readonly listenMetrics: readonly ListenAddress[];
-  /** For addresses with TLS. With a `ca`, clients need a certificate signed by it. */
-  readonly tls?: TlsMaterial | DynamicTls;
-  /** Whether the common name of a client's certificate is its user. Default: no. */
-  readonly clientCertAuth?: boolean;
-  /** Starts this member's consensus over its state machine; resolves when what was durable is restored. */
-  readonly startConsensus: (
-    machine: KvStateMachine,
-    events: { readonly onSync: (ms: number) => void },
-  ) => Promise<Consensus<CommandResult>>;
-  /** Hands leadership over before a leader stops, while it still serves. Default: nothing. */
-  readonly transferLeadership?: () => Promise<void>;
-  /** How long a client may take to send a whole request. Default: 5 minutes. */
-  readonly requestTimeoutMs?: number;
-  /** How long a simple token lives without use. Default: 5 minutes. */
-  readonly authTokenTtlMs?: number;
-  /** Where superseded versions wait for their compaction. Default: in memory. */
-  readonly scratchPath?: string;
-  readonly clock?: Clock;
+export interface RunningKvRaft extends Component {
+  /** The addresses of `listenClient`, with the ports that were bound. */
+  readonly clientAddresses: readonly ListenAddress[];
 }
 
-/** How long requests may go on when the member stops. */
-const DRAIN_TIMEOUT_MS = 2000;
-const DRAIN_POLL_MS = 50;
-
-/** Stops listening and waits for the requests in flight, but not for connections that carry none. */
-async function drain(app: FastifyInstance): Promise<void> {
-  const idle = setInterval(() => app.server.closeIdleConnections(), DRAIN_POLL_MS);
-  const force = setTimeout(() => app.server.closeAllConnections(), DRAIN_TIMEOUT_MS);
-  try {
-    await app.close();
-  } finally {
-    clearInterval(idle);
-    clearTimeout(force);
-  }
-}
-
-/** @returns the address with its real port */
-async function listen(
-  app: FastifyInstance,
-  address: ListenAddress,
-  purpose: 'client' | 'metrics',
-  logger: Logger,
-): Promise<ListenAddress> {
-  await app.listen({ host: address.host, port: address.port });
-  const bound = app.server.address();
-  const port = typeof bound === 'object' && bound !== null ? bound.port : address.port;
-  logger.info({ host: address.host, port, purpose }, 'listening');
-  return { ...address, port };
-}
-
-/** `services` gives undefined until the member has started. */
-function monitoringOptions(
-  options: ServerOptions,
-  address: ListenAddress,
-  services: () => Services | undefined,
-): MonitoringOptions {
-  const { requestBytesMax, requestTimeoutMs, logger, clientCertAuth = false } = options;
-  const tls = DynamicTls.of(options.tls ?? {});
-  const { ca, cert, key } = tls.current;
-  const requestCert = clientCertAuth || ca !== undefined;
-  const https = address.tls && cert !== undefined && key !== undefined ? { tls, requestCert } : undefined;
-  return {
-    health: {
-      overall: async (query) => await (services()?.health ?? startingHealth).overall(query),
-      check: async (type, name) => await (services()?.health ?? startingHealth).check(type, name),
-    },
-    metrics: async () => (await services()?.metrics.text()) ?? { contentType: 'text/plain', text: '' },
-    requestBytesMax,
-    requestTimeoutMs,
-    ...(https === undefined ? {} : { https }),
-    logger,
+/** Starts a member and resolves when it listens. It may not know a leader yet. */
+export async function start(options: KvRaftOptions, environment: Environment): Promise<RunningKvRaft> {
+  const { clock, random, logger, signal } = environment;
+  const { jwt, corruptionCheck, electionTimeoutMs } = options;
+  const { dataDir } = options.member;
+  const [tls, peerTls] = [DynamicTls.of(options.tls ?? {}), DynamicTls.of(options.peerTls ?? {})];
+  const peerPort = {
+    listenUrls: options.listenPeerUrls,
+    tls: peerTls,
+    clientCertAuth: peerTls.current.ca !== undefined,
   };
+  await using stack = new AsyncDisposableStack();
+  const stop = stack.adopt(new AbortController(), (controller) => controller.abort());
+  for (const each of [tls, peerTls]) void each.follow(environment, stop.signal);
+  let member: Member<CommandResult> | undefined;
+  const server = await Server.start({
+    ...options,
+    tls,
+    quotaBackendBytes: quotaWithinHeap(options.quotaBackendBytes, logger),
+    scratchPath: join(dataDir, 'member', 'scratch'),
+    signedTokens: jwt && new SignedTokens({ ...jwt, nowSeconds: () => clock.now() / 1000 }),
+    corruptionCheck: corruptionCheck && {
+      ...corruptionCheck,
+      peerHash: async ({ peerUrls }, revision) => await fetchHash(peerUrls, revision, peerTls),
+    },
+    async startConsensus(stateMachine, { onSync }) {
+      member = await openMember({
+        ...options.member,
+        electionTimeoutMs,
+        stateMachine,
+        discovery: new HttpDiscovery(peerPort),
+        transport: (ids) =>
+          new HttpTransport({
+            ids,
+            ...peerPort,
+            advertiseUrls: options.advertisePeerUrls,
+            hashKv: async (revision) => await hashForPeer(stateMachine.store, revision),
+            clock,
+            random,
+            logger,
+          }),
+        onSync,
+        ports: { clock, random },
+        logger,
+        signal,
+      }).catch((error: unknown) => {
+        throw asDataDirError(error, dataDir);
+      });
+      return member;
+    },
+    async transferLeadership() {
+      const timeout = Promise.withResolvers<void>();
+      using _ = setTimeout(timeout.resolve, TRANSFER_TIMEOUT_MS);
+      await Promise.race([member?.handOver(), timeout.promise]);
+    },
+    clock,
+    logger,
+  });
+  stack.use(server);
+  const running = stack.move();
+  const { clientAddresses, failed, ended } = server;
+  return { clientAddresses, failed, ended, [Symbol.asyncDispose]: async () => await running.disposeAsync() };
 }
 
-/** A running member: the store over its consensus, served by the gateway. */
-export class Server implements Component {
-  readonly #options: ServerOptions;
-  readonly #consensus: Consensus<CommandResult>;
-  readonly #services: Services;
-  readonly #gateways: FastifyInstance[] = [];
-  readonly #clientAddresses: ListenAddress[] = [];
+/** Caps the quota at what the heap can hold: a full store still accepts deletes, but a full heap ends the process. */
+function quotaWithinHeap(quotaBackendBytes: number, logger: Logger): number {
+  const bytes = Math.min(quotaBackendBytes, Math.floor(getHeapStatistics().heap_size_limit * HEAP_SHARE));
+  if (bytes < quotaBackendBytes)
+    logger.warn(
+      { quotaBackendBytes, bytes },
+      "quota lowered to fit the heap limit; raise Node's --max-old-space-size for a larger one",
+    );
+  return bytes;
+}
 
-  private constructor(options: ServerOptions, consensus: Consensus<CommandResult>, services: Services) {
-    this.#options = options;
-    this.#consensus = consensus;
-    this.#services = services;
-  }
-
-  /** Starts the member and resolves when it listens; it need not know a leader yet. */
-  static async start(options: ServerOptions): Promise<Server> {
-    const clock = options.clock ?? systemClock;
-    const { authTokenTtlMs, scratchPath, logger } = options;
-    const newArchive =
-      scratchPath === undefined ? undefined : () => new VersionArchive(new ScratchFile(scratchPath, logger));
-    const replica = new Replica(clock, { authTokenTtlMs, newArchive });
-    let services: Services | undefined;
-    const monitors: FastifyInstance[] = [];
-    let server: Server | undefined;
-    try {
-      // First, so that a liveness probe does not kill a member that takes long to start. Clients are better refused: they fail over.
-      for (const address of options.listenMetrics) {
-        const app = createMetricsServer(monitoringOptions(options, address, () => services));
-        monitors.push(app);
-        await listen(app, address, 'metrics', logger);
-      }
-      const consensus = await options.startConsensus(replica.machine, {
-        onSync: (ms) => services?.metrics.walSynced(ms),
-      });
-      services = new Services(replica, consensus, { ...options, clock });
-      server = new Server(options, consensus, services);
-      server.#gateways.push(...monitors);
-      for (const address of options.listenClient) server.#clientAddresses.push(await server.#listen(address));
-      return server;
-    } catch (error) {
-      await (server?.[Symbol.asyncDispose]() ?? Promise.all(monitors.map(drain)));
-      throw error;
-    }
-  }
-
-  get failed(): Promise<never> {
-    return this.#consensus.failed.catch((error: unknown) => {
-      if (error instanceof MemberRemovedError) return new Promise<never>(() => {});
-      throw error;
-    });
-  }
-
-  /** This member was removed from its cluster: it ends well, as etcd does. */
-  get ended(): Promise<void> {
-    return this.#consensus.failed.catch((error: unknown) => {
-      if (!(error instanceof MemberRemovedError)) return new Promise<never>(() => {});
-      this.#options.logger.warn('data-dir used by this member must be removed');
-      return undefined;
-    });
-  }
-
-  /** Where clients are served, in the order of `listenClient`, with real ports. */
-  get clientAddresses(): readonly ListenAddress[] {
-    return this.#clientAddresses;
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    if (this.#consensus.isLeader) await this.#options.transferLeadership?.();
-    await Promise.all(this.#gateways.map(async (each) => await drain(each)));
-    this.#services[Symbol.dispose]();
-    await this.#consensus[Symbol.asyncDispose]();
-    this.#services.replica.machine.store[Symbol.dispose]();
-  }
-
-  async #listen(address: ListenAddress): Promise<ListenAddress> {
-    const credentials = new ClientCredentials();
-    const options = this.#gatewayOptions(address, credentials);
-    const app = createGateway(options);
-    this.#gateways.push(app);
-    this.#addGrpc(app, options);
-    if (this.#options.clientCertAuth === true) credentials.acceptCertificates(app.server);
-    return await listen(app, address, 'client', this.#options.logger);
-  }
-
-  #addGrpc(app: FastifyInstance, options: GatewayOptions): void {
-    const { cluster, auth, guard, kv, lease, maintenance, requestBytesMax, streams } = options;
-    const services = { cluster, auth, guard, kv, lease, maintenance, watch: streams.watch };
-    const grpc = new LazyGrpcServer({
-      ...services,
-      leaderMonitor: streams.leaderMonitor,
-      requestBytesMax,
-      credentialsOf: options.credentialsOf,
-      clock: this.#options.clock ?? systemClock,
-      logger: this.#options.logger,
-    });
-    const shared = sharePort(app.server, (socket) => grpc.accept(socket));
-    app.addHook('preClose', async () => {
-      shared[Symbol.dispose]();
-      await grpc[Symbol.asyncDispose]();
-    });
-  }
-
-  #gatewayOptions(address: ListenAddress, credentials: ClientCredentials): GatewayOptions {
-    const { cluster, auth, guard, kv, lease, maintenance, proposer, replica, leaderMonitor } = this.#services;
-    const watch = {
-      hub: replica.hub,
-      header: (revision: number) => proposer.header(revision),
-      currentRevision: () => replica.machine.store.revision,
-      fragmentBytesMax: this.#options.requestBytesMax,
-    };
-    return {
-      ...monitoringOptions(this.#options, address, () => this.#services),
-      cluster,
-      auth,
-      guard,
-      kv,
-      lease,
-      maintenance,
-      credentialsOf: credentials.of,
-      streams: { lease, watch, guard, leaderMonitor },
-    };
-  }
+/** Turns the error of an unwritable data directory into a UsageError, and returns any other error unchanged. */
+function asDataDirError(error: unknown, dataDir: string): unknown {
+  const { code, message } = error as NodeJS.ErrnoException;
+  if (code === undefined || !unwritable.has(code)) return error;
+  return new UsageError(`--data-dir: ${dataDir} cannot be written: ${message}`, { cause: error });
 }

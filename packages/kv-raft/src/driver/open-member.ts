@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { systemClock, type Logger } from '@naru/component';
+import type { Logger } from '@naru/component';
 import type { StateMachine } from '../consensus.ts';
 import type { Disk } from '../disk/disk.ts';
 import { nodeDisk } from '../disk/node-disk.ts';
@@ -56,7 +56,7 @@ export interface OpenMemberOptions<R> {
   readonly onSync?: (ms: number) => void;
   /** Defaults to the real file system. */
   readonly disk?: Disk;
-  readonly ports?: Partial<MemberPorts>;
+  readonly ports: Pick<MemberPorts, 'clock' | 'random'> & Partial<MemberPorts>;
 }
 
 const BATCH_BYTES_MAX_DEFAULT = 1 << 20;
@@ -93,12 +93,7 @@ async function openLocked<R>(options: OpenMemberOptions<R>, disk: Disk, lock: As
   const snapshot = await restoreNewest(options, snapshots, log.replay, membership);
   // If the newest snapshot is unusable, replay the whole WAL to recover the entries after the older snapshot.
   const replay = snapshot.index < newest ? await replayWal(disk, walDirectory(options)) : log.replay;
-  const ports: MemberPorts = {
-    clock: systemClock,
-    defer: (fn) => void setImmediate(fn),
-    random: Math.random,
-    ...options.ports,
-  };
+  const ports: MemberPorts = { defer: (fn) => void setImmediate(fn), ...options.ports };
   const tickMs = options.heartbeatIntervalMs ?? 100;
   const electionTicks = Math.max(2, Math.ceil((options.electionTimeoutMs ?? 1000) / tickMs));
   const { memberId, clusterId } = log.wal.metadata;
@@ -150,7 +145,7 @@ function walDirectory<R>(options: OpenMemberOptions<R>): string {
 
 /** Opens or creates the WAL. The replay omits entries up to index `after`. */
 async function openLog<R>(options: OpenMemberOptions<R>, disk: Disk, after: number): Promise<OpenLog> {
-  const clock = options.ports?.clock ?? systemClock;
+  const { clock } = options.ports;
   const walOptions = {
     disk,
     directory: walDirectory(options),

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { pipeline } from 'node:stream/promises';
-import { DynamicTls, rememberingLookup, systemClock, type Clock, type Logger } from '@naru/component';
+import { DynamicTls, rememberingLookup, type Clock, type Logger } from '@naru/component';
 import { ByteWriter } from '../codec/bytes.ts';
 import type { Message, MsgSnap } from '../raft/message.ts';
 import type { WalMetadata } from '../wal/record.ts';
@@ -26,8 +26,8 @@ interface HttpTransportOptions {
   /** Idle timeout while sending a snapshot. Default 60 s. */
   readonly snapshotSilenceMs?: number;
   readonly logger: Logger;
-  readonly clock?: Clock;
-  readonly random?: () => number;
+  readonly clock: Clock;
+  readonly random: () => number;
 }
 
 /** Maximum number of remotes: members that have connected but are not in the local member list. */
@@ -107,7 +107,7 @@ export class HttpTransport implements Transport {
   }
 
   #open(peerId: bigint, urls: readonly string[]): PeerStream {
-    const { ids, logger, clock = systemClock, random = Math.random } = this.#options;
+    const { ids, logger, clock, random } = this.#options;
     const onReachable = (): void => this.#handlers?.reachable(peerId);
     const onUnreachable = (): void => this.#handlers?.unreachable(peerId);
     const onRemoved = (): void => this.#handlers?.removed();

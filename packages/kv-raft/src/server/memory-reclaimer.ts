@@ -1,4 +1,4 @@
-import { collectGarbage, type Cancel, type Clock } from '@naru/component';
+import type { Cancel, Clock } from '@naru/component';
 import { every } from './every.ts';
 
 /** Less than this is not worth a collection: the next writes use it. */
@@ -12,8 +12,8 @@ interface MemoryReclaimerOptions {
   readonly clock: Clock;
   readonly appliedIndex: () => number;
   readonly sizeBytes: () => number;
-  /** Collects all garbage and gives the memory back to the system. Default: V8's. */
-  readonly collect?: () => void;
+  /** Collects all garbage and gives the memory back to the system. */
+  readonly collect: () => void;
 }
 
 /**
@@ -21,13 +21,13 @@ interface MemoryReclaimerOptions {
  * that is not allocated needs room. While writes go on they use what was freed.
  */
 export class MemoryReclaimer implements Disposable {
-  readonly #options: Required<MemoryReclaimerOptions>;
+  readonly #options: MemoryReclaimerOptions;
   #freedBytes = 0;
   #seenIndex = -1;
   #cancel: Cancel | undefined;
 
   constructor(options: MemoryReclaimerOptions) {
-    this.#options = { collect: collectGarbage, ...options };
+    this.#options = options;
   }
 
   /** A compaction has given back `bytes` of the store. */

@@ -57,6 +57,7 @@ export class Replica implements StateMachineEvents, Disposable {
     options: {
       readonly authTokenTtlMs?: number | undefined;
       readonly newArchive?: (() => VersionArchive) | undefined;
+      readonly collectGarbage?: (() => void) | undefined;
     } = {},
   ) {
     this.machine = new KvStateMachine({ ...options, now: () => clock.monotonic(), events: this });
@@ -65,6 +66,7 @@ export class Replica implements StateMachineEvents, Disposable {
       clock,
       appliedIndex: () => this.machine.appliedIndex,
       sizeBytes: () => this.machine.store.sizeBytes,
+      collect: () => options.collectGarbage?.(),
     });
     const freed = (bytes: number): void => this.reclaimer.freed(bytes);
     this.compactor = new Compactor({ store: () => this.machine.store, clock, freed });

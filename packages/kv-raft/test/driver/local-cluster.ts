@@ -2,7 +2,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { DynamicTls, silentLogger } from '@naru/component';
+import { DynamicTls, silentLogger, systemClock } from '@naru/component';
 import { eventually } from '@naru/testkit';
 import type { Member } from '../../src/driver/member.ts';
 import { openMember } from '../../src/driver/open-member.ts';
@@ -88,7 +88,9 @@ export class LocalCluster implements AsyncDisposable {
   /** Opens a member that listens at `url`. */
   async openAt(name: string, url: string, joining?: readonly string[]): Promise<Running> {
     const machine = new ListMachine();
+    const ports = { clock: systemClock, random: Math.random };
     const member = await openMember({
+      ports,
       name,
       dataDir: join(this.directory, name),
       initialCluster: (joining ?? this.firstNames).map((each) => ({ name: each, peerUrls: [this.urlOf(each)] })),
@@ -103,7 +105,7 @@ export class LocalCluster implements AsyncDisposable {
       stateMachine: machine,
       transport: (ids) => {
         const { loses = () => false } = this.#options;
-        return new LossyTransport({ ids, listenUrls: [url], logger: silentLogger() }, loses);
+        return new LossyTransport({ ids, listenUrls: [url], ...ports, logger: silentLogger() }, loses);
       },
       logger: silentLogger(),
     });

@@ -1,6 +1,6 @@
 // A member over a ListMachine as a process of its own, driven by lines of JSON on stdin: {put} and {list}.
 import { createInterface } from 'node:readline';
-import { DynamicTls, silentLogger } from '@naru/component';
+import { DynamicTls, silentLogger, systemClock } from '@naru/component';
 import { ConsensusError } from '../../src/consensus.ts';
 import { openMember } from '../../src/driver/open-member.ts';
 import { HttpDiscovery } from '../../src/peer/http-discovery.ts';
@@ -15,7 +15,9 @@ interface Request {
 const [name = '', dataDir = '', ...urls] = process.argv.slice(2);
 const machine = new ListMachine();
 const at = Number(name.slice(1)) - 1;
+const ports = { clock: systemClock, random: Math.random };
 const member = await openMember({
+  ports,
   name,
   dataDir,
   initialCluster: urls.map((url, i) => ({ name: `m${i + 1}`, peerUrls: [url] })),
@@ -27,7 +29,7 @@ const member = await openMember({
   snapshotCatchUpEntries: 20,
   walSegmentBytes: 20_000,
   stateMachine: machine,
-  transport: (ids) => new HttpTransport({ ids, listenUrls: [urls[at] ?? ''], logger: silentLogger() }),
+  transport: (ids) => new HttpTransport({ ids, listenUrls: [urls[at] ?? ''], ...ports, logger: silentLogger() }),
   logger: silentLogger(),
 });
 

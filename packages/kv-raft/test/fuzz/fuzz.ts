@@ -3,14 +3,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
-import { DynamicTls, silentLogger } from '@naru/component';
+import { DynamicTls, silentLogger, systemClock } from '@naru/component';
 import { isEtcdError } from '@naru/etcd';
 import { EtcdClient } from '@naru/etcd-client';
 import { eventually, SeededRandom } from '@naru/testkit';
 import { openMember } from '../../src/driver/open-member.ts';
 import { Messages } from '../../src/grpc/messages.ts';
 import { HttpTransport } from '../../src/peer/http-transport.ts';
-import { Server } from '../../src/server.ts';
+import { Server } from '../../src/store-server.ts';
 import type { KvStateMachine } from '../../src/state-machine/state-machine.ts';
 import { DiskTarget, GatewayTarget, GrpcTarget, PeerTarget, type Target } from './targets.ts';
 
@@ -87,6 +87,7 @@ async function startMember(folder: string): Promise<FuzzedMember> {
   let transport: HttpTransport | undefined;
   let machine: KvStateMachine | undefined;
   let ids: FuzzedMember['ids'] | undefined;
+  const ports = { clock: systemClock, random: Math.random };
   const server = await Server.start({
     listenClient: [{ host: '127.0.0.1', port: 0, tls: false }],
     listenMetrics: [],
@@ -107,6 +108,7 @@ async function startMember(folder: string): Promise<FuzzedMember> {
         snapshotCount: 1000,
         snapshotCatchUpEntries: 100,
         stateMachine,
+        ports,
         transport: (metadata) => {
           ids = metadata;
           transport = new HttpTransport({
@@ -115,6 +117,7 @@ async function startMember(folder: string): Promise<FuzzedMember> {
             advertiseUrls: ['http://127.0.0.1:2380'],
             tls: new DynamicTls({}),
             clientCertAuth: false,
+            ...ports,
             logger,
           });
           return transport;

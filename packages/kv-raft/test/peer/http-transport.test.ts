@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import t from 'tap';
-import { silentLogger } from '@naru/component';
+import { silentLogger, systemClock } from '@naru/component';
 import { eventually, VirtualClock } from '@naru/testkit';
 import { emptyReport } from '../../src/peer/discovery.ts';
 import { HttpTransport } from '../../src/peer/http-transport.ts';
@@ -29,6 +29,8 @@ await t.test('a snapshot whose receiver does not answer is given up, so that ano
     ids: { memberId: 1n, clusterId: 9n },
     listenUrls: ['http://127.0.0.1:0'],
     snapshotSilenceMs: 200,
+    clock: systemClock,
+    random: Math.random,
     logger: silentLogger(),
   });
   await transport.start(handlers);
@@ -49,7 +51,7 @@ await t.test('a snapshot whose receiver does not answer is given up, so that ano
 
 await t.test('a stream stays open when each of its pings meets a message on its way', async (t) => {
   const clock = new VirtualClock();
-  const common = { listenUrls: ['http://127.0.0.1:0'], logger: silentLogger(), clock };
+  const common = { listenUrls: ['http://127.0.0.1:0'], logger: silentLogger(), clock, random: Math.random };
   await using sender = new HttpTransport({ ...common, ids: { memberId: 1n, clusterId: 9n } });
   await using receiver = new HttpTransport({ ...common, ids: { memberId: 2n, clusterId: 9n } });
   const after = clock.after.bind(clock);

@@ -1,4 +1,5 @@
 import t from 'tap';
+import { collectGarbage } from '@naru/component';
 import { VirtualClock } from '@naru/testkit';
 import { MemoryReclaimer } from '../../src/server/memory-reclaimer.ts';
 
@@ -36,7 +37,7 @@ await t.test(
 
 await t.test('the garbage of V8 itself goes back to the system', async (t) => {
   const clock = new VirtualClock();
-  using reclaimer = new MemoryReclaimer({ clock, appliedIndex: () => 1, sizeBytes: () => 0 });
+  using reclaimer = new MemoryReclaimer({ clock, appliedIndex: () => 1, sizeBytes: () => 0, collect: collectGarbage });
   let garbage: string[] | undefined = Array.from({ length: 400_000 }, (_, i) =>
     Buffer.alloc(256, `${i}`).toString('latin1'),
   );

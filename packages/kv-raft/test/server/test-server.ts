@@ -1,5 +1,5 @@
 import { silentLogger, type Clock } from '@naru/component';
-import { Server, type ServerOptions } from '../../src/server.ts';
+import { Server, type ServerOptions } from '../../src/store-server.ts';
 import type { CommandResult, KvStateMachine } from '../../src/state-machine/state-machine.ts';
 import { SingleMemberConsensus } from './single-member-consensus.ts';
 
