@@ -1,2 +1,3 @@
 export { Kubelet, kubeletVersion, type KubeletOptions } from './kubelet.ts';
 export * from './runtime-service.ts';
+export { start, type StartOptions } from './server.ts';

@@ -1,0 +1,29 @@
+import { followKubeconfig } from '@naru/client';
+import type { Environment } from '@naru/component';
+import { CertificateStore, lifeOf } from './certificate-store.ts';
+
+export interface KubeconfigAccess {
+  /** Path of the kubeconfig. */
+  readonly kubeconfig: string;
+  /** Whether an issued client certificate is used instead of the kubeconfig's. */
+  readonly rotateCertificates: boolean;
+}
+
+export const clientCertificateStore = (certDir: string): CertificateStore =>
+  new CertificateStore(certDir, 'kubelet-client');
+
+/** Loads the kubelet's API credentials, and reloads the certificates until the signal aborts. An expired issued one is ignored. */
+export async function followAccess(
+  access: KubeconfigAccess,
+  certDir: string,
+  environment: Environment,
+): ReturnType<typeof followKubeconfig> {
+  const store = access.rotateCertificates ? clientCertificateStore(certDir) : undefined;
+  return await followKubeconfig(access.kubeconfig, {
+    ...environment,
+    async readPair() {
+      const pair = await store?.read();
+      return pair === undefined || lifeOf(pair).endMs < environment.clock.now() ? undefined : pair;
+    },
+  });
+}

@@ -1,0 +1,55 @@
+import { RestClient } from '@naru/client';
+import type { Environment } from '@naru/component';
+import { followAccess, type KubeconfigAccess } from './certificate/kubeconfig-access.ts';
+import { cleanUp } from './clean-up.ts';
+import type { NodeOptions } from './server.ts';
+
+export interface CleanupCommandOptions extends NodeOptions {
+  readonly api: KubeconfigAccess | undefined;
+  /** Maximum time for pods to terminate. Undefined: each pod's grace period. */
+  readonly graceMs: number | undefined;
+}
+
+/**
+ * `--cleanup`. A parent process with an IPC channel receives `{ progress }` and `{ error }` messages, and may send
+ * `{ graceSeconds }` to shorten the grace period. The environment's signal shortens it to 0.
+ * @returns the exit status
+ */
+export async function cleanupCommand(
+  options: CleanupCommandOptions,
+  environment: Environment,
+  ipc: Pick<NodeJS.Process, 'send' | 'on'>,
+): Promise<number> {
+  const { signal, ...services } = environment;
+  const { logger } = environment;
+  const { graceMs } = options;
+  const api =
+    options.api &&
+    (await followAccess(options.api, options.certDir, environment).catch((error: unknown) =>
+      logger.warn({ err: error }, 'failed to read the kubeconfig, stopping pods without the API server'),
+    ));
+  const send = async (message: object): Promise<unknown> =>
+    await new Promise((sent) => (ipc.send === undefined ? sent(undefined) : ipc.send(message, sent)));
+  let sending: Promise<unknown> = Promise.resolve();
+  const errors = await cleanUp({
+    ...options,
+    ...services,
+    runtimeVersion: '',
+    client: api === undefined ? undefined : new RestClient({ ...api, userAgent: 'kubelet' }),
+    onShorten(shorten) {
+      if (graceMs !== undefined) shorten(graceMs / 1000);
+      ipc.on('message', ({ graceSeconds }: { readonly graceSeconds: number }) => shorten(graceSeconds));
+      signal.addEventListener('abort', () => shorten(0));
+    },
+    report(progress) {
+      logger.info({ progress }, 'cleanup');
+      sending = send({ progress });
+    },
+  });
+  for (const error of errors) {
+    logger.error({ err: error }, 'cleanup failed');
+    sending = send({ error });
+  }
+  await sending;
+  return errors.length === 0 ? 0 : 1;
+}

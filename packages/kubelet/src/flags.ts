@@ -1,0 +1,445 @@
+import { hostname } from 'node:os';
+import { join, resolve } from 'node:path';
+import { parseCidr, parseIp, parseQuantity, type Taint } from '@naru/api';
+import {
+  DynamicTls,
+  formatHostPort,
+  parseDuration,
+  parseHostPort,
+  UsageError,
+  type FlagTable,
+  type FlagValues,
+  type HostPort,
+} from '@naru/component';
+import type { CleanupCommandOptions } from './cleanup-command.ts';
+import type { EvictionPolicy } from './node/eviction-manager.ts';
+import type { ShutdownPolicy } from './node/shutdown-manager.ts';
+import { parseThresholds, type Threshold } from './plan/eviction.ts';
+import { runtimeNames, type RuntimeName } from './runtime/open-runtime.ts';
+import type { StartOptions } from './server.ts';
+
+const DNS_PORT = 53;
+const DEFAULT_ENDPOINT = 'unix:///run/containerd/containerd.sock';
+const DEFAULT_PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
+
+export const flags = {
+  kubeconfig: { type: 'string', description: 'Path to the kubeconfig for connecting to the API server.' },
+  'bootstrap-kubeconfig': {
+    type: 'string',
+    description:
+      'Kubeconfig for TLS bootstrapping, usually with a bootstrap token. If --kubeconfig has no valid certificate, the kubelet requests one and writes that file.',
+  },
+  'hostname-override': { type: 'string', description: 'Name of the Node; default: the hostname.' },
+  'node-ip': { type: 'string', default: '127.0.0.1', description: "The node's InternalIP." },
+  'node-labels': { type: 'list', description: 'Labels to register the Node with, as key=value.' },
+  'register-with-taints': { type: 'list', description: 'Taints to register the Node with, as key=value:effect.' },
+  'root-dir': {
+    type: 'string',
+    default: '/var/lib/kubelet',
+    description: 'Directory for pod volumes, container logs and kubelet state.',
+  },
+  address: { type: 'string', description: 'IP address that the kubelet API listens on; default: --node-ip.' },
+  port: {
+    type: 'integer',
+    default: 10_250,
+    min: 0,
+    max: 65_535,
+    description: 'Port of the kubelet API; 0 picks a free port.',
+  },
+  'max-pods': { type: 'integer', default: 110, min: 0, description: 'Maximum number of pods on this node.' },
+  'node-capacity': {
+    type: 'list',
+    description:
+      'Capacity to report instead of the detected one, as cpu=…,memory=…,pods=…. Hollow nodes default to 4000 CPUs and 16Ti of memory.',
+  },
+  'pod-cidr': { type: 'string', description: "CIDR for pod IPs; default: the Node's spec.podCIDR." },
+  'container-runtime': {
+    type: 'string',
+    default: 'process',
+    values: runtimeNames,
+    description:
+      'process runs containers as host processes; hollow only reports them as running; remote uses a CRI runtime such as containerd.',
+  },
+  'container-runtime-endpoint': {
+    type: 'string',
+    description: `Unix socket of a CRI v1 runtime; implies --container-runtime=remote (default ${DEFAULT_ENDPOINT}).`,
+  },
+  'cgroup-root': {
+    type: 'string',
+    default: '/',
+    description: 'Parent cgroup of pods, with --container-runtime=remote.',
+  },
+  'resolv-conf': {
+    type: 'string',
+    default: '/etc/resolv.conf',
+    description: 'Resolver configuration that the DNS settings of pods are based on; empty for none.',
+  },
+  'image-gc-high-threshold': {
+    type: 'integer',
+    default: 85,
+    min: 0,
+    max: 100,
+    description:
+      'Disk usage in percent at which image garbage collection starts, with --container-runtime=remote; 100 disables it.',
+  },
+  'keep-imported-images': {
+    type: 'boolean',
+    default: false,
+    description: 'Exclude imported, tagged images from garbage collection, because they may not be in any registry.',
+  },
+  'image-gc-low-threshold': {
+    type: 'integer',
+    default: 80,
+    min: 0,
+    max: 100,
+    description: 'Disk usage in percent at which image garbage collection stops.',
+  },
+  'minimum-image-ttl-duration': {
+    type: 'duration',
+    default: 120_000,
+    description: 'Minimum age of an unused image before it is garbage collected.',
+  },
+  'eviction-hard': {
+    type: 'list',
+    default: [
+      'memory.available<100Mi',
+      'nodefs.available<10%',
+      'nodefs.inodesFree<5%',
+      'imagefs.available<15%',
+      'imagefs.inodesFree<5%',
+    ],
+    description:
+      'Hard eviction thresholds: pods are evicted one at a time, without a grace period, while one is met. Empty disables them.',
+  },
+  'eviction-soft': {
+    type: 'list',
+    description:
+      'Soft eviction thresholds: pods are evicted once one has been met for its --eviction-soft-grace-period.',
+  },
+  'eviction-soft-grace-period': {
+    type: 'list',
+    description: 'Grace period for each --eviction-soft signal, such as memory.available=1m30s.',
+  },
+  'eviction-max-pod-grace-period': {
+    type: 'integer',
+    default: 0,
+    min: 0,
+    description: 'Maximum termination grace period, in seconds, of a pod in a soft eviction.',
+  },
+  'eviction-pressure-transition-period': {
+    type: 'duration',
+    default: 300_000,
+    description: 'How long a pressure condition stays set after its threshold is no longer met.',
+  },
+  'shutdown-grace-period': {
+    type: 'duration',
+    default: 0,
+    description:
+      'How long a host shutdown is delayed for pods to terminate; needs systemd-logind. 0 disables graceful node shutdown.',
+  },
+  'shutdown-grace-period-critical-pods': {
+    type: 'duration',
+    default: 0,
+    description: 'Final part of --shutdown-grace-period that is reserved for terminating critical pods.',
+  },
+  'enable-system-log-handler': {
+    type: 'boolean',
+    default: true,
+    description: 'Serve /var/log at /logs/; hollow nodes never do.',
+  },
+  'pod-manifest-path': {
+    type: 'string',
+    description:
+      'Static pod manifest, or a directory of them. The kubelet runs these pods and creates mirror pods in the API.',
+  },
+  'pod-infra-container-image': {
+    type: 'string',
+    default: 'registry.k8s.io/pause:3.10',
+    description: "The runtime's sandbox (pause) image, which is never garbage collected.",
+  },
+  'tls-cert-file': { type: 'string', description: 'Serving certificate; default: a self-signed one.' },
+  'tls-private-key-file': { type: 'string', description: 'Private key for --tls-cert-file.' },
+  'cert-dir': {
+    type: 'string',
+    description: 'Directory for the self-signed and issued certificates of the kubelet; default: pki in --root-dir.',
+  },
+  'rotate-certificates': {
+    type: 'boolean',
+    default: false,
+    description:
+      "Request a client certificate with a CertificateSigningRequest, use it instead of the kubeconfig's, and rotate it before it expires.",
+  },
+  'rotate-server-certificates': {
+    type: 'boolean',
+    default: false,
+    description:
+      'Request and rotate the serving certificate instead of using --tls-cert-file. These CertificateSigningRequests need approval.',
+  },
+  'client-ca-file': {
+    type: 'string',
+    description: 'CA bundle for verifying client certificates; if set, the kubelet API rejects anonymous requests.',
+  },
+  'authentication-token-webhook': {
+    type: 'boolean',
+    default: false,
+    description: 'Authenticate bearer tokens with the TokenReview API.',
+  },
+  'authorization-mode': {
+    type: 'string',
+    default: 'AlwaysAllow',
+    values: ['AlwaysAllow', 'Webhook'],
+    description: 'Authorization mode of the kubelet API; Webhook uses the SubjectAccessReview API.',
+  },
+  'node-status-update-frequency': {
+    type: 'duration',
+    default: 10_000,
+    description: 'How often the kubelet computes the node status.',
+  },
+  'cluster-dns': {
+    type: 'list',
+    description:
+      'IP addresses of the cluster DNS. With --container-runtime=process, one ADDRESS:PORT, which pods get as $NARU_DNS.',
+  },
+  'cluster-domain': { type: 'string', default: 'cluster.local', description: 'DNS domain of the cluster.' },
+  'healthz-bind-address': {
+    type: 'string',
+    default: '127.0.0.1',
+    description: 'HOST or HOST:PORT for /healthz and /metrics over plain HTTP; empty disables them.',
+  },
+  'healthz-port': {
+    type: 'integer',
+    default: 10_248,
+    min: 0,
+    max: 65_535,
+    description: 'Port for /healthz and /metrics, unless --healthz-bind-address has one.',
+  },
+  cleanup: {
+    type: 'boolean',
+    default: false,
+    description: 'Stop the pods of this node, unmount their volumes, and exit.',
+  },
+  'cleanup-grace-period': {
+    type: 'duration',
+    description:
+      "With --cleanup, the maximum time for pods to terminate; default: each pod's grace period. 0 kills them immediately.",
+  },
+} as const satisfies FlagTable;
+
+type Values = FlagValues<typeof flags>;
+
+function invalid(flag: string, value: string, why: string): UsageError {
+  return new UsageError(`invalid argument ${JSON.stringify(value)} for "--${flag}" flag: ${why}`);
+}
+
+function parseIP(flag: string, value: string): string {
+  if (parseIp(value) === undefined) throw invalid(flag, value, 'must be an IP address');
+  return value;
+}
+
+function parseLabels(values: readonly string[] | undefined): Record<string, string> {
+  return Object.fromEntries(
+    (values ?? []).map((each) => {
+      const [, key, value] = /^([^=]+)=(.*)$/u.exec(each) ?? [];
+      if (key === undefined || value === undefined) throw invalid('node-labels', each, 'must be key=value');
+      return [key, value];
+    }),
+  );
+}
+
+/** Room for thousands of ordinary pods: nothing of it is used. */
+const hollowCapacity = { cpu: '4k', memory: '16Ti', 'ephemeral-storage': '64Ti' };
+
+function isAmount(text: string): boolean {
+  try {
+    parseQuantity(text);
+    return !text.startsWith('-');
+  } catch {
+    return false;
+  }
+}
+
+function parseCapacity(values: readonly string[] | undefined): Record<string, string> {
+  return Object.fromEntries(
+    (values ?? []).map((each) => {
+      const [, name, quantity = ''] = /^([^=]+)=(.+)$/u.exec(each) ?? [];
+      if (name === undefined || !isAmount(quantity)) throw invalid('node-capacity', each, 'must be resource=quantity');
+      return [name, quantity];
+    }),
+  );
+}
+
+const taintEffects = ['NoSchedule', 'PreferNoSchedule', 'NoExecute'];
+
+function parseTaints(values: readonly string[] | undefined): Taint[] {
+  return (values ?? []).map((each) => {
+    const [, key, value, effect] = /^([^=:]+)(?:=([^:]*))?:(\w+)$/u.exec(each) ?? [];
+    if (key === undefined || effect === undefined || !taintEffects.includes(effect))
+      throw invalid(
+        'register-with-taints',
+        each,
+        `must be key=value:effect, where effect is one of ${taintEffects.join(', ')}`,
+      );
+    return { key, effect, ...(value === undefined ? {} : { value }) };
+  });
+}
+
+async function readServingCertificate(values: Values): Promise<DynamicTls | undefined> {
+  const tls = await DynamicTls.ofFiles({ cert: values['tls-cert-file'], key: values['tls-private-key-file'] });
+  const { cert, key } = tls.current;
+  if ((cert === undefined) !== (key === undefined))
+    throw new UsageError('--tls-cert-file and --tls-private-key-file must be set together');
+  return cert === undefined ? undefined : tls;
+}
+
+function healthAddress(values: Values): HostPort | undefined {
+  const text = values['healthz-bind-address'];
+  if (text === '') return undefined;
+  return parseHostPort('healthz-bind-address', text, { defaultPort: values['healthz-port'] });
+}
+
+/** @throws UsageError */
+function runtimeOptions(values: Values) {
+  const endpoint = values['container-runtime-endpoint'];
+  if (endpoint !== undefined && !endpoint.startsWith('/') && !endpoint.startsWith('unix:///'))
+    throw invalid('container-runtime-endpoint', endpoint, 'must be unix:///PATH');
+  const runtime = endpoint === undefined ? (values['container-runtime'] as RuntimeName) : ('remote' as const);
+  const clusterDNS = (values['cluster-dns'] ?? []).map((each) => {
+    const { host, port } = parseHostPort('cluster-dns', each, { defaultPort: DNS_PORT });
+    return { host: parseIP('cluster-dns', host), port };
+  });
+  const elsewhere = clusterDNS.find(({ port }) => port !== DNS_PORT);
+  // A resolv.conf has no ports.
+  if (runtime === 'remote' && elsewhere !== undefined)
+    throw invalid('cluster-dns', formatHostPort(elsewhere), `must use port ${DNS_PORT} with a CRI runtime`);
+  const rootDir = resolve(values['root-dir']);
+  return {
+    runtime,
+    dnsServer: clusterDNS[0] === undefined ? undefined : formatHostPort(clusterDNS[0]),
+    containerRuntimeEndpoint: endpoint ?? DEFAULT_ENDPOINT,
+    linux: {
+      clusterDNS: clusterDNS.map(({ host }) => host),
+      clusterDomain: values['cluster-domain'],
+      cgroupRoot: values['cgroup-root'],
+      resolvConf: values['resolv-conf'],
+      seccompProfileRoot: join(rootDir, 'seccomp'),
+    },
+  };
+}
+
+/** @throws UsageError */
+function imageOptions(values: Values) {
+  const [high, low] = [values['image-gc-high-threshold'], values['image-gc-low-threshold']];
+  if (low >= high) throw invalid('image-gc-low-threshold', String(low), 'must be below --image-gc-high-threshold');
+  return {
+    imageGC: {
+      highThresholdPercent: high,
+      lowThresholdPercent: low,
+      keepsImported: values['keep-imported-images'],
+      minAgeMs: values['minimum-image-ttl-duration'],
+    },
+    podInfraContainerImage: values['pod-infra-container-image'],
+  };
+}
+
+/** @throws UsageError */
+function evictionPolicy(values: Values): EvictionPolicy {
+  const parse = (flag: 'eviction-hard' | 'eviction-soft', graces?: ReadonlyMap<string, number>): Threshold[] => {
+    try {
+      return parseThresholds(values[flag] ?? [], graces);
+    } catch (error) {
+      throw invalid(flag, (values[flag] ?? []).join(), error instanceof Error ? error.message : String(error));
+    }
+  };
+  const graces = new Map(
+    (values['eviction-soft-grace-period'] ?? []).map((each) => {
+      const [, signal = '', text = ''] = /^([\w.]+)=(.+)$/u.exec(each) ?? [];
+      const ms = parseDuration(text);
+      if (ms === undefined) throw invalid('eviction-soft-grace-period', each, 'must be SIGNAL=DURATION');
+      return [signal, ms] as const;
+    }),
+  );
+  const soft = parse('eviction-soft', graces);
+  const without = soft.find(({ signal }) => !graces.has(signal));
+  if (without !== undefined) throw invalid('eviction-soft', without.signal, 'needs an --eviction-soft-grace-period');
+  return {
+    thresholds: [...parse('eviction-hard'), ...soft],
+    transitionMs: values['eviction-pressure-transition-period'],
+    maxPodGraceSeconds: values['eviction-max-pod-grace-period'],
+  };
+}
+
+function shutdownPolicy(values: Values): ShutdownPolicy | undefined {
+  const { 'shutdown-grace-period': graceMs, 'shutdown-grace-period-critical-pods': criticalGraceMs } = values;
+  if ([graceMs, criticalGraceMs].some((ms) => ms !== 0 && ms < 1000))
+    throw new UsageError('--shutdown-grace-period and --shutdown-grace-period-critical-pods must be 0 or at least 1s');
+  if (criticalGraceMs > graceMs)
+    throw new UsageError('--shutdown-grace-period-critical-pods must not be longer than --shutdown-grace-period');
+  return graceMs === 0 ? undefined : { graceMs, criticalGraceMs };
+}
+
+function nodeOptions(values: Values) {
+  const nodeIP = parseIP('node-ip', values['node-ip']);
+  const podCIDR = values['pod-cidr'] === '' ? undefined : values['pod-cidr'];
+  if (podCIDR !== undefined && parseCidr(podCIDR)?.family !== 4)
+    throw invalid('pod-cidr', podCIDR, 'must be an IPv4 CIDR');
+  const runtime = runtimeOptions(values);
+  return {
+    nodeName: (values['hostname-override'] ?? hostname()).toLowerCase(),
+    nodeIP,
+    labels: parseLabels(values['node-labels']),
+    taints: parseTaints(values['register-with-taints']),
+    rootDir: resolve(values['root-dir']),
+    address: values.address === undefined ? nodeIP : parseIP('address', values.address),
+    port: values.port,
+    maxPods: values['max-pods'],
+    podCIDR,
+    ...runtime,
+    ...imageOptions(values),
+    eviction: evictionPolicy(values),
+    shutdown: shutdownPolicy(values),
+    systemLogFolder: values['enable-system-log-handler'] && runtime.runtime !== 'hollow' ? '/var/log' : undefined,
+    staticPodPath: values['pod-manifest-path'] === undefined ? undefined : resolve(values['pod-manifest-path']),
+    capacity: {
+      ...(runtime.runtime === 'hollow' ? hollowCapacity : {}),
+      ...parseCapacity(values['node-capacity']),
+    },
+    statusUpdateMs: values['node-status-update-frequency'],
+    certDir: values['cert-dir'] ?? join(resolve(values['root-dir']), 'pki'),
+    path: DEFAULT_PATH,
+  };
+}
+
+/** Validates the flags and reads the certificates that they name. @throws UsageError that names the flag */
+export async function toOptions(values: Values): Promise<StartOptions> {
+  const node = nodeOptions(values);
+  const {
+    kubeconfig,
+    'client-ca-file': clientCAFile = '',
+    'rotate-server-certificates': rotateServerCertificates,
+  } = values;
+  if (kubeconfig === undefined) throw new UsageError('required flag: --kubeconfig');
+  return {
+    ...node,
+    api: {
+      kubeconfig,
+      bootstrapKubeconfig: values['bootstrap-kubeconfig'],
+      rotateCertificates: values['rotate-certificates'],
+    },
+    health: healthAddress(values),
+    rotateServerCertificates,
+    tls: rotateServerCertificates ? undefined : await readServingCertificate(values),
+    clientCA: clientCAFile === '' ? undefined : await DynamicTls.ofFiles({ ca: clientCAFile }),
+    authenticateByWebhook: values['authentication-token-webhook'],
+    authorizeByWebhook: values['authorization-mode'] === 'Webhook',
+  };
+}
+
+/** As `toOptions`, for `--cleanup`. */
+export function toCleanupOptions(values: Values): CleanupCommandOptions {
+  const { kubeconfig, 'rotate-certificates': rotateCertificates } = values;
+  return {
+    ...nodeOptions(values),
+    api: kubeconfig === undefined ? undefined : { kubeconfig, rotateCertificates },
+    graceMs: values['cleanup-grace-period'],
+  };
+}

@@ -1,0 +1,94 @@
+import { RestClient, type RestClientOptions } from '@naru/client';
+import {
+  DynamicTls,
+  HealthServer,
+  type Component,
+  type Environment,
+  type HostPort,
+  type TlsMaterial,
+} from '@naru/component';
+import { lowestBindablePort } from '@naru/node';
+import { bootstrapIdentity } from './certificate/bootstrap.ts';
+import { CertificateManager } from './certificate/certificate-manager.ts';
+import { CertificateStore } from './certificate/certificate-store.ts';
+import { clientCertificateStore, followAccess, type KubeconfigAccess } from './certificate/kubeconfig-access.ts';
+import { Kubelet, type KubeletOptions } from './kubelet.ts';
+import { RENEW_MS } from './node/node-agent.ts';
+
+/** The options that describe the node, without credentials. */
+export interface NodeOptions extends Omit<
+  KubeletOptions,
+  keyof Environment | 'client' | 'heartbeatClient' | 'directApiAccess' | 'tls' | 'clientCA'
+> {
+  /** Directory of the self-signed and issued certificates. */
+  readonly certDir: string;
+}
+
+export interface StartOptions extends NodeOptions {
+  /** Credentials as values, or a kubeconfig file. With `bootstrapKubeconfig`, TLS bootstrapping writes that file if necessary. */
+  readonly api: RestClientOptions | (KubeconfigAccess & { readonly bootstrapKubeconfig?: string | undefined });
+  /** The serving certificate. Default: a self-signed one. */
+  readonly tls?: TlsMaterial | DynamicTls | undefined;
+  /** Request and rotate the serving certificate instead of using `tls`. Default: false. */
+  readonly rotateServerCertificates?: boolean;
+  /** Its `ca` verifies the client certificates of callers of the kubelet API. */
+  readonly clientCA?: TlsMaterial | DynamicTls | undefined;
+  /** Address of /healthz and /metrics. Default: they are not served. */
+  readonly health?: HostPort | undefined;
+}
+
+/** Starts a kubelet and resolves when it serves its API. Disposal leaves the pods running. */
+export async function start(options: StartOptions, environment: Environment): Promise<Component> {
+  const { signal: _, ...services } = environment;
+  const { nodeName, nodeIP, certDir, health } = options;
+  await using stack = new AsyncDisposableStack();
+  const stop = stack.adopt(new AbortController(), (controller) => controller.abort());
+  const background = { ...services, signal: stop.signal };
+
+  const serverStore =
+    options.rotateServerCertificates === true ? new CertificateStore(certDir, 'kubelet-server') : undefined;
+  const tls =
+    serverStore === undefined ? options.tls && DynamicTls.of(options.tls) : await storedCertificate(serverStore);
+  const clientCA = options.clientCA && DynamicTls.of(options.clientCA);
+  for (const each of [tls, clientCA]) void each?.follow(background, stop.signal);
+
+  const access = options.api;
+  const clientStore = clientCertificateStore(certDir);
+  if ('kubeconfig' in access && access.bootstrapKubeconfig !== undefined) {
+    const { kubeconfig, bootstrapKubeconfig } = access;
+    await bootstrapIdentity({ ...environment, kubeconfig, bootstrapKubeconfig, nodeName, store: clientStore });
+  }
+  const followed = 'kubeconfig' in access ? await followAccess(access, certDir, background) : access;
+  const api = { ...followed, tls: DynamicTls.of(followed.tls ?? {}), userAgent: 'kubelet' };
+  const client = stack.use(new RestClient(api));
+  const timeoutMs = Math.min(options.statusUpdateMs, RENEW_MS);
+  const heartbeatClient = stack.use(new RestClient({ ...api, connections: 2, leavesFailingServer: true, timeoutMs }));
+
+  const rotate = (store: CertificateStore, purpose: 'client' | 'server', used: DynamicTls | undefined): void => {
+    const hosts = purpose === 'client' ? [] : [nodeName, nodeIP];
+    const onRotated = async (): Promise<unknown> => await used?.refresh();
+    const manager = new CertificateManager({ ...services, client, store, purpose, hosts, nodeName, onRotated });
+    stack.adopt(manager.run(stop.signal), async (rotation) => {
+      stop.abort();
+      await rotation;
+    });
+  };
+  if ('kubeconfig' in access && access.rotateCertificates) rotate(clientStore, 'client', api.tls);
+  if (serverStore !== undefined) rotate(serverStore, 'server', tls);
+
+  const directApiAccess =
+    options.runtime === 'process' ? { server: api.server, lowestBindablePort: lowestBindablePort() } : undefined;
+  const kubelet = new Kubelet({ ...options, ...services, client, heartbeatClient, directApiAccess, tls, clientCA });
+  if (health !== undefined) {
+    const healthServer = new HealthServer({ ...health, registry: kubelet.registry, logger: services.logger });
+    await stack.use(healthServer).start();
+  }
+  await stack.use(kubelet).start();
+  return stack.move();
+}
+
+/** The certificate in the store, which is empty until one is issued. */
+async function storedCertificate(store: CertificateStore): Promise<DynamicTls> {
+  const read = async (): Promise<TlsMaterial> => (await store.read()) ?? {};
+  return new DynamicTls(await read(), read);
+}
