@@ -1,5 +1,5 @@
 /**
- * Changes of users, roles and permissions as they stand in the Raft log.
+ * The Raft log encoding of changes to users, roles and permissions.
  *
  *   operation        = kind:u8  body
  *   enable, disable  = (nothing)
@@ -20,14 +20,14 @@ import { permissionTypes, type Permission } from './permission.ts';
 
 export type AuthOperation =
   | { readonly action: 'enable' | 'disable' }
-  /** An empty hash is no password at all: such a user cannot authenticate by one. */
+  /** An empty hash means that the user has no password and cannot use password authentication. */
   | { readonly action: 'userAdd' | 'userChangePassword'; readonly name: string; readonly passwordHash: string }
   | { readonly action: 'userDelete'; readonly name: string }
   | { readonly action: 'userGrantRole' | 'userRevokeRole'; readonly name: string; readonly role: string }
   | { readonly action: 'roleAdd' | 'roleDelete'; readonly role: string }
   | { readonly action: 'roleGrantPermission'; readonly role: string; readonly permission: Permission }
   | { readonly action: 'roleRevokePermission'; readonly role: string; readonly key: string; readonly end: string }
-  /** Every member gives the user the token `tokenPrefix.index`, index being that of the log entry. */
+  /** Each member issues the simple token `tokenPrefix.index` to the user, where `index` is the log entry's index. */
   | { readonly action: 'authenticate'; readonly name: string; readonly tokenPrefix: string };
 
 const kinds = [
@@ -59,7 +59,7 @@ export function writePermission(writer: BinaryWriter, permission: Permission): v
   writer.latin1(permission.end);
 }
 
-/** @throws RangeError for bytes that are no permission */
+/** @throws RangeError if the bytes are not a valid permission */
 export function readPermission(reader: BinaryReader): Permission {
   const permission = permissionTypes[reader.u8()];
   if (permission === undefined) throw new RangeError('auth: unknown permission type');
@@ -107,7 +107,7 @@ export function writeAuthOperation(writer: BinaryWriter, operation: AuthOperatio
   }
 }
 
-/** @throws RangeError for bytes that are no operation */
+/** @throws RangeError if the bytes are not a valid auth operation */
 export function readAuthOperation(reader: BinaryReader): AuthOperation {
   const action = kinds[reader.u8()];
   switch (action) {

@@ -5,22 +5,22 @@ import type { KeyRange } from '../mvcc/operation.ts';
 import { readPermission, readText, writePermission, writeText, type AuthOperation } from './auth-operation.ts';
 import { KeySet, type Permission } from './permission.ts';
 
-/** Whose request it is, and the revision of the auth store at which that was found out. */
+/** The authenticated user of a request, and the auth revision at which it was authenticated. */
 export interface AuthInfo {
   readonly user: string;
   readonly revision: number;
 }
 
 interface User {
-  /** Empty: the user has no password. */
+  /** Empty if the user has no password. */
   readonly passwordHash: string;
-  /** Sorted. */
+  /** The names of the user's roles, sorted. */
   readonly roles: readonly string[];
 }
 
 const ROOT = 'root';
 
-/** The state that a snapshot holds. */
+/** The auth state stored in a snapshot. */
 interface AuthState {
   readonly enabled: boolean;
   readonly revision: number;
@@ -35,14 +35,13 @@ interface Rights {
 }
 
 /**
- * Users, roles and permissions, with etcd's rules. Replicated: the same operations give the same state on every member.
- * Whatever changes what someone may counts `revision` up: a request that was let in at an older one is refused when it is
- * applied.
+ * The replicated users, roles and permissions, with etcd's rules. Operations are deterministic. Every change increments
+ * `revision`, and a request that was authenticated at an older revision is rejected when it is applied.
  */
 export class AuthStore {
   readonly #users: Map<string, User>;
   readonly #roles: Map<string, readonly Permission[]>;
-  /** By user; forgotten at each change. */
+  /** Cache of each user's merged permissions, cleared on every change. */
   readonly #rights = new Map<string, Rights>();
   #enabled: boolean;
   #revision: number;
@@ -74,12 +73,12 @@ export class AuthStore {
     return this.#users.get(name);
   }
 
-  /** The permissions of a role; undefined: there is no such role. */
+  /** Returns a role's permissions, or undefined if the role does not exist. */
   role(name: string): readonly Permission[] | undefined {
     return this.#roles.get(name);
   }
 
-  /** Carries out a change. Undefined: done, or nothing was to be done. */
+  /** Applies an operation. Returns an error code, or undefined on success. */
   execute(operation: AuthOperation): ServerErrorCode | undefined {
     switch (operation.action) {
       case 'enable':
@@ -95,7 +94,7 @@ export class AuthStore {
         if (!this.#users.has(operation.name)) return 'userNotFound';
         return this.#change(() => this.#users.delete(operation.name));
       case 'userChangePassword':
-        // Who has no password is not given one.
+        // A user created without a password cannot be given one.
         return this.#updateUser(operation.name, (user) =>
           user.passwordHash === '' ? user : { ...user, passwordHash: operation.passwordHash },
         );
@@ -125,14 +124,14 @@ export class AuthStore {
     }
   }
 
-  /** Whether `info` may administer; a code says why not. */
+  /** Returns an error code unless the user has the root role or authentication is disabled. */
   refuseAdmin(info: AuthInfo | undefined): ServerErrorCode | undefined {
     if (!this.#enabled) return undefined;
     if (info === undefined) return 'userEmpty';
     return this.#users.get(info.user)?.roles.includes(ROOT) === true ? undefined : 'permissionDenied';
   }
 
-  /** Whether `info` is of a user at all. */
+  /** Returns an error code unless `info` names an existing user at the current auth revision, or authentication is disabled. */
   refuseStranger(info: AuthInfo | undefined): ServerErrorCode | undefined {
     if (!this.#enabled) return undefined;
     if (info === undefined) return 'userEmpty';
@@ -140,7 +139,7 @@ export class AuthStore {
     return this.#users.has(info.user) ? undefined : 'permissionDenied';
   }
 
-  /** Whether `info` may read, or write, all keys of `range`. */
+  /** Returns an error code unless the user has `access` to every key in `range`. */
   refuseRange(info: AuthInfo | undefined, range: KeyRange, access: 'read' | 'write'): ServerErrorCode | undefined {
     if (!this.#enabled) return undefined;
     const stranger = this.refuseStranger(info);
@@ -149,7 +148,7 @@ export class AuthStore {
     return this.#rightsOf(info.user)[access].holds(range) ? undefined : 'permissionDenied';
   }
 
-  /** Equal states give equal bytes. */
+  /** Serializes the state deterministically: equal states produce equal bytes. */
   encode(): Buffer {
     const writer = new BinaryWriter();
     writer.u8(this.#enabled ? 1 : 0);
@@ -172,7 +171,7 @@ export class AuthStore {
     return writer.take();
   }
 
-  /** @throws RangeError for bytes that `encode` did not write */
+  /** @throws RangeError if the bytes are not the output of `encode` */
   static decode(bytes: Uint8Array): AuthStore {
     const reader = new BinaryReader(bytes);
     const list = <T>(read: () => T): T[] => {
@@ -195,7 +194,7 @@ export class AuthStore {
     const root = this.#users.get(ROOT);
     if (root === undefined) return 'rootUserNotExist';
     if (!root.roles.includes(ROOT)) return 'rootRoleNotExist';
-    // As in etcd, this alone does not count as a change.
+    // As in etcd, enabling authentication does not increment the auth revision.
     this.#enabled = true;
     return undefined;
   }

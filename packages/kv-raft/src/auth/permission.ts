@@ -3,12 +3,12 @@ import { NO_END, type KeyRange } from '../mvcc/operation.ts';
 type PermissionType = 'READ' | 'WRITE' | 'READWRITE';
 export const permissionTypes: readonly [PermissionType, ...PermissionType[]] = ['READ', 'WRITE', 'READWRITE'];
 
-/** A right on one key, a range, or all keys from one on. */
+/** A permission on one key, a key range, or all keys from a start key onward. */
 export interface Permission extends KeyRange {
   readonly permission: PermissionType;
 }
 
-/** Keys from `start` up to, not including, `end`; undefined: without end. */
+/** The keys in [start, end). An undefined `end` is unbounded. */
 interface Interval {
   readonly start: string;
   readonly end: string | undefined;
@@ -19,9 +19,9 @@ function intervalOf(range: KeyRange): Interval {
   return { start: range.key, end: range.end === NO_END ? undefined : range.end };
 }
 
-/** The keys of several ranges together: a range that no one of them holds may be held by two that adjoin. */
+/** The union of several key ranges. Adjacent ranges are merged, so together they can cover a range that neither covers alone. */
 export class KeySet {
-  /** In order, none touching the next. */
+  /** Sorted, with no two intervals overlapping or adjacent. */
   readonly #intervals: readonly Interval[];
 
   constructor(ranges: readonly KeyRange[]) {

@@ -1,6 +1,6 @@
-/** A token lives this long after its last use, as in etcd. */
+/** A simple token expires this long after its last use, as in etcd. */
 export const AUTH_TOKEN_TTL_MS_DEFAULT = 300_000;
-/** How many tokens one purge looks at most at; each new token purges some old ones. */
+/** Maximum number of expired tokens that are purged each time a token is issued. */
 const PURGE_MAX = 16;
 
 interface Holder {
@@ -9,12 +9,12 @@ interface Holder {
 }
 
 /**
- * etcd's simple tokens: every member notes each when its Authenticate is applied, and forgets it after a time without use,
- * or when it starts again. Not replicated beyond that, hence not in snapshots. Times are of a clock that the caller passes in.
+ * etcd's simple tokens. Each member records a token when it applies the Authenticate command, and drops it after a period without
+ * use. Tokens are not in snapshots and are lost on restart. The caller supplies the time.
  */
 export class SimpleTokens {
   readonly #ttlMs: number;
-  /** Least recently used first. */
+  /** Tokens in least recently used order. */
   readonly #holders = new Map<string, Holder>();
 
   constructor(ttlMs: number) {
@@ -30,7 +30,7 @@ export class SimpleTokens {
     this.#holders.set(token, { user, deadlineMs: nowMs + this.#ttlMs });
   }
 
-  /** Whose token it is; its time starts again. */
+  /** Returns the token's user and resets its TTL; undefined if the token is unknown or expired. */
   use(token: string, nowMs: number): string | undefined {
     const holder = this.#holders.get(token);
     if (holder === undefined) return undefined;
@@ -40,7 +40,7 @@ export class SimpleTokens {
     return holder.user;
   }
 
-  /** All tokens of a user are void. */
+  /** Invalidates all tokens of a user. */
   revoke(user: string): void {
     for (const [token, holder] of this.#holders) if (holder.user === user) this.#holders.delete(token);
   }

@@ -1,23 +1,26 @@
 import { createHash } from 'node:crypto';
 
 /*
- * A backup as `etcdctl snapshot save` keeps it: what the member streams, then its SHA-256.
+ * The backup file that `etcdctl snapshot save` writes: the member's snapshot stream, followed by a SHA-256.
  *
- *   backup := stream zero* length:u64 sha256        stream: see state-machine/snapshot-stream.ts; length: of it, big-endian
+ *   backup := stream zero* length:u64 sha256        stream: see state-machine/snapshot-stream.ts; length: its size, big-endian
  *
- * Zeros make everything before the checksum a multiple of 512 bytes, as a database of etcd's is: by that etcdctl tells whether
- * there is a checksum. It is of all bytes before it.
+ * The checksum covers all preceding bytes. Zeros pad those to a multiple of 512 bytes, like an etcd database, because etcdctl
+ * detects the checksum by the file size.
  */
 const PAGE_BYTES = 512;
 const LENGTH_BYTES = 8;
 export const CHECKSUM_BYTES = 32;
 
-/** How long the backup of a stream of `length` bytes is. */
+/** Returns the size of the backup file for a stream of `length` bytes. */
 export function backupBytes(length: number): number {
   return Math.ceil((length + LENGTH_BYTES) / PAGE_BYTES) * PAGE_BYTES + CHECKSUM_BYTES;
 }
 
-/** A backup of a stream, in pieces; the last is the checksum. @throws RangeError when the stream does not have `length` bytes */
+/**
+ * Wraps a snapshot stream in the backup format. The last chunk is the checksum.
+ * @throws RangeError if the stream's size differs from `length`
+ */
 export async function* encodeBackup(chunks: AsyncIterable<Uint8Array>, length?: number): AsyncGenerator<Uint8Array> {
   const hash = createHash('sha256');
   let written = 0;
@@ -35,10 +38,10 @@ export async function* encodeBackup(chunks: AsyncIterable<Uint8Array>, length?: 
   yield hash.digest();
 }
 
-/** A file that is read twice: to check it, then for its content. */
+/** A backup file with random access, because it is read twice: for the checksum, then for the content. */
 export interface BackupSource {
   readonly size: number;
-  /** The bytes from `start` up to, not including, `end`. */
+  /** Streams the bytes in [start, end). */
   read(start: number, end: number): AsyncIterable<Uint8Array>;
 }
 
@@ -47,7 +50,7 @@ export function hasChecksum(size: number): boolean {
   return size > PAGE_BYTES && size % PAGE_BYTES === CHECKSUM_BYTES;
 }
 
-/** Checks the SHA-256 at the end of a snapshot of either store. @throws Error */
+/** Verifies the trailing SHA-256 of a kv-raft or etcd snapshot. @throws Error on a mismatch */
 export async function verifyChecksum(source: BackupSource): Promise<void> {
   const end = source.size - CHECKSUM_BYTES;
   const hash = createHash('sha256');
@@ -58,7 +61,7 @@ export async function verifyChecksum(source: BackupSource): Promise<void> {
     throw new Error(`expected sha256 ${expected.toString('hex')}, got ${actual.toString('hex')}`);
 }
 
-/** The stream that is in a backup. @throws Error when it is none, or damaged */
+/** Returns the snapshot stream inside a backup. @throws Error if the file is not a backup or is corrupt */
 export async function openBackup(
   source: BackupSource,
   options: { readonly skipHashCheck: boolean },

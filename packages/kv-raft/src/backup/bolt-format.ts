@@ -1,7 +1,7 @@
 /*
  * The file format of bbolt, etcd's database: a B+ tree of buckets, each a B+ tree of keys. All integers are little-endian.
  *
- *   file    := page*                                             pages 0 and 1 are meta pages; the valid one with the higher txid counts
+ *   file    := page*                                             pages 0 and 1 are meta pages; the valid one with the higher txid wins
  *   page    := id:u64 flags:u16 count:u16 overflow:u32 body      it extends over `overflow` further pages
  *   meta    := magic:u32 version:u32 page-size:u32 flags:u32 bucket freelist:u64 pages:u64 txid:u64 checksum:u64
  *   branch  := (pos:u32 key-size:u32 child:u64)*count key*       pos: from the element to its key
@@ -14,7 +14,7 @@ export const PAGE_HEADER_BYTES = 16;
 export const ELEMENT_BYTES = 16;
 export const BUCKET_HEADER_BYTES = 16;
 export const pageFlags = { branch: 0x01, leaf: 0x02, meta: 0x04, freelist: 0x10 } as const;
-/** Of a leaf element whose value is a bucket. */
+/** Marks a leaf element whose value is a bucket. */
 export const BUCKET_FLAG = 0x01;
 
 /** Offsets within a meta page. */

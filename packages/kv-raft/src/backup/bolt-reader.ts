@@ -10,20 +10,20 @@ import {
   VERSION,
 } from './bolt-format.ts';
 
-/** With at least two children per branch, no file has a deeper tree. */
+/** Maximum B+ tree depth. With at least two children per branch, no valid file exceeds it. */
 export const TREE_DEPTH_MAX = 64;
 const PAGE_BYTES_MIN = 512;
 
 export interface BoltSource {
   readonly size: number;
-  /** Exactly `length` bytes from `position`, in a buffer of their own. */
+  /** Reads exactly `length` bytes at `position` into a new buffer. */
   readAt(position: number, length: number): Buffer;
 }
 
 export interface BoltEntry {
   readonly key: Buffer;
   readonly value: Buffer;
-  /** Of the value in the file, to read it again. */
+  /** The value's file offset, so that it can be reread later. */
   readonly position: number;
 }
 
@@ -39,8 +39,8 @@ export function isBolt(source: BoltSource): boolean {
 }
 
 /**
- * Reads the top-level buckets of a bbolt file. It holds one page per tree level in memory, and reads no more pages for a bucket than
- * the file has. Every method throws Error when the file is damaged.
+ * Reads the top-level buckets of a bbolt file, holding one page per tree level in memory. A traversal never reads more pages than
+ * the file has, so cycles cannot hang it. Every method throws Error if the file is corrupt.
  */
 export class BoltReader {
   readonly #source: BoltSource;
@@ -71,7 +71,7 @@ export class BoltReader {
     return this.#buckets.has(bucket);
   }
 
-  /** In key order; none if there is no such bucket. */
+  /** Yields a bucket's entries in key order; nothing if the bucket does not exist. */
   *entries(bucket: string): Generator<BoltEntry, void, undefined> {
     const found = this.#buckets.get(bucket);
     if (found === undefined) return;

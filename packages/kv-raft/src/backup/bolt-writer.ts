@@ -13,7 +13,7 @@ import {
 const PAGE_BYTES = 4096;
 const FREELIST_PAGE = 2;
 
-/** Entries in key order, by the name of their bucket. */
+/** Maps each bucket name to its entries, which must be in key order. */
 export type BoltBuckets = Readonly<Record<string, Iterable<readonly [key: Buffer, value: Buffer]>>>;
 
 interface Child {
@@ -48,12 +48,12 @@ export function writeBolt(buckets: BoltBuckets, write: (bytes: Buffer, position:
   return nextId * PAGE_BYTES;
 }
 
-/** @returns the ID of its root page */
+/** Writes a B+ tree bottom-up. @returns the ID of its root page */
 function writeTree(entries: BoltBuckets[string], flags: number, append: (page: Buffer) => number): number {
   let level: Child[] = [];
   for (const group of fillPages(entries, 1, ([key, value]) => key.length + value.length))
     level.push({ key: group[0]?.[0] ?? Buffer.alloc(0), id: append(leafPage(group, flags)) });
-  // bbolt asserts that a branch has two children when it rebalances.
+  // bbolt asserts during rebalancing that every branch has at least two children.
   while (level.length > 1)
     level = Array.from(
       fillPages(level, 2, ({ key }) => key.length),
@@ -62,7 +62,10 @@ function writeTree(entries: BoltBuckets[string], flags: number, append: (page: B
   return (level[0] as Child).id;
 }
 
-/** Groups that fit a page, or have `countMin` items if those are larger. The last takes a smaller rest; there is always one. */
+/**
+ * Splits items into page-sized groups of at least `countMin` items, which overflow the page if necessary. A smaller remainder
+ * joins the last group. Always yields at least one group, even for no items.
+ */
 function* fillPages<T>(items: Iterable<T>, countMin: number, bytesOf: (item: T) => number): Generator<T[]> {
   let full: T[] = [];
   let group: T[] = [];

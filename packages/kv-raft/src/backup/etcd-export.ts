@@ -24,7 +24,7 @@ function int64(value: bigint): Buffer {
   return bytes;
 }
 
-/** The buckets of an etcd database with the present keys, compacted at `revision`, which is above the store's. */
+/** Builds etcd's database buckets from the current keys, compacted at `revision`, which must exceed the store's revision. */
 export async function exportEtcd({ store, auth }: StoreState, revision: number): Promise<BoltBuckets> {
   const records = await EtcdRecords.load();
   const leases = Array.from(store.leases.values(), ({ id, ttl }): Entry => [
@@ -36,7 +36,7 @@ export async function exportEtcd({ store, auth }: StoreState, revision: number):
     meta: [FINISHED_COMPACTION, SCHEDULED_COMPACTION].map((name) => [latin1(name), encodeRevision(revision, 0)]),
     lease: sorted(leases),
     ...authBuckets(auth, records),
-    // etcd's restore fills these, or expects to find them.
+    // etcd's restore populates these buckets or requires them to exist.
     alarm: [],
     cluster: [],
     members: [],

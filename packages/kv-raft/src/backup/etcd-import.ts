@@ -18,12 +18,12 @@ import {
 } from './etcd-schema.ts';
 import type { StoreState } from './store-state.ts';
 
-/** Present keys and values that take more of V8's heap than this are refused: the process would run out of memory. */
+/** Maximum fraction of V8's heap for the current keys and values. A larger import would run out of memory, so it is rejected. */
 const HEAP_SHARE_MAX = 0.75;
-/** After so many bytes the archive gets a turn to write. */
+/** Yield to the event loop after this many bytes, so that the version archive can write to disk. */
 const TURN_BYTES = 64 << 10;
 
-/** Where one version of a key is in the file. */
+/** The location of one version of a key in the file. */
 interface Location {
   readonly main: number;
   readonly sub: number;
@@ -40,8 +40,9 @@ interface ImportOptions {
 }
 
 /**
- * Reads etcd's database. It is ordered by revision and the store is built key by key, so a first pass only locates the versions.
- * @throws Error when the file is damaged, is not etcd's, or does not fit into memory
+ * Imports an etcd database. The file is ordered by revision but the store is built key by key, so a first pass indexes each key's
+ * versions.
+ * @throws Error if the file is corrupt, is not an etcd database, or does not fit in memory
  */
 export async function importEtcd(source: BoltSource, options: ImportOptions): Promise<StoreState> {
   const bolt = new BoltReader(source);
@@ -68,7 +69,7 @@ export async function importEtcd(source: BoltSource, options: ImportOptions): Pr
     store.leases.move(key, 0n, versions.at(-1)?.lease ?? 0n);
     for (; bytes > TURN_BYTES; bytes -= TURN_BYTES) await nextTurn();
   }
-  // A compaction that was scheduled counts: etcd refuses earlier revisions from then on, and has deleted some of them.
+  // A scheduled compaction counts as finished: etcd already rejects earlier revisions, and may have deleted some of them.
   const meta = valuesOf(bolt, 'meta');
   const compactions = [FINISHED_COMPACTION, SCHEDULED_COMPACTION].flatMap((name) => meta.get(name) ?? []);
   const compactRevision = Math.max(-1, ...compactions.map((each) => decodeRevision(each).main));

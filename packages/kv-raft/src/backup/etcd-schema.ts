@@ -2,7 +2,7 @@ import type * as Protobuf from 'protobufjs';
 import { permissionTypes } from '../auth/permission.ts';
 
 /*
- * What etcd 3.4 to 3.6 keep in their database, as far as a backup needs it. Integers in keys and plain values are big-endian.
+ * The buckets of an etcd 3.4 to 3.6 database that a backup needs. Integers in keys and plain values are big-endian.
  *
  *   key        revision ['t': a tombstone] -> KeyValue        revision := main:u64 '_' sub:u64
  *   meta       finishedCompactRev, scheduledCompactRev -> revision
@@ -22,7 +22,7 @@ const PROTO = `
   message Role { string name = 1; repeated Permission permissions = 2; }
 `;
 
-/** 64-bit integers are decimal text. */
+/** The decoded protobuf records. 64-bit integers are decimal strings. */
 interface Records {
   readonly KeyValue: Readonly<Record<'key' | 'value', Buffer> & Record<'create' | 'mod' | 'version' | 'lease', string>>;
   readonly Lease: { readonly id: string; readonly ttl: string };
@@ -57,7 +57,7 @@ export function encodeRevision(main: number, sub: number): Buffer {
   return bytes;
 }
 
-/** @throws Error when the bytes are no revision */
+/** @throws Error if the bytes are not a valid revision */
 export function decodeRevision(bytes: Buffer): {
   readonly main: number;
   readonly sub: number;
@@ -68,7 +68,7 @@ export function decodeRevision(bytes: Buffer): {
   return { main: toCount(bytes.readBigUInt64BE(0)), sub: toCount(bytes.readBigUInt64BE(9)), isTombstone };
 }
 
-/** @throws Error when kv-raft cannot hold the number */
+/** Converts a 64-bit integer to a number. @throws Error if it is negative or not a safe integer */
 export function toCount(value: bigint | string): number {
   const count = Number(value);
   if (count < 0 || !Number.isSafeInteger(count))
@@ -84,13 +84,13 @@ export class EtcdRecords {
     this.#root = root;
   }
 
-  /** Imports the protobuf library, which a running member may never need. */
+  /** Loads protobufjs lazily, because a running member may never need it. */
   static async load(): Promise<EtcdRecords> {
     const { default: protobuf } = await import('protobufjs');
     return new EtcdRecords(protobuf.parse(PROTO).root);
   }
 
-  /** @throws Error when the bytes are no such record */
+  /** @throws Error if the bytes are not a valid `name` record */
   decode<T extends keyof Records>(name: T, bytes: Buffer): Records[T] {
     const type = this.#root.lookupType(name);
     try {

@@ -1,12 +1,13 @@
 import type { AuthStore } from '../auth/auth-store.ts';
 
-/** How the password hashes that each store can verify begin: scrypt and bcrypt. */
+/** The prefix of the password hashes that each store can verify: scrypt for kv-raft, bcrypt for etcd. */
 const hashPrefixes = { 'kv-raft': '$scrypt$', etcd: '$2' } as const;
 
 /**
- * Prepares users for `target`. Hashes that it cannot verify are kept, so they work again after a move back.
+ * Checks that `target` can verify the users' password hashes. Incompatible hashes are kept, so that they work again after
+ * migrating back.
  * @returns warnings
- * @throws Error when such users would be locked out, unless `disableAuth` turns authentication off
+ * @throws Error if users would be locked out, unless `disableAuth` turns authentication off
  */
 export function checkPasswords(
   auth: AuthStore,

@@ -5,7 +5,7 @@ import { nodeDisk } from '../disk/node-disk.ts';
 const discard = (): Promise<void> => Promise.resolve();
 const refuse = (): Promise<never> => Promise.reject(new Error('the data directory is opened read-only'));
 
-/** The machine's file system, unchanged: the repairs that replaying a log makes to its tail are discarded. */
+/** A read-only view of the real file system. It silently discards the writes with which WAL replay repairs the log's tail. */
 export const readOnlyDisk: Disk = {
   ...nodeDisk,
   async open(path) {

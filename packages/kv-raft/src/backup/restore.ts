@@ -14,13 +14,13 @@ interface RestoreOptions extends RevisionBump {
   readonly file: string;
   /** Must not exist, or be empty. */
   readonly dataDir: string;
-  /** One of `initialCluster`. */
+  /** This member's name, which must be in `initialCluster`. */
   readonly name: string;
-  /** The members of the new cluster: all of them restore the same file. */
+  /** The members of the new cluster. Each must restore the same file. */
   readonly initialCluster: readonly InitialMember[];
-  /** With the peer URLs it makes the ids: another token than the old cluster's keeps its members apart. */
+  /** Hashed with the peer URLs to derive the IDs. A token that differs from the old cluster's keeps the old members out. */
   readonly initialClusterToken: string;
-  /** Everything before the new revision counts as compacted: watches that go on from before are told so. */
+  /** Compacts the store at the new revision, so that watches resuming from an earlier one get a compaction error. */
   readonly markCompacted: boolean;
   readonly skipHashCheck: boolean;
   readonly disableAuth: boolean;
@@ -33,14 +33,15 @@ interface Restored {
   readonly warnings: readonly string[];
 }
 
-/** The term of the log that a restored cluster begins with. */
+/** The initial Raft term of a restored cluster. */
 const FIRST_TERM = 1;
-/** The member's directory has this name until it is complete. */
+/** The temporary name of the `member` directory until the restore is complete. */
 const UNFINISHED = 'member.restoring';
 
 /**
- * Makes the data dir of one member of a new cluster out of a snapshot of kv-raft or etcd: same keys, leases, users; other members.
- * @throws Error when the backup is damaged, or the data dir is in use
+ * Creates the data dir of one member of a new cluster from a kv-raft or etcd snapshot. Keys, leases and users are preserved; the
+ * membership is replaced.
+ * @throws Error if the backup is corrupt or the data dir is not empty
  */
 export async function restoreBackup(options: RestoreOptions): Promise<Restored> {
   const { file, dataDir, name, initialCluster, initialClusterToken, markCompacted, skipHashCheck, disableAuth } =
@@ -59,7 +60,7 @@ export async function restoreBackup(options: RestoreOptions): Promise<Restored> 
 
   const revision = bumpedRevision(state.store.revision, options);
   const compactRevision = markCompacted ? revision : state.store.compactRevision;
-  // As if the log of the new cluster had begun with one entry for each member, and the state had been there all along.
+  // Position the snapshot as if it covered one bootstrap entry per member.
   const mark = { index: members.length, term: FIRST_TERM };
   const membership = new Membership();
   for (const { id, peerUrls } of members)

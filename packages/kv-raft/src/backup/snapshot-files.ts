@@ -1,4 +1,4 @@
-/** Backups as files, in kv-raft's format and in etcd's. */
+/** Reads and writes backup files in kv-raft's and etcd's formats. */
 import { createHash } from 'node:crypto';
 import { readSync, writeSync } from 'node:fs';
 import { open, rename, rm, writeFile, type FileHandle } from 'node:fs/promises';
@@ -30,7 +30,7 @@ function sourceOf({ fd }: FileHandle, size: number): BackupSource & BoltSource {
   async function* read(start: number, end: number): AsyncGenerator<Uint8Array> {
     for (let at = start; at < end; at += READ_BYTES) {
       yield readAt(at, Math.min(READ_BYTES, end - at));
-      // The archive writes meanwhile.
+      // Yield to the event loop, so that the version archive can write to disk.
       await nextTurn();
     }
   }
@@ -38,8 +38,8 @@ function sourceOf({ fd }: FileHandle, size: number): BackupSource & BoltSource {
 }
 
 /**
- * Reads a snapshot of kv-raft or of etcd. Without `keepHistory` superseded versions may be left out.
- * @throws Error when it is neither, or damaged
+ * Reads a kv-raft or etcd snapshot. Without `keepHistory`, superseded versions may be omitted.
+ * @throws Error if the file is in neither format or is corrupt
  */
 export async function readSnapshotFile(
   path: string,
@@ -61,7 +61,7 @@ export async function readSnapshotFile(
   return await importEtcd(source, options);
 }
 
-/** Writes the state with its history, as `etcdctl snapshot save` gets it from a member. */
+/** Writes the state and its history in the format that `etcdctl snapshot save` receives from a member. */
 export async function writeKvRaftSnapshot(path: string, state: StoreState): Promise<void> {
   const { revision, compactRevision } = state.store;
   await writeAtomically(path, async (file) => {
@@ -69,7 +69,7 @@ export async function writeKvRaftSnapshot(path: string, state: StoreState): Prom
   });
 }
 
-/** Writes a snapshot for etcd's restore, compacted at `revision`, which is above the store's. */
+/** Writes a snapshot that etcd can restore, compacted at `revision`, which must exceed the store's revision. */
 export async function writeEtcdSnapshot(path: string, state: StoreState, revision: number): Promise<void> {
   const buckets = await exportEtcd(state, revision);
   await writeAtomically(path, async (file) => {
@@ -83,7 +83,7 @@ export async function writeEtcdSnapshot(path: string, state: StoreState, revisio
   });
 }
 
-/** The file appears complete or not at all. Only its owner may read it: it holds secrets. */
+/** Writes a file atomically through a temporary file. Its mode is 0600 because it contains secrets. */
 async function writeAtomically(path: string, write: (file: FileHandle) => Promise<void>): Promise<void> {
   const unfinished = `${path}.part`;
   await rm(unfinished, { force: true });

@@ -8,15 +8,15 @@ const reasonOf = (error: unknown): string => (error instanceof Error ? error.mes
 
 interface StoppedCluster {
   readonly state: StoreState;
-  /** The data directory that the state is from. */
+  /** The data directory that the state was read from. */
   readonly source: string;
   readonly warnings: readonly string[];
 }
 
 /**
- * The state of the member with the most up-to-date log. If a majority is readable, that log has every acknowledged write. Missing and
- * damaged members are skipped with a warning.
- * @throws Error when a member is running, none is readable, or they belong to different clusters
+ * Loads the state of the member with the most up-to-date log. If a majority is readable, that log has every acknowledged write.
+ * Missing and corrupt members are skipped with a warning.
+ * @throws Error if a member is running, none is readable, or they belong to different clusters
  */
 export async function readStoppedCluster(dataDirs: readonly string[]): Promise<StoppedCluster> {
   const locks: AsyncDisposable[] = [];
@@ -28,7 +28,7 @@ export async function readStoppedCluster(dataDirs: readonly string[]): Promise<S
         warnings.push(`skipped ${dataDir}: it has no log`);
         continue;
       }
-      // A system error means that the directory is unreadable; any other, that its member is running.
+      // An error with a system code means that the directory is unreadable. Any other error means that its member is running.
       const lock = await nodeDisk.lock(join(dataDir, 'member')).catch((error: NodeJS.ErrnoException) => {
         if (error.code === undefined) throw error;
         warnings.push(`skipped ${dataDir}: ${error.message}`);

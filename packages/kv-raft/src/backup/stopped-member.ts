@@ -1,4 +1,4 @@
-/** Reads the data directory of a stopped member, and changes nothing in it. */
+/** Reads a stopped member's data directory without modifying it. */
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { decodeEnvelope } from '../driver/envelope.ts';
@@ -12,7 +12,7 @@ import { replayWal, type WalReplay } from '../wal/replay.ts';
 import { readOnlyDisk as disk } from './read-only-disk.ts';
 import { scratchArchive } from './store-state.ts';
 
-/** After so many bytes of entries the archive gets a turn to write. */
+/** Yield to the event loop after this many bytes of entries, so that the version archive can write to disk. */
 const TURN_BYTES = 64 << 10;
 
 export interface MemberLog extends WalMetadata {
@@ -25,10 +25,10 @@ export interface MemberLog extends WalMetadata {
   readonly snapshots: readonly SnapshotMark[];
 }
 
-/** Raft's order of logs (thesis, 3.6.1): the most up-to-date comes first. */
+/** Comparator that sorts the most up-to-date log first (Raft thesis, 3.6.1). */
 export const byRecency = (a: SnapshotMark, b: SnapshotMark): number => b.term - a.term || b.index - a.index;
 
-/** Without an entry's data, which keeps a part of the log in memory. */
+/** Copies only the index and term, because an entry's data would pin a chunk of the WAL in memory. */
 const markOf = ({ index, term }: SnapshotMark): SnapshotMark => ({ index, term });
 
 const snapshotStore = (dataDir: string): SnapshotStore =>
@@ -46,12 +46,12 @@ async function listSnapshots(dataDir: string): Promise<readonly SnapshotMark[]> 
   }
 }
 
-/** Checks the log and finds its end. @throws Error when it is missing or damaged */
+/** Validates a member's WAL and finds its last entry. @throws Error if the WAL is missing or corrupt */
 export async function inspectLog(dataDir: string): Promise<MemberLog> {
   const files = await listSnapshots(dataDir);
   const skipped = files[0]?.index ?? 0;
   let replay = await replayAfter(dataDir, skipped);
-  // The newest file may have been written just before a crash, and be unknown to the log.
+  // The newest snapshot may have been written just before a crash, and not be recorded in the WAL.
   const marked = Math.max(0, ...replay.marks.map(({ index }) => index));
   if (marked < skipped) replay = await replayAfter(dataDir, marked);
   const { metadata, marks, entries, hardState } = replay;
@@ -67,14 +67,14 @@ export async function inspectLog(dataDir: string): Promise<MemberLog> {
 interface LoadedMember {
   readonly machine: KvStateMachine;
   readonly membership: Membership;
-  /** True if the log ends before `entry` or has another in its place. Entries that a snapshot has replaced cannot be compared. */
+  /** Whether the log ends before `entry` or has a different term at its index. False for indexes covered by the snapshot. */
   readonly lacks: (entry: SnapshotMark) => boolean;
 }
 
 /**
- * Applies the whole log, as the member would if it were elected. The commit index is no limit: it is written lazily, and a follower
- * learns it only after the write was acknowledged.
- * @throws Error when no intact snapshot connects to the log
+ * Applies the whole log, as the member would if it were elected. That includes entries beyond the persisted commit index, which
+ * is written lazily and reaches followers only after a write is acknowledged.
+ * @throws Error if no intact snapshot is contiguous with the log
  */
 export async function loadMember(log: MemberLog): Promise<LoadedMember> {
   const ignore = (): void => {};
@@ -110,7 +110,7 @@ async function restoreNewest(log: MemberLog, machine: KvStateMachine, membership
       membership.restore(header.context);
       return mark.index;
     } catch {
-      // An older snapshot and more of the log give the same state; the caller checks that they do.
+      // Fall back to an older snapshot. The caller checks that the log reaches back to it.
     }
   return 0;
 }

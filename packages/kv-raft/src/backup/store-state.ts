@@ -9,18 +9,18 @@ import { VersionArchive } from '../mvcc/version-archive.ts';
 import { writeSnapshot } from '../state-machine/snapshot-stream.ts';
 import type { SnapshotHeader } from '../state-machine/snapshot.ts';
 
-/** What a backup carries, whatever its format: keys, leases, users and roles. Members and alarms stay behind. */
+/** The contents of a backup in either format: keys, leases, users and roles. Members and alarms are not included. */
 export interface StoreState {
   readonly store: MvccStore;
   readonly auth: AuthStore;
 }
 
-/** Keeps superseded versions out of the heap, as a member does, in an unlinked temporary file. */
+/** Creates an archive that keeps superseded versions off the heap, in an unlinked temporary file. */
 export function scratchArchive(): VersionArchive {
   return new VersionArchive(new ScratchFile(join(tmpdir(), `kv-raft-${randomUUID()}`), silentLogger()));
 }
 
-/** The state as a snapshot stream of kv-raft. */
+/** Encodes the state as a kv-raft snapshot stream. */
 export function snapshotOf(
   { store, auth }: StoreState,
   at: Pick<SnapshotHeader, 'appliedIndex' | 'revision' | 'compactRevision'>,
@@ -32,7 +32,7 @@ export function snapshotOf(
 export interface RevisionBump {
   /** Added to the revision, unless `bumpRevisionTo` applies. */
   readonly bumpRevision: number;
-  /** The new revision, if it is above the old one. */
+  /** The new revision. Ignored unless it exceeds the current one. */
   readonly bumpRevisionTo?: number | undefined;
 }
 

@@ -21,7 +21,10 @@ function trailers(status: string, message: string): readonly (readonly [name: st
   ];
 }
 
-/** One call: messages come in, messages go out, a status ends it. Nothing here throws because of what a client sends. */
+/**
+ * One server-side gRPC call: reads request messages, and writes responses and the final status. Malformed client input fails only
+ * this call.
+ */
 export class GrpcCall implements StreamListener {
   readonly #stream: Http2Stream;
   readonly #options: {
@@ -32,15 +35,15 @@ export class GrpcCall implements StreamListener {
     readonly credentials: Credentials;
   };
   readonly #reader: FrameReader;
-  /** Set for calls that go on until one side ends them. */
+  /** True for long-lived streams, which the server cancels on shutdown. */
   streaming = false;
-  /** Messages that came and were not taken yet. */
+  /** Received messages that the handler has not read yet. */
   readonly #messages: Buffer[] = [];
-  /** Bytes of them: the client may send no more until they are taken. */
+  /** Received bytes whose flow-control credit is withheld until the handler has read the queued messages. */
   #untakenBytes = 0;
   #inputEnded = false;
   #inputError: unknown;
-  /** Who waits for more input. */
+  /** Wakes the reader that is waiting for input. */
   #moreInput: (() => void) | undefined;
   #headersSent = false;
   #finished = false;
@@ -65,17 +68,16 @@ export class GrpcCall implements StreamListener {
     stream.listener = this;
   }
 
-  /** Who calls. */
   get credentials(): Credentials {
     return this.#options.credentials;
   }
 
-  /** False once it is ended by either side: what is written then goes nowhere. */
+  /** False once either side has ended the call. Writes are then discarded. */
   get open(): boolean {
     return !this.#finished && !this.#stream.isClosed;
   }
 
-  /** Bytes that wait for the client to read. */
+  /** Response bytes that are queued for the client. */
   get writableLength(): number {
     return this.#stream.queuedBytes;
   }
@@ -84,24 +86,24 @@ export class GrpcCall implements StreamListener {
     this.#onDrained = fn;
   }
 
-  /** Resolves when the client has read what it was sent, or the call is over. */
+  /** Resolves when the send queue is empty or the call is closed. */
   async drained(): Promise<void> {
     if (!this.open || this.#stream.queuedBytes === 0) return;
     await new Promise<void>((resolve) => (this.#resolveDrained = resolve));
   }
 
-  /** Calls back once when the call is over for whatever reason. */
+  /** Registers a callback that runs once when the call closes, for any reason. */
   onClosed(fn: () => void): void {
     if (this.#stream.isClosed) fn();
     else this.#onClosed.push(fn);
   }
 
-  /** Resolves when the call is over. A client that only ends its sending side does not end it. */
+  /** Resolves when the call closes. A client's half-close does not close it. */
   async untilClosed(): Promise<void> {
     if (this.open) await new Promise<void>((resolve) => this.onClosed(resolve));
   }
 
-  /** Heeds the client's deadline. @throws EtcdError for one that is malformed */
+  /** Enforces the client's `grpc-timeout` header. @throws EtcdError if the header is malformed */
   startDeadline(timeout: string | undefined): void {
     if (timeout === undefined) return;
     const [, digits, unit] = /^(\d{1,8})([HMSmun])$/u.exec(timeout) ?? [];
@@ -146,14 +148,14 @@ export class GrpcCall implements StreamListener {
     wake?.();
   }
 
-  /** All that came was taken: the client may send more. */
+  /** Returns flow-control credit for all received bytes, so that the client can send more. */
   #taken(): void {
     if (this.#untakenBytes === 0) return;
     this.#stream.consumed(this.#untakenBytes);
     this.#untakenBytes = 0;
   }
 
-  /** The next message; undefined when the client has ended its side, or the call is over. @throws EtcdError */
+  /** Reads the next message; undefined after the client's half-close or when the call is closed. @throws EtcdError */
   async #next(): Promise<Buffer | undefined> {
     for (;;) {
       const message = this.#messages.shift();
@@ -169,12 +171,12 @@ export class GrpcCall implements StreamListener {
     }
   }
 
-  /** The client's messages until it ends its side; reading is the backpressure. @throws EtcdError */
+  /** Yields request messages until the client half-closes. A slow consumer applies backpressure. @throws EtcdError */
   async *messages(): AsyncGenerator<Buffer, void, undefined> {
     for (let message = await this.#next(); message !== undefined; message = await this.#next()) yield message;
   }
 
-  /** The request of a call that has one. @throws EtcdError */
+  /** Reads the single request message of a unary or server-streaming call. @throws EtcdError */
   async onlyMessage(): Promise<Buffer> {
     const only = await this.#next();
     if (only === undefined)
@@ -184,26 +186,26 @@ export class GrpcCall implements StreamListener {
     return only;
   }
 
-  /** Tells the client that the call is taken, before there is a message. */
+  /** Sends the response headers, so that the client sees the call accepted before the first message. */
   begin(): void {
     if (!this.open || this.#headersSent) return;
     this.#headersSent = true;
     this.#stream.sendHeaders(responseBlock, { endStream: false });
   }
 
-  /** Sends a message that is the parts joined. */
+  /** Sends one message, which is the concatenation of `parts`. */
   write(...parts: readonly Uint8Array[]): void {
     if (!this.open) return;
     this.begin();
     this.#stream.write([messageHead(parts), ...parts]);
   }
 
-  /** Ends the call well. */
+  /** Ends the call with status OK. */
   finish(): void {
     this.#finish('0', '');
   }
 
-  /** Ends the call with an error; what is no EtcdError is logged, not told. */
+  /** Ends the call with an error status. An error other than EtcdError is logged, and the client sees only "internal error". */
   fail(error: unknown): void {
     if (!this.open) return;
     let known = isEtcdError(error) ? error : undefined;
@@ -225,7 +227,7 @@ export class GrpcCall implements StreamListener {
   }
 }
 
-/** As gRPC wants a message in a header: printable ASCII but `%`, the rest percent-encoded in UTF-8. */
+/** Encodes `grpc-message` as the gRPC protocol requires: UTF-8 bytes outside printable ASCII, and `%`, are percent-encoded. */
 function percentEncode(text: string): string {
   let encoded = '';
   for (const byte of Buffer.from(text))

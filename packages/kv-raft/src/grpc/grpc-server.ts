@@ -10,9 +10,9 @@ import type { Http2Stream } from './http2/http2-stream.ts';
 import { Messages } from './messages.ts';
 import { createMethods, type GrpcServices, type Method } from './methods.ts';
 
-/** Bytes that a message may have beyond its command's limit, as etcd has it. */
+/** How far a gRPC message may exceed `--max-request-bytes`, as in etcd. */
 const MESSAGE_OVERHEAD_BYTES = 512 * 1024;
-/** Calls at one time on one connection, those included that the client has given up and that are still at work. */
+/** Maximum concurrent calls per connection, including canceled calls whose handlers are still running. */
 const STREAMS_MAX = 10_000;
 const DRAIN_TIMEOUT_MS = 1500;
 
@@ -26,7 +26,7 @@ export interface GrpcServerOptions extends GrpcServices {
   readonly logger: Logger;
 }
 
-/** gRPC over connections that others accept. */
+/** Serves gRPC on connections that were accepted elsewhere. */
 export class GrpcServer implements AsyncDisposable {
   readonly #options: GrpcServerOptions;
   readonly #connections = new Set<Http2Connection>();
@@ -39,7 +39,7 @@ export class GrpcServer implements AsyncDisposable {
     this.#options = options;
   }
 
-  /** Takes a connection whose client begins with HTTP/2's preface. */
+  /** Takes over a connection that starts with the HTTP/2 preface. */
   accept(socket: Socket): void {
     if (this.#stopped) {
       socket.destroy();
@@ -65,7 +65,7 @@ export class GrpcServer implements AsyncDisposable {
     this.#connections.add(connection);
   }
 
-  /** Ends streams and connections; calls in flight have a moment to be answered. Nothing is accepted any more. */
+  /** Shuts down gracefully: refuses new calls, cancels streams, and gives in-flight calls DRAIN_TIMEOUT_MS to finish. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#stopped = true;
     if (this.#connections.size === 0) return;
@@ -79,7 +79,7 @@ export class GrpcServer implements AsyncDisposable {
     clearTimeout(force);
   }
 
-  /** Never rejects. */
+  /** Routes a stream to its gRPC method and sends the final status. Never rejects. */
   async #serve(stream: Http2Stream, socket: Socket): Promise<void> {
     const { headers } = stream;
     const path = headers[':path'] ?? '';

@@ -6,8 +6,8 @@ const SERVING = 1;
 const SERVICE_UNKNOWN = 3;
 
 /**
- * The gRPC health checking protocol, by path. As in etcd, the only service is the empty name, and it is serving as long as the
- * process is: quorum and alarms are reported by `/readyz`.
+ * The methods of the gRPC health checking protocol, by path. As in etcd, the only service is the empty name, and it is SERVING
+ * while the process runs. `/readyz` reports quorum and alarms.
  */
 export function healthMethods(messages: Messages): ReadonlyMap<string, (call: GrpcCall) => Promise<void>> {
   const isKnown = async (call: GrpcCall): Promise<boolean> => {

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import type { GrpcServer, GrpcServerOptions } from './grpc-server.ts';
 
-/** A gRPC server that is loaded with its first connection: who uses the JSON gateway alone does not pay for it. */
+/** Loads the gRPC server on the first connection, so that a member with only JSON gateway clients never loads it. */
 export class LazyGrpcServer implements AsyncDisposable {
   readonly #options: GrpcServerOptions;
   #server: Promise<GrpcServer> | undefined;
@@ -10,7 +10,7 @@ export class LazyGrpcServer implements AsyncDisposable {
     this.#options = options;
   }
 
-  /** Takes a connection whose client begins with HTTP/2's preface. */
+  /** Takes over a connection that starts with the HTTP/2 preface. */
   accept(socket: Socket): void {
     const onError = (): void => void socket.destroy();
     socket.on('error', onError);

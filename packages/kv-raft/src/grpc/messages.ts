@@ -8,7 +8,7 @@ const FILES = [
   'grpc/health/v1/health.proto',
 ];
 
-/** etcd's messages in protobuf. Fields have the names of the .proto files. */
+/** The protobuf codec for etcd's messages. Field names are those of the .proto files. */
 export class Messages {
   readonly #types: Protobuf.NamespaceBase;
 
@@ -16,7 +16,7 @@ export class Messages {
     this.#types = types;
   }
 
-  /** Reads the .proto files. Protobuf's library is loaded here, so that who never needs it does not pay for it. */
+  /** Parses the .proto files. protobufjs is imported lazily, so that a member that serves no gRPC never loads it. */
   static async load(): Promise<Messages> {
     const { default: protobuf } = await import('protobufjs');
     const folder = fileURLToPath(import.meta.resolve('#kv-raft/proto'));
@@ -29,7 +29,7 @@ export class Messages {
     return new Messages(types);
   }
 
-  /** All methods by path, `/etcdserverpb.KV/Range`, with the names of their messages. */
+  /** Yields each method's path, such as `/etcdserverpb.KV/Range`, with its request and response type names. */
   *methods(): Generator<{ readonly path: string; readonly requestType: string; readonly responseType: string }> {
     for (const service of this.#types.nestedArray)
       if ('methods' in service)
@@ -38,9 +38,9 @@ export class Messages {
   }
 
   /**
-   * A message as @naru/etcd's decoders take it: fields that were sent, 64-bit integers as decimal text, bytes as Buffers,
-   * enums as numbers.
-   * @throws EtcdError Internal
+   * Decodes a message into the form that @naru/etcd's decoders accept: only the fields that were sent, 64-bit integers as decimal
+   * strings, bytes as Buffers, and enums as numbers.
+   * @throws EtcdError with gRPC code Internal if the message is malformed
    */
   decode(type: string, bytes: Uint8Array): unknown {
     const message = this.#types.lookupType(type);

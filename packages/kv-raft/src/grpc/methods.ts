@@ -23,11 +23,11 @@ export interface GrpcServices {
   readonly watch: Omit<WatchSessionOptions, 'output' | 'encoding' | 'access'>;
 }
 
-/** Takes a call to its end. */
+/** Handles a gRPC call, and resolves when the response is complete. */
 export type Method = (call: GrpcCall) => Promise<void>;
 type Unary = (message: unknown, credentials: Credentials) => Promise<encode.ProtoObject> | encode.ProtoObject;
 
-/** etcd's methods by path, over the same services as the JSON gateway's. */
+/** Builds the handlers of etcd's gRPC methods, by path. They use the same services as the JSON gateway. */
 export function createMethods(messages: Messages, services: GrpcServices): ReadonlyMap<string, Method> {
   const calls = unaryCalls(services);
   const methods = new Map<string, Method>();
@@ -104,7 +104,7 @@ function unaryCalls({ cluster, kv, lease, maintenance, auth }: GrpcServices): Re
     '/etcdserverpb.Maintenance/Status': () => encode.statusResponse(maintenance.status()),
     '/etcdserverpb.Maintenance/Alarm': async (body, who) =>
       encode.alarmResponse(await maintenance.alarm(etcd.decodeAlarmRequest(body), who)),
-    // There is nothing to do: memory is given back by compaction.
+    // Defragmentation is a no-op, because compaction already frees the memory.
     '/etcdserverpb.Maintenance/Defragment': () => ({}),
     '/etcdserverpb.Maintenance/Hash': hash,
     '/etcdserverpb.Maintenance/HashKV': hash,
@@ -144,7 +144,7 @@ async function snapshot(call: GrpcCall, messages: Messages, { maintenance }: Grp
   }
 }
 
-/** A response is its fields, then its events: each is a part of the message that is encoded once for all watchers. */
+/** Concatenated protobuf messages merge, so each event is encoded once for all watchers and appended to the response's fields. */
 function watchEncoding(messages: Messages): WatchEncoding<Uint8Array> {
   return {
     name: 'protobuf',

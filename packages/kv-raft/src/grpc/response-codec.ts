@@ -1,13 +1,13 @@
 /**
- * @naru/etcd's responses as the objects that protobufjs encodes: names of rpc.proto, 64-bit ids as pairs of 32 bits,
- * defaults left out.
+ * Converts @naru/etcd's responses to objects for protobufjs: rpc.proto field names, 64-bit IDs as pairs of 32-bit integers, and
+ * defaults omitted.
  */
 import type * as etcd from '@naru/etcd';
 import type { AuthAnswer } from '../server/auth-methods.ts';
 
 export type ProtoObject = Record<string, unknown>;
 
-/** A 64-bit id, exactly. */
+/** Converts a 64-bit ID to a protobufjs Long without losing precision. */
 function long(id: bigint): object | undefined {
   if (id === 0n) return undefined;
   return { low: Number(BigInt.asIntN(32, id)), high: Number(BigInt.asIntN(32, id >> 32n)) };
@@ -127,7 +127,7 @@ function memberOf(member: etcd.Member): ProtoObject {
   };
 }
 
-/** Of all methods of the Cluster service. */
+/** Converts the response of any Cluster service method. */
 export function memberResponse(response: etcd.MemberChangeResponse): ProtoObject {
   return {
     header: header(response.header),
@@ -152,7 +152,7 @@ export function watchEvent(event: etcd.WatchEvent): ProtoObject {
   };
 }
 
-/** Without the events. */
+/** Omits the events, which are encoded separately. */
 export function watchResponse(response: etcd.WatchResponse): ProtoObject {
   return {
     header: header(response.header),

@@ -1,14 +1,14 @@
 import type { Lease } from './lease-store.ts';
 
 /**
- * When leases run out, in milliseconds of a clock that the caller passes in. Each member keeps one, so that it can tell the
- * time left, but only the leader acts on it: it proposes to revoke what has expired. A new leader gives every lease its
- * whole time again, as it cannot know when the old one renewed it.
+ * Tracks lease expiry times, in milliseconds of the caller's clock. Every member tracks them to report the remaining TTL, but
+ * only the leader proposes revoking expired leases. A new leader resets every lease to its full TTL, because it does not know the
+ * previous leader's deadlines.
  */
 export class LeaseClock {
   readonly #deadlines = new Map<bigint, number>();
 
-  /** Starts a lease's time, or starts it again. */
+  /** Sets a lease's deadline to its full TTL from now. */
   renew(lease: Lease, nowMs: number): void {
     this.#deadlines.set(lease.id, nowMs + lease.ttl * 1000);
   }
@@ -17,19 +17,19 @@ export class LeaseClock {
     this.#deadlines.delete(id);
   }
 
-  /** Gives all leases their whole time, and forgets those that are no more. */
+  /** Resets the given leases to their full TTL, and drops all other deadlines. */
   extendAll(leases: Iterable<Lease>, nowMs: number): void {
     this.#deadlines.clear();
     for (const lease of leases) this.renew(lease, nowMs);
   }
 
-  /** Milliseconds left, never less than 0; undefined for an unknown lease. */
+  /** Returns the remaining TTL in milliseconds, at least 0; undefined for an unknown lease. */
   remainingMs(id: bigint, nowMs: number): number | undefined {
     const deadline = this.#deadlines.get(id);
     return deadline === undefined ? undefined : Math.max(0, deadline - nowMs);
   }
 
-  /** Leases whose time is up, at most `limit`. They stay until they are removed. */
+  /** Returns up to `limit` expired leases. They stay tracked until `remove` is called. */
   expired(nowMs: number, limit: number): bigint[] {
     const ids: bigint[] = [];
     for (const [id, deadline] of this.#deadlines) {

@@ -1,15 +1,15 @@
-/** A lease as all members know it. When it expires is the leader's business (LeaseClock). */
+/** The replicated state of a lease. Its expiry time is local to each member; see LeaseClock. */
 export interface Lease {
   readonly id: bigint;
-  /** Seconds that were granted. */
+  /** The granted TTL in seconds. */
   readonly ttl: number;
-  /** Index of the command that granted or last renewed it. */
+  /** The log index of the command that granted or last renewed the lease. */
   renewedIndex: number;
-  /** Keys bound to it. Invariant: each is alive in the store and its newest version names this lease. */
+  /** The attached keys. Invariant: each exists in the store, and its latest version names this lease. */
   readonly keys: Set<string>;
 }
 
-/** The replicated part of leases: which there are and which keys hang on them. */
+/** The replicated set of leases and their attached keys. */
 export class LeaseStore {
   readonly #leases = new Map<bigint, Lease>();
 
@@ -39,7 +39,7 @@ export class LeaseStore {
     this.#leases.delete(id);
   }
 
-  /** Moves `key` from lease `from` to lease `to`; 0n is no lease. */
+  /** Moves `key` from lease `from` to lease `to`; 0n means no lease. */
   move(key: string, from: bigint, to: bigint): void {
     if (from === to) return;
     if (from !== 0n) this.#leases.get(from)?.keys.delete(key);

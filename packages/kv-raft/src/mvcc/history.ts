@@ -1,9 +1,9 @@
 import type { Version } from './version.ts';
 
-/** Which key was changed when; its record has the rest. */
+/** The key and revision of one change. The key's KeyRecord holds the version itself. */
 export type Change = Pick<Version, 'key' | 'main' | 'sub'>;
 
-/** Changes in columns, at 20 bytes each. */
+/** A block of changes in columnar layout, at 20 bytes per change. */
 interface Segment {
   readonly keys: string[];
   readonly mains: Float64Array;
@@ -11,13 +11,13 @@ interface Segment {
   length: number;
 }
 
-/** Changes kept in one segment: dropping old history drops whole segments. */
+/** Number of changes per segment. Old history is freed one segment at a time. */
 const SEGMENT_LENGTH = 4096;
 
-/** All uncompacted changes in the order of their revisions: what watches resume from and compaction works through. */
+/** All uncompacted changes in revision order. Watchers catch up from it, and compaction consumes it. */
 export class History {
   #segments: Segment[] = [];
-  /** Changes of the first segment that are dropped already. */
+  /** Number of changes already dropped from the first segment. */
   #head = 0;
   #length = 0;
 
@@ -35,7 +35,10 @@ export class History {
     this.#length++;
   }
 
-  /** Changes with a revision of at least `main`, oldest first. Changes pushed meanwhile are seen, too; dropped ones end it. */
+  /**
+   * Yields the changes at revision `main` or later, oldest first. Changes pushed during iteration are included, but it may end
+   * early if a segment is dropped.
+   */
   *from(main: number): Generator<Change, void, undefined> {
     const segments = this.#segments;
     let at = search(0, segments.length, (i) => lastMainOf(segments[i] as Segment) >= main);
@@ -59,7 +62,7 @@ export class History {
     this.#head++;
     this.#length--;
     if (this.#head < first.length) return;
-    // A new array, so that a reader inside the old one is not shifted.
+    // Copy the array, so that the segments do not shift under an active iterator.
     this.#segments = this.#segments.slice(1);
     this.#head = 0;
   }
@@ -75,7 +78,7 @@ function changeAt({ keys, mains, subs }: Segment, i: number): Change {
   return { key: keys[i] ?? '', main: mains[i] ?? 0, sub: subs[i] ?? 0 };
 }
 
-/** The first index in [start, end) from which on `holds` does; `end` if there is none. */
+/** Binary search: returns the first index in [start, end) that satisfies the predicate, or `end` if none does. */
 function search(start: number, end: number, holds: (index: number) => boolean): number {
   let low = start;
   let high = end;

@@ -3,11 +3,11 @@ import { sizeOf, type Version } from './version.ts';
 
 type Entry = Version | Run;
 
-/** A key with its uncompacted versions. Several generations: a tombstone ends each but the last. */
+/** A key and its uncompacted versions. They may span several generations, separated by tombstones. */
 export class KeyRecord {
   readonly key: string;
   readonly #archive: VersionArchive | undefined;
-  /** Oldest first. Invariant: the last is a Version, so the present is read from memory. */
+  /** Oldest first. Invariant: the last entry is a Version, not a Run, so the current value is always in memory. */
   #entries: Entry[];
 
   constructor(first: Version, archive: VersionArchive | undefined) {
@@ -16,12 +16,12 @@ export class KeyRecord {
     this.#entries = [first];
   }
 
-  /** Whether compaction has left nothing of it. */
+  /** Whether compaction has removed all versions. */
   get isEmpty(): boolean {
     return this.#entries.length === 0;
   }
 
-  /** Adds the newest version. Those that it supersedes are archived once they are large enough together. */
+  /** Appends the latest version. Superseded versions are archived as a run once their total size reaches `runBytesMin`. */
   push(version: Version): void {
     const entries = this.#entries;
     if (this.#archive !== undefined) {
@@ -33,7 +33,7 @@ export class KeyRecord {
     entries.push(version);
   }
 
-  /** The key at revision `main`; undefined if it does not exist then. */
+  /** Returns the version visible at revision `main`, or undefined if the key did not exist then. */
   at(main: number): Version | undefined {
     const entry = this.#entries[indexAt(this.#entries, main)];
     const version =
@@ -41,7 +41,7 @@ export class KeyRecord {
     return version === undefined || version.version === 0 ? undefined : version;
   }
 
-  /** The version, or tombstone, that one change made; undefined if it is compacted. */
+  /** Returns the version or tombstone written at exactly this revision, or undefined if it is compacted. */
   madeBy(main: number, sub: number): Version | undefined {
     for (let i = indexAt(this.#entries, main); i >= 0; i--) {
       const entry = this.#entries[i] as Entry;
@@ -51,7 +51,7 @@ export class KeyRecord {
     return undefined;
   }
 
-  /** The versions up to `revision` that a compaction at `compactRevision` leaves. Runs that lie between the two stay packed. */
+  /** Returns the versions up to `revision` that survive compaction at `compactRevision`. Runs in between stay packed. */
   visible(at: { readonly revision: number; readonly compactRevision: number }): readonly Entry[] {
     const entries = [...this.#entries];
     this.#unpackAt(entries, at.revision);
@@ -59,7 +59,7 @@ export class KeyRecord {
     return entries.slice(firstKept(entries, at.compactRevision), indexAt(entries, at.revision) + 1);
   }
 
-  /** Drops the versions that no read or watch from `compactRevision` on can see. @returns their size in bytes */
+  /** Drops the versions that no read or watch at `compactRevision` or later can see. @returns the bytes freed */
   prune(compactRevision: number): number {
     this.#unpackAt(this.#entries, compactRevision)?.release();
     const keepFrom = firstKept(this.#entries, compactRevision);
@@ -77,7 +77,7 @@ export class KeyRecord {
     return isRun(entry) ? entry.unpack(this.key) : [entry];
   }
 
-  /** Replaces the run that holds the key's state at revision `main` by its versions. @returns that run */
+  /** If the key's state at revision `main` is in a run, replaces that run with its versions. @returns the replaced run */
   #unpackAt(entries: Entry[], main: number): Run | undefined {
     const index = indexAt(entries, main);
     const entry = entries[index];
@@ -87,7 +87,7 @@ export class KeyRecord {
   }
 }
 
-/** The index of the last entry that begins at or before revision `main`; -1: there is none. */
+/** Returns the index of the last entry that starts at or before revision `main`, or -1. */
 function indexAt(entries: readonly Entry[], main: number): number {
   let low = 0;
   let high = entries.length - 1;
@@ -101,11 +101,11 @@ function indexAt(entries: readonly Entry[], main: number): number {
   return high;
 }
 
-/** The index of the first entry that a compaction leaves. The entry at its revision must be unpacked. */
+/** Returns the index of the first entry that survives compaction. The entry at `compactRevision` must be unpacked. */
 function firstKept(entries: readonly Entry[], compactRevision: number): number {
   const index = indexAt(entries, compactRevision);
   if (index === -1) return 0;
   const { version, main } = entries[index] as Version;
-  // A tombstone is needed no more, unless a watch can still start at its revision.
+  // A tombstone is dropped too, unless it is at the compaction revision, where a watch can still start.
   return version === 0 && main < compactRevision ? index + 1 : index;
 }

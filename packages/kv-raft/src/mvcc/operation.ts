@@ -3,8 +3,8 @@ import type { CompareResult, ServerErrorCode, SortOrder, SortTarget } from '@nar
 import type { Version } from './version.ts';
 
 /**
- * Keys [key, end): `end` is '' for the key alone and '\0' for all from `key` on, as in etcd's range_end. Keys are latin-1
- * strings, one character per byte.
+ * The keys in [key, end). As with etcd's range_end, an `end` of '' selects only `key`, and '\0' selects all keys >= `key`. Keys
+ * are latin-1 strings, one character per byte.
  */
 export interface KeyRange {
   readonly key: string;
@@ -93,7 +93,7 @@ export interface TxnResult {
 
 export type OperationResult = RangeResult | PutResult | DeleteRangeResult | TxnResult;
 
-/** An operation that changed nothing, and why. */
+/** The result of a rejected operation, which changed nothing. */
 export interface Refusal {
   readonly type: 'error';
   readonly code: ServerErrorCode;

@@ -2,7 +2,7 @@ import { refuse, type RangeOperation, type RangeResult, type Refusal } from './o
 import type { MvccStore } from './store.ts';
 import type { Version } from './version.ts';
 
-/** Reads a range as etcd does: `count` knows no limit or filter, and a sort needs all keys before the limit is applied. */
+/** Executes a range read as etcd does: `count` ignores the limit and filters, and sorting precedes the limit. */
 export function executeRange(store: MvccStore, operation: RangeOperation): RangeResult | Refusal {
   const current = store.readRevision;
   if (operation.revision > current) return refuse('futureRevision');
@@ -53,7 +53,7 @@ const comparators = {
 
 function sort(versions: Version[], operation: RangeOperation): void {
   const { sortOrder, sortTarget } = operation;
-  // They come in ascending order of the keys.
+  // The versions are already in ascending key order.
   if (sortTarget === 'KEY' && sortOrder !== 'DESCEND') return;
   const compare = comparators[sortTarget];
   versions.sort(sortOrder === 'DESCEND' ? (a, b) => compare(b, a) : compare);

@@ -1,4 +1,4 @@
-/** From etcd's messages to the store's operations, and etcd's checks of a request before it is proposed. */
+/** Converts etcd requests to store operations, and validates them as etcd does before they are proposed. */
 import { Buffer } from 'node:buffer';
 import type {
   Compare,
@@ -93,7 +93,7 @@ function comparison(compare: Compare): Comparison {
   }
 }
 
-/** What is wrong with `operation` whatever the store holds; undefined: nothing. */
+/** Validates an operation independently of the store's contents. Returns an error code, or undefined if it is valid. */
 export function checkRequest(
   operation: Operation,
   limits: { readonly txnOpsMax: number },
@@ -135,8 +135,8 @@ interface Writes {
 }
 
 /**
- * What a branch may write; undefined if it puts a key twice, or puts one that it deletes, too. Only one branch of a nested
- * txn runs, so both of its branches may put the same key.
+ * Returns the writes that a txn branch may perform, or undefined if it puts a key twice or both puts and deletes it. The two
+ * branches of a nested txn may put the same key, because only one of them runs.
  */
 function writesOf(branch: readonly Operation[]): Writes | undefined {
   const puts = new Set<string>();
@@ -167,7 +167,7 @@ export function isReadOnly(txn: TxnOperation): boolean {
   );
 }
 
-/** True if any branch of the operation can put: such a request is refused when there is no space. */
+/** True if any branch of the operation has a put. Such requests are rejected when the quota is exceeded. */
 export function mayPut(operation: Operation): boolean {
   if (operation.type === 'txn') return [operation.success, operation.failure].some((branch) => branch.some(mayPut));
   return operation.type === 'put';

@@ -18,14 +18,14 @@ import { sizeOf, type Version } from './version.ts';
 const BTree = sortedBtree.default;
 type Tree = InstanceType<typeof BTree<string, KeyRecord>>;
 
-/** How many changes one step of a physical compaction works through: well under a millisecond. */
+/** Number of changes per step of physical compaction, which takes well under a millisecond. */
 const COMPACTION_STEP_CHANGES = 1000;
 
 const compareKeys = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0);
 
 /**
- * A multi-version key-value store. Every transaction that changes something gets the next revision; reads at any
- * revision since the last compaction see exactly what was there then. Deterministic: no clock, no I/O of its own.
+ * A multi-version key-value store. Each transaction that writes gets the next revision, and any revision since the last
+ * compaction can be read. It is deterministic, with no clock or I/O of its own.
  */
 export class MvccStore implements Disposable {
   readonly leases: LeaseStore;
@@ -34,12 +34,12 @@ export class MvccStore implements Disposable {
   #revision = 1;
   #compactRevision = -1;
   #sizeBytes = 0;
-  /** Changes of the transaction that is open. */
+  /** The changes of the open transaction. */
   #changes: Version[] = [];
-  /** Readers that need all versions of their revision: compaction waits for them. */
+  /** Number of readers, such as snapshots, that block physical compaction. */
   #pins = 0;
   readonly #archive: VersionArchive | undefined;
-  /** Changes of the records that a restore has put back so far. */
+  /** The changes collected during a restore, from which `finishRestore` rebuilds the history. */
   #restored: Change[] = [];
   #isDisposed = false;
 
@@ -49,22 +49,22 @@ export class MvccStore implements Disposable {
     this.leases = leases;
   }
 
-  /** The revision of the last change; 1 when there was none. */
+  /** The revision of the last change; 1 for a new store. */
   get revision(): number {
     return this.#revision;
   }
 
-  /** Reads before it are refused; -1: never compacted. */
+  /** Reads below this revision are rejected; -1 if the store was never compacted. */
   get compactRevision(): number {
     return this.#compactRevision;
   }
 
-  /** About what the keys, values and versions take, those in the archive included. */
+  /** The estimated size of all uncompacted versions, including archived ones. */
   get sizeBytes(): number {
     return this.#sizeBytes;
   }
 
-  /** Keys with any uncompacted version. */
+  /** Number of keys that have at least one uncompacted version. */
   get keyCount(): number {
     return this.#tree.size;
   }
@@ -74,12 +74,12 @@ export class MvccStore implements Disposable {
     return this.#changes;
   }
 
-  /** The revision that a read sees now: within a transaction that has changed something, the next one. */
+  /** The revision that reads see. After a write in the open transaction, that is the next revision. */
   get readRevision(): number {
     return this.#changes.length === 0 ? this.#revision : this.#revision + 1;
   }
 
-  /** Closes the open transaction: its changes, if any, become the next revision. Returns them. */
+  /** Commits the open transaction and returns its changes. The revision advances only if there are any. */
   commit(): readonly Version[] {
     const changes = this.#changes;
     if (changes.length === 0) return changes;
@@ -88,17 +88,17 @@ export class MvccStore implements Disposable {
     return changes;
   }
 
-  /** What `key` is at `revision`; undefined if it does not exist then. */
+  /** Returns the version of `key` at `revision`, or undefined if the key did not exist then. */
   get(key: string, revision: number): Version | undefined {
     return this.#tree.get(key)?.at(revision);
   }
 
-  /** The version that a change of the history made; undefined if it is compacted. */
+  /** Returns the version that a history entry refers to, or undefined if it is compacted. */
   versionOf({ key, main, sub }: Change): Version | undefined {
     return this.#tree.get(key)?.madeBy(main, sub);
   }
 
-  /** The version of `change`'s key before it, if it existed and is not compacted. */
+  /** Returns the key's version at the revision before `change`, unless the key did not exist or that revision is compacted. */
   previousOf(change: Version): Version | undefined {
     if (change.main - 1 < this.#compactRevision) return undefined;
     return this.get(change.key, change.main - 1);
@@ -125,7 +125,7 @@ export class MvccStore implements Disposable {
     tree.forRange(key, high, end === NO_END, (_key, record) => (visit(record) === false ? { break: true } : undefined));
   }
 
-  /** Puts within the open transaction. */
+  /** Puts a key as part of the open transaction. */
   put(operation: PutOperation): PutResult | Refusal {
     const { key } = operation;
     const record = this.#tree.get(key);
@@ -135,7 +135,7 @@ export class MvccStore implements Disposable {
     if (lease !== 0n && !this.leases.has(lease)) return refuse('leaseNotFound');
     const main = this.#revision + 1;
     this.#append(record, {
-      // One string for all versions of a key.
+      // Share one key string among all versions, to save memory.
       key: record?.key ?? key,
       main,
       sub: this.#changes.length,
@@ -148,7 +148,7 @@ export class MvccStore implements Disposable {
     return { type: 'put', revision: main, previous: operation.prevKv ? previous : undefined };
   }
 
-  /** Deletes within the open transaction. */
+  /** Deletes a key range as part of the open transaction. */
   deleteRange(operation: DeleteRangeOperation): DeleteRangeResult {
     const doomed: Version[] = [];
     this.visit(operation, this.readRevision, (version) => {
@@ -163,7 +163,7 @@ export class MvccStore implements Disposable {
     };
   }
 
-  /** Deletes the keys of a lease, and the lease, within the open transaction. */
+  /** Deletes a lease and its attached keys as part of the open transaction. Returns false if the lease does not exist. */
   revokeLease(id: bigint): boolean {
     const lease = this.leases.get(id);
     if (lease === undefined) return false;
@@ -175,7 +175,7 @@ export class MvccStore implements Disposable {
     return true;
   }
 
-  /** Refuses reads before `revision` from now on. The space comes back by `compactStep`. */
+  /** Compacts logically: reads below `revision` are rejected immediately. `compactStep` frees the space later. */
   compact(revision: number): Refusal | undefined {
     if (revision <= this.#compactRevision) return refuse('compacted');
     if (revision > this.#revision) return refuse('futureRevision');
@@ -184,12 +184,12 @@ export class MvccStore implements Disposable {
   }
 
   /**
-   * Gives back a little of what is compacted: at most COMPACTION_STEP_CHANGES changes are looked at. Returns whether
-   * there is more to do. Does nothing while the store is pinned.
+   * Runs one step of physical compaction, over at most COMPACTION_STEP_CHANGES changes. Returns whether more work remains. Does
+   * nothing while the store is pinned.
    */
   compactStep(): boolean {
     if (this.#pins > 0) return false;
-    // A version can only be dropped if a change up to the compaction followed or deleted it, and all such are in the history.
+    // Only a later put or delete makes a version obsolete, so the history names every key that needs pruning.
     for (let i = 0; i < COMPACTION_STEP_CHANGES; i++) {
       const oldest = this.history.oldestBefore(this.#compactRevision);
       if (oldest === undefined) return false;
@@ -208,12 +208,12 @@ export class MvccStore implements Disposable {
     }
   }
 
-  /** True while a reader keeps compaction from dropping anything. */
+  /** True while a reader blocks physical compaction. */
   get pinned(): boolean {
     return this.#pins > 0;
   }
 
-  /** Keeps compaction from dropping anything until the returned function is called. */
+  /** Blocks physical compaction until the returned function is called. */
   pin(): () => void {
     this.#pins++;
     let pinned = true;
@@ -224,13 +224,13 @@ export class MvccStore implements Disposable {
     };
   }
 
-  /** Gives up the archive, as soon as no pinned reader needs it. */
+  /** Closes the archive once no pinned reader needs it. */
   [Symbol.dispose](): void {
     this.#isDisposed = true;
     if (this.#pins === 0) this.#archive?.[Symbol.dispose]();
   }
 
-  /** Puts back a record from a snapshot. Its history comes by `finishRestore`. */
+  /** Loads one key's versions from a snapshot. `finishRestore` adds them to the history. */
   restoreRecord(key: string, versions: readonly Version[]): void {
     let record: KeyRecord | undefined;
     for (const version of versions) {
@@ -239,7 +239,7 @@ export class MvccStore implements Disposable {
     }
   }
 
-  /** Ends a restore: sets the revisions and rebuilds the history out of the records. */
+  /** Completes a restore: sets the revisions and rebuilds the history from the loaded versions. */
   finishRestore(revision: number, compactRevision: number): void {
     this.#revision = revision;
     this.#compactRevision = compactRevision;

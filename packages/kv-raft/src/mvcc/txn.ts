@@ -12,15 +12,15 @@ import { executeRange } from './range.ts';
 import type { MvccStore } from './store.ts';
 import type { Version } from './version.ts';
 
-/** Which branch of a txn and of each txn nested in that branch is taken, in the order of the operations. */
+/** The branch that a txn takes, and the branches of the txns nested in it, in operation order. */
 interface Path {
   readonly succeeded: boolean;
   readonly nested: readonly Path[];
 }
 
 /**
- * Runs a txn within the open transaction of the store: all comparisons, nested ones too, look at the state before it, and
- * whatever could fail is checked before anything is changed.
+ * Executes a txn within the store's open transaction. All comparisons, including nested ones, see the state before the txn. Every
+ * operation is validated before anything is written.
  */
 export function executeTxn(store: MvccStore, txn: TxnOperation): TxnResult | Refusal {
   const path = choosePath(store, txn);
@@ -47,7 +47,7 @@ function holds(store: MvccStore, comparison: Comparison): boolean {
     return all;
   });
   if (found) return all;
-  // A missing key has no value at all, not even an empty one; everything else of it is 0.
+  // For a missing key, VALUE comparisons always fail and all other fields compare as 0.
   return comparison.target === 'VALUE' ? false : resultHolds(comparison, 0 - Math.sign(Number(comparison.operand)));
 }
 
@@ -71,7 +71,7 @@ function holdsFor(comparison: Comparison, version: Version): boolean {
   }
 }
 
-/** Compares bytes that are a latin-1 string with others. */
+/** Compares a latin-1 string with a Buffer, bytewise. */
 function compareBytes(text: string, bytes: Buffer): number {
   const other = bytes.toString('latin1');
   return text < other ? -1 : text > other ? 1 : 0;
@@ -128,10 +128,10 @@ function run(store: MvccStore, txn: TxnOperation, path: Path): TxnResult {
   for (const operation of path.succeeded ? txn.success : txn.failure) {
     const result =
       operation.type === 'txn' ? run(store, operation, path.nested[nested++] as Path) : execute(store, operation);
-    // Everything that can fail was checked; a delete before it in the txn can only take away a key that it was told to ignore.
+    // After `checkPath`, the only possible error is a put with ignoreValue or ignoreLease whose key this txn has deleted.
     if (result.type !== 'error') results.push(result);
   }
-  // etcd leaves the revision of a nested txn out.
+  // etcd omits the revision in a nested txn's response.
   return { type: 'txn', revision: 0, succeeded: path.succeeded, results };
 }
 

@@ -2,24 +2,24 @@ import type { Buffer } from 'node:buffer';
 import { BinaryReader, BinaryWriter } from '../codec/binary.ts';
 import { readVersion, sizeOf, writeVersion, type Version } from './version.ts';
 
-/** A run costs about 100 bytes of heap, and each key may have this much waiting for the next one. */
+/** Minimum size of a run. A run costs about 100 bytes of heap, and each key keeps up to this many unarchived bytes in memory. */
 const RUN_BYTES_MIN = 4096;
 
-/** Room for bytes outside the heap. It need not outlive the process: log and snapshots hold the same versions. */
+/** Off-heap byte storage. It need not be durable, because the WAL and snapshots hold the same versions. */
 export interface Scratch extends Disposable {
-  /** Keeps a copy of `bytes`. @returns their position */
+  /** Stores a copy of `bytes`. @returns its position */
   append(bytes: Buffer): number;
-  /** Valid until the next read. */
+  /** Returns stored bytes, valid until the next read. */
   read(position: number, length: number): Buffer;
   release(position: number, length: number): void;
 }
 
-/** Successive superseded versions of one key, kept outside the heap in the encoding of snapshots. */
+/** Consecutive superseded versions of one key, stored off the heap in the snapshot encoding. */
 export class Run {
-  /** Revision of the first. */
+  /** The revision of the run's first version. */
   readonly main: number;
   readonly count: number;
-  /** Their share of the store's size. */
+  /** The versions' contribution to the store's size. */
   readonly sizeBytes: number;
   readonly #scratch: Scratch;
   readonly #position: number;
@@ -50,7 +50,7 @@ export class Run {
 
 export const isRun = (entry: Version | Run): entry is Run => entry instanceof Run;
 
-/** Takes superseded versions out of the heap. Only reads of the past, lagging watchers and snapshots need them again. */
+/** Moves superseded versions off the heap. Only historical reads, lagging watchers and snapshots read them back. */
 export class VersionArchive implements Disposable {
   readonly runBytesMin: number;
   readonly #scratch: Scratch;

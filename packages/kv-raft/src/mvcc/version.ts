@@ -1,38 +1,38 @@
 import type { BinaryReader, BinaryWriter } from '../codec/binary.ts';
 
 /**
- * One change of one key: what the key became at revision `main`/`sub`. Versions are never changed once made: readers,
- * watchers and snapshots share them.
+ * The state of one key as written at revision `main`/`sub`. Versions are immutable, so readers, watchers and snapshots can share
+ * them.
  */
 export interface Version {
   /** The key's bytes as a latin-1 string: one character per byte, so that strings compare as the bytes do. */
   readonly key: string;
-  /** The store's revision after the transaction that made it. */
+  /** The revision of the transaction that wrote this version: etcd's mod_revision. */
   readonly main: number;
-  /** Its place within that transaction, from 0. */
+  /** The position of this change within its transaction, starting at 0. */
   readonly sub: number;
-  /** Revision at which the key came to be; 0 for a tombstone. */
+  /** The revision at which the key was created; 0 for a tombstone. */
   readonly create: number;
-  /** Changes since its creation, from 1; 0: a tombstone, the key was deleted. */
+  /** Number of puts since the key was created, starting at 1; 0 for a tombstone. */
   readonly version: number;
   readonly lease: bigint;
   /**
-   * Its bytes, as a latin-1 string, too: in V8's heap, which is compacted, they take half of what a Buffer takes, whose memory
-   * is not given back where neighbours live on.
+   * The value's bytes as a latin-1 string. Strings live in V8's compacting heap and take half the memory of Buffers, whose native
+   * memory fragments.
    */
   readonly value: string;
 }
 
-/** An estimate of what a version costs beside its key and value, in bytes. */
+/** Estimated bytes per version in addition to its key and value. */
 export const VERSION_OVERHEAD_BYTES = 200;
 
-/** A version's share of the store's size, in memory or not. */
+/** A version's contribution to the store's size, whether or not it is archived. */
 export function sizeOf(version: Version): number {
   return version.key.length + version.value.length + VERSION_OVERHEAD_BYTES;
 }
 
 /**
- * As snapshots hold it, without its key:
+ * Writes a version in the snapshot encoding, which omits the key:
  *
  *   version  = flags:u8 (1 has a lease)  main:uvarint  sub:uvarint  create:uvarint  version:uvarint  value:bytes  [lease:i64]
  */

@@ -7,24 +7,24 @@ import type { AuthInfo } from '../auth/auth-store.ts';
 import type { KvStateMachine } from '../state-machine/state-machine.ts';
 import type { SignedTokens } from './signed-tokens.ts';
 
-/** What a request shows of who sent it. */
+/** The credentials that a request presents. */
 export interface Credentials {
   readonly token?: string | undefined;
-  /** Of the client's certificate, which was verified. */
+  /** The common name of the verified client certificate. */
   readonly commonName?: string | undefined;
 }
 
-/** The credentials of a gRPC call or a gateway request. */
+/** Extracts the credentials from a gRPC call or a gateway request. */
 export type CredentialsOf = (request: {
   readonly headers: IncomingHttpHeaders;
   readonly socket: Socket;
 }) => Credentials;
 
-/** How long a token may be ahead of what this member has applied, and how often that is looked at. */
+/** How long to wait for this member to apply the entry that issued a simple token, and the polling interval. */
 const TOKEN_WAIT_MS = 2000;
 const TOKEN_POLL_MS = 10;
 
-/** Finds out who sends a request, and refuses who may not. Costs nothing while authentication is disabled. */
+/** Authenticates and authorizes requests. It is a no-op while authentication is disabled. */
 export class AuthGuard {
   readonly #machine: KvStateMachine;
   readonly #clock: Clock;
@@ -33,7 +33,7 @@ export class AuthGuard {
   constructor(options: {
     readonly machine: KvStateMachine;
     readonly clock: Clock;
-    /** Tokens that tell who holds them; absent: simple tokens. */
+    /** Verifies JWTs. If absent, simple tokens are used. */
     readonly signedTokens?: SignedTokens | undefined;
   }) {
     this.#machine = options.machine;
@@ -45,7 +45,10 @@ export class AuthGuard {
     return this.#machine.auth.enabled;
   }
 
-  /** Undefined: nobody, or authentication is disabled. @throws EtcdError invalidAuthToken */
+  /**
+   * Authenticates a request. Returns undefined if it is anonymous or authentication is disabled.
+   * @throws EtcdError invalidAuthToken
+   */
   async infoOf(credentials: Credentials | undefined): Promise<AuthInfo | undefined> {
     if (!this.enabled || credentials === undefined) return undefined;
     const { token, commonName } = credentials;
@@ -57,7 +60,7 @@ export class AuthGuard {
     return commonName === undefined ? undefined : { user: commonName, revision: this.#machine.auth.revision };
   }
 
-  /** Refuses what `refuse` has a code against, looked at now. @throws EtcdError */
+  /** Authenticates a request and runs an authorization check against the current state. @throws EtcdError if either fails */
   async check(
     credentials: Credentials | undefined,
     refuse: (context: AccessContext, info: AuthInfo | undefined) => ServerErrorCode | undefined,
@@ -68,17 +71,17 @@ export class AuthGuard {
     if (code !== undefined) throw new EtcdError(code);
   }
 
-  /** @throws EtcdError unless it is a user with the root role */
+  /** @throws EtcdError unless the caller has the root role */
   async checkAdmin(credentials: Credentials | undefined): Promise<void> {
     await this.check(credentials, ({ auth }, info) => auth.refuseAdmin(info));
   }
 
-  /** @throws EtcdError unless it is a user */
+  /** @throws EtcdError unless the caller is an authenticated user */
   async checkUser(credentials: Credentials | undefined): Promise<void> {
     await this.check(credentials, ({ auth }, info) => auth.refuseStranger(info));
   }
 
-  /** A token names the log entry that made it: a member that is behind waits until it knows it. */
+  /** Authenticates a simple token. The token ends in the index of the entry that issued it, which a lagging member waits for. */
   async #simple(token: string): Promise<AuthInfo | undefined> {
     const index = Number(/^[^.]+\.(\d{1,15})$/u.exec(token)?.[1] ?? Number.NaN);
     if (Number.isNaN(index)) return undefined;

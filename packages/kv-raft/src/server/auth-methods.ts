@@ -2,7 +2,7 @@ import * as etcd from '@naru/etcd';
 import type { AuthServer } from './auth-server.ts';
 import type { Credentials } from './auth-guard.ts';
 
-/** Calls that only the root role may make, by gRPC's path and by the gateway's. */
+/** The gRPC and gateway paths that require the root role. */
 export const adminOnly: ReadonlySet<string> = new Set([
   '/etcdserverpb.Cluster/MemberAdd',
   '/etcdserverpb.Cluster/MemberRemove',
@@ -26,7 +26,7 @@ export const adminOnly: ReadonlySet<string> = new Set([
   '/v3/maintenance/downgrade',
 ]);
 
-/** What an Auth method answers, before it is encoded for the gateway or for gRPC. */
+/** The response of an Auth method, before it is encoded for the gateway or gRPC. */
 export type AuthAnswer =
   | { readonly kind: 'header'; readonly header: etcd.ResponseHeader }
   | { readonly kind: 'roles' | 'users'; readonly header: etcd.ResponseHeader; readonly names: readonly string[] }
@@ -49,7 +49,7 @@ interface AuthMethod {
   readonly run: (body: unknown, credentials: Credentials) => Promise<AuthAnswer>;
 }
 
-/** etcd's Auth service, method by method. */
+/** The methods of etcd's Auth service, with their gRPC and gateway paths. */
 export function authMethods(auth: AuthServer): readonly AuthMethod[] {
   return [...userMethods(auth), ...roleMethods(auth), ...stateMethods(auth)];
 }
@@ -60,7 +60,7 @@ function method(name: string, gateway: string, run: AuthMethod['run']): AuthMeth
 
 type Change = Parameters<AuthServer['change']>[0];
 
-/** A method that makes a change and answers with a header. */
+/** Builds a method that proposes an auth operation and responds with only a header. */
 function change(auth: AuthServer, name: string, gateway: string, operation: (body: unknown) => Change): AuthMethod {
   return method(name, gateway, async (body, who) => ({
     kind: 'header',
@@ -136,7 +136,7 @@ function stateMethods(auth: AuthServer): AuthMethod[] {
   ];
 }
 
-/** As the gateway's JSON. */
+/** Encodes an Auth response as the gateway's JSON. */
 export function encodeAuthAnswer(answer: AuthAnswer): string {
   switch (answer.kind) {
     case 'header':

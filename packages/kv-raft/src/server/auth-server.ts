@@ -12,7 +12,7 @@ interface OnlyHeader {
   readonly header: ResponseHeader;
 }
 
-/** Changes that need no more than their operation. */
+/** The operations that are proposed as they are, with no password to hash or verify first. */
 type Change = Exclude<AuthOperation, { readonly action: 'authenticate' | 'userAdd' | 'userChangePassword' }>;
 
 /** etcd's Auth service on one member. */
@@ -45,7 +45,7 @@ export class AuthServer {
     request: { readonly name: string; readonly password: string; readonly noPassword: boolean },
     credentials: Credentials,
   ): Promise<OnlyHeader> {
-    // Before the costly hash, so that strangers cannot make the member work.
+    // Authorize before the expensive hash, so that unauthorized clients cannot consume CPU.
     await this.#guard.checkAdmin(credentials);
     if (request.name === '') throw new EtcdError('userEmpty');
     const passwordHash = request.noPassword ? '' : await this.#passwords.hash(request.password);
@@ -89,7 +89,7 @@ export class AuthServer {
     return { header: this.#header(), names: this.#machine.auth.roleNames };
   }
 
-  /** Everybody may ask for themselves. */
+  /** Returns a user's roles. Users without the root role may query only themselves. */
   async userGet(name: string, credentials: Credentials): Promise<OnlyHeader & { readonly names: readonly string[] }> {
     await this.#proposer.linearize();
     await this.#guard.check(credentials, ({ auth }, info) =>
@@ -100,7 +100,7 @@ export class AuthServer {
     return { header: this.#header(), names: user.roles };
   }
 
-  /** Everybody may ask for roles of their own. */
+  /** Returns a role's permissions. Users without the root role may query only their own roles. */
   async roleGet(
     role: string,
     credentials: Credentials,
@@ -116,7 +116,7 @@ export class AuthServer {
     return { header: this.#header(), permissions: permissions.map(authPermission) };
   }
 
-  /** Checks the password here and gives out a token. */
+  /** Verifies the password on this member and issues a token. */
   async authenticate(request: {
     readonly name: string;
     readonly password: string;
@@ -140,7 +140,7 @@ export class AuthServer {
         { type: 'auth', operation: { action: 'authenticate', name: request.name, tokenPrefix } },
         'cluster',
       );
-      // The password may have been changed since it was checked.
+      // Retry if the auth store changed meanwhile, because the password may have changed since it was verified.
       if (this.#machine.auth.revision === revision)
         return { header: this.#proposer.header(result.revision), token: result.token };
     }
@@ -171,7 +171,7 @@ function authPermission(permission: Permission): AuthPermission {
 
 const TOKEN_PREFIX_BYTES = 12;
 
-/** 96 random bits, without the dot that ends it. */
+/** Returns 96 random bits as base64url, which never contains the token's dot separator. */
 function newTokenPrefix(): string {
   return randomBytes(TOKEN_PREFIX_BYTES).toString('base64url');
 }

@@ -5,7 +5,7 @@ const HOUR_MS = 3_600_000;
 const REVISION_INTERVAL_MS = 300_000;
 
 export type AutoCompaction =
-  /** Keeps the history of the last `retentionMs`; compacts that often, but at least hourly. */
+  /** Retains the last `retentionMs` of history. Compacts at that interval, or hourly if it is longer. */
   | { readonly mode: 'periodic'; readonly retentionMs: number }
   /** Keeps the last `retention` revisions; compacts every 5 minutes. */
   | { readonly mode: 'revision'; readonly retention: number };
@@ -18,7 +18,7 @@ export class AutoCompactor implements Disposable {
   readonly #compact: (revision: number) => Promise<unknown>;
   readonly #logger: Logger;
   #cancel: Cancel | undefined;
-  /** Revisions and when they were the newest, oldest first; bounded by the retention over the interval. */
+  /** Samples of the store's revision, one per interval and oldest first. Samples older than the retention are discarded. */
   #samples: { readonly at: number; readonly revision: number }[] = [];
 
   constructor(options: {
@@ -56,7 +56,7 @@ export class AutoCompactor implements Disposable {
     if (target > 0) void this.#run(target);
   }
 
-  /** The revision to compact at; 0: none yet. */
+  /** Returns the revision to compact at; 0 or less if there is nothing to compact yet. */
   #target(): number {
     const revision = this.#revision();
     if (this.#options.mode === 'revision') return revision - this.#options.retention;
@@ -76,7 +76,7 @@ export class AutoCompactor implements Disposable {
       await this.#compact(revision);
       this.#logger.info({ revision }, 'auto compaction done');
     } catch (error) {
-      // Nothing changed since the last one.
+      // A `compacted` error only means that there were no writes since the last compaction.
       if (!isEtcdError(error, 'compacted')) this.#logger.warn({ err: error, revision }, 'auto compaction failed');
     }
   }

@@ -7,7 +7,7 @@ import type { CredentialsOf } from './auth-guard.ts';
 export class ClientCredentials {
   readonly #commonNames = new WeakMap<Socket, string>();
 
-  /** Makes the common name of a verified client certificate the user of its connection. */
+  /** Uses the common name of a verified client certificate as the user of its connection. */
   acceptCertificates(server: Server): void {
     // Read at the handshake: a certificate from a later renegotiation is not verified.
     server.prependListener('secureConnection', (socket: TLSSocket) => {

@@ -32,7 +32,7 @@ const serverCodes = {
 export class ClusterServer {
   readonly #consensus: Consensus<CommandResult>;
   readonly #proposer: Proposer;
-  /** The members from which `isLearner` was derived. */
+  /** The member list for which `#isLearner` is cached. */
   #seen: readonly MemberInfo[] | undefined;
   #isLearner = false;
 
@@ -41,13 +41,13 @@ export class ClusterServer {
     this.#proposer = options.proposer;
   }
 
-  /** Linearizable: as all know it; otherwise as this member does. */
+  /** Returns the member list, from this member's possibly stale state unless `linearizable` is set. */
   async memberList(options: { readonly linearizable: boolean }): Promise<MemberChangeResponse> {
     if (options.linearizable) await this.#proposer.linearize();
     return this.#response();
   }
 
-  /** @throws EtcdError with etcd's code for a refused change */
+  /** Applies a membership change. @throws EtcdError with etcd's code if the change is rejected */
   async change(change: MembershipChange): Promise<MemberChangeResponse> {
     try {
       const member = await this.#proposer.changeMembership(change);
@@ -58,7 +58,7 @@ export class ClusterServer {
     }
   }
 
-  /** @throws EtcdError notSupportedForLearner when this member is one, and it is no request for one */
+  /** @throws EtcdError notSupportedForLearner if this member is a learner and learners do not serve the request */
   checkServes(path: string, request: unknown): void {
     const { memberId, members } = this.#consensus.status();
     if (members !== this.#seen) {
@@ -69,7 +69,7 @@ export class ClusterServer {
   }
 
   #response(): MemberChangeResponse {
-    // etcd leaves the revision out here.
+    // etcd omits the revision in Cluster responses.
     return { header: this.#proposer.header(0), members: this.#consensus.status().members };
   }
 }
@@ -80,7 +80,7 @@ interface ClusterMethod {
   readonly run: (body: unknown) => Promise<MemberChangeResponse>;
 }
 
-/** etcd's Cluster service, method by method. */
+/** The methods of etcd's Cluster service, with their gRPC and gateway paths. */
 export function clusterMethods(cluster: ClusterServer): readonly ClusterMethod[] {
   const method = (name: string, gateway: string, run: ClusterMethod['run']): ClusterMethod => ({
     grpc: `/etcdserverpb.Cluster/${name}`,
@@ -110,7 +110,7 @@ export function clusterMethods(cluster: ClusterServer): readonly ClusterMethod[]
   ];
 }
 
-/** Peer URLs as they are kept: sorted. They name a host and a port, and nothing beyond. @throws EtcdError memberBadUrls */
+/** Validates and sorts peer URLs. Each must have only a scheme, host and port. @throws EtcdError memberBadUrls */
 function checkedUrls(urls: readonly string[]): readonly string[] {
   const trimmed = urls.map((url) => url.trim());
   const good = (url: string): boolean => /^https?:\/\/[^/?#@\s]+:\d+$/u.test(url) && URL.canParse(url);
@@ -118,7 +118,7 @@ function checkedUrls(urls: readonly string[]): readonly string[] {
   return trimmed.toSorted();
 }
 
-/** What a learner serves: its state, and reads that may be stale. By gRPC's path or the gateway's. */
+/** A learner serves only Status, Snapshot and serializable reads. `path` is a gRPC or gateway path. */
 function isServedByLearner(path: string, request: unknown): boolean {
   if (/\/(?:Status|status|Snapshot|snapshot)$/u.test(path)) return true;
   return /\/(?:Range|range)$/u.test(path) && objectOf(request).serializable === true;

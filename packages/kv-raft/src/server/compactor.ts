@@ -1,9 +1,9 @@
 import type { Cancel, Clock } from '@naru/component';
 import type { MvccStore } from '../mvcc/store.ts';
 
-/** How often a pinned store is looked at again. */
+/** Retry interval while the store is pinned. */
 const PINNED_RETRY_MS = 100;
-/** Compaction works this long at most before other work has its turn. */
+/** Maximum time that compaction runs before yielding to the event loop. */
 const SLICE_MS = 2;
 
 /** Drives the physical compaction of a store in short slices between other work. */
@@ -20,7 +20,7 @@ export class Compactor implements Disposable {
   constructor(options: {
     readonly store: () => MvccStore;
     readonly clock: Clock;
-    /** Called when all that was compacted is given back, with how much that was. */
+    /** Called when physical compaction finishes, with the number of bytes freed. */
     readonly freed: (bytes: number) => void;
   }) {
     this.#freed = options.freed;
@@ -28,14 +28,14 @@ export class Compactor implements Disposable {
     this.#clock = options.clock;
   }
 
-  /** There is something to compact. Returns at once. */
+  /** Starts physical compaction in the background, unless it is already running. */
   start(): void {
     if (this.#running) return;
     this.#running = true;
     setImmediate(() => this.#slice());
   }
 
-  /** Resolves when everything compacted so far is given back. */
+  /** Resolves when physical compaction has caught up with the compaction revision. */
   async finished(): Promise<void> {
     if (!this.#running || this.#disposed) return;
     await new Promise<void>((resolve) => this.#waiting.push(resolve));

@@ -8,27 +8,27 @@ import type { Proposer } from './proposer.ts';
 import type { Alarm } from '../state-machine/snapshot.ts';
 import type { CommandResult, KvStateMachine } from '../state-machine/state-machine.ts';
 
-/** Time for the others to apply what this member has applied, before they are asked for their hash of it; and between tries. */
+/** Delay before each hash request, which gives the peer time to apply the revision. */
 const SETTLE_MS = 500;
-/** How often one is asked that is still behind. */
+/** Maximum number of hash requests to a lagging peer. */
 const ATTEMPTS_MAX = 10;
-/** How often a member that starts looks whether it has caught up. */
+/** Retry interval of the initial check, which waits for this member to catch up. */
 const CAUGHT_UP_POLL_MS = 1000;
-/** The share of the time that periodic checks may spend on hashing: a large store is checked less often. */
+/** Maximum fraction of time that periodic checks spend hashing. A large store is therefore checked less often. */
 export const HASHING_SHARE_MAX = 0.01;
-/** How often the leader looks for alarms of removed members. */
+/** Interval at which the leader looks for alarms of removed members. */
 const REMOVED_POLL_MS = 250;
-/** The member ID of an alarm for a difference that no majority attributes to one member. */
+/** The member ID of a CORRUPT alarm when hashes differ but none has a majority. */
 const UNKNOWN_MEMBER = 0n;
 
 export interface CorruptionCheckOptions {
   /** Upstream's `--experimental-initial-corrupt-check`. */
   readonly initial: boolean;
-  /** Upstream's `--experimental-compact-hash-check-time`; undefined: not enabled. */
+  /** Upstream's `--experimental-compact-hash-check-time`; undefined disables the check. */
   readonly compactHashCheckMs: number | undefined;
-  /** Upstream's `--experimental-corrupt-check-time`; 0: never. */
+  /** Upstream's `--experimental-corrupt-check-time`; 0 disables the check. */
   readonly intervalMs: number;
-  /** Asks another member for its hash. @throws Error when it does not answer, or cannot */
+  /** Fetches a peer's hash. @throws Error if the peer does not respond or cannot hash the revision */
   readonly peerHash: (peer: MemberInfo, revision: number) => Promise<ComparableHash>;
 }
 
@@ -52,7 +52,7 @@ function isComparable(a: ComparableHash, b: ComparableHash): boolean {
 }
 
 /**
- * The members whose key space differs from that of a majority of `voterCount`; 0n when there is a difference, but no majority.
+ * Returns the members whose hash differs from that of a majority of `voterCount`, or [0n] if hashes differ without a majority.
  * Only hashes with the first one's revision, compaction revision and hash version are compared.
  */
 export function differingMembers(hashes: readonly MemberHash[], voterCount: number): readonly bigint[] {
@@ -68,9 +68,9 @@ export function differingMembers(hashes: readonly MemberHash[], voterCount: numb
 }
 
 /**
- * Compares the key space with the other members': this member's when it starts, all members' while it leads, after
- * compactions and by time. Where one differs, the CORRUPT alarm is raised for it, and no member takes writes any more.
- * The leader disarms the alarms of a member that was removed.
+ * Compares key-space hashes across members. Each member checks at startup, and the leader also checks after compactions and
+ * periodically. A mismatch raises the CORRUPT alarm for the differing member, and the cluster then rejects writes. The leader
+ * disarms the alarms of removed members.
  */
 export class CorruptionChecker implements Disposable {
   readonly #options: CorruptionCheckerOptions;
@@ -79,7 +79,7 @@ export class CorruptionChecker implements Disposable {
   #checkedCompactRevision: number;
   #running = false;
   #disarming = false;
-  /** No periodic check begins before this time. */
+  /** Periodic checks are skipped until this time, to stay within HASHING_SHARE_MAX. */
   #restUntilMs = 0;
 
   constructor(options: CorruptionCheckerOptions) {
@@ -111,7 +111,7 @@ export class CorruptionChecker implements Disposable {
     for (const cancel of this.#timers) cancel();
   }
 
-  /** Compares the members' key spaces now. Resolves with whether that could be done. Never rejects. */
+  /** Compares the members' hashes. Resolves to whether the check completed, and never rejects. */
   async check(): Promise<boolean> {
     if (this.#running) return false;
     this.#running = true;
@@ -121,7 +121,7 @@ export class CorruptionChecker implements Disposable {
       const voters = this.#options.consensus.status().members.filter(({ isLearner }) => !isLearner);
       const differing = differingMembers(hashes, voters.length);
       for (const id of differing) await this.#alarm(id, hashes);
-      // With the hashes of all voters, a difference that could not be attributed is now either attributed or gone.
+      // Once all voters have responded and one hash has a majority, the unattributed alarm is obsolete.
       const isComplete = voters.length > 1 && voters.every(({ id }) => hashes.some((each) => each.id === id));
       if (isComplete && !differing.includes(UNKNOWN_MEMBER))
         await this.#disarm(({ memberId, alarm }) => memberId === UNKNOWN_MEMBER && alarm === 'CORRUPT');
@@ -147,7 +147,7 @@ export class CorruptionChecker implements Disposable {
     }
   }
 
-  /** By a command in the log, which members of older releases apply in the same way. */
+  /** Disarms alarms through ordinary alarm commands, which older releases apply identically. */
   async #disarm(matches: (alarm: Alarm) => boolean): Promise<void> {
     const { machine, proposer, logger } = this.#options;
     for (const { memberId, alarm } of machine.alarms.filter(matches)) {
@@ -162,7 +162,7 @@ export class CorruptionChecker implements Disposable {
     for (;;) {
       try {
         await clock.sleep(CAUGHT_UP_POLL_MS, { signal });
-        // What was written before must be applied, or there is nothing to compare.
+        // Catch up with the leader first, or there would be nothing to compare.
         await proposer.linearize();
         if (signal.aborted || (await this.check())) return;
       } catch {
@@ -183,14 +183,14 @@ export class CorruptionChecker implements Disposable {
     return [{ id: memberId, isLearner, ...own }, ...hashes.filter((each) => each !== undefined)];
   }
 
-  /** Undefined: the member is down, behind for too long, or its hash cannot be compared with `own`. */
+  /** Fetches a peer's hash; undefined if the peer is down, lags too long, or has a hash that is not comparable with `own`. */
   async #hashOf(peer: MemberInfo, own: ComparableHash): Promise<MemberHash | undefined> {
     const { peerHash, clock, logger } = this.#options;
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       await clock.sleep(SETTLE_MS, { signal: this.#stop.signal });
       try {
         const answer = await peerHash(peer, own.revision);
-        // It has the revision, but not yet the compaction that this member has.
+        // The peer has applied the revision, but not yet this member's latest compaction.
         if (answer.compactRevision < own.compactRevision) continue;
         return isComparable(answer, own) ? { id: peer.id, isLearner: peer.isLearner, ...answer } : undefined;
       } catch (error) {

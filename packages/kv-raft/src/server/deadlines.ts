@@ -1,9 +1,9 @@
 import type { Cancel, Clock } from '@naru/component';
 
-/** Deadlines are this coarse: requests that begin within one slice share a signal, and with it one timer. */
+/** Deadline granularity. Requests that start within one slice share a signal and its timer. */
 const SLICE_MS = 250;
 
-/** Signals that abort some time after they were asked for, cheap enough to have one for each request. */
+/** Provides timeout signals that are cheap enough to use for every request. */
 export class Deadlines implements Disposable {
   readonly #timeoutMs: number;
   readonly #reason: () => Error;

@@ -18,11 +18,11 @@ import { alpnProtocols } from './shared-port.ts';
 import { addStreams, type StreamHandlers } from './streams.ts';
 import { CLUSTER_VERSION, ETCD_VERSION } from './version.ts';
 
-/** Bytes that a request body may have beyond its command's limit in base64: field names and the like. */
+/** Allowance for JSON syntax and field names, on top of the base64 size of `--max-request-bytes`. */
 const BODY_OVERHEAD_BYTES = 64 * 1024;
 
 const REQUEST_TIMEOUT_MS = 300_000;
-/** Requests that are late are looked for this often, in parts of their time. */
+/** How many times per request timeout the server checks for expired requests. */
 const CHECKS_PER_TIMEOUT = 10;
 
 export interface GatewayOptions extends MonitoringOptions {
@@ -40,20 +40,20 @@ export interface MonitoringOptions {
   readonly health: HealthChecks;
   readonly metrics: () => Promise<{ readonly contentType: string; readonly text: string }>;
   readonly requestBytesMax: number;
-  /** How long a client may take to send a whole request; streams have no end. Default: 5 minutes, as etcd has it. */
+  /** How long a client may take to send a whole request. Streams are exempt. Default: 5 minutes, as in etcd. */
   readonly requestTimeoutMs?: number | undefined;
   readonly https?: { readonly tls: DynamicTls; readonly requestCert: boolean };
   readonly logger: Logger;
 }
 
-/** Serves only `/metrics` and the health endpoints. Not yet listening. */
+/** Creates a server for only `/metrics` and the health endpoints. The caller must call `listen`. */
 export function createMetricsServer(options: MonitoringOptions): FastifyInstance {
   const app = newServer(options, new WeakSet());
   addMonitoring(app, options);
   return app;
 }
 
-/** A server without routes. `streams` are connections whose request may go on. */
+/** Creates a server without routes. The connections in `streams` are exempt from the request timeout. */
 function newServer(options: MonitoringOptions, streams: WeakSet<Socket>): FastifyInstance {
   const bodyLimit = Math.ceil((options.requestBytesMax * 4) / 3) + BODY_OVERHEAD_BYTES;
   const { requestTimeoutMs = REQUEST_TIMEOUT_MS } = options;
@@ -61,7 +61,7 @@ function newServer(options: MonitoringOptions, streams: WeakSet<Socket>): Fastif
     requestTimeout: requestTimeoutMs,
     connectionsCheckingInterval: requestTimeoutMs / CHECKS_PER_TIMEOUT,
   };
-  // While it closes, what comes in on open connections is still answered.
+  // During shutdown, requests on open connections are still served.
   const base = {
     bodyLimit,
     forceCloseConnections: 'idle',
@@ -71,7 +71,7 @@ function newServer(options: MonitoringOptions, streams: WeakSet<Socket>): Fastif
     clientErrorHandler(error: NodeJS.ErrnoException, socket: Socket) {
       const isLate = error.code === 'ERR_HTTP_REQUEST_TIMEOUT';
       if (isLate && streams.has(socket)) return;
-      // Who has sent nothing may do so just now, and would take this for the answer.
+      // Send nothing on an unused connection: a client that is about to send a request would mistake this for the response.
       if (socket.writable && socket.bytesWritten === 0 && socket.bytesRead > 0)
         socket.write(`HTTP/1.1 ${isLate ? '408 Request Timeout' : '400 Bad Request'}\r\nconnection: close\r\n\r\n`);
       socket.destroySoon();
@@ -97,11 +97,11 @@ function newSecureServer(
   return app;
 }
 
-/** The etcd v3 JSON gateway, with the paths, bodies and errors of etcd 3.4's. Not yet listening. */
+/** Creates the etcd v3 JSON gateway, with etcd 3.4's paths, bodies and errors. The caller must call `listen`. */
 export function createGateway(options: GatewayOptions): FastifyInstance {
   const streams = new WeakSet<Socket>();
   const app = newServer(options, streams);
-  // Any content type is read as JSON, as etcd does; curl says application/x-www-form-urlencoded.
+  // Parse every content type as JSON, as etcd does. curl defaults to application/x-www-form-urlencoded.
   app.removeAllContentTypeParsers();
   app.addContentTypeParser('*', { parseAs: 'string' }, (_request, body, done) => {
     try {
@@ -163,7 +163,7 @@ function addCalls(app: FastifyInstance, options: GatewayOptions): void {
       etcd.encodeAlarmResponse(await maintenance.alarm(etcd.decodeAlarmRequest(body), who)),
     '/v3/maintenance/transfer-leadership': async (body) =>
       etcd.encodeHeaderResponse(await maintenance.moveLeader(etcd.decodeMoveLeaderRequest(body).targetId)),
-    // There is nothing to do: memory is given back by compaction.
+    // Defragmentation is a no-op, because compaction already frees the memory.
     '/v3/maintenance/defragment': () => '{}',
   };
   for (const { gateway, run } of authMethods(options.auth))
@@ -173,7 +173,7 @@ function addCalls(app: FastifyInstance, options: GatewayOptions): void {
   for (const [path, call] of Object.entries(calls))
     app.post(path, async (request, reply) => {
       const text = await call(request.body ?? {}, credentialsOf(request));
-      // Past fastify: Node puts head and text into one write, where fastify's bytes would be a second one.
+      // Bypass fastify: Node sends the headers and a string body in one write, whereas a Buffer body would take a second.
       reply.hijack();
       reply.raw.writeHead(200, { 'content-type': 'application/json', 'content-length': Buffer.byteLength(text) });
       reply.raw.end(text);
@@ -184,7 +184,7 @@ function addCalls(app: FastifyInstance, options: GatewayOptions): void {
   });
 }
 
-/** A backup, one line for each piece. */
+/** Streams a backup as one JSON line per chunk. */
 async function* snapshotLines(maintenance: MaintenanceServer): AsyncGenerator<string> {
   for await (const { blob, remainingBytes } of maintenance.snapshot()) {
     const remaining = remainingBytes === 0 ? '' : `"remaining_bytes":"${remainingBytes}",`;
@@ -192,7 +192,7 @@ async function* snapshotLines(maintenance: MaintenanceServer): AsyncGenerator<st
   }
 }
 
-/** As bytes: to a text fastify would add a charset, which etcd's content type lacks. */
+/** Sends a Buffer, because fastify would add a charset for a string, and etcd's content type has none. */
 function sendJson(reply: FastifyReply, text: string): void {
   void reply.header('content-type', 'application/json').send(Buffer.from(text));
 }
@@ -213,7 +213,7 @@ function addMonitoring(app: FastifyInstance, options: MonitoringOptions): void {
   });
 }
 
-/** Node's complaint about a body; of one that is cut short, in the words of Go's JSON decoder. */
+/** Converts a JSON parse error to an EtcdError. A truncated body gets the message of Go's JSON decoder. */
 function jsonError(error: unknown): EtcdError {
   const message = error instanceof Error ? error.message : String(error);
   const cut = /end of JSON|Unterminated/u.test(message);

@@ -11,7 +11,7 @@ export function addHealthRoutes(app: FastifyInstance, health: HealthChecks): voi
   addRoute(app, '/health', async (query) => {
     const serializable = query.get('serializable') === 'true';
     const reason = await health.overall({ exclude: query.getAll('exclude'), serializable });
-    // Without etcd 3.5's empty reason when healthy: scripts compare this body with etcd 3.4's.
+    // Omit etcd 3.5's empty `reason` when healthy, because scripts compare this body with etcd 3.4's.
     return { isHealthy: reason === undefined, body: JSON.stringify({ health: String(reason === undefined), reason }) };
   });
   for (const probe of Object.keys(probeChecks) as Probe[]) {

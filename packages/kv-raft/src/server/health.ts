@@ -24,7 +24,7 @@ interface HealthOptions {
 }
 
 interface HealthQuery {
-  /** Names of alarms that do not count. */
+  /** Names of alarms to ignore. */
   readonly exclude: readonly string[];
   /** Checks only this member, not the quorum. */
   readonly serializable: boolean;
@@ -34,15 +34,15 @@ export type HealthChecks = Pick<Health, 'overall' | 'check'>;
 
 const STARTING = 'the member is starting';
 
-/** While a member reads its log, or waits for its peers because it has none, it is alive but not ready. */
+/** Reports live but not ready, for a member that is replaying its log or waiting to be admitted by its peers. */
 export const startingHealth: HealthChecks = {
   overall: async ({ serializable }) => await Promise.resolve(serializable ? undefined : STARTING),
   check: async (type) => await Promise.resolve(type === 'livez' ? undefined : STARTING),
 };
 
-/** The checks behind `/health`, `/livez` and `/readyz`. Each resolves to the reason of its failure, or to undefined. */
+/** The checks behind `/health`, `/livez` and `/readyz`. Each resolves to a failure reason, or to undefined if it passes. */
 export class Health {
-  /** Results of `/health`. */
+  /** Counts of `/health` results. */
   readonly counters = { succeeded: 0, failed: 0 };
   readonly #options: HealthOptions;
   readonly #lastResults = new Gauge({
@@ -70,7 +70,7 @@ export class Health {
     this.#options = options;
   }
 
-  /** `/health`: no alarm, a leader, and a read that works. */
+  /** The `/health` check, which requires no active alarm, a leader and a successful read. */
   async overall(query: HealthQuery): Promise<string | undefined> {
     const reason = await this.#overall(query);
     this.counters[reason === undefined ? 'succeeded' : 'failed']++;
@@ -78,7 +78,7 @@ export class Health {
     return reason;
   }
 
-  /** One check of a probe. */
+  /** Runs one named check of `/livez` or `/readyz`, and records its result in the metrics. */
   async check(type: Probe, name: CheckName): Promise<string | undefined> {
     const reason = await this.#checks[name]();
     this.#lastResults.set({ type, name }, reason === undefined ? 1 : 0);

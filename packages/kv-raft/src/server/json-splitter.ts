@@ -3,7 +3,7 @@ const BACKSLASH = 0x5c;
 const OPEN = 0x7b;
 const CLOSE = 0x7d;
 
-/** Cuts a stream of JSON objects, one after the other with or without white space between, into the text of each. */
+/** Splits a stream of concatenated JSON objects, optionally separated by whitespace, into the text of each object. */
 export class JsonSplitter {
   readonly #bytesMax: number;
   #parts: Buffer[] = [];
@@ -12,17 +12,17 @@ export class JsonSplitter {
   #inString = false;
   #escaped = false;
 
-  /** An object of more than `bytesMax` bytes is an error. */
+  /** `bytesMax` limits the size of one object. */
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
   }
 
-  /** True between two objects. */
+  /** True unless an object is partially read. */
   get idle(): boolean {
     return this.#depth === 0;
   }
 
-  /** The objects that end in `chunk`. @throws SyntaxError for anything but objects; RangeError for one that is too large */
+  /** Returns the objects that `chunk` completes. @throws SyntaxError for a non-object; RangeError for an oversized object */
   push(chunk: Buffer): string[] {
     const found: string[] = [];
     let start = this.#depth === 0 ? -1 : 0;

@@ -38,7 +38,7 @@ interface KvCounters {
   txn: number;
 }
 
-/** etcd's KV service on one member. Requests are checked here, writes replicated, reads made linearizable unless asked otherwise. */
+/** etcd's KV service on one member. It validates requests, replicates writes, and makes reads linearizable by default. */
 export class KvServer {
   readonly counters: KvCounters = { range: 0, put: 0, delete: 0, txn: 0 };
   readonly #proposer: Proposer;
@@ -54,7 +54,7 @@ export class KvServer {
     readonly quota: Quota;
     readonly guard: AuthGuard;
     readonly txnOpsMax: number;
-    /** Resolves when the space of the last compaction is given back. */
+    /** Resolves when the latest physical compaction has finished. */
     readonly compacted: () => Promise<void>;
   }) {
     this.#proposer = options.proposer;
@@ -148,13 +148,13 @@ export class KvServer {
   }
 }
 
-/** As in etcd, a write whose response is too large has been applied. @throws EtcdError */
+/** Rejects an oversized response. As in etcd, a write has already been applied by then. @throws EtcdError */
 function checkSize(result: OperationResult, format: WireFormat = 'protobuf'): void {
   const error = responseSizeError(resultBytes(result, format), format);
   if (error !== undefined) throw error;
 }
 
-/** True if every range of a read-only txn may be stale. */
+/** True if every operation of a read-only txn is a serializable range. */
 function isSerializable(txn: TxnRequest): boolean {
   return [txn.success ?? [], txn.failure ?? []].every((branch) =>
     branch.every((each) => 'requestRange' in each && each.requestRange.serializable === true),

@@ -1,7 +1,7 @@
 import type { Cancel, Clock } from '@naru/component';
 import { every } from './every.ts';
 
-/** Election timeouts without a leader after which its streams end, as etcd has it. */
+/** Election timeouts without a leader after which streams that require one are closed, as in etcd. */
 const ELECTIONS_WITHOUT_MAX = 3;
 
 interface LeaderMonitorOptions {
@@ -11,8 +11,8 @@ interface LeaderMonitorOptions {
 }
 
 /**
- * Ends the streams whose clients want a leader (`hasleader` in the metadata) when this member has known none for three election
- * timeouts: a member that is cut off hears of nothing new, and its clients are better off with another one.
+ * Closes streams that require a leader (`hasleader` metadata) after three election timeouts without one. A partitioned member
+ * receives no new events, so its clients should fail over to another member.
  */
 export class LeaderMonitor implements Disposable {
   readonly #streams = new Set<() => void>();
@@ -32,7 +32,7 @@ export class LeaderMonitor implements Disposable {
     return this.#hasLeader();
   }
 
-  /** Calls `end` when there is no leader any more. @returns undoes it */
+  /** Registers `end` to be called when the leader is lost. @returns a function that unregisters it */
   add(end: () => void): () => void {
     this.#streams.add(end);
     return () => void this.#streams.delete(end);

@@ -16,10 +16,10 @@ import { every } from './every.ts';
 import type { Proposer } from './proposer.ts';
 import type { KvStateMachine } from '../state-machine/state-machine.ts';
 
-/** Seconds; about 285 years, etcd's limit. */
+/** etcd's maximum lease TTL in seconds, about 285 years. */
 const TTL_MAX = 9_000_000_000;
 const EXPIRY_CHECK_MS = 500;
-/** Expired leases that are revoked at one check. */
+/** Maximum number of expired leases revoked per check. */
 const EXPIRY_BATCH = 500;
 
 /** etcd's Lease service on one member, and the expiry of leases while this member is the leader. */
@@ -39,7 +39,7 @@ export class LeaseServer implements Disposable {
     readonly machine: KvStateMachine;
     readonly guard: AuthGuard;
     readonly clock: Clock;
-    /** Seconds: a lease must outlive an election. */
+    /** Minimum TTL in seconds, so that a lease outlasts an election. */
     readonly ttlMin: number;
     readonly logger: Logger;
   }) {
@@ -66,7 +66,7 @@ export class LeaseServer implements Disposable {
     return { header: this.#proposer.header(result.revision) };
   }
 
-  /** Renewals are replicated: an acknowledged one holds whoever leads next. */
+  /** Renews a lease through the log, so that an acknowledged renewal survives a leader change. */
   async keepAlive(id: bigint): Promise<LeaseKeepAliveResponse> {
     const result = await this.#proposer.propose<'renewed'>({ type: 'leaseKeepAlive', id });
     if (result.ttl > 0) this.counters.renewed++;
@@ -101,7 +101,7 @@ export class LeaseServer implements Disposable {
     return { header: this.#proposer.header(store.revision), leases: Array.from(store.leases.values(), ({ id }) => id) };
   }
 
-  /** Expiry runs on the leader only, which has its term. */
+  /** Starts or stops lease expiry, which runs only on the leader. `term` is undefined when this member is not the leader. */
   leadershipChanged(term: number | undefined): void {
     this.#cancel?.();
     this.#cancel = term === undefined ? undefined : every(this.#clock, EXPIRY_CHECK_MS, () => void this.#expire(term));
@@ -119,7 +119,7 @@ export class LeaseServer implements Disposable {
       await Promise.all(
         ids.map(async (id) => {
           try {
-            // Late, this must not end a lease that was renewed meanwhile; nor one that the next leader gives its whole time again.
+            // `renewedIndex` and `term` keep a delayed proposal from revoking a lease that a keepalive or a new leader has reset.
             const renewedIndex = this.#machine.store.leases.get(id)?.renewedIndex ?? 0;
             await this.#proposer.propose({ type: 'leaseExpire', id, renewedIndex }, 'cluster', { term });
             this.counters.expired++;
@@ -130,7 +130,7 @@ export class LeaseServer implements Disposable {
         }),
       );
     } catch (error) {
-      // The next check, or the next leader, tries again.
+      // The next check, or the next leader, retries.
       this.#logger.warn({ err: error }, 'failed to revoke expired leases');
     } finally {
       this.#revoking = false;

@@ -15,11 +15,11 @@ import type { Proposer } from './proposer.ts';
 import type { CommandResult, KvStateMachine } from '../state-machine/state-machine.ts';
 import { ETCD_VERSION } from './version.ts';
 
-/** How long another member may take to become the leader. */
+/** Timeout for a leadership transfer. */
 const MOVE_LEADER_TIMEOUT_MS = 5000;
-/** How long a client may take for one piece of a snapshot, which holds up compaction until it is sent. */
+/** How long a client may take to read one snapshot chunk. A snapshot in progress blocks compaction. */
 const SNAPSHOT_STALL_MS = 60_000;
-/** etcd's database is never smaller than a page, and etcdctl 3.6 divides by its size. */
+/** Minimum reported database size. etcd's is at least one page, and etcdctl 3.6 divides by it. */
 const DB_BYTES_MIN = 4096;
 
 /** etcd's Maintenance service on one member. */
@@ -59,22 +59,25 @@ export class MaintenanceServer {
     };
   }
 
-  /** A checksum of all keys and their uncompacted versions at `revision`; 0: the newest. Equal on all members. */
+  /** Hashes all uncompacted versions up to `revision` (0 for the latest). Healthy members return the same hash. */
   async hashKv(revision: number): Promise<KeySpaceHash & { readonly header: ResponseHeader }> {
     const { store } = this.#machine;
     const header = this.#proposer.header(store.revision);
     return { ...(await hashKeySpace(store, revision)), header };
   }
 
-  /** This member's state as it is now, as a backup: pieces, and how many bytes follow each. Must be read to the end or returned. */
+  /**
+   * Streams a backup of this member's current state, with the number of bytes that remain after each chunk. The caller must
+   * exhaust the generator or call its `return`.
+   */
   async *snapshot(): AsyncGenerator<{ readonly blob: Uint8Array; readonly remainingBytes: number }> {
-    // Two streams of the same state: one to tell beforehand how long it is.
+    // Take two snapshots of the same state. The first only measures the length, which the client needs in advance.
     const [measured, sent] = [this.#machine.snapshot().chunks, this.#machine.snapshot().chunks];
     const source = sent[Symbol.asyncIterator]();
     try {
       let length = 0;
       for await (const chunk of measured) length += chunk.length;
-      // The length comes after the pieces that it counts, and the checksum after all of them.
+      // The reported remainder includes the padding and length trailer, but not the checksum.
       let remaining = backupBytes(length);
       for await (const blob of encodeBackup(sent, length)) {
         remaining -= blob.length;
@@ -101,7 +104,7 @@ export class MaintenanceServer {
     return this.#consensus.status().leaderId !== 0n;
   }
 
-  /** Hands the leadership to another member; resolves when that one leads. */
+  /** Transfers leadership to another member, and resolves when that member is the leader. */
   async moveLeader(targetId: bigint): Promise<{ readonly header: ResponseHeader }> {
     const { members } = this.#consensus.status();
     if (!this.#consensus.isLeader) throw new EtcdError('notLeader');

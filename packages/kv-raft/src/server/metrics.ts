@@ -30,10 +30,10 @@ interface Reading {
   readonly read: () => number;
 }
 
-/** Upper bounds in seconds, as etcd has them: 1 ms, doubled up to 8 s. */
+/** Histogram bucket bounds in seconds, as in etcd: doubling from 1 ms to 8 s. */
 const FSYNC_BUCKETS = Array.from({ length: 14 }, (_, i) => 0.001 * 2 ** i);
 
-/** etcd's metrics, by etcd's names and of etcd's types. */
+/** Prometheus metrics with etcd's names and types. */
 export class Metrics {
   readonly registry = new Registry();
   readonly #leaderChanges: Counter;
@@ -127,7 +127,7 @@ function gauges({ consensus, machine, proposer, quota, maintenance, hub }: Metri
 
 function counters({ proposer, kv, lease, health }: MetricsSources): readonly Reading[] {
   const counter = (name: string, help: string, read: () => number): Reading => ({ name: `etcd_${name}`, help, read });
-  // Those of etcd's debugging metrics that got a name without it go by both.
+  // etcd promoted these metrics out of its `debugging` namespace, so they are exported under both names.
   const seen = (name: string, read: () => number): readonly Reading[] =>
     ['mvcc', 'debugging_mvcc'].map((group) =>
       counter(`${group}_${name}_total`, `Number of ${name} requests seen by this member.`, read),

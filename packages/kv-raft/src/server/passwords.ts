@@ -1,26 +1,26 @@
 import { randomBytes, scrypt, timingSafeEqual } from 'node:crypto';
 import { EtcdError } from '@naru/etcd';
 
-/*
- * A hash = "$scrypt$ln=" N's exponent ",r=8,p=1$" salt "$" key, both in base64. scrypt stands in Node and runs off the main
- * thread; bcrypt, which etcd has, would need a library and, in JavaScript, stop the member for a tenth of a second.
+/**
+ * Hash format: "$scrypt$ln=" log2(N) ",r=8,p=1$" salt "$" key, with salt and key in base64. scrypt is built into Node and runs
+ * off the main thread. etcd's bcrypt would need a library and, in JavaScript, block the event loop for about 100 ms.
  */
 const BLOCK_SIZE = 8;
 const SALT_BYTES = 16;
 const KEY_BYTES = 32;
-/** scrypt's N is 2 to the power of --bcrypt-cost plus this: one cost takes about as long as in bcrypt. */
+/** scrypt's N is 2^(--bcrypt-cost + COST_OFFSET), so that a given cost takes about as long as in bcrypt. */
 const COST_OFFSET = 4;
 export const BCRYPT_COST_DEFAULT = 10;
 export const BCRYPT_COST_MIN = 4;
-/** Takes 256 MiB. */
+/** Hashing at this cost takes 256 MiB of memory. */
 export const BCRYPT_COST_MAX = 14;
 
-/** Hashes computed at one time: they take threads and memory that the disk needs, too. */
+/** Maximum number of concurrent hashes. They use a lot of memory, and compete with disk I/O for the thread pool. */
 const RUNNING_MAX = 1;
-/** Requests that may wait for their turn. */
+/** Maximum number of queued hash requests. */
 const WAITING_MAX = 100;
 
-/** Hashes and checks passwords, one after the other. */
+/** Hashes and verifies passwords, one at a time. */
 export class Passwords {
   readonly #logN: number;
   readonly #waiting: (() => void)[] = [];
@@ -57,7 +57,7 @@ export class Passwords {
         scrypt(password, salt, KEY_BYTES, options, (error, key) => (error === null ? resolve(key) : reject(error)));
       });
     } finally {
-      // The turn is handed on, or given back.
+      // Pass the slot to the next waiter, or release it.
       const next = this.#waiting.shift();
       if (next === undefined) this.#running--;
       else next();

@@ -21,7 +21,7 @@ const serverCodes = {
   storage: 'stopped',
 } as const satisfies Record<ConsensusErrorCode, ServerErrorCode>;
 
-/** How often a request that found no leader tries again, until its deadline. */
+/** Retry interval while there is no leader, until the request's deadline. */
 const NO_LEADER_RETRY_MS = 20;
 
 interface ProposerOptions {
@@ -36,7 +36,7 @@ interface ProposerOptions {
 
 type Applied = Exclude<CommandResult, { readonly type: 'error' }>;
 
-/** Everything that goes through consensus: proposals and linearizable reads, with deadlines and etcd's errors. */
+/** The services' entry point to consensus. It adds deadlines to proposals and linearizable reads, and maps errors to etcd's. */
 export class Proposer implements Disposable {
   readonly #consensus: Consensus<CommandResult>;
   readonly #deadlines: Deadlines;
@@ -61,9 +61,9 @@ export class Proposer implements Disposable {
   }
 
   /**
-   * Proposes `command` on behalf of who shows `credentials`, or of the members themselves, and resolves with what it answered
-   * when applied here. With `term`: only as the leader of that term.
-   * @throws EtcdError when it was refused, or could not be replicated
+   * Proposes `command` on behalf of a client's `credentials` or of the cluster itself, and resolves with the result once this
+   * member has applied it. With `term`, it proposes only while this member is the leader in that term.
+   * @throws EtcdError if the command is rejected or cannot be replicated
    */
   async propose<T extends Applied['type']>(
     command: Command,
@@ -76,7 +76,7 @@ export class Proposer implements Disposable {
         const origin = await this.#originOf(credentials);
         const result = await this.#proposeOnce(command, origin, options.term);
         if (result.type !== 'error') return result as Extract<Applied, { readonly type: T }>;
-        // Rights were changed between the question who it is and the application, which changed nothing: it is asked again.
+        // The auth store changed between authentication and apply. The command had no effect, so authenticate again and retry.
         const outdated = result.code === 'authOldRevision' && typeof origin === 'object' && origin.revision > revision;
         if (!outdated) throw new EtcdError(result.code);
         revision = origin.revision;
@@ -101,7 +101,7 @@ export class Proposer implements Disposable {
     return await this.#withLeader(async (signal) => await this.#consensus.propose(data, { signal, term }));
   }
 
-  /** Resolves when this member knows all that was committed when it was called. */
+  /** Resolves when this member has applied everything that was committed at the time of the call (ReadIndex). */
   async linearize(): Promise<void> {
     try {
       await this.#withLeader(async (signal) => await this.#consensus.readIndex({ signal }));
@@ -111,12 +111,12 @@ export class Proposer implements Disposable {
     }
   }
 
-  /** Changes the members. @throws MembershipError when it is refused, EtcdError when it could not be replicated */
+  /** Proposes a membership change. @throws MembershipError if it is rejected; EtcdError if it cannot be replicated */
   async changeMembership(change: MembershipChange): Promise<MemberInfo> {
     return await this.#withLeader(async (signal) => await this.#consensus.changeMembership(change, { signal }));
   }
 
-  /** The header of a response that was applied, or read, at `revision`. */
+  /** Builds the response header for a request that was applied or read at `revision`. */
   header(revision: number): ResponseHeader {
     const { clusterId, memberId, term } = this.#consensus.status();
     return { clusterId, memberId, revision, raftTerm: term };
@@ -126,7 +126,7 @@ export class Proposer implements Disposable {
     this.#deadlines[Symbol.dispose]();
   }
 
-  /** What found no leader was not begun, hence may be tried again; everything else is final. */
+  /** Retries `attempt` while there is no leader, which is safe because nothing was submitted. All other errors are final. */
   async #withLeader<T>(attempt: (signal: AbortSignal) => Promise<T>): Promise<T> {
     const signal = this.#deadlines.signal();
     for (;;) {

@@ -4,12 +4,12 @@ import { VERSION_OVERHEAD_BYTES } from '../mvcc/version.ts';
 import type { Proposer } from './proposer.ts';
 import type { KvStateMachine } from '../state-machine/state-machine.ts';
 
-/** The alarm is lifted when the store has shrunk to this share of its quota. */
+/** The NOSPACE alarm is disarmed when the store shrinks to this fraction of its quota. */
 const LIFT_SHARE = 0.9;
 
 /**
- * The limit of the store's size. What would exceed it is refused and raises the NOSPACE alarm, which makes all members
- * refuse whatever can grow the store; deletes and compaction still work, and lift the alarm when they have made room.
+ * Enforces the storage quota. A write that would exceed it is rejected and raises the NOSPACE alarm, which makes all members
+ * reject requests that can grow the store. Deletes and compaction still work, and the alarm is disarmed once they free space.
  */
 export class Quota {
   readonly bytesMax: number;
@@ -40,7 +40,10 @@ export class Quota {
     throw new EtcdError('noSpace' satisfies ServerErrorCode);
   }
 
-  /** If there is room again, lifts this member's alarm. The leader lifts all: the member that raised one may be down or removed. */
+  /**
+   * Disarms this member's NOSPACE alarm if enough space is free. The leader disarms all of them, because the member that raised
+   * one may be down or removed.
+   */
   async lift({ isLeader }: { readonly isLeader: boolean }): Promise<void> {
     if (this.#machine.store.sizeBytes > this.bytesMax * LIFT_SHARE) return;
     const lifted = this.#machine.alarms.filter(

@@ -1,4 +1,4 @@
-/** Responses are encoded in memory as a whole, so one that cannot be held is refused before any of it is encoded. */
+/** Each response is encoded in memory as a whole, so an oversized one is rejected before encoding starts. */
 import { getHeapStatistics } from 'node:v8';
 import { EtcdError } from '@naru/etcd';
 import type { OperationResult } from '../mvcc/operation.ts';
@@ -10,11 +10,11 @@ export type WireFormat = 'json' | 'protobuf';
 const PROTOBUF_BYTES_MAX = 2 ** 31 - 1;
 /** A JSON response is one string, and V8's longest is just under 512 MiB. */
 const JSON_BYTES_MAX = 500 * 1024 * 1024;
-/** A JSON response up to this size is sent whatever the state of the heap. */
+/** A JSON response up to this size is sent regardless of the available heap. */
 const JSON_BYTES_MIN = 32 * 1024 * 1024;
 /** Copies of a JSON response that are on the heap while it is joined and written. */
 const JSON_COPIES = 4;
-/** Bytes of a key-value pair besides its key and value, at most. */
+/** Upper bound on a key-value pair's encoded size, excluding its key and value. */
 const overheadBytes = { json: 200, protobuf: 64 } as const;
 
 /** An upper estimate of the encoded size of a key-value pair. */
@@ -39,7 +39,7 @@ export function resultBytes(result: OperationResult, format: WireFormat): number
   }
 }
 
-/** gRPC's error for a response of this size; undefined if it can be sent. */
+/** Returns a ResourceExhausted error if a response of this size is too large to send. */
 export function responseSizeError(bytes: number, format: WireFormat): EtcdError | undefined {
   if (bytes <= JSON_BYTES_MIN) return undefined;
   const heapBytes = Math.floor(getHeapStatistics().total_available_size / JSON_COPIES);

@@ -1,4 +1,4 @@
-/** From the store's results to etcd's messages. */
+/** Converts the store's results to etcd's response messages. */
 import type {
   DeleteRangeResponse,
   KeyValue,
@@ -46,7 +46,7 @@ export function txnResponse(result: TxnResult, header: ResponseHeader): TxnRespo
 }
 
 function responseOp(result: OperationResult): ResponseOp {
-  // Within a txn etcd fills in the revision only.
+  // In a txn's nested responses, etcd sets only the header's revision.
   const header = { clusterId: 0n, memberId: 0n, revision: result.revision, raftTerm: 0 };
   switch (result.type) {
     case 'range':

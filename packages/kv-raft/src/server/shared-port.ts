@@ -3,16 +3,16 @@ import type { Socket } from 'node:net';
 import { Server as TlsServer, type TLSSocket } from 'node:tls';
 
 const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
-/** How long a client may take to show which protocol it speaks. */
+/** How long a client may take to send enough bytes for protocol detection. */
 const SNIFF_TIMEOUT_MS = 60_000;
 
-/** The protocols for a TLS server's ALPN. HTTP/1.1 comes first: only who speaks nothing else gets HTTP/2, as gRPC's clients do. */
+/** The ALPN protocols in order of preference. Only clients that do not offer HTTP/1.1, such as gRPC clients, get HTTP/2. */
 export const alpnProtocols: readonly string[] = ['http/1.1', 'h2'];
 
 /**
- * Lets HTTP/2 connections share the port of an HTTP/1.1 server: over TLS by ALPN, otherwise by HTTP/2's preface.
- * `accept` takes them with all that they have sent. Dispose of it when the server stops: connections that have not sent
- * anything are closed, and so is whatever comes until the server listens no more: nobody would wait for its end.
+ * Lets HTTP/2 connections share an HTTP/1.1 server's port. They are detected by ALPN over TLS, and otherwise by the preface, and
+ * passed to `accept` with no bytes consumed. Dispose of the result on shutdown. That closes new connections and those that are
+ * still undetected, which neither server would drain.
  */
 export function sharePort(server: Server, accept: (socket: Socket) => void): Disposable {
   const isTls = server instanceof TlsServer;
@@ -50,7 +50,7 @@ export function sharePort(server: Server, accept: (socket: Socket) => void): Dis
   };
 }
 
-/** Reads until it is clear whether it is the preface, and puts back what was read. */
+/** Reads just enough to detect the HTTP/2 preface, then pushes those bytes back onto the socket. */
 function sniff(socket: Socket, decide: (isHttp2: boolean) => void): void {
   let seen: Buffer = Buffer.alloc(0);
   const onError = (): void => void socket.destroy();

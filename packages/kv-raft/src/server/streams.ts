@@ -14,17 +14,17 @@ export interface StreamHandlers {
   readonly guard: AuthGuard;
   readonly credentialsOf: CredentialsOf;
   readonly leaderMonitor: LeaderMonitor;
-  /** Gets the connections that carry a stream. */
+  /** Collects the connections that carry a stream, which exempts them from the request timeout. */
   readonly connections: WeakSet<Socket>;
 }
 
-/** The gateway's way of writing the metadata `hasleader`. */
+/** The HTTP header for the gRPC metadata key `hasleader`. */
 const HAS_LEADER_HEADER = 'grpc-metadata-hasleader';
 
-/** Handles one message of a stream; a promise holds up the next one. */
+/** Handles one message of a stream. If it returns a promise, the next message waits for it. */
 type Receive = (message: unknown) => void | Promise<void>;
 
-/** Routes whose request is a stream of JSON objects and whose response is a stream of lines, both at once. */
+/** Adds the bidirectional streaming routes, watch and lease keepalive. They read JSON objects and write JSON lines. */
 export function addStreams(app: FastifyInstance, handlers: StreamHandlers, requestBytesMax: number): void {
   void app.register(async (scope) => {
     const open = new Set<ServerResponse>();
@@ -33,7 +33,7 @@ export function addStreams(app: FastifyInstance, handlers: StreamHandlers, reque
       if (raw.socket !== null) handlers.connections.add(raw.socket);
       raw.once('close', () => open.delete(raw));
     };
-    // A server that stops ends its streams: their clients go elsewhere.
+    // End open streams on shutdown, so that their clients fail over to another member.
     scope.addHook('preClose', (done) => {
       for (const raw of open) raw.end(() => raw.socket?.destroySoon());
       done();
@@ -71,7 +71,7 @@ export function addStreams(app: FastifyInstance, handlers: StreamHandlers, reque
   });
 }
 
-/** Feeds the request's messages to `handle`; an error is the stream's last line and ends it. Never rejects. */
+/** Passes each request message to `handle`. An error ends the stream and is sent as its last line. Never rejects. */
 async function receive(request: FastifyRequest, reply: FastifyReply, bytesMax: number, handle: Receive): Promise<void> {
   const { raw } = reply;
   raw.setHeader('content-type', 'application/json');
@@ -90,7 +90,7 @@ async function receive(request: FastifyRequest, reply: FastifyReply, bytesMax: n
   }
 }
 
-/** An error is the last line of a stream. */
+/** Ends a stream with the error as its last line. */
 function sendError(raw: ServerResponse, error: EtcdError): void {
   if (!raw.headersSent) raw.statusCode = error.httpStatus;
   raw.end(encodeStreamError(error));

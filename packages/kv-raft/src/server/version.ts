@@ -1,4 +1,4 @@
-/** The etcd version whose behaviour and JSON gateway are kept; clients choose features by it. */
+/** The etcd version whose behavior and JSON gateway kv-raft matches. Clients use it for feature detection. */
 export const ETCD_VERSION = '3.4.34';
-/** The cluster version that /version tells beside it. */
+/** The cluster version that `/version` reports. */
 export const CLUSTER_VERSION = '3.4.0';

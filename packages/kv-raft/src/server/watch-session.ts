@@ -14,26 +14,26 @@ import type { AuthGuard, Credentials } from './auth-guard.ts';
 import { encodedBytes, responseSizeError, type WireFormat } from './response-size.ts';
 import { keyValue } from './results.ts';
 
-/** A stream with more than this waiting in its socket gets no events until it is drained. */
+/** A stream with this many bytes buffered gets no events until it drains. */
 const SEND_BUFFER_BYTES_MAX = 1024 * 1024;
 const WATCHES_MAX = 10_000;
 
-/** Where a session's responses go: an HTTP response, or a gRPC stream. */
+/** The destination of a session's responses: an HTTP response or a gRPC stream. */
 export interface WatchOutput<E> {
   readonly writableLength: number;
   readonly writable: boolean;
   write(response: E | Buffer): void;
 }
 
-/** How events and responses are put on the wire. */
+/** The wire encoding of watch events and responses. */
 export interface WatchEncoding<E> {
-  /** Distinguishes what is encoded once for all watchers of a batch. */
+  /** Identifies this encoding in a batch's cache, which all watchers of the batch share. */
   readonly name: string;
   event(event: WatchEvent): E;
   response(response: WatchResponse, events: readonly E[]): E;
 }
 
-/** The JSON gateway's: one line for a response. */
+/** The JSON gateway's encoding: one line per response. */
 export const jsonLines: WatchEncoding<string> = {
   name: 'json',
   event: encodeWatchEvent,
@@ -44,21 +44,21 @@ export interface WatchSessionOptions<E = string> {
   readonly hub: WatchHub;
   readonly output: WatchOutput<E>;
   readonly encoding: WatchEncoding<E>;
-  /** The header of a response at `revision`; 0: without one. */
+  /** Builds a response header. A `revision` of 0 is omitted. */
   readonly header: (revision: number) => ResponseHeader;
   readonly currentRevision: () => number;
   /** Larger responses are split for watches that ask for fragments. */
   readonly fragmentBytesMax: number;
-  /** Whose stream it is, and who decides what they may see; absent: everything. */
+  /** The stream's credentials and the guard that authorizes its watches. If absent, all keys can be watched. */
   readonly access?: { readonly guard: AuthGuard; readonly credentials: Credentials };
 }
 
-/** One watch stream: requests come in as parsed JSON or its like, responses go out in the stream's encoding. */
+/** One client's watch stream. It takes decoded requests and writes responses in the stream's encoding. */
 export class WatchSession<E extends string | Uint8Array> implements WatchSink, Disposable {
   readonly #options: WatchSessionOptions<E>;
   readonly #stream: WatchStreamState;
   readonly #fragmented = new Set<number>();
-  /** Fragments that are encoded as the client reads them, and the responses that must follow them. */
+  /** Fragments that are encoded lazily as the client reads, and the responses queued behind them. */
   #backlog: Iterator<E>[] = [];
   #closed = false;
 
@@ -67,7 +67,7 @@ export class WatchSession<E extends string | Uint8Array> implements WatchSink, D
     this.#stream = options.hub.open(this);
   }
 
-  /** The next message must wait for the promise, if there is one. @throws EtcdError invalidRequest */
+  /** Handles a watch request. The caller must await any returned promise before the next one. @throws EtcdError invalidRequest */
   receive(message: unknown): void | Promise<void> {
     const request = decodeWatchRequest(message);
     if (request === undefined) return undefined;
@@ -80,7 +80,7 @@ export class WatchSession<E extends string | Uint8Array> implements WatchSink, D
     return undefined;
   }
 
-  /** The client reads again. */
+  /** Resumes sending after the output has drained. */
   drained(): void {
     this.#sendBacklog();
     if (this.#backlog.length === 0) this.#options.hub.drained(this.#stream);
@@ -121,7 +121,7 @@ export class WatchSession<E extends string | Uint8Array> implements WatchSink, D
 
   compacted(watchId: number, compactRevision: number): void {
     this.#fragmented.delete(watchId);
-    // etcd tells no revision and no reason beside the compact revision.
+    // etcd sends only the compact revision here, with no header revision or cancel reason.
     this.#send({ watchId, canceled: true, compactRevision });
   }
 
@@ -135,7 +135,7 @@ export class WatchSession<E extends string | Uint8Array> implements WatchSink, D
     this.#options.hub.close(this.#stream);
   }
 
-  /** Looked at when a watch is created; as in etcd it goes on when the right is taken away. */
+  /** Checks read permission only at creation. As in etcd, the watch continues if the permission is later revoked. */
   async #createIfPermitted(
     request: WatchCreateRequest,
     { guard, credentials }: NonNullable<WatchSessionOptions['access']>,
@@ -166,7 +166,7 @@ export class WatchSession<E extends string | Uint8Array> implements WatchSink, D
       return refuse('mvcc: duplicate watch ID provided on the WatchStream');
     if (this.#stream.watchers.size >= WATCHES_MAX)
       return refuse(`too many watches: the limit is ${WATCHES_MAX} per stream`);
-    // Nothing is sent before this call returns, so the answer comes before the first event.
+    // The hub sends no events synchronously, so the `created` response precedes the first event.
     const watchId = this.#options.hub.create(this.#stream, wanted, {
       range: { key, end },
       startRevision: Math.max(0, request.startRevision ?? 0),
@@ -235,11 +235,11 @@ export class WatchSession<E extends string | Uint8Array> implements WatchSink, D
   }
 }
 
-/** What a watch tells that may not be: etcd's text of the error, whatever the reason. */
+/** The cancel reason for a watch that fails authentication or authorization. etcd uses this text for every cause. */
 const CANCELED_FOR_PERMISSION = 'rpc error: code = PermissionDenied desc = etcdserver: permission denied';
 
 function rangeOf(request: WatchCreateRequest): KeyRange {
-  // An empty key is the least one.
+  // An empty key means the smallest possible key.
   const key = request.key.length === 0 ? '\0' : request.key.toString('latin1');
   return { key, end: request.rangeEnd?.toString('latin1') ?? '' };
 }

@@ -4,7 +4,7 @@ import type { Command } from './command.ts';
 import type { Comparison, Operation, TxnOperation } from '../mvcc/operation.ts';
 import type { AuthInfo, AuthStore } from '../auth/auth-store.ts';
 
-/** What access is decided by. */
+/** The state that authorization checks read. */
 export interface AccessContext {
   readonly auth: AuthStore;
   readonly leases: LeaseStore;
@@ -12,7 +12,7 @@ export interface AccessContext {
 
 type Verdict = ServerErrorCode | undefined;
 
-/** Whether `info` may do what `operation` says, both branches of a txn included; a code says why not. */
+/** Returns an error code unless the user may perform `operation`. Both branches of a txn are checked. */
 export function refuseOperation(context: AccessContext, info: AuthInfo | undefined, operation: Operation): Verdict {
   const { auth, leases } = context;
   if (!auth.enabled) return undefined;
@@ -23,7 +23,7 @@ export function refuseOperation(context: AccessContext, info: AuthInfo | undefin
       const range = { key: operation.key, end: '' };
       return (
         auth.refuseRange(info, range, 'write') ??
-        // A lease that holds keys of others could not be revoked by this user.
+        // Attaching a key to a lease requires write access to all of the lease's keys, as revoking it does.
         refuseLease(context, info, operation.lease) ??
         (operation.prevKv ? auth.refuseRange(info, range, 'read') : undefined)
       );
@@ -41,7 +41,7 @@ export function refuseOperation(context: AccessContext, info: AuthInfo | undefin
 }
 
 function refuseTxn(context: AccessContext, info: AuthInfo | undefined, txn: TxnOperation): Verdict {
-  // Also one that touches no key needs a user.
+  // Even a txn that touches no key requires an authenticated user.
   const stranger = context.auth.refuseStranger(info);
   if (stranger !== undefined) return stranger;
   const comparison = (each: Comparison): Verdict => context.auth.refuseRange(info, each, 'read');
@@ -49,7 +49,7 @@ function refuseTxn(context: AccessContext, info: AuthInfo | undefined, txn: TxnO
   return firstOf(txn.compare, comparison) ?? firstOf(txn.success, operation) ?? firstOf(txn.failure, operation);
 }
 
-/** Whether `info` may write all keys of a lease. */
+/** Returns an error code unless the user may write all keys attached to a lease. */
 function refuseLease({ auth, leases }: AccessContext, info: AuthInfo | undefined, id: bigint): Verdict {
   const lease = id === 0n ? undefined : leases.get(id);
   return lease === undefined
@@ -57,7 +57,7 @@ function refuseLease({ auth, leases }: AccessContext, info: AuthInfo | undefined
     : firstOf(lease.keys, (key) => auth.refuseRange(info, { key, end: '' }, 'write'));
 }
 
-/** Whether `info` may be told the keys of a lease. */
+/** Returns an error code unless the user may read all keys attached to a lease. */
 export function refuseLeaseKeys({ auth, leases }: AccessContext, info: AuthInfo | undefined, id: bigint): Verdict {
   return (
     auth.refuseStranger(info) ??
@@ -65,7 +65,9 @@ export function refuseLeaseKeys({ auth, leases }: AccessContext, info: AuthInfo 
   );
 }
 
-/** Whether `info` may have `command` applied. Looked at when it is applied, so that a right that was taken away meanwhile is gone. */
+/**
+ * Returns an error code unless the user may run `command`. It runs at apply time, so a revocation also stops in-flight writes.
+ */
 export function refuseCommand(context: AccessContext, info: AuthInfo | undefined, command: Command): Verdict {
   const { auth } = context;
   if (!auth.enabled) return undefined;
@@ -81,7 +83,7 @@ export function refuseCommand(context: AccessContext, info: AuthInfo | undefined
     case 'leaseExpire':
       return auth.refuseStranger(info) ?? refuseLease(context, info, command.id);
     case 'leaseKeepAlive':
-      // As in etcd: who knows the id of a lease may keep it alive.
+      // As in etcd, any client that knows a lease's ID may renew it.
       return undefined;
     case 'alarm':
       return auth.refuseAdmin(info);

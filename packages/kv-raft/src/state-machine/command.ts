@@ -1,8 +1,8 @@
 /**
- * Commands as they stand in the Raft log. The same bytes give the same effect on every member.
+ * The Raft log encoding of commands. Applying a command has the same effect on every member.
  *
  *   command     = origin  kind:u8  body
- *   origin      = format:u8 (1 anonymous, 2 a user, 3 the members themselves)  [user:bytes  authRevision:uvarint]
+ *   origin      = format:u8 (1 anonymous, 2 a user, 3 the cluster itself)  [user:bytes  authRevision:uvarint]
  *   body        = put | deleteRange | txn | compaction | leaseGrant | leaseRevoke | leaseKeepAlive | alarm | auth |
  *                 leaseExpire, by kind
  *   put         = flags:u8 (1 prevKv, 2 ignoreValue, 4 ignoreLease, 8 has a lease)  key:bytes  value:bytes  [lease:i64]
@@ -49,14 +49,14 @@ export type Command =
   | { readonly type: 'compaction'; readonly revision: number }
   | { readonly type: 'leaseGrant'; readonly id: bigint; readonly ttl: number }
   | { readonly type: 'leaseRevoke'; readonly id: bigint }
-  /** Revokes the lease unless it was renewed after the command `renewedIndex`, on which the decision rests. */
+  /** Revokes an expired lease, unless it was renewed after log index `renewedIndex`, the last renewal that the leader saw. */
   | { readonly type: 'leaseExpire'; readonly id: bigint; readonly renewedIndex: number }
-  /** Starts the lease's time again on every member; changes nothing that is replicated. */
+  /** Resets the lease's TTL on every member and updates its `renewedIndex`. The store's revision does not change. */
   | { readonly type: 'leaseKeepAlive'; readonly id: bigint }
   | { readonly type: 'alarm'; readonly activate: boolean; readonly memberId: bigint; readonly alarm: AlarmType }
   | { readonly type: 'auth'; readonly operation: AuthOperation };
 
-/** On whose behalf a command is proposed: nobody's, a user's, or the members' own. */
+/** The identity that a command runs as: an anonymous client, the cluster itself, or an authenticated user. */
 export type Origin = 'anonymous' | 'cluster' | AuthInfo;
 
 const formats = { anonymous: 1, user: 2, cluster: 3 } as const;
@@ -74,10 +74,10 @@ const kinds = {
   leaseExpire: 11,
 } as const satisfies Record<Command['type'] | 'range', number>;
 
-/** Nested txns deeper than this are refused at the edge (each level costs at least one of the txn's operations). */
+/** Maximum txn nesting depth. Request validation rejects deeper txns, because each level counts toward the operation limit. */
 const NESTING_MAX = 128;
 
-/** Encodes commands; one encoder serves one caller after the other. */
+/** Encodes commands into log entry data, reusing one buffer across calls. */
 export class CommandEncoder {
   readonly #writer = new BinaryWriter();
 
@@ -126,12 +126,12 @@ export class CommandEncoder {
   }
 }
 
-/** @throws RangeError for bytes that are no command */
+/** @throws RangeError if the bytes are not a valid command */
 export function decodeCommand(data: Uint8Array): Command {
   return decodeProposal(data).command;
 }
 
-/** @throws RangeError for bytes that are no command */
+/** Decodes a command and its origin. @throws RangeError if the bytes are not a valid command */
 export function decodeProposal(data: Uint8Array): { readonly command: Command; readonly origin: Origin } {
   const reader = new BinaryReader(data);
   const origin = readOrigin(reader);

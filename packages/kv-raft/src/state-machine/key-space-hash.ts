@@ -5,8 +5,8 @@ import { recordPayloads } from './snapshot.ts';
 import type { MvccStore } from '../mvcc/store.ts';
 
 /**
- * Must change whenever equal stores would get another hash, as with a new encoding of records: members compare hashes only
- * within one version. Releases that report no version compute version 1.
+ * Must change whenever the same store would hash differently, for example with a new record encoding. Members compare only hashes
+ * of the same version. Releases that report no version compute version 1.
  */
 export const HASH_VERSION = 1;
 
@@ -14,28 +14,30 @@ export const HASH_VERSION = 1;
 export interface KeySpaceHash {
   readonly hash: number;
   readonly revision: number;
-  /** Hashes of equal stores are equal only when this is, too. */
+  /** Hashes are comparable only if their compaction revisions are equal. */
   readonly compactRevision: number;
 }
 
 /**
- * The hash of `store` at `revision`; 0: the newest. Equal on all members, however far the physical compaction of each has come.
- * Takes its time in small pieces.
+ * Hashes `store` at `revision` (0 for the latest), yielding to the event loop between chunks. The result does not depend on how
+ * far physical compaction has progressed.
  * @throws EtcdError futureRevision, compacted
  */
 export async function hashKeySpace(store: MvccStore, revision: number): Promise<KeySpaceHash> {
-  // As etcd has it: the compacted revision itself can be read, but not hashed.
+  // As in etcd, the compaction revision itself can be read but not hashed.
   if (revision > 0 && revision <= store.compactRevision) throw new EtcdError('compacted');
   return await hashAt(store, revision === 0 ? store.revision : revision);
 }
 
 /** A hash that members compare with each other. */
 export interface ComparableHash extends KeySpaceHash {
-  /** Default 1. */
+  /** The HASH_VERSION of the member that computed the hash. Default 1. */
   readonly hashVersion?: number;
 }
 
-/** The same for another member, which may also ask for the compacted revision: an idle store can stay at it for long. */
+/**
+ * Hashes `store` for a peer. Unlike `hashKeySpace`, it accepts the compaction revision, where an idle store may stay for long.
+ */
 export async function hashForPeer(store: MvccStore, revision: number): Promise<ComparableHash> {
   if (revision < store.compactRevision) throw new EtcdError('compacted');
   return { ...(await hashAt(store, revision)), hashVersion: HASH_VERSION };
@@ -48,7 +50,7 @@ async function hashAt(store: MvccStore, revision: number): Promise<KeySpaceHash>
   try {
     let hash = crc32(`${at.revision}/${at.compactRevision}`);
     for (const payload of recordPayloads(store, at)) {
-      // Without its head: where records are cut into payloads depends on what is stored beside them.
+      // Skip the payload's type byte, so that the hash does not depend on payload boundaries, which can differ between members.
       hash = crc32(payload.subarray(1), hash);
       await nextTurn();
     }

@@ -13,13 +13,13 @@ import type { VersionArchive } from '../mvcc/version-archive.ts';
 
 const MAGIC = Buffer.from('naruKV\u0001\u0000', 'latin1');
 const FRAME_HEAD_BYTES = 8;
-/** A frame holds one payload: at most some keys beyond its usual size, each with all its versions. */
+/** Maximum frame size. A payload can far exceed its target size, because a key's versions are never split across payloads. */
 const FRAME_BYTES_MAX = 2 ** 31 - 1;
 const CHUNK_BYTES_MAX = 1024 * 1024;
 
 /**
- * Streams `store` as it is now, in chunks of at most 1 MiB. It stays pinned until the stream ends or is given up: by
- * `return`, also when it was never begun.
+ * Streams a snapshot of `store` in chunks of at most 1 MiB. Calls `unpin` when the stream ends or its `return` is called, even if
+ * iteration never started.
  */
 export function writeSnapshot(
   store: MvccStore,
@@ -27,7 +27,7 @@ export function writeSnapshot(
   unpin: () => void,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   const chunks = chunksOf(store, header, unpin);
-  // A generator that was not begun has no `finally` to run.
+  // `return` on an unstarted generator does not run its `finally` block, so unpin explicitly.
   const giveUp = chunks.return.bind(chunks);
   chunks.return = async (value) => {
     unpin();
@@ -56,7 +56,7 @@ async function* chunksOf(
   }
 }
 
-/** Builds a store out of a stream. @throws RangeError when it is cut short or damaged */
+/** Builds a store from a snapshot stream. @throws RangeError if the stream is truncated or corrupt */
 export async function readSnapshot(
   chunks: AsyncIterable<Uint8Array>,
   archive?: VersionArchive,

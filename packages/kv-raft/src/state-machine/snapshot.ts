@@ -1,6 +1,6 @@
 /**
- * The whole store as a sequence of payloads, at one revision and without what is compacted, so that equal stores give
- * equal payloads however far the physical compaction of each has come.
+ * Encodes the store at one revision as a sequence of payloads. Compacted versions are omitted, so that equal stores encode the
+ * same records regardless of how far physical compaction has progressed.
  *
  *   payload  = header | auth (or none) | records | end
  *   header   = 1:u8  appliedIndex:uvarint  revision:uvarint  compactRevision:varint
@@ -24,9 +24,9 @@ const RECORDS = 2;
 const END = 3;
 const AUTH = 4;
 
-/** A records payload ends when it is at least this long. */
+/** Target size of a records payload. It ends after the first key that reaches this size. */
 const RECORDS_BYTES = 256 * 1024;
-/** Keys looked at for one payload, so that making one never takes long. */
+/** Maximum number of keys visited per payload, which bounds how long the event loop is blocked. */
 const RECORDS_KEYS = 2000;
 
 export interface Alarm {
@@ -34,21 +34,18 @@ export interface Alarm {
   readonly alarm: AlarmType;
 }
 
-/** What a snapshot holds beside the records. */
+/** The part of a snapshot other than the key records. */
 export interface SnapshotHeader {
   readonly appliedIndex: number;
   readonly revision: number;
   readonly compactRevision: number;
   readonly leases: readonly { readonly id: bigint; readonly ttl: number; readonly renewedIndex: number }[];
   readonly alarms: readonly Alarm[];
-  /** Users, roles and permissions; absent: none. */
+  /** The encoded users, roles and permissions; absent if there are none. */
   readonly auth?: Uint8Array;
 }
 
-/**
- * The payloads of `store` as it is when the first one is taken. The store may change between one payload and the next,
- * but must be pinned.
- */
+/** Yields the payloads of `store` at the header's revision. The store may be written between payloads, but must be pinned. */
 export function* snapshotPayloads(store: MvccStore, header: SnapshotHeader): Generator<Buffer, void, undefined> {
   const writer = new BinaryWriter();
   writer.u8(HEADER);
@@ -75,8 +72,8 @@ export function* snapshotPayloads(store: MvccStore, header: SnapshotHeader): Gen
 }
 
 /**
- * The records at `revision`. Equal stores give equal records, but may give them in other pieces, each with a byte at its
- * head. Returns how many keys there were.
+ * Yields the key records at `revision`, and returns the number of keys. Equal stores yield equal records, but may split them into
+ * payloads differently. Each payload starts with a type byte.
  */
 export function* recordPayloads(
   store: MvccStore,
@@ -109,7 +106,7 @@ export function* recordPayloads(
   return keys;
 }
 
-/** Builds a store out of payloads. @throws RangeError for payloads that are not a snapshot */
+/** Builds a store from snapshot payloads. @throws RangeError if the payloads are not a valid snapshot */
 export class SnapshotLoader {
   readonly #store: MvccStore;
   #header: SnapshotHeader | undefined;

@@ -15,33 +15,33 @@ import type { VersionArchive } from '../mvcc/version-archive.ts';
 import type { Version } from '../mvcc/version.ts';
 import { readSnapshot, writeSnapshot } from './snapshot-stream.ts';
 
-/** What a command answers: an operation's result, the revision for those without one, a lease's time, or a refusal. */
+/** The result of applying a command. Commands without a result of their own return `done` with the store's revision. */
 export type CommandResult =
   | OperationResult
   | Refusal
   | { readonly type: 'done'; readonly revision: number }
-  /** `ttl` is 0 when there is no such lease. */
+  /** The result of a keepalive. `ttl` is 0 if the lease does not exist. */
   | { readonly type: 'renewed'; readonly revision: number; readonly ttl: number }
   | { readonly type: 'authenticated'; readonly revision: number; readonly token: string };
 
 export interface StateMachineEvents {
-  /** Changes of one or more revisions, in order, after all of them are applied. */
+  /** Called after a batch of entries is applied, with the changes of all its revisions in order. */
   changed(changes: readonly Version[]): void;
-  /** The store was compacted: physical compaction is to be driven. */
+  /** Called after a logical compaction. The listener must run the physical compaction. */
   compacted(): void;
-  /** Everything was replaced by a snapshot. */
+  /** Called after a snapshot has replaced the whole state. */
   restored(): void;
   leadershipChanged(term: number | undefined): void;
 }
 
 /**
- * The replicated state: keys, leases, alarms, users. Synchronous and deterministic but for the clocks of leases and tokens,
- * which are local.
+ * The replicated state: keys, leases, alarms and users. Commands are applied synchronously and deterministically. Only the expiry
+ * times of leases and tokens are local to a member.
  */
 export class KvStateMachine implements StateMachine<CommandResult> {
   readonly leaseClock = new LeaseClock();
   readonly tokens: SimpleTokens;
-  /** Milliseconds of a clock that never goes backwards. */
+  /** A monotonic clock in milliseconds. */
   readonly #now: () => number;
   readonly #events: StateMachineEvents;
   readonly #newArchive: (() => VersionArchive) | undefined;
@@ -54,7 +54,9 @@ export class KvStateMachine implements StateMachine<CommandResult> {
     readonly now: () => number;
     readonly events: StateMachineEvents;
     readonly authTokenTtlMs?: number | undefined;
-    /** Each store has its own: a snapshot may still read the one that was replaced. Default: all versions stay in memory. */
+    /**
+     * Creates an archive per store, because a snapshot may still be reading a replaced store. Default: versions stay in memory.
+     */
     readonly newArchive?: (() => VersionArchive) | undefined;
   }) {
     this.#newArchive = options.newArchive;
@@ -152,7 +154,7 @@ export class KvStateMachine implements StateMachine<CommandResult> {
         return this.#revoke(command.id);
       case 'leaseExpire': {
         const lease = store.leases.get(command.id);
-        // Renewed since it was found to have expired: who renewed it was promised its whole time.
+        // A lease that was renewed after the leader saw it expire must get its full TTL.
         const isRenewed = lease !== undefined && lease.renewedIndex !== command.renewedIndex;
         return isRenewed ? { type: 'done', revision: store.revision } : this.#revoke(command.id);
       }

@@ -1,6 +1,6 @@
 import { NO_END, type KeyRange } from '../mvcc/operation.ts';
 
-/** Above every key: code units of latin-1 strings end at 0xff. */
+/** Sorts after every key, because latin-1 code units are at most 0xff. */
 const INFINITY = '\uffff';
 
 interface Entry<T> {
@@ -13,8 +13,8 @@ interface Entry<T> {
 }
 
 /**
- * Finds the values whose range holds a key: single keys by hash, ranges by an interval tree laid out in a sorted array,
- * which is rebuilt by the first search after ranges came or went. At most one value per range.
+ * Finds the values whose range contains a key, with at most one value per range. Single keys are in a hash map. Ranges are in an
+ * interval tree over a sorted array, which is rebuilt lazily after ranges are added or removed.
  */
 export class RangeIndex<T> {
   readonly #keys = new Map<string, T>();
@@ -48,7 +48,7 @@ export class RangeIndex<T> {
     this.#sorted = undefined;
   }
 
-  /** Calls `visit` with each value whose range holds `key`. */
+  /** Calls `visit` with each value whose range contains `key`. */
   match(key: string, visit: (value: T) => void): void {
     const exact = this.#keys.get(key);
     if (exact !== undefined) visit(exact);
@@ -64,7 +64,7 @@ export class RangeIndex<T> {
   }
 }
 
-/** The root of the subtree [low, high] is its middle. */
+/** Computes `maxEnd` for the subtree [low, high], whose root is the middle element. */
 function setMaxEnds<T>(sorted: readonly Entry<T>[], low: number, high: number): string {
   const middle = (low + high) >>> 1;
   const root = sorted[middle] as Entry<T>;

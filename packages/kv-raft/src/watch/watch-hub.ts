@@ -4,12 +4,12 @@ import type { MvccStore } from '../mvcc/store.ts';
 import type { Version } from '../mvcc/version.ts';
 import { RangeIndex } from './range-index.ts';
 
-/** Changes that a catching-up watcher looks at in one step. */
+/** Number of changes that a lagging watcher scans per catch-up step. */
 const CATCH_UP_CHANGES = 2000;
-/** Bytes of values that one catch-up response may hold before it ends with its revision. */
+/** Target size of a catch-up response. It ends at the first revision boundary after this size. */
 const CATCH_UP_BYTES = 1024 * 1024;
 
-/** Events that go to all watchers of a group alike; `cache` keeps what their sinks encode, so that it is done once. */
+/** Events shared by all watchers of a group. `cache` holds their encoded forms, so that each is encoded only once. */
 export interface EventBatch {
   /** All events up to this revision are in this batch or were sent before. */
   readonly revision: number;
@@ -19,23 +19,23 @@ export interface EventBatch {
 
 export interface HubEvent {
   readonly change: Version;
-  /** Only when the watcher asked for it, and it existed and is not compacted. */
+  /** The key's previous version, if the watcher set `prevKv` and that version exists and is not compacted. */
   readonly previous: Version | undefined;
 }
 
-/** Where a stream's responses go. Nothing throws; each returns at once. */
+/** Receives a stream's responses. Its methods must not throw or block. */
 export interface WatchSink {
-  /** False while too much is waiting to be sent: then only answers to requests are sent, no events. */
+  /** False while the send buffer is full. Events are then held back, but responses to requests are still sent. */
   readonly writable: boolean;
   events(watchId: number, batch: EventBatch): void;
   compacted(watchId: number, compactRevision: number): void;
-  /** An empty response: everything up to `revision` was sent. `watchId` -1 is about all watches of the stream. */
+  /** Sends a progress notification: all events up to `revision` were sent. A `watchId` of -1 covers the whole stream. */
   progress(watchId: number, revision: number): void;
 }
 
 export interface WatchOptions {
   readonly range: KeyRange;
-  /** First revision to send; 0: the next one. */
+  /** The first revision to send; 0 starts after the current revision. */
   readonly startRevision: number;
   readonly filters: readonly WatchFilter[];
   readonly prevKv: boolean;
@@ -46,15 +46,15 @@ interface Watcher {
   readonly id: number;
   readonly stream: WatchStreamState;
   readonly options: WatchOptions;
-  /** All matching events before it were sent. */
+  /** The next revision to send. All matching events before it were sent. */
   next: number;
-  /** Its group while it is on the fast path. */
+  /** The watcher's group while it is synced; undefined while it lags. */
   group: Group | undefined;
-  /** Something was sent since the last progress notification. */
+  /** Whether events were sent since the last progress notification interval. */
   active: boolean;
 }
 
-/** Watchers of one range that want the same events. */
+/** Synced watchers with the same range, filters and `prevKv`, which receive identical events. */
 interface Group {
   readonly key: string;
   readonly options: WatchOptions;
@@ -62,14 +62,14 @@ interface Group {
   pending: HubEvent[];
 }
 
-/** All groups of one range, by what they want. */
+/** The groups of one range, keyed by their filters and `prevKv`. */
 type RangeGroups = Map<string, Group>;
 
-/** One stream of a client: its watchers and its sink. */
+/** The watchers and sink of one client stream. */
 export class WatchStreamState {
   readonly sink: WatchSink;
   readonly watchers = new Map<number, Watcher>();
-  /** Watchers that are not on the fast path. */
+  /** Watchers that are catching up from the history, like etcd's unsynced watchers. */
   readonly lagging = new Set<Watcher>();
   progressRequested = false;
   nextId = 0;
@@ -80,25 +80,25 @@ export class WatchStreamState {
 }
 
 /**
- * Brings changes to watchers. Those that are up to date and whose client reads are on the fast path: each change is matched
- * against the index of ranges and its events go out, once encoded, as soon as they are applied. All others lag: they are
- * caught up from the store's history in bounded steps and hold no events meanwhile, so a slow client costs no memory
- * beyond its socket's buffer. One whose place in the history was compacted is canceled with the compact revision.
+ * Dispatches changes to watchers. A watcher is synced if it is up to date and its client keeps reading. Each applied change is
+ * matched against the range index, encoded once and sent to synced watchers immediately. The others lag: they catch up from the
+ * store's history in bounded steps and buffer no events, so a slow client costs only its socket buffer. A lagging watcher whose
+ * next revision is compacted is canceled with the compact revision.
  *
- * Guarantees per watcher: events in the order of revisions, each once, none missing, all of one revision in one response.
+ * Each watcher receives every matching event exactly once, in revision order, with all events of a revision in one response.
  */
 export class WatchHub {
   readonly #index = new RangeIndex<RangeGroups>();
   readonly #streams = new Set<WatchStreamState>();
-  /** Streams with lagging watchers that can be caught up. */
+  /** Writable streams with lagging watchers, queued for a catch-up step. */
   readonly #backlog = new Set<WatchStreamState>();
-  /** Streams that wait for their progress until the store has reached where their watchers start. */
+  /** Streams whose progress request is deferred until the store reaches their watchers' start revisions. */
   readonly #early = new Set<WatchStreamState>();
   readonly #schedule: (step: () => void) => void;
   #scheduled = false;
   #store: MvccStore;
 
-  /** `schedule` calls back soon, after other work had its turn. */
+  /** `schedule` must run its callback asynchronously, after pending I/O. */
   constructor(store: MvccStore, schedule: (step: () => void) => void) {
     this.#store = store;
     this.#schedule = schedule;
@@ -126,7 +126,7 @@ export class WatchHub {
     return stream;
   }
 
-  /** Removes a stream and its watchers; its sink is called no more. */
+  /** Removes a stream and its watchers. Its sink is not called again. */
   close(stream: WatchStreamState): void {
     for (const watcher of stream.watchers.values()) this.#leaveGroup(watcher);
     stream.watchers.clear();
@@ -136,7 +136,9 @@ export class WatchHub {
     this.#early.delete(stream);
   }
 
-  /** Adds a watcher; undefined if `watchId` is taken. 0 chooses one. Its events come after this call has returned. */
+  /**
+   * Adds a watcher and returns its ID, or undefined if `watchId` is in use. 0 allocates an ID. No event is sent synchronously.
+   */
   create(stream: WatchStreamState, watchId: number, options: WatchOptions): number | undefined {
     let id = watchId;
     if (id === 0) {
@@ -151,7 +153,7 @@ export class WatchHub {
     return id;
   }
 
-  /** False if there is no such watcher. */
+  /** Removes a watcher. Returns false if it does not exist. */
   cancel(stream: WatchStreamState, watchId: number): boolean {
     const watcher = stream.watchers.get(watchId);
     if (watcher === undefined) return false;
@@ -161,15 +163,15 @@ export class WatchHub {
   }
 
   /**
-   * Answers as soon as all events up to the store's revision were sent to all watchers of the stream, and it has reached the
-   * first revision that each of them wants: a member that lags would take its client back behind what that knows.
+   * Sends a progress notification once all of the stream's watchers are synced and the store has reached their start revisions.
+   * Otherwise a lagging member would report a revision older than one that the client has already seen.
    */
   requestProgress(stream: WatchStreamState): void {
     stream.progressRequested = true;
     this.#answerProgress(stream);
   }
 
-  /** Sends each watcher that asked for it a progress response, unless events went to it since the last time. */
+  /** Sends a progress notification to each synced `progressNotify` watcher that got no events since the last call. */
   notifyProgress(): void {
     const { revision } = this.#store;
     for (const stream of this.#streams)
@@ -180,7 +182,7 @@ export class WatchHub {
       }
   }
 
-  /** Takes the changes of one or more revisions, just applied. */
+  /** Dispatches the changes of one or more newly applied revisions to the synced watchers. */
   changed(changes: readonly Version[]): void {
     const touched = new Set<Group>();
     for (const change of changes)
@@ -200,20 +202,20 @@ export class WatchHub {
     for (const stream of this.#early) this.#answerProgress(stream);
   }
 
-  /** The client of a stream reads again: what lags is caught up. */
+  /** Resumes catch-up for a stream whose send buffer has drained. */
   drained(stream: WatchStreamState): void {
     if (stream.lagging.size === 0) this.#answerProgress(stream);
     else this.#addBacklog(stream);
   }
 
-  /** The store was replaced: every watcher goes on from where it is in the new one's history. */
+  /** Switches to a store restored from a snapshot. Each watcher resumes from its position in the new store's history. */
   restored(store: MvccStore): void {
     const sentUpTo = this.#store.revision;
     this.#store = store;
     for (const stream of this.#streams)
       for (const watcher of stream.watchers.values()) {
         if (watcher.group === undefined) continue;
-        // Who is on the fast path was sent all that it wants of the old store, though its last event may be long ago.
+        // A synced watcher has seen all of the old store, even if its last event was long ago.
         watcher.next = Math.max(watcher.next, sentUpTo + 1);
         if (watcher.next > store.revision) continue;
         this.#leaveGroup(watcher);
@@ -236,7 +238,7 @@ export class WatchHub {
     for (const watcher of group.watchers) {
       if (last < watcher.next) continue;
       if (!watcher.stream.sink.writable) {
-        // It misses these events: from here on it is caught up from the history, starting with the first of them.
+        // The sink is full, so the watcher lags. It will catch up from the history, starting with the first of these events.
         watcher.next = Math.max(watcher.next, first);
         this.#leaveGroup(watcher);
         this.#lag(watcher);
@@ -267,7 +269,7 @@ export class WatchHub {
     });
   }
 
-  /** One bounded step for one lagging watcher; the streams take turns. */
+  /** Runs one bounded catch-up step for one lagging watcher. Streams are served round-robin. */
   #step(): void {
     const [stream] = this.#backlog;
     if (stream === undefined) return;
@@ -283,7 +285,7 @@ export class WatchHub {
   #catchUp(watcher: Watcher): void {
     const store = this.#store;
     const { stream, options } = watcher;
-    // Its turn is over for now: others of the stream come first.
+    // If the watcher still lags afterward, it is re-added at the end, behind the stream's other watchers.
     stream.lagging.delete(watcher);
     if (watcher.next < store.compactRevision) {
       stream.watchers.delete(watcher.id);
@@ -296,7 +298,7 @@ export class WatchHub {
     let upTo = store.revision;
     let previousMain = 0;
     for (const change of store.history.from(watcher.next)) {
-      // A step ends between two revisions only.
+      // Stop only at a revision boundary, so that a revision's events stay in one response.
       if (change.main !== previousMain && (looked >= CATCH_UP_CHANGES || bytes >= CATCH_UP_BYTES)) {
         upTo = previousMain;
         break;

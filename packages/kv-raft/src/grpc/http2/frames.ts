@@ -4,7 +4,7 @@
  *   frame = length:u24 type:u8 flags:u8 stream:u32 payload                 all big-endian
  */
 export const FRAME_HEAD_BYTES = 9;
-/** No frame's payload may be longer: the least that HTTP/2 allows, and what both ends assume when nothing is said. */
+/** Maximum frame payload: the default and smallest permitted value of SETTINGS_MAX_FRAME_SIZE. */
 export const FRAME_BYTES_MAX = 16_384;
 export const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
 
@@ -30,7 +30,7 @@ export const settings = {
   MAX_HEADER_LIST_SIZE: 6,
 } as const;
 
-/** Section 7. */
+/** HTTP/2 error codes (RFC 9113, section 7). */
 export const errorCodes = {
   NO_ERROR: 0,
   PROTOCOL_ERROR: 1,
@@ -45,7 +45,7 @@ export const errorCodes = {
 } as const;
 export type ErrorCode = keyof typeof errorCodes;
 
-/** A client broke the protocol so that the connection cannot go on. */
+/** An HTTP/2 connection error: a protocol violation by the client that closes the connection. */
 export class Http2Error extends Error {
   override readonly name = 'Http2Error';
   readonly code: ErrorCode;
@@ -56,7 +56,7 @@ export class Http2Error extends Error {
   }
 }
 
-/** Writes the head of a frame whose payload has `length` bytes. */
+/** Writes the 9-byte header of a frame with a payload of `length` bytes. */
 export function writeFrameHead(
   target: Buffer,
   at: number,
@@ -83,7 +83,7 @@ export function frame(type: number, flag: number, stream: number, payload: Buffe
   return bytes;
 }
 
-/** A frame whose payload is 32-bit numbers. */
+/** Builds a frame whose payload is a sequence of 32-bit integers. */
 export function numbersFrame(type: number, stream: number, ...numbers: readonly number[]): Buffer {
   const payload = Buffer.allocUnsafe(4 * numbers.length);
   for (const [i, number] of numbers.entries()) payload.writeUInt32BE(number, 4 * i);
@@ -99,11 +99,11 @@ export function settingsFrame(values: readonly (readonly [setting: number, value
   return frame(frameTypes.SETTINGS, 0, 0, payload);
 }
 
-/** Cuts what a client sends into frames. */
+/** Splits a client's byte stream into HTTP/2 frames. */
 export class FrameCutter {
   #rest: Buffer | undefined;
 
-  /** Calls `visit` with each frame that `chunk` completes. @throws Http2Error for a frame that is too long, and what `visit` throws */
+  /** Calls `visit` for each frame that `chunk` completes. @throws Http2Error for an oversized frame; any error from `visit` */
   push(chunk: Buffer, visit: (type: number, flag: number, stream: number, payload: Buffer) => void): void {
     const data = this.#rest === undefined ? chunk : Buffer.concat([this.#rest, chunk]);
     this.#rest = undefined;

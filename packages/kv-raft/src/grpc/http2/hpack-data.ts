@@ -64,8 +64,8 @@ export const staticTable: readonly (readonly [name: string, value: string])[] = 
 ];
 
 /**
- * RFC 7541, appendix B: how many bits the code of each octet has; the last one is of the end of the string. The code is
- * canonical: codes count up through the symbols of one length, and the lengths follow each other.
+ * RFC 7541, appendix B: the Huffman code length in bits of each octet, followed by that of EOS. The code is canonical, so the
+ * lengths determine it: codes are assigned in order of length, then of symbol.
  */
 // oxfmt-ignore
 export const huffmanBits: readonly number[] = [

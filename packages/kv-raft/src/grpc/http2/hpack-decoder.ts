@@ -17,12 +17,12 @@ const END_OF_STRING = 256;
 
 type Header = readonly [name: string, value: string];
 
-/** What is no HPACK: the connection cannot go on, as both ends' tables are no longer the same. */
+/** An invalid HPACK block. It is fatal to the connection, because the two dynamic tables are then out of sync. */
 export class HpackError extends Error {
   override readonly name = 'HpackError';
 }
 
-/** Per node of the code's tree two numbers: the node, or, from LEAF on, the symbol that follows on a 0 and on a 1. */
+/** The Huffman tree stores two children per node, for bits 0 and 1. A child is a node index, or LEAF plus a symbol. */
 const LEAF = 0x1_0000;
 
 function huffmanTree(): Int32Array {
@@ -48,7 +48,7 @@ function huffmanTree(): Int32Array {
   return Int32Array.from(nodes);
 }
 
-/** The headers of one connection's requests, which share a table. */
+/** Decodes the request headers of one connection, which share a dynamic table. */
 export class HpackDecoder {
   static #sharedTree: Int32Array | undefined;
   readonly #tree = (HpackDecoder.#sharedTree ??= huffmanTree());
@@ -60,12 +60,12 @@ export class HpackDecoder {
   #block: Buffer = Buffer.alloc(0);
   #at = 0;
 
-  /** A list of headers of more than `listBytesMax` bytes is an error. */
+  /** `listBytesMax` limits the decoded size of a header list. */
   constructor(listBytesMax: number) {
     this.#listBytesMax = listBytesMax;
   }
 
-  /** The headers of a block, in order. @throws HpackError */
+  /** Decodes a header block into its fields, in order. @throws HpackError */
   decode(block: Buffer): readonly Header[] {
     this.#block = block;
     this.#at = 0;
@@ -152,7 +152,7 @@ export class HpackDecoder {
     const tree = this.#tree;
     let text = '';
     let node = 0;
-    /** Bits since the last symbol, and whether all of them are ones, as those that fill up the last octet are. */
+    /** Bits read since the last symbol. `ones` tracks whether they are all 1, as valid padding must be. */
     let rest = 0;
     let ones = true;
     for (const octet of octets)

@@ -1,6 +1,6 @@
 import { staticTable } from './hpack-data.ts';
 
-/** A block of headers, each a literal that is not added to the client's table: blocks are independent and can be kept. */
+/** Encodes a header block without using the dynamic table, so that the result can be cached and reused on any connection. */
 export function encodeHeaders(headers: readonly (readonly [name: string, value: string])[]): Buffer {
   const parts: Buffer[] = [];
   for (const [name, value] of headers) {
@@ -21,7 +21,7 @@ function string(text: string): Buffer {
   return Buffer.concat([integer(text.length, 7), Buffer.from(text, 'latin1')]);
 }
 
-/** An integer after zero bits, with a prefix of `bits` bits. */
+/** Encodes an HPACK integer with a `bits`-bit prefix. The first octet's remaining high bits are zero. */
 function integer(value: number, bits: number): Buffer {
   const mask = 2 ** bits - 1;
   if (value < mask) return Buffer.from([value]);

@@ -20,25 +20,25 @@ import { Http2Stream, type StreamConnection } from './http2-stream.ts';
 
 const WINDOW_DEFAULT_BYTES = 65_535;
 const WINDOW_MAX_BYTES = 0x7fff_ffff;
-/** What one stream may send before it is dealt with. */
+/** The receive window of each stream. */
 const STREAM_WINDOW_BYTES = 1 << 20;
-/** What all streams of a connection together may send before it is dealt with: the bound of memory for a client's requests. */
+/** The receive window of a connection, which bounds the memory for one client's unread requests. */
 const CONNECTION_WINDOW_BYTES = 16 << 20;
-/** While more waits in the socket, streams keep what they have to send. */
+/** Streams stop sending DATA while the socket's write buffer exceeds this size. */
 const SOCKET_BACKLOG_BYTES_MAX = 1 << 20;
-/** A client that asks for answers (pings, settings) but does not read them is cut off. */
+/** The connection is closed above this write buffer size, as when a client sends PING or SETTINGS but never reads the acks. */
 const SOCKET_BACKLOG_BYTES_LIMIT = 8 << 20;
-/** Of one request's headers, encoded and decoded. */
+/** Maximum size of one request's headers, both encoded and decoded. */
 const HEADER_BYTES_MAX = 64 << 10;
-/** What goes out in one turn and is not larger is copied into one piece. */
+/** Pending output up to this size is concatenated into a single socket write. */
 const COALESCE_BYTES_MAX = 256 << 10;
 
 interface Http2ConnectionOptions {
-  /** Streams at one time. */
+  /** Maximum number of concurrent streams. */
   readonly streamsMax: number;
-  /** A request's headers have come. Must not throw. */
+  /** Called when a request's headers have arrived. Must not throw. */
   readonly onStream: (stream: Http2Stream) => void;
-  /** The connection is over; a client's mistake, if that is why. */
+  /** Called when the connection closes, with the protocol error that caused it, if any. */
   readonly onClosed: (error: Http2Error | undefined) => void;
 }
 
@@ -50,9 +50,8 @@ interface HeaderBlock {
 }
 
 /**
- * The server's side of HTTP/2 (RFC 9113), as much as gRPC needs: no push, no priorities, no upgrade. In the place of
- * node:http2 because that spends more time on a small call than all the rest of a put takes, and because it refuses the
- * authorities that etcdctl 3.4 sends.
+ * The subset of an HTTP/2 server (RFC 9113) that gRPC needs: no push, priorities or upgrade. It replaces node:http2, whose
+ * overhead on a small call exceeds the rest of a put, and which rejects the `:authority` values that etcdctl 3.4 sends.
  */
 export class Http2Connection implements StreamConnection {
   readonly #socket: Socket;
@@ -60,7 +59,7 @@ export class Http2Connection implements StreamConnection {
   readonly #cutter = new FrameCutter();
   readonly #hpack = new HpackDecoder(HEADER_BYTES_MAX);
   readonly #streams = new Map<number, Http2Stream>();
-  /** Streams with something to send that they may not. */
+  /** Streams whose queued data is blocked by flow control or socket backpressure. */
   readonly #blocked = new Set<Http2Stream>();
   #preface: Buffer | undefined = Buffer.alloc(0);
   #isFirstFrame = true;
@@ -68,9 +67,9 @@ export class Http2Connection implements StreamConnection {
   #block: HeaderBlock | undefined;
   #sendWindow = WINDOW_DEFAULT_BYTES;
   #peerStreamWindow = WINDOW_DEFAULT_BYTES;
-  /** Bytes that came and are not dealt with yet. */
+  /** Received bytes that have not been consumed yet. */
   #received = 0;
-  /** Bytes that were dealt with, and that the client has not been told of. */
+  /** Consumed bytes that have not been returned to the client in a WINDOW_UPDATE yet. */
   #uncredited = 0;
   #out: Uint8Array[] = [];
   #outBytes = 0;
@@ -92,13 +91,13 @@ export class Http2Connection implements StreamConnection {
     this.#write(numbersFrame(frameTypes.WINDOW_UPDATE, 0, CONNECTION_WINDOW_BYTES - WINDOW_DEFAULT_BYTES));
     socket.on('data', (chunk: Buffer) => this.#receive(chunk));
     socket.on('drain', () => this.#pumpBlocked());
-    // A lost connection: `close` follows.
+    // Socket errors need no handling, because a `close` event follows.
     socket.on('error', () => undefined);
     socket.on('end', () => socket.end());
     socket.once('close', () => this.#end(undefined));
   }
 
-  /** Takes no more requests, and ends when those that are there are done. */
+  /** Sends GOAWAY, refuses new streams, and closes the socket when the open streams have finished. */
   close(): void {
     if (this.#closing || this.#closed) return;
     this.#closing = true;
@@ -159,7 +158,7 @@ export class Http2Connection implements StreamConnection {
     this.#socket.end();
   }
 
-  /** What is written in one turn of the event loop goes out together, when the turn ends. */
+  /** Buffers output, which is flushed in one batch on the next tick. */
   #write(bytes: Uint8Array): void {
     this.#out.push(bytes);
     this.#outBytes += bytes.length;
@@ -210,7 +209,7 @@ export class Http2Connection implements StreamConnection {
     }
   }
 
-  /** @returns what comes after the preface, once that is whole */
+  /** Validates the client preface. @returns the bytes after it, or undefined while it is incomplete */
   #readPreface(chunk: Buffer): Buffer | undefined {
     const seen = Buffer.concat([this.#preface ?? PREFACE, chunk]);
     this.#preface = seen;
@@ -222,7 +221,7 @@ export class Http2Connection implements StreamConnection {
     return seen.subarray(PREFACE.length);
   }
 
-  /** Tells the client what it did wrong, if anything, and ends the connection with all its streams. */
+  /** Closes the connection and all its streams. A protocol error is first reported in a GOAWAY. */
   #end(error: Http2Error | undefined): void {
     if (this.#closed) return;
     this.#closed = true;
@@ -272,11 +271,11 @@ export class Http2Connection implements StreamConnection {
       case frameTypes.PUSH_PROMISE:
         throw new Http2Error('PROTOCOL_ERROR', 'PUSH_PROMISE from a client');
       default:
-      // Priorities are not used; a client that goes away ends its connection; what is unknown is ignored (4.1).
+      // PRIORITY and unknown frames are ignored (RFC 9113, 4.1). So is GOAWAY, because the client then closes the connection.
     }
   }
 
-  /** A frame about a stream that exists, or has existed. */
+  /** Checks that a frame has a valid size and refers to an open or closed stream, not an idle one. */
   #checkStream(stream: number, isSizeRight: boolean): void {
     checkSize(isSizeRight);
     if (stream === 0 || stream > this.#lastStream) throw new Http2Error('PROTOCOL_ERROR', 'frame on an idle stream');
@@ -290,7 +289,7 @@ export class Http2Connection implements StreamConnection {
       throw new Http2Error('FLOW_CONTROL_ERROR', 'flow-control window exceeded');
     const stream = this.#streams.get(id);
     if (stream === undefined || stream.remoteEnded) {
-      // It was reset, and the client may not know yet.
+      // The stream may have been reset while this frame was in flight. Its data still counts toward connection flow control.
       this.consumed(payload.length);
       return;
     }
@@ -318,7 +317,7 @@ export class Http2Connection implements StreamConnection {
     const block = this.#block;
     if (block === undefined) throw new Http2Error('PROTOCOL_ERROR', 'unexpected CONTINUATION frame');
     block.parts.push(payload);
-    // An empty one costs something, too.
+    // Count the frame header too, so that a flood of empty CONTINUATION frames hits the limit.
     block.bytes += payload.length + FRAME_HEAD_BYTES;
     if (block.bytes > HEADER_BYTES_MAX) throw new Http2Error('ENHANCE_YOUR_CALM', 'headers are too large');
     if ((flag & flags.END_HEADERS) === 0) return;
@@ -328,10 +327,10 @@ export class Http2Connection implements StreamConnection {
 
   #headers(block: HeaderBlock): void {
     const { parts, endStream, stream: id } = block;
-    // Whatever becomes of it: the table must stay the client's.
+    // Decode the block even if the stream is refused, to keep the dynamic table in sync with the client's.
     const list = this.#hpack.decode(parts.length === 1 ? (parts[0] as Buffer) : Buffer.concat(parts));
     if (id <= this.#lastStream) {
-      // Trailers, of no use to gRPC's servers.
+      // These are request trailers, which a gRPC server does not use.
       if (endStream) this.#streams.get(id)?.receiveEnd();
       return;
     }
@@ -376,7 +375,7 @@ export class Http2Connection implements StreamConnection {
             throw new Http2Error('PROTOCOL_ERROR', 'invalid SETTINGS_MAX_FRAME_SIZE');
           break;
         default:
-        // The table for the headers of responses is not used, pushes are not sent.
+        // The other settings are irrelevant, because the server uses neither the HPACK dynamic table nor push.
       }
     }
     this.#write(frame(frameTypes.SETTINGS, flags.ACK, 0, Buffer.alloc(0)));
@@ -409,7 +408,7 @@ function checkSize(isRight: boolean): void {
   if (!isRight) throw new Http2Error('FRAME_SIZE_ERROR', 'invalid frame size');
 }
 
-/** A payload without its padding (6.1). */
+/** Strips the padding from a frame's payload (RFC 9113, 6.1). */
 function unpad(payload: Buffer): Buffer {
   const padding = payload[0];
   if (padding === undefined || padding >= payload.length)

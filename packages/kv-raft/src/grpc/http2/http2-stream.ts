@@ -1,28 +1,28 @@
 import { FRAME_BYTES_MAX, type ErrorCode } from './frames.ts';
 
-/** What a stream tells its user. Nothing of it may throw. */
+/** Callbacks for a stream's events. They must not throw. */
 export interface StreamListener {
-  /** Bytes came: `consumed` is to be called once they are dealt with. They are a view, good as long as it is kept. */
+  /** Receives request data, as a view that may be retained. Call the stream's `consumed` once it has been processed. */
   data(chunk: Buffer): void;
-  /** The client has ended its side. */
+  /** Called when the client half-closes the stream. */
   ended(): void;
-  /** Everything that was queued has gone out. */
+  /** Called when the send queue has drained. */
   sent(): void;
-  /** The stream is over, for whatever reason. Called once, last. */
+  /** Called exactly once when the stream closes, for any reason. No callback follows it. */
   closed(): void;
 }
 
-/** What a stream needs of its connection. */
+/** The connection operations that a stream uses. */
 export interface StreamConnection {
-  /** Bytes that may be sent now on all streams together; 0 while the socket is behind, too. */
+  /** The connection's send window in bytes, or 0 while the socket is backed up. */
   readonly sendable: number;
   sendData(stream: number, parts: readonly Uint8Array[], length: number): void;
   sendHeaders(stream: number, block: Buffer, endStream: boolean): void;
   sendReset(stream: number, code: ErrorCode): void;
   sendCredit(stream: number, bytes: number): void;
-  /** Bytes of any stream were dealt with. */
+  /** Releases consumed bytes to the connection's receive window. */
   consumed(bytes: number): void;
-  /** The stream has more to send than it may. */
+  /** Registers a stream whose queued data is blocked, to be resumed when the connection can send again. */
   blocked(stream: Http2Stream): void;
   closed(stream: Http2Stream): void;
 }
@@ -34,14 +34,14 @@ export class Http2Stream {
   readonly #connection: StreamConnection;
   readonly #receiveWindowBytes: number;
   #listener: StreamListener | undefined;
-  /** What may be sent; may be negative after the client made its windows smaller. */
+  /** The send window. It can become negative when the client lowers SETTINGS_INITIAL_WINDOW_SIZE. */
   #sendWindow: number;
   readonly #queue: Uint8Array[] = [];
   #queuedBytes = 0;
   #trailers: Buffer | undefined;
-  /** Bytes that came and were not dealt with yet. */
+  /** Received bytes that have not been consumed yet. */
   #unconsumed = 0;
-  /** Bytes that were dealt with, and that the client has not been told of. */
+  /** Consumed bytes that have not been returned to the client in a WINDOW_UPDATE yet. */
   #uncredited = 0;
   #remoteEnded = false;
   #localEnded = false;
@@ -75,19 +75,19 @@ export class Http2Stream {
     return this.#remoteEnded;
   }
 
-  /** Bytes that wait until the client takes them. */
+  /** Response bytes that are queued behind flow control. */
   get queuedBytes(): number {
     return this.#queuedBytes;
   }
 
-  /** Sends response headers or, to end without a body, all of them. */
+  /** Sends the response headers. With `endStream`, they are the whole response. */
   sendHeaders(block: Buffer, options: { readonly endStream: boolean }): void {
     if (this.#closed || this.#localEnded) return;
     this.#connection.sendHeaders(this.id, block, options.endStream);
     if (options.endStream) this.#endLocal();
   }
 
-  /** Sends bytes, or queues them. They must not be changed afterwards. */
+  /** Sends or queues response data. The caller must not modify the buffers afterward. */
   write(parts: readonly Uint8Array[]): void {
     if (this.#closed || this.#localEnded || this.#trailers !== undefined) return;
     let length = 0;
@@ -107,21 +107,21 @@ export class Http2Stream {
     this.pump();
   }
 
-  /** Ends the server's side with trailers, after all that is queued. */
+  /** Ends the response with trailers, which are sent after all queued data. */
   end(trailers: Buffer): void {
     if (this.#closed || this.#localEnded || this.#trailers !== undefined) return;
     this.#trailers = trailers;
     this.pump();
   }
 
-  /** Ends the stream at once. */
+  /** Aborts the stream with RST_STREAM. */
   reset(code: ErrorCode): void {
     if (this.#closed) return;
     this.#connection.sendReset(this.id, code);
     this.close();
   }
 
-  /** `bytes` of what came are dealt with: as many may come. */
+  /** Marks received bytes as processed, which reopens the receive window by that amount. */
   consumed(bytes: number): void {
     if (this.#closed) return;
     this.#unconsumed -= bytes;
@@ -133,7 +133,7 @@ export class Http2Stream {
     this.#uncredited = 0;
   }
 
-  /** Sends as much of what is queued as may be sent. Called by the connection. */
+  /** Sends as much queued data as flow control allows. The connection calls it when a blocked stream may resume. */
   pump(): void {
     const hadQueue = this.#queuedBytes > 0;
     while (this.#queuedBytes > 0) {
@@ -172,7 +172,7 @@ export class Http2Stream {
     return taken;
   }
 
-  /** The client has taken `bytes`, or has changed its windows. @returns false when the window becomes too large */
+  /** Adjusts the send window after WINDOW_UPDATE or SETTINGS. @returns false if the window overflows */
   addWindow(bytes: number): boolean {
     this.#sendWindow += bytes;
     if (this.#sendWindow > 0x7fff_ffff) return false;
@@ -180,7 +180,7 @@ export class Http2Stream {
     return true;
   }
 
-  /** @returns false when the client sends more than it may */
+  /** Delivers request data to the listener. @returns false if the client exceeded the receive window */
   receive(chunk: Buffer): boolean {
     this.#unconsumed += chunk.length;
     if (this.#unconsumed + this.#uncredited > this.#receiveWindowBytes) return false;
@@ -188,7 +188,7 @@ export class Http2Stream {
     return true;
   }
 
-  /** Bytes that count against the windows though they are nobody's: padding. */
+  /** Accounts for padding, which counts toward flow control but is not delivered. */
   receivePadding(bytes: number): void {
     this.#unconsumed += bytes;
     this.consumed(bytes);
@@ -203,12 +203,12 @@ export class Http2Stream {
 
   #endLocal(): void {
     this.#localEnded = true;
-    // The client has not said all, but what it would say is not wanted any more (RFC 9113, 8.1).
+    // The response is complete, so tell the client to stop sending its request (RFC 9113, 8.1).
     if (!this.#remoteEnded) this.#connection.sendReset(this.id, 'NO_ERROR');
     this.close();
   }
 
-  /** It is over: nothing is sent or received any more. */
+  /** Closes the stream, discarding queued data and releasing its share of the connection's receive window. */
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
