@@ -2,7 +2,7 @@ import { readFile } from 'node:fs/promises';
 import { parseDuration, UsageError } from '@naru/component';
 import { isSignMethod, SignedTokens, type SignMethod } from './server/signed-tokens.ts';
 
-/** What --auth-token says: etcd's simple tokens, or JWTs with keys in files. */
+/** The parsed value of --auth-token: etcd's simple tokens, or JWTs with their key files. */
 type AuthTokenFlag =
   | { readonly type: 'simple' }
   | {
@@ -17,7 +17,10 @@ export type JwtOptions = Omit<ConstructorParameters<typeof SignedTokens>[0], 'no
 
 const JWT_TTL_MS_DEFAULT = 300_000;
 
-/** `simple`, or `jwt,sign-method=M[,pub-key=FILE][,priv-key=FILE][,ttl=DURATION]`. @throws UsageError that names the flag */
+/**
+ * Parses `simple` or `jwt,sign-method=M[,pub-key=FILE][,priv-key=FILE][,ttl=DURATION]`.
+ * @throws UsageError that names the flag
+ */
 export function parseAuthToken(text: string): AuthTokenFlag {
   const [type, ...options] = text.split(',');
   const bad = (why: string): UsageError =>

@@ -22,8 +22,8 @@ const backupFlags = {
 const SUMMARY = 'Writes a snapshot in kv-raft or etcd format, from stopped members or from another snapshot.';
 
 /**
- * `kv-raft backup FILE [flags]`. Prints what was written, or the help.
- * @throws UsageError that names the flag, Error when there is nothing to read or the file cannot be written
+ * Runs `kv-raft backup FILE [flags]`, and prints a JSON summary or the help.
+ * @throws UsageError that names the flag; Error if no source is readable or the file cannot be written
  */
 export async function backupCommand(argv: readonly string[], print: (line: string) => void): Promise<void> {
   if (argv.includes('--help') || argv.includes('-h')) {

@@ -1,9 +1,9 @@
 /**
- * The seam between consensus and the store: the server proposes opaque commands and reads at a known index; the state
- * machine applies what is committed. Neither knows the other's inside.
+ * The interface between consensus and the store. The server proposes opaque commands and requests linearizable reads, and the
+ * state machine applies committed commands. Neither side depends on the other's internals.
  */
 
-/** What a member knows of its cluster. Ids are bigints on the wire, decimal strings in JSON. */
+/** A member's view of its cluster. IDs are bigints here, and decimal strings in JSON. */
 export interface ConsensusStatus {
   readonly memberId: bigint;
   readonly clusterId: bigint;
@@ -23,81 +23,86 @@ export interface MemberInfo {
   readonly isLearner: boolean;
 }
 
-/** A change of the cluster's members, one member at a time. */
+/** A membership change, which affects one member. */
 export type MembershipChange =
-  /** The cluster gives the new member its id. */
+  /** Adds a member, whose ID the cluster assigns. */
   | { readonly type: 'add'; readonly peerUrls: readonly string[]; readonly isLearner: boolean }
-  /** A learner gets a vote. */
+  /** Promotes a learner to a voter. */
   | { readonly type: 'promote'; readonly id: bigint }
   | { readonly type: 'update'; readonly id: bigint; readonly peerUrls: readonly string[] }
   | { readonly type: 'remove'; readonly id: bigint };
 
-/** Why a change of the members was refused: nothing has changed. */
+/** The reason a membership change was rejected. The membership is unchanged. */
 export type MembershipErrorCode =
   | 'member-exists'
   | 'peer-urls-exist'
   | 'member-not-found'
   | 'not-learner'
-  /** Its log is too far behind the leader's. */
+  /** The learner's log is too far behind the leader's. */
   | 'learner-not-ready'
   | 'too-many-learners'
-  /** Without enough members that have ever started the new majority could not be reached. */
+  /** Too few members have ever started to form a quorum of the new configuration. */
   | 'not-enough-started'
   /** Members are down, or have not been connected for long enough. */
   | 'unhealthy';
 
-/** Why a proposal or read could not be answered. A `timeout`'s or `leader-lost`'s fate is unknown: never retry it. */
+/** The reason a proposal or read failed. After `timeout` or `leader-lost` a proposal may still be applied, so never retry it. */
 export type ConsensusErrorCode = 'no-leader' | 'leader-lost' | 'timeout' | 'too-many-requests' | 'stopped' | 'storage';
 
 export interface CommandEntry {
   readonly index: number;
   readonly term: number;
-  /** A view of a larger buffer, which it keeps in memory: copy what is kept. Never changed. */
+  /** An immutable view that pins a larger buffer. Copy any bytes that are retained. */
   readonly data: Uint8Array;
 }
 
-/** The replicated state. All methods but the snapshot stream are synchronous: no await inside a transition. */
+/** The replicated state machine. Only snapshot streaming is asynchronous: state transitions must not await. */
 export interface StateMachine<R> {
   /** Applies committed commands in order, each exactly once; returns one result per command. Deterministic. */
   apply(entries: readonly CommandEntry[]): readonly R[];
   /** Index of the last applied command; restored together with the data. */
   readonly appliedIndex: number;
-  /** Pins the present state and streams it while later commands are applied. Chunks of at most 1 MiB. */
+  /** Pins the current state and streams it, in chunks of at most 1 MiB, while later commands are applied. */
   snapshot(): { readonly index: number; readonly chunks: AsyncIterable<Uint8Array> };
-  /** Replaces the whole state by a streamed snapshot. On failure the old state stays. */
+  /** Replaces the whole state with a streamed snapshot. On failure the old state is kept. */
   restore(chunks: AsyncIterable<Uint8Array>): Promise<void>;
-  /** Called when this member becomes leader (its term) or stops being it (undefined): the lease clock runs on the leader only. */
+  /**
+   * Called with the term when this member becomes leader, and with undefined when it steps down. Only a leader expires leases.
+   */
   leadershipChanged?(term: number | undefined): void;
 }
 
 export interface ProposeOptions {
   readonly signal: AbortSignal;
-  /** Propose it only as the leader of this term; in any other case it fails with `leader-lost`, and nobody has it. */
+  /** Propose only while this member is the leader in this term. Otherwise the call fails with `leader-lost` and has no effect. */
   readonly term?: number | undefined;
 }
 
-/** One member's consensus. `R` is what the state machine answers to a command. */
+/** One member's consensus module. `R` is the state machine's result type for a command. */
 export interface Consensus<R> extends AsyncDisposable {
   /**
-   * Replicates `command` (from a follower too: it is forwarded) and resolves with this member's result of applying it.
-   * @throws ConsensusError by code
+   * Replicates `command` and resolves with this member's result of applying it. A follower forwards it to the leader.
+   * @throws ConsensusError
    */
   propose(command: Uint8Array, options: ProposeOptions): Promise<R>;
   /** Resolves once this member has applied everything that was committed when the call was made (ReadIndex). */
   readIndex(options: { readonly signal: AbortSignal }): Promise<void>;
-  /** Hands the leadership, which this member must have, to `transferee`; resolves when that one leads. @throws ConsensusError timeout */
+  /**
+   * Transfers leadership from this member to `transferee`, and resolves when that member is the leader.
+   * @throws ConsensusError timeout
+   */
   transferLeader(transferee: bigint, options: { readonly signal: AbortSignal }): Promise<void>;
   /**
-   * Changes the members, from a follower too, and resolves when the change is applied here: with the member as it is then, or
-   * as it was before it was removed. One change is made at a time; others wait for it.
-   * @throws MembershipError when it is refused, ConsensusError by code
+   * Proposes a membership change from any member, and resolves when it is applied locally. The result is the affected member
+   * after the change or, for a removal, before it. Concurrent changes are serialized.
+   * @throws MembershipError if the change is rejected; ConsensusError
    */
   changeMembership(change: MembershipChange, options: { readonly signal: AbortSignal }): Promise<MemberInfo>;
   status(): ConsensusStatus;
   /** Whether this member has applied the removal of member `id`. */
   wasRemoved?(id: bigint): boolean;
   readonly isLeader: boolean;
-  /** Rejects when the member cannot go on (disk failed, log corrupt), or with MemberRemovedError when it was removed. */
+  /** Rejects on a fatal error, such as a disk failure or a corrupt log, or with MemberRemovedError when the member is removed. */
   readonly failed: Promise<never>;
 }
 
@@ -121,7 +126,7 @@ export class MembershipError extends Error {
   }
 }
 
-/** This member is none any more. Its data dir is of no use: a removed member's id never comes back. */
+/** This member was removed from the cluster. Its data dir cannot be reused, because a removed member's ID is never readmitted. */
 export class MemberRemovedError extends Error {
   override readonly name = 'MemberRemovedError';
 

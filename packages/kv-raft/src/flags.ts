@@ -8,7 +8,7 @@ import { BCRYPT_COST_DEFAULT, BCRYPT_COST_MAX, BCRYPT_COST_MIN } from './server/
 
 const MEBIBYTE = 1024 * 1024;
 
-/** etcd's flags, by etcd's names, with etcd's defaults. */
+/** The supported flags, with etcd's names and defaults. */
 export const flags = {
   name: { type: 'string', default: 'default', description: 'Human-readable name of this member.' },
   'data-dir': { type: 'string', description: 'Path to the data directory. Default: NAME.etcd.' },
@@ -180,7 +180,7 @@ export const flags = {
   },
 } as const satisfies FlagTable;
 
-/** etcd's flags that kv-raft lacks: refused, not ignored. */
+/** etcd flags that kv-raft does not support. They are rejected rather than ignored. */
 export const unsupportedFlags: readonly string[] = [
   'auto-tls',
   'backend-batch-interval',
@@ -238,7 +238,7 @@ export const unsupportedFlags: readonly string[] = [
 
 type Flags = FlagValues<typeof flags>;
 
-/** Those that say who the first members are. */
+/** The flags that define the initial cluster membership. */
 type InitialFlags = Pick<Flags, 'name' | 'initial-cluster' | 'initial-advertise-peer-urls'>;
 
 interface ParsedUrl {
@@ -269,7 +269,7 @@ interface InitialMember {
   readonly peerUrls: readonly string[];
 }
 
-/** The first members by name; a name may come several times, once for each URL. */
+/** Parses --initial-cluster into members. A name is repeated for each of its peer URLs. */
 export function parseInitialCluster(values: InitialFlags): InitialMember[] {
   const given =
     values['initial-cluster'] ?? values['initial-advertise-peer-urls'].map((url) => `${values.name}=${url}`);
@@ -283,7 +283,10 @@ export function parseInitialCluster(values: InitialFlags): InitialMember[] {
   return Array.from(members, ([name, peerUrls]) => ({ name, peerUrls }));
 }
 
-/** What must fit when a member begins; later, its data dir says who it is. @throws UsageError that names the flag */
+/**
+ * Checks this member's entry in --initial-cluster, which matters only until the data dir has a log.
+ * @throws UsageError that names the flag
+ */
 export function checkInitialCluster(values: InitialFlags, members: readonly InitialMember[]): void {
   const own = members.find(({ name }) => name === values.name);
   if (own === undefined)
@@ -292,7 +295,7 @@ export function checkInitialCluster(values: InitialFlags, members: readonly Init
     throw new UsageError("--initial-advertise-peer-urls must match this member's URLs in --initial-cluster");
 }
 
-/** Undefined: no auto compaction. @throws UsageError that names the flag */
+/** Parses the auto compaction flags; undefined if it is disabled. @throws UsageError that names the flag */
 export function parseAutoCompaction(values: Flags): AutoCompaction | undefined {
   const text = values['auto-compaction-retention'];
   const bad = new UsageError(`invalid argument ${JSON.stringify(text)} for "--auto-compaction-retention" flag`);
@@ -308,7 +311,9 @@ export function parseAutoCompaction(values: Flags): AutoCompaction | undefined {
 
 const QUOTA_BACKEND_BYTES_DEFAULT = 2048 * MEBIBYTE;
 
-/** What the flags cannot say one by one. @throws UsageError that names the flag */
+/**
+ * Validates constraints that the flag table cannot express, such as those between flags. @throws UsageError that names the flag
+ */
 export function checkFlags(values: Flags): void {
   if (values['election-timeout'] < 5 * values['heartbeat-interval'])
     throw new UsageError('--election-timeout must be at least 5 times --heartbeat-interval');

@@ -3,7 +3,7 @@ import { flags as memberFlags, parseInitialCluster, checkInitialCluster } from '
 import { snapshotFlags } from './snapshot-flags.ts';
 import { restoreBackup } from './backup/restore.ts';
 
-/** etcdutl's flags of `snapshot restore`, by their names, and two for migrations. */
+/** The flags of etcdutl's `snapshot restore`, plus two for migrations. */
 const restoreFlags = {
   name: memberFlags.name,
   'data-dir': memberFlags['data-dir'],
@@ -27,8 +27,8 @@ const restoreFlags = {
 const SUMMARY = 'Restores a kv-raft or etcd snapshot into the data directory of one member of a new cluster.';
 
 /**
- * `kv-raft restore FILE [flags]`. Prints what was made, or the help.
- * @throws UsageError that names the flag, Error when the file cannot be restored
+ * Runs `kv-raft restore FILE [flags]`, and prints a JSON summary or the help.
+ * @throws UsageError that names the flag; Error if the file cannot be restored
  */
 export async function restoreCommand(argv: readonly string[], print: (line: string) => void): Promise<void> {
   if (argv.includes('--help') || argv.includes('-h')) {

@@ -11,7 +11,7 @@ import { startingHealth } from './server/health.ts';
 import { Replica, Services, type ServicesOptions } from './server/services.ts';
 import type { CommandResult, KvStateMachine } from './state-machine/state-machine.ts';
 
-/** Where to listen; port 0 takes a free one. */
+/** An address to listen on. Port 0 selects a free port. */
 export interface ListenAddress {
   readonly host: string;
   readonly port: number;
@@ -23,32 +23,32 @@ export interface ServerOptions extends Omit<ServicesOptions, 'clock'> {
   readonly listenMetrics: readonly ListenAddress[];
   /** For addresses with TLS. With a `ca`, clients need a certificate signed by it. */
   readonly tls?: TlsMaterial | DynamicTls;
-  /** Whether the common name of a client's certificate is its user. Default: no. */
+  /** Whether to use the client certificate's common name as the user name. Default: false. */
   readonly clientCertAuth?: boolean;
-  /** Starts this member's consensus over its state machine; resolves when what was durable is restored. */
+  /** Starts this member's consensus module on its state machine. Resolves when the persisted state is loaded. */
   readonly startConsensus: (
     machine: KvStateMachine,
     events: { readonly onSync: (ms: number) => void },
   ) => Promise<Consensus<CommandResult>>;
-  /** Hands leadership over before a leader stops, while it still serves. Default: nothing. */
+  /** Transfers leadership on shutdown, while the member still serves requests. Default: no transfer. */
   readonly transferLeadership?: () => Promise<void>;
   /** How long a client may take to send a whole request. Default: 5 minutes. */
   readonly requestTimeoutMs?: number;
-  /** How long a simple token lives without use. Default: 5 minutes. */
+  /** Idle time after which a simple token expires. Default: 5 minutes. */
   readonly authTokenTtlMs?: number;
-  /** Where superseded versions wait for their compaction. Default: in memory. */
+  /** Path of the scratch file that holds superseded versions until they are compacted. Default: they stay in memory. */
   readonly scratchPath?: string;
   /** Called when an idle member can return memory that a compaction freed. Default: nothing is collected. */
   readonly collectGarbage?: () => void;
-  /** Default: the system's. */
+  /** Default: the system clock. */
   readonly clock?: Clock;
 }
 
-/** How long requests may go on when the member stops. */
+/** How long in-flight requests may take to finish on shutdown. */
 const DRAIN_TIMEOUT_MS = 2000;
 const DRAIN_POLL_MS = 50;
 
-/** Stops listening and waits for the requests in flight, but not for connections that carry none. */
+/** Stops listening, closes idle connections, and waits up to DRAIN_TIMEOUT_MS for in-flight requests. */
 async function drain(app: FastifyInstance): Promise<void> {
   const idle = setInterval(() => app.server.closeIdleConnections(), DRAIN_POLL_MS);
   const force = setTimeout(() => app.server.closeAllConnections(), DRAIN_TIMEOUT_MS);
@@ -60,7 +60,7 @@ async function drain(app: FastifyInstance): Promise<void> {
   }
 }
 
-/** @returns the address with its real port */
+/** @returns the address with its bound port */
 async function listen(
   app: FastifyInstance,
   address: ListenAddress,
@@ -74,7 +74,7 @@ async function listen(
   return { ...address, port };
 }
 
-/** `services` gives undefined until the member has started. */
+/** Builds the health and metrics options for one address. `services` returns undefined until the member has started. */
 function monitoringOptions(
   options: ServerOptions,
   address: ListenAddress,
@@ -98,7 +98,7 @@ function monitoringOptions(
   };
 }
 
-/** A running member: the store over its consensus, served by the gateway. */
+/** A running member: the replicated store, served over gRPC and the JSON gateway. */
 export class Server implements Component {
   readonly #options: ServerOptions & ServicesOptions;
   readonly #consensus: Consensus<CommandResult>;
@@ -116,7 +116,7 @@ export class Server implements Component {
     this.#services = services;
   }
 
-  /** Starts the member and resolves when it listens; it need not know a leader yet. */
+  /** Starts the member and resolves when it is listening. It may not know a leader yet. */
   static async start(options: ServerOptions): Promise<Server> {
     const clock = options.clock ?? systemClock;
     const { authTokenTtlMs, scratchPath, collectGarbage, logger } = options;
@@ -127,7 +127,8 @@ export class Server implements Component {
     const monitors: FastifyInstance[] = [];
     let server: Server | undefined;
     try {
-      // First, so that a liveness probe does not kill a member that takes long to start. Clients are better refused: they fail over.
+      // Open the metrics ports first, so that a liveness probe does not kill a member that starts slowly. The client ports stay
+      // closed until it has started, so that clients fail over.
       for (const address of options.listenMetrics) {
         const app = createMetricsServer(monitoringOptions(options, address, () => services));
         monitors.push(app);
@@ -154,7 +155,7 @@ export class Server implements Component {
     });
   }
 
-  /** This member was removed from its cluster: it ends well, as etcd does. */
+  /** Resolves when this member is removed from the cluster. As in etcd, that is a clean exit. */
   get ended(): Promise<void> {
     return this.#consensus.failed.catch((error: unknown) => {
       if (!(error instanceof MemberRemovedError)) return new Promise<never>(() => {});
@@ -163,7 +164,7 @@ export class Server implements Component {
     });
   }
 
-  /** Where clients are served, in the order of `listenClient`, with real ports. */
+  /** The client addresses with their bound ports, in the order of `listenClient`. */
   get clientAddresses(): readonly ListenAddress[] {
     return this.#clientAddresses;
   }

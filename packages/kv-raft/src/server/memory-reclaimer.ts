@@ -1,24 +1,24 @@
 import type { Cancel, Clock } from '@naru/component';
 import { every } from './every.ts';
 
-/** Less than this is not worth a collection: the next writes use it. */
+/** Freeing less than this does not justify a garbage collection, because later writes reuse the memory. */
 const FREED_BYTES_MIN = 32 << 20;
-/** A collection takes time for what lives, about 1 ms per MiB: of a larger store it would hold up what comes meanwhile. */
+/** Larger stores are not collected. A full GC pauses for about 1 ms per MiB of live data, which would delay new requests. */
 const STORE_BYTES_MAX = 128 << 20;
-/** Nothing was applied for this long: the member is idle. */
+/** The member counts as idle after applying nothing for this long. */
 const IDLE_MS = 1000;
 
 interface MemoryReclaimerOptions {
   readonly clock: Clock;
   readonly appliedIndex: () => number;
   readonly sizeBytes: () => number;
-  /** Collects all garbage and gives the memory back to the system. */
+  /** Runs a full garbage collection that returns free memory to the OS. */
   readonly collect: () => void;
 }
 
 /**
- * Gives memory back to the system when a compaction has freed a lot and the member is idle since. V8 alone keeps it: nothing
- * that is not allocated needs room. While writes go on they use what was freed.
+ * Forces a garbage collection when compaction has freed a lot of memory and the member is idle. V8 collects only under allocation
+ * pressure, so an idle process would never return that memory to the OS. A busy member reuses it for new writes.
  */
 export class MemoryReclaimer implements Disposable {
   readonly #options: MemoryReclaimerOptions;
@@ -30,7 +30,7 @@ export class MemoryReclaimer implements Disposable {
     this.#options = options;
   }
 
-  /** A compaction has given back `bytes` of the store. */
+  /** Records that a compaction freed `bytes` of the store. */
   freed(bytes: number): void {
     this.#freedBytes += bytes;
     if (this.#freedBytes < FREED_BYTES_MIN || this.#cancel !== undefined) return;

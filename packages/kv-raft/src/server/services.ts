@@ -23,9 +23,9 @@ import { Quota } from './quota.ts';
 import type { SignedTokens } from './signed-tokens.ts';
 import { KvStateMachine, type CommandResult, type StateMachineEvents } from '../state-machine/state-machine.ts';
 
-/** How long a request may wait beyond two election timeouts, as etcd has it. */
+/** The request timeout is this plus two election timeouts, as in etcd. */
 const REQUEST_TIMEOUT_BASE_MS = 5000;
-/** Every so often quiet watches that asked for progress are told it, and a quota's alarm may be lifted. */
+/** Interval for sending progress notifications to idle watches, and for disarming the NOSPACE alarm if space is free. */
 const HOUSEKEEPING_MS = 5000;
 
 export interface ServicesOptions {
@@ -34,17 +34,17 @@ export interface ServicesOptions {
   readonly requestBytesMax: number;
   readonly txnOpsMax: number;
   readonly autoCompaction?: AutoCompaction | undefined;
-  /** Of passwords, as etcd's --bcrypt-cost. Default: 10. */
+  /** The password hashing cost, as etcd's --bcrypt-cost. Default: 10. */
   readonly bcryptCost?: number | undefined;
-  /** JWTs; absent: simple tokens. */
+  /** Issues and verifies JWTs. If absent, simple tokens are used. */
   readonly signedTokens?: SignedTokens | undefined;
-  /** Absent: the members' key spaces are not compared. */
+  /** If absent, members do not compare their key-space hashes. */
   readonly corruptionCheck?: CorruptionCheckOptions | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** The state machine and what watches it: needed before consensus can start, as that fills the state machine. */
+/** The state machine with its watch hub and compactor. It is created before consensus starts, which replays the log into it. */
 export class Replica implements StateMachineEvents, Disposable {
   readonly machine: KvStateMachine;
   readonly hub: WatchHub;
@@ -95,7 +95,7 @@ export class Replica implements StateMachineEvents, Disposable {
   }
 }
 
-/** etcd's services on one member, over its replica and its consensus. */
+/** Wires up etcd's services for one member, on top of its replica and consensus module. */
 export class Services implements Disposable {
   readonly replica: Replica;
   readonly proposer: Proposer;

@@ -26,8 +26,8 @@ export function isSignMethod(name: string): name is SignMethod {
 }
 
 /**
- * etcd's JWTs: `{"username", "revision", "exp"}`, signed. A token is good on every member that has the key, also after a
- * restart, until it expires or anybody's rights change.
+ * Issues and verifies etcd's JWTs, with the claims `username`, `revision` and `exp`. A token is valid on every member that has
+ * the key, even after a restart, until it expires or the auth revision changes.
  */
 export class SignedTokens {
   readonly #method: SignMethod;
@@ -36,10 +36,10 @@ export class SignedTokens {
   readonly #ttlSeconds: number;
   readonly #nowSeconds: () => number;
 
-  /** @throws Error for a key that is missing or does not fit */
+  /** @throws Error if the key is missing or does not match the signing method */
   constructor(options: {
     readonly method: SignMethod;
-    /** In PEM; without the private key tokens are verified only. For HMAC either is the secret. */
+    /** PEM keys. Without the private key, tokens can only be verified. For HMAC, either key is the shared secret. */
     readonly publicKey?: Buffer | undefined;
     readonly privateKey?: Buffer | undefined;
     readonly ttlSeconds: number;
@@ -63,7 +63,7 @@ export class SignedTokens {
       throw new Error(`key type ${type} does not match sign-method ${options.method}`);
   }
 
-  /** Undefined: this member has no private key. */
+  /** Issues a token; undefined if this member has no private key. */
   async sign(info: AuthInfo): Promise<string | undefined> {
     if (this.#signKey === undefined) return undefined;
     const exp = Math.floor(this.#nowSeconds()) + this.#ttlSeconds;
