@@ -14,9 +14,8 @@ import {
   type Service,
 } from '@naru/api';
 import { RestClient } from '@naru/client';
-import { silentLogger } from '@naru/component';
-import { startProxy } from '../../packages/kube-proxy/src/index.ts';
-import { FakeApiServer } from '@naru/testkit';
+import { start } from '../../packages/kube-proxy/src/index.ts';
+import { FakeApiServer, testEnvironment } from '@naru/testkit';
 
 export type ProxyMode = 'nftables' | 'iptables' | 'ipvs';
 
@@ -128,8 +127,7 @@ export async function answerAsNode(request: NodeRequest): Promise<string> {
       } as const;
       const nodePortAddresses = { kind: 'primary' } as const;
       const options = { api: { server }, nodeName, nodeIP, nodePortAddresses, mode, healthz: undefined };
-      const more = { networkPolicies: 'enforce', logger: silentLogger() } as const;
-      proxy = await startProxy({ ...options, ...more }, new AbortController().signal);
+      proxy = await start({ ...options, networkPolicies: 'enforce' }, testEnvironment());
       return 'started';
     }
     case 'apply':

@@ -5,6 +5,7 @@ export { EventRecorder, type EventNote, type EventRecorderOptions } from './even
 export { Indexer, type IndexFunction } from './indexer.ts';
 export type * from './informer.ts';
 export { apiAccessFromFlags, followKubeconfig, KubeconfigError, loadKubeconfig } from './kubeconfig.ts';
+export { kubeconfigFlags } from './kubeconfig-flags.ts';
 export {
   defaultLeaderElection,
   leaderElectionFlags,

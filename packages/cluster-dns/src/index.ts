@@ -1,1 +1,2 @@
-export { startDns, type ServerOptions } from './server.ts';
+export { startDns, type ServerOptions } from './deprecated.ts';
+export { start, type DnsOptions, type RunningDns } from './server.ts';

@@ -1,13 +1,5 @@
 import { RestClient, SharedInformerFactory, withoutManagedFields, type RestClientOptions } from '@naru/client';
-import {
-  collectProcessMetrics,
-  HealthServer,
-  systemClock,
-  type Clock,
-  type Component,
-  type HostPort,
-  type Logger,
-} from '@naru/component';
+import { collectProcessMetrics, HealthServer, type Component, type Environment, type HostPort } from '@naru/component';
 import { Registry } from 'prom-client';
 import { ClusterCache } from './cluster-cache.ts';
 import { DnsServer } from './dns-server.ts';
@@ -17,33 +9,36 @@ import type { ZoneOptions } from './plan/cluster-names.ts';
 import { Resolver } from './resolver.ts';
 import { ServicePublisher } from './service-publisher.ts';
 
-export interface ServerOptions {
+export interface DnsOptions {
   readonly api: RestClientOptions;
   readonly zone: ZoneOptions;
-  /** Port 0 takes a free one. */
+  /** Addresses to serve UDP and TCP on; port 0 picks a free port. */
   readonly addresses: readonly HostPort[];
-  /** Whom to ask for other names; nobody: they are refused. */
+  /** Upstream resolvers for names outside the cluster. If empty, such queries are refused. */
   readonly forward: readonly HostPort[];
-  /** Servers that are asked in their place for names in these domains, by `nameKey`. */
+  /** Resolvers for specific domains, used instead of `forward`. Keys are lower case, without a trailing dot. */
   readonly stubDomains?: ReadonlyMap<string, readonly HostPort[]>;
-  /** The Service that is to lead here; undefined: it is somebody else's business. */
+  /** ClusterIP and endpoint address of the kube-dns Service to publish; undefined publishes none. */
   readonly service: { readonly clusterIP: string; readonly address: string } | undefined;
-  /** Where health and metrics are served; undefined: nowhere. */
+  /** Address of the health and metrics endpoints; undefined disables them. */
   readonly healthz: HostPort | undefined;
-  readonly logger: Logger;
-  readonly clock?: Clock;
 }
 
-/** Starts the cluster's DNS; resolves while it still waits for the first Services. */
-export async function startDns(
-  options: ServerOptions,
-  signal: AbortSignal,
-): Promise<Component & { readonly ports: readonly number[] }> {
-  const { api, zone, addresses, forward, service, logger, clock = systemClock } = options;
+export interface RunningDns extends Component {
+  /** The bound port of each of `addresses`. */
+  readonly ports: readonly number[];
+}
+
+/** Starts the DNS server. Resolves once it listens, before the informers have synced. */
+export async function start(options: DnsOptions, environment: Environment): Promise<RunningDns> {
+  const { clock, random, logger, signal } = environment;
+  const { api, zone, addresses, forward, service } = options;
   const stop = new AbortController();
   await using cleanup = new AsyncDisposableStack();
-  const client = cleanup.use(new RestClient({ ...api, userAgent: 'cluster-dns' }));
-  const informers = cleanup.use(new SharedInformerFactory({ client, clock, logger, transform: withoutManagedFields }));
+  const client = cleanup.use(new RestClient({ ...api, clock, userAgent: 'cluster-dns' }));
+  const informers = cleanup.use(
+    new SharedInformerFactory({ client, clock, random, logger, transform: withoutManagedFields }),
+  );
   const registry = new Registry();
   collectProcessMetrics(registry);
   const view = new ClusterCache(informers);

@@ -7,7 +7,7 @@ import t, { type Test } from 'tap';
 import { endpointSlices, services } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { silentLogger, systemClock } from '@naru/component';
-import { eventually, FakeApiServer } from '@naru/testkit';
+import { eventually, FakeApiServer, testEnvironment } from '@naru/testkit';
 import { Registry } from 'prom-client';
 import { DnsServer } from '../src/dns-server.ts';
 import { Forwarder } from '../src/forwarder.ts';
@@ -18,7 +18,7 @@ import { parseName, rcodes, recordTypes } from '../src/message/resource-record.t
 import { DnsMetrics } from '../src/metrics.ts';
 import type { ClusterView } from '../src/plan/cluster-names.ts';
 import { Resolver } from '../src/resolver.ts';
-import { startDns } from '../src/server.ts';
+import { start } from '../src/server.ts';
 import { newService, newSlice, newView } from './fixtures.ts';
 
 interface Options {
@@ -209,7 +209,7 @@ await t.test('the server follows the cluster, makes its Service, and goes on wit
   t.teardown(async () => await Promise.all([client[Symbol.asyncDispose](), api[Symbol.asyncDispose]()]));
   const options = { namespace: 'default' };
   await client.create(services, newService('web', { clusterIP: '10.96.0.7', ports: [{ port: 80 }] }), options);
-  const running = await startDns(
+  const running = await start(
     {
       api: { server },
       zone: { domain: ['cluster', 'local'], ttl: 5 },
@@ -217,9 +217,8 @@ await t.test('the server follows the cluster, makes its Service, and goes on wit
       forward: [],
       service: { clusterIP: '10.96.0.10', address: '127.0.0.1' },
       healthz: undefined,
-      logger: silentLogger(),
     },
-    new AbortController().signal,
+    testEnvironment(),
   );
   t.teardown(async () => await running[Symbol.asyncDispose]());
   const resolver = new dns.Resolver({ timeout: 1000, tries: 1 });

@@ -2,6 +2,7 @@ export { kubeconfigTls, readKubeconfig, type KubeconfigContext } from './configu
 export { syncDirectory, writeDurably, writeDurablySync } from './durable-file.ts';
 export { hopByHopHeaders } from './http/hop-by-hop-headers.ts';
 export { http, https, refusePlainHttp, withoutSchemas } from './http/http.ts';
+export { listen } from './http/listen.ts';
 export { rememberingLookup } from './http/name-lookup.ts';
 export { onUpgrade, upgradeResponse } from './http/upgrades.ts';
 export { CertificateAuthority } from './pki/certificate-authority.ts';
@@ -26,6 +27,7 @@ export { readTlsFiles, trustedAuthorities, type TlsFiles, type TlsMaterial } fro
 export { TokenFile } from './pki/token-file.ts';
 export { collectGarbage } from './process/collect-garbage.ts';
 export { systemEnvironment, type Environment } from './process/environment.ts';
+export { invalidArgument, parseBindAddress } from './process/flag-values.ts';
 export { formatDefault, helpText, parseDuration, parseFlags, UsageError } from './process/flags.ts';
 export type { FlagDefinition, FlagTable, FlagValues } from './process/flags.ts';
 export { HealthServer, type HealthCheck, type HealthServerOptions } from './process/health-server.ts';

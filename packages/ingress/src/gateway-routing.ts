@@ -24,6 +24,7 @@ interface GatewayRoutingOptions {
   readonly gatewayInformers: InformerFactory;
   readonly ports: GatewayWorld['ports'];
   readonly certificates: SecretCertificates;
+  readonly random: () => number;
 }
 
 interface Computed {
@@ -110,7 +111,7 @@ export class GatewayRouting {
 
   #compute(): Computed {
     if (this.#computed !== undefined) return this.#computed;
-    const { gatewayInformers, informers, ports, certificates } = this.#options;
+    const { gatewayInformers, informers, ports, certificates, random } = this.#options;
     const world: GatewayWorld = {
       classes: gatewayInformers.informer(gatewayClasses).list(),
       gateways: gatewayInformers.informer(gateways).list(),
@@ -131,7 +132,7 @@ export class GatewayRouting {
     };
     const plan = planGateways(world);
     const table = new HttpRouteTable(plan.attachments, {
-      random: Math.random,
+      random,
       isResolved: (route, backend) => backendProblem(route, backend, world) === undefined,
     });
     const secretNames = new Map<string, string>();

@@ -1,1 +1,2 @@
-export { startIngress, type ServerOptions } from './server.ts';
+export { startIngress, type ServerOptions } from './deprecated.ts';
+export { start, type IngressOptions, type RunningIngress } from './server.ts';

@@ -6,13 +6,13 @@ import {
   collectProcessMetrics,
   HealthServer,
   http,
+  listen,
   onUpgrade,
   refusePlainHttp,
-  systemClock,
   type Clock,
   type Component,
+  type Environment,
   type HostPort,
-  type Logger,
 } from '@naru/component';
 import { newSelfSignedCertificate } from '@naru/component/self-signed-certificate';
 import { Registry } from 'prom-client';
@@ -30,57 +30,67 @@ const HEAD_TIMEOUT_MS = 60_000;
 /** How long its connection is kept without requests, as nginx does. */
 const KEEP_ALIVE_MS = 75_000;
 
-export interface ServerOptions {
+export interface IngressOptions {
   readonly api: RestClientOptions;
-  /** Port 0 takes a free one; undefined: not served. */
+  /** Port 0 picks a free port; undefined disables the protocol. */
   readonly http: HostPort | undefined;
   readonly https: HostPort | undefined;
-  /** Where clients reach this proxy, for the status of Ingresses; undefined: nothing is written. */
+  /** Address to publish in the status of Ingresses and Gateways; undefined writes no status. */
   readonly publishAddress: string | undefined;
-  /** The IngressClass that is made if it is missing; undefined: none. */
+  /** Name of the IngressClass and the GatewayClass to create if missing; undefined creates neither. */
   readonly ingressClass: string | undefined;
-  /** How long a pod may say nothing. */
+  /** Timeout for a backend's response headers, and between two reads of its response body. */
   readonly timeoutMs: number;
   readonly accessLog: boolean;
-  /** Where health and metrics are served; undefined: nowhere. */
+  /** Address of the health and metrics endpoints; undefined disables them. */
   readonly healthz: HostPort | undefined;
-  readonly logger: Logger;
-  readonly clock?: Clock;
 }
 
-/** Starts the proxy; resolves while it still waits for the first Ingresses. */
-export async function startIngress(
-  options: ServerOptions,
-  signal: AbortSignal,
-): Promise<Component & { readonly httpPort: number; readonly httpsPort: number }> {
-  const { api, logger, timeoutMs, accessLog, publishAddress, ingressClass, clock = systemClock } = options;
+export interface RunningIngress extends Component {
+  /** The bound ports; 0 for a disabled protocol. */
+  readonly httpPort: number;
+  readonly httpsPort: number;
+}
+
+/** Starts the ingress controller. Resolves once it listens, before the informers have synced. */
+export async function start(options: IngressOptions, environment: Environment): Promise<RunningIngress> {
+  const { clock, random, logger, signal } = environment;
+  const { api, timeoutMs, accessLog, publishAddress, ingressClass } = options;
   const stop = new AbortController();
   await using cleanup = new AsyncDisposableStack();
-  const client = cleanup.use(new RestClient({ ...api, userAgent: 'naru-ingress' }));
-  const informers = cleanup.use(new SharedInformerFactory({ client, clock, logger, transform: withoutManagedFields }));
+  const client = cleanup.use(new RestClient({ ...api, clock, userAgent: 'naru-ingress' }));
+  const informers = cleanup.use(
+    new SharedInformerFactory({ client, clock, random, logger, transform: withoutManagedFields }),
+  );
   const registry = new Registry();
   collectProcessMetrics(registry);
   const certificates = new SecretCertificates(logger);
   // Their definitions may come and go with the users' wishes.
   const gatewayInformers = cleanup.use(
-    new SharedInformerFactory({ client, clock, logger, transform: withoutManagedFields }),
+    new SharedInformerFactory({ client, clock, random, logger, transform: withoutManagedFields }),
   );
   const gateways = new GatewayRouting({
     informers,
     gatewayInformers,
     ports: { HTTP: portsOf(80, options.http), HTTPS: portsOf(443, options.https) },
     certificates,
+    random,
   });
   const routing = new ClusterRouting(informers, gateways);
   const pools = cleanup.use(new EndpointPools({ clock, timeoutMs }));
   const metrics = new IngressMetrics(registry);
-  const proxy = new IngressProxy({ routing, pools, metrics, logger, accessLog });
-  const httpPort = await listen(options.http, () => plainServer(proxy), cleanup);
-  const httpsPort = await listen(
-    options.https,
-    async () => await tlsServer(proxy, { certificateFor: (name) => certificates.of(routing.secretFor(name)), clock }),
-    cleanup,
-  );
+  const proxy = new IngressProxy({ routing, pools, metrics, random, logger, accessLog });
+  const serve = async (purpose: string, server: Closable, address: HostPort): Promise<number> => {
+    const port = await listen(server, address, { purpose, logger });
+    cleanup.defer(async () => await drain(server));
+    return port;
+  };
+  const certificateFor = (name: string): SecureContext | undefined => certificates.of(routing.secretFor(name));
+  const httpPort = options.http === undefined ? 0 : await serve('http', plainServer(proxy), options.http);
+  const httpsPort =
+    options.https === undefined
+      ? 0
+      : await serve('https', await tlsServer(proxy, { certificateFor, clock }), options.https);
   if (publishAddress !== undefined) {
     const writer = new StatusWriter({
       client,
@@ -120,28 +130,13 @@ export async function startIngress(
 const portsOf = (usual: number, bound: HostPort | undefined): readonly number[] =>
   bound === undefined ? [] : [...new Set([usual, bound.port])];
 
-type Closable = Server & { closeAllConnections?(): void; closeIdleConnections?(): void };
+type Closable = Server & { closeIdleConnections?(): void };
 
-/** Returns the port. */
-async function listen(
-  address: HostPort | undefined,
-  newServer: () => Closable | Promise<Closable>,
-  cleanup: AsyncDisposableStack,
-): Promise<number> {
-  if (address === undefined) return 0;
-  const server = await newServer();
-  const { promise, resolve, reject } = Promise.withResolvers<void>();
-  server.once('error', reject);
-  server.listen(address.port, address.host, resolve);
-  await promise;
-  cleanup.defer(async () => {
-    const closed = new Promise((done) => server.close(done));
-    // What is under way may end, within the time that any process has to stop.
-    server.closeIdleConnections?.();
-    await closed;
-  });
-  const bound = server.address();
-  return typeof bound === 'object' && bound !== null ? bound.port : 0;
+/** Stops accepting connections and waits for requests in flight. The process's shutdown timeout bounds the wait. */
+async function drain(server: Closable): Promise<void> {
+  const closed = new Promise((done) => server.close(done));
+  server.closeIdleConnections?.();
+  await closed;
 }
 
 function plainServer(proxy: IngressProxy): Closable {

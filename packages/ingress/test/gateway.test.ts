@@ -12,9 +12,8 @@ import {
   type Resource,
 } from '@naru/api';
 import { RestClient } from '@naru/client';
-import { silentLogger } from '@naru/component';
 import { newSelfSignedCertificate } from '@naru/component/self-signed-certificate';
-import { eventually, FakeApiServer } from '@naru/testkit';
+import { eventually, FakeApiServer, testEnvironment } from '@naru/testkit';
 import t from 'tap';
 import { Agent, request } from 'undici';
 import {
@@ -25,12 +24,12 @@ import {
   type Gateway,
   type HTTPRoute,
 } from '../src/plan/gateway/objects.ts';
-import { startIngress } from '../src/server.ts';
+import { start } from '../src/server.ts';
 
 const api = new FakeApiServer();
 const client = new RestClient({ server: await api.start() });
 const loopback = { host: '127.0.0.1', port: 0 };
-const proxy = await startIngress(
+const proxy = await start(
   {
     api: { server: api.url },
     http: loopback,
@@ -40,9 +39,8 @@ const proxy = await startIngress(
     timeoutMs: 1000,
     accessLog: false,
     healthz: undefined,
-    logger: silentLogger(),
   },
-  new AbortController().signal,
+  testEnvironment(),
 );
 /** Says what it was asked, as JSON. */
 const pod = createServer((incoming, response) => {

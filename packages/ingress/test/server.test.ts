@@ -7,18 +7,17 @@ import { text } from 'node:stream/consumers';
 import { checkServerIdentity, connect as connectTls } from 'node:tls';
 import { endpointSlices, ingressClasses, ingresses, secrets, services, type Ingress } from '@naru/api';
 import { RestClient } from '@naru/client';
-import { silentLogger } from '@naru/component';
 import { newSelfSignedCertificate } from '@naru/component/self-signed-certificate';
-import { eventually, FakeApiServer } from '@naru/testkit';
+import { eventually, FakeApiServer, testEnvironment } from '@naru/testkit';
 import t from 'tap';
 import { Agent, request } from 'undici';
 import { WebSocket, WebSocketServer } from 'ws';
-import { startIngress } from '../src/server.ts';
+import { start } from '../src/server.ts';
 
 const api = new FakeApiServer();
 const client = new RestClient({ server: await api.start() });
 const loopback = { host: '127.0.0.1', port: 0 };
-const ingress = await startIngress(
+const ingress = await start(
   {
     api: { server: api.url },
     http: loopback,
@@ -28,9 +27,8 @@ const ingress = await startIngress(
     timeoutMs: 1000,
     accessLog: true,
     healthz: undefined,
-    logger: silentLogger(),
   },
-  new AbortController().signal,
+  testEnvironment(),
 );
 const stack = new AsyncDisposableStack();
 stack.use(api);

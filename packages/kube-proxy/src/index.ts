@@ -1,2 +1,3 @@
-export { startProxy, type ServerOptions } from './server.ts';
+export { startProxy, type ServerOptions } from './deprecated.ts';
 export { parseNodePortAddresses, type NodePortAddresses } from './node-addresses.ts';
+export { start, type ProxyOptions } from './server.ts';

@@ -1,6 +1,6 @@
 import { networkInterfaces } from 'node:os';
 import { cidrContains, parseCidr, parseIp, type Cidr } from '@naru/api';
-import { UsageError } from '@naru/component';
+import { invalidArgument } from '@naru/component';
 
 /** Which of the node's addresses serve NodePorts. */
 export type NodePortAddresses =
@@ -15,10 +15,7 @@ export function parseNodePortAddresses(values: readonly string[]): NodePortAddre
 
 function cidrOf(text: string): Cidr {
   const cidr = parseCidr(text);
-  if (cidr === undefined)
-    throw new UsageError(
-      `invalid argument ${JSON.stringify(text)} for "--nodeport-addresses" flag: must be a CIDR or "primary"`,
-    );
+  if (cidr === undefined) throw invalidArgument('nodeport-addresses', text, 'must be a CIDR or "primary"');
   return cidr;
 }
 

@@ -40,12 +40,13 @@ async function nextHop(address: string): Promise<string> {
  * Routes to the pods of the other nodes by these nodes themselves, or by the machines that they are behind, for nodes that share a
  * network and have nobody else who does it. Routes of nodes that go are removed; those that are there when it stops stay, as pods run on.
  */
-export class NodeRoutes {
+export class NodeRoutes implements AsyncDisposable {
   readonly #options: NodeRoutesOptions;
   readonly #nodes: Informer<Node>;
   readonly #made = new Map<string, string>();
   #wanted: readonly Route[] = [];
   #running = false;
+  #lastSync: Promise<void> | undefined;
   #failures = 0;
 
   constructor(options: NodeRoutesOptions) {
@@ -58,14 +59,18 @@ export class NodeRoutes {
     const changed = (): void => {
       if (signal.aborted || !this.#nodes.hasSynced) return;
       this.#wanted = routesToPods(this.#nodes.list(), this.#options.nodeName);
-      void this.#sync(signal);
+      if (!this.#running) this.#lastSync = this.#sync(signal);
     };
     this.#nodes.addHandlers({ added: changed, updated: changed, deleted: changed });
     this.#nodes.synced({ signal }).then(changed, () => undefined);
   }
 
+  /** Waits for route changes in progress. Abort the signal of `attach` first. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#lastSync;
+  }
+
   async #sync(signal: AbortSignal): Promise<void> {
-    if (this.#running) return;
     this.#running = true;
     const { clock, logger } = this.#options;
     try {

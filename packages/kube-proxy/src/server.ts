@@ -7,15 +7,7 @@ import {
   withoutManagedFields,
   type RestClientOptions,
 } from '@naru/client';
-import {
-  collectProcessMetrics,
-  formatHostPort,
-  HealthServer,
-  systemClock,
-  type Clock,
-  type Component,
-  type Logger,
-} from '@naru/component';
+import { collectProcessMetrics, formatHostPort, HealthServer, type Component, type Environment } from '@naru/component';
 import { lowestBindablePort } from '@naru/node';
 import { Registry } from 'prom-client';
 import { Iptables } from './iptables/iptables.ts';
@@ -54,7 +46,7 @@ type ModeOptions =
 export const networkPolicyModes = ['ignore', 'warn', 'enforce'] as const;
 type NetworkPolicyMode = (typeof networkPolicyModes)[number];
 
-export interface ServerOptions {
+export interface ProxyOptions {
   readonly api: RestClientOptions;
   readonly nodeName: string;
   /** Overrides the addresses of the Node object. */
@@ -62,24 +54,25 @@ export interface ServerOptions {
   readonly nodePortAddresses: NodePortAddresses;
   /** Default: userspace. */
   readonly mode?: ModeOptions;
-  /** Whether this process enforces NetworkPolicies, or says that nobody does; default: another's business. */
+  /** Default: `ignore`, which leaves NetworkPolicies to the CNI plugin. */
   readonly networkPolicies?: NetworkPolicyMode;
-  /** Whether the other nodes' pods are reached by routes of this process. */
+  /** Whether to add a route to each other node's pod CIDR. */
   readonly routesPods?: boolean;
-  /** Where health and metrics are served; undefined: nowhere. */
+  /** Address of the health and metrics endpoints; undefined disables them. */
   readonly healthz: { readonly host: string; readonly port: number } | undefined;
-  readonly logger: Logger;
-  readonly clock?: Clock;
 }
 
-/** Starts a kube-proxy; resolves while it still waits for the first Services. */
-export async function startProxy(options: ServerOptions, signal: AbortSignal): Promise<Component> {
-  const { nodeName, logger, clock = systemClock } = options;
+/** Starts kube-proxy. Resolves before the informers have synced. */
+export async function start(options: ProxyOptions, environment: Environment): Promise<Component> {
+  const { clock, random, logger, signal } = environment;
+  const { nodeName } = options;
   const stop = new AbortController();
   await using cleanup = new AsyncDisposableStack();
-  const client = cleanup.use(new RestClient({ ...options.api, userAgent: 'kube-proxy' }));
+  const client = cleanup.use(new RestClient({ ...options.api, clock, userAgent: 'kube-proxy' }));
   const recorder = cleanup.use(new EventRecorder({ client, component: 'kube-proxy', host: nodeName, logger, clock }));
-  const informers = cleanup.use(new SharedInformerFactory({ client, clock, logger, transform: withoutManagedFields }));
+  const informers = cleanup.use(
+    new SharedInformerFactory({ client, clock, random, logger, transform: withoutManagedFields }),
+  );
   const registry = new Registry();
   collectProcessMetrics(registry);
   const metrics = new ProxyMetrics(registry);
@@ -124,13 +117,12 @@ export async function startProxy(options: ServerOptions, signal: AbortSignal): P
   };
   const mode = cleanup.use(await newMode());
   await removeOtherModes(kind, rules.iptables);
-  // Last in, first out: no change is carried out any more when the listeners close.
-  cleanup.defer(() => stop.abort(new Error('kube-proxy is shutting down')));
   const { nodeIP, nodePortAddresses } = options;
   const health = cleanup.use(new ServiceHealth({ logger }));
   const proxier = new Proxier({ informers, mode, health, nodeName, nodeIP, nodePortAddresses, metrics, clock });
   proxier.attach(stop.signal);
-  if (options.routesPods === true) new NodeRoutes({ informers, nodeName, clock, logger }).attach(stop.signal);
+  if (options.routesPods === true)
+    cleanup.use(new NodeRoutes({ informers, nodeName, clock, logger })).attach(stop.signal);
   const { signal: stopped } = stop;
   const warnOfPolicies = (reason: string): void =>
     noticePolicies({ informers, recorder, nodeName, reason, signal: stopped });
@@ -144,6 +136,8 @@ export async function startProxy(options: ServerOptions, signal: AbortSignal): P
     }
   }
   if (options.networkPolicies === 'warn') warnOfPolicies('its pods share the host network');
+  // Disposal runs in reverse order, so syncing stops before the listeners close.
+  cleanup.defer(() => stop.abort(new Error('kube-proxy is shutting down')));
   informers.start(stop.signal);
   if (options.healthz !== undefined) {
     const synced = (): void => {

@@ -64,7 +64,9 @@ export class ServiceHealth implements AsyncDisposable {
     });
     this.#servers.set(key, server);
     // The proxy that this one takes over from may have it still.
-    server.listen({ host, port, exclusive: true, reusePort: true });
+    server.listen({ host, port, exclusive: true, reusePort: true }, () =>
+      this.#logger.info({ host, port, purpose: 'health check node port' }, 'listening'),
+    );
   }
 
   #close(key: string, server: Server): void {

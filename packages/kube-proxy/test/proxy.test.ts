@@ -5,9 +5,9 @@ import { connect, createServer, type AddressInfo, type Server, type Socket } fro
 import { endpointSlices, events, nodes, services, type EndpointSlice } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { silentLogger, systemClock, type Component } from '@naru/component';
-import { eventually, FakeApiServer } from '@naru/testkit';
+import { eventually, FakeApiServer, testEnvironment } from '@naru/testkit';
 import t from 'tap';
-import { startProxy } from '../src/server.ts';
+import { start } from '../src/server.ts';
 import { TcpService } from '../src/userspace/tcp-service.ts';
 import { newService, newSlice } from './fixtures.ts';
 
@@ -38,9 +38,8 @@ class Cluster implements AsyncDisposable {
       nodeIP,
       nodePortAddresses: { kind: 'primary' },
       healthz: undefined,
-      logger: silentLogger(),
     } as const;
-    return this.stack.use(await startProxy(options, new AbortController().signal));
+    return this.stack.use(await start(options, testEnvironment()));
   }
 
   async service(spec: object = {}): Promise<void> {

@@ -1,1 +1,2 @@
-export { startMetricsServer, type ServerOptions } from './server.ts';
+export { startMetricsServer, type ServerOptions } from './deprecated.ts';
+export { start, type MetricsServerOptions, type RunningMetricsServer } from './server.ts';

@@ -6,11 +6,10 @@ import {
   DynamicTls,
   HealthServer,
   https,
-  systemClock,
-  type Clock,
+  listen,
   type Component,
+  type Environment,
   type HostPort,
-  type Logger,
 } from '@naru/component';
 import { newSelfSignedCertificate } from '@naru/component/self-signed-certificate';
 import { Registry } from 'prom-client';
@@ -22,33 +21,37 @@ import { Scraper } from './scraper.ts';
 const authentication = { namespace: 'kube-system', name: 'extension-apiserver-authentication' } as const;
 const CA_KEY = 'requestheader-client-ca-file';
 
-export interface ServerOptions {
-  readonly api: RestClientOptions & { readonly tls?: DynamicTls };
-  /** Port 0 takes a free one. */
+export interface MetricsServerOptions {
+  /** Its `tls` is also used for connections to kubelets. */
+  readonly api: RestClientOptions;
+  /** Address to serve the Metrics API on; port 0 picks a free port. */
   readonly address: HostPort;
-  /** The host by which API servers find this one. */
+  /** Host at which API servers reach this server. */
   readonly advertiseAddress: string;
   readonly resolutionMs: number;
   readonly insecureKubelets: boolean;
-  /** Where health and metrics are served; undefined: nowhere. */
+  /** Address of the health and metrics endpoints; undefined disables them. */
   readonly healthz: HostPort | undefined;
-  readonly logger: Logger;
-  readonly clock?: Clock;
 }
 
-/** Starts the server; resolves while it still waits for what kubelets say. */
-export async function startMetricsServer(
-  options: ServerOptions,
-  signal: AbortSignal,
-): Promise<Component & { readonly port: number }> {
-  const { api, address, advertiseAddress, resolutionMs, logger, clock = systemClock } = options;
+export interface RunningMetricsServer extends Component {
+  /** The bound port of the Metrics API. */
+  readonly port: number;
+}
+
+/** Starts the metrics server. Resolves once it listens, before the first scrape. */
+export async function start(options: MetricsServerOptions, environment: Environment): Promise<RunningMetricsServer> {
+  const { clock, random, logger, signal } = environment;
+  const { api, address, advertiseAddress, resolutionMs } = options;
   const stop = new AbortController();
   await using cleanup = new AsyncDisposableStack();
-  const client = cleanup.use(new RestClient({ ...api, userAgent: 'metrics-server' }));
-  const informers = cleanup.use(new SharedInformerFactory({ client, clock, logger, transform: withoutManagedFields }));
+  const client = cleanup.use(new RestClient({ ...api, clock, userAgent: 'metrics-server' }));
+  const informers = cleanup.use(
+    new SharedInformerFactory({ client, clock, random, logger, transform: withoutManagedFields }),
+  );
   const registry = new Registry();
   collectProcessMetrics(registry);
-  const tls = api.tls ?? new DynamicTls({});
+  const tls = api.tls instanceof DynamicTls ? api.tls : new DynamicTls(api.tls ?? {});
   const insecure = options.insecureKubelets;
   const scraper = cleanup.use(new Scraper({ informers, tls, insecure, resolutionMs, clock, logger }));
   const { handle } = new MetricsApi({ informers, scraper, clock });
@@ -75,16 +78,11 @@ export async function startMetricsServer(
       fieldSelector: `metadata.name=${authentication.name}`,
     })
     .addHandlers({ added: follow, updated: follow });
-  await new Promise<void>((resolve, reject) => {
-    server.once('error', reject);
-    server.listen(address.port, address.host, resolve);
-  });
+  const port = await listen(server, address, { purpose: 'api', logger });
   cleanup.defer(async () => {
     server.closeAllConnections();
     await new Promise((resolve) => server.close(resolve));
   });
-  const bound = server.address();
-  const port = typeof bound === 'object' && bound !== null ? bound.port : address.port;
   const place = { host: advertiseAddress, port };
   const registration = cleanup.use(
     new Registration({ client, informers, address: place, caBundle: own.cert, clock, logger }),

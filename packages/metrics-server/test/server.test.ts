@@ -3,12 +3,12 @@ import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { apiServices, configMaps, nodes, pods, services } from '@naru/api';
 import { RestClient } from '@naru/client';
-import { DynamicTls, selfSign, silentLogger } from '@naru/component';
+import { selfSign } from '@naru/component';
 import { newSelfSignedCertificate } from '@naru/component/self-signed-certificate';
-import { eventually, FakeApiServer } from '@naru/testkit';
+import { eventually, FakeApiServer, testEnvironment } from '@naru/testkit';
 import t from 'tap';
 import { Agent, request } from 'undici';
-import { startMetricsServer } from '../src/server.ts';
+import { start } from '../src/server.ts';
 
 /** Its own authority, as the front proxy's is to extensions. */
 async function newClientCertificate(name: string): Promise<{ readonly cert: string; readonly key: string }> {
@@ -72,18 +72,17 @@ for (const name of ['web-1', 'web-2', 'web-3'])
     spec: { nodeName: 'node-1', containers: [] },
   });
 const server = stack.use(
-  await startMetricsServer(
+  await start(
     {
-      api: { server: api.url, tls: new DynamicTls({ ca: kubeletIdentity.cert }) },
+      api: { server: api.url, tls: { ca: kubeletIdentity.cert } },
       address: { host: '127.0.0.1', port: 0 },
       advertiseAddress: '127.0.0.1',
       // Also the timeout of a scrape, which a busy machine must meet.
       resolutionMs: 2000,
       insecureKubelets: false,
       healthz: undefined,
-      logger: silentLogger(),
     },
-    new AbortController().signal,
+    testEnvironment(),
   ),
 );
 

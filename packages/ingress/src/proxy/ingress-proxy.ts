@@ -26,6 +26,7 @@ interface IngressProxyOptions {
   readonly routing: Routing;
   readonly pools: EndpointPools;
   readonly metrics: IngressMetrics;
+  readonly random: () => number;
   readonly logger: Logger;
   /** Whether each request gets a line in the log. */
   readonly accessLog: boolean;
@@ -123,7 +124,7 @@ export class IngressProxy {
   }
 
   #inTurn(route: Route, addresses: readonly string[]): readonly string[] {
-    const turn = (this.#turns.get(route) ?? Math.floor(Math.random() * addresses.length)) % addresses.length;
+    const turn = (this.#turns.get(route) ?? Math.floor(this.#options.random() * addresses.length)) % addresses.length;
     this.#turns.set(route, turn + 1);
     return turn === 0 ? addresses : [...addresses.slice(turn), ...addresses.slice(0, turn)];
   }

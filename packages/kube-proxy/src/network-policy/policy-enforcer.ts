@@ -11,7 +11,7 @@ import {
   type KubeObject,
 } from '@naru/api';
 import type { Informer, InformerFactory, InformerHandlers } from '@naru/client';
-import type { Clock, Logger } from '@naru/component';
+import type { Cancel, Clock, Logger } from '@naru/component';
 import type { ProxyMetrics } from '../metrics.ts';
 import type { Nft } from '../nftables/nft.ts';
 import type { IPFamily } from '../plan/endpoints.ts';
@@ -44,7 +44,9 @@ export class PolicyEnforcer implements AsyncDisposable {
   readonly #writer: RuleWriter;
   /** What the kernel has; undefined: nobody knows. */
   readonly #there = new Map<IPFamily, string>();
-  #isDue = false;
+  /** Set while a sync is scheduled. */
+  #cancelSync: Cancel | undefined;
+  #cancelCheck: Cancel | undefined;
   #pauseMs = PAUSE_MS;
 
   constructor(options: PolicyEnforcerOptions) {
@@ -67,9 +69,8 @@ export class PolicyEnforcer implements AsyncDisposable {
     const { clock } = this.#options;
     const all = [this.#policies, this.#pods, this.#namespaces, this.#slices];
     const changed = (): void => {
-      if (this.#isDue || signal.aborted || !all.every(({ hasSynced }) => hasSynced)) return;
-      this.#isDue = true;
-      clock.after(this.#pauseMs, () => void this.#sync());
+      if (this.#cancelSync !== undefined || signal.aborted || !all.every(({ hasSynced }) => hasSynced)) return;
+      this.#cancelSync = clock.after(this.#pauseMs, () => void this.#sync());
     };
     /** Only what a policy could be about: pods say much else, all the time. */
     const when = <T extends KubeObject>(facts: (object: T) => unknown): InformerHandlers<T> => ({
@@ -90,7 +91,8 @@ export class PolicyEnforcer implements AsyncDisposable {
 
   #checkLater(signal: AbortSignal): void {
     const { clock, nft, logger } = this.#options;
-    clock.after(CHECK_MS, () => {
+    if (signal.aborted) return;
+    this.#cancelCheck = clock.after(CHECK_MS, () => {
       void (async () => {
         for (const [family, text] of this.#there)
           if (text !== '' && !(await nft.hasPolicies(family))) {
@@ -106,13 +108,15 @@ export class PolicyEnforcer implements AsyncDisposable {
 
   /** Leaves the rules as they are: policies hold while this process is replaced. */
   async [Symbol.asyncDispose](): Promise<void> {
+    this.#cancelSync?.();
+    this.#cancelCheck?.();
     await this.#writer[Symbol.asyncDispose]();
   }
 
   async #sync(): Promise<void> {
     const { clock } = this.#options;
     const startMs = clock.monotonic();
-    this.#isDue = false;
+    this.#cancelSync = undefined;
     await this.#writer.commit();
     this.#pauseMs = Math.max(PAUSE_MS, (clock.monotonic() - startMs) * PAUSE_FACTOR);
   }

@@ -1,3 +1,4 @@
+import { setTimeout as delay } from 'node:timers/promises';
 import { backoffMs, formatHostPort, type Cancel, type Clock, type Logger } from '@naru/component';
 import { planListeners, type ListenerPlan } from '../plan/listener-plan.ts';
 import type { ServicePortPlan } from '../plan/service-plan.ts';
@@ -75,10 +76,10 @@ export class UserspaceProxier implements ProxyMode, AsyncDisposable {
     this.#stopped = true;
     for (const listener of this.#listeners.values()) this.#close(listener);
     this.#listeners.clear();
-    const { clock } = this.#options;
-    const endMs = clock.monotonic() + DRAIN_TIMEOUT_MS;
-    while (this.#draining.values().some(({ connections }) => connections > 0) && clock.monotonic() < endMs)
-      await clock.sleep(DRAIN_POLL_MS);
+    // An I/O deadline, so it uses real time: on a stopped virtual clock, disposal would never finish.
+    const endMs = performance.now() + DRAIN_TIMEOUT_MS;
+    while (this.#draining.values().some(({ connections }) => connections > 0) && performance.now() < endMs)
+      await delay(DRAIN_POLL_MS);
     for (const socket of this.#draining) socket.destroy();
     this.#draining.clear();
   }

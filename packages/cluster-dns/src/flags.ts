@@ -1,0 +1,131 @@
+import { readFileSync } from 'node:fs';
+import { formatIp, parseIp } from '@naru/api';
+import { apiAccessFromFlags, kubeconfigFlags } from '@naru/client';
+import {
+  invalidArgument,
+  parseBindAddress,
+  parseHostPort,
+  UsageError,
+  type Environment,
+  type FlagTable,
+  type FlagValues,
+  type HostPort,
+} from '@naru/component';
+import { nameKey, parseName } from './message/resource-record.ts';
+import type { DnsOptions } from './server.ts';
+
+const DNS_PORT = 53;
+const LABEL_LENGTH_MAX = 63;
+
+export const flags = {
+  ...kubeconfigFlags,
+  'bind-address': { type: 'list', default: ['0.0.0.0'], description: 'IP addresses to listen on, for UDP and TCP.' },
+  port: {
+    type: 'integer',
+    default: DNS_PORT,
+    min: 0,
+    max: 65_535,
+    description: 'Port to listen on; 0 picks a free port.',
+  },
+  'cluster-domain': { type: 'string', default: 'cluster.local', description: 'DNS domain of the cluster.' },
+  ttl: {
+    type: 'duration',
+    default: 5000,
+    description: 'TTL of records in the cluster domain, and of negative answers.',
+  },
+  forward: {
+    type: 'list',
+    description:
+      'Upstream resolvers for names outside the cluster: ADDRESS, ADDRESS:PORT, or the absolute path of a resolv.conf file. If unset, such queries are refused.',
+  },
+  'stub-domains': {
+    type: 'list',
+    description:
+      'Resolvers for specific domains, used instead of --forward: DOMAIN=ADDRESS or DOMAIN=ADDRESS:PORT. Repeat a domain to give it several resolvers.',
+  },
+  'cluster-ip': {
+    type: 'string',
+    description:
+      'Create the Service kube-system/kube-dns with this ClusterIP, and point it at this server unless it has a selector. If unset, no Service is created.',
+  },
+  'advertise-address': {
+    type: 'string',
+    description: 'Endpoint address of this server in the kube-dns Service; defaults to the first --bind-address.',
+  },
+  'healthz-bind-address': {
+    type: 'string',
+    default: '127.0.0.1:8080',
+    description: 'HOST:PORT on which to serve /healthz, /livez, /readyz and /metrics; empty disables them.',
+  },
+} as const satisfies FlagTable;
+
+function parseAddress(flag: string, text: string): string {
+  const ip = parseIp(text);
+  if (ip === undefined) throw invalidArgument(flag, text, 'must be an IP address');
+  return formatIp(ip);
+}
+
+/** Reads the nameservers of a resolv.conf file. */
+function readServers(file: string): readonly HostPort[] {
+  let text: string;
+  try {
+    text = readFileSync(file, 'utf8');
+  } catch (error) {
+    throw invalidArgument('forward', file, error instanceof Error ? error.message : String(error));
+  }
+  return [...text.matchAll(/^nameserver\s+(\S+)/gmu)].map(([, address = '']) => parseServer('forward', address));
+}
+
+function parseServer(flag: string, text: string): HostPort {
+  const { host, port } = parseHostPort(flag, text, { defaultPort: DNS_PORT });
+  return { host: parseAddress(flag, host), port };
+}
+
+function parseDomain(flag: string, text: string): readonly string[] {
+  const labels = parseName(text);
+  if (labels.length === 0 || labels.some((label) => label.length > LABEL_LENGTH_MAX || !/^[\w-]+$/u.test(label)))
+    throw invalidArgument(flag, text, 'must be a domain name');
+  return labels;
+}
+
+function parseStubDomains(texts: readonly string[], clusterDomain: string): ReadonlyMap<string, readonly HostPort[]> {
+  const flag = 'stub-domains';
+  const servers = new Map<string, readonly HostPort[]>();
+  for (const text of texts) {
+    const at = text.indexOf('=');
+    if (at === -1) throw invalidArgument(flag, text, 'must be DOMAIN=ADDRESS');
+    const domain = nameKey(parseDomain(flag, text.slice(0, at)));
+    if (`.${domain}`.endsWith(`.${clusterDomain}`))
+      throw invalidArgument(flag, text, 'must be outside --cluster-domain');
+    servers.set(domain, [...(servers.get(domain) ?? []), parseServer(flag, text.slice(at + 1))]);
+  }
+  return servers;
+}
+
+function parseService(clusterIP: string | undefined, advertised: string | undefined): DnsOptions['service'] {
+  if (clusterIP === undefined || clusterIP === '') return undefined;
+  const address = parseAddress('advertise-address', advertised ?? '');
+  if (address === '0.0.0.0' || address === '::')
+    throw new UsageError('--cluster-ip requires an --advertise-address or --bind-address other than 0.0.0.0 or ::');
+  return { clusterIP: parseAddress('cluster-ip', clusterIP), address };
+}
+
+/** Validates the flags and reads the files that they name. @throws UsageError */
+export async function toOptions(values: FlagValues<typeof flags>, environment: Environment): Promise<DnsOptions> {
+  const addresses = values['bind-address'].map((each) => ({
+    host: parseAddress('bind-address', each),
+    port: values.port,
+  }));
+  const domain = parseDomain('cluster-domain', values['cluster-domain']);
+  return {
+    addresses,
+    service: parseService(values['cluster-ip'], values['advertise-address'] ?? addresses[0]?.host),
+    zone: { domain, ttl: Math.ceil(values.ttl / 1000) },
+    forward: (values.forward ?? []).flatMap((each) =>
+      each.startsWith('/') ? readServers(each) : parseServer('forward', each),
+    ),
+    stubDomains: parseStubDomains(values['stub-domains'] ?? [], nameKey(domain)),
+    healthz: parseBindAddress(values, 'healthz-bind-address'),
+    api: await apiAccessFromFlags(values, environment),
+  };
+}

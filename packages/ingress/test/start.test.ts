@@ -1,0 +1,42 @@
+import { ingressClasses } from '@naru/api';
+import { RestClient } from '@naru/client';
+import { parseFlags, silentLogger } from '@naru/component';
+import { eventually, FakeApiServer, testEnvironment, VirtualClock } from '@naru/testkit';
+import { pino } from 'pino';
+import t from 'tap';
+import { flags, toOptions } from '../src/flags.ts';
+import { start, startIngress } from '../src/index.ts';
+
+const api = new FakeApiServer();
+const server = await api.start();
+const client = new RestClient({ server });
+t.teardown(async () => await Promise.all([client[Symbol.asyncDispose](), api[Symbol.asyncDispose]()]));
+const argv = [
+  `--master=${server}`,
+  '--http-bind-address=127.0.0.1:0',
+  '--https-bind-address=127.0.0.1:0',
+  '--publish-status-address=127.0.0.1',
+  '--healthz-bind-address=127.0.0.1:0',
+];
+const options = await toOptions(parseFlags(flags, argv), testEnvironment());
+
+await t.test('start logs each port, and disposal leaves no timer on the clock', async (t) => {
+  const clock = new VirtualClock();
+  const ports = new Map<string, number>();
+  const write = (line: string): void => {
+    const { msg, purpose, port } = JSON.parse(line) as { msg: string; purpose: string; port: number };
+    if (msg === 'listening') ports.set(purpose, port);
+  };
+  {
+    await using running = await start(options, testEnvironment({ clock, logger: pino({}, { write }) }));
+    await eventually(async () => await client.get(ingressClasses, 'naru'));
+    t.same([running.httpPort, running.httpsPort], [ports.get('http'), ports.get('https')]);
+    t.same([...ports.keys()], ['http', 'https', 'health']);
+  }
+  t.equal(clock.pending, 0);
+});
+
+await t.test('the deprecated startIngress takes the logger in its options', async (t) => {
+  await using running = await startIngress({ ...options, logger: silentLogger() }, new AbortController().signal);
+  t.equal((await fetch(`http://127.0.0.1:${running.httpPort}/`)).status, 404);
+});

@@ -1,0 +1,179 @@
+import { hostname } from 'node:os';
+import { formatCidr, maskedCidr, parseCidr, parseIp, type Cidr } from '@naru/api';
+import { apiAccessFromFlags, kubeconfigFlags } from '@naru/client';
+import {
+  invalidArgument,
+  parseBindAddress,
+  UsageError,
+  type Environment,
+  type FlagTable,
+  type FlagValues,
+  type Logger,
+} from '@naru/component';
+import type { parseConfig } from './config.ts';
+import { parseNodePortAddresses } from './node-addresses.ts';
+import { DEFAULT_PROXY_MODE, networkPolicyModes, proxyModes, type ProxyOptions } from './server.ts';
+
+export const flags = {
+  config: {
+    type: 'string',
+    description:
+      'Path to a KubeProxyConfiguration (kubeproxy.config.k8s.io/v1alpha1). Flags that have an equivalent field are then ignored, except --hostname-override.',
+  },
+  ...kubeconfigFlags,
+  'hostname-override': { type: 'string', description: 'Name of the Node; defaults to the hostname.' },
+  'node-ip': { type: 'string', description: 'IP address of the node; defaults to the InternalIPs of its Node object.' },
+  'bind-address': {
+    type: 'string',
+    default: '0.0.0.0',
+    description: 'Used as the node IP if --node-ip is not set, unless it is 0.0.0.0 or ::.',
+  },
+  'nodeport-addresses': {
+    type: 'list',
+    default: ['primary'],
+    description: 'Serve NodePorts on the host addresses in these CIDRs; "primary" means the node IPs only.',
+  },
+  'proxy-mode': {
+    type: 'string',
+    default: DEFAULT_PROXY_MODE,
+    values: proxyModes,
+    description:
+      'Proxy mode. userspace forwards traffic in this process. The kernel modes need root: nftables uses nft, iptables uses iptables, and ipvs uses ipvsadm, ipset and iptables. auto probes the kernel and uses the first of nftables, iptables and userspace that works.',
+  },
+  'cluster-cidr': {
+    type: 'list',
+    description:
+      'Pod CIDRs, at most one per IP family. In the kernel modes, traffic to a ClusterIP from outside these ranges is masqueraded.',
+  },
+  'masquerade-all': {
+    type: 'boolean',
+    default: false,
+    description: 'In the kernel modes, masquerade (SNAT) all traffic to ClusterIPs, including traffic from pods.',
+  },
+  'iptables-masquerade-bit': {
+    type: 'integer',
+    default: 14,
+    min: 0,
+    max: 31,
+    description: 'Bit of the fwmark that marks packets for masquerading, in all kernel modes.',
+  },
+  'ipvs-scheduler': {
+    type: 'string',
+    default: 'rr',
+    description: 'IPVS scheduler: rr, wrr, lc, wlc, lblc, lblcr, sh, dh, sed, nq or mh. The kernel must support it.',
+  },
+  'ipvs-exclude-cidrs': {
+    type: 'list',
+    description: 'CIDRs whose IPVS virtual servers kube-proxy must not remove.',
+  },
+  'ipvs-strict-arp': {
+    type: 'boolean',
+    default: false,
+    description: 'In ipvs mode, do not answer ARP requests for Service IPs.',
+  },
+  'ipvs-tcp-timeout': {
+    type: 'duration',
+    default: 0,
+    min: 0,
+    description: 'Timeout for idle IPVS TCP connections; 0 keeps the current kernel setting.',
+  },
+  'ipvs-tcpfin-timeout': {
+    type: 'duration',
+    default: 0,
+    min: 0,
+    description: 'Timeout for IPVS TCP connections after a FIN; 0 keeps the current kernel setting.',
+  },
+  'ipvs-udp-timeout': {
+    type: 'duration',
+    default: 0,
+    min: 0,
+    description: 'Timeout for IPVS UDP flows; 0 keeps the current kernel setting.',
+  },
+  cleanup: {
+    type: 'boolean',
+    default: false,
+    description: 'Remove the nftables, iptables, IPVS and NetworkPolicy rules, then exit.',
+  },
+  'route-pods': {
+    type: 'boolean',
+    default: false,
+    description:
+      "Add a route to each other node's pod CIDR via that node. For nodes on one network whose CNI plugin does not route between nodes.",
+  },
+  'network-policies': {
+    type: 'string',
+    default: 'ignore',
+    values: networkPolicyModes,
+    description:
+      'How to handle NetworkPolicies: ignore leaves them to the CNI plugin; warn records an event that they are not enforced; enforce applies them with nftables (with --proxy-mode=auto, it falls back to warn if nftables is unavailable).',
+  },
+  'healthz-bind-address': {
+    type: 'string',
+    default: '0.0.0.0:10256',
+    description: 'HOST:PORT on which to serve /healthz, /livez, /readyz and /metrics; empty disables them.',
+  },
+} as const satisfies FlagTable;
+
+function parseIP(flag: string, text: string | undefined): string | undefined {
+  if (text === undefined || text === '') return undefined;
+  if (parseIp(text) === undefined) throw invalidArgument(flag, text, 'must be an IP address');
+  return text;
+}
+
+function parseCIDR(flag: string, text: string): Cidr {
+  const cidr = parseCidr(text);
+  if (cidr === undefined) throw invalidArgument(flag, text, 'must be a CIDR');
+  return cidr;
+}
+
+function parseClusterCIDR(values: readonly string[]): { readonly IPv4?: string; readonly IPv6?: string } {
+  const cidrs = values.map((text) => {
+    const cidr = parseCIDR('cluster-cidr', text);
+    return [cidr.family === 4 ? 'IPv4' : 'IPv6', formatCidr(maskedCidr(cidr))] as const;
+  });
+  if (new Set(cidrs.map(([family]) => family)).size < cidrs.length)
+    throw new UsageError('--cluster-cidr: must have at most one CIDR per IP family');
+  return Object.fromEntries(cidrs);
+}
+
+/** The flag values that the configuration file overrides; empty without `--config`. */
+async function configured(
+  given: FlagValues<typeof flags>,
+  logger: Logger,
+): Promise<Partial<ReturnType<typeof parseConfig>['values']>> {
+  if (given.config === undefined) return {};
+  // Loaded lazily, because most processes have no configuration file and need no YAML parser.
+  const { readConfig } = await import('./config.ts');
+  const { values, ignored } = await readConfig(given.config);
+  if (ignored.length > 0) logger.warn({ fields: ignored }, 'ignoring unsupported fields in the configuration file');
+  // As upstream, the flag wins here, so that all nodes can share one file.
+  return { ...values, 'hostname-override': given['hostname-override'] ?? values['hostname-override'] };
+}
+
+/** Validates the flags and reads the files that they name. @throws UsageError */
+export async function toOptions(given: FlagValues<typeof flags>, environment: Environment): Promise<ProxyOptions> {
+  const values = { ...given, ...(await configured(given, environment.logger)) };
+  const bindAddress = parseIP('bind-address', values['bind-address']);
+  const ownAddress = bindAddress === '0.0.0.0' || bindAddress === '::' ? undefined : bindAddress;
+  return {
+    nodeName: (values['hostname-override'] ?? hostname()).trim().toLowerCase(),
+    nodeIP: parseIP('node-ip', values['node-ip']) ?? ownAddress,
+    nodePortAddresses: parseNodePortAddresses(values['nodeport-addresses']),
+    healthz: parseBindAddress(values, 'healthz-bind-address'),
+    mode: {
+      kind: proxyModes.find((each) => each === values['proxy-mode']) ?? DEFAULT_PROXY_MODE,
+      clusterCIDR: parseClusterCIDR(values['cluster-cidr'] ?? []),
+      masqueradeAll: values['masquerade-all'],
+      masqueradeBit: values['iptables-masquerade-bit'],
+      scheduler: values['ipvs-scheduler'],
+      excludeCIDRs: (values['ipvs-exclude-cidrs'] ?? []).map((each) => parseCIDR('ipvs-exclude-cidrs', each)),
+      strictARP: values['ipvs-strict-arp'],
+      tcpTimeoutMs: values['ipvs-tcp-timeout'],
+      tcpFinTimeoutMs: values['ipvs-tcpfin-timeout'],
+      udpTimeoutMs: values['ipvs-udp-timeout'],
+    },
+    networkPolicies: networkPolicyModes.find((each) => each === values['network-policies']) ?? 'ignore',
+    routesPods: values['route-pods'],
+    api: await apiAccessFromFlags(values, environment),
+  };
+}

@@ -1,0 +1,53 @@
+import { RestClient, SharedInformerFactory } from '@naru/client';
+import { parseFlags, silentLogger } from '@naru/component';
+import { eventually, FakeApiServer, testEnvironment, VirtualClock } from '@naru/testkit';
+import { pino } from 'pino';
+import { Registry } from 'prom-client';
+import t from 'tap';
+import { flags, toOptions } from '../src/flags.ts';
+import { start, startProxy } from '../src/index.ts';
+import { ProxyMetrics } from '../src/metrics.ts';
+import { PolicyEnforcer } from '../src/network-policy/policy-enforcer.ts';
+import type { Nft } from '../src/nftables/nft.ts';
+
+const api = new FakeApiServer();
+const server = await api.start();
+t.teardown(async () => await api[Symbol.asyncDispose]());
+const argv = [`--master=${server}`, '--healthz-bind-address=127.0.0.1:0'];
+const options = await toOptions(parseFlags(flags, argv), testEnvironment());
+
+await t.test('start logs each port, and disposal leaves no timer on the clock', async (t) => {
+  const clock = new VirtualClock();
+  const ports = new Map<string, number>();
+  const write = (line: string): void => {
+    const { msg, purpose, port } = JSON.parse(line) as { msg: string; purpose: string; port: number };
+    if (msg === 'listening') ports.set(purpose, port);
+  };
+  {
+    await using _running = await start(options, testEnvironment({ clock, logger: pino({}, { write }) }));
+    await eventually(async () => (await fetch(`http://127.0.0.1:${ports.get('health')}/readyz`)).ok);
+    t.same([...ports.keys()], ['health']);
+  }
+  t.equal(clock.pending, 0);
+});
+
+await t.test('the deprecated startProxy takes the logger in its options', async (t) => {
+  await using running = await startProxy({ ...options, logger: silentLogger() }, new AbortController().signal);
+  t.type(running[Symbol.asyncDispose], 'function');
+});
+
+await t.test('disposing the NetworkPolicy enforcer cancels its pending sync and its periodic check', async (t) => {
+  const clock = new VirtualClock();
+  const { logger, signal } = testEnvironment();
+  await using client = new RestClient({ server });
+  await using informers = new SharedInformerFactory({ client, clock: testEnvironment().clock, logger });
+  // The clock never advances, so nft is not called.
+  const nft = {} as Nft;
+  const metrics = new ProxyMetrics(new Registry());
+  const enforcer = new PolicyEnforcer({ informers, nodeName: 'node-1', nft, metrics, clock, logger });
+  enforcer.attach(signal);
+  informers.start(signal);
+  await eventually(() => clock.pending === 2);
+  await enforcer[Symbol.asyncDispose]();
+  t.equal(clock.pending, 0);
+});
