@@ -1,4 +1,7 @@
-/** The cluster IPs of a Service. */
+/** The cluster IPs and the EndpointSlices of a Service. */
+import type { EndpointSlice } from './object.ts';
+import { namespaceOf } from './object-meta.ts';
+import { wellKnownLabels } from './well-known-names.ts';
 
 interface ClusterIPs {
   readonly clusterIP?: string | undefined;
@@ -14,4 +17,9 @@ export function isHeadless(spec: ClusterIPs | undefined): boolean {
 export function clusterIPsOf(spec: ClusterIPs | undefined): string[] {
   const { clusterIP = '', clusterIPs = [] } = spec ?? {};
   return (clusterIPs.length > 0 ? clusterIPs : [clusterIP]).filter((ip) => ip !== '' && ip !== 'None');
+}
+
+/** The `NAMESPACE/NAME` key of the Service that an EndpointSlice belongs to. The name is empty if the slice has no such label. */
+export function serviceKeyOf(slice: EndpointSlice): string {
+  return `${namespaceOf(slice)}/${slice.metadata.labels?.[wellKnownLabels.serviceName] ?? ''}`;
 }

@@ -1,8 +1,16 @@
-import { endpointSlices, namespaces, services, type EndpointSlice, type Namespace, type Service } from '@naru/api';
+import {
+  clusterIPsOf,
+  endpointSlices,
+  namespaces,
+  serviceKeyOf,
+  services,
+  type EndpointSlice,
+  type Namespace,
+  type Service,
+  type Stored,
+} from '@naru/api';
 import type { Informer, InformerFactory } from '@naru/client';
-import { canonicalIp, clusterIPs, type ClusterView } from './plan/cluster-names.ts';
-
-const SERVICE_NAME_LABEL = 'kubernetes.io/service-name';
+import { canonicalIp, type ClusterView } from './plan/cluster-names.ts';
 
 /** The cluster as informers last saw it: answers go on while no API server is there. */
 export class ClusterCache implements ClusterView {
@@ -14,11 +22,11 @@ export class ClusterCache implements ClusterView {
   constructor(informers: InformerFactory) {
     this.#namespaces = informers.informer(namespaces);
     this.#services = informers.informer(services, {
-      indexers: { address: (service) => clusterIPs(service).map((ip) => canonicalIp(ip)) },
+      indexers: { address: ({ spec }) => clusterIPsOf(spec).map((ip) => canonicalIp(ip)) },
     });
     this.#slices = informers.informer(endpointSlices, {
       indexers: {
-        service: ({ metadata }) => [`${metadata.namespace}/${metadata.labels?.[SERVICE_NAME_LABEL] ?? ''}`],
+        service: (slice) => [serviceKeyOf(slice)],
         address: ({ endpoints }) => [...new Set((endpoints ?? []).map(({ addresses }) => canonicalIp(addresses[0])))],
       },
     });
@@ -50,7 +58,7 @@ export class ClusterCache implements ClusterView {
     return this.#slices.byIndex('service', `${namespace}/${service}`);
   }
 
-  servicesAt(address: string): readonly Service[] {
+  servicesAt(address: string): readonly Stored<Service>[] {
     return this.#services.byIndex('address', address);
   }
 

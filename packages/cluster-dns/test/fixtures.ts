@@ -1,10 +1,10 @@
-import type { EndpointSlice, Service } from '@naru/api';
+import type { EndpointSlice, Service, Stored } from '@naru/api';
 import type { ClusterView } from '../src/plan/cluster-names.ts';
 
 type SliceEndpoint = NonNullable<EndpointSlice['endpoints']>[number];
 
-export function newService(name: string, spec: Service['spec']): Service {
-  return { apiVersion: 'v1', kind: 'Service', metadata: { name, namespace: 'default' }, spec: spec ?? {} };
+export function newService(name: string, spec: Service['spec']): Stored<Service> {
+  return { apiVersion: 'v1', kind: 'Service', metadata: { name, namespace: 'default', uid: name }, spec: spec ?? {} };
 }
 
 export function newSlice(
@@ -24,7 +24,7 @@ export function newSlice(
 }
 
 /** A cluster with the namespaces default and kube-system. */
-export function newView(services: readonly Service[], slices: readonly EndpointSlice[] = []): ClusterView {
+export function newView(services: readonly Stored<Service>[], slices: readonly EndpointSlice[] = []): ClusterView {
   return {
     hasNamespace: (name) => ['default', 'kube-system'].includes(name),
     service: (namespace, name) =>

@@ -21,7 +21,7 @@ const view = newView(
     newService('shop', { type: 'ExternalName', externalName: 'shop.example.com.' }),
     {
       ...newService('kube-dns', { clusterIP: '10.96.0.10' }),
-      metadata: { name: 'kube-dns', namespace: 'kube-system' },
+      metadata: { name: 'kube-dns', namespace: 'kube-system', uid: 'kube-dns' },
     },
   ],
   [

@@ -2,13 +2,16 @@ import {
   endpointSlices,
   ingressClasses,
   ingresses,
+  keyOf,
   secrets,
+  serviceKeyOf,
   services,
   type EndpointSlice,
   type Ingress,
   type IngressClass,
   type Secret,
   type Service,
+  type Stored,
 } from '@naru/api';
 import type { Informer, InformerFactory } from '@naru/client';
 import { tlsSecrets } from './certificates.ts';
@@ -18,8 +21,6 @@ import { isOwn } from './plan/ingress-class.ts';
 import type { RequestFacts } from './plan/gateway/http-route-table.ts';
 import { RouteTable, type Backend, type Route } from './plan/route-table.ts';
 import type { Routing } from './proxy/ingress-proxy.ts';
-
-const SERVICE_NAME_LABEL = 'kubernetes.io/service-name';
 
 /** Routes and endpoints as informers last saw the cluster: requests are served while no API server is there. */
 export class ClusterRouting implements Routing {
@@ -42,19 +43,15 @@ export class ClusterRouting implements Routing {
     this.#services = informers.informer(services);
     this.#secrets = informers.informer(secrets, tlsSecrets);
     this.#slices = informers.informer(endpointSlices, {
-      indexers: {
-        service: ({ metadata }) => [`${metadata.namespace}/${metadata.labels?.[SERVICE_NAME_LABEL] ?? ''}`],
-      },
+      indexers: { service: (slice) => [serviceKeyOf(slice)] },
     });
     const tableChanged = (): void => void (this.#table = undefined);
     const ruleHandlers = { added: tableChanged, updated: tableChanged, deleted: tableChanged };
     this.#ingresses.addHandlers(ruleHandlers);
     this.#classes.addHandlers(ruleHandlers);
-    const forget = (namespace = '', service = ''): void => void this.#endpoints.delete(`${namespace}/${service}`);
-    const serviceChanged = ({ metadata }: Service): void => forget(metadata.namespace, metadata.name);
+    const serviceChanged = (service: Service): void => void this.#endpoints.delete(keyOf(service));
     this.#services.addHandlers({ added: serviceChanged, updated: serviceChanged, deleted: serviceChanged });
-    const sliceChanged = ({ metadata }: EndpointSlice): void =>
-      forget(metadata.namespace, metadata.labels?.[SERVICE_NAME_LABEL]);
+    const sliceChanged = (slice: EndpointSlice): void => void this.#endpoints.delete(serviceKeyOf(slice));
     this.#slices.addHandlers({ added: sliceChanged, updated: sliceChanged, deleted: sliceChanged });
   }
 
@@ -65,7 +62,7 @@ export class ClusterRouting implements Routing {
   }
 
   /** The Ingresses that are served here. */
-  own(): readonly Ingress[] {
+  own(): readonly Stored<Ingress>[] {
     const classes = this.#classes.list();
     return this.#ingresses.list().filter((each) => isOwn(each, classes));
   }

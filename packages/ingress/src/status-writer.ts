@@ -1,4 +1,13 @@
-import { equalJson, ingressClasses, ingresses, isAlreadyExists, isNotFound, type Ingress } from '@naru/api';
+import {
+  equalJson,
+  ingressClasses,
+  ingresses,
+  isAlreadyExists,
+  isNotFound,
+  namespaceOf,
+  type Ingress,
+  type Stored,
+} from '@naru/api';
 import { Controller, type Client, type InformerFactory } from '@naru/client';
 import type { Clock, Logger } from '@naru/component';
 import type { ClusterRouting } from './cluster-routing.ts';
@@ -69,11 +78,11 @@ export class StatusWriter implements AsyncDisposable {
   }
 
   /** Those whose time has come; for the others the controller is woken again. */
-  #due(outdated: readonly Ingress[]): readonly Ingress[] {
+  #due(outdated: readonly Stored<Ingress>[]): readonly Stored<Ingress>[] {
     const now = this.#options.clock.monotonic();
     const before = this.#outdated;
     this.#outdated = new Map();
-    return outdated.filter(({ metadata: { uid = '', resourceVersion } }) => {
+    return outdated.filter(({ metadata: { uid, resourceVersion } }) => {
       const known = before.get(uid);
       const sinceMs = known?.sinceMs ?? now;
       const isSame = known !== undefined && known.resourceVersion === resourceVersion;
@@ -94,9 +103,8 @@ export class StatusWriter implements AsyncDisposable {
     const loadBalancer = { ingress: [{ ip: address }] };
     const outdated = routing.own().filter(({ status }) => !equalJson(status?.loadBalancer, loadBalancer));
     for (const each of this.#due(outdated)) {
-      const { namespace = '' } = each.metadata;
       const served: Ingress = { ...each, status: { loadBalancer } };
-      const options = { namespace, subresource: 'status', signal };
+      const options = { namespace: namespaceOf(each), subresource: 'status', signal };
       await client.update(ingresses, served, options).catch((error: unknown) => {
         if (!isNotFound(error)) throw error;
       });

@@ -1,4 +1,5 @@
 // Which request goes where by HTTPRoutes, as functions of objects.
+import type { Stored } from '@naru/api';
 import t from 'tap';
 import { changeUrl, locationOf } from '../src/plan/filters.ts';
 import { commonHostname } from '../src/plan/gateway/attachment.ts';
@@ -9,8 +10,8 @@ function newRoute(
   name: string,
   rules: readonly HTTPRouteRule[],
   creationTimestamp = '2026-01-01T00:00:00Z',
-): HTTPRoute {
-  const metadata = { name, namespace: 'default', creationTimestamp };
+): Stored<HTTPRoute> {
+  const metadata = { name, uid: name, namespace: 'default', creationTimestamp };
   return { apiVersion: 'gateway.networking.k8s.io/v1', kind: 'HTTPRoute', metadata, spec: { rules } };
 }
 

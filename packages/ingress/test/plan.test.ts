@@ -1,5 +1,5 @@
 // Which request goes where, as functions of objects.
-import type { EndpointSlice, Ingress, IngressClass, Service } from '@naru/api';
+import type { EndpointSlice, Ingress, IngressClass, Service, Stored } from '@naru/api';
 import t from 'tap';
 import { endpointsOf } from '../src/plan/endpoints.ts';
 import { isOwn, newIngressClass } from '../src/plan/ingress-class.ts';
@@ -7,11 +7,11 @@ import { RouteTable } from '../src/plan/route-table.ts';
 
 type Spec = NonNullable<Ingress['spec']>;
 
-function newIngress(name: string, spec: Spec, metadata: Partial<Ingress['metadata']> = {}): Ingress {
+function newIngress(name: string, spec: Spec, metadata: Partial<Ingress['metadata']> = {}): Stored<Ingress> {
   return {
     apiVersion: 'networking.k8s.io/v1',
     kind: 'Ingress',
-    metadata: { name, namespace: 'default', creationTimestamp: '2026-01-01T00:00:00Z', ...metadata },
+    metadata: { name, uid: name, namespace: 'default', creationTimestamp: '2026-01-01T00:00:00Z', ...metadata },
     spec,
   };
 }

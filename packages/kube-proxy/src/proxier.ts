@@ -3,11 +3,15 @@ import {
   keyOf,
   nodes,
   parseTime,
+  serviceKeyOf,
   services,
   splitKey,
+  wellKnownAnnotations,
+  wellKnownLabels,
   type EndpointSlice,
   type Node,
   type Service,
+  type Stored,
 } from '@naru/api';
 import type { Informer, InformerFactory } from '@naru/client';
 import type { Clock } from '@naru/component';
@@ -17,11 +21,8 @@ import type { PlanNode } from './plan/endpoints.ts';
 import type { ServiceHealth } from './service-health.ts';
 import { planService, type ServicePortPlan } from './plan/service-plan.ts';
 
-const SERVICE_NAME_LABEL = 'kubernetes.io/service-name';
 /** What others proxy, and what needs no proxy, is left out as upstream does. */
-const NOT_PROXIED = '!service.kubernetes.io/headless,!service.kubernetes.io/service-proxy-name';
-const ZONE_LABEL = 'topology.kubernetes.io/zone';
-const LAST_CHANGE_ANNOTATION = 'endpoints.kubernetes.io/last-change-trigger-time';
+const NOT_PROXIED = `!${wellKnownLabels.headless},!service.kubernetes.io/service-proxy-name`;
 
 /** The Services that are ours to serve. */
 export function proxiedServices(informers: InformerFactory): Informer<Service> {
@@ -67,7 +68,7 @@ export class Proxier {
     this.#services = proxiedServices(informers);
     this.#slices = informers.informer(endpointSlices, {
       labelSelector: NOT_PROXIED,
-      indexers: { service: (slice) => [serviceOf(slice)] },
+      indexers: { service: (slice) => [serviceKeyOf(slice)] },
     });
     this.#nodes = informers.informer(nodes, {
       fieldSelector: `metadata.name=${nodeName}`,
@@ -89,9 +90,9 @@ export class Proxier {
     this.#services.addHandlers({ added: serviceChanged, updated: serviceChanged, deleted: serviceChanged });
     const sliceChanged = (slice: EndpointSlice): void => {
       metrics.endpointChanges.inc();
-      const triggeredMs = parseTime(slice.metadata.annotations?.[LAST_CHANGE_ANNOTATION]);
+      const triggeredMs = parseTime(slice.metadata.annotations?.[wellKnownAnnotations.lastChangeTriggerTime]);
       if (this.hasSynced && !Number.isNaN(triggeredMs)) this.#triggeredMs.push(triggeredMs);
-      this.#mark(serviceOf(slice));
+      this.#mark(serviceKeyOf(slice));
     };
     this.#slices.addHandlers({ added: sliceChanged, updated: sliceChanged, deleted: sliceChanged });
     const nodeChanged = (node: Node, old?: Node): void => {
@@ -147,14 +148,14 @@ export class Proxier {
       metrics.networkProgrammingDuration.observe(Math.max(0, clock.now() - triggeredMs) / 1000);
   }
 
-  #service(key: string): Service | undefined {
+  #service(key: string): Stored<Service> | undefined {
     const { namespace, name } = splitKey(key);
     return this.#services.get(namespace, name);
   }
 
   #planNode(): PlanNode {
     const { nodeName } = this.#options;
-    return { name: nodeName, zone: this.#nodes.get('', nodeName)?.metadata.labels?.[ZONE_LABEL] };
+    return { name: nodeName, zone: this.#nodes.get('', nodeName)?.metadata.labels?.[wellKnownLabels.zone] };
   }
 
   #nodePortAddresses(): readonly string[] {
@@ -170,17 +171,13 @@ export class Proxier {
   }
 }
 
-function serviceOf({ metadata }: EndpointSlice): string {
-  return `${metadata.namespace ?? ''}/${metadata.labels?.[SERVICE_NAME_LABEL] ?? ''}`;
-}
-
 function internalIPs(node: Node | undefined): readonly string[] {
   return (node?.status?.addresses ?? []).filter(({ type }) => type === 'InternalIP').map(({ address }) => address);
 }
 
 /** What of the own Node decides about listeners. */
 function nodeMatters(node: Node): string {
-  return JSON.stringify([node.metadata.labels?.[ZONE_LABEL], internalIPs(node)]);
+  return JSON.stringify([node.metadata.labels?.[wellKnownLabels.zone], internalIPs(node)]);
 }
 
 function partition<T>(items: readonly T[], test: (item: T) => boolean): [T[], T[]] {

@@ -1,10 +1,10 @@
-import type { EndpointSlice, Service } from '@naru/api';
+import type { EndpointSlice, Service, Stored } from '@naru/api';
 
-export function newService(spec: NonNullable<Service['spec']>, name = 'web'): Service {
+export function newService(spec: NonNullable<Service['spec']>, name = 'web'): Stored<Service> {
   return {
     apiVersion: 'v1',
     kind: 'Service',
-    metadata: { name, namespace: 'default' },
+    metadata: { name, namespace: 'default', uid: name },
     spec: { ports: [{ port: 80 }], ...spec },
   };
 }

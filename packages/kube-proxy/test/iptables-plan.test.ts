@@ -1,5 +1,5 @@
 import t from 'tap';
-import type { Service } from '@naru/api';
+import type { Service, Stored } from '@naru/api';
 import { planPort, type PortRules } from '../src/plan/iptables-rules.ts';
 import { IptablesTables } from '../src/plan/iptables-tables.ts';
 import { planService } from '../src/plan/service-plan.ts';
@@ -14,7 +14,7 @@ const options = {
   hash: (text: string) => text.replaceAll(/\W/gu, ''),
 };
 
-const plan = (service: Service, endpoints: Parameters<typeof newSlice>[0]): readonly PortRules[] =>
+const plan = (service: Stored<Service>, endpoints: Parameters<typeof newSlice>[0]): readonly PortRules[] =>
   planService({ service, slices: [newSlice(endpoints)], node: { name: 'node-1', zone: 'a' } }).map((port) =>
     planPort(port, options),
   );

@@ -1,5 +1,5 @@
 import t from 'tap';
-import type { Service } from '@naru/api';
+import type { Service, Stored } from '@naru/api';
 import { Ipsets } from '../src/plan/ipsets.ts';
 import { planServers, withNodeAsSource, type PortServers } from '../src/plan/ipvs-servers.ts';
 import { IpvsTable } from '../src/plan/ipvs-table.ts';
@@ -11,7 +11,7 @@ const local = { address: '10.244.1.2', nodeName: 'node-1' };
 const remote = { address: '10.244.2.2', nodeName: 'node-2' };
 const options = { scheduler: 'rr', nodeAddresses: ['192.0.2.1', 'fd00::1'] };
 
-function portOf(service: Service, endpoints: Parameters<typeof newSlice>[0]): ServicePortPlan {
+function portOf(service: Stored<Service>, endpoints: Parameters<typeof newSlice>[0]): ServicePortPlan {
   const [port] = planService({ service, slices: [newSlice(endpoints)], node: { name: 'node-1', zone: 'a' } });
   if (port === undefined) throw new Error('the Service has no port');
   return port;
@@ -54,7 +54,7 @@ await t.test('the policy Local: others’ endpoints only serve who is inside', (
 });
 
 await t.test('a node within the source ranges may use the load balancer’s address', (t) => {
-  const service: Service = {
+  const service: Stored<Service> = {
     ...newService({ clusterIP, type: 'LoadBalancer', loadBalancerSourceRanges: ['192.0.2.0/24'] }),
     status: { loadBalancer: { ingress: [{ ip: '203.0.113.8' }] } },
   };

@@ -1,5 +1,5 @@
 import t from 'tap';
-import type { NetworkPolicy, Pod } from '@naru/api';
+import type { NetworkPolicy, Pod, Stored } from '@naru/api';
 import { planNetworkPolicies, type PolicyWorld } from '../src/plan/network-policy.ts';
 
 const pod = (name: string, ip: string, spec: Partial<NonNullable<Pod['spec']>> = {}, phase = 'Running'): Pod => ({
@@ -10,14 +10,14 @@ const pod = (name: string, ip: string, spec: Partial<NonNullable<Pod['spec']>> =
   status: { phase, podIP: ip, podIPs: [{ ip }, { ip: `fd00::${name}` }] },
 });
 
-const policy = (spec: object): NetworkPolicy => ({
+const policy = (spec: object): Stored<NetworkPolicy> => ({
   apiVersion: 'networking.k8s.io/v1',
   kind: 'NetworkPolicy',
-  metadata: { name: 'p', namespace: 'default' },
+  metadata: { name: 'p', namespace: 'default', uid: 'p' },
   spec: { podSelector: { matchLabels: { app: 'a' } }, policyTypes: ['Ingress'], ...spec },
 });
 
-const world = (policies: readonly NetworkPolicy[], more: Partial<PolicyWorld> = {}): PolicyWorld => ({
+const world = (policies: readonly Stored<NetworkPolicy>[], more: Partial<PolicyWorld> = {}): PolicyWorld => ({
   nodeName: 'n1',
   policies,
   pods: [
@@ -73,10 +73,22 @@ await t.test('ten thousand pods with policies are planned quickly', (t) => {
   }));
   const policies = Array.from({ length: 400 }, (_, i) => ({
     ...policy({ ingress: [{ from: [{ podSelector: {} }] }] }),
-    metadata: { name: `p-${i}`, namespace: `ns-${i % 200}` },
+    metadata: { name: `p-${i}`, namespace: `ns-${i % 200}`, uid: String(i) },
   }));
   const startMs = performance.now();
   t.ok(planNetworkPolicies(world(policies, { pods }), 'IPv4').length > 20);
   t.ok(performance.now() - startMs < 5000, `${Math.round(performance.now() - startMs)} ms`);
+  t.end();
+});
+
+await t.test('a named port resolves to a sidecar, but not to an ordinary init container', (t) => {
+  const initContainers = [
+    { name: 'setup', ports: [{ name: 'setup', containerPort: 7001 }] },
+    { name: 'sidecar', restartPolicy: 'Always', ports: [{ name: 'sidecar', containerPort: 7002 }] },
+  ];
+  const policies = [policy({ ingress: [{ ports: [{ port: 'setup' }, { port: 'sidecar' }] }] })];
+  const rules = planNetworkPolicies(world(policies, { pods: [pod('a', '10.0.0.1', { initContainers })] }), 'IPv4');
+  t.match(rules.join('\n'), /\b7002\b/u);
+  t.notMatch(rules.join('\n'), /\b7001\b/u);
   t.end();
 });

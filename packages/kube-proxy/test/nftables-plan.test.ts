@@ -1,5 +1,5 @@
 import t from 'tap';
-import type { Service } from '@naru/api';
+import type { Service, Stored } from '@naru/api';
 import { planRules, type RuleOptions, type ServiceRules } from '../src/plan/nftables-rules.ts';
 import { NftablesTable } from '../src/plan/nftables-table.ts';
 import { planService, type ServicePortPlan } from '../src/plan/service-plan.ts';
@@ -12,7 +12,7 @@ const local = { address: '10.244.1.2', nodeName: 'node-1' };
 const remote = { address: '10.244.2.2', nodeName: 'node-2' };
 const options: RuleOptions = { clusterCIDR: { IPv4: '10.244.0.0/16' }, masqueradeAll: false, hash: () => 'X' };
 
-const plan = (service: Service, endpoints: Parameters<typeof newSlice>[0] = []): readonly ServicePortPlan[] =>
+const plan = (service: Stored<Service>, endpoints: Parameters<typeof newSlice>[0] = []): readonly ServicePortPlan[] =>
   planService({ service, slices: [newSlice(endpoints)], node });
 
 /** The rules as lines `MAP KEY: verdict` and `CHAIN: rule`, with short names. */
@@ -32,7 +32,7 @@ const toRemote = 'meta l4proto tcp dnat to 10.244.2.2:8080';
 
 await t.test('the rules of a Service', (t) => {
   const external = { type: 'LoadBalancer', clusterIP, ports: [{ port: 80, nodePort: 30_080 }] };
-  const cases: readonly [string, Service, Parameters<typeof newSlice>[0], string[]][] = [
+  const cases: readonly [string, Stored<Service>, Parameters<typeof newSlice>[0], string[]][] = [
     [
       'a ClusterIP',
       newService({ clusterIP }),
@@ -113,7 +113,7 @@ await t.test('the rules of a Service', (t) => {
   ];
   for (const [name, service, endpoints, expected] of cases)
     t.same(lines(planRules(plan(service, endpoints), options)), expected, name);
-  const balanced: Service = {
+  const balanced: Stored<Service> = {
     ...newService({ ...external, loadBalancerSourceRanges: ['10.1.2.3/16', '10.0.0.0/8', 'fd00::/8', '192.0.2.0/24'] }),
     status: { loadBalancer: { ingress: [{ ip: '10.96.255.1' }, { ip: '10.96.255.2', ipMode: 'Proxy' }] } },
   };

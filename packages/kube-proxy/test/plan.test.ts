@@ -1,4 +1,4 @@
-import type { EndpointSlice, Service } from '@naru/api';
+import type { EndpointSlice, Service, Stored } from '@naru/api';
 import t from 'tap';
 import type { Backend } from '../src/plan/endpoints.ts';
 import { admits, planListeners } from '../src/plan/listener-plan.ts';
@@ -9,7 +9,11 @@ import { newService, newSlice } from './fixtures.ts';
 const node = { name: 'node-1', zone: 'a' };
 
 /** The plan as lines `TCP/address:port -> backend backend`. */
-function planText(service: Service, slices: readonly EndpointSlice[] = [], addresses = ['127.0.0.1']): string[] {
+function planText(
+  service: Stored<Service>,
+  slices: readonly EndpointSlice[] = [],
+  addresses = ['127.0.0.1'],
+): string[] {
   return planListeners(planService({ service, slices, node }), addresses).map(
     ({ key, backends, affinityMs }) =>
       `${key} ->${backends.map((each) => ` ${each.key}`).join('')}${affinityMs === undefined ? '' : ` (${affinityMs} ms)`}`,
@@ -21,7 +25,7 @@ const clusterIP = '127.11.0.1';
 await t.test('which addresses a Service is served at', (t) => {
   const slices = [newSlice([{ address: '127.12.0.2' }, { address: '127.12.0.3' }])];
   const backends = ' 127.12.0.2:8080 127.12.0.3:8080';
-  const cases: readonly [string, Service, string[]][] = [
+  const cases: readonly [string, Stored<Service>, string[]][] = [
     ['ClusterIP', newService({ clusterIP }), [`TCP/127.11.0.1:80 ->${backends}`]],
     ['headless', newService({ clusterIP: 'None' }), []],
     ['without an address yet', newService({}), []],
@@ -80,7 +84,7 @@ await t.test('which addresses a Service is served at', (t) => {
 });
 
 await t.test('a load balancer’s address is for those who may come', (t) => {
-  const service: Service = {
+  const service: Stored<Service> = {
     ...newService({ type: 'LoadBalancer', clusterIP, loadBalancerSourceRanges: ['10.0.0.0/8', ' 192.0.2.0/24'] }),
     status: { loadBalancer: { ingress: [{ ip: '127.10.240.1' }] } },
   };

@@ -1,6 +1,7 @@
 /** metrics.k8s.io/v1beta1 over HTTP, for the API server that passes requests on. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import {
+  namespaceOf,
   newBadRequest,
   newInternalError,
   newMethodNotSupported,
@@ -13,6 +14,7 @@ import {
   type KubeObject,
   type Node,
   type Pod,
+  type Stored,
 } from '@naru/api';
 import type { Informer, InformerFactory } from '@naru/client';
 import type { Clock } from '@naru/component';
@@ -84,8 +86,8 @@ export class MetricsApi {
     if (unknown !== undefined) throw newBadRequest(`field label not supported: ${unknown.field}`);
     const items = (isNode ? this.#nodes.list() : this.#pods.list(namespace))
       .filter(({ metadata }) => labels.matches(metadata.labels))
-      .filter(({ metadata }) =>
-        fields.matches((field) => (field === 'metadata.namespace' ? metadata.namespace : metadata.name) ?? ''),
+      .filter((each) =>
+        fields.matches((field) => (field === 'metadata.namespace' ? namespaceOf(each) : each.metadata.name)),
       )
       .map((each) => this.#metricsOf(each, isNode))
       .filter((each) => each !== undefined);
@@ -93,11 +95,11 @@ export class MetricsApi {
   }
 
   /** Undefined: nothing is known yet. */
-  #metricsOf(object: Node | Pod, isNode: boolean): KubeObject | undefined {
+  #metricsOf(object: Stored<Node> | Stored<Pod>, isNode: boolean): KubeObject | undefined {
     const { scraper, clock } = this.#options;
-    const { namespace = '', name = '' } = object.metadata;
+    const { name } = object.metadata;
     if (!isNode) {
-      const containers = scraper.podUsage(namespace, name, (object as Pod).spec?.nodeName ?? '');
+      const containers = scraper.podUsage(namespaceOf(object), name, (object as Pod).spec?.nodeName ?? '');
       return newPodMetrics(object, containers, clock.now());
     }
     const usage = scraper.nodeUsage(name);

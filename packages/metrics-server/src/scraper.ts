@@ -1,6 +1,13 @@
-import { nodes, type Node } from '@naru/api';
+import { nodes, type Node, type Stored } from '@naru/api';
 import type { Informer, InformerFactory } from '@naru/client';
-import { RenewedConnections, trustedAuthorities, type Clock, type DynamicTls, type Logger } from '@naru/component';
+import {
+  formatHostPort,
+  RenewedConnections,
+  trustedAuthorities,
+  type Clock,
+  type DynamicTls,
+  type Logger,
+} from '@naru/component';
 import { Agent, request } from 'undici';
 import { parseResourceMetrics, type NodeSamples, type Sample } from './plan/resource-metrics.ts';
 import { usageOf, type Usage } from './plan/usage.ts';
@@ -84,7 +91,7 @@ export class Scraper implements AsyncDisposable {
 
   async #scrapeAll(signal: AbortSignal): Promise<void> {
     const waiting = [...this.#nodes.list()];
-    const present = new Set(waiting.map(({ metadata }) => metadata.name ?? ''));
+    const present = new Set(waiting.map(({ metadata }) => metadata.name));
     for (const name of this.#last.keys()) if (!present.has(name)) this.#forget(name);
     const work = async (): Promise<void> => {
       for (let node = waiting.pop(); node !== undefined && !signal.aborted; node = waiting.pop())
@@ -93,9 +100,9 @@ export class Scraper implements AsyncDisposable {
     await Promise.all(Array.from({ length: CONCURRENCY }, work));
   }
 
-  async #scrape(node: Node, signal: AbortSignal): Promise<void> {
+  async #scrape(node: Stored<Node>, signal: AbortSignal): Promise<void> {
     const { logger, clock, resolutionMs } = this.#options;
-    const { name = '' } = node.metadata;
+    const { name } = node.metadata;
     try {
       const text = await this.#ask(node, AbortSignal.any([signal, AbortSignal.timeout(resolutionMs)]));
       this.#take(name, parseResourceMetrics(text, clock.now()));
@@ -112,7 +119,7 @@ export class Scraper implements AsyncDisposable {
       .find((each) => each !== undefined);
     if (address === undefined) throw new Error('the node has no address');
     const port = status?.daemonEndpoints?.kubeletEndpoint?.Port ?? 10_250;
-    const url = `https://${address.includes(':') ? `[${address}]` : address}:${port}/metrics/resource`;
+    const url = `https://${formatHostPort({ host: address, port })}/metrics/resource`;
     const { statusCode, body } = await request(url, { dispatcher: this.#connections.current, signal });
     const chunks: Buffer[] = [];
     let bytes = 0;

@@ -2,7 +2,17 @@
  * Which records the cluster's names have: Kubernetes' DNS-based service discovery, version 1.1 of its schema, and the names of
  * pods by address that it keeps of older versions.
  */
-import { formatIp, ipBits, parseIp, type EndpointSlice, type Service } from '@naru/api';
+import {
+  clusterIPsOf,
+  formatIp,
+  ipBits,
+  namespaceOf,
+  parseIp,
+  wellKnownLabels,
+  type EndpointSlice,
+  type Service,
+  type Stored,
+} from '@naru/api';
 import {
   nameKey,
   parseName,
@@ -19,7 +29,7 @@ export interface ClusterView {
   /** Of a Service. */
   endpointSlices(namespace: string, service: string): readonly EndpointSlice[];
   /** Services that have the address, as `canonicalIp` writes it, as a ClusterIP. */
-  servicesAt(address: string): readonly Service[];
+  servicesAt(address: string): readonly Stored<Service>[];
   /** Slices with an endpoint at the address. */
   endpointSlicesAt(address: string): readonly EndpointSlice[];
 }
@@ -51,7 +61,6 @@ type Finding =
   | { readonly kind: 'elsewhere' };
 
 const SCHEMA_VERSION = '1.1.0';
-const SERVICE_NAME_LABEL = 'kubernetes.io/service-name';
 const SRV_WEIGHT = 100;
 /** The Service by which pods reach this server. */
 export const dnsService = { namespace: 'kube-system', name: 'kube-dns' } as const;
@@ -86,7 +95,7 @@ function inZone(own: Name, question: Question, view: ClusterView, zone: ZoneOpti
       if (rest.length === 0) return empty;
       const server = view.service(dnsService.namespace, dnsService.name);
       return nameKey(rest) === 'ns' && server !== undefined
-        ? found(question, zone, clusterIPs(server).map(addressData))
+        ? found(question, zone, clusterIPsOf(server.spec).map(addressData))
         : nxDomain;
     }
     case 'svc':
@@ -123,9 +132,9 @@ function ofService(own: Name, question: Question, view: ClusterView, zone: ZoneO
   if (first !== undefined && (filter.port === undefined || filter.protocol === undefined)) return nxDomain;
   const base = [name, namespace, 'svc', ...zone.domain];
   const hostname = last === undefined || filter.protocol !== undefined ? undefined : last;
-  const isHeadless = clusterIPs(service).length === 0;
+  const hasNoClusterIP = clusterIPsOf(service.spec).length === 0;
   const hosts =
-    isHeadless || hostname !== undefined
+    hasNoClusterIP || hostname !== undefined
       ? endpointHosts(view.endpointSlices(namespace, name), base).filter(
           (each) => hostname === undefined || each.hostname === hostname,
         )
@@ -160,7 +169,7 @@ const newPort = (port: { readonly name?: string; readonly protocol?: string }, n
 
 function serviceHost(service: Service, name: Name): Host {
   const ports = (service.spec?.ports ?? []).map((port) => newPort(port, port.port));
-  return { hostname: '', name, addresses: clusterIPs(service), ports };
+  return { hostname: '', name, addresses: clusterIPsOf(service.spec), ports };
 }
 
 /** The ready endpoints; one that is in several slices, of both address families or of different ports, is one. */
@@ -247,16 +256,16 @@ export function canonicalIp(text = ''): string {
 function reverse(address: string, question: Question, view: ClusterView, zone: ZoneOptions): Finding {
   const services = view
     .servicesAt(address)
-    .map(({ metadata }) => [metadata.name ?? '', metadata.namespace ?? '', 'svc', ...zone.domain]);
+    .map((service) => [service.metadata.name, namespaceOf(service), 'svc', ...zone.domain]);
   const endpoints = view
     .endpointSlicesAt(address)
-    .flatMap(({ metadata, endpoints = [] }) =>
-      (endpoints ?? [])
+    .flatMap((slice) =>
+      (slice.endpoints ?? [])
         .filter(({ addresses, conditions }) => conditions?.ready !== false && canonicalIp(addresses[0]) === address)
         .map(({ hostname }) => [
           endpointName(address, hostname),
-          metadata.labels?.[SERVICE_NAME_LABEL] ?? '',
-          metadata.namespace ?? '',
+          slice.metadata.labels?.[wellKnownLabels.serviceName] ?? '',
+          namespaceOf(slice),
           'svc',
           ...zone.domain,
         ]),
@@ -277,10 +286,6 @@ function found({ name, type }: Question, { ttl }: ZoneOptions, data: readonly Re
 }
 
 const addressData = (address: string): RecordData => ({ type: address.includes(':') ? 'AAAA' : 'A', address });
-
-export function clusterIPs({ spec }: Service): readonly string[] {
-  return (spec?.clusterIPs ?? [spec?.clusterIP ?? '']).filter((ip) => ip !== '' && ip !== 'None');
-}
 
 const nameServer = ({ domain }: ZoneOptions): Name => ['ns', 'dns', ...domain];
 

@@ -1,4 +1,4 @@
-import type { EndpointSlice, Service } from '@naru/api';
+import { wellKnownLabels, type EndpointSlice, type Service } from '@naru/api';
 import { dnsService } from './cluster-names.ts';
 
 /** Where this server is, and where pods look for it. */
@@ -65,8 +65,8 @@ function newSlice({ address, port }: Publication): EndpointSlice {
       ...dnsService,
       labels: {
         ...labels,
-        'kubernetes.io/service-name': dnsService.name,
-        'endpointslice.kubernetes.io/managed-by': MANAGED_BY,
+        [wellKnownLabels.serviceName]: dnsService.name,
+        [wellKnownLabels.endpointSliceManagedBy]: MANAGED_BY,
       },
     },
     addressType: address.includes(':') ? 'IPv6' : 'IPv4',

@@ -1,17 +1,15 @@
 /** Whose business an Ingress is. */
-import type { Ingress, IngressClass } from '@naru/api';
+import { wellKnownAnnotations, type Ingress, type IngressClass } from '@naru/api';
 
 /** What `spec.controller` of an IngressClass says where this controller is meant. */
 const controllerName = 'naru.dev/ingress';
 
-const CLASS_ANNOTATION = 'kubernetes.io/ingress.class';
-const DEFAULT_ANNOTATION = 'ingressclass.kubernetes.io/is-default-class';
-
 /** Whether an Ingress is this controller's. Of those without a class, if the default class is. */
 export function isOwn({ metadata, spec }: Ingress, classes: readonly IngressClass[]): boolean {
   const own = classes.filter((each) => each.spec?.controller === controllerName);
-  const name = spec?.ingressClassName ?? metadata.annotations?.[CLASS_ANNOTATION];
-  if (name === undefined) return own.some((each) => each.metadata.annotations?.[DEFAULT_ANNOTATION] === 'true');
+  const name = spec?.ingressClassName ?? metadata.annotations?.[wellKnownAnnotations.ingressClass];
+  if (name === undefined)
+    return own.some((each) => each.metadata.annotations?.[wellKnownAnnotations.isDefaultIngressClass] === 'true');
   return own.some((each) => each.metadata.name === name);
 }
 
@@ -20,7 +18,7 @@ export function newIngressClass(name: string): IngressClass {
   return {
     apiVersion: 'networking.k8s.io/v1',
     kind: 'IngressClass',
-    metadata: { name, annotations: { [DEFAULT_ANNOTATION]: 'true' } },
+    metadata: { name, annotations: { [wellKnownAnnotations.isDefaultIngressClass]: 'true' } },
     spec: { controller: controllerName },
   };
 }

@@ -1,5 +1,6 @@
 /** Which request goes where: the rules of all Ingresses as one table. */
-import type { Ingress } from '@naru/api';
+import { namespaceOf, type Ingress, type Stored } from '@naru/api';
+import { byAge } from './by-age.ts';
 import type { RouteFilters } from './filters.ts';
 import { normalHost, normalPath } from './normal-url.ts';
 
@@ -77,7 +78,7 @@ export class RouteTable {
   #default: Route | undefined;
 
   /** Where two Ingresses say something of the same, the older one is right. */
-  constructor(ingresses: readonly Ingress[]) {
+  constructor(ingresses: readonly Stored<Ingress>[]) {
     for (const ingress of ingresses.toSorted(byAge)) this.#add(ingress);
   }
 
@@ -100,8 +101,10 @@ export class RouteTable {
     return this.#secrets.find(normalHost(serverName));
   }
 
-  #add({ metadata, spec }: Ingress): void {
-    const { namespace = '', name = '' } = metadata;
+  #add(object: Stored<Ingress>): void {
+    const { spec } = object;
+    const { name } = object.metadata;
+    const namespace = namespaceOf(object);
     const routeTo = (backend: IngressBackend | undefined): Route | undefined => {
       const { service } = backend ?? {};
       const port = service?.port?.number ?? service?.port?.name;
@@ -125,10 +128,4 @@ export class RouteTable {
         if (this.#secrets.get(host) === undefined) this.#secrets.set(host, `${namespace}/${secretName}`);
     }
   }
-}
-
-function byAge(a: Ingress, b: Ingress): number {
-  const key = ({ metadata }: Ingress): string =>
-    `${metadata.creationTimestamp ?? ''} ${metadata.namespace ?? ''}/${metadata.name ?? ''}`;
-  return key(a) < key(b) ? -1 : 1;
 }

@@ -1,5 +1,5 @@
-import { createHash } from 'node:crypto';
 import type { Cancel, Clock, Logger } from '@naru/component';
+import { hashName } from '../hash-name.ts';
 import type { ProxyMetrics } from '../metrics.ts';
 import type { IPFamily } from '../plan/endpoints.ts';
 import { planPort, type IptablesOptions } from '../plan/iptables-rules.ts';
@@ -20,15 +20,6 @@ interface IptablesProxierOptions extends Omit<IptablesOptions, 'hash'> {
   readonly metrics: ProxyMetrics;
   readonly clock: Clock;
   readonly logger: Logger;
-}
-
-/** Upstream's: what chains are called by. */
-export function hashName(text: string): string {
-  const alphabet = 'ABCDEFGHIJKLMNOPQRSTUVWXYZ234567';
-  const bits = [...createHash('sha256').update(text).digest().subarray(0, 10)]
-    .map((byte) => byte.toString(2).padStart(8, '0'))
-    .join('');
-  return Array.from({ length: 16 }, (_, i) => alphabet[Number.parseInt(bits.slice(i * 5, i * 5 + 5), 2)]).join('');
 }
 
 /** The iptables mode: the kernel passes traffic on, by rules that this process keeps. Only chains that change are written. */

@@ -1,7 +1,7 @@
 import { networkInterfaces } from 'node:os';
 import type { Cidr } from '@naru/api';
 import type { Cancel, Clock, Logger } from '@naru/component';
-import { hashName } from '../iptables/iptables-proxier.ts';
+import { hashName } from '../hash-name.ts';
 import type { Iptables } from '../iptables/iptables.ts';
 import type { ProxyMetrics } from '../metrics.ts';
 import type { IPFamily } from '../plan/endpoints.ts';

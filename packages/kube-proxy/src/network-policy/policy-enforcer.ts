@@ -4,11 +4,12 @@ import {
   namespaces,
   networkPolicies,
   pods,
+  serviceKeyOf,
   type EndpointSlice,
+  type KubeObject,
   type Namespace,
   type NetworkPolicy,
   type Pod,
-  type KubeObject,
 } from '@naru/api';
 import type { Informer, InformerFactory, InformerHandlers } from '@naru/client';
 import type { Cancel, Clock, Logger } from '@naru/component';
@@ -146,10 +147,7 @@ const isOver = (phase: string | undefined): boolean => phase === 'Succeeded' || 
 /** Where the cluster's DNS is, as far as it is no pod. */
 function dnsOf(slices: readonly EndpointSlice[]): PolicyWorld['dns'] {
   return slices
-    .filter(
-      ({ metadata }) =>
-        metadata.namespace === 'kube-system' && metadata.labels?.['kubernetes.io/service-name'] === 'kube-dns',
-    )
+    .filter((slice) => serviceKeyOf(slice) === 'kube-system/kube-dns')
     .flatMap(({ endpoints = [], ports = [] }) =>
       (endpoints ?? [])
         .filter(({ targetRef }) => targetRef?.kind !== 'Pod')

@@ -1,5 +1,5 @@
-import { createHash } from 'node:crypto';
 import type { Cancel, Clock, Logger } from '@naru/component';
+import { hashName } from '../hash-name.ts';
 import type { ProxyMetrics } from '../metrics.ts';
 import type { IPFamily } from '../plan/endpoints.ts';
 import { planRules, type RuleOptions } from '../plan/nftables-rules.ts';
@@ -22,13 +22,6 @@ export interface NftablesProxierOptions extends Omit<RuleOptions, 'hash'> {
   readonly logger: Logger;
 }
 
-/** Letters by which names that were cut stay different; upstream's. */
-export function hashName(text: string): string {
-  const alphabet = 'ABCDEFGHIJKLMNOPQRSTUVWXYZ234567';
-  const bits = createHash('sha256').update(text).digest().readUIntBE(0, 5);
-  return Array.from({ length: 8 }, (_, i) => alphabet[Math.floor(bits / 32 ** (7 - i)) % 32]).join('');
-}
-
 /**
  * The nftables mode: the kernel passes traffic on, by rules that this process keeps. One change is one transaction. When one
  * fails, or the table has gone, all of it is made anew, which the traffic does not notice.
@@ -44,7 +37,7 @@ export class NftablesProxier implements ProxyMode, AsyncDisposable {
 
   constructor(options: NftablesProxierOptions) {
     this.#options = options;
-    this.#rules = { ...options, hash: hashName };
+    this.#rules = { ...options, hash: (text) => hashName(text).slice(0, 8) };
     const newTable = (family: IPFamily): NftablesTable => new NftablesTable({ ...options, family });
     this.#tables = { IPv4: newTable('IPv4'), IPv6: newTable('IPv6') };
     this.#writer = new RuleWriter({

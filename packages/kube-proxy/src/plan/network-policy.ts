@@ -1,20 +1,23 @@
 /** NetworkPolicies as rules of one node: what may reach its pods, and whom they may reach. */
 import {
   labelSelectorFrom,
+  longRunningContainers,
+  namespaceOf,
   type IntOrString,
   type LabelSelector,
   type Namespace,
   type NetworkPolicy,
   type Pod,
+  type Stored,
 } from '@naru/api';
 import type { IPFamily } from './endpoints.ts';
 import { protocolWord } from './nftables-rules.ts';
 
 export interface PolicyWorld {
   readonly nodeName: string;
-  readonly policies: readonly NetworkPolicy[];
+  readonly policies: readonly Stored<NetworkPolicy>[];
   readonly pods: readonly Pod[];
-  readonly namespaces: readonly Namespace[];
+  readonly namespaces: readonly Stored<Namespace>[];
   /** Where the cluster's DNS is when it is no pod, which no policy could allow by its labels. */
   readonly dns: readonly { readonly address: string; readonly protocol: string; readonly port: number }[];
 }
@@ -120,7 +123,7 @@ class PolicyWriter {
   readonly local: readonly Addressed[];
   readonly #ip: 'ip' | 'ip6';
   readonly #byNamespace: ReadonlyMap<string, readonly Addressed[]>;
-  readonly #policies: ReadonlyMap<string, readonly NetworkPolicy[]>;
+  readonly #policies: ReadonlyMap<string, readonly Stored<NetworkPolicy>[]>;
   readonly #namespaces: ReadonlyMap<string, Namespace>;
   readonly #podChains = new Map<string, string>();
   readonly #ofPod = new Map<string, string>();
@@ -132,16 +135,15 @@ class PolicyWriter {
       const address = addressOf(pod, family);
       return address === undefined ? [] : [{ pod, address }];
     });
-    const namespaceOf = ({ metadata }: Pod | NetworkPolicy): string => metadata.namespace ?? '';
     this.#byNamespace = Map.groupBy(addressed, ({ pod }) => namespaceOf(pod));
     this.#policies = Map.groupBy(world.policies, namespaceOf);
-    this.#namespaces = new Map(world.namespaces.map((each) => [each.metadata.name ?? '', each]));
+    this.#namespaces = new Map(world.namespaces.map((each) => [each.metadata.name, each]));
     this.local = addressed.filter(({ pod }) => pod.spec?.nodeName === world.nodeName);
   }
 
   /** Makes the pod's chains. Returns whether it has a policy at all. */
   isolate(pod: Pod): boolean {
-    const selecting = (this.#policies.get(pod.metadata.namespace ?? '') ?? []).filter(({ spec }) =>
+    const selecting = (this.#policies.get(namespaceOf(pod)) ?? []).filter(({ spec }) =>
       labelSelectorFrom(spec?.podSelector ?? {}).matches(pod.metadata.labels ?? {}),
     );
     for (const direction of ['Ingress', 'Egress'] as const) {
@@ -156,7 +158,7 @@ class PolicyWriter {
   }
 
   /** Pods with the same policies share a chain: whatever none of them allows is dropped. */
-  #podChain(policies: readonly NetworkPolicy[], direction: Direction): string {
+  #podChain(policies: readonly Stored<NetworkPolicy>[], direction: Direction): string {
     const names = policies.map((policy) => this.#policyChain(policy, direction));
     const key = names.join();
     const present = this.#podChains.get(key);
@@ -167,8 +169,9 @@ class PolicyWriter {
     return name;
   }
 
-  #policyChain(policy: NetworkPolicy, direction: Direction): string {
-    const { namespace = '', name: policyName = '' } = policy.metadata;
+  #policyChain(policy: Stored<NetworkPolicy>, direction: Direction): string {
+    const namespace = namespaceOf(policy);
+    const policyName = policy.metadata.name;
     const key = `${namespace}/${policyName} ${direction}`;
     const present = this.#policyChains.get(key);
     if (present !== undefined) return present;
@@ -224,7 +227,7 @@ class PolicyWriter {
     const selector = labelSelectorFrom(podSelector ?? {});
     const among =
       namespaceSelector === undefined
-        ? [policy.metadata.namespace ?? '']
+        ? [namespaceOf(policy)]
         : [...this.#byNamespace.keys()].filter((name) => this.#namespaceMatches(name, namespaceSelector));
     return among
       .flatMap((name) => this.#byNamespace.get(name) ?? [])
@@ -244,7 +247,7 @@ class PolicyWriter {
 
   #namedPort(pods: readonly Addressed[], { port: name, protocol = 'TCP' }: Port): string | undefined {
     const elements = pods.flatMap(({ pod, address }) =>
-      containersOf(pod)
+      longRunningContainers(pod.spec)
         .flatMap(({ ports = [] }) => ports)
         .filter((each) => each.name === name && (each.protocol ?? 'TCP') === protocol)
         .map(({ containerPort }) => `${address} . ${containerPort}`),
@@ -260,8 +263,6 @@ function addressOf({ spec, status }: Pod, family: IPFamily): string | undefined 
   const addresses = status?.podIPs?.map(({ ip }) => ip) ?? [status?.podIP ?? ''];
   return addresses.find((address) => address !== '' && familyOf(address) === family);
 }
-
-const containersOf = ({ spec }: Pod) => [...(spec?.containers ?? []), ...(spec?.initContainers ?? [])];
 
 function rulesOf({ spec }: NetworkPolicy, direction: Direction): readonly Rule[] {
   return direction === 'Ingress'

@@ -49,7 +49,7 @@ export function nftablesProbe(): readonly string[] {
 
 /** Commands for `nft --check`: a pod that a NetworkPolicy isolates in both directions. */
 export function networkPolicyProbe(): readonly string[] {
-  const metadata = { name: 'probe', namespace: 'probe' };
+  const metadata = { name: 'probe', namespace: 'probe', uid: 'probe' };
   const world: PolicyWorld = {
     nodeName: 'probe',
     policies: [

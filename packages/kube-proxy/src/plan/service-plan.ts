@@ -1,4 +1,4 @@
-import type { EndpointSlice, Service } from '@naru/api';
+import { clusterIPsOf, namespaceOf, type EndpointSlice, type Service, type Stored } from '@naru/api';
 import {
   endpointsOf,
   usableEndpoints,
@@ -43,7 +43,7 @@ export interface ServicePortPlan {
 }
 
 export interface PlanInput {
-  readonly service: Service;
+  readonly service: Stored<Service>;
   /** The Service's own. */
   readonly slices: readonly EndpointSlice[];
   readonly node: PlanNode;
@@ -53,19 +53,18 @@ export interface PlanInput {
 export function planService({ service, slices, node }: PlanInput): readonly ServicePortPlan[] {
   const { spec, metadata, status } = service;
   if (spec === undefined || spec.type === 'ExternalName') return [];
-  const clusterIPs = (spec.clusterIPs ?? [spec.clusterIP ?? '']).filter((ip) => ip !== '' && ip !== 'None');
   const affinitySeconds =
     spec.sessionAffinity === 'ClientIP'
       ? (spec.sessionAffinityConfig?.clientIP?.timeoutSeconds ?? AFFINITY_TIMEOUT_SECONDS)
       : undefined;
   const balancers = spec.type === 'LoadBalancer' ? (status?.loadBalancer?.ingress ?? []) : [];
-  return clusterIPs.flatMap((clusterIP) => {
+  return clusterIPsOf(spec).flatMap((clusterIP) => {
     const family = familyOf(clusterIP);
     const ofFamily = (addresses: readonly string[]): readonly string[] =>
       addresses.filter((each) => familyOf(each) === family);
     const common = {
-      namespace: metadata.namespace ?? '',
-      service: metadata.name ?? '',
+      namespace: namespaceOf(service),
+      service: metadata.name,
       family,
       clusterIP,
       healthCheckNodePort: spec.type === 'LoadBalancer' ? (spec.healthCheckNodePort ?? 0) : 0,

@@ -1,5 +1,6 @@
 /** Which HTTPRoutes are served by which listeners, and what the objects' statuses say of it. */
-import { labelSelectorFrom, type KubeObject, type Labels } from '@naru/api';
+import { labelSelectorFrom, namespaceOf, type Labels, type Stored } from '@naru/api';
+import { byAge } from '../by-age.ts';
 import {
   GATEWAY_GROUP,
   gatewayController,
@@ -18,7 +19,7 @@ import {
 export interface GatewayWorld {
   readonly classes: readonly GatewayClass[];
   readonly gateways: readonly Gateway[];
-  readonly routes: readonly HTTPRoute[];
+  readonly routes: readonly Stored<HTTPRoute>[];
   readonly grants: readonly ReferenceGrant[];
   /** Undefined: there is no such namespace. */
   readonly labelsOf: (namespace: string) => Labels | undefined;
@@ -30,7 +31,7 @@ export interface GatewayWorld {
 
 /** A route is served under a host name; '' is any. */
 export interface Attachment {
-  readonly route: HTTPRoute;
+  readonly route: Stored<HTTPRoute>;
   readonly isEncrypted: boolean;
   readonly hostname: string;
 }
@@ -54,7 +55,7 @@ export interface ListenerPlan {
 }
 
 interface ParentPlan {
-  readonly route: HTTPRoute;
+  readonly route: Stored<HTTPRoute>;
   readonly parentRef: ParentReference;
   readonly findings: readonly Finding[];
 }
@@ -69,13 +70,6 @@ export interface GatewayPlan {
 
 const yes = (type: string, reason: string = type): Finding => ({ type, status: 'True', reason, message: '' });
 const no = (type: string, reason: string, message: string): Finding => ({ type, status: 'False', reason, message });
-
-/** The older first, as everywhere where two objects claim the same. */
-export function byAge(a: KubeObject, b: KubeObject): number {
-  const key = ({ metadata }: KubeObject): string =>
-    `${metadata.creationTimestamp ?? ''} ${metadata.namespace ?? ''}/${metadata.name ?? ''}`;
-  return key(a) < key(b) ? -1 : 1;
-}
 
 export function planGateways(world: GatewayWorld): GatewayPlan {
   const classes = world.classes.filter(({ spec }) => spec.controllerName === gatewayController);
@@ -169,7 +163,7 @@ function findCertificate(gateway: Gateway, { tls }: Listener, world: GatewayWorl
   const [ref, ...more] = tls?.certificateRefs ?? [];
   if (ref === undefined) return invalid('an HTTPS listener requires tls.certificateRefs');
   if (more.length > 0) return invalid('tls.certificateRefs must have exactly one entry');
-  const { namespace: own = '' } = gateway.metadata;
+  const own = namespaceOf(gateway);
   const { group = '', kind = 'Secret', namespace = own, name } = ref;
   if (group !== '' || kind !== 'Secret') return invalid(`certificate kind ${kind} is not supported; use a core Secret`);
   if (!isPermitted(ref, { kind: 'Gateway', namespace: own, target: 'Secret' }, world))
@@ -206,7 +200,7 @@ function isPermitted(
 
 /** Where the route is served, or why it is not. */
 function attach(
-  route: HTTPRoute,
+  route: Stored<HTTPRoute>,
   parentRef: ParentReference,
   listeners: readonly ListenerPlan[],
   world: GatewayWorld,
@@ -237,18 +231,18 @@ function attach(
     );
 }
 
-function allows({ gateway, listener }: ListenerPlan, { metadata }: HTTPRoute, { labelsOf }: GatewayWorld): boolean {
+function allows({ gateway, listener }: ListenerPlan, route: HTTPRoute, { labelsOf }: GatewayWorld): boolean {
   const { kinds = [], namespaces: { from = 'Same', selector } = {} } = listener.allowedRoutes ?? {};
   if (kinds.length > 0 && !kinds.some(isHttpRoute)) return false;
   if (from === 'Selector') {
     try {
-      return labelSelectorFrom(selector).matches(labelsOf(metadata.namespace ?? '') ?? {});
+      return labelSelectorFrom(selector).matches(labelsOf(namespaceOf(route)) ?? {});
     } catch {
       // What is no selector selects nothing.
       return false;
     }
   }
-  return from === 'All' || (from === 'Same' && metadata.namespace === gateway.metadata.namespace);
+  return from === 'All' || (from === 'Same' && route.metadata.namespace === gateway.metadata.namespace);
 }
 
 /** What two host names, of which either may be a wildcard or '', stand for both. */
@@ -301,7 +295,7 @@ function resolved(route: HTTPRoute, world: GatewayWorld): Finding {
 
 /** Why requests cannot go to a backend; undefined: they can. */
 export function backendProblem(route: HTTPRoute, backend: HTTPBackendRef, world: GatewayWorld): Finding | undefined {
-  const { namespace: own = '' } = route.metadata;
+  const own = namespaceOf(route);
   const { group = '', kind = 'Service', namespace = own, name, port } = backend;
   if (group !== '' || kind !== 'Service')
     return no('ResolvedRefs', 'InvalidKind', `backend kind ${kind} is not supported; use a core Service`);

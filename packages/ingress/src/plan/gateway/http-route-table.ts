@@ -1,8 +1,10 @@
 /** Which request goes where by HTTPRoutes. */
+import { namespaceOf, type Stored } from '@naru/api';
+import { byAge } from '../by-age.ts';
 import type { RouteFilters } from '../filters.ts';
 import { normalHost, normalPath } from '../normal-url.ts';
 import type { Route } from '../route-table.ts';
-import { byAge, type Attachment } from './attachment.ts';
+import type { Attachment } from './attachment.ts';
 import type { HTTPBackendRef, HTTPRoute, HTTPRouteFilter, HTTPRouteMatch, HTTPRouteRule } from './objects.ts';
 
 /** What of a request decides about its way. */
@@ -67,13 +69,13 @@ export class HttpRouteTable {
     return targets.find(({ weight }) => (rest -= weight) < 0)?.route ?? targets[0]?.route;
   }
 
-  #rulesOf(route: HTTPRoute, rule: HTTPRouteRule): Rule[] {
-    const { namespace = '', name = '' } = route.metadata;
+  #rulesOf(route: Stored<HTTPRoute>, rule: HTTPRouteRule): Rule[] {
+    const namespace = namespaceOf(route);
     const matchesOfRule = (rule.matches ?? []).length === 0 ? [{}] : (rule.matches ?? []);
     return matchesOfRule.map((match) => {
       const prefix = match.path?.type === 'Exact' ? '' : (match.path?.value ?? '/');
       const target = (backend?: HTTPBackendRef): Route => ({
-        ingress: `HTTPRoute ${namespace}/${name}`,
+        ingress: `HTTPRoute ${namespace}/${route.metadata.name}`,
         backend:
           backend === undefined || !this.#options.isResolved(route, backend)
             ? undefined
