@@ -1,28 +1,28 @@
-/** Where naru itself is: a checkout, which runs the sources, or an installed package, which has bundles alone. */
+/** Locates this naru installation: a checkout, which has the sources, or an installed package, which has only bundles. */
 import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { hasProgram } from './machine/requirements.ts';
 
-/** Whether the sources run; else it is a bundle. */
+/** True when running from source, false when running from a bundle. */
 export const isSource = import.meta.filename.endsWith('.ts');
 
-/** The folder that holds `dist/` and `examples/`. */
+/** The directory that contains `dist/` and `examples/`. */
 export const root = join(import.meta.dirname, ...(isSource ? ['..', '..', '..'] : ['..']));
 
-/** The file that is the naru command. */
+/** The entry file of the CLI. */
 export const commandFile = isSource ? join(import.meta.dirname, 'main.ts') : import.meta.filename;
 
 const script = join(root, 'bin', 'naru.mjs');
-/** sudo replaces the PATH, so that neither this Node nor naru may be on it. */
+/** Uses absolute paths, because sudo resets PATH, which may then include neither this Node nor naru. */
 const scriptAsRoot = `sudo ${process.execPath} ${script}`;
 
 /**
- * What the user types in `cwd` to run this naru. It is `npx naru` only where npx finds it locally: naru is not published on npm, so
- * anywhere else npx would fetch and run an unrelated package.
+ * The command that runs this naru from `cwd`, for use in messages. It is `npx naru` only where npx finds it locally: naru is not
+ * published on npm, so anywhere else npx would fetch and run an unrelated package.
  */
 export function invocation({ cwd, env }: { readonly cwd: string; readonly env: NodeJS.ProcessEnv }): string {
-  // npm adds these folders for the scripts that it runs; the user's shell does not have them.
+  // Ignore node_modules/.bin: npm adds it to PATH for scripts, but the user's shell does not have it.
   const path = (env['PATH'] ?? '').split(delimiter).filter((each) => !each.endsWith(join('node_modules', '.bin')));
   const isOnPath = hasProgram('naru', path.join(delimiter));
   if (env['SUDO_USER'] !== undefined) return isOnPath ? 'sudo naru' : scriptAsRoot;
@@ -30,21 +30,21 @@ export function invocation({ cwd, env }: { readonly cwd: string; readonly env: N
   return isOnPath ? 'naru' : script;
 }
 
-/** The command, typed in `cwd`, that starts a cluster whose nodes pull and run images. Only a checkout has the compose file. */
+/** The command to suggest for starting a cluster that runs container images. Only a checkout has the Compose file. */
 export function imageClusterCommand(cwd: string): string {
   if (!existsSync(join(root, 'docker-compose.yml')))
     return `${scriptAsRoot} up --runtime containerd --egress --data-dir /var/lib/naru`;
   return root === cwd ? 'docker compose up' : `docker compose --project-directory ${root} up`;
 }
 
-/** Why this system runs no cluster; undefined where it does. The nodes' addresses, ports and processes are Linux's. */
+/** An error message unless the platform is Linux, on whose addressing and process handling the nodes rely. */
 export function unsupportedSystem(platform: NodeJS.Platform): string | undefined {
   return platform === 'linux'
     ? undefined
     : `naru up requires Linux, but this host runs ${platform}; use \`docker compose up\` in a checkout of naru instead`;
 }
 
-/** Where V8 keeps what it compiled, unless `env` says so. A package's own folder may belong to somebody else. */
+/** The V8 compile cache directory. It defaults to the user's cache, because the package directory may not be writable. */
 export function compileCache(env: NodeJS.ProcessEnv): string {
   return env['NODE_COMPILE_CACHE'] ?? join(env['XDG_CACHE_HOME'] || join(homedir(), '.cache'), 'naru', 'compile');
 }

@@ -20,7 +20,7 @@ export const portOffsets = {
 
 export const LOOPBACK = '127.0.0.1';
 export const ANY_ADDRESS = '0.0.0.0';
-/** Hollow pods need many addresses: their nodes share the /15 of the cluster. */
+/** The prefix length of the cluster's pod CIDR. It is large because hollow nodes run many pods. */
 export const POD_CIDR_BITS = 15;
 
 export interface StoreMember {
@@ -38,37 +38,40 @@ export interface Placement {
   /** Directory of the certificates. */
   readonly pki: string;
   readonly apiserverPort: number;
-  /** URL of the API for the naru command. */
+  /** The URL at which the CLI reaches the API server. */
   readonly server: string;
   /** URL of the API in the components' kubeconfigs. */
   readonly componentServer: string;
   readonly members: readonly StoreMember[];
   /** Directory of the store's record (`store/store-record.ts`). */
   readonly recordDir: string;
-  /** Addresses of the nodes that are started with the cluster. Others join. */
+  /** The addresses of the nodes that start with the cluster, excluding joined nodes. */
   readonly nodeAddresses: readonly string[];
   readonly expectsJoinedNodes: boolean;
   readonly serviceCidr: string;
   readonly podCidr: string;
   readonly loadBalancerCidr: string;
-  /** The `kubernetes` Service: first address of the service range. */
+  /** The ClusterIP of the `kubernetes` Service: the first address of the Service CIDR. */
   readonly kubernetesServiceIp: string;
-  /** The `kube-dns` Service: its tenth. */
+  /** The ClusterIP of the `kube-dns` Service: the tenth address of the Service CIDR. */
   readonly dnsServiceIp: string;
-  /** The resolver of pods that are processes; default: the DNS server's own address and port. */
+  /** The DNS server for pods of the process runtime. Default: cluster-dns's own address and port. */
   readonly podResolver?: string;
-  /** Set where nodes are network namespaces of this machine. */
+  /** Set if the nodes are network namespaces on this host. */
   readonly containers: ContainerNetwork | undefined;
   readonly bindAddresses: Readonly<Record<'clusterDns' | 'ingress' | 'metricsServer' | 'health', string>> & {
     readonly apiserver: readonly string[];
   };
-  /** The API server's address for pods; default: its first bind address. */
+  /** The address that the API server advertises to pods. Default: its first bind address. */
   readonly advertiseAddress: string | undefined;
-  /** Node ports to allocate first, because only these are published. */
+  /** The NodePort range to allocate from first, because Compose publishes only these ports. */
   readonly publishedNodePorts?: string;
-  /** Data directory of each store member and kubelet, where each has its own file system; default: one by its name in the cluster's. */
+  /**
+   * The state directory of every store member and kubelet, if each has its own file system. By default each uses a subdirectory
+   * of the data directory.
+   */
   readonly volume?: string;
-  /** A kube-proxy that connects the control plane to pods and Services, where those are in another network. */
+  /** Set if pods are on a separate network. An extra kube-proxy then connects the control plane to pods and Services. */
   readonly hostProxy: { readonly address: string; readonly ownsFirewall: boolean } | undefined;
 }
 
@@ -76,12 +79,12 @@ export interface Placement {
 const PORTS_PER_CLUSTER = 100;
 const LOOPBACK_BLOCKS = 62;
 
-/** The ranges of a cluster whose pods are processes: 127.BLOCK.0.0/14. */
+/** The address ranges of a cluster whose pods are processes. All are within 127.BLOCK.0.0/14. */
 export function loopbackNetwork(block: number, nodes: number) {
   return {
     nodeAddresses: Array.from({ length: nodes }, (_, i) => nodeAddress(block, i + 1)),
     serviceCidr: `127.${block + 1}.0.0/16`,
-    // Part of the nodes' range, above the nodes' addresses.
+    // Within the nodes' /16, above the node addresses.
     loadBalancerCidr: `127.${block}.240.0/20`,
     podCidr: `127.${block + 2}.0.0/${POD_CIDR_BITS}`,
     kubernetesServiceIp: `127.${block + 1}.0.1`,
@@ -93,7 +96,7 @@ function nodeAddress(block: number, i: number): string {
   return `127.${block}.${Math.floor(i / 250)}.${(i % 250) + 1}`;
 }
 
-/** The ranges of a cluster whose pods are containers. */
+/** The address ranges of a cluster whose pods are containers. */
 export function routedNetwork(network: ContainerNetwork): ReturnType<typeof loopbackNetwork> {
   const { nodes, serviceCidr, loadBalancerCidr, podCidr, kubernetesServiceIp, dnsServiceIp } = network;
   const nodeAddresses = nodes.map(({ address }) => address);
@@ -106,7 +109,7 @@ export function machinePlacement(options: ClusterOptions): Placement {
   const block = 4 * (1 + (Math.floor(portBase / PORTS_PER_CLUSTER) % LOOPBACK_BLOCKS));
   const apiserverPort = portBase + portOffsets.apiserver;
   const containers = options.runtime === 'containerd' ? containerNetwork(options) : undefined;
-  // Nodes with their own network reach the machine at this address.
+  // Container nodes reach the host at this address.
   const hostAddress = containers?.hostAddress;
   const members = Array.from({ length: options.etcd === undefined ? options.kv : 0 }, (_, i): StoreMember => {
     const url = (offset: number): string => `https://${LOOPBACK}:${portBase + portOffsets.kv + 2 * i + offset}`;

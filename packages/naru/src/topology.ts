@@ -1,6 +1,6 @@
 /**
- * The one description of a cluster, for `naru up` and for compose: its processes and their flags. Pure: the same placement
- * always describes the same cluster.
+ * The single definition of a cluster's processes and their flags, for both `naru up` and Compose. Pure: the same placement always
+ * yields the same topology.
  */
 import { join } from 'node:path';
 import { formatHostPort } from '@naru/component';
@@ -31,7 +31,7 @@ export type Role =
 export const containerRuntimes = ['process', 'hollow', 'containerd'] as const;
 type ContainerRuntime = (typeof containerRuntimes)[number];
 
-/** An etcd that is run by other means. The paths of the TLS files are absolute. */
+/** An external etcd, which naru does not manage. The paths of the TLS files are absolute. */
 export interface EtcdOptions {
   readonly servers: readonly string[];
   readonly ca?: string | undefined;
@@ -40,49 +40,49 @@ export interface EtcdOptions {
 }
 
 export interface ClusterOptions {
-  /** Absolute. Holds certificates, kubeconfigs, logs, the store's data and the nodes' state. */
+  /** An absolute path. Holds certificates, kubeconfigs, logs, the store's data and the nodes' state. */
   readonly dataDir: string;
   readonly portBase: number;
-  /** Members of the store: 1 to 9. */
+  /** The number of store members, 1 to 9. */
   readonly kv: number;
-  /** The store, in place of the cluster's own members. */
+  /** An external etcd to use instead of the built-in store. */
   readonly etcd?: EtcdOptions | undefined;
-  /** API servers; they share one port. */
+  /** The number of API servers. They share one port. */
   readonly apiservers: number;
   readonly nodes: number;
   readonly runtime: ContainerRuntime;
-  /** An address of this machine at which others reach the API and NodePorts, too; 0.0.0.0: all it has. */
+  /** An additional host address on which the API and NodePorts are served; 0.0.0.0 for all addresses. */
   readonly listen?: string | undefined;
-  /** Whether other machines may be nodes, too: those of the network that it listens on. */
+  /** Whether hosts on the network of the `listen` address may join as nodes. */
   readonly joinable?: boolean | undefined;
-  /** Whether nodes with a network of their own have a way out of this machine. */
+  /** Whether container nodes can reach external networks through NAT. */
   readonly egress?: boolean | undefined;
-  /** What each Node has, as the kubelet's --node-capacity. */
+  /** The capacity that each Node reports, in the format of the kubelet's --node-capacity. */
   readonly nodeCapacity?: string | undefined;
   /** Whether ServiceAccounts get Secrets with tokens, as before Kubernetes 1.24. */
   readonly legacyTokens?: boolean | undefined;
-  /** How long certificates are good. Default: a year. */
+  /** The validity period of all certificates except the CAs. Default: a year. */
   readonly certificateValidityMs?: number | undefined;
-  /** Flags of components beside their own or in their place: `ROLE.FLAG=VALUE`. */
+  /** Flags that add to or override the components' defaults, as `ROLE.FLAG=VALUE`. */
   readonly extraConfig?: readonly string[] | undefined;
 }
 
 export const defaultOptions = { portBase: 6440, kv: 3, apiservers: 2, nodes: 2, runtime: 'process' } as const;
 
-/** One process that is supervised. */
+/** The specification of a supervised process. */
 export interface ProcessSpec {
   readonly name: string;
   readonly role: Role;
   /** Name of the node that the process belongs to, for kubelets and kube-proxies. */
   readonly node?: string;
-  /** Folder under packages/ whose src/main.ts is run, or a program of the machine. */
+  /** The component's directory under packages/, or the name of a host program such as containerd. */
   readonly package: string;
   readonly args: readonly string[];
-  /** The network namespace that it runs in; default: the machine's own. */
+  /** The network namespace to run in. Default: the host's. */
   readonly networkNamespace?: string;
   /**
-   * Answers 200 when the process serves; asked over TLS with the cluster's or the store's certificates. `unix:PATH`: a socket that
-   * takes connections.
+   * The health check URL, which returns 200 when the process is healthy. HTTPS checks use the cluster's or the store's
+   * certificates. `unix:PATH` checks only that the socket accepts connections.
    */
   readonly healthUrl: string;
 }
@@ -106,7 +106,7 @@ export const files = {
   processes: 'processes.json',
   cluster: 'cluster.json',
   joinedNode: 'node.json',
-  /** Marks the volume of a compose cluster, and says what its nodes run. */
+  /** Marks the volume of a Compose cluster, and records whether its nodes run images or processes. */
   composeNodes: 'compose-nodes',
 } as const;
 
@@ -155,18 +155,18 @@ function storeEndpointsOf({ options, members }: Placement): readonly string[] {
   return options.etcd?.servers ?? members.map(({ clientUrl }) => clientUrl);
 }
 
-/** The identity of the API servers, and of the naru command, towards the store. */
+/** The TLS files with which the API servers and the CLI authenticate to the store. */
 export function storeTlsFiles(pki: string, etcd: EtcdOptions | undefined): Omit<EtcdOptions, 'servers'> {
   const pair = join(pki, 'apiserver-etcd-client');
   return etcd ?? { ca: join(pki, 'etcd', 'ca.crt'), cert: `${pair}.crt`, key: `${pair}.key` };
 }
 
-/** The value of a flag that is written as `--NAME=VALUE`; the last one counts. */
+/** The value of a flag that is written as `--NAME=VALUE`. The last occurrence wins. */
 export function flagValue(args: readonly string[], name: string): string | undefined {
   return args.findLast((each) => each.startsWith(`--${name}=`))?.slice(name.length + 3);
 }
 
-/** Components whose flags can be chosen. */
+/** The roles that --extra-config accepts. */
 const configurable: readonly string[] = [
   'kv',
   'apiserver',
@@ -179,15 +179,16 @@ const configurable: readonly string[] = [
   'kube-proxy',
 ] satisfies Role[];
 
-/** Takes `ROLE.FLAG=VALUE` apart; undefined if it is none. */
+/** Parses `ROLE.FLAG=VALUE`; undefined if the syntax or the role is invalid. */
 export function parseExtraConfig(text: string): { readonly role: string; readonly flag: string } | undefined {
   const [, role = '', flag = ''] = /^([a-z-]+)\.([a-z][a-z0-9-]*)=/u.exec(text) ?? [];
   return configurable.includes(role) ? { role, flag } : undefined;
 }
 
-/** A process with the flags that were chosen for its role in place of its own. */
+/** Applies the --extra-config flags for a process's role, overriding its defaults. */
 export function configure(spec: ProcessSpec, extraConfig: readonly string[]): ProcessSpec {
-  // The machine's own belongs to no node: with another mode it would change the machine's firewall, and what others have there.
+  // Never reconfigure the host's kube-proxy: in another proxy mode it would change the host's firewall, including other programs'
+  // rules.
   if (spec.role === 'kube-proxy' && spec.node === undefined) return spec;
   const chosen = extraConfig.filter((each) => parseExtraConfig(each)?.role === spec.role);
   if (chosen.length === 0) return spec;
@@ -200,7 +201,7 @@ export function configure(spec: ProcessSpec, extraConfig: readonly string[]): Pr
   };
 }
 
-/** Adds `--NAME=VALUE` flags in place of those of the same names; a list flag that is repeated would be extended. */
+/** Appends `--NAME=VALUE` flags and removes earlier ones with the same names, because repeating a list flag would extend it. */
 export function overrideFlags(args: readonly string[], overrides: readonly string[]): readonly string[] {
   const nameOf = (arg: string): string | undefined => /^--([^=]+)=/u.exec(arg)?.[1];
   const names = new Set(overrides.map(nameOf));
@@ -224,7 +225,7 @@ function kvProcess(base: Placement, member: StoreMember): ProcessSpec {
     'initial-advertise-peer-urls': member.peerUrl,
     'initial-cluster': base.members.map((each) => `${each.name}=${each.peerUrl}`).join(','),
     ...(metricsUrl === undefined ? {} : { 'listen-metrics-urls': metricsUrl }),
-    // Members on one machine hear of each other at once: a dead leader is replaced sooner than by default.
+    // Latency between members on one host is negligible, so use a shorter timeout than the default for faster failover.
     'election-timeout': '600',
     'cert-file': join(pki, `${name}.crt`),
     'key-file': join(pki, `${name}.key`),
@@ -238,10 +239,10 @@ function kvProcess(base: Placement, member: StoreMember): ProcessSpec {
   return { name, role: 'kv', package: 'kv-raft', args: toArgs(flags), healthUrl: memberHealthUrl(client) };
 }
 
-/** A store with an alarm counts as serving: only in a cluster that starts can objects be deleted, or a member be replaced. */
+/** Ignores alarms: the cluster must be able to start, so that the user can delete objects or replace a member to clear them. */
 export const memberHealthUrl = (clientUrl: string): string => `${clientUrl}/health?exclude=NOSPACE&exclude=CORRUPT`;
 
-/** Where a node answers on its NodePorts; `ownAddress` is its own. */
+/** The --nodeport-addresses of a kube-proxy. `isForMachine` adds localhost and the --listen address to `ownAddress`. */
 function nodePortAddresses({ options: { listen } }: Placement, ownAddress: string, isForMachine: boolean): string {
   const ranges = [`${ownAddress}/32`];
   if (isForMachine) ranges.push('127.0.0.1/32');
@@ -265,7 +266,7 @@ function apiserverProcess(base: Placement, i: number): ProcessSpec {
     'kubelet-certificate-authority': join(pki, 'ca.crt'),
     'kubelet-client-certificate': join(pki, 'apiserver-kubelet-client.crt'),
     'kubelet-client-key': join(pki, 'apiserver-kubelet-client.key'),
-    // By these, servers that extend the API know who asks.
+    // The front proxy settings, with which extension API servers authenticate the original user.
     'requestheader-client-ca-file': join(pki, 'front-proxy-ca.crt'),
     'requestheader-allowed-names': 'front-proxy-client',
     'requestheader-username-headers': 'X-Remote-User',
@@ -274,9 +275,9 @@ function apiserverProcess(base: Placement, i: number): ProcessSpec {
     'requestheader-extra-headers-prefix': 'X-Remote-Extra-',
     'proxy-client-cert-file': join(pki, 'front-proxy-client.crt'),
     'proxy-client-key-file': join(pki, 'front-proxy-client.key'),
-    // Where there is no node here, there is no kube-proxy, and ClusterIPs lead nowhere.
+    // Route to endpoints directly: a cluster without local nodes has no kube-proxy, so ClusterIPs are unreachable.
     'enable-aggregator-routing': 'true',
-    // The nodes' names are in no DNS.
+    // Node names do not resolve in DNS.
     'kubelet-preferred-address-types': 'InternalIP,Hostname',
     'service-account-issuer': 'https://kubernetes.default.svc.cluster.local',
     'service-account-key-file': join(pki, 'sa.pub'),
@@ -332,7 +333,7 @@ function schedulerProcess(base: Placement): ProcessSpec {
   };
 }
 
-/** Where the DNS answers itself: on a port that needs no root. */
+/** The address on which cluster-dns itself listens. The port is unprivileged. */
 export function clusterDnsAddress({ bindAddresses, options }: Placement): {
   readonly host: string;
   readonly port: number;
@@ -404,7 +405,7 @@ function nodeProcesses(base: Placement, i: number, address: string): ProcessSpec
             ? { 'cluster-dns': base.podResolver ?? formatHostPort(clusterDnsAddress(base)) }
             : {}),
         }
-      : // Nobody whom the machine asks for names is reached from the nodes.
+      : // The host's resolvers are unreachable from container nodes.
         { ...ofContainers.kubelet, 'resolv-conf': '' }),
     address,
     port: String(KUBELET_PORT),
@@ -421,7 +422,7 @@ function nodeProcesses(base: Placement, i: number, address: string): ProcessSpec
     kubeconfig: join(dataDir, 'kube-proxy.kubeconfig'),
     'hostname-override': node,
     'node-ip': address,
-    // The first node answers for the machine itself, so that localhost:NODEPORT works.
+    // The first node's kube-proxy also serves the host's addresses, so that localhost:NODEPORT works.
     'nodeport-addresses': nodePortAddresses(base, address, i === 1 && container === undefined),
     'healthz-bind-address': `${address}:${KUBE_PROXY_HEALTH_PORT}`,
     ...(ofContainers?.kubeProxy ?? { 'network-policies': 'warn' }),
@@ -447,7 +448,10 @@ function nodeProcesses(base: Placement, i: number, address: string): ProcessSpec
   ];
 }
 
-/** Flags of a node that runs containers, wherever it is. `pulls`: whether images that go can be had again. */
+/**
+ * The kubelet and kube-proxy flags of a container node, local or joined. Without `pulls`, image garbage collection is disabled,
+ * because deleted images could not be pulled again.
+ */
 export function containerNodeFlags(
   { runFolder, cgroup }: Pick<ContainerNode, 'runFolder' | 'cgroup'>,
   { dnsServiceIp, podCidr }: Pick<Topology, 'dnsServiceIp' | 'podCidr'>,
@@ -483,10 +487,10 @@ function containerdProcess(base: Placement, i: number, { namespace, runFolder }:
   };
 }
 
-/** Where a node's containerd keeps images and containers. */
+/** The directory in which a node's containerd stores images and containers. */
 export const containerdFolder = (dataDir: string, i: number): string => join(dataDir, `containerd-${i}`);
 
-/** The control plane reaches Services and pods, and serves NodePorts, as if it were a node without pods. */
+/** A kube-proxy for the control plane's host, so that it can reach Services and pods and serve NodePorts like a node. */
 function hostProxyProcess(base: Placement, proxy: NonNullable<Placement['hostProxy']>): ProcessSpec {
   const { address: hostAddress, ownsFirewall } = proxy;
   const name = 'kube-proxy-host';

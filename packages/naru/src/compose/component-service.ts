@@ -1,4 +1,4 @@
-/** A compose service that is one component. */
+/** Runs a Compose service that consists of one component. */
 import { spawn } from 'node:child_process';
 import { randomInt } from 'node:crypto';
 import type { CommandContext } from '../commands/command.ts';
@@ -12,7 +12,7 @@ import { KV_METRICS_PORT } from './compose-cluster.ts';
 import { runKubelet } from './kubelet-service.ts';
 import { declareHealthCheck, waitForFiles } from './service-files.ts';
 
-/** These connect to pods, so a kube-proxy runs beside them, as on a control-plane node. */
+/** These roles connect to pods, so their containers also run a kube-proxy, as a control-plane node does. */
 const withProxy: readonly ProcessSpec['role'][] = ['apiserver', 'ingress'];
 
 /** The kube-proxy that runs in the container of this process, if any. */
@@ -20,19 +20,20 @@ export function proxyBeside({ processes }: Topology, { role }: ProcessSpec): Pro
   return withProxy.includes(role) ? processes.find(({ name }) => name === 'kube-proxy') : undefined;
 }
 
-/** @returns the flags that the check needs */
+/** Declares the container's health check. @returns the extra component flags that the check needs */
 async function prepareHealthCheck({ apiserverPort }: Topology, spec: ProcessSpec): Promise<readonly string[]> {
   if (spec.role !== 'apiserver') {
     await declareHealthCheck(spec.role === 'kv' ? `http://${LOOPBACK}:${KV_METRICS_PORT}/health` : spec.healthUrl);
     return [];
   }
-  // Replicas may share a network namespace and a port, so each also listens on its own address. Plain HTTP gets status 400.
+  // Replicas may share a network namespace and a port, so each also binds a loopback address of its own for the check. The check
+  // uses plain HTTP, to which the TLS port responds with 400.
   const own = `127.30.${randomInt(256)}.${randomInt(1, 255)}`;
   await declareHealthCheck(`http://${own}:${apiserverPort}/`, 400);
   return [`--bind-address=${own}`];
 }
 
-/** @returns undefined if the signal aborted first */
+/** Waits until a store member may start. @returns its arguments, or undefined if the signal aborted first */
 async function memberArgs(
   topology: Topology,
   spec: ProcessSpec,
@@ -52,7 +53,10 @@ async function memberArgs(
   }
 }
 
-/** Runs the component, in place of this process unless it is a kubelet, once the `pki` service has written its files. `context.argv` are further flags. */
+/**
+ * Waits for the files from the `pki` service, then execs the component. A kubelet runs as a child process instead. `context.argv`
+ * holds additional flags.
+ */
 export async function runComponent(topology: Topology, spec: ProcessSpec, context: CommandContext): Promise<number> {
   const proxy = proxyBeside(topology, spec);
   const values = [...spec.args, ...(proxy?.args ?? [])].map((each) => each.slice(each.indexOf('=') + 1));

@@ -1,34 +1,35 @@
-/** The cluster of docker-compose.yml: where its services run. Their flags come from `topology.ts`. */
+/** The placement of the cluster in docker-compose.yml. The services' flags come from `topology.ts`. */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { containerNetwork } from '../machine/container-network.ts';
 import { ANY_ADDRESS, LOOPBACK, loopbackNetwork, portOffsets, routedNetwork, type Placement } from '../placement.ts';
 import { defaultOptions, describePlacement, files, nodeName, type ProcessSpec, type Topology } from '../topology.ts';
 
-/** What the nodes run: images (docker-compose.yml), or processes (docker-compose.processes.yml). */
+/** Whether the nodes run images (docker-compose.yml) or processes (docker-compose.processes.yml). */
 export type ComposeNodes = 'images' | 'processes';
 
-/** The service that has the published ports. */
+/** The service that publishes the cluster's ports. */
 export const FRONT_SERVICE = 'naru';
-/** The nodes of the compose files. Users may add more. */
+/** The nodes defined in the Compose files. Users may add more. */
 export const nodeNames = Array.from({ length: defaultOptions.nodes }, (_, i) => nodeName(i + 1));
 export const publishedNodePorts = { first: 30_080, last: 30_089 } as const;
 export const KV_METRICS_PORT = 2381;
 
-/** Stored in Services and Nodes of existing volumes, so it cannot change. */
+/** Must not change: the Services and Nodes in existing volumes have addresses from this block. */
 const LOOPBACK_BLOCK = 20;
 const LOOPBACK_API_ADDRESS = `127.${LOOPBACK_BLOCK}.0.1`;
 
 interface ComposeSettings {
   readonly dataDir: string;
   readonly nodes: ComposeNodes;
-  /** The address of the calling container in the compose network. Flags are right only for the process that runs there. */
+  /** The calling container's address on the Compose network. The resulting flags are valid only for that container's process. */
   readonly address: string;
 }
 
 /**
- * With image nodes, each service has its own network namespace: after a restart the engine starts containers in any order, and one that
- * shares the namespace of a stopped container fails for good. Process nodes must share one, because their pods have loopback addresses.
+ * With image nodes, each service has its own network namespace. After a restart the engine starts containers in any order, and
+ * one that shares the namespace of a stopped container fails permanently. Process nodes must share one namespace, because their
+ * pods have loopback addresses.
  */
 function composePlacement({ dataDir, nodes, address }: ComposeSettings): Placement {
   const { portBase, kv } = defaultOptions;
@@ -80,7 +81,10 @@ function serviceName({ name, role, node }: ProcessSpec): string {
   return role === 'kv' || node !== undefined ? name : role;
 }
 
-/** The processes are named like their services, and their health URLs are those that the front service reaches. */
+/**
+ * The topology of the Compose cluster. Processes are named after their services, and health URLs are reachable from the front
+ * service.
+ */
 export function describeCompose(settings: ComposeSettings): Topology {
   const topology = describePlacement(composePlacement(settings));
   const processes = topology.processes.map((spec) => {
@@ -92,7 +96,7 @@ export function describeCompose(settings: ComposeSettings): Topology {
   return { ...topology, processes };
 }
 
-/** What scripts/preflight.sh has recorded; undefined if the directory is not the volume of a compose cluster. */
+/** The node type that scripts/preflight.sh recorded; undefined if the directory is not a Compose cluster's volume. */
 export async function readComposeNodes(dataDir: string): Promise<ComposeNodes | undefined> {
   const text = await readFile(join(dataDir, files.composeNodes), 'utf8').catch(() => '');
   return (['images', 'processes'] as const).find((each) => each === text.trim());

@@ -1,4 +1,4 @@
-/** The compose service `naru`: it has the published ports, and reports the state of the cluster. */
+/** The Compose service `naru`, which forwards the published ports and reports the cluster's state. */
 import { join } from 'node:path';
 import { rememberingLookup } from '@naru/component';
 import type { CommandContext } from '../commands/command.ts';
@@ -16,7 +16,10 @@ import { TcpBalancer } from './tcp-balancer.ts';
 
 const HEALTH_ADDRESS = `${LOOPBACK}:10240`;
 
-/** Each published port, and the services that answer it. None with process nodes, whose services listen in this container's network. */
+/**
+ * The published ports and their backend services. Empty with process nodes, whose services share this container's network
+ * namespace.
+ */
 export function forwardedPorts({
   options,
   apiserverPort,
@@ -32,7 +35,7 @@ export function forwardedPorts({
   ];
 }
 
-/** The processes of the services, and the kube-proxies beside them. */
+/** The services' processes, including the kube-proxy sidecars. */
 function allProcesses(topology: Topology): readonly ProcessSpec[] {
   return topology.processes.flatMap((spec) => {
     const proxy = proxyBeside(topology, spec);
@@ -65,7 +68,7 @@ export async function runFront(topology: Topology, context: CommandContext): Pro
   const lookup = rememberingLookup();
   for (const { port, hosts } of forwardedPorts(topology))
     await balancers.use(new TcpBalancer({ listen: { host: ANY_ADDRESS, port }, hosts, port, lookup })).start();
-  // It is the last file that the service `pki` writes.
+  // admin.pem is the last file that the `pki` service writes.
   if (!(await waitForFiles([join(topology.pki, files.adminPem)], context))) return 0;
   await using probe = await HealthProbe.open(topology);
   const { members } = topology;
@@ -75,7 +78,7 @@ export async function runFront(topology: Topology, context: CommandContext): Pro
     admin: probe.store,
     commands: composeCommands,
     print: context.print,
-    // A removed member exits, and the engine starts its container again.
+    // A removed member exits by itself, and the container engine restarts it.
     restart: async () => await Promise.resolve(),
   });
   keeper.start();

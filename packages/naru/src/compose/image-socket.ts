@@ -1,4 +1,7 @@
-/** How `naru load` in the front service reaches the nodes: each node accepts image archives on a unix socket in a shared volume. */
+/**
+ * Transfers image archives from `naru load` in the front service to the nodes. Each node listens on a unix socket in a shared
+ * volume.
+ */
 import { once } from 'node:events';
 import { chmod, mkdir, readdir, rm } from 'node:fs/promises';
 import { createServer } from 'node:http';

@@ -1,4 +1,6 @@
-/** The compose service of a kubelet whose pods are processes. They die with its container, so it stops them first. */
+/**
+ * The Compose service of a kubelet with the process runtime. Its pods die with its container, so it stops them gracefully first.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import type { CommandContext } from '../commands/command.ts';
@@ -22,7 +24,7 @@ export async function runKubelet(
   const kubelet = spawn(program, [...first, ...spec.args], { env, stdio: 'inherit' });
   signal.addEventListener('abort', () => kubelet.kill('SIGTERM'), { once: true });
   const [code] = (await once(kubelet, 'exit')) as [number | null];
-  // After a crash the engine should restart the container at once.
+  // After a crash, skip the cleanup so that the engine restarts the container immediately.
   if (!signal.aborted) return code ?? 1;
   const errors = await cleanup.run(spec);
   for (const error of errors) context.remark(error);

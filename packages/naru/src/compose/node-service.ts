@@ -1,4 +1,4 @@
-/** The compose services that add nodes. A node joins as another machine would: with a token. */
+/** The Compose services that add nodes. A node joins with a bootstrap token, as another host would. */
 import { readFile, writeFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { resolve } from 'node:path';
@@ -19,7 +19,7 @@ const RETRY_MS = 200;
 const TOKEN_TIMEOUT_MS = 300_000;
 const RESOLV_CONF = '/run/resolv.conf';
 
-/** Creates a join token as soon as the API answers. */
+/** Creates a bootstrap token for the nodes, retrying until the API server is up. */
 export async function runToken(topology: Topology, context: CommandContext): Promise<number> {
   const flags = toArgs({
     'data-dir': topology.options.dataDir,
@@ -45,7 +45,7 @@ export async function runToken(topology: Topology, context: CommandContext): Pro
   return 1;
 }
 
-/** `naru join` in a container that scripts/node.sh has prepared. `context.argv` are its flags, with `--node-name`. */
+/** Runs `naru join` in a container prepared by scripts/node.sh. `context.argv` holds the join flags, including `--node-name`. */
 export async function runNode(dnsServiceIp: string, context: CommandContext): Promise<number> {
   const values = parseFlags(joinCommand.flags, context.argv);
   const name = String(values['node-name'] ?? hostname()).toLowerCase();

@@ -1,4 +1,4 @@
-/** The compose services `backup` and `restore`, which have the volumes of all store members. */
+/** The Compose services `backup` and `restore`, which mount the volumes of all store members. */
 import { createWriteStream } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

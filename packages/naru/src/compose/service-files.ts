@@ -1,12 +1,12 @@
-/** Files through which compose services coordinate. The engine may start them in any order, so each waits for what it needs. */
+/** Files through which Compose services coordinate. The engine may start services in any order, so each waits for its files. */
 import { existsSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { CommandContext } from '../commands/command.ts';
 
-/** The `naru join` command that the `token` service leaves for the nodes. */
+/** Holds the `naru join` command that the `token` service writes for the nodes. */
 export const JOIN_FILE = '/token/join';
-/** Read by scripts/healthy.sh. */
+/** Holds the container's health check, which scripts/healthy.sh runs. */
 export const HEALTH_FILE = '/run/health-check';
 const POLL_MS = 50;
 const REPORT_AFTER_POLLS = 200;
@@ -25,7 +25,7 @@ export async function waitForFiles(
   return false;
 }
 
-/** The container is healthy while this plain HTTP URL answers with `status`. */
+/** Declares the container's health check: this plain HTTP URL must respond with `status`. */
 export async function declareHealthCheck(url: string, status = 200): Promise<void> {
   const { hostname, port, pathname } = new URL(url);
   await writeFile(HEALTH_FILE, `${hostname} ${port} ${pathname} ${status}\n`);

@@ -1,16 +1,16 @@
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type LookupFunction, type Server, type Socket } from 'node:net';
 
-/** A stopped container drops packets instead of refusing them, so the next backend is tried soon. */
+/** Short, because a stopped container drops packets instead of refusing connections, which delays failover. */
 const CONNECT_TIMEOUT_MS = 1000;
-/** The last backend has no alternative, and may only be slow. */
+/** The last backend gets longer, since there is no fallback and it may just be slow. */
 const LAST_CONNECT_TIMEOUT_MS = 10_000;
 const KEEP_ALIVE_MS = 15_000;
 const socketOptions = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS };
 
 interface BalancerOptions {
   readonly listen: { readonly host: string; readonly port: number };
-  /** Host names, in order of preference. The addresses of one name take turns. */
+  /** Backend host names, in order of preference. The addresses of one name are used round-robin. */
   readonly hosts: readonly string[];
   readonly port: number;
   readonly lookup: LookupFunction;
@@ -28,10 +28,10 @@ export class TcpBalancer implements AsyncDisposable {
     this.#server = createServer({ ...socketOptions, pauseOnConnect: true }, (client) => void this.#forward(client));
   }
 
-  /** @returns the port */
+  /** Starts listening. @returns the bound port */
   async start(): Promise<number> {
     await once(this.#server.listen(this.#options.listen), 'listening');
-    // A failed accept, such as EMFILE, concerns one client.
+    // A failed accept, such as EMFILE, affects only one client.
     this.#server.on('error', () => undefined);
     return (this.#server.address() as AddressInfo).port;
   }

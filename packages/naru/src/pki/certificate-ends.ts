@@ -1,21 +1,20 @@
-/** Until when the certificates of a cluster are good. */
+/** Expiry checks for a cluster's certificates. */
 import { X509Certificate } from 'node:crypto';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { readKubeconfig } from '@naru/component';
 import { damagedCredentials, parses } from './pem-files.ts';
 
-/** What of its life a certificate still has when it is renewed: more than a third. */
+/** A certificate is renewed when less than this share of its validity period remains. */
 const RENEWAL_SHARE = 0.4;
 
-/** Whether a certificate is to be renewed. */
 export function isDue(cert: string, nowMs: number): boolean {
   const { validFrom, validTo } = new X509Certificate(cert);
   const [from, to] = [Date.parse(validFrom), Date.parse(validTo)];
   return to - nowMs < RENEWAL_SHARE * (to - from);
 }
 
-/** The file whose certificate ends first, in words: `2027-12-17 (apiserver.crt)`. @throws RefusedError for a damaged file */
+/** The earliest certificate expiry and its file, as in `2027-12-17 (apiserver.crt)`. @throws RefusedError for a damaged file */
 export async function firstEnd(pkiDir: string, kubeconfigDir: string): Promise<string> {
   const certificates = (await readdir(pkiDir, { recursive: true })).filter((name) => name.endsWith('.crt'));
   const kubeconfigs = (await readdir(kubeconfigDir)).filter((name) => name.endsWith('.kubeconfig'));

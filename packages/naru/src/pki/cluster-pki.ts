@@ -1,4 +1,4 @@
-/** The certificates of a cluster, laid out as kubeadm lays them out, and the kubeconfigs that use them. */
+/** Creates and renews a cluster's certificates, in kubeadm's layout, and the kubeconfigs that use them. */
 import { X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { isIP } from 'node:net';
@@ -14,28 +14,28 @@ import { isDue } from './certificate-ends.ts';
 import { isPair, readPem, writePair, writePrivate } from './pem-files.ts';
 import { ensureAuthority, ensureServiceAccountKey } from './root-keys.ts';
 
-/** What the certificates must cover. Adding nodes or members later issues what is missing. */
+/** The names that the certificates must cover. If nodes or members are added later, their certificates are issued then. */
 export interface ClusterPkiOptions {
-  /** Folder of the certificates. */
+  /** The directory of the certificates. */
   readonly dir: string;
-  /** Folder of the kubeconfigs. */
+  /** The directory of the kubeconfigs. */
   readonly kubeconfigDir: string;
   /** URL of the API server in kubeconfigs. */
   readonly server: string;
-  /** The same for the admin, who may be outside; default `server`. */
+  /** The URL of the API server in the admin's kubeconfig, which may be used from outside the cluster. Default: `server`. */
   readonly adminServer?: string;
   readonly apiserverHosts: readonly string[];
   readonly storeMembers: readonly { readonly name: string; readonly hosts: readonly string[] }[];
   readonly nodes: readonly { readonly name: string; readonly number: number; readonly hosts: readonly string[] }[];
-  /** How long certificates are good, but for the authorities'. Default: a year. */
+  /** The validity period of all certificates except the CAs. Default: a year. */
   readonly certificateValidityMs?: number | undefined;
-  /** Default: the time now. */
+  /** Default: the current time. */
   readonly nowMs?: number;
-  /** Is told of each damaged file that was rebuilt. */
+  /** Receives a message for each damaged file that was regenerated. */
   readonly print?: (line: string) => void;
 }
 
-/** Of the cluster and the context in each kubeconfig. */
+/** The name of the cluster and the context in each kubeconfig. */
 const CLUSTER_NAME = 'naru';
 
 function isAsAsked(cert: string, { organizations = [], hosts = [] }: CertificateRequest): boolean {
@@ -51,7 +51,9 @@ interface Identity extends KeyPairPem {
   readonly ca: string;
 }
 
-/** What a kubeconfig holds for this cluster, among the contexts that a user may have added; undefined if it is missing or damaged. */
+/**
+ * Reads this cluster's credentials from a kubeconfig, which may have other contexts too; undefined if it is missing or damaged.
+ */
 async function readIdentity(path: string): Promise<Identity | undefined> {
   try {
     const current = await readKubeconfig(path);
@@ -63,7 +65,7 @@ async function readIdentity(path: string): Promise<Identity | undefined> {
   }
 }
 
-/** An identity as one PEM file: certificate, key, CA. curl takes it as `--cert` and as `--cacert`. */
+/** Writes the certificate, key and CA to one PEM file, which curl accepts as both `--cert` and `--cacert`. */
 async function writePem(path: string, { cert, key, ca }: Identity): Promise<void> {
   const text = [cert, key, ca].map((each) => `${each.trimEnd()}\n`).join('');
   if ((await readPem(path)) !== text) await writePrivate(path, text);
@@ -84,10 +86,10 @@ function kubeconfigOf(server: string, user: string, ca: string, pair: KeyPairPem
   };
 }
 
-/** How often certificates are looked at; where they live for hours, more often. */
+/** The maximum interval between renewal checks. Short-lived certificates are checked more often. */
 const RENEWAL_INTERVAL_MS = 3_600_000;
 
-/** Renews the certificates of a cluster that runs, until the signal aborts: its processes take up new ones by themselves. */
+/** Renews a running cluster's certificates until the signal aborts. The components reload them without a restart. */
 export async function keepRenewed(
   options: Omit<ClusterPkiOptions, 'nowMs'>,
   { logger, signal }: { readonly logger: Logger; readonly signal: AbortSignal },
@@ -131,7 +133,7 @@ export async function ensureClusterPki(options: ClusterPkiOptions): Promise<void
     const isDamaged = found === undefined && existsSync(path);
     const pair = await ca.issue({ commonName, organizations, usages: ['client'] }, nowMs, lifeMs);
     const config = kubeconfigOf(server, commonName, ca.pem.cert, pair);
-    // People read the admin's. The components' are JSON, which is YAML too and needs no YAML parser to be loaded.
+    // The admin's kubeconfig is YAML for readability. The components get JSON, so that they need not load a YAML parser.
     await writePrivate(path, file === 'admin' ? encodeYaml(config) : `${JSON.stringify(config, undefined, 2)}\n`);
     if (isDamaged) onRebuilt(path);
     return { ...pair, server, ca: ca.pem.cert };
@@ -139,7 +141,7 @@ export async function ensureClusterPki(options: ClusterPkiOptions): Promise<void
   const issue = async (path: string, by: CertificateAuthority, request: CertificateRequest): Promise<void> => {
     const [cert, key = ''] = await Promise.all([readPem(`${path}.crt`), readPem(`${path}.key`)]);
     const isWhole = cert !== undefined && isPair({ cert, key });
-    // The issuer differs after the authority was replaced.
+    // Check the issuer too, because the CA may have been replaced.
     if (isWhole && !isDue(cert, nowMs) && by.issued(cert) && isAsAsked(cert, request)) return;
     await writePair(path, await by.issue(request, nowMs, lifeMs));
     if (cert !== undefined && !isWhole) onRebuilt(`${path}.crt or its key`);

@@ -21,7 +21,7 @@ export function parses(parse: () => unknown): boolean {
   }
 }
 
-/** Whether both parse, and the key is the certificate's. A crash between writing the two leaves another key. */
+/** Whether the certificate and key parse and match. A crash between the two writes can leave them mismatched. */
 export function isPair({ cert, key }: KeyPairPem): boolean {
   try {
     return new X509Certificate(cert).checkPrivateKey(createPrivateKey(key));
@@ -44,7 +44,7 @@ export async function writePair(path: string, pair: KeyPairPem): Promise<void> {
   await writePublic(`${path}.crt`, pair.cert);
 }
 
-/** For commands that only read the certificates; `naru up` rebuilds the file, or says why it cannot. */
+/** The error for commands that only read credentials. `naru up` regenerates the file, or explains why it cannot. */
 export function damagedCredentials(path: string, cause?: unknown): RefusedError {
   const remedy = 'Restart the cluster to repair it: `naru down` and `naru up`, or `docker compose restart pki`.';
   return new RefusedError(`${path} is missing or damaged\n${remedy}`, { cause });

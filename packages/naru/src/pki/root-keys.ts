@@ -1,6 +1,6 @@
 /**
- * The keys that everything else depends on: the certificate authorities and the service account key. Replacing one invalidates what
- * it has signed, so a damaged one is an error, and a new one is created only when both of its files are absent.
+ * Manages the cluster's root keys: the CAs and the service account key. Replacing one invalidates everything that it has signed.
+ * A damaged key is therefore an error, and a new one is created only when both of its files are absent.
  */
 import { createPrivateKey, createPublicKey, generateKeyPairSync, X509Certificate } from 'node:crypto';
 import { join } from 'node:path';
@@ -12,7 +12,7 @@ import { parses, readPem, writePair, writePrivate, writePublic } from './pem-fil
 interface AuthorityOptions {
   readonly commonName: string;
   readonly nowMs: number;
-  /** No certificate has been handed out yet, so a key without a certificate is left by an interrupted first start. */
+  /** No certificate has been issued yet, so a CA key without its certificate is a leftover of an interrupted first start. */
   readonly isFirstStart: boolean;
 }
 
