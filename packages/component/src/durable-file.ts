@@ -1,12 +1,12 @@
-/** How state files are written: to `NAME.PID.tmp`, which is synced and renamed, and then the directory is synced. */
+/** Atomic, durable file replacement: write `NAME.PID.tmp`, fsync it, rename it, then fsync the directory. */
 import { closeSync, fsyncSync, mkdirSync, openSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { mkdir, open, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 
 interface WriteOptions {
-  /** Of the file, before the umask. Default 0o666. */
+  /** The file mode, before the umask. Default 0o666. */
   readonly mode?: number;
-  /** Whether missing directories are created, for this user only. Default true. */
+  /** Whether to create missing parent directories, with mode 0o700. Default true. */
   readonly createDirectory?: boolean;
 }
 
@@ -29,15 +29,15 @@ export async function writeDurably(path: string, text: string, options: WriteOpt
   await syncDirectory(dirname(path));
 }
 
-/** Makes the entries of a directory, such as a renamed link, survive a power loss. */
+/** Fsyncs a directory, so that changes to its entries, such as a rename, survive a power loss. */
 export async function syncDirectory(path: string): Promise<void> {
   await using directory = await open(path);
   await directory.sync();
 }
 
 /**
- * `writeDurably` for synchronous callers. It blocks on two fsyncs, so a file that is written often, and that the reader can do without
- * after a power loss, passes `fsync: false`: it is then atomic only against a crash of the process.
+ * The synchronous form of `writeDurably`. It blocks on two fsyncs. Pass `fsync: false` for a frequently written file that may be
+ * lost in a power failure; the write is then atomic only against a process crash.
  */
 export function writeDurablySync(
   path: string,

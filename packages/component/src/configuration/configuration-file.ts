@@ -1,4 +1,4 @@
-/** Configuration files (apiserver.config.k8s.io and the like): decoded strictly, and read again when they change. */
+/** Strict decoding and hot reloading of configuration files, such as those of apiserver.config.k8s.io. */
 import { readFile } from 'node:fs/promises';
 import type { Clock } from '../time/clock.ts';
 import { UsageError } from '../process/flags.ts';
@@ -8,24 +8,24 @@ import type { NamedSchema } from './json-schema.ts';
 import { validate } from './validate.ts';
 import { decodeYaml } from './yaml-decoder.ts';
 
-/** A file as it was read first. */
+/** A configuration file and its content at startup. */
 export interface ConfigurationFile {
   readonly path: string;
   readonly text: string;
 }
 
-/** How often files are looked at. */
+/** How often a file is checked for changes. */
 const POLL_INTERVAL_MS = 2000;
 
 export interface ConfigurationType {
   /** The flag that names the file. */
   readonly flag: string;
-  /** Undefined: neither kind nor apiVersion is checked. */
+  /** If undefined, neither kind nor apiVersion is checked. */
   readonly kind?: string;
   readonly apiVersions?: readonly string[];
 }
 
-/** The file's object, with only its kind and apiVersion checked. @throws UsageError with the flag's name. */
+/** Decodes a YAML object, checking only its kind and apiVersion. @throws UsageError that names the flag. */
 export function decodeDocument(
   text: string,
   { flag, kind, apiVersions = [] }: ConfigurationType,
@@ -46,12 +46,12 @@ export function isObject(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-/** @throws UsageError that names the flag and the field. */
+/** Decodes a YAML object and validates it against `schema`. @throws UsageError that names the flag and the field. */
 export function parseConfiguration<T>(text: string, schema: NamedSchema<T>, type: ConfigurationType): T {
   return validate(schema, decodeDocument(text, type), { source: `--${type.flag}` });
 }
 
-/** Reads and parses the file that a flag names. @throws UsageError that names the flag, the file and what `parse` names. */
+/** Reads and parses the file that a flag names. @throws UsageError, prefixed with the flag and the path. */
 export async function loadConfigurationFile<T>(
   flag: string,
   path: string,
@@ -75,7 +75,7 @@ export async function readConfigurationFile(flag: string, path: string): Promise
   }
 }
 
-/** The text of a file in whatever encoding it was saved. @throws Error that names the file. */
+/** Reads a UTF-8 or UTF-16 text file. @throws Error that names the file. */
 export async function readText(path: string): Promise<string> {
   const bytes = await readFile(path);
   try {
@@ -93,7 +93,10 @@ function naming<T>(flag: string, decode: () => T): T {
   }
 }
 
-/** Calls `apply` with every new text until the signal aborts; while it throws, what was before goes on. */
+/**
+ * Polls a file until the signal aborts, and calls `apply` when it changes. If `apply` throws, the previous configuration stays in
+ * effect.
+ */
 export async function followFile(
   { path, text }: ConfigurationFile,
   options: { readonly clock: Clock; readonly logger: Logger; readonly apply: (text: string) => Promise<void> },

@@ -1,12 +1,12 @@
-/** Comma-separated values as Go's encoding/csv reads them: a quote stands only around a whole field. */
+/** A CSV parser compatible with Go's encoding/csv: quotes may only enclose a whole field. */
 
 export interface CsvRecord {
-  /** Of its beginning, from 1. */
+  /** The 1-based line on which the record starts. */
   readonly line: number;
   readonly fields: readonly string[];
 }
 
-/** Empty lines and those that begin with `#` are left out. @throws Error that names the line. */
+/** Skips empty lines and lines that begin with `#`. @throws Error that names the line. */
 export function parseCsv(input: string): CsvRecord[] {
   const text = input.replaceAll(/\r\n?/gu, '\n');
   const records: CsvRecord[] = [];
@@ -35,7 +35,7 @@ export function parseCsv(input: string): CsvRecord[] {
 
 interface Field {
   readonly value: string;
-  /** Of the comma or the line's end behind it. */
+  /** The offset of the comma or line break that follows the field. */
   readonly end: number;
 }
 

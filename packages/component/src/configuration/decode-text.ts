@@ -1,6 +1,6 @@
-/** Text as editors and shells save it: UTF-8, or UTF-16 after a byte-order mark. */
+/** Decodes text in the encodings that editors and shells produce: UTF-8, or UTF-16 with a byte-order mark. */
 
-/** Whose bytes are in no such encoding. */
+/** The input is not valid UTF-8 or UTF-16. */
 export class EncodingError extends Error {
   override readonly name = 'EncodingError';
 }
@@ -11,7 +11,7 @@ const encodings = [
   { name: 'UTF-16', label: 'utf-16be', mark: Buffer.of(0xfe, 0xff) },
 ] as const;
 
-/** The text without its byte-order mark. @throws EncodingError. */
+/** Decodes text and strips its byte-order mark. @throws EncodingError. */
 export function decodeText(bytes: Uint8Array): string {
   const marked = encodings.find(({ mark }) => mark.equals(bytes.subarray(0, mark.length)));
   const { name, label } = marked ?? encodings[0];
@@ -22,11 +22,11 @@ export function decodeText(bytes: Uint8Array): string {
   }
 }
 
-/** ` in line 3`, where the encoding is one whose lines can be counted before it is read. */
+/** The location of the first invalid UTF-8 sequence, such as ` in line 3`. Empty for other encodings. */
 function lineOf(bytes: Uint8Array, label: string): string {
   if (label !== 'utf-8') return '';
   const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString();
-  // What stands for the bytes that are none may also have been written as such: the first that makes a difference counts.
+  // The input may contain a literal U+FFFD, so find the first line that does not round-trip instead of searching for one.
   let offset = 0;
   for (const [i, line] of text.split('\n').entries()) {
     const length = Buffer.byteLength(line);

@@ -5,16 +5,16 @@ import { unsupportedValue } from './validate.ts';
 
 type JsonObject = Record<string, unknown>;
 
-/** @throws UsageError with the flag's name. */
+/** Decodes a configuration file for field-by-field access. @throws UsageError that names the flag. */
 export function decodeConfiguration(text: string, type: ConfigurationType): Fields {
   return new Fields(type.flag, '', decodeDocument(text, type));
 }
 
-/** An object of a configuration file, and its place. What it throws is UsageError with the flag's name and the place. */
+/** Typed accessors for an object in a configuration file. They throw a UsageError that names the flag and the field path. */
 export class Fields {
   readonly #flag: string;
   readonly #path: string;
-  /** As it was decoded. */
+  /** The raw decoded object. */
   readonly value: JsonObject;
 
   constructor(flag: string, path: string, value: JsonObject) {
@@ -32,12 +32,12 @@ export class Fields {
     return value !== undefined && value !== null;
   }
 
-  /** The error of a field. */
+  /** Builds the error for an invalid field. */
   invalid(name: string, why: string): UsageError {
     return new UsageError(`--${this.#flag}: ${name === '' ? this.#path : this.#at(name)}: ${why}`);
   }
 
-  /** Refuses all other fields. */
+  /** Throws if the object has any field other than `names`. */
   only(...names: readonly string[]): this {
     for (const name of Object.keys(this.value))
       if (!names.includes(name))
@@ -45,7 +45,7 @@ export class Fields {
     return this;
   }
 
-  /** ''  where it is absent. */
+  /** Returns '' if the field is absent. */
   string(name: string): string {
     const value = this.value[name] ?? '';
     if (typeof value !== 'string') throw this.invalid(name, 'Invalid value: must be a string');
@@ -81,7 +81,7 @@ export class Fields {
     return value;
   }
 
-  /** In milliseconds. */
+  /** Parses a Go duration and returns milliseconds. */
   duration(name: string, fallbackMs?: number): number {
     if (fallbackMs !== undefined && !this.has(name)) return fallbackMs;
     const value = this.required(name);

@@ -1,6 +1,6 @@
 /**
- * What people write and save: YAML, CSV, text in its encodings, and the configuration files made of them. A separate entry, since
- * most processes need none of it.
+ * Parsers for user-written files: YAML, CSV, text encodings and configuration files. This is a separate entry point, since most
+ * processes need none of it.
  */
 export {
   followFile,

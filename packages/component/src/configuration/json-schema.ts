@@ -22,7 +22,7 @@ type ObjectOf<P, Required extends keyof P> = { readonly [K in Required]: ValueOf
   readonly [K in Exclude<keyof P, Required>]?: ValueOf<P[K]>;
 };
 
-/** Unknown fields are refused, unless `additionalProperties` is true. An optional field may be null, which means absent. */
+/** Unknown fields are rejected unless `additionalProperties` is true. An optional field may be null, which means absent. */
 function object<P extends Readonly<Record<string, Schema>>, const Required extends keyof P & string = never>(
   properties: P,
   keywords: Keywords & { readonly required?: readonly Required[] } = {},
@@ -55,7 +55,7 @@ export const jsonSchema = {
     ...range,
   }),
   string,
-  // `minLength` would make the validator load a part of ajv.
+  // Avoids `minLength`, which would make the generated validator load ajv at run time.
   nonEmptyString: { ...string, not: { const: '' } } as Schema<string>,
   strings: { type: 'array', items: string } as Schema<readonly string[]>,
   /** A Go duration such as `1m30s`. */

@@ -1,4 +1,4 @@
-/** Files in kubeconfig format, as client-go reads them: fields that are not known are left alone, those that are have their type. */
+/** Reads kubeconfig files as client-go does: unknown fields are ignored, and known fields are type-checked. */
 import { readFile } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import type { NamedSchema, ValueOf } from './json-schema.ts';
@@ -8,16 +8,16 @@ import type { TlsMaterial } from '../pki/tls.ts';
 
 type Entry = Readonly<Record<string, unknown>>;
 
-/** Of one context. Empty values are absent. */
+/** The cluster, user and namespace of one context. Empty strings are treated as absent. */
 export interface KubeconfigContext {
   readonly cluster: ValueOf<typeof clusterSchema>;
   readonly user: ValueOf<typeof userSchema>;
   readonly namespace: string | undefined;
-  /** Whether the user's credentials come from a program. */
+  /** Whether the user has an `exec` or `auth-provider` credential plugin. */
   readonly hasPlugin: boolean;
 }
 
-/** The current context unless one is named. @throws Error with the place of what is wrong. */
+/** Reads the named context, by default the current one. @throws Error that names the invalid field. */
 export async function readKubeconfig(
   path: string,
   options: { readonly context?: string | undefined } = {},
@@ -40,7 +40,10 @@ export async function readKubeconfig(
   };
 }
 
-/** The certificates of a context, which may be in files of their own, relative to the kubeconfig. @throws Error */
+/**
+ * Loads a context's CA, certificate and key, from inline data or from files relative to the kubeconfig.
+ * @throws Error if a file is unreadable, or only one of the certificate and the key is given
+ */
 export async function kubeconfigTls(path: string, { cluster, user }: KubeconfigContext): Promise<TlsMaterial> {
   const pem = async (data: string | undefined, file: string | undefined): Promise<string | undefined> => {
     if (data !== undefined) return Buffer.from(data, 'base64').toString();
@@ -77,7 +80,7 @@ function find(
   return { at, value };
 }
 
-/** The fields of the schema that are not empty. */
+/** Validates an entry, after dropping its empty and unknown fields. */
 function typed<T>({ at, value }: Found, schema: NamedSchema<T>): T {
   const known = Object.entries(value).filter(
     ([name, field]) => field !== '' && Object.hasOwn(schema.properties ?? {}, name),
@@ -89,7 +92,7 @@ function isEntry(value: unknown): value is Entry {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-/** JSON is YAML too, and what most components are given: the parser of the rest is loaded only when it is needed. */
+/** Tries JSON first, since most components get JSON kubeconfigs. The YAML parser is loaded only if that fails. */
 async function parse(bytes: Buffer): Promise<unknown> {
   try {
     return JSON.parse(bytes.toString()) as unknown;

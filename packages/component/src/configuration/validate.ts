@@ -1,4 +1,4 @@
-/** Runs the validators that ajv has compiled ahead of time, and words their errors. */
+/** Runs the validators that ajv has compiled ahead of time, and formats their errors. */
 import { createRequire } from 'node:module';
 import type { ErrorObject } from 'ajv';
 import { UsageError } from '../process/flags.ts';
@@ -9,15 +9,15 @@ interface Validator {
   readonly errors?: readonly ErrorObject[] | null;
 }
 
-/** Where a value comes from. */
+/** The origin of a value, for error messages. */
 export interface Origin {
-  /** Begins each message: a flag or a file. */
+  /** The prefix of each error message: a flag or a file name. */
   readonly source?: string;
-  /** The value's path, when it is part of a larger one. */
+  /** The value's field path, if it is part of a larger document. */
   readonly at?: string;
 }
 
-/** `SOURCE: FIELD: WHY`, without the parts that are empty. */
+/** Builds a UsageError of the form `SOURCE: FIELD: WHY`, omitting empty parts. */
 export function fieldError(source: string, field: string, why: string): UsageError {
   return new UsageError([source, field, why].filter((part) => part !== '').join(': '));
 }
@@ -27,7 +27,7 @@ export function unsupportedValue(value: unknown, supported: readonly unknown[]):
   return `Unsupported value: ${JSON.stringify(value)}: supported values: ${supported.map((each) => JSON.stringify(each)).join(', ')}`;
 }
 
-/** Returns `value`, from which it has deleted the fields that are null. @throws UsageError that names the field. */
+/** Validates `value`, deletes its null fields in place and returns it. @throws UsageError that names the field. */
 export function validate<T>(schema: NamedSchema<T>, value: unknown, { source = '', at = '' }: Origin = {}): T {
   const validator = createRequire(import.meta.url)(`#component/generated/${schema.$id}.cjs`) as Validator;
   if (validator(value)) {
@@ -35,7 +35,7 @@ export function validate<T>(schema: NamedSchema<T>, value: unknown, { source = '
     return value as T;
   }
   const errors = validator.errors ?? [];
-  // A misspelt field is both unknown and missing, and the first is more helpful.
+  // A misspelled field is reported as both unknown and missing. Prefer "unknown", which is more helpful.
   const error =
     errors.find(({ keyword }) => keyword === 'additionalProperties') ??
     errors.find(({ keyword }) => keyword !== 'required' && keyword !== 'if') ??
@@ -65,7 +65,7 @@ function pathOf(at: string, steps: readonly string[]): string {
 
 const typeNames: Readonly<Record<string, string>> = { array: 'a list', object: 'an object', integer: 'an integer' };
 
-/** Strings are quoted only for enumerations: others may be secrets. */
+/** The message for a validation error. It includes a string value only for enumerations, because others may be secrets. */
 function reasonOf({ keyword, data, message = 'Invalid value', parentSchema = {} }: ErrorObject): string {
   const schema = parentSchema as Schema & {
     readonly minimum?: number;

@@ -1,28 +1,28 @@
-/** YAML as sigs.k8s.io/yaml reads it: YAML 1.1 scalars and merge keys, aliases expanded, the result a JSON value. */
+/** Decodes YAML to a JSON value as sigs.k8s.io/yaml does, with YAML 1.1 scalars, merge keys and alias expansion. */
 import type { Alias, ParsedNode, Scalar, YAMLMap } from 'yaml';
 import { decodeText } from './decode-text.ts';
 import { yamlLibrary } from './yaml-library.ts';
 import { DEPTH_MAX, lineAt, parseYaml, TOO_DEEP, UNSUPPORTED_KEY, YamlError } from './yaml-parser.ts';
 import { resolvePlain, resolveTagged, type YamlScalar } from './yaml-scalar.ts';
 
-/** Characters that aliases may add to a document: as many as the largest request body has. */
+/** The maximum number of characters that alias expansion may add. It equals the request body limit. */
 const ALIASED_TEXT_MAX = 3 * 1024 * 1024;
-/** Duplicate keys that are reported. */
+/** The maximum number of duplicate keys to report. */
 const DUPLICATES_MAX = 100;
 const CORE_TAG_PREFIX = 'tag:yaml.org,2002:';
 
 export interface DecodedYaml {
-  /** Undefined: there is nothing but comments. */
+  /** Undefined if the input is empty or has only comments. */
   readonly value: unknown;
-  /** Duplicate keys, in upstream's words. The last value counts. */
+  /** An error message in upstream's wording for each duplicate key. The last value wins. */
   readonly duplicates: readonly string[];
 }
 
-/** @throws YamlError, EncodingError. */
+/** Decodes a single YAML document. @throws YamlError, EncodingError. */
 export function decodeYaml(input: Uint8Array | string): DecodedYaml {
   const text = (typeof input === 'string' ? input : decodeText(input))
     .replaceAll(/\r\n?/gu, '\n')
-    // The package refuses a blank or comment line that starts with a tab when it follows a block scalar.
+    // The `yaml` package rejects a blank or comment line that starts with a tab when it follows a block scalar.
     .replaceAll(/(?<=\n)\t[ \t]*(?=[#\n]|$)/gu, '');
   const control = /[^\t\n\u0020-\u007e\u0085\u00a0-\ufefe\uff00-\ufffd\u{10000}-\u{10ffff}]/u.exec(text);
   if (control !== null) throw new YamlError(`${lineAt(text, control.index)}: control characters are not allowed`);
@@ -32,7 +32,7 @@ export function decodeYaml(input: Uint8Array | string): DecodedYaml {
   return { value: decoder.decode(root, 0), duplicates: decoder.duplicates };
 }
 
-/** Each alias becomes a copy of its own, so the caller may change the value in place. */
+/** Converts YAML nodes to JSON values. Each alias expands to a separate copy, so the caller may mutate the result. */
 class NodeDecoder {
   readonly duplicates: string[] = [];
   readonly #yaml = yamlLibrary();
@@ -48,7 +48,7 @@ class NodeDecoder {
     this.#resolveAliases(root, new Map());
   }
 
-  /** `null` is the missing value in `{a}`. */
+  /** `node` is null for an omitted value, as in `{a}`. */
   decode(node: ParsedNode | null, depth: number): unknown {
     this.#count();
     if (node === null) return null;
@@ -70,7 +70,10 @@ class NodeDecoder {
     return object;
   }
 
-  /** An alias stands for the last anchor of its name before it. The package's own lookup scans the document for each alias. */
+  /**
+   * Resolves each alias to the latest preceding anchor of that name in one pass. The `yaml` package's own lookup rescans the
+   * document for every alias.
+   */
   #resolveAliases(node: ParsedNode | null, anchors: Map<string, ParsedNode>): void {
     if (node === null) return;
     const { isAlias, isMap, isSeq } = this.#yaml;
@@ -89,7 +92,7 @@ class NodeDecoder {
       }
   }
 
-  /** Entries apply in order: a merge below a key replaces it. */
+  /** Applies a map's entries in order, so a merge key overrides the keys that precede it. */
   #entries(map: YAMLMap.Parsed, object: Record<string, unknown>, depth: number): void {
     for (const { key, value: node } of map.items) {
       if (this.#isMergeKey(key)) {
@@ -102,7 +105,7 @@ class NodeDecoder {
       const value = this.decode(node, depth + 1);
       if (Object.hasOwn(object, name) && this.duplicates.length < DUPLICATES_MAX)
         this.duplicates.push(`${this.#line(node ?? key)}: key ${JSON.stringify(name)} already set in map`);
-      // An assignment would set the object's prototype.
+      // Assigning to `__proto__` would set the object's prototype.
       if (name === '__proto__')
         Object.defineProperty(object, name, { value, writable: true, enumerable: true, configurable: true });
       else object[name] = value;
@@ -154,7 +157,7 @@ class NodeDecoder {
     return value;
   }
 
-  /** Upstream's rule: the larger a document, the smaller the share of it that may come from aliases. */
+  /** Counts a node against upstream's aliasing limit: the larger a document, the smaller the share that may come from aliases. */
   #count(): void {
     this.#decoded++;
     if (this.#expanding.size > 0) this.#aliased++;

@@ -2,17 +2,19 @@ import type { Node, ScalarTag } from 'yaml';
 import { yamlLibrary } from './yaml-library.ts';
 import { resolvePlain } from './yaml-scalar.ts';
 
-/** Deeper levels are written as JSON, which is YAML too: the package's writer overflows the stack well below DEPTH_MAX. */
+/**
+ * Deeper levels are written as JSON, which is valid YAML. The `yaml` package's writer overflows the stack well below DEPTH_MAX.
+ */
 const BLOCK_DEPTH_MAX = 200;
 
-/** Characters that go-yaml refuses or reads as line breaks, and that JSON.stringify does not escape. */
+/** Characters that go-yaml rejects or reads as line breaks, and that JSON.stringify does not escape. */
 const unprintable = /[\u007f-\u009f\u2028\u2029\ufeff\ufffe\uffff]/gu;
-/** Text that the package would write in a form that does not read back the same, here or in go-yaml. */
+/** Strings that, as the `yaml` package writes them, would not round-trip through our decoder or go-yaml. */
 const needsEscapes = /^(?:[ \t\n]+$|\n*\t)|[\p{Cc}\p{Cs}](?<![\t\n])|\n[ \t]+\n*$/u;
-/** YAML 1.1's merge key, value key and timestamps, and document markers. */
+/** Strings that would otherwise be read as a YAML 1.1 merge key, value key or timestamp, or as a document marker. */
 const needsQuotes = /^(?:<<|=|\d{4}-\d\d?-\d\d?(?:[Tt ]+\d.*)?|(?:---|\.\.\.).*)$/u;
 
-/** Output that is written as it is. */
+/** Text that is emitted without quoting or escaping. */
 class Verbatim {
   readonly text: string;
 
@@ -29,7 +31,7 @@ const verbatimTag: ScalarTag = {
   stringify: ({ value }) => (value as Verbatim).text,
 };
 
-/** A JSON value as YAML that readers of YAML 1.1 and 1.2 take for the same: the text "no" has quotes. */
+/** Encodes a JSON value as YAML that has the same meaning in YAML 1.1 and 1.2. For example, the string "no" is quoted. */
 export function encodeYaml(value: unknown): string {
   if (value === undefined) return '';
   const { Document } = yamlLibrary();
@@ -40,7 +42,7 @@ export function encodeYaml(value: unknown): string {
 
 function nodeOf(value: unknown, depth: number): Node {
   const { Pair, Scalar, YAMLMap, YAMLSeq } = yamlLibrary();
-  // The package gets the indentation of a block scalar wrong at the root.
+  // The `yaml` package indents a block scalar incorrectly at the root.
   if (typeof value === 'string') return depth === 0 ? singleLineNodeOf(value) : stringNodeOf(value);
   // YAML 1.1 reads 1e+21 as a string.
   if (typeof value === 'number' && /^-?\de/u.test(String(value)))

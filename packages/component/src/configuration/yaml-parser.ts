@@ -1,6 +1,7 @@
 /**
- * YAML text to the `yaml` package's nodes, with scalars left as text. The package's stages (lexer, parser, composer) are driven one by
- * one, because `parseDocument` has no depth limit, overflows the stack below ours, and allocates an Error for every fault in the input.
+ * Parses YAML into the `yaml` package's nodes, leaving scalars as text. It drives the package's lexer, parser and composer
+ * directly, because `parseDocument` has no depth limit, overflows the stack below DEPTH_MAX, and allocates an Error for every
+ * syntax error.
  */
 import type { CST, ParsedNode } from 'yaml';
 import { yamlLibrary } from './yaml-library.ts';
@@ -12,10 +13,10 @@ import { yamlLibrary } from './yaml-library.ts';
 export const DEPTH_MAX = 1000;
 export const TOO_DEEP = `exceeded max depth of ${DEPTH_MAX}`;
 export const UNSUPPORTED_KEY = 'unsupported map key: it must be a string, a number or a boolean';
-/** Levels that the recursive composer is given at a time. */
+/** The maximum nesting depth passed to the recursive composer in one piece. */
 const COMPOSE_DEPTH_MAX = 100;
 
-/** The message is upstream's where it knows the fault, and names the line. */
+/** A YAML syntax or decoding error. The message names the line, and uses upstream's wording where there is one. */
 export class YamlError extends Error {
   override readonly name = 'YamlError';
 
@@ -26,7 +27,7 @@ export class YamlError extends Error {
 
 type Collection = CST.BlockMap | CST.BlockSequence | CST.FlowCollection;
 
-/** `line 3`, for an offset into the text. */
+/** Formats the line that contains `offset`, as in `line 3`. */
 export function lineAt(text: string, offset: number): string {
   let line = 1;
   for (let at = text.indexOf('\n'); at !== -1 && at < offset; at = text.indexOf('\n', at + 1)) line++;
@@ -58,7 +59,7 @@ function isEmpty({ value, start }: CST.Document): boolean {
   return value === undefined && !start.some(({ type }) => type === 'tag');
 }
 
-/** Top-level tokens. Blank and comment lines never reach the parser, whose time is quadratic in a run of them. */
+/** Yields the top-level tokens. Blank and comment lines bypass the parser, which takes quadratic time on long runs of them. */
 function* tokensOf(text: string): Generator<CST.Token> {
   const { CST: cst, Lexer, Parser } = yamlLibrary();
   const parser = new Parser();
@@ -79,7 +80,7 @@ function* tokensOf(text: string): Generator<CST.Token> {
       for (const each of leading) yield* parser.next(each);
     }
     yield* parser.next(lexeme);
-    // The stack also holds the document and a scalar.
+    // The parser's stack also holds the document and a scalar, hence the 2.
     if (parser.stack.length > DEPTH_MAX + 2) throw new YamlError(`${lineAt(text, parser.offset)}: ${TOO_DEEP}`);
     leading = lexeme.endsWith('\n') ? [] : undefined;
     isScalar = !isScalar && lexeme === cst.SCALAR;
@@ -87,7 +88,10 @@ function* tokensOf(text: string): Generator<CST.Token> {
   yield* parser.end();
 }
 
-/** Empties the collections at every COMPOSE_DEPTH_MAX-th level. Returns a copy with the items for each emptied token. */
+/**
+ * Cuts the tree at every COMPOSE_DEPTH_MAX-th level by emptying the collections there. Maps each emptied token to a copy that
+ * keeps the items.
+ */
 function detachDeepCollections(text: string, document: CST.Document): ReadonlyMap<CST.Token, Collection> {
   const { isCollection } = yamlLibrary().CST;
   const detached = new Map<CST.Token, Collection>();
@@ -105,7 +109,7 @@ function detachDeepCollections(text: string, document: CST.Document): ReadonlyMa
   return detached;
 }
 
-/** A document that is a sequence of the collections. */
+/** Wraps the collections in a document, as the items of one sequence. */
 function documentOf(collections: readonly Collection[]): CST.Document {
   const at = { offset: 0, indent: 0 };
   const items = collections.map((value) => ({ start: [{ type: 'seq-item-ind', source: '-', ...at } as const], value }));
@@ -120,7 +124,7 @@ function documentOf(collections: readonly Collection[]): CST.Document {
   };
 }
 
-/** Gives the emptied collections below `root` the items of their counterparts in the sequence `composed`. */
+/** Reverses `detachDeepCollections`: refills each emptied collection under `root` from its counterpart in `composed`. */
 function reattach(root: ParsedNode, detached: ReadonlyMap<CST.Token, Collection>, composed: ParsedNode): void {
   const { isCollection, isPair, isSeq } = yamlLibrary();
   const byToken = new Map(isSeq<ParsedNode>(composed) ? composed.items.map((node) => [node.srcToken, node]) : []);
@@ -139,7 +143,7 @@ function compose(text: string, tokens: readonly CST.Token[]): ParsedNode {
     schema: 'failsafe',
     resolveKnownTags: false,
     merge: false,
-    // The package's check is quadratic; the decoder reports duplicates.
+    // The `yaml` package's duplicate key check is quadratic, so the decoder reports duplicates instead.
     uniqueKeys: false,
     // Accepts keys of more than 1024 characters.
     strict: false,

@@ -1,6 +1,6 @@
-/** What a YAML 1.1 scalar is, as go-yaml resolves it: whoever writes `no` or `0400` means what kubectl reads there. */
+/** Resolves YAML 1.1 scalars as go-yaml does, so that `no` and `0400` mean the same as they do to kubectl. */
 
-/** Integers are exact, so that they can be keys; other numbers are `number`. */
+/** Integers are bigint, so that they stay exact when used as map keys. Floats are `number`. */
 export type YamlScalar = string | number | bigint | boolean | null;
 
 const words: ReadonlyMap<string, YamlScalar> = new Map<string, YamlScalar>([
@@ -16,12 +16,12 @@ const integer = /^[-+]?(?:0[xX][\da-fA-F]+|0[bB][01]+|0[oO]?[0-7]+|0|[1-9]\d*)$/
 const float = /^[-+]?(?:\.\d+|\d+(?:\.\d*)?)(?:[eE][-+]?\d+)?$/u;
 const [INT64_MIN, INT64_MAX, UINT64_MAX] = [-(2n ** 63n), 2n ** 63n - 1n, 2n ** 64n - 1n];
 
-/** A plain scalar, that is one without quotes and tag. */
+/** Resolves a plain scalar: one without quotes or a tag. */
 export function resolvePlain(text: string): YamlScalar {
   const word = words.get(text);
   if (word !== undefined) return word;
   if (!/^[-+.\d]/u.test(text)) return text;
-  // Digits may be grouped (`1_000`), but not behind a leading dot.
+  // Underscores may group digits (`1_000`), except in a number that starts with a dot.
   const plain = text.startsWith('.') ? text : text.replaceAll('_', '');
   if (integer.test(plain)) {
     const value = integerOf(plain);
@@ -38,7 +38,7 @@ function integerOf(text: string): bigint {
   return text.startsWith('-') ? -value : value;
 }
 
-/** A scalar with a tag of YAML's own (`!!int`). @throws Error for one that is not of that kind. */
+/** Resolves a scalar with a core tag such as `!!int`. @throws Error if the text does not match the tag. */
 export function resolveTagged(tag: string, text: string): YamlScalar {
   if (tag === 'binary') {
     if (Buffer.from(text, 'base64').toString('base64') !== text.replaceAll(/\s/gu, ''))

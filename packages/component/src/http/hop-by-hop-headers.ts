@@ -1,4 +1,4 @@
-/** Headers about one connection only, which no proxy passes on (RFC 9110, 7.6.1); `connection` may name more. */
+/** Hop-by-hop headers, which a proxy must not forward (RFC 9110, 7.6.1). The `connection` header may list more. */
 export const hopByHopHeaders: ReadonlySet<string> = new Set([
   'connection',
   'keep-alive',

@@ -3,8 +3,8 @@ import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
 
 /**
- * node:http and node:https. An `import` of these reads each of their exports, and with that of WebSocket loads Node's own HTTP
- * client, which nothing here uses: 18 ms of each process's start.
+ * node:http and node:https, loaded without `import`. An import evaluates every export, and the WebSocket export loads Node's
+ * built-in HTTP client. naru does not use that client, and it adds 18 ms to each process's startup.
  */
 export const http = process.getBuiltinModule('node:http');
 export const https = process.getBuiltinModule('node:https');
@@ -13,19 +13,19 @@ function compileSchema(): never {
   throw new Error('route schemas are not supported');
 }
 
-/** fastify's `schemaController` where no route has a schema: its compilers, ajv among them, are not loaded. */
+/** A fastify `schemaController` for servers without route schemas. It avoids loading ajv and the other schema compilers. */
 export const withoutSchemas = {
   compilersFactory: { buildValidator: () => compileSchema, buildSerializer: () => compileSchema },
 };
 
-/** What Go's servers write to a client that speaks plain HTTP to a TLS port. */
+/** The response that Go servers send to a plain HTTP request on a TLS port. */
 const plainHttpAnswer = 'HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n';
 
-/** Lets an HTTPS server say what is wrong to clients that speak plain HTTP, as Go's servers do; Node's only hang up. */
+/** Makes an HTTPS server answer plain HTTP requests with a 400 error, as Go servers do. Node would just close the connection. */
 export function refusePlainHttp(server: Server): void {
   server.on('tlsClientError', (error: NodeJS.ErrnoException, socket: TLSSocket) => {
     if (error.code !== 'ERR_SSL_HTTP_REQUEST') return;
-    // The TLS socket has ended with the handshake. The connection beneath it has no public name.
+    // The failed handshake has closed the TLS socket, so write to the underlying TCP socket, which has no public accessor.
     (socket as TLSSocket & { readonly _parent?: Socket })._parent?.end(plainHttpAnswer);
   });
 }

@@ -1,7 +1,7 @@
 import { lookup, type LookupAddress, type LookupOptions } from 'node:dns';
 import type { LookupFunction } from 'node:net';
 
-/** How long a new answer is waited for when there is an old one. */
+/** How long to wait for a fresh DNS result before falling back to the cached one. */
 const FRESH_WITHIN_MS = 250;
 
 export type Resolve = (hostname: string) => Promise<readonly LookupAddress[]>;
@@ -12,9 +12,9 @@ const ofSystem: Resolve = async (hostname) =>
   );
 
 /**
- * A `lookup` for connections to a few hosts that come and go, such as containers. The system's own blocks one of the process's four
- * threads, for many seconds when the name has gone and nobody answers for it; a few of these hold up every other name, and all
- * work with files. So a name is asked for once at a time, and what it last meant is used when the answer takes long.
+ * A caching `lookup` for connections to a few hosts that come and go, such as containers. getaddrinfo blocks one of libuv's four
+ * threads, for many seconds if the name is gone and the query times out. A few such calls stall all other lookups and file I/O.
+ * This function therefore runs at most one lookup per name at a time, and returns the last result if the lookup is slow.
  */
 export function rememberingLookup(resolve: Resolve = ofSystem): LookupFunction {
   const known = new Map<string, readonly LookupAddress[]>();
@@ -39,7 +39,7 @@ export function rememberingLookup(resolve: Resolve = ofSystem): LookupFunction {
     if (old === undefined) return await answer;
     const late = Promise.withResolvers<readonly LookupAddress[]>();
     const timer = setTimeout(() => late.resolve(old), FRESH_WITHIN_MS);
-    // It may still fail when nobody waits for it any more.
+    // Avoid an unhandled rejection if the lookup fails after the cached result was returned.
     answer.catch(() => undefined);
     return await Promise.race([answer, late.promise]).finally(() => clearTimeout(timer));
   };

@@ -5,7 +5,7 @@ import { Server as TlsServer } from 'node:tls';
 import { systemClock, type Clock } from '../time/clock.ts';
 import { http } from './http.ts';
 
-/** How long an upgrade waits for the responses before it. One of them may be a watch, which never ends. */
+/** How long an upgrade waits for earlier responses on its connection. One of them may be a watch, which never ends. */
 export const UPGRADE_WAIT_MS = 10_000;
 /** How long a client may take to close a connection whose upgrade was refused. */
 const LINGER_MS = 5000;
@@ -19,7 +19,7 @@ type SocketListener = readonly [event: string, listener: () => void];
  * closes first, or if they take longer than UPGRADE_WAIT_MS, which closes it. Socket errors destroy the socket.
  */
 export function onUpgrade(server: Server, listener: UpgradeListener, clock: Clock = systemClock): void {
-  // Node removes its listeners at the upgrade. Pending responses need two of them: for backpressure, and to be aborted.
+  // Node removes its socket listeners on upgrade. Pending responses still need `drain` for backpressure and `close` to abort.
   const httpListeners = new WeakMap<Socket, readonly SocketListener[]>();
   server.on(server instanceof TlsServer ? 'secureConnection' : 'connection', (socket: Socket) => {
     httpListeners.set(socket, [...listenersOf(socket, 'drain'), ...listenersOf(socket, 'close')]);
@@ -37,7 +37,7 @@ function listenersOf(socket: Socket, event: string): readonly SocketListener[] {
   return socket.listeners(event).map((each) => [event, each as () => void]);
 }
 
-/** The response that owns the socket. It has no public name. */
+/** The response that currently owns the socket. Node has no public accessor for it. */
 function pendingResponse(socket: Socket): ServerResponse | undefined {
   return (socket as Socket & { readonly _httpMessage?: ServerResponse | null })._httpMessage ?? undefined;
 }
@@ -65,13 +65,16 @@ function afterResponses(
   check();
 }
 
-/** A response for a request from `onUpgrade`, so that it can be routed and refused like any other. The connection ends with it. */
+/**
+ * Creates a ServerResponse for an upgrade request, so that it can be routed and rejected like any other. Finishing the response
+ * closes the connection.
+ */
 export function upgradeResponse(request: IncomingMessage, socket: Socket): ServerResponse {
   const response = new http.ServerResponse(request);
   response.shouldKeepAlive = false;
   response.assignSocket(socket);
   response.once('finish', () => {
-    // Discard what else the client has sent: otherwise its close would go unnoticed.
+    // Discard any further client data; otherwise the client's close would go unnoticed.
     socket.end();
     socket.resume();
     socket.setTimeout(LINGER_MS, () => socket.destroy());

@@ -1,7 +1,7 @@
 import { X509Certificate } from 'node:crypto';
 import type { DynamicTls } from './dynamic-tls.ts';
 
-/** Certificates between a client's and its root; longer chains are refused. */
+/** The maximum length of a client's certificate chain. Longer chains are rejected. */
 const CHAIN_LENGTH_MAX = 10;
 
 const pemBlock = /-----BEGIN CERTIFICATE-----[\s\S]+?-----END CERTIFICATE-----/gu;
@@ -12,13 +12,13 @@ function certificatesOf(pem: string): X509Certificate[] {
   return certificates;
 }
 
-/** The certificates that sign clients, out of a bundle in PEM. */
+/** A reloadable client CA bundle, used to check which CA issued a client certificate. */
 export class CertificateAuthority {
   #certificates: readonly X509Certificate[];
-  /** Of clients that were asked about: each connection asks with every request. */
+  /** Caches the result per certificate, because every request on a connection repeats the check. */
   #answers = new WeakMap<X509Certificate, boolean>();
 
-  /** @throws Error where `ca` is no bundle. */
+  /** @throws Error if the `ca` bundle contains no certificate. */
   constructor(tls: DynamicTls) {
     this.#certificates = certificatesOf(tls.current.ca ?? '');
     tls.onChange(() => {
@@ -28,8 +28,8 @@ export class CertificateAuthority {
   }
 
   /**
-   * Whether a client's certificate is one of this authority's, directly or by the chain that came with it. Times and purposes
-   * are TLS' affair.
+   * Whether a CA in the bundle issued the certificate, directly or through the chain that the client presented. Validity periods
+   * and key usages are left to the TLS handshake.
    */
   signed(certificate: X509Certificate): boolean {
     let answer = this.#answers.get(certificate);

@@ -2,7 +2,7 @@ import 'reflect-metadata';
 import * as x509 from '@peculiar/x509';
 import { readSubject } from './certificate-subject.ts';
 
-/** What a PKCS #10 request asks for. */
+/** The subject and subject alternative names of a PKCS #10 request. */
 export interface RequestedCertificate {
   readonly commonName: string;
   readonly organizations: readonly string[];
@@ -14,13 +14,13 @@ export interface RequestedCertificate {
 
 const pemBlock = /-----BEGIN ([^-]+)-----[^-]+-----END \1-----/u;
 
-/** A PKCS #10 request. */
+/** A parsed PKCS #10 certificate signing request. */
 export class CertificateRequest {
   readonly requested: RequestedCertificate;
   readonly #request: x509.Pkcs10CertificateRequest;
   readonly #names: readonly x509.GeneralName[];
 
-  /** Of several blocks the first counts. @throws Error where the text is no such request. */
+  /** Parses the first PEM block. @throws Error if it is not a certificate request. */
   constructor(pem: string) {
     const [block = '', type] = pemBlock.exec(pem) ?? [];
     if (type !== 'CERTIFICATE REQUEST') throw new Error('PEM block type must be CERTIFICATE REQUEST');
@@ -51,7 +51,7 @@ export class CertificateRequest {
     return this.#names;
   }
 
-  /** Whether who asks has the key. */
+  /** Verifies the request's self-signature, which proves that the requester has the private key. */
   async isSigned(): Promise<boolean> {
     return await this.#request.verify();
   }

@@ -1,13 +1,13 @@
-/** Whom a certificate, or a request for one, names. */
+/** The subject of a certificate or certificate request. */
 export interface CertificateSubject {
-  /** '' where there is none. */
+  /** '' if the subject has no common name. */
   readonly commonName: string;
   readonly organizations: readonly string[];
 }
 
 /**
- * Reads a subject's fields, as node:tls and X.509 libraries give them. Of several common names the last counts, as in Go
- * (crypto/x509/pkix): whoever signs, approves or believes a certificate must see the same name in it.
+ * Reads a subject in the form that node:tls and X.509 libraries return. If there are several common names, the last one wins, as
+ * in Go (crypto/x509/pkix). The approver, the signer and the authenticator must all see the same name.
  */
 export function readSubject(
   fields: { readonly CN?: string | readonly string[]; readonly O?: string | readonly string[] } | undefined,

@@ -4,17 +4,17 @@ import { TLSSocket } from 'node:tls';
 import { readSubject, type CertificateSubject } from './certificate-subject.ts';
 import type { Clock } from '../time/clock.ts';
 
-/** Certificates of a chain that are looked at. */
+/** The maximum number of chain certificates to check for expiry. */
 const CHAIN_LENGTH_MAX = 10;
 
-/** What a client has shown of itself. */
+/** A verified client certificate and its subject. */
 export interface ClientCertificate extends CertificateSubject {
   readonly certificate: X509Certificate;
 }
 
 /**
- * The client certificates of connections. TLS verifies them when a connection begins, and that may live for long: they are
- * read once, and their end counts for every request.
+ * Caches the client certificate of each connection. TLS verifies it only during the handshake, and a connection can outlive it,
+ * so expiry is checked again on every request.
  */
 export class ClientCertificates {
   readonly #clock: Clock;
@@ -24,7 +24,7 @@ export class ClientCertificates {
     this.#clock = clock;
   }
 
-  /** The same object for as long as the connection lives; undefined: there is none that TLS has verified, or it is over. */
+  /** Returns the same object for the life of the connection; undefined if there is no verified certificate or it has expired. */
   of(socket: Socket): ClientCertificate | undefined {
     if (!(socket instanceof TLSSocket) || !socket.authorized) return undefined;
     let known = this.#known.get(socket);
@@ -39,7 +39,7 @@ export class ClientCertificates {
   }
 }
 
-/** The first end of the certificate and of those that came with it. */
+/** The earliest expiry time in the certificate's chain. */
 function endOf(certificate: X509Certificate): number {
   let endMs = Infinity;
   let current: X509Certificate | undefined = certificate;

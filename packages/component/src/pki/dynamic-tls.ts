@@ -4,19 +4,19 @@ import type { Cancel, Clock } from '../time/clock.ts';
 import type { Logger } from '../process/logger.ts';
 import { readTlsFiles, type TlsFiles, type TlsMaterial } from './tls.ts';
 
-/** How often files are looked at. */
+/** How often the files are checked for changes. */
 const POLL_INTERVAL_MS = 5000;
 
 /**
- * Certificates, keys and CA bundles that somebody renews while the process runs. Who makes a connection takes what is `current`;
- * who keeps something made of it is told of changes.
+ * A certificate, key and CA bundle that can be rotated while the process runs. Read `current` for each new connection, and use
+ * `onChange` to refresh derived state.
  */
 export class DynamicTls {
   readonly #read: (() => Promise<TlsMaterial>) | undefined;
   readonly #listeners = new Set<() => void>();
   #current: TlsMaterial;
 
-  /** Without `read` it changes by `use` alone. */
+  /** Without `read`, the material changes only through `use`. */
   constructor(current: TlsMaterial, read?: () => Promise<TlsMaterial>) {
     this.#current = current;
     this.#read = read;
@@ -32,22 +32,26 @@ export class DynamicTls {
     return tls instanceof DynamicTls ? tls : new DynamicTls(tls);
   }
 
-  /** Another object after each change. */
+  /** The current material. Each change replaces the object, so callers can compare by identity. */
   get current(): TlsMaterial {
     return this.#current;
   }
 
-  /** Calls `listener` after each change, until it is cancelled. */
+  /** Calls `listener` after each change, until the returned function is called. */
   onChange(listener: () => void): Cancel {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);
   }
 
-  /** @returns whether it is something new. @throws Error for what no connection can be made with; then all stays as it was. */
+  /**
+   * Replaces the material.
+   * @returns whether it changed
+   * @throws Error if the new material is invalid; the previous material then stays in use.
+   */
   use(tls: TlsMaterial): boolean {
     const { ca, cert, key } = this.#current;
     if (tls.ca === ca && tls.cert === cert && tls.key === key) return false;
-    // An empty bundle would do for OpenSSL.
+    // OpenSSL would accept an empty bundle.
     if (tls.ca !== undefined && !tls.ca.includes('-----BEGIN '))
       throw new Error('the CA bundle contains no certificate');
     createSecureContext(tls);
@@ -56,12 +60,12 @@ export class DynamicTls {
     return true;
   }
 
-  /** Reads the files once more. @throws Error when they are not good. */
+  /** Reloads the files. @returns whether they changed. @throws Error if they are unreadable or invalid. */
   async refresh(): Promise<boolean> {
     return this.#read !== undefined && this.use(await this.#read());
   }
 
-  /** Looks at the files until the signal aborts; while they are not good, what was before goes on. */
+  /** Polls the files until the signal aborts. While they are invalid, the previous material stays in use. */
   async follow(
     { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
     signal: AbortSignal,
@@ -74,14 +78,14 @@ export class DynamicTls {
         if (await this.refresh()) logger.info('certificates reloaded');
         failures = 0;
       } catch (error) {
-        // A certificate and its key are written one after the other: what does not fit now may fit the next time.
+        // A certificate and its key are written separately, so one mismatch can be transient. Warn only on the second failure.
         if (++failures === 2) logger.warn({ err: error }, 'failed to reload certificates, keeping the previous ones');
       }
     }
   }
 }
 
-/** Lets a server, which speaks TLS, show and trust what is current to those who connect from now on. */
+/** Updates a TLS server's certificate and client CAs for new connections whenever any of `tls` changes. */
 export function renewServer(server: Server, tls: readonly DynamicTls[], options: () => SecureContextOptions): void {
   for (const each of tls) each.onChange(() => (server as TlsServer).setSecureContext(options()));
 }
@@ -92,8 +96,8 @@ interface Closable {
 }
 
 /**
- * A client's connections (an undici Agent or Pool), made anew when its certificates have changed: the old ones end with the requests
- * that are on them, since the other side may look at the end of a certificate with each request.
+ * A connection pool (an undici Agent or Pool) that is recreated when its TLS material changes, because the server may check
+ * certificate expiry on every request. The old pool closes once its in-flight requests finish.
  */
 export class RenewedConnections<T extends Closable> implements AsyncDisposable {
   readonly #tls: DynamicTls;
@@ -114,13 +118,13 @@ export class RenewedConnections<T extends Closable> implements AsyncDisposable {
     return this.#current;
   }
 
-  /** Makes the next ones anew, unless `old` are no longer the current ones. */
+  /** Replaces the pool `old` with a new one. Does nothing if it has already been replaced. */
   renew(old: T): void {
     if (old !== this.#current) return;
     this.#madeOf = this.#tls.current;
     this.#current = this.#make(this.#madeOf);
     this.#closing.add(old);
-    // It fails when all is destroyed meanwhile.
+    // `close` rejects if the pool is destroyed first, which is harmless.
     const forget = (): void => void this.#closing.delete(old);
     old.close().then(forget, forget);
   }

@@ -1,8 +1,9 @@
 import type { CertificateRequest } from './certificate-request.ts';
 
 /**
- * Reads the field `spec.request` of a CertificateSigningRequest: PEM in base64. The X.509 library is loaded with the first:
- * clusters without any do not pay for it. @throws Error where it is no request.
+ * Parses the `spec.request` field of a CertificateSigningRequest, which is base64-encoded PEM. The X.509 library is loaded on
+ * first use, so clusters without CSRs do not pay for it.
+ * @throws Error if the field is not a certificate request.
  */
 export async function parseCertificateRequest(field: string): Promise<CertificateRequest> {
   const loaded = await import('./certificate-request.ts');

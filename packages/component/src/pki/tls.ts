@@ -1,21 +1,21 @@
 import { readFile } from 'node:fs/promises';
 import { getCACertificates, setDefaultCACertificates } from 'node:tls';
 
-/** Paths of PEM files, as flags name them. */
+/** Paths of PEM files, as given by flags. */
 export interface TlsFiles {
   readonly ca?: string | undefined;
   readonly cert?: string | undefined;
   readonly key?: string | undefined;
 }
 
-/** PEM texts for node:tls, undici and fastify. */
+/** PEM-encoded TLS material for node:tls, undici and fastify. */
 export interface TlsMaterial {
   readonly ca?: string;
   readonly cert?: string;
   readonly key?: string;
 }
 
-/** Reads what is named. @throws Error with the path when a file cannot be read. */
+/** Reads the files whose paths are set. @throws Error with the path when a file cannot be read. */
 export async function readTlsFiles(files: TlsFiles): Promise<TlsMaterial> {
   const [ca, cert, key] = await Promise.all(
     [files.ca, files.cert, files.key].map(async (path) =>
@@ -30,9 +30,9 @@ export async function readTlsFiles(files: TlsFiles): Promise<TlsMaterial> {
 }
 
 /**
- * By whom a server is believed: by `ca`, or without it by those whom the machine trusts (SSL_CERT_FILE, SSL_CERT_DIR,
- * /etc/ssl/certs), as Go's clients do. Reading those takes a while, so they become this process's default when they are
- * first needed; where the machine has none, Node's own stay.
+ * The TLS options for verifying a server: `ca` if given, and otherwise the system roots (SSL_CERT_FILE, SSL_CERT_DIR,
+ * /etc/ssl/certs), as in Go clients. The system roots are slow to load, so they are installed as the process default on first
+ * use. If the host has none, Node's bundled roots remain.
  */
 export function trustedAuthorities(ca: string | undefined): { readonly ca?: string } {
   if (ca !== undefined && ca !== '') return { ca };

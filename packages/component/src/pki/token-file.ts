@@ -1,10 +1,10 @@
 import { readFile } from 'node:fs/promises';
 import type { Clock } from '../time/clock.ts';
 
-/** How long a token that was read is used, as upstream's client has it. */
+/** How long a token is cached before the file is read again, as in client-go. */
 const REREAD_MS = 60_000;
 
-/** A bearer token in a file that somebody renews, such as a ServiceAccount's in a pod. */
+/** A bearer token read from a file that is rotated, such as a pod's ServiceAccount token. */
 export class TokenFile {
   readonly #path: string;
   readonly #clock: Clock;
@@ -16,7 +16,7 @@ export class TokenFile {
     this.#clock = clock;
   }
 
-  /** The token; the last one while the file cannot be read. @throws Error where it never could be, or is empty. */
+  /** Returns the token, or the last good one if the file is unreadable or empty. @throws Error if no token was ever read. */
   async read(): Promise<string> {
     const nowMs = this.#clock.monotonic();
     if (this.#token !== undefined && nowMs < this.#readMs + REREAD_MS) return this.#token;

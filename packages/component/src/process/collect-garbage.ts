@@ -2,8 +2,8 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
 /**
- * Collects all that V8 can, and gives back the pages that it keeps for later: an ordinary collection gives none of them back.
- * It holds everything up for about 1 ms per MiB that lives.
+ * Runs a full garbage collection that also returns V8's spare pages to the OS, which an ordinary collection does not. It blocks
+ * for about 1 ms per MiB of live heap.
  */
 export function collectGarbage(): void {
   setFlagsFromString('--expose-gc');

@@ -1,13 +1,13 @@
 /**
- * One table of flags per component: it parses argv, prints `--help` and makes docs/flags.md. Names, syntax and defaults
- * are upstream's: `--name value`, `--name=value`, a single dash also works, booleans take no value or `=true|false`,
- * lists are comma-separated and may be repeated.
+ * Each component has one flag table, which drives argv parsing, `--help` and docs/flags.md. Names, syntax and defaults follow
+ * upstream: `--name value` or `--name=value`, with one dash or two. Booleans take no value or `=true|false`. Lists are
+ * comma-separated and may be repeated.
  */
 export type FlagDefinition =
   | (FlagBase & { readonly type: 'string'; readonly default?: string; readonly values?: readonly string[] })
   | (FlagBase & { readonly type: 'integer'; readonly default?: number; readonly min?: number; readonly max?: number })
   | (FlagBase & { readonly type: 'boolean'; readonly default?: boolean })
-  /** A Go duration (`300ms`, `1m30s`) or, as etcd has it for some flags, plain milliseconds; parsed to milliseconds. */
+  /** A Go duration (`300ms`, `1m30s`), or plain milliseconds as some etcd flags take. The parsed value is in milliseconds. */
   | (FlagBase & { readonly type: 'duration'; readonly default?: number; readonly min?: number })
   | (FlagBase & { readonly type: 'list'; readonly default?: readonly string[] });
 
@@ -50,7 +50,7 @@ const durationUnitsMs: Readonly<Record<string, number>> = {
 
 export const durationPattern = /^(?:0|[+-]?(?:(?:\d+(?:\.\d*)?|\.\d+)(?:ns|us|µs|ms|s|m|h))+)$/u;
 
-/** Milliseconds of a Go duration such as `1h2m3.5s`, or undefined if it is none. */
+/** Parses a Go duration such as `1h2m3.5s` into milliseconds; undefined if it is invalid. */
 export function parseDuration(text: string): number | undefined {
   if (!durationPattern.test(text)) return undefined;
   let ms = 0;
@@ -60,9 +60,9 @@ export function parseDuration(text: string): number | undefined {
 }
 
 /**
- * Parses `argv` (without node and the script) against `table`.
- * Flags of the upstream program that are missing here are `unsupported`: who uses one is told so.
- * @throws UsageError that names the flag: unknown, without a value, of the wrong type, out of range, missing.
+ * Parses `argv` (without node and the script) against `table`. `unsupported` lists upstream flags that are not implemented; they
+ * are reported as unsupported rather than unknown.
+ * @throws UsageError that names a flag that is unknown, missing, out of range, of the wrong type or without a value.
  */
 export function parseFlags<const T extends FlagTable>(
   table: T,

@@ -4,18 +4,18 @@ import { http } from '../http/http.ts';
 import type { Logger } from './logger.ts';
 import { collectProcessMetrics } from './process-metrics.ts';
 
-/** A named health check: throws, or rejects, when it does not hold. */
+/** A health check. It fails by throwing or rejecting. */
 export type HealthCheck = () => void | Promise<void>;
 
 export interface HealthServerOptions {
-  /** Address to bind; port 0 takes a free one. */
+  /** The address to bind. Port 0 picks a free port. */
   readonly host: string;
   readonly port: number;
-  /** Whether several processes may have the port, as when one takes over from another. */
+  /** Sets SO_REUSEPORT, so that a new process can bind the port while the one that it replaces still runs. */
   readonly reusePort?: boolean;
-  /** `/readyz`; without any it is as `/livez`. */
+  /** The checks behind `/readyz`. Default: `liveChecks`. */
   readonly readyChecks?: Readonly<Record<string, HealthCheck>>;
-  /** `/healthz` and `/livez`. */
+  /** The checks behind `/healthz` and `/livez`. */
   readonly liveChecks?: Readonly<Record<string, HealthCheck>>;
   readonly registry?: Registry;
   readonly logger: Logger;
@@ -30,8 +30,8 @@ interface Answer {
 const TEXT = 'text/plain; charset=utf-8';
 
 /**
- * `/healthz`, `/livez`, `/readyz` (`?verbose`) and `/metrics` of a component that serves nothing else. Plain node:http: four
- * fixed paths need no framework, whose loading would be a third of such a process's start.
+ * Serves `/healthz`, `/livez`, `/readyz` (with `?verbose`) and `/metrics` for a component that has no other HTTP server. It uses
+ * plain node:http, because loading a framework would take a third of such a process's startup time.
  */
 export class HealthServer implements AsyncDisposable {
   readonly registry: Registry;

@@ -5,12 +5,13 @@ export interface HostPort {
   readonly port: number;
 }
 
-/** A host alone: a name, an IPv4 address, or an IPv6 address without brackets. */
+/** Matches a host without a port: a name, an IPv4 address, or an IPv6 address without brackets. */
 const hostAlone = /^(?:[^:[\]]+|[\da-f]*:[\da-f]*:[\da-f:.]*)$/iu;
 
 /**
- * The value `HOST:PORT` of a flag; an IPv6 host is in brackets, and none means all addresses. With a `defaultPort` the host alone
- * will do. @throws UsageError
+ * Parses a `HOST:PORT` flag value. An IPv6 host must be in brackets, and an empty host means all addresses. The port is optional
+ * if `defaultPort` is given.
+ * @throws UsageError
  */
 export function parseHostPort(flag: string, text: string, options: { readonly defaultPort?: number } = {}): HostPort {
   const { defaultPort } = options;
@@ -24,7 +25,7 @@ export function parseHostPort(flag: string, text: string, options: { readonly de
   return { host: inBrackets ?? (host === undefined || host === '' ? '0.0.0.0' : host), port };
 }
 
-/** `HOST:PORT`, an IPv6 address in brackets. */
+/** Formats `HOST:PORT`, with brackets around an IPv6 address. */
 export function formatHostPort({ host, port }: HostPort): string {
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
 }

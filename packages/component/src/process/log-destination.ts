@@ -1,27 +1,27 @@
 import { writeSync } from 'node:fs';
 
-/** How long a pipe that is full may hold the process up for one line. */
+/** The longest time that one log line may block the process on a full pipe. */
 const FULL_PIPE_MS_MAX = 100;
 const FULL_PIPE_RETRY_MS = 10;
 
-/** Writes bytes and tells how many were taken. @throws what the system says */
+/** Writes bytes and returns how many were written. @throws the system call's error */
 type WriteBytes = (bytes: Uint8Array) => number;
 
 /**
- * Where log lines go. One that cannot be written, as the disk is full or nobody reads, is dropped and counted: a log is no reason
- * to stop what the process is for. The next line that can be written comes after one that tells how many were dropped.
+ * A synchronous log sink that never fails the process. A line that cannot be written, because the disk or the pipe is full, is
+ * dropped and counted. The count is logged before the next line that can be written.
  */
 export class LogDestination {
   readonly #write: WriteBytes;
   #dropped = 0;
-  /** A part of the last line was written: the next one must not begin within it. */
+  /** The last line was only partly written, so the next write must start with a newline. */
   #isTorn = false;
 
   constructor(write: WriteBytes = (bytes) => writeSync(1, bytes)) {
     this.#write = write;
   }
 
-  /** Takes a line with its end. Never throws. */
+  /** Writes a newline-terminated line. Never throws. */
   write(line: string): void {
     const time = new Date().toISOString();
     const notice =

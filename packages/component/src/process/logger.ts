@@ -6,7 +6,7 @@ export type { Logger } from 'pino';
 export const logLevels = ['fatal', 'error', 'warn', 'info', 'debug', 'trace', 'silent'] as const;
 export type LogLevel = (typeof logLevels)[number];
 
-/** The root logger of a process: JSON lines to stdout. Everything else gets a child of it passed in. */
+/** Creates a process's root logger, which writes JSON lines to stdout. Other modules are passed a child of it. */
 export function createLogger(options: { readonly name: string; readonly level?: LogLevel }): Logger {
   const { name, level = 'info' } = options;
   return pino({ name, level, timestamp: pino.stdTimeFunctions.isoTime }, new LogDestination());

@@ -2,14 +2,14 @@ import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { collectDefaultMetrics, Gauge, type Registry } from 'prom-client';
 import { TIMER_MS_MAX } from '../time/clock.ts';
 
-/** Between two looks at the event loop. With prom-client's 10 ms an idle process wakes a hundred times a second. */
+/** The event loop sampling interval. prom-client's default of 10 ms would wake an idle process 100 times a second. */
 const SAMPLE_MS = 100;
 
 type Delays = ReturnType<typeof monitorEventLoopDelay>;
 
 const beyondSample = (nanoseconds: number): number => Math.max(0, nanoseconds / 1e9 - SAMPLE_MS / 1000);
 
-/** In the order in which they are read. */
+/** The delay statistics, in collection order. p99 must stay last, because collecting it resets the histogram. */
 const delays: Readonly<Record<string, (histogram: Delays) => number>> = {
   min: ({ min }) => beyondSample(min),
   max: ({ max }) => beyondSample(max),
@@ -21,11 +21,11 @@ const delays: Readonly<Record<string, (histogram: Delays) => number>> = {
 };
 
 /**
- * prom-client's default metrics of a process. How late its event loop was is told since the last scrape; sampling begins with the
- * first, so a process that nobody scrapes is not woken for it.
+ * Registers prom-client's default process metrics. Event loop delay covers the time since the last scrape. Sampling starts at the
+ * first scrape, so a process that is never scraped is not woken for it.
  */
 export function collectProcessMetrics(register: Registry): void {
-  // Its own look at the event loop never comes.
+  // The maximum precision value effectively disables prom-client's own event loop sampling.
   collectDefaultMetrics({ register, eventLoopMonitoringPrecision: TIMER_MS_MAX });
   const histogram = monitorEventLoopDelay({ resolution: SAMPLE_MS });
   for (const [what, read] of Object.entries(delays)) {

@@ -4,21 +4,22 @@ import { join } from 'node:path';
 import { constants, Script } from 'node:vm';
 import { setV8Flags } from './v8-flags.ts';
 
-/** By then a component works, and has not yet thrown away what its start took: functions too. */
+/** When to save the code cache: after a component has started, but before V8 discards the bytecode of its startup functions. */
 const SAVE_MS = 7000;
-/** Whoever ends earlier than that has only printed something. */
+/** A process that exits sooner has only printed something, so its code cache is not worth saving. */
 const WORKED_MS = 3000;
 
 type Body = (require: NodeJS.Require, meta: ImportMeta) => void;
 
 /**
- * Runs a program's bundle, `internal/NAME.cjs`, with what V8 has compiled of it in an earlier run. Node's own compile cache knows only the
- * functions that are compiled while a module loads; to compile the others again takes a fifth of a cluster's start.
+ * Runs a program's bundle, `internal/NAME.cjs`, with the V8 code cache from an earlier run. Node's own compile cache covers only
+ * the functions compiled during module load; recompiling the rest takes a fifth of a cluster's startup time.
  *
- * `digest` is that of the bundle: V8 itself compares no more than its length. `meta` is of the file that stands for the program.
+ * `digest` is the bundle's hash, needed because V8 validates a cache only by source length. `meta` is the launcher's
+ * `import.meta`.
  */
 export function runBundle(name: string, digest: string, meta: ImportMeta): void {
-  // What was compiled is of use only with the same flags.
+  // Set the flags first: V8 rejects a code cache that was created with different flags.
   setV8Flags();
   const filename = join(meta.dirname, 'internal', `${name}.cjs`);
   const folder = process.env['NODE_COMPILE_CACHE'];
@@ -51,13 +52,13 @@ function readCode(file: string, digest: string): Buffer | undefined {
   }
 }
 
-/** Others may read it meanwhile. Where it cannot be written all goes on without. */
+/** Writes the cache atomically, since other processes may be reading it. */
 function writeCode(file: string, digest: string, code: Buffer): void {
   const temporary = `${file}.${process.pid}`;
   try {
     writeFileSync(temporary, Buffer.concat([Buffer.from(digest), code]));
     renameSync(temporary, file);
   } catch {
-    // It is compiled again.
+    // Ignore the failure: the next run compiles the code again.
   }
 }

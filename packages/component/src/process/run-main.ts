@@ -4,13 +4,15 @@ import { createLogger, logLevels, type Logger, type LogLevel } from './logger.ts
 import { setV8Flags } from './v8-flags.ts';
 import { helpText, parseFlags, UsageError, type FlagTable, type FlagValues } from './flags.ts';
 
-/** What a running component looks like to `runMain`. */
+/** The handle of a running component, as `runMain` needs it. */
 export interface Component extends AsyncDisposable {
-  /** Rejects when the component cannot go on; never resolves before disposal otherwise. Omit if it cannot fail by itself. */
+  /** Rejects on a fatal error, and never resolves. Omit it if the component cannot fail on its own. */
   readonly failed?: Promise<never>;
-  /** Resolves when the component has nothing left to do: the process stops as if it had been asked to. Omit if it never ends. */
+  /**
+   * Resolves when the component has finished its work, which starts a graceful shutdown. Omit it if the component runs forever.
+   */
   readonly ended?: Promise<void>;
-  /** Milliseconds that it serves on after it was asked to stop, beside what any orderly stop may take. Default 0. */
+  /** How long the component keeps serving after a stop signal. It is added to the shutdown timeout. Default 0. */
   readonly stopDelayMs?: number;
 }
 
@@ -19,25 +21,24 @@ export interface MainOptions<T extends FlagTable> {
   readonly name: string;
   readonly description: string;
   readonly flags: T;
-  /** Flags of the upstream program that this one lacks. */
+  /** Flags of the upstream program that are not implemented. */
   readonly unsupported?: readonly string[];
   /** Converts the flags to options, and starts the component. */
   start(values: FlagValues<T & typeof logFlags>, environment: Environment): Promise<Component>;
 }
 
-/** Flags of every component. */
+/** Flags that every component accepts. */
 export const logFlags = {
   'log-level': { type: 'string', default: 'info', values: logLevels, description: 'Minimum severity of log messages.' },
 } as const satisfies FlagTable;
 
-/** How long an orderly stop may take before the process gives up on it. */
+/** How long a graceful shutdown may take before the process exits with an error. */
 const SHUTDOWN_TIMEOUT_MS = 20_000;
 /**
- * A process that has been running for this long does what it is for; what its start took is garbage. A whole cluster on few cores
- * has started by then, too.
+ * The delay before a full garbage collection frees startup allocations. Even a whole cluster on few cores has started by then.
  */
 const STARTED_MS = 8000;
-/** Of a larger heap a collection would hold up the work that there already is. */
+/** That collection is skipped for a larger heap, because the pause would delay real work. */
 const STARTED_HEAP_BYTES_MAX = 96 << 20;
 
 function settle(): void {
@@ -45,9 +46,9 @@ function settle(): void {
 }
 
 /**
- * The whole life of a component's process: flags, start, SIGTERM or SIGINT, orderly disposal. Only `src/main.ts` calls it.
- * Exits 0 after an orderly stop, 2 on a usage error (the flag's name on stderr), 1 when the component failed; an uncaught
- * exception or rejection is logged and ends the process with 1.
+ * Runs a component's process: parses flags, starts the component, and disposes of it on SIGTERM or SIGINT. Only `src/main.ts`
+ * calls it. Exits with 0 after a graceful shutdown, 2 on a usage error (printed to stderr) and 1 if the component fails. An
+ * uncaught exception or unhandled rejection is logged and also exits with 1.
  */
 export async function runMain<const T extends FlagTable>(options: MainOptions<T>): Promise<void> {
   setV8Flags();

@@ -1,17 +1,17 @@
 import { setFlagsFromString } from 'node:v8';
 
 const flags = [
-  // A buffer lives outside of V8's heap, and each read from a socket takes one. By default V8 collects the whole heap for each 64 MiB of
-  // these, however large the heap. As a part of the heap they wait until it has grown.
+  // Every socket read allocates a buffer outside V8's heap. By default, each 64 MiB of such memory triggers a full collection,
+  // whatever the heap size. This flag counts it toward the normal heap growth limit instead.
   '--external-memory-accounted-in-global-limit',
   // undici's HTTP parser is one huge WebAssembly function. By default V8 optimizes it after a few responses, which costs CPU at
-  // each start and 9 MiB that the C library keeps. With this budget only busy processes pay that.
+  // each start and 9 MiB that malloc never releases. With this budget only busy processes pay that.
   '--wasm-tiering-budget=2000000000',
-  // How much a heap grows before it is collected. V8's default is up to fourfold, and a busy process keeps the pages that it once had.
+  // Limits heap growth between collections. V8's default is up to fourfold, and a busy process does not release those pages.
   '--heap-growing-percent=50',
 ] as const;
 
-/** Settings of V8 that every component runs with. */
+/** Sets the V8 flags that every component runs with. */
 export function setV8Flags(): void {
   for (const flag of flags) setFlagsFromString(flag);
 }

@@ -8,9 +8,9 @@ export type Cancel = () => void;
  * advance a virtual one (`@naru/testkit`).
  */
 export interface Clock {
-  /** Wall time in milliseconds since the epoch: for timestamps that others read. */
+  /** Wall-clock time in milliseconds since the epoch. Use it for timestamps. */
   now(): number;
-  /** Milliseconds from an arbitrary origin that never go backwards: for durations. */
+  /** Monotonic time in milliseconds from an arbitrary origin. Use it for durations. */
   monotonic(): number;
   /** Calls `fn` once after `ms`. */
   after(ms: number, fn: () => void): Cancel;
@@ -18,10 +18,10 @@ export interface Clock {
   sleep(ms: number, options?: { readonly signal?: AbortSignal }): Promise<void>;
 }
 
-/** Node's longest timer, in milliseconds: with more it would fire at once. */
+/** The longest delay that Node's timers support, in milliseconds. A longer one would fire immediately. */
 export const TIMER_MS_MAX = 2 ** 31 - 1;
 
-/** The machine's clock. Its timers do not keep a process alive by themselves, except `sleep`. */
+/** The real clock. Timers from `after` do not keep the process alive; `sleep` does. */
 export const systemClock: Clock = {
   now: () => Date.now(),
   monotonic: () => performance.now(),

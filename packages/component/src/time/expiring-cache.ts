@@ -2,11 +2,11 @@ import type { Clock } from './clock.ts';
 
 interface Entry<T> {
   readonly value: Promise<T>;
-  /** Until it is known, it does not expire. */
+  /** The expiry time on the monotonic clock; Infinity while the value is loading. */
   endMs: number;
 }
 
-/** Answers that were asked for and are good for a while. Who asks while an answer is on its way waits for the same one. */
+/** A bounded TTL cache of asynchronous results. Concurrent requests for a key share one load. */
 export class ExpiringCache<T> {
   readonly #clock: Clock;
   readonly #entriesMax: number;
@@ -17,13 +17,13 @@ export class ExpiringCache<T> {
     this.#entriesMax = entriesMax;
   }
 
-  /** `ttlMs` says how long an answer is good. One that fails is not kept. */
+  /** Returns the cached value, or loads it. `ttlMs` gives the lifetime of a loaded value. Failures are not cached. */
   async get(key: string, ask: () => Promise<T>, ttlMs: (value: T) => number): Promise<T> {
     const known = this.#entries.get(key);
     if (known !== undefined && this.#clock.monotonic() < known.endMs) return await known.value;
     const entry: Entry<T> = { value: ask(), endMs: Infinity };
     this.#entries.delete(key);
-    // The oldest goes first.
+    // Evict in insertion order.
     for (const oldest of this.#entries.keys()) {
       if (this.#entries.size < this.#entriesMax) break;
       this.#entries.delete(oldest);

@@ -1,7 +1,7 @@
 /**
- * Gathers the tasks that one turn of the event loop has woken, and lets them go on together when its I/O is read. They then advance
- * in lockstep from one `await` to the next, so each step's code is still in the processor's caches for the next task. That saves a busy
- * API server a fifth of its CPU; a lone task waits some microseconds.
+ * Collects the tasks woken in one event loop iteration, and resumes them together after its I/O phase. They then advance in
+ * lockstep from one `await` to the next, so each step's code stays in the CPU caches. That saves a busy API server a fifth of its
+ * CPU; a lone task waits a few microseconds.
  */
 export class TurnBarrier {
   #opened: Promise<void> | undefined;

@@ -3,9 +3,9 @@ import { systemClock, type Cancel, type Clock } from './clock.ts';
 
 export interface WorkQueueOptions {
   readonly clock?: Clock;
-  /** First delay of `addRateLimited`; default 5 ms, upstream's. */
+  /** The initial delay of `addRateLimited`. Default 5 ms, as upstream. */
   readonly baseDelayMs?: number;
-  /** Longest delay of `addRateLimited`; default 1000 s, upstream's. */
+  /** The maximum delay of `addRateLimited`. Default 1000 s, as upstream. */
   readonly maxDelayMs?: number;
 }
 
@@ -20,17 +20,18 @@ export interface QueueWorkers<K> {
 }
 
 /**
- * Keys that wait for work. A key is in the queue at most once, and never worked on by two at a time: added while it is
- * worked on, it comes again after `done`. Keys are compared as Map keys are, so they are strings or numbers.
+ * A deduplicating, rate-limited work queue, like client-go's. A key is queued at most once and is never processed concurrently:
+ * if it is added during processing, it is requeued after `done`. Keys are strings or numbers, since they are compared as Map
+ * keys.
  */
 export class WorkQueue<K extends string | number> {
   readonly #clock: Clock;
   readonly #baseDelayMs: number;
   readonly #maxDelayMs: number;
-  /** Keys in line. A Set keeps the order of insertion and removes the first in constant time. */
+  /** The queued keys. A Set keeps insertion order and removes the first key in constant time. */
   readonly #waiting = new Set<K>();
   readonly #processing = new Set<K>();
-  /** Keys that were added while they are worked on. */
+  /** Keys that were added while being processed, to be requeued by `done`. */
   readonly #again = new Set<K>();
   readonly #failures = new Map<K, number>();
   readonly #delayed = new Map<K, { readonly atMs: number; readonly cancel: Cancel }>();
@@ -43,7 +44,7 @@ export class WorkQueue<K extends string | number> {
     this.#maxDelayMs = options.maxDelayMs ?? 1_000_000;
   }
 
-  /** Keys in line, without those that are delayed or worked on. */
+  /** The number of queued keys, excluding delayed keys and those being processed. */
   get length(): number {
     return this.#waiting.size;
   }
@@ -68,7 +69,7 @@ export class WorkQueue<K extends string | number> {
     getter(key);
   }
 
-  /** Adds the key after `ms`; of several delays the one that ends first counts. */
+  /** Adds the key after `ms`. If the key is already delayed, the earlier deadline wins. */
   addAfter(key: K, ms: number): void {
     if (this.#shutDown) return;
     if (ms <= 0) {
@@ -95,17 +96,17 @@ export class WorkQueue<K extends string | number> {
     this.addAfter(key, backoffMs(failures, { baseMs: this.#baseDelayMs, maxMs: this.#maxDelayMs }));
   }
 
-  /** Ends the key's backoff. */
+  /** Resets the key's backoff. */
   forget(key: K): void {
     this.#failures.delete(key);
   }
 
-  /** How often the key was added rate-limited since it was last forgotten. */
+  /** The number of `addRateLimited` calls for the key since the last `forget`. */
   numRequeues(key: K): number {
     return this.#failures.get(key) ?? 0;
   }
 
-  /** The next key, which is then worked on until `done`; undefined once the queue is shut down. */
+  /** Waits for the next key and marks it as being processed until `done`. Returns undefined once the queue is shut down. */
   async get(): Promise<K | undefined> {
     if (this.#shutDown) return undefined;
     for (const key of this.#waiting) {
@@ -123,7 +124,10 @@ export class WorkQueue<K extends string | number> {
     if (this.#again.delete(key)) this.add(key);
   }
 
-  /** Drops what waits and lets no more in; waiting getters get undefined. What is worked on is not touched. */
+  /**
+   * Drops queued and delayed keys, ignores further adds, and resolves pending `get` calls with undefined. Keys being processed
+   * are unaffected.
+   */
   shutDown(): void {
     this.#shutDown = true;
     this.#waiting.clear();
