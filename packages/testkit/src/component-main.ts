@@ -2,8 +2,8 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 /**
- * The file that runs a component such as `kv-raft`. Under `npm test` it is the bundle, which starts several times faster: the runner has
- * just built the bundles and names their folder in NARU_TEST_BUNDLES. Otherwise it is the source.
+ * The entry file of a component such as `kv-raft`. Under `npm test` this is the bundle, which starts several times faster; the
+ * test runner builds the bundles and sets NARU_TEST_BUNDLES to their directory. Otherwise it is the source file.
  */
 export function componentMain(name: string): string {
   const bundles = process.env['NARU_TEST_BUNDLES'];

@@ -1,12 +1,15 @@
 import { setTimeout as delay } from 'node:timers/promises';
 
 const POLL_MS = 5;
-/** A try that takes longer has probably run a program. */
+/** An attempt that takes longer than this has probably spawned a process. */
 const CHEAP_TRY_MS = 30;
 const CHEAP_PAUSE_MS_MAX = 100;
 const PAUSE_MS_MAX = 1500;
 
-/** A long wait spends a tenth of its time on tries, so that it does not take a core from what it waits for. */
+/**
+ * The pause between attempts. In a long wait, attempts take about a tenth of the time, which leaves CPU for the system under
+ * test.
+ */
 function pauseMs(tryMs: number, waitedMs: number): number {
   const limitMs =
     tryMs < CHEAP_TRY_MS ? Math.min(waitedMs / 10, CHEAP_PAUSE_MS_MAX) : Math.min(waitedMs / 2, PAUSE_MS_MAX);
@@ -14,8 +17,8 @@ function pauseMs(tryMs: number, waitedMs: number): number {
 }
 
 /**
- * Calls `fn` until it neither throws nor returns false, and resolves with what it returned.
- * @throws Error, with the last failure as its cause, when that takes longer than `deadlineMs` (default 60 s: a busy machine is no failure).
+ * Retries `fn` until it neither throws nor returns false, and resolves with its result.
+ * @throws Error, with the last failure as its cause, after `deadlineMs` (default 60 s, to tolerate a busy machine).
  */
 export async function eventually<T>(
   fn: () => T | Promise<T>,

@@ -39,7 +39,7 @@ export interface FakeRequest {
   readonly headers: IncomingMessage['headers'];
 }
 
-/** Answers a request in the place of the server: return true when it is answered. */
+/** Intercepts a request. Returns true if it has handled the request, which skips the default handling. */
 export type FakeReactor = (request: FakeRequest, response: ServerResponse) => boolean;
 
 interface Target {
@@ -54,16 +54,18 @@ interface Target {
 }
 
 /**
- * The least API server that clients can be tested against where a real one is too much: objects of any resource in
- * memory, lists in pages, watches from a revision, optimistic concurrency, finalizers. It knows no defaults,
- * validation or selectors.
+ * A minimal in-memory API server for client tests that do not need a real one. It supports any resource, paginated lists, watches
+ * from a revision, optimistic concurrency and finalizers. It has no defaulting, validation or selectors.
  */
 export class FakeApiServer implements AsyncDisposable {
-  /** Requests in the order in which they came. */
+  /** All received requests, in order. */
   readonly requests: FakeRequest[] = [];
-  /** Asked before each request is served. */
+  /** Called before each request is served. */
   reactor: FakeReactor | undefined;
-  /** Pods on a node are only marked when they are deleted: a kubelet, played by the test, deletes them without grace. */
+  /**
+   * If true, deleting a scheduled pod only sets its deletionTimestamp. The test, acting as the kubelet, then deletes it with
+   * grace period 0.
+   */
   podsEndGracefully = false;
   readonly #server: Server;
   readonly #objects = new Map<string, UnstructuredObject>();
@@ -71,9 +73,9 @@ export class FakeApiServer implements AsyncDisposable {
   #compacted = 0;
   #revision = 1;
   readonly #watchers = new Set<Watcher>();
-  /** Changes that watchers do not see yet; undefined when they see them at once. */
+  /** Changes withheld from watchers by `holdWatches`; undefined during normal delivery. */
   #held: Change[] | undefined;
-  /** Lists that continue: the objects at the first page's revision. */
+  /** Snapshots for paginated lists: the objects at the revision of the first page. */
   readonly #snapshots = new Map<string, readonly UnstructuredObject[]>();
 
   constructor() {
@@ -105,12 +107,12 @@ export class FakeApiServer implements AsyncDisposable {
     return this.#watchers.size;
   }
 
-  /** Ends all watches, as a server does on their timeout. */
+  /** Closes all watches cleanly, as on a server-side timeout. */
   endWatches(): void {
     for (const { response } of this.#watchers) response.end();
   }
 
-  /** Watchers see no more changes until `releaseWatches`: their caches fall behind. */
+  /** Withholds events from watchers until `releaseWatches`, so that their caches go stale. */
   holdWatches(): void {
     this.#held ??= [];
   }
@@ -121,19 +123,19 @@ export class FakeApiServer implements AsyncDisposable {
     for (const change of held) for (const watcher of this.#watchers) deliver(watcher, change);
   }
 
-  /** Breaks all connections, as a server does that dies. */
+  /** Drops all connections, as in a server crash. */
   breakConnections(): void {
     this.#server.closeAllConnections();
   }
 
-  /** Forgets history: watches from before now are refused with 410, and so are lists that continue. */
+  /** Compacts the history: watches from older revisions and existing continue tokens then fail with 410. */
   compact(): void {
     this.#compacted = this.#revision;
     this.#log = [];
     this.#snapshots.clear();
   }
 
-  /** Sends a bookmark with the present revision to all watchers. */
+  /** Sends a bookmark with the current revision to all watchers. */
   bookmark(): void {
     for (const { response } of this.#watchers)
       response.write(
@@ -199,7 +201,7 @@ export class FakeApiServer implements AsyncDisposable {
         `${target.resource} "${target.name}" is invalid: metadata.uid: field is immutable`,
       );
     const next = target.subresource === 'status' ? { ...stored, status: object.status } : { ...object };
-    // What was only kept by its finalizers goes with the last of them.
+    // A terminating object is deleted when its last finalizer is removed.
     const gone =
       next.metadata.deletionTimestamp !== undefined &&
       (next.metadata.finalizers ?? []).length === 0 &&

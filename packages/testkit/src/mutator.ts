@@ -20,7 +20,7 @@ const JSON_VALUES = [
 ];
 const BYTES = [0x00, 0x01, 0x7f, 0x80, 0xff];
 
-/** Makes malformed messages out of well-formed ones. */
+/** A fuzzing mutator that turns well-formed messages into malformed ones. */
 export class Mutator {
   readonly #random: SeededRandom;
 
@@ -28,7 +28,7 @@ export class Mutator {
     this.#random = random;
   }
 
-  /** Bytes after some damage; now and then none at all. */
+  /** Applies zero to four random byte-level mutations. `donors` are other messages to splice from. */
   bytes(source: Uint8Array, donors: readonly Uint8Array[] = []): Buffer {
     const random = this.#random;
     let bytes: Buffer = Buffer.from(source);
@@ -36,7 +36,7 @@ export class Mutator {
     return bytes;
   }
 
-  /** JSON text after some damage to its values, and some to its bytes. */
+  /** Replaces up to three JSON values with edge cases, and half of the time also mutates the bytes. */
   json(source: string, donors: readonly string[] = []): Buffer {
     const random = this.#random;
     let text = source;
@@ -58,25 +58,25 @@ export class Mutator {
     const at = random.integer(0, bytes.length);
     const length = random.integer(0, Math.min(16, bytes.length - at));
     switch (random.integer(0, 7)) {
-      case 0: // a flipped bit
+      case 0: // flip a bit
         if (at < bytes.length) bytes[at] = (bytes[at] ?? 0) ^ (1 << random.integer(0, 7));
         return bytes;
-      case 1: // an extreme byte
+      case 1: // set a byte to a boundary value
         if (at < bytes.length) bytes[at] = random.pick(BYTES);
         return bytes;
-      case 2: // cut short
+      case 2: // truncate
         return bytes.subarray(0, at);
-      case 3: // something is missing
+      case 3: // delete a range
         return Buffer.concat([bytes.subarray(0, at), bytes.subarray(at + length)]);
-      case 4: // something is there twice
+      case 4: // duplicate a range
         return Buffer.concat([bytes.subarray(0, at + length), bytes.subarray(at)]);
-      case 5: // noise
+      case 5: // insert random bytes
         return Buffer.concat([bytes.subarray(0, at), this.noise(16), bytes.subarray(at)]);
-      case 6: // a length, perhaps
+      case 6: // overwrite a possible length field
         if (at + 4 <= bytes.length) bytes.writeUInt32BE(random.pick([0, 1, 0x7fff_ffff, 0xffff_ffff, 0x0010_0000]), at);
         return bytes;
       default: {
-        // a part of another message
+        // splice in part of another message
         if (donors.length === 0) return bytes;
         const donor = random.pick(donors);
         const from = random.integer(0, donor.length);

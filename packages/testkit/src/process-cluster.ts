@@ -12,7 +12,7 @@ export interface Result {
   readonly stderr: string;
 }
 
-/** Runs a program to its end. @throws Error with its output when it fails, unless `allowFailure` */
+/** Runs a program until it exits. @throws Error with its output if it fails, unless `allowFailure` is set */
 export async function runProgram(
   program: string,
   args: readonly string[],
@@ -49,17 +49,17 @@ interface ClusterStart {
   /** The repository's root. */
   readonly root: string;
   readonly portBase: number;
-  /** Those of `naru up`. */
+  /** Flags for `naru up`. */
   readonly flags?: readonly string[];
-  /** Called before anything starts. */
+  /** Called with the data directory before the cluster starts. */
   readonly prepare?: (dataDir: string) => void;
   /** How long each command may take; default: 120 s. */
   readonly commandTimeoutMs?: number;
 }
 
 /**
- * Runs the command once this process has ended, in whatever way: its end of the pipe is closed then. Until then its last argument
- * is hidden, since tests find a cluster's processes by the data dir in their command lines.
+ * Runs a command when this process exits for any reason, detected by EOF on a pipe. Until then the last argument is passed in the
+ * environment, because tests find a cluster's processes by the data directory in their command lines.
  */
 function runAtEnd(command: readonly string[]): ChildProcess {
   const child = spawn('sh', ['-c', 'read -r _; exec "$@" "$LAST"', 'sh', ...command.slice(0, -1)], {
@@ -73,8 +73,8 @@ function runAtEnd(command: readonly string[]): ChildProcess {
 }
 
 /**
- * A real cluster of real processes in a temporary folder, started and broken through the naru command, used through
- * kubectl. Disposal stops it and deletes the folder.
+ * A cluster of real processes in a temporary directory. Tests control it and inject faults with the naru CLI, and use it through
+ * kubectl. Disposal stops it and deletes the directory.
  */
 export class ProcessCluster implements AsyncDisposable {
   readonly dataDir: string;
@@ -82,7 +82,7 @@ export class ProcessCluster implements AsyncDisposable {
   readonly portBase: number;
   readonly #root: string;
   readonly #commandTimeoutMs: number;
-  /** Deletes the cluster of a test that was killed. */
+  /** A process that deletes the cluster if the test is killed. */
   readonly #guardian: ChildProcess;
 
   private constructor(options: ClusterStart, dataDir: string) {
@@ -131,7 +131,7 @@ export class ProcessCluster implements AsyncDisposable {
     return (await this.kubectlResult(args)).stdout;
   }
 
-  /** The same for input on stdin, or calls that may fail. */
+  /** Like `kubectl`, but accepts stdin and can allow failure. Resolves with the exit status and both outputs. */
   async kubectlResult(
     args: readonly string[],
     options: { readonly input?: string; readonly allowFailure?: boolean } = {},

@@ -14,9 +14,9 @@ interface Member {
   child?: ChildProcess;
 }
 
-/** Three members of the etcd on the PATH, restored from a snapshot. Clients need TLS and a certificate. */
+/** A three-member cluster of the `etcd` on the PATH, restored from a snapshot. It requires TLS client certificates. */
 export class RealEtcdCluster implements AsyncDisposable {
-  /** Files of the CA certificate, and of a client's certificate and key. */
+  /** Paths of the CA certificate, the client certificate and the client key. */
   readonly tls: Readonly<Record<'ca' | 'cert' | 'key', string>>;
   readonly #directory: string;
   readonly #members: readonly Member[];
@@ -35,7 +35,7 @@ export class RealEtcdCluster implements AsyncDisposable {
     process.once('exit', this.#killAll);
   }
 
-  /** Uses six ports from `firstPort` on. Resolves when all members are healthy. */
+  /** Uses six consecutive ports starting at `firstPort`. Resolves when all members are healthy. */
   static async restore(snapshot: string, firstPort: number): Promise<RealEtcdCluster> {
     const cluster = new RealEtcdCluster(await mkdtemp(join(tmpdir(), 'naru-etcd-')), firstPort);
     try {
@@ -65,7 +65,7 @@ export class RealEtcdCluster implements AsyncDisposable {
   async killLeader(): Promise<string> {
     const leader = await eventually(async () => {
       const rows = (await this.etcdctl('endpoint', 'status')).split('\n').map((line) => line.split(', '));
-      // The first boolean column says whether the member leads.
+      // The first boolean column is IS LEADER.
       const url = rows.find((row) => row.find((cell) => cell === 'true' || cell === 'false') === 'true')?.[0];
       return this.#members.find(({ clientUrl }) => clientUrl === url) ?? false;
     });

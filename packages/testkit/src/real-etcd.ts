@@ -5,14 +5,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 
-/** A single-member etcd from the PATH with an empty data folder, for comparisons with the real thing. */
+/** A single-member `etcd` from the PATH with an empty data directory, for comparisons with upstream. */
 export interface RealEtcd extends AsyncDisposable {
   readonly name: string;
   readonly clientUrl: string;
   readonly process: ChildProcess;
 }
 
-/** A port that is free now; processes that look at the same time begin at different ones. */
+/** Finds a free port. The scan starts at an offset derived from the PID, so that concurrent tests rarely collide. */
 async function freePort(range: {
   readonly from: number;
   readonly to: number;
@@ -37,7 +37,7 @@ async function freePort(range: {
 
 /**
  * Starts etcd and waits until it is healthy.
- * @throws Error that names what is missing when there is no `etcd` on the PATH
+ * @throws Error that names the package to install if there is no `etcd` on the PATH
  */
 export async function startRealEtcd(options: {
   readonly ports: { readonly from: number; readonly to: number };
@@ -59,7 +59,7 @@ export async function startRealEtcd(options: {
   };
   const argv = Object.entries(flags).flatMap(([name, value]) => [`--${name}`, value]);
   const child = spawn('etcd', [...argv, ...(options.args ?? [])], { stdio: 'ignore' });
-  // Should the test end without disposal, as by an error outside of its tests, nothing is left behind.
+  // Kill etcd if the test process exits without disposing of it, for example after an uncaught error.
   const endWithParent = (): boolean => child.kill('SIGKILL');
   process.once('exit', endWithParent);
   child.once('exit', () => process.off('exit', endWithParent));

@@ -1,4 +1,4 @@
-/** Chance that a seed repeats: every simulated fault comes from one of these (generator: mulberry32). */
+/** A deterministic pseudo-random generator (mulberry32). Every simulated fault is drawn from one, so a seed replays a run. */
 export class SeededRandom {
   readonly seed: number;
   #state: number;
@@ -26,14 +26,14 @@ export class SeededRandom {
     return this.next() < probability;
   }
 
-  /** @throws Error when there is nothing to pick */
+  /** Picks a random item. @throws Error if `items` is empty */
   pick<T>(items: readonly T[]): T {
     const item = items[this.integer(0, items.length - 1)];
     if (item === undefined) throw new Error('cannot pick from an empty list');
     return item;
   }
 
-  /** Another source, whose numbers do not depend on how many are taken from this one later. */
+  /** Creates an independent generator, unaffected by later draws from this one. */
   fork(): SeededRandom {
     return new SeededRandom(Math.floor(this.next() * 2 ** 32));
   }

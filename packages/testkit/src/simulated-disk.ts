@@ -8,13 +8,13 @@ type FileChange =
   | { readonly type: 'write'; readonly position: number; readonly bytes: Buffer }
   | { readonly type: 'truncate'; readonly size: number };
 
-/** A file apart from its names: what the disk has, and what is only in the cache. */
+/** A file's content, independent of its names: the durable state and the page cache. */
 class Inode {
-  /** Survives a crash. */
+  /** The content that survives a crash. */
   durable: Buffer = Buffer.alloc(0);
-  /** What reads see. */
+  /** The content that reads return. */
   cached: Buffer = Buffer.alloc(0);
-  /** Made since the last sync. */
+  /** The changes since the last sync. */
   changes: FileChange[] = [];
 
   change(change: FileChange): void {
@@ -26,7 +26,7 @@ class Inode {
     for (const change of this.changes.splice(0)) this.durable = applied(this.durable, change);
   }
 
-  /** Of what was not synced, each sector may have reached the disk or not, in any order. */
+  /** Simulates a power loss: each unsynced sector or truncation independently reaches the disk or is lost. */
   crash(random: SeededRandom): void {
     for (const change of this.changes.splice(0)) {
       if (change.type === 'truncate') {
@@ -66,13 +66,13 @@ export type DiskFault = 'write' | 'sync' | 'full';
 export interface SimulatedDiskOptions {
   readonly clock: Clock;
   readonly random: SeededRandom;
-  /** Bounds of a sync's duration, to begin with; default [0, 0]. */
+  /** The initial minimum and maximum duration of a sync. Default [0, 0]. */
   readonly syncMs?: readonly [number, number];
 }
 
 /**
- * A disk for one simulated machine. A crash loses what was not synced: sectors of files, and names whose folder was not
- * synced. After a crash the handles and calls of the former life never come back.
+ * The disk of one simulated machine. A crash can lose unsynced file sectors, and directory entries whose directory was not
+ * synced. Calls in flight during a crash never settle.
  */
 export class SimulatedDisk {
   readonly #options: SimulatedDiskOptions;
@@ -82,11 +82,11 @@ export class SimulatedDisk {
   readonly #directories = new Set<string>();
   readonly #locks = new Set<string>();
   #life = 0;
-  /** What fails now; undefined: nothing. */
+  /** The fault that is currently injected, if any. */
   fault: DiskFault | undefined;
-  /** Bounds of a sync's duration. */
+  /** The minimum and maximum duration of a sync. */
   syncMs: readonly [number, number];
-  /** Counts of syncs and of bytes written, for what a test wants to know. */
+  /** The number of syncs and of bytes written, for test assertions. */
   readonly counts = { syncs: 0, bytes: 0 };
 
   constructor(options: SimulatedDiskOptions) {
@@ -94,12 +94,12 @@ export class SimulatedDisk {
     this.syncMs = options.syncMs ?? [0, 0];
   }
 
-  /** The machine loses power: its process is gone, and the disk has what it has. */
+  /** Simulates a power loss: the process dies, and a random part of the unsynced changes is lost. */
   crash(): void {
     this.#life++;
     this.#locks.clear();
     const { random } = this.#options;
-    // A journal keeps the order of names: some of the last changes are missing.
+    // As in a journaling file system, directory changes persist in order, so only a suffix of them is lost.
     const kept = random.integer(0, this.#nameChanges.length);
     for (const change of this.#nameChanges.slice(0, kept)) change.apply(this.#durableNames);
     this.#nameChanges = [];
@@ -107,7 +107,7 @@ export class SimulatedDisk {
     for (const inode of new Set(this.#names.values())) inode.crash(random);
   }
 
-  /** The process is gone, but not the machine: the cache stays. */
+  /** Simulates a process kill. The page cache survives, so no data is lost. */
   kill(): void {
     this.#life++;
     this.#locks.clear();
@@ -124,7 +124,7 @@ export class SimulatedDisk {
       if (offset < bytes.length) bytes[offset] = (bytes[offset] ?? 0) ^ 1;
   }
 
-  /** Deletes every file under `directory` for good, as when a volume is lost. */
+  /** Permanently deletes every file under `directory`, as when a volume is lost. */
   wipe(directory: string): void {
     for (const change of this.#nameChanges.splice(0)) change.apply(this.#durableNames);
     for (const names of [this.#names, this.#durableNames])
@@ -146,7 +146,7 @@ export class SimulatedDisk {
     this.#nameChanges.push({ directory, apply });
   }
 
-  /** Every call takes a moment, and never ends when the process dies meanwhile. */
+  /** Runs `fn` after a simulated delay. The promise never settles if the process dies in the meantime. */
   async #call<T>(fn: () => T, ms = 0): Promise<T> {
     const life = this.#life;
     await this.#options.clock.sleep(ms);
@@ -229,12 +229,12 @@ export class SimulatedDisk {
           return part.length;
         }),
       write: (bytes, position) => {
-        // The caller may use its buffer again once this is done, not before; a copy keeps the simulation honest.
+        // Copy the bytes, because the caller may reuse its buffer once the write completes.
         const copy = Buffer.from(bytes);
         return this.#call(() => {
           if (this.fault === 'write') throw systemError('EIO', path);
           if (this.fault === 'full') {
-            // A full disk takes a part of it.
+            // A full disk accepts a partial write.
             inode.change({ type: 'write', position, bytes: copy.subarray(0, copy.length >> 1) });
             throw systemError('ENOSPC', path);
           }
@@ -247,7 +247,7 @@ export class SimulatedDisk {
         this.#call(
           () => {
             if (this.fault === 'sync') {
-              // As Linux does it: what could not be written is forgotten, and the next sync succeeds.
+              // As on Linux, a failed fsync discards the dirty data, and the next fsync succeeds.
               inode.changes = [];
               throw systemError('EIO', path);
             }
@@ -261,7 +261,7 @@ export class SimulatedDisk {
   }
 }
 
-/** A handle of a SimulatedDisk. */
+/** An open file on a SimulatedDisk. */
 export interface SimulatedFile {
   size(): Promise<number>;
   read(target: Uint8Array, position: number): Promise<number>;

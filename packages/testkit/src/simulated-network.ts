@@ -1,18 +1,18 @@
 import type { Clock } from '@naru/component';
 import type { SeededRandom } from './seeded-random.ts';
 
-/** What goes wrong on the way; all of it off by default. */
+/** The network faults to inject. All are off by default. */
 export interface NetworkFaults {
   lossRate: number;
   /** Share of messages that arrive twice. */
   duplicateRate: number;
-  /** Bounds of a message's way. */
+  /** The minimum and maximum delivery delay. */
   delayMs: readonly [number, number];
-  /** A message may overtake those before it on the same way. */
+  /** Whether a message may overtake earlier ones on the same link. */
   reorder: boolean;
-  /** Share of messages that are held back somewhere, while later ones pass them. */
+  /** Share of messages that are delayed by `lateMs`, while later ones overtake them. */
   lateRate: number;
-  /** Bounds of how long those take. */
+  /** The minimum and maximum delay of late messages. */
   lateMs: readonly [number, number];
 }
 
@@ -21,7 +21,7 @@ export interface SimulatedNetworkOptions {
   readonly random: SeededRandom;
 }
 
-/** Carries payloads between named nodes, with faults. Payloads are opaque. */
+/** Delivers opaque payloads between named nodes, with fault injection. */
 export class SimulatedNetwork<T> {
   readonly faults: NetworkFaults = {
     lossRate: 0,
@@ -33,9 +33,9 @@ export class SimulatedNetwork<T> {
   };
   readonly #options: SimulatedNetworkOptions;
   readonly #receivers = new Map<string, (from: string, payload: T) => void>();
-  /** Ways, as `from>to`, that lose everything. */
+  /** Directed links, as `from>to`, that drop all messages. */
   readonly #cut = new Set<string>();
-  /** When the last message of a way arrives, to keep their order. */
+  /** The arrival time of the last message on each link, used to preserve order. */
   readonly #lastArrival = new Map<string, number>();
   readonly counts = { sent: 0, lost: 0, duplicated: 0, delivered: 0 };
 
@@ -43,7 +43,7 @@ export class SimulatedNetwork<T> {
     this.#options = options;
   }
 
-  /** A node comes up; what is on its way to it arrives. */
+  /** Brings a node online: `receive` is called for the messages that are sent to it from then on. */
   attach(name: string, receive: (from: string, payload: T) => void): void {
     this.#receivers.set(name, receive);
   }
@@ -56,12 +56,12 @@ export class SimulatedNetwork<T> {
     return this.#receivers.has(name);
   }
 
-  /** Cuts the way in one direction. */
+  /** Drops all messages in one direction between two nodes. */
   cut(from: string, to: string): void {
     this.#cut.add(`${from}>${to}`);
   }
 
-  /** Cuts all ways between two groups, in both directions. */
+  /** Cuts all links between two groups, in both directions. */
   partition(some: readonly string[], others: readonly string[]): void {
     for (const a of some)
       for (const b of others) {
@@ -74,7 +74,7 @@ export class SimulatedNetwork<T> {
     this.#cut.clear();
   }
 
-  /** @returns whether a way is there; what is sent may get lost all the same */
+  /** @returns false if the destination is not attached. The message can be lost even if the result is true. */
   send(from: string, to: string, payload: T, options: { readonly atMostOnce?: boolean } = {}): boolean {
     const { random } = this.#options;
     const { lossRate, duplicateRate } = this.faults;
@@ -104,7 +104,7 @@ export class SimulatedNetwork<T> {
     }
     const receiver = this.#receivers.get(to);
     clock.after(arrival - clock.monotonic(), () => {
-      // A node that was started anew does not get what was sent to its former life.
+      // A restarted node does not receive messages that were sent to its previous incarnation.
       if (this.#receivers.get(to) !== receiver || this.#cut.has(way)) {
         this.counts.lost++;
         return;

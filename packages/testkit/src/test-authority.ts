@@ -13,7 +13,7 @@ export interface IssueOptions {
   readonly subject: SubjectFields;
   /** DNS names and addresses of a server. */
   readonly hosts?: readonly string[];
-  /** Default: from a minute ago for an hour. */
+  /** By default, the certificate is valid from a minute ago until an hour from now. */
   readonly notBefore?: Date;
   readonly notAfter?: Date;
 }

@@ -35,7 +35,7 @@ async function startKvRaft(): Promise<NamedStore> {
   ];
   const child = spawn(process.execPath, [componentMain('kv-raft'), ...args], { stdio: ['ignore', 'pipe', 'inherit'] });
   const exited = once(child, 'close');
-  // A test file that fails outside its tests disposes of nothing.
+  // Kill the store on exit, because a test file that throws outside its tests skips disposal.
   const kill = (): boolean => child.kill('SIGKILL');
   process.once('exit', kill);
   const stop = async (): Promise<void> => {

@@ -1,6 +1,8 @@
 const NOBODY = 65_534;
 
-/** Makes file permissions apply to this process until disposed: root runs as `nobody` meanwhile, and other users stay as they are. */
+/**
+ * Makes file permissions apply to this process until disposed. Root switches to the user `nobody`; other users are unaffected.
+ */
 export function unprivileged(): Disposable {
   const isRoot = process.geteuid?.() === 0;
   if (isRoot) process.seteuid?.(NOBODY);

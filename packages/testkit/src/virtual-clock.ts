@@ -6,23 +6,23 @@ interface Timer {
   readonly fn: () => void;
 }
 
-/** Turns of the event loop that `advance` gives to what a timer has set off, unless told. */
+/** The default number of event loop turns that `advance` yields after each timer, so that its effects can run. */
 const SETTLE_TURNS_DEFAULT = 3;
 
-/** A Clock that stands still until it is told to advance. Timers fire in the order of their time, then of their making. */
+/** A Clock that moves only when `advance` is called. Timers fire in deadline order, then in creation order. */
 export class VirtualClock implements Clock {
   readonly #originMs: number;
   readonly #settleTurns: number;
   #elapsedMs = 0;
   #timers = new Set<Timer>();
 
-  /** Starts at the first of January 2026 unless told. */
+  /** Starts at `originMs`, by default January 1, 2026. */
   constructor(originMs: number = Date.UTC(2026, 0, 1), options: { readonly settleTurns?: number } = {}) {
     this.#originMs = originMs;
     this.#settleTurns = options.settleTurns ?? SETTLE_TURNS_DEFAULT;
   }
 
-  /** Number of timers that wait. */
+  /** The number of pending timers. */
   get pending(): number {
     return this.#timers.size;
   }
@@ -60,8 +60,8 @@ export class VirtualClock implements Clock {
   }
 
   /**
-   * Lets `ms` pass: fires each timer that falls due, with time for its promises in between, so that timers which they
-   * set for within the span fire too. Waits for promises and for a few turns of the event loop, not for sockets.
+   * Advances the clock by `ms` and fires each timer that falls due. Promises settle between timers, so timers that they set
+   * within the interval fire too. It waits for promises and a few event loop turns, but not for sockets.
    */
   async advance(ms: number): Promise<void> {
     const endMs = this.#elapsedMs + ms;
@@ -78,7 +78,7 @@ export class VirtualClock implements Clock {
     this.#elapsedMs = endMs;
   }
 
-  /** Lets promises and callbacks that are ready run, without time passing. */
+  /** Runs pending promise continuations and callbacks without advancing the clock. */
   async settle(): Promise<void> {
     for (let i = 0; i < this.#settleTurns; i++) await turn();
   }

@@ -1,4 +1,4 @@
-/** Which operations are linearized. They are so roughly in the order of their numbers: `key` is short and exact. */
+/** The set of linearized operations. Operations are linearized roughly in index order, so `key` can be both short and exact. */
 export class BitSet {
   readonly #words: Uint32Array;
 
@@ -10,7 +10,7 @@ export class BitSet {
     this.#words[index >>> 5] = (this.#words[index >>> 5] ?? 0) ^ (1 << (index & 31));
   }
 
-  /** The number of full words at the front, then each word that is not empty with its place. */
+  /** A unique encoding of the set: the number of leading all-ones words, then the index and value of each other nonzero word. */
   key(): string {
     const words = this.#words;
     let first = 0;

@@ -3,23 +3,23 @@ import { PrecedenceList } from './precedence-list.ts';
 import { BitSet } from './bit-set.ts';
 
 export interface CheckOptions {
-  /** Steps after which a history is given up as undecided. Default 5,000,000. */
+  /** The search steps per partition after which the verdict is `undecided`. Default 5,000,000. */
   readonly stepsMax?: number;
 }
 
 export interface CheckResult<I, O> {
-  /** `undecided`: more than `stepsMax` steps; never to be taken for a success. */
+  /** `undecided` means that the search exceeded `stepsMax`. It must never be treated as a pass. */
   readonly verdict: 'linearizable' | 'violation' | 'undecided';
   readonly steps: number;
-  /** Of a violation: the name of the partition and the operations of its smallest prefix that fails. */
+  /** For a violation, the partition and its shortest non-linearizable prefix. */
   readonly counterexample?: Counterexample<I, O>;
 }
 
 export interface Counterexample<I, O> {
   readonly partition: string;
-  /** Those that were called until then, by their calls; outputs that came later are taken away. */
+  /** The operations of the prefix, sorted by call time. Outputs that arrived after the prefix are removed. */
   readonly operations: readonly Operation<I, O>[];
-  /** The longest order that the search found for the prefix; the operation that cannot follow is not in it. */
+  /** The longest partial linearization of the prefix. It stops before the operation that cannot be linearized. */
   readonly longest: readonly Operation<I, O>[];
 }
 
@@ -32,8 +32,8 @@ interface Search<I, O> {
 }
 
 /**
- * Whether every partition of the history is linearizable (Herlihy and Wing): the algorithm of Wing and Gong with Lowe's
- * memoized configurations, as in Porcupine. Partitions must be objects of their own (P-compositionality).
+ * Checks that every partition of the history is linearizable (Herlihy and Wing), using Wing and Gong's algorithm with Lowe's
+ * memoized configurations, as in Porcupine. Partitions must be independent objects (P-compositionality).
  */
 export function checkLinearizability<S, I, O>(
   model: Model<S, I, O>,
@@ -53,14 +53,14 @@ export function checkLinearizability<S, I, O>(
   return { verdict: undecided ? 'undecided' : 'linearizable', steps };
 }
 
-/** What was known at `time`: later calls are not there, later returns are not known. */
+/** The history as of `time`: later calls are dropped, and operations that return later become pending. */
 function prefixUntil<I, O>(operations: readonly Operation<I, O>[], time: number): Operation<I, O>[] {
   return operations
     .filter((each) => each.call <= time)
     .map((each) => (each.return <= time ? each : { ...each, output: undefined, return: Infinity }));
 }
 
-/** Linearizability is closed under prefixes, so the smallest one that fails is found by bisection over the returns. */
+/** Finds the shortest failing prefix by bisecting the return times. This works because linearizability is prefix-closed. */
 function smallestPrefix<S, I, O>(
   model: Model<S, I, O>,
   partition: string,
@@ -84,14 +84,14 @@ function smallestPrefix<S, I, O>(
 
 interface Frame<S> {
   readonly state: S;
-  /** What was linearized here. */
+  /** The index of the operation that this frame linearized. */
   readonly index: number;
 }
 
 /**
- * Depth first: of the operations that no unlinearized one precedes, the answered ones are tried in the order of their
- * calls, then the unanswered ones. Of unanswered operations with equal inputs only the one that was called first is
- * tried: it can stand for each of the others.
+ * Searches depth first for a linearization. The candidates are the operations that no unlinearized operation precedes: completed
+ * ones in call order, then pending ones. Among pending operations with equal inputs only the earliest is tried, since it can
+ * substitute for any of the others.
  */
 function search<S, I, O>(
   model: Model<S, I, O>,
@@ -126,7 +126,7 @@ function search<S, I, O>(
     after = index;
     const { input, output } = at(ordered, index);
     const next = model.step(state, input, output);
-    // One without an answer or an effect need not be in the order.
+    // A pending operation that has no effect can be left out of the linearization.
     if (next === undefined || (next === state && output === undefined)) continue;
     linearized.flip(index);
     const configuration = `${linearized.key()}|${model.key(next)}`;
@@ -157,7 +157,7 @@ interface PendingClasses<I, O> {
   restore(index: number): void;
 }
 
-/** The unanswered operations, those with equal inputs together, numbered behind the answered ones. */
+/** Groups the pending operations by equal input. Their indexes follow those of the completed operations. */
 function pendingClasses<I, O>(all: readonly Operation<I, O>[]): PendingClasses<I, O> {
   const groups = new Map<string, Operation<I, O>[]>();
   for (const each of all.toSorted((a, b) => a.call - b.call)) {

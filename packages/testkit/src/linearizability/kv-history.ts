@@ -1,6 +1,6 @@
 import type { Operation } from './operation.ts';
 
-/** A key as a client read it; ids of leases as texts, the empty one for none. */
+/** A key-value pair as a client read it. `lease` is the lease ID as a string, or '' for none. */
 export interface KvRecord {
   readonly key: string;
   readonly value: string;
@@ -14,9 +14,9 @@ export type KvOp =
   | {
       readonly type: 'range';
       readonly key: string;
-      /** Absent: the key alone. */
+      /** If absent, the range is the single key. */
       readonly rangeEnd?: string;
-      /** Absent: the newest. */
+      /** If absent, the latest revision is read. */
       readonly revision?: number;
       readonly limit?: number;
     }
@@ -24,17 +24,17 @@ export type KvOp =
   | { readonly type: 'deleteRange'; readonly key: string; readonly rangeEnd?: string };
 
 /**
- * What a client asked. A single put, range or delete is a txn without comparisons. `leaseExpire` is no request: it is what
- * the store may do from the time on at which the lease is over, and has no answer.
+ * A client request. A single put, range or delete is a txn without comparisons. `leaseExpire` is a pseudo-request without a
+ * response: it models the store expiring a lease at any time after its deadline.
  */
 export type KvInput =
   | {
       readonly type: 'txn';
-      /** All must hold: the key's mod revision is this; 0: there is no such key. */
+      /** The txn succeeds if every key has the given mod revision. 0 means that the key does not exist. */
       readonly compare: readonly { readonly key: string; readonly modRevision: number }[];
       readonly success: readonly KvOp[];
       readonly failure: readonly KvOp[];
-      /** Answered from a member's own state. */
+      /** A serializable read, served from the member's local state. */
       readonly serializable?: boolean;
     }
   | { readonly type: 'leaseGrant' | 'leaseRevoke' | 'leaseExpire'; readonly lease: string };
@@ -43,28 +43,28 @@ export type KvOpResult =
   | {
       readonly type: 'range';
       readonly kvs: readonly KvRecord[];
-      /** Keys in the range, however many were told. Undefined: not known. */
+      /** The total number of keys in the range, regardless of the limit; undefined if unknown. */
       readonly count: number | undefined;
     }
   | { readonly type: 'put' }
   | { readonly type: 'deleteRange'; /** Undefined: not known. */ readonly deleted: number | undefined };
 
 export interface KvOutput {
-  /** The answer's revision. 0: not known. */
+  /** The revision in the response header; 0 if unknown. */
   readonly revision: number;
-  /** False: `failure` was done. */
+  /** False if the `failure` branch was executed. */
   readonly succeeded: boolean;
   readonly results: readonly KvOpResult[];
-  /** Nothing was done, as the lease is not there. */
+  /** The request failed without effect because its lease does not exist. */
   readonly leaseNotFound?: boolean;
 }
 
 export type KvOperation = Operation<KvInput, KvOutput>;
 
-/** The revision's changes, as the store keeps them. */
+/** One key's change within a revision. */
 export interface KvEvent {
   readonly type: 'PUT' | 'DELETE';
-  /** Of a DELETE, `key` and `modRevision` only count. */
+  /** For a DELETE, only `key` and `modRevision` are meaningful. */
   readonly kv: KvRecord;
 }
 
@@ -73,12 +73,12 @@ export function inRange(key: string, range: { readonly key: string; readonly ran
   return key >= range.key && (range.rangeEnd === '\0' || key < range.rangeEnd);
 }
 
-/** The requests of the branch that was taken. */
+/** The operations of the txn branch that was executed. */
 export function branchOf(input: KvInput & { readonly type: 'txn' }, succeeded: boolean): readonly KvOp[] {
   return succeeded ? input.success : input.failure;
 }
 
-/** Whether an answered request changed the store, hence made a revision. Undefined: its output does not tell. */
+/** Whether a completed request changed the store and so created a revision; undefined if its output does not show that. */
 export function changedStore(input: KvInput, output: KvOutput): boolean | undefined {
   if (output.leaseNotFound === true || input.type === 'leaseGrant') return false;
   if (input.type !== 'txn') return undefined;

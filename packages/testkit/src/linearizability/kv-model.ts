@@ -9,7 +9,7 @@ import {
 } from './kv-history.ts';
 import type { Model } from './operation.ts';
 
-/** A revision that nobody was told. */
+/** Placeholder for the revision of a write whose response was lost. */
 const UNKNOWN = -1;
 
 interface Stored {
@@ -28,17 +28,17 @@ export interface KvState {
 
 export interface KvModelOptions {
   /**
-   * `checked`: each change makes the next revision and answers tell the revision of their moment; the history must be
-   * whole. `opaque`: a revision is but a name that a put gives its key, so that histories can be cut into partitions.
+   * `checked`: each write increments the revision, and every response must carry the current one. This needs the complete
+   * history. `opaque`: a revision is only a label that a put assigns to its key, so the history can be partitioned.
    */
   readonly revisions: 'checked' | 'opaque';
-  /** `checked` only: revisions of answered changes, which no unanswered one can have made. */
+  /** `checked` only: the revisions of acknowledged writes. A pending write cannot have created one of them. */
   readonly answeredRevisions?: ReadonlySet<number>;
-  /** `checked` only: the store's when the history began. Default 1, an empty store. */
+  /** `checked` only: the store's revision at the start of the history. Default 1, an empty store. */
   readonly initialRevision?: number;
 }
 
-/** etcd's key-value store: puts, ranges at the newest revision, deletes, txns that compare mod revisions, leases. */
+/** A sequential model of etcd: puts, ranges at the latest revision, deletes, txns that compare mod revisions, and leases. */
 export class KvModel implements Model<KvState, KvInput, KvOutput> {
   readonly initial: KvState;
   readonly #checked: boolean;
@@ -81,12 +81,12 @@ export class KvModel implements Model<KvState, KvInput, KvOutput> {
     leases.delete(lease);
     const keys = new Map(state.keys);
     for (const [key, stored] of state.keys) if (stored.lease === lease) keys.delete(key);
-    // The answer's revision is not compared: what etcd tells of a lease is not promised to be of its moment.
+    // The response's revision is not checked, because etcd does not guarantee that it is current for lease requests.
     const revision = keys.size === state.keys.size ? state.revision : this.#nextRevision(state, undefined);
     return revision === undefined ? undefined : { revision, keys, leases };
   }
 
-  /** The revision of a change, or undefined if it cannot be this one's. */
+  /** The revision that a write creates, or undefined if the history rules out this write creating the next revision. */
   #nextRevision(state: KvState, output: KvOutput | undefined): number | undefined {
     if (!this.#checked) return 0;
     const revision = state.revision + 1;
@@ -100,7 +100,7 @@ export class KvModel implements Model<KvState, KvInput, KvOutput> {
     for (const { key, modRevision } of input.compare) {
       const stored = state.keys.get(key);
       if (stored?.modRevision === UNKNOWN && modRevision !== 0) {
-        // Nobody was told the revision: the outcome tells whether it is this one.
+        // The key's revision is unknown, so infer from the txn's outcome whether it matched.
         if (output?.succeeded === false) holds = false;
         else state = withKey(state, key, { ...stored, ...named(stored, modRevision) });
       } else if ((stored?.modRevision ?? 0) !== modRevision) holds = false;
@@ -153,7 +153,9 @@ export class KvModel implements Model<KvState, KvInput, KvOutput> {
     return output === undefined || output.revision === before.revision ? state : undefined;
   }
 
-  /** The state with what the answer tells of revisions that were not known; undefined if it is not what is there. */
+  /**
+   * Checks a range result against the state. Returns the state with any unknown revisions filled in, or undefined on a mismatch.
+   */
   #read(
     before: KvState,
     op: KvOp & { readonly type: 'range' },
@@ -176,7 +178,7 @@ export class KvModel implements Model<KvState, KvInput, KvOutput> {
   }
 }
 
-/** Keys are compared as bytes, which is as UTF-16 for the keys of a test. */
+/** etcd compares keys bytewise. For the keys used in tests, that equals UTF-16 order. */
 function compareKeys(a: string, b: string): number {
   return a < b ? -1 : a > b ? 1 : 0;
 }
@@ -195,7 +197,7 @@ function put(before: Stored | undefined, op: KvOp & { readonly type: 'put' }, re
   };
 }
 
-/** A key whose revision was unknown has this one now; so does its creation, if that was the same change. */
+/** Fills in a key's unknown mod revision, and its create revision too if the same write created the key. */
 function named(stored: Stored, modRevision: number): Pick<Stored, 'modRevision' | 'createRevision'> {
   const createRevision = stored.version === 1 ? modRevision : stored.createRevision;
   return { modRevision, createRevision };

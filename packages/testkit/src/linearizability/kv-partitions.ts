@@ -1,12 +1,12 @@
 import { branchOf, inRange, type KvInput, type KvOp, type KvOperation, type KvOpResult } from './kv-history.ts';
 
-/** The value of a write without an answer that nobody ever read: which of them it is makes no difference. */
+/** Replaces the value of a pending write that was never read. Such writes are interchangeable. */
 const UNSEEN = '<never read>';
 
 /**
- * Cuts a history into one of each set of keys that txns tie together, for the model with opaque revisions. If the whole
- * is linearizable, so is each part; ranges, deletes and leases are cut to the keys of each part. Reads of old revisions
- * and serializable ones are left out.
+ * Splits a history into partitions for the model with opaque revisions, one per set of keys that txns connect. If the whole
+ * history is linearizable, so is each partition. Ranges, deletes and leases are restricted to each partition's keys. Historical
+ * and serializable reads are dropped.
  */
 export function partitionByKey(history: readonly KvOperation[]): Map<string, KvOperation[]> {
   const seen = valuesRead(history);
@@ -34,7 +34,7 @@ function valuesRead(history: readonly KvOperation[]): Set<string> {
   return new Set(results.flatMap((each) => (each.type === 'range' ? each.kvs.map((kv) => kv.value) : [])));
 }
 
-/** Makes writes that differ in a value only that nobody read the same. */
+/** Replaces values that were never read with UNSEEN, so that writes that differ only in such values become equal. */
 function forget(operation: KvOperation, seen: ReadonlySet<string>): KvOperation {
   const { input } = operation;
   if (input.type !== 'txn') return operation;
@@ -48,7 +48,7 @@ function keysOf(input: KvInput): string[] {
   return [...input.compare.map((each) => each.key), ...single.map((op) => op.key)];
 }
 
-/** The sets of keys that occur together in a request. */
+/** Groups the keys into connected sets: two keys are connected if they occur in the same request. */
 function connectKeys(history: readonly KvOperation[]): Set<ReadonlySet<string>> {
   const groupOf = new Map<string, Set<string>>();
   for (const { input } of history) {
@@ -59,7 +59,7 @@ function connectKeys(history: readonly KvOperation[]): Set<ReadonlySet<string>> 
   return new Set(groupOf.values());
 }
 
-/** Leases that keys of the part were put with. */
+/** The leases that an operation attaches to keys of the partition. */
 function leasesOf({ input }: KvOperation, keys: ReadonlySet<string>): string[] {
   if (input.type !== 'txn') return [];
   return [...input.success, ...input.failure].flatMap((op) =>
@@ -87,7 +87,7 @@ function cut(operation: KvOperation, keys: ReadonlySet<string>, leases: Readonly
   if (done.length === 0 && (!own || input.compare.length === 0)) return [];
   const ops = done.map(([op]) => op);
   const results = done.flatMap(([, result]) => result ?? []);
-  // The comparisons of other keys are known to have turned out as they did.
+  // The comparisons involve another partition's keys, so drop them and keep the branch that was executed.
   if (!own)
     return [
       {
@@ -106,7 +106,7 @@ function cutResult(op: KvOp, result: KvOpResult | undefined, keys: ReadonlySet<s
   if (result.type !== 'range') return [op, { type: 'deleteRange', deleted: undefined }];
   const kvs = result.kvs.filter((kv) => keys.has(kv.key));
   const last = result.kvs.at(-1);
-  // Of a range with a limit only the part is known that was told.
+  // A range that reached its limit reveals only the keys up to the last one returned.
   const rangeEnd = op.type === 'range' && op.limit === result.kvs.length ? `${last?.key}\0` : op.rangeEnd;
   return [
     { type: 'range', key: op.key, rangeEnd },

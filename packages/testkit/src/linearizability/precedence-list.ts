@@ -1,17 +1,17 @@
 import type { Operation } from './operation.ts';
 
 /**
- * The answered operations that are not linearized yet, as a doubly linked list of their calls and returns in the order of
- * time. What may be linearized next are the calls in front of the first return.
+ * The completed operations that are not linearized yet, as a doubly linked list of their call and return events in time order.
+ * The calls before the first return are the candidates to linearize next.
  */
 export class PrecedenceList<I, O> {
-  /** By their calls. */
+  /** Sorted by call time. */
   readonly operations: readonly Operation<I, O>[];
   readonly #next: Int32Array;
   readonly #previous: Int32Array;
   readonly #callNode: Int32Array;
   readonly #returnNode: Int32Array;
-  /** Of a node: the operation that it calls, or -1 for a return. */
+  /** For each list node, the index of the operation if it is a call, or -1 if it is a return. */
   readonly #called: Int32Array;
   readonly #time: Float64Array;
   readonly #tail: number;
@@ -45,14 +45,14 @@ export class PrecedenceList<I, O> {
     return this.#next[0] === this.#tail;
   }
 
-  /** When the first of the operations in the list returned. */
+  /** The earliest return time among the operations in the list. */
   get firstReturn(): number {
     let node = this.#next[0] ?? this.#tail;
     while (node !== this.#tail && this.#called[node] !== -1) node = this.#next[node] ?? this.#tail;
     return this.#time[node] ?? Infinity;
   }
 
-  /** The next operation that no other in the list precedes, after `after` (-1: the first); undefined if there is none. */
+  /** The candidate that follows `after`, or the first one for -1; undefined if there is none. */
   nextCandidate(after: number): number | undefined {
     if (after >= this.operations.length) return undefined;
     const node = this.#next[after === -1 ? 0 : (this.#callNode[after] ?? 0)] ?? this.#tail;
@@ -69,7 +69,7 @@ export class PrecedenceList<I, O> {
     }
   }
 
-  /** Takes back the last `remove`. */
+  /** Undoes the last `remove`. */
   restore(operation: number): void {
     for (const node of [this.#returnNode[operation] ?? 0, this.#callNode[operation] ?? 0]) {
       this.#next[this.#previous[node] ?? 0] = node;

@@ -1,14 +1,14 @@
 import { inRange, type KvEvent, type KvRecord } from './kv-history.ts';
 
-/** The whole history of a store: its changes by revision, without a gap. */
+/** The complete history of a store: the events of every revision, without gaps. */
 export class RevisionLog {
   readonly #events = new Map<number, readonly KvEvent[]>();
-  /** By key: all its versions in order; a tombstone has version 0. */
+  /** All versions of each key, in order. A tombstone has version 0. */
   readonly #versions = new Map<string, KvRecord[]>();
   readonly #firstRevision: number;
   #lastRevision: number;
 
-  /** `initialRevision`: the store's when it was empty. */
+  /** `initialRevision` is the revision of the empty store. */
   constructor(initialRevision = 1) {
     this.#firstRevision = initialRevision + 1;
     this.#lastRevision = initialRevision;
@@ -19,8 +19,8 @@ export class RevisionLog {
   }
 
   /**
-   * Adds the changes of the next revision.
-   * @throws Error if a key's version or creation does not follow from what was before, or revisions are left out
+   * Appends the events of the next revision.
+   * @throws Error if a revision is skipped, or a key's version or create revision is inconsistent with its history
    */
   append(revision: number, events: readonly KvEvent[]): void {
     if (revision !== this.#lastRevision + 1) throw new Error(`revision ${revision} follows ${this.#lastRevision}`);
@@ -60,7 +60,7 @@ export class RevisionLog {
       yield [revision, this.eventsAt(revision)];
   }
 
-  /** The key as it was at a revision. */
+  /** The key's value at a revision; undefined if it did not exist then. */
   get(key: string, revision: number): KvRecord | undefined {
     const versions = this.#versions.get(key) ?? [];
     let low = 0;
@@ -82,8 +82,8 @@ export class RevisionLog {
 }
 
 /**
- * Puts the log together out of what watchers of all keys were told. A revision that none was told of, or two were told
- * differently, is a problem.
+ * Builds the log from the events that watchers of the whole key space received. Reports a problem for a revision that no watcher
+ * received, or that two watchers received differently.
  */
 export function mergeRevisionLog(
   tellings: Iterable<readonly [number, readonly KvEvent[]]>,

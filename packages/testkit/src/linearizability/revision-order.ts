@@ -12,22 +12,22 @@ import {
 import type { RevisionLog } from './revision-log.ts';
 
 export interface RevisionOrderReport {
-  /** One line each; empty: every answer is what its revision's state says, and revisions follow real time. */
+  /** One line per violation. Empty if every response matches the state at its revision, and revisions respect real-time order. */
   readonly problems: readonly string[];
   /**
-   * The history with the fates that the log tells: what was done has its output's revision and an end, what was not is
-   * left out. Unanswered deletes and leases stay as they are.
+   * The history with pending puts resolved from the log: applied ones get an output and a return time, and the others are
+   * dropped. Pending deletes and lease operations are kept unchanged if they may have taken effect.
    */
   readonly resolved: readonly KvOperation[];
 }
 
-/** How many problems are told. */
+/** The maximum number of problems to report. */
 const PROBLEMS_MAX = 20;
 
 /**
- * Checks a history against the store's log of changes, trusting the revisions of answers: each answered change is the
- * log's of its revision and no other's, each read is the state of its revision, and an operation that began after
- * another ended has no lesser revision. Values must be unique: one never written twice by two operations.
+ * Checks a history against the revision log, trusting the revisions in responses. Each acknowledged write must be the only author
+ * of its revision's events. Each read must match the state at its revision. An operation that starts after another has returned
+ * must not have a lower revision. No two operations may write the same value.
  */
 export function checkRevisionOrder(history: readonly KvOperation[], log: RevisionLog): RevisionOrderReport {
   const check = new RevisionOrderCheck(history, log);
@@ -38,7 +38,7 @@ class RevisionOrderCheck {
   readonly #history: readonly KvOperation[];
   readonly #log: RevisionLog;
   readonly #problems: string[] = [];
-  /** Who made each revision, as far as answers and unique values tell. */
+  /** The operation that created each revision, where responses or unique values identify it. */
   readonly #owners = new Map<number, KvOperation>();
   readonly #firstKnown: ReadonlyMap<number, number>;
 
@@ -93,12 +93,12 @@ class RevisionOrderCheck {
     if (!output.succeeded && held) this.#problem('failed although all comparisons held', operation);
     for (const [i, op] of branchOf(input, output.succeeded).entries()) {
       const result = output.results[i];
-      // A range behind a change in one txn would see it: the requests of tests have none.
+      // Reads are checked against the state before the txn. Test requests never read after a write in the same txn.
       if (op.type === 'range' && result?.type === 'range') this.#checkRead(operation, op, result, before);
     }
   }
 
-  /** The log's changes at the revision are what the requests say. */
+  /** Checks that the log's events at the revision match the operation's writes. */
   #checkEvents(operation: KvOperation, revision: number): void {
     const { input, output } = operation;
     if (input.type !== 'txn' || output === undefined) return;
@@ -130,7 +130,7 @@ class RevisionOrderCheck {
       this.#problem(`counted ${result.count} of ${there.length}`, operation);
   }
 
-  /** Finds the revisions of unanswered puts by their values. @returns the revision of each that was done */
+  /** Finds the revisions of pending puts by their unique values. @returns the revision of each put that was applied */
   #ownUnanswered(): Map<KvOperation, number> {
     const done = new Map<KvOperation, number>();
     const revisionsOf = new Map<string, number[]>();
@@ -166,7 +166,10 @@ class RevisionOrderCheck {
     if (!held) this.#problem(`comparisons did not hold at revision ${revision}`, operation);
   }
 
-  /** Every change is somebody's: a put its operation's, a delete of one that asked for it or of a lease. */
+  /**
+   * Checks that every revision has a cause: a put must match an operation, and a delete must match a delete request or a lease
+   * ending.
+   */
   #checkOwners(): void {
     const deletes = this.#history.filter(({ input }) => input.type !== 'txn' || hasDelete(input));
     for (const [revision, events] of this.#log.entries()) {
@@ -183,7 +186,7 @@ class RevisionOrderCheck {
     return operation.call <= known && mayDelete(operation, event, this.#log);
   }
 
-  /** In the order of time: what begins after something ended has its revision or a greater one. */
+  /** Checks real-time order: an operation that starts after another has returned must have the same revision or a higher one. */
   #checkRealTime(): void {
     const moments: { time: number; isReturn: boolean; operation: KvOperation; revision: number }[] = [];
     const revisionOf = new Map(Array.from(this.#owners, ([revision, operation]) => [operation, revision] as const));
@@ -192,7 +195,7 @@ class RevisionOrderCheck {
       if (input.type !== 'txn' || output?.leaseNotFound === true) continue;
       const revision = revisionOf.get(operation) ?? output?.revision;
       if (revision === undefined) continue;
-      // A stale read is no lower than nothing, but what it told had begun.
+      // A serializable read may be arbitrarily stale, so only its return counts: later writes must have a higher revision.
       if (input.serializable !== true) moments.push({ time: operation.call, isReturn: false, operation, revision });
       if (output !== undefined) moments.push({ time: operation.return, isReturn: true, operation, revision });
     }
@@ -225,7 +228,7 @@ class RevisionOrderCheck {
         return unowned.some((event) => this.#mayHaveDeleted(operation, event)) ? [operation] : [];
       const revision = done.get(operation);
       if (revision === undefined) return [];
-      // Results of other requests in the txn are not known, so only plain changes become answers.
+      // The results of the txn's other operations are unknown, so only a txn of puts gets a synthesized response.
       if (input.success.some((op) => op.type !== 'put')) return [operation];
       const results: readonly KvOpResult[] = input.success.map(() => ({ type: 'put' }));
       const known = { revision, succeeded: true, results };
@@ -233,7 +236,7 @@ class RevisionOrderCheck {
     });
   }
 
-  /** For each revision the first moment at which somebody knew of it, or of a later one. */
+  /** For each revision, the earliest time at which a response carried that revision or a later one. */
   #findFirstKnown(): Map<number, number> {
     const ends = this.#history
       .flatMap(({ output, return: time }) => (output === undefined ? [] : [[output.revision, time] as const]))
@@ -252,7 +255,7 @@ class RevisionOrderCheck {
     return Array.from(this.#log.entries()).flatMap(([revision, events]) => (this.#owners.has(revision) ? [] : events));
   }
 
-  /** Whether anything tells of the unanswered request for a lease. */
+  /** Whether any response or event suggests that a pending lease operation took effect. */
   #mayMatter(operation: KvOperation, unowned: readonly KvEvent[]): boolean {
     const { input } = operation;
     if (input.type === 'txn') return true;
@@ -279,7 +282,7 @@ function hasDelete(input: KvInput & { readonly type: 'txn' }): boolean {
 }
 
 function mayDelete({ input, output }: KvOperation, event: KvEvent, log: RevisionLog): boolean {
-  // An answered delete owns its revision already.
+  // A completed delete is not a candidate, because it already owns its revision.
   if (input.type === 'txn')
     return (
       output === undefined &&
@@ -297,7 +300,7 @@ function recordText({ key, value, createRevision, modRevision, version, lease }:
   return `${key}=${value}@${createRevision}/${modRevision}/${version}/${lease}`;
 }
 
-/** One line for people. */
+/** Formats an operation as one line for error messages. */
 export function describeOperation({ client, input, output, call, return: end }: KvOperation): string {
   return `${client} [${call.toFixed(1)}, ${end.toFixed(1)}] ${JSON.stringify(input)} -> ${JSON.stringify(output) ?? 'no response'}`;
 }

@@ -1,11 +1,11 @@
 import { inRange, type KvEvent, type KvRecord } from './kv-history.ts';
 import type { RevisionLog } from './revision-log.ts';
 
-/** What one watch was asked for. */
+/** The parameters of one watch request. */
 export interface WatchRequestRecord {
   readonly key: string;
   readonly rangeEnd?: string;
-  /** 0: from the revision of the answer that created it on. */
+  /** 0 starts the watch after the revision of its `created` response. */
   readonly startRevision: number;
   readonly prevKv: boolean;
   readonly noPut: boolean;
@@ -21,35 +21,35 @@ export interface WatchResponseRecord {
   readonly revision: number;
   readonly kind: 'created' | 'events' | 'progress' | 'canceled';
   readonly events: readonly WatchEventRecord[];
-  /** More of the same revision's events follow. */
+  /** More fragments of this response follow. */
   readonly fragment: boolean;
-  /** Of `canceled`: not 0 if the watch began before what is kept. */
+  /** In a `canceled` response, nonzero if the watch's revision was compacted. */
   readonly compactRevision: number;
 }
 
-/** One watch on one stream: it ends with the stream or when it is canceled. */
+/** One watch on one stream. It ends when the stream closes or the watch is canceled. */
 export interface WatchRecord {
-  /** Watches of one name carry on one another: each starts after what the one before it was told. */
+  /** Watches with the same name form a chain: each resumes after the last event that the previous one received. */
   readonly name: string;
   readonly request: WatchRequestRecord;
   readonly responses: readonly WatchResponseRecord[];
 }
 
 export interface WatchCheckOptions {
-  /** The greatest that anybody asked for: previous values and events from before may be gone. Default 0. */
+  /** The highest compaction revision requested. Older events and previous values may be missing. Default 0. */
   readonly compactRevision?: number;
-  /** The last watch of each name must have been told all events up to here. Default: none must. */
+  /** If set, the last watch of each name must have received all events up to this revision. */
   readonly completeTo?: number;
 }
 
-/** How many problems are told. */
+/** The maximum number of problems to report. */
 const PROBLEMS_MAX = 20;
 
 /**
- * etcd's guarantees of watches, each against the whole log: ordered, unique and atomic (a revision's events come once, in
- * order, together), reliable (nothing is left out in between), resumable (nothing between a watch and the one that
- * carries it on), bookmarkable (a progress response comes after all events up to its revision, filtered ones too).
- * @returns problems, one line each
+ * Checks each watch against the revision log for etcd's watch guarantees. Ordered, unique and atomic: a revision's events arrive
+ * once, in order and together. Reliable: no event is skipped. Resumable: no event is lost between a watch and its successor.
+ * Bookmarkable: a progress notification follows all events up to its revision, including filtered ones.
+ * @returns one line per violation
  */
 export function checkWatchGuarantees(
   watches: readonly WatchRecord[],
@@ -88,9 +88,9 @@ class WatchCheck {
   readonly #log: RevisionLog;
   readonly #options: WatchCheckOptions;
   readonly #tell: (problem: string) => void;
-  /** All events before this revision were told. */
+  /** All events before this revision have been delivered. */
   #next: number;
-  /** Events of a revision of which more fragments follow. */
+  /** Events buffered from fragments, until the final fragment arrives. */
   #parts: WatchEventRecord[] = [];
 
   constructor(watch: WatchRecord, log: RevisionLog, options: WatchCheckOptions, tell: (problem: string) => void) {
@@ -101,7 +101,7 @@ class WatchCheck {
     this.#next = watch.request.startRevision;
   }
 
-  /** @returns the least revision of which something may not have been told */
+  /** @returns the lowest revision whose events may not all have been delivered */
   run(): number {
     for (const response of this.#watch.responses) {
       if (this.#parts.length > 0 && response.kind !== 'events') this.#tell('atomic: fragments were left unfinished');
@@ -122,7 +122,7 @@ class WatchCheck {
     return this.#next;
   }
 
-  /** What was compacted before it was told need not be told any more. */
+  /** Checks a cancellation. Events that were compacted before delivery are no longer expected. */
   #canceled(compactRevision: number): void {
     if (compactRevision === 0) return;
     if (compactRevision <= this.#next || compactRevision > (this.#options.compactRevision ?? 0))
@@ -143,7 +143,7 @@ class WatchCheck {
     const all = [...this.#parts, ...events];
     this.#parts = [];
     if (fragment) {
-      // Whole revisions or not: the last of them may go on in the next response.
+      // Buffer the events, because the last revision may continue in the next fragment.
       this.#parts = all;
       return;
     }
@@ -183,7 +183,7 @@ class WatchCheck {
     }
     const before = this.#log.get(kv.key, kv.modRevision - 1);
     if (prevKv === undefined) {
-      // Compaction may have taken it.
+      // The previous value may have been compacted.
       if (before !== undefined && kv.modRevision > (this.#options.compactRevision ?? 0))
         this.#tell(`no previous value of ${text(event)}`);
     } else if (JSON.stringify(prevKv) !== JSON.stringify(before))
