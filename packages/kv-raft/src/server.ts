@@ -111,7 +111,7 @@ export async function start(options: KvRaftOptions, environment: Environment): P
     async transferLeadership() {
       const timeout = Promise.withResolvers<void>();
       using _ = setTimeout(timeout.resolve, TRANSFER_TIMEOUT_MS);
-      await Promise.race([member?.handOver(), timeout.promise]);
+      await Promise.race([member?.tryTransferLeadership(), timeout.promise]);
     },
     clock,
     logger,

@@ -132,7 +132,7 @@ export class AuthStore {
   }
 
   /** Returns an error code unless `info` names an existing user at the current auth revision, or authentication is disabled. */
-  refuseStranger(info: AuthInfo | undefined): ServerErrorCode | undefined {
+  refuseUnauthenticated(info: AuthInfo | undefined): ServerErrorCode | undefined {
     if (!this.#enabled) return undefined;
     if (info === undefined) return 'userEmpty';
     if (info.revision < this.#revision) return 'authOldRevision';
@@ -142,10 +142,10 @@ export class AuthStore {
   /** Returns an error code unless the user has `access` to every key in `range`. */
   refuseRange(info: AuthInfo | undefined, range: KeyRange, access: 'read' | 'write'): ServerErrorCode | undefined {
     if (!this.#enabled) return undefined;
-    const stranger = this.refuseStranger(info);
-    if (stranger !== undefined || info === undefined) return stranger;
+    const refusal = this.refuseUnauthenticated(info);
+    if (refusal !== undefined || info === undefined) return refusal;
     if (this.#users.get(info.user)?.roles.includes(ROOT) === true) return undefined;
-    return this.#rightsOf(info.user)[access].holds(range) ? undefined : 'permissionDenied';
+    return this.#rightsOf(info.user)[access].covers(range) ? undefined : 'permissionDenied';
   }
 
   /** Serializes the state deterministically: equal states produce equal bytes. */

@@ -40,7 +40,7 @@ export class KeySet {
   }
 
   /** True if every key of `range` is in the set. */
-  holds(range: KeyRange): boolean {
+  covers(range: KeyRange): boolean {
     const { start, end } = intervalOf(range);
     const around = this.#intervals.findLast((each) => each.start <= start);
     if (around === undefined) return false;

@@ -84,9 +84,9 @@ export async function restoreBackup(options: RestoreOptions): Promise<Restored> 
   return { ...ids, revision, warnings };
 }
 
-async function isEmpty(folder: string): Promise<boolean> {
+async function isEmpty(dir: string): Promise<boolean> {
   try {
-    return (await readdir(folder)).every((name) => name === UNFINISHED);
+    return (await readdir(dir)).every((name) => name === UNFINISHED);
   } catch (error) {
     return (error as NodeJS.ErrnoException).code === 'ENOENT';
   }

@@ -94,7 +94,7 @@ async function lockBySocket(path: string): Promise<AsyncDisposable> {
     await listen(server, address);
   } catch (cause) {
     if ((cause as NodeJS.ErrnoException).code !== 'EADDRINUSE') throw cause;
-    if (process.platform === 'linux' || (await answers(address))) throw inUse(path, { cause });
+    if (process.platform === 'linux' || (await acceptsConnections(address))) throw inUse(path, { cause });
     await rm(address, { force: true });
     await listen(server, address);
   }
@@ -113,7 +113,7 @@ function listen(server: net.Server, address: string): Promise<void> {
   });
 }
 
-function answers(address: string): Promise<boolean> {
+function acceptsConnections(address: string): Promise<boolean> {
   return new Promise((done) => {
     const socket = net.connect(address, () => {
       socket.destroy();

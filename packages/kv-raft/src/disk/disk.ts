@@ -56,12 +56,12 @@ export async function readWhole(disk: Disk, path: string): Promise<Buffer> {
 const READS_AHEAD = 2;
 
 /** Yields a file's contents in chunks of at most `size` bytes, reading ahead while the consumer processes each chunk. */
-export async function* readPieces(file: DiskFile, size: number): AsyncGenerator<Buffer> {
+export async function* readFileChunks(file: DiskFile, size: number): AsyncGenerator<Buffer> {
   const ahead: Promise<Buffer>[] = [];
   let position = 0;
   const readNext = (): void => {
-    const piece = Buffer.allocUnsafeSlow(size);
-    const reading = file.read(piece, position).then((count) => piece.subarray(0, count));
+    const chunk = Buffer.allocUnsafeSlow(size);
+    const reading = file.read(chunk, position).then((count) => chunk.subarray(0, count));
     // Avoids an unhandled rejection if the chunk is never consumed. A consumer that awaits it still gets the error.
     reading.catch(() => undefined);
     ahead.push(reading);
@@ -69,9 +69,9 @@ export async function* readPieces(file: DiskFile, size: number): AsyncGenerator<
   };
   for (let i = 0; i < READS_AHEAD; i++) readNext();
   try {
-    for (let piece = await ahead.shift(); piece !== undefined && piece.length > 0; piece = await ahead.shift()) {
+    for (let chunk = await ahead.shift(); chunk !== undefined && chunk.length > 0; chunk = await ahead.shift()) {
       readNext();
-      yield piece;
+      yield chunk;
     }
   } finally {
     await Promise.allSettled(ahead);

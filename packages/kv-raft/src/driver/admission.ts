@@ -61,7 +61,7 @@ export class Admission {
     refuseParticipant(ids, ofCluster);
     const verdict = ofCluster.some(({ phase }) => phase === 'running')
       ? undefined
-      : this.#found(ids, founderIds, ofCluster, nowMs);
+      : this.#bootstrap(ids, founderIds, ofCluster, nowMs);
     if (verdict?.type === 'bootstrap') return verdict;
     // Peers on older releases never confirm that a cluster is new, so an initial member joins them instead of bootstrapping.
     if (verdict === undefined || ofCluster.some(({ phase }) => phase === 'unknown'))
@@ -73,7 +73,7 @@ export class Admission {
     };
   }
 
-  #found(ids: WalMetadata, founderIds: readonly bigint[], reports: readonly PeerReport[], nowMs: number): Verdict {
+  #bootstrap(ids: WalMetadata, founderIds: readonly bigint[], reports: readonly PeerReport[], nowMs: number): Verdict {
     const peers = reports.filter(({ memberId }) => memberId !== ids.memberId && founderIds.includes(memberId));
     const confirmed = 1 + peers.filter(({ phase }) => phase === 'new').length;
     const needed = majority(founderIds.length);

@@ -135,7 +135,7 @@ export class Applier<R> {
     this.#logBytes = 0;
     this.#snapshotIndex = applied;
     this.#run(
-      () => this.#makeSnapshot(applied),
+      () => this.#saveSnapshot(applied),
       // Not fatal: the WAL still has every entry, and the next snapshot may succeed. A broken disk fails the next WAL write.
       (error) => logger.error({ err: error, index: applied }, 'failed to save snapshot'),
     );
@@ -151,14 +151,14 @@ export class Applier<R> {
   }
 
   /** Pins the current state synchronously, then writes it while later entries are applied. */
-  async #makeSnapshot(index: number): Promise<void> {
+  async #saveSnapshot(index: number): Promise<void> {
     const { raft, wal, snapshots, membership, stateMachine, logger } = this.#options;
     const metadata = { index, term: this.#appliedTerm, confState: raft.status.confState };
     const context = membership.encode();
     const { chunks } = stateMachine.snapshot();
     this.#snapshotBytes = await snapshots.save({ ...metadata, context }, chunks);
     await wal.append({ snapshot: metadata });
-    raft.snapshotMade(metadata);
+    raft.snapshotSaved(metadata);
     raft.compact(Math.max(0, index - this.#options.snapshotCatchUpEntries));
     logger.info({ index }, 'snapshot saved');
     this.markDurable(metadata);

@@ -47,7 +47,7 @@ async function poll(options: AwaitAdmissionOptions, discovery: Discovery): Promi
   let logged = { reason: '', atMs: 0 };
   for (let reports: readonly PeerReport[] = []; ;) {
     const peers = peersToAsk(options, reports);
-    const answers = await Promise.all(peers.map(async (urls) => await discovery.ask(urls, { signal })));
+    const answers = await Promise.all(peers.map(async (urls) => await discovery.fetchReport(urls, { signal })));
     signal.throwIfAborted();
     reports = answers.filter((each) => each !== undefined);
     const waitedMs = clock.monotonic() - startedMs;

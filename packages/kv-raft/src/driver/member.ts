@@ -64,7 +64,7 @@ interface MemberOptions<R> {
 /** Election timeouts that a removed member keeps running. The others may need its vote to learn that the removal is committed. */
 const REMOVED_STAY_ELECTIONS = 2;
 /** Election timeouts that one WAL write may take before the leader transfers leadership to a member with a faster disk. */
-const HUNG_DISK_ELECTIONS = 3;
+const DISK_STALL_ELECTIONS = 3;
 /** Election timeouts after which a member retries publishing its name and client URLs. */
 const PUBLISH_ELECTIONS = 5;
 
@@ -140,7 +140,7 @@ export class Member<R> implements Consensus<R> {
     this.#tickLater();
     // A single-member cluster need not wait for an election timeout.
     if (this.#raft.memberIds.length === 1) this.#raft.campaign();
-    else this.#raft.hurryFirstElection();
+    else this.#raft.shortenFirstElectionTimeout();
     this.#wake();
     void this.#publishAttributes();
   }
@@ -190,7 +190,7 @@ export class Member<R> implements Consensus<R> {
     const { id, type, encode } = proposalOf(change, ports.random);
     const before = membership.get(id);
     // A leader that removes itself transfers leadership first, so that the cluster is not left without a leader.
-    if (change.type === 'remove' && id === memberId) await this.handOver();
+    if (change.type === 'remove' && id === memberId) await this.tryTransferLeadership();
     for (;;) {
       // Check again after a linearizable read, because the local member list may be stale.
       await this.readIndex(options);
@@ -240,7 +240,7 @@ export class Member<R> implements Consensus<R> {
   }
 
   async #dispose(): Promise<void> {
-    await this.handOver();
+    await this.tryTransferLeadership();
     this.#stop.abort();
     this.#cancelTick?.();
     this.#proposals.rejectAll('stopped');
@@ -254,7 +254,7 @@ export class Member<R> implements Consensus<R> {
   /**
    * If this member is the leader, transfers leadership so that the cluster need not wait for an election timeout. Best effort.
    */
-  async handOver(): Promise<void> {
+  async tryTransferLeadership(): Promise<void> {
     const transferee = this.#isStopped ? undefined : this.#raft.bestTransferee;
     if (transferee === undefined) return;
     const { tickMs, electionTicks, ports } = this.#options;
@@ -270,7 +270,7 @@ export class Member<R> implements Consensus<R> {
       this.#tickLater();
       this.#raft.tick();
       this.#reads.tick();
-      this.#yieldToQuickerDisk();
+      this.#transferIfDiskStalled();
       this.#wake();
     });
   }
@@ -279,12 +279,12 @@ export class Member<R> implements Consensus<R> {
    * Transfers leadership if a WAL write has stalled and a follower is ahead. The leader cannot apply or acknowledge entries that
    * it has not persisted, even if the followers have committed them.
    */
-  #yieldToQuickerDisk(): void {
+  #transferIfDiskStalled(): void {
     const { wal, ports, tickMs, electionTicks, logger } = this.#options;
     const since = wal.writingSince;
     if (since === undefined || !this.#raft.isLeader) return;
     const writingMs = ports.clock.monotonic() - since;
-    if (writingMs < HUNG_DISK_ELECTIONS * electionTicks * tickMs) return;
+    if (writingMs < DISK_STALL_ELECTIONS * electionTicks * tickMs) return;
     const transferee = this.#raft.transfereeAhead;
     if (transferee === undefined || this.#raft.status.leadTransferee !== NONE) return;
     logger.warn({ writingMs, to: transferee.toString(16) }, 'disk write stalled, transferring leadership');
@@ -321,19 +321,19 @@ export class Member<R> implements Consensus<R> {
   #turn(): void {
     // After a leader change, submit nothing until `#noteLeader` has processed it.
     if (this.#raft.leaderId === this.#leader.leaderId && this.#raft.term === this.#leader.term) this.#submit();
-    if (this.#raft.hasReady) this.#carryOut(this.#raft.ready());
+    if (this.#raft.hasReady) this.#processReady(this.#raft.ready());
     this.#reads.applied(this.#raft.appliedIndex);
     if (this.#raft.hasReady) this.#wake();
   }
 
   #submit(): void {
-    this.#proposals.keepTerm(this.#raft.isLeader ? this.#raft.term : undefined);
+    this.#proposals.rejectOtherTerms(this.#raft.isLeader ? this.#raft.term : undefined);
     this.#proposals.submit((proposals, context) => this.#raft.propose(proposals, context), this.#raft.term);
     if (this.#raft.leaderId !== NONE)
       this.#reads.submit(this.#raft.commitIndex, (context) => this.#raft.readIndex(context));
   }
 
-  #carryOut(ready: Ready): void {
+  #processReady(ready: Ready): void {
     this.#send(ready.messages);
     this.#persist(ready);
     if (ready.snapshot !== undefined) this.#applier.restore(ready.snapshot);

@@ -16,7 +16,7 @@ import { LostLogError, type Applicant } from './admission.ts';
 import { awaitAdmission } from './await-admission.ts';
 import { Member, type MemberPorts } from './member.ts';
 import { encodeConfChangeContext, Membership, clusterIdOf, memberIdOf, type InitialMember } from './membership.ts';
-import { FOUNDING_TERM } from './peer-report.ts';
+import { BOOTSTRAP_TERM } from './peer-report.ts';
 
 export interface OpenMemberOptions<R> {
   /** Upstream's `--name`. Must name an entry of `initialCluster`. */
@@ -178,8 +178,8 @@ async function openLog<R>(options: OpenMemberOptions<R>, disk: Disk, after: numb
   });
   const wal = await Wal.create(walOptions, ids);
   // A nonzero term marks the WAL as initialized, even for a joining member that has no entries yet.
-  const entries = type === 'bootstrap' ? foundingEntries(options) : [];
-  const hardState: HardState = { term: FOUNDING_TERM, vote: 0n, commit: entries.length };
+  const entries = type === 'bootstrap' ? bootstrapEntries(options) : [];
+  const hardState: HardState = { term: BOOTSTRAP_TERM, vote: 0n, commit: entries.length };
   await wal.append({ entries, hardState });
   return { wal, replay: { hardState, entries, marks: [] } };
 }
@@ -208,12 +208,12 @@ function newCluster<R>(options: OpenMemberOptions<R>): {
  * Returns the committed ConfChange entries that add the initial members. They start the log identically on each initial member,
  * so members that join later learn the initial membership through normal replication.
  */
-function foundingEntries<R>(options: OpenMemberOptions<R>): Entry[] {
+function bootstrapEntries<R>(options: OpenMemberOptions<R>): Entry[] {
   return newCluster(options).members.map(({ id, peerUrls }, i): Entry => {
     const member = { id, name: '', peerUrls, clientUrls: [], isLearner: false };
     const context = encodeConfChangeContext({ id: { instance: 0n, request: 0 }, member });
     const data = encodeConfChange({ transition: 'auto', changes: [{ type: 'add-voter', id }], context });
-    return { index: i + 1, term: FOUNDING_TERM, type: 'conf-change', data };
+    return { index: i + 1, term: BOOTSTRAP_TERM, type: 'conf-change', data };
   });
 }
 

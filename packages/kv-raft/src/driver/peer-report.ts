@@ -5,7 +5,7 @@ import { decodeEnvelope } from './envelope.ts';
 import type { Membership } from './membership.ts';
 
 /** The term of the bootstrap entries. The first election starts the next term. */
-export const FOUNDING_TERM = 1;
+export const BOOTSTRAP_TERM = 1;
 
 interface Reporter extends WalMetadata {
   readonly raft: Raft;
@@ -27,7 +27,7 @@ export function peerReportOf(reporter: Reporter, heardFrom: ReadonlySet<bigint>)
   }
   // A member restored from a backup has data without an election, and a member that joined has no bootstrap entries of its own.
   // Neither counts as new.
-  const isNew = raft.term === FOUNDING_TERM && raft.snapshot.index === 0 && raft.commitIndex > 0;
+  const isNew = raft.term === BOOTSTRAP_TERM && raft.snapshot.index === 0 && raft.commitIndex > 0;
   return {
     clusterId,
     memberId,

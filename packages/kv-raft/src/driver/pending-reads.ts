@@ -90,15 +90,15 @@ export class PendingReads {
 
   tick(): void {
     this.#tick++;
-    this.#askAgain((round) => this.#tick - round.tick > ROUND_TICKS_MAX);
+    this.#requeueLost((round) => this.#tick - round.tick > ROUND_TICKS_MAX);
   }
 
   /** Requeues all in-flight rounds, which are lost when the leader changes. */
   leaderChanged(): void {
-    this.#askAgain(() => true);
+    this.#requeueLost(() => true);
   }
 
-  #askAgain(isLost: (round: Round) => boolean): void {
+  #requeueLost(isLost: (round: Round) => boolean): void {
     for (const [context, round] of this.#rounds) {
       if (!isLost(round)) continue;
       this.#rounds.delete(context);

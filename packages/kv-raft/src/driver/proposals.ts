@@ -91,7 +91,7 @@ export class PendingProposals<R> {
   }
 
   /** Rejects queued proposals that require a term other than `leading`, which is undefined unless this member is the leader. */
-  keepTerm(leading: number | undefined): void {
+  rejectOtherTerms(leading: number | undefined): void {
     if (!this.#queue.some(({ term }) => term !== undefined && term !== leading)) return;
     const outdated = this.#queue.filter(({ term }) => term !== undefined && term !== leading);
     this.#queue = this.#queue.filter((each) => !outdated.includes(each));

@@ -19,9 +19,9 @@ export class Messages {
   /** Parses the .proto files. protobufjs is imported lazily, so that a member that serves no gRPC never loads it. */
   static async load(): Promise<Messages> {
     const { default: protobuf } = await import('protobufjs');
-    const folder = fileURLToPath(import.meta.resolve('#kv-raft/proto'));
+    const dir = fileURLToPath(import.meta.resolve('#kv-raft/proto'));
     const root = new protobuf.Root();
-    root.resolvePath = (_origin, target) => join(folder, target);
+    root.resolvePath = (_origin, target) => join(dir, target);
     await root.load(FILES, { keepCase: true });
     root.resolveAll();
     const types = root.lookup('etcdserverpb');

@@ -37,7 +37,7 @@ export function createMethods(messages: Messages, services: GrpcServices): Reado
     else
       methods.set(path, async (call) => {
         const request = messages.decode(requestType, await call.onlyMessage());
-        services.cluster.checkServes(path, request);
+        services.cluster.checkLearnerSupports(path, request);
         const response = await run(request, call.credentials);
         if (call.open) call.write(messages.encode(responseType, response));
       });
@@ -63,7 +63,7 @@ export function createMethods(messages: Messages, services: GrpcServices): Reado
   for (const path of ['/etcdserverpb.Watch/Watch', '/etcdserverpb.Lease/LeaseKeepAlive', ...health.keys()]) {
     const stream = methods.get(path);
     methods.set(path, async (call) => {
-      services.cluster.checkServes(path, {});
+      services.cluster.checkLearnerSupports(path, {});
       await stream?.(call);
     });
   }
@@ -77,7 +77,7 @@ function unaryCalls({ cluster, kv, lease, maintenance, auth }: GrpcServices): Re
   };
   const authCalls = authMethods(auth).map(({ grpc, run }): [string, Unary] => [
     grpc,
-    async (body, who) => encode.authAnswer(await run(body, who)),
+    async (body, credentials) => encode.authResponse(await run(body, credentials)),
   ]);
   const clusterCalls = clusterMethods(cluster).map(({ grpc, run }): [string, Unary] => [
     grpc,
@@ -85,25 +85,27 @@ function unaryCalls({ cluster, kv, lease, maintenance, auth }: GrpcServices): Re
   ]);
   return {
     ...Object.fromEntries(authCalls),
-    '/etcdserverpb.KV/Range': async (body, who) =>
-      encode.rangeResponse(await kv.range(etcd.decodeRangeRequest(body), who)),
-    '/etcdserverpb.KV/Put': async (body, who) => encode.putResponse(await kv.put(etcd.decodePutRequest(body), who)),
-    '/etcdserverpb.KV/DeleteRange': async (body, who) =>
-      encode.deleteRangeResponse(await kv.deleteRange(etcd.decodeDeleteRangeRequest(body), who)),
-    '/etcdserverpb.KV/Txn': async (body, who) => encode.txnResponse(await kv.txn(etcd.decodeTxnRequest(body), who)),
-    '/etcdserverpb.KV/Compact': async (body, who) =>
-      encode.onlyHeader(await kv.compact(etcd.decodeCompactionRequest(body), who)),
-    '/etcdserverpb.Lease/LeaseGrant': async (body, who) =>
-      encode.leaseGrantResponse(await lease.grant(etcd.decodeLeaseGrantRequest(body), who)),
-    '/etcdserverpb.Lease/LeaseRevoke': async (body, who) =>
-      encode.onlyHeader(await lease.revoke(etcd.decodeLeaseRequest(body).id, who)),
-    '/etcdserverpb.Lease/LeaseTimeToLive': async (body, who) =>
-      encode.leaseTimeToLiveResponse(await lease.timeToLive(etcd.decodeLeaseRequest(body), who)),
+    '/etcdserverpb.KV/Range': async (body, credentials) =>
+      encode.rangeResponse(await kv.range(etcd.decodeRangeRequest(body), credentials)),
+    '/etcdserverpb.KV/Put': async (body, credentials) =>
+      encode.putResponse(await kv.put(etcd.decodePutRequest(body), credentials)),
+    '/etcdserverpb.KV/DeleteRange': async (body, credentials) =>
+      encode.deleteRangeResponse(await kv.deleteRange(etcd.decodeDeleteRangeRequest(body), credentials)),
+    '/etcdserverpb.KV/Txn': async (body, credentials) =>
+      encode.txnResponse(await kv.txn(etcd.decodeTxnRequest(body), credentials)),
+    '/etcdserverpb.KV/Compact': async (body, credentials) =>
+      encode.onlyHeader(await kv.compact(etcd.decodeCompactionRequest(body), credentials)),
+    '/etcdserverpb.Lease/LeaseGrant': async (body, credentials) =>
+      encode.leaseGrantResponse(await lease.grant(etcd.decodeLeaseGrantRequest(body), credentials)),
+    '/etcdserverpb.Lease/LeaseRevoke': async (body, credentials) =>
+      encode.onlyHeader(await lease.revoke(etcd.decodeLeaseRequest(body).id, credentials)),
+    '/etcdserverpb.Lease/LeaseTimeToLive': async (body, credentials) =>
+      encode.leaseTimeToLiveResponse(await lease.timeToLive(etcd.decodeLeaseRequest(body), credentials)),
     '/etcdserverpb.Lease/LeaseLeases': async () => encode.leaseLeasesResponse(await lease.leases()),
     ...Object.fromEntries(clusterCalls),
     '/etcdserverpb.Maintenance/Status': () => encode.statusResponse(maintenance.status()),
-    '/etcdserverpb.Maintenance/Alarm': async (body, who) =>
-      encode.alarmResponse(await maintenance.alarm(etcd.decodeAlarmRequest(body), who)),
+    '/etcdserverpb.Maintenance/Alarm': async (body, credentials) =>
+      encode.alarmResponse(await maintenance.alarm(etcd.decodeAlarmRequest(body), credentials)),
     // Defragmentation is a no-op, because compaction already frees the memory.
     '/etcdserverpb.Maintenance/Defragment': () => ({}),
     '/etcdserverpb.Maintenance/Hash': hash,

@@ -3,7 +3,7 @@
  * defaults omitted.
  */
 import type * as etcd from '@naru/etcd';
-import type { AuthAnswer } from '../server/auth-methods.ts';
+import type { AuthResponse } from '../server/auth-methods.ts';
 
 export type ProtoObject = Record<string, unknown>;
 
@@ -170,28 +170,28 @@ const permissionNumbers = { READ: 0, WRITE: 1, READWRITE: 2 } as const satisfies
   number
 >;
 
-export function authAnswer(answer: AuthAnswer): ProtoObject {
-  const head = onlyHeader(answer);
-  switch (answer.kind) {
+export function authResponse(response: AuthResponse): ProtoObject {
+  const head = onlyHeader(response);
+  switch (response.kind) {
     case 'header':
       return head;
     case 'roles':
     case 'users':
-      return { ...head, [answer.kind]: answer.names };
+      return { ...head, [response.kind]: response.names };
     case 'permissions':
       return {
         ...head,
-        perm: answer.permissions.map(({ permType, key, rangeEnd }) => ({
+        perm: response.permissions.map(({ permType, key, rangeEnd }) => ({
           permType: permissionNumbers[permType],
           key: bytes(key),
           range_end: bytes(rangeEnd),
         })),
       };
     case 'token':
-      return { ...head, token: answer.token };
+      return { ...head, token: response.token };
     case 'status':
-      return { ...head, enabled: answer.enabled || undefined, authRevision: answer.authRevision };
+      return { ...head, enabled: response.enabled || undefined, authRevision: response.authRevision };
     default:
-      return answer satisfies never;
+      return response satisfies never;
   }
 }

@@ -42,7 +42,7 @@ export class KeyRecord {
   }
 
   /** Returns the version or tombstone written at exactly this revision, or undefined if it is compacted. */
-  madeBy(main: number, sub: number): Version | undefined {
+  writtenAt(main: number, sub: number): Version | undefined {
     for (let i = indexAt(this.#entries, main); i >= 0; i--) {
       const entry = this.#entries[i] as Entry;
       const found = this.#versionsOf(entry).find((each) => each.main === main && each.sub === sub);

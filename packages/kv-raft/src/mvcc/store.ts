@@ -95,7 +95,7 @@ export class MvccStore implements Disposable {
 
   /** Returns the version that a history entry refers to, or undefined if it is compacted. */
   versionOf({ key, main, sub }: Change): Version | undefined {
-    return this.#tree.get(key)?.madeBy(main, sub);
+    return this.#tree.get(key)?.writtenAt(main, sub);
   }
 
   /** Returns the key's version at the revision before `change`, unless the key did not exist or that revision is compacted. */

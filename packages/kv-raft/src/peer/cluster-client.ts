@@ -39,7 +39,7 @@ export async function fetchReport(
 }
 
 /** A peer's response to a hash request. The hash is valid only for these revisions; see KeySpaceHash. */
-export interface HashAnswer {
+export interface HashResponse {
   readonly hash: number;
   readonly revision: number;
   readonly compactRevision: number;
@@ -51,13 +51,13 @@ export interface HashAnswer {
  * Fetches a peer's key-space hash at `revision`.
  * @throws EtcdError if the peer cannot hash that revision; Error if it does not respond
  */
-export async function fetchHash(peerUrls: readonly string[], revision: number, tls: DynamicTls): Promise<HashAnswer> {
+export async function fetchHash(peerUrls: readonly string[], revision: number, tls: DynamicTls): Promise<HashResponse> {
   const [peerUrl] = peerUrls;
   if (peerUrl === undefined) throw new Error('the member has no peer URL');
   const url = new URL(`${HASH_PATH}?revision=${revision}`, peerUrl);
   const { status, body } = await get(url, tls, { timeoutMs: HASH_TIMEOUT_MS });
   if (status === 400) throw EtcdError.fromWire(grpcCodes.OutOfRange, body);
-  const answer = status === 200 ? (JSON.parse(body) as Partial<HashAnswer>) : {};
+  const answer = status === 200 ? (JSON.parse(body) as Partial<HashResponse>) : {};
   const { hash, revision: at, compactRevision, hashVersion } = answer;
   if (hash === undefined || at === undefined || compactRevision === undefined)
     throw new Error(`peer returned no hash (HTTP ${status})`);

@@ -31,7 +31,7 @@ export interface PeerReport extends RemoteCluster {
 /** Exchanges peer reports on behalf of a member without a log, before it joins Raft. */
 export interface Discovery {
   /** Returns the report from the first URL that responds, or undefined if none does. Never rejects. */
-  ask(peerUrls: readonly string[], options: { readonly signal: AbortSignal }): Promise<PeerReport | undefined>;
+  fetchReport(peerUrls: readonly string[], options: { readonly signal: AbortSignal }): Promise<PeerReport | undefined>;
   /** Serves `report` to peers until the result is disposed of. */
   serve(report: PeerReport): Promise<AsyncDisposable>;
 }

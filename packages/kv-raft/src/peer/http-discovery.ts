@@ -12,7 +12,10 @@ export class HttpDiscovery implements Discovery {
     this.#options = options;
   }
 
-  async ask(peerUrls: readonly string[], options: { readonly signal: AbortSignal }): Promise<PeerReport | undefined> {
+  async fetchReport(
+    peerUrls: readonly string[],
+    options: { readonly signal: AbortSignal },
+  ): Promise<PeerReport | undefined> {
     for (const url of peerUrls) {
       try {
         return await fetchReport(url, this.#options.tls, options);

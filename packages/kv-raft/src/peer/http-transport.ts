@@ -5,9 +5,9 @@ import { DynamicTls, rememberingLookup, type Clock, type Logger } from '@naru/co
 import { ByteWriter } from '../codec/bytes.ts';
 import type { Message, MsgSnap } from '../raft/message.ts';
 import type { WalMetadata } from '../wal/record.ts';
-import type { HashAnswer } from './cluster-client.ts';
+import type { HashResponse } from './cluster-client.ts';
 import { writeFrame } from './message-codec.ts';
-import { KEEPALIVE_TIMEOUT_MS, SNAPSHOT_PATH, SNAPSHOT_SILENCE_MS } from './peer-protocol.ts';
+import { KEEPALIVE_TIMEOUT_MS, SNAPSHOT_PATH, SNAPSHOT_IDLE_TIMEOUT_MS } from './peer-protocol.ts';
 import { PeerServer } from './peer-server.ts';
 import { openRequest, PeerStream } from './peer-stream.ts';
 import type { Peer, Transport, TransportHandlers } from './transport.ts';
@@ -22,9 +22,9 @@ interface HttpTransportOptions {
   /** Upstream's `--peer-client-cert-auth`. */
   readonly clientCertAuth?: boolean;
   /** Computes this member's key-space hash at a revision, for peers' corruption checks. @throws EtcdError */
-  readonly hashKv?: (revision: number) => Promise<HashAnswer>;
+  readonly hashKv?: (revision: number) => Promise<HashResponse>;
   /** Idle timeout while sending a snapshot. Default 60 s. */
-  readonly snapshotSilenceMs?: number;
+  readonly snapshotIdleTimeoutMs?: number;
   readonly logger: Logger;
   readonly clock: Clock;
   readonly random: () => number;
@@ -112,7 +112,7 @@ export class HttpTransport implements Transport {
     const onUnreachable = (): void => this.#handlers?.unreachable(peerId);
     const onRemoved = (): void => this.#handlers?.removed();
     const ownUrls = this.#ownUrls;
-    const told = { onReachable, onUnreachable, onRemoved };
+    const callbacks = { onReachable, onUnreachable, onRemoved };
     return new PeerStream({
       ids,
       peerId,
@@ -123,7 +123,7 @@ export class HttpTransport implements Transport {
       clock,
       random,
       logger,
-      ...told,
+      ...callbacks,
     });
   }
 
@@ -153,7 +153,7 @@ export class HttpTransport implements Transport {
     content: AsyncIterable<Uint8Array>,
     options: { readonly signal: AbortSignal },
   ): Promise<void> {
-    const { ids, snapshotSilenceMs = SNAPSHOT_SILENCE_MS } = this.#options;
+    const { ids, snapshotIdleTimeoutMs = SNAPSHOT_IDLE_TIMEOUT_MS } = this.#options;
     const url = this.#peerOf(message.to)?.peerUrls[0];
     if (url === undefined) throw new Error('the member has no known peer URL');
     const request = openRequest(
@@ -162,7 +162,7 @@ export class HttpTransport implements Transport {
       SNAPSHOT_PATH,
     );
     request.setSocketKeepAlive(true, KEEPALIVE_TIMEOUT_MS);
-    request.setTimeout(snapshotSilenceMs, () => request.destroy(new Error('timed out sending the snapshot')));
+    request.setTimeout(snapshotIdleTimeoutMs, () => request.destroy(new Error('timed out sending the snapshot')));
     const responded = once(request, 'response', options) as Promise<[IncomingMessage]>;
     // The receiver may respond before reading the whole body. Report its response then, rather than the broken pipe.
     const sent = pipeline(snapshotBody(message, content), request, options);

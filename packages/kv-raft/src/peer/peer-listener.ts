@@ -53,8 +53,8 @@ export class PeerListener implements AsyncDisposable {
 
   #createSecure(limits: object): Server {
     const { tls, clientCertAuth } = this.#options;
-    const asks = { requestCert: clientCertAuth, rejectUnauthorized: clientCertAuth };
-    const server = https.createServer({ ...limits, ...tls.current, ...asks }, this.#listener);
+    const handshake = { requestCert: clientCertAuth, rejectUnauthorized: clientCertAuth };
+    const server = https.createServer({ ...limits, ...tls.current, ...handshake }, this.#listener);
     renewServer(server, [tls], () => tls.current);
     return server;
   }

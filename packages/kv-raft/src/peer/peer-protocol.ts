@@ -34,7 +34,7 @@ export const KEEPALIVE_TIMEOUT_MS = 5000;
  * Idle timeout for the sender of a snapshot. The receiver responds only after syncing the snapshot to disk, which may be slow.
  * TCP keepalive detects a dead host sooner.
  */
-export const SNAPSHOT_SILENCE_MS = 60_000;
+export const SNAPSHOT_IDLE_TIMEOUT_MS = 60_000;
 
 export function idText(id: bigint): string {
   return id.toString(16);

@@ -2,7 +2,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Logger } from '@naru/component';
 import type { MsgSnap } from '../raft/message.ts';
 import type { WalMetadata } from '../wal/record.ts';
-import type { HashAnswer } from './cluster-client.ts';
+import type { HashResponse } from './cluster-client.ts';
 import { decodeMessage, FRAME_BYTES_MAX, FrameDecoder } from './message-codec.ts';
 import { PeerListener, type PeerListenerOptions } from './peer-listener.ts';
 import {
@@ -25,7 +25,7 @@ interface PeerServerOptions extends PeerListenerOptions {
   readonly logger: Logger;
   readonly isRemoved: (id: bigint) => boolean;
   /** Computes this member's key-space hash at a revision. @throws EtcdError */
-  readonly hashKv?: ((revision: number) => Promise<HashAnswer>) | undefined;
+  readonly hashKv?: ((revision: number) => Promise<HashResponse>) | undefined;
   /** Called when a member opens a stream, with the peer URLs that it advertises. */
   readonly onConnected: (id: bigint, urls: readonly string[]) => void;
 }
@@ -150,12 +150,12 @@ export class PeerServer implements AsyncDisposable {
  * Yields the request body with an idle timeout. The timeout is suspended while the consumer processes a chunk, so that a slow
  * local disk does not trigger it.
  */
-async function* heard(request: IncomingMessage): AsyncGenerator<Buffer, void, undefined> {
+async function* readWithIdleTimeout(request: IncomingMessage): AsyncGenerator<Buffer, void, undefined> {
   const { socket } = request;
   socket.setTimeout(KEEPALIVE_TIMEOUT_MS);
-  for await (const piece of request as AsyncIterable<Buffer>) {
+  for await (const chunk of request as AsyncIterable<Buffer>) {
     socket.setTimeout(0);
-    yield piece;
+    yield chunk;
     socket.setTimeout(KEEPALIVE_TIMEOUT_MS);
   }
   socket.setTimeout(0);
@@ -164,24 +164,24 @@ async function* heard(request: IncomingMessage): AsyncGenerator<Buffer, void, un
 async function readSnapshotRequest(
   request: IncomingMessage,
 ): Promise<{ readonly message: MsgSnap; readonly content: AsyncIterable<Uint8Array> }> {
-  const pieces = heard(request);
+  const chunks = readWithIdleTimeout(request);
   let head: Buffer = Buffer.alloc(0);
   const needed = (): number => (head.length < 4 ? 4 : 4 + head.readUInt32BE(0));
   while (head.length < needed()) {
     if (needed() > FRAME_BYTES_MAX) throw new Error('frame is too large');
-    const { value, done } = await pieces.next();
+    const { value, done } = await chunks.next();
     if (done === true) throw new Error('truncated request');
     head = Buffer.concat([head, value]);
   }
   const message = decodeMessage(head.subarray(4, needed()));
   if (message.type !== 'MsgSnap') throw new Error('not a snapshot');
-  return { message, content: rest(head.subarray(needed()), pieces) };
+  return { message, content: rest(head.subarray(needed()), chunks) };
 }
 
-async function* rest(first: Buffer, pieces: AsyncIterator<Buffer>): AsyncGenerator<Uint8Array> {
+async function* rest(first: Buffer, chunks: AsyncIterator<Buffer>): AsyncGenerator<Uint8Array> {
   if (first.length > 0) yield first;
   for (;;) {
-    const { value, done } = await pieces.next();
+    const { value, done } = await chunks.next();
     if (done === true) return;
     yield value;
   }

@@ -69,7 +69,7 @@ export class PeerStream {
   #isOpen = false;
   #failures = 0;
   #urlIndex = 0;
-  #lastHeard = 0;
+  #lastReceivedMs = 0;
   #openedAt: number | undefined;
   #cancelTimer: Cancel | undefined;
   #closed = false;
@@ -154,11 +154,11 @@ export class PeerStream {
       }
       this.#isOpen = true;
       this.#failures = 0;
-      this.#lastHeard = clock.monotonic();
-      this.#openedAt = this.#lastHeard;
+      this.#lastReceivedMs = clock.monotonic();
+      this.#openedAt = this.#lastReceivedMs;
       logger.info({ peer: idText(peerId), url }, 'peer stream open');
       response.on('data', () => {
-        this.#lastHeard = clock.monotonic();
+        this.#lastReceivedMs = clock.monotonic();
       });
       response.on('end', () => end(new Error('stream closed by peer')));
       this.#keepAlive(request);
@@ -173,7 +173,7 @@ export class PeerStream {
     const { clock } = this.#options;
     this.#cancelTimer = clock.after(KEEPALIVE_INTERVAL_MS, () => {
       if (this.#request !== request || !this.#isOpen) return;
-      if (clock.monotonic() - this.#lastHeard > KEEPALIVE_TIMEOUT_MS) {
+      if (clock.monotonic() - this.#lastReceivedMs > KEEPALIVE_TIMEOUT_MS) {
         request.destroy(new Error('peer keepalive timed out'));
         return;
       }

@@ -25,7 +25,7 @@ const SUSPICION_SHARE = 0.3;
  * Shortens the first election timeout after startup, because there is no leader when all members start together. If there is a
  * leader, its heartbeat arrives in time or its followers refuse the pre-vote.
  */
-export function hurryFirstElection(state: RaftState): void {
+export function shortenFirstElectionTimeout(state: RaftState): void {
   const { electionTicks, random } = state.options;
   state.randomizedElectionTicks = 1 + Math.floor(random() * SUSPICION_SHARE * electionTicks);
 }

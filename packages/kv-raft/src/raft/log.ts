@@ -156,7 +156,7 @@ export class RaftLog {
   }
 
   /** Returns the configuration changes at the start of the log, which add the initial members. Empty after compaction. */
-  foundingEntries(): readonly Entry[] {
+  bootstrapEntries(): readonly Entry[] {
     const end = this.#entries.findIndex(({ type }) => type !== 'conf-change');
     return this.#compactedIndex > 0 ? [] : this.#entries.slice(0, end === -1 ? undefined : end);
   }
@@ -230,7 +230,7 @@ export class RaftLog {
   }
 
   /** Records a snapshot that this member created. */
-  snapshotMade(snapshot: SnapshotMetadata): void {
+  snapshotSaved(snapshot: SnapshotMetadata): void {
     assert(snapshot.index <= this.applied, 'a snapshot must contain only applied entries');
     if (snapshot.index > this.snapshot.index) this.snapshot = snapshot;
   }

@@ -45,7 +45,7 @@ import {
   type ConfChange,
   type ConfChangeOutcome,
 } from './conf-change.ts';
-import { hup, hurryFirstElection, suspectLeader, tickElection } from './election.ts';
+import { hup, shortenFirstElectionTimeout, suspectLeader, tickElection } from './election.ts';
 import { RaftLog } from './log.ts';
 import { NONE, type ConfState, type Entry, type HardState, type Message, type Proposal } from './message.ts';
 import type { Role, SnapshotMetadata } from './message.ts';
@@ -212,8 +212,8 @@ export class Raft {
   }
 
   /** Shortens the first election timeout. Call it right after startup. */
-  hurryFirstElection(): void {
-    hurryFirstElection(this.#state);
+  shortenFirstElectionTimeout(): void {
+    shortenFirstElectionTimeout(this.#state);
   }
 
   /** Campaigns now, without waiting for the election timeout. */
@@ -294,8 +294,8 @@ export class Raft {
   }
 
   /** Records that a snapshot of the applied state was saved to disk. */
-  snapshotMade(snapshot: SnapshotMetadata): void {
-    this.#state.log.snapshotMade(snapshot);
+  snapshotSaved(snapshot: SnapshotMetadata): void {
+    this.#state.log.snapshotSaved(snapshot);
   }
 
   /** Discards the entries up to `index`, which must not exceed the latest snapshot's index. */

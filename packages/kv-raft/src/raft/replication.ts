@@ -52,7 +52,7 @@ function sendAppend(state: RaftState, to: bigint, progress: Progress): boolean {
   const logTerm = state.log.term(index);
   if (logTerm === undefined) return sendSnapshot(state, to, progress);
   // Send all bootstrap entries in one message. With only the first, the member that it adds would consider itself the sole voter.
-  const founding = index === 0 ? state.log.foundingEntries() : [];
+  const founding = index === 0 ? state.log.bootstrapEntries() : [];
   const batch = state.log.slice(progress.next, state.options.messageBytesMax);
   const entries = batch.length < founding.length ? founding : batch;
   progress.sent(entries);
@@ -144,11 +144,11 @@ export function handleAppendResponse(state: RaftState, message: MsgAppResp): voi
       break;
   }
   maybeCommit(state);
-  maybeHandOver(state, message.from);
+  maybeSendTimeoutNow(state, message.from);
 }
 
 /** Sends MsgTimeoutNow to the target of a leadership transfer once its log is up to date (Raft thesis, 3.10). */
-export function maybeHandOver(state: RaftState, id: bigint): void {
+export function maybeSendTimeoutNow(state: RaftState, id: bigint): void {
   if (state.leadTransferee !== id) return;
   if (state.tracker.progress.get(id)?.match !== state.log.lastIndex) return;
   state.send({ type: 'MsgTimeoutNow', from: state.id, to: id, term: state.term });

@@ -1,6 +1,6 @@
 import { hup } from './election.ts';
 import { NONE, type MsgTransferLeader } from './message.ts';
-import { maybeHandOver } from './replication.ts';
+import { maybeSendTimeoutNow } from './replication.ts';
 import type { RaftState } from './state.ts';
 
 /** Starts a leadership transfer to a voter (Raft thesis, 3.10). A follower forwards the request to the leader. */
@@ -18,7 +18,7 @@ export function transferLeader(state: RaftState, transferee: bigint): void {
   // Proposals are blocked during the transfer, so it is aborted after one election timeout.
   state.electionElapsed = 0;
   state.leadTransferee = transferee;
-  maybeHandOver(state, transferee);
+  maybeSendTimeoutNow(state, transferee);
 }
 
 export function handleTransferLeader(state: RaftState, message: MsgTransferLeader): void {

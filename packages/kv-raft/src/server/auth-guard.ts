@@ -78,7 +78,7 @@ export class AuthGuard {
 
   /** @throws EtcdError unless the caller is an authenticated user */
   async checkUser(credentials: Credentials | undefined): Promise<void> {
-    await this.check(credentials, ({ auth }, info) => auth.refuseStranger(info));
+    await this.check(credentials, ({ auth }, info) => auth.refuseUnauthenticated(info));
   }
 
   /** Authenticates a simple token. The token ends in the index of the entry that issued it, which a lagging member waits for. */

@@ -27,7 +27,7 @@ export const adminOnly: ReadonlySet<string> = new Set([
 ]);
 
 /** The response of an Auth method, before it is encoded for the gateway or gRPC. */
-export type AuthAnswer =
+export type AuthResponse =
   | { readonly kind: 'header'; readonly header: etcd.ResponseHeader }
   | { readonly kind: 'roles' | 'users'; readonly header: etcd.ResponseHeader; readonly names: readonly string[] }
   | {
@@ -46,7 +46,7 @@ export type AuthAnswer =
 interface AuthMethod {
   readonly grpc: string;
   readonly gateway: string;
-  readonly run: (body: unknown, credentials: Credentials) => Promise<AuthAnswer>;
+  readonly run: (body: unknown, credentials: Credentials) => Promise<AuthResponse>;
 }
 
 /** The methods of etcd's Auth service, with their gRPC and gateway paths. */
@@ -62,30 +62,33 @@ type Change = Parameters<AuthServer['change']>[0];
 
 /** Builds a method that proposes an auth operation and responds with only a header. */
 function change(auth: AuthServer, name: string, gateway: string, operation: (body: unknown) => Change): AuthMethod {
-  return method(name, gateway, async (body, who) => ({
+  return method(name, gateway, async (body, credentials) => ({
     kind: 'header',
-    ...(await auth.change(operation(body), who)),
+    ...(await auth.change(operation(body), credentials)),
   }));
 }
 
 function userMethods(auth: AuthServer): AuthMethod[] {
   return [
-    method('UserAdd', 'user/add', async (body, who) => ({
+    method('UserAdd', 'user/add', async (body, credentials) => ({
       kind: 'header',
-      ...(await auth.userAdd(etcd.decodeAuthUserAddRequest(body), who)),
+      ...(await auth.userAdd(etcd.decodeAuthUserAddRequest(body), credentials)),
     })),
-    method('UserGet', 'user/get', async (body, who) => ({
+    method('UserGet', 'user/get', async (body, credentials) => ({
       kind: 'roles',
-      ...(await auth.userGet(etcd.decodeAuthNameRequest(body).name, who)),
+      ...(await auth.userGet(etcd.decodeAuthNameRequest(body).name, credentials)),
     })),
-    method('UserList', 'user/list', async (_body, who) => ({ kind: 'users', ...(await auth.userList(who)) })),
+    method('UserList', 'user/list', async (_body, credentials) => ({
+      kind: 'users',
+      ...(await auth.userList(credentials)),
+    })),
     change(auth, 'UserDelete', 'user/delete', (body) => ({
       action: 'userDelete',
       ...etcd.decodeAuthNameRequest(body),
     })),
-    method('UserChangePassword', 'user/changepw', async (body, who) => ({
+    method('UserChangePassword', 'user/changepw', async (body, credentials) => ({
       kind: 'header',
-      ...(await auth.userChangePassword(etcd.decodeAuthPasswordRequest(body), who)),
+      ...(await auth.userChangePassword(etcd.decodeAuthPasswordRequest(body), credentials)),
     })),
     change(auth, 'UserGrantRole', 'user/grant', (body) => ({
       action: 'userGrantRole',
@@ -104,18 +107,21 @@ function roleMethods(auth: AuthServer): AuthMethod[] {
       action: 'roleAdd',
       role: etcd.decodeAuthNameRequest(body).name,
     })),
-    method('RoleGet', 'role/get', async (body, who) => ({
+    method('RoleGet', 'role/get', async (body, credentials) => ({
       kind: 'permissions',
-      ...(await auth.roleGet(etcd.decodeAuthRoleRequest(body).role, who)),
+      ...(await auth.roleGet(etcd.decodeAuthRoleRequest(body).role, credentials)),
     })),
-    method('RoleList', 'role/list', async (_body, who) => ({ kind: 'roles', ...(await auth.roleList(who)) })),
+    method('RoleList', 'role/list', async (_body, credentials) => ({
+      kind: 'roles',
+      ...(await auth.roleList(credentials)),
+    })),
     change(auth, 'RoleDelete', 'role/delete', (body) => ({
       action: 'roleDelete',
       ...etcd.decodeAuthRoleRequest(body),
     })),
-    method('RoleGrantPermission', 'role/grant', async (body, who) => ({
+    method('RoleGrantPermission', 'role/grant', async (body, credentials) => ({
       kind: 'header',
-      ...(await auth.roleGrantPermission(etcd.decodeAuthRoleGrantPermissionRequest(body), who)),
+      ...(await auth.roleGrantPermission(etcd.decodeAuthRoleGrantPermissionRequest(body), credentials)),
     })),
     change(auth, 'RoleRevokePermission', 'role/revoke', (body) => {
       const { role, key, rangeEnd } = etcd.decodeAuthRoleRevokePermissionRequest(body);
@@ -128,7 +134,10 @@ function stateMethods(auth: AuthServer): AuthMethod[] {
   return [
     change(auth, 'AuthEnable', 'enable', () => ({ action: 'enable' })),
     change(auth, 'AuthDisable', 'disable', () => ({ action: 'disable' })),
-    method('AuthStatus', 'status', async (_body, who) => ({ kind: 'status', ...(await auth.status(who)) })),
+    method('AuthStatus', 'status', async (_body, credentials) => ({
+      kind: 'status',
+      ...(await auth.status(credentials)),
+    })),
     method('Authenticate', 'authenticate', async (body) => ({
       kind: 'token',
       ...(await auth.authenticate(etcd.decodeAuthPasswordRequest(body))),
@@ -137,20 +146,20 @@ function stateMethods(auth: AuthServer): AuthMethod[] {
 }
 
 /** Encodes an Auth response as the gateway's JSON. */
-export function encodeAuthAnswer(answer: AuthAnswer): string {
-  switch (answer.kind) {
+export function encodeAuthResponse(response: AuthResponse): string {
+  switch (response.kind) {
     case 'header':
-      return etcd.encodeHeaderResponse(answer);
+      return etcd.encodeHeaderResponse(response);
     case 'roles':
     case 'users':
-      return etcd.encodeAuthNamesResponse(answer.kind, answer);
+      return etcd.encodeAuthNamesResponse(response.kind, response);
     case 'permissions':
-      return etcd.encodeAuthRoleGetResponse(answer);
+      return etcd.encodeAuthRoleGetResponse(response);
     case 'token':
-      return etcd.encodeAuthenticateResponse(answer);
+      return etcd.encodeAuthenticateResponse(response);
     case 'status':
-      return etcd.encodeAuthStatusResponse(answer);
+      return etcd.encodeAuthStatusResponse(response);
     default:
-      return answer satisfies never;
+      return response satisfies never;
   }
 }

@@ -93,7 +93,7 @@ export class AuthServer {
   async userGet(name: string, credentials: Credentials): Promise<OnlyHeader & { readonly names: readonly string[] }> {
     await this.#proposer.linearize();
     await this.#guard.check(credentials, ({ auth }, info) =>
-      info?.user === name ? auth.refuseStranger(info) : auth.refuseAdmin(info),
+      info?.user === name ? auth.refuseUnauthenticated(info) : auth.refuseAdmin(info),
     );
     const user = this.#machine.auth.user(name);
     if (user === undefined) throw new EtcdError('userNotFound');
@@ -108,7 +108,7 @@ export class AuthServer {
     await this.#proposer.linearize();
     await this.#guard.check(credentials, ({ auth }, info) =>
       info !== undefined && auth.user(info.user)?.roles.includes(role) === true
-        ? auth.refuseStranger(info)
+        ? auth.refuseUnauthenticated(info)
         : auth.refuseAdmin(info),
     );
     const permissions = this.#machine.auth.role(role);

@@ -59,7 +59,7 @@ export class ClusterServer {
   }
 
   /** @throws EtcdError notSupportedForLearner if this member is a learner and learners do not serve the request */
-  checkServes(path: string, request: unknown): void {
+  checkLearnerSupports(path: string, request: unknown): void {
     const { memberId, members } = this.#consensus.status();
     if (members !== this.#seen) {
       this.#seen = members;

@@ -6,7 +6,7 @@ import * as etcd from '@naru/etcd';
 import { renewServer, withoutSchemas, type DynamicTls, type Logger } from '@naru/component';
 import { EtcdError, isEtcdError } from '@naru/etcd';
 import type { AuthGuard, Credentials, CredentialsOf } from './auth-guard.ts';
-import { adminOnly, authMethods, encodeAuthAnswer } from './auth-methods.ts';
+import { adminOnly, authMethods, encodeAuthResponse } from './auth-methods.ts';
 import type { AuthServer } from './auth-server.ts';
 import { clusterMethods, type ClusterServer } from './cluster-server.ts';
 import type { HealthChecks } from './health.ts';
@@ -91,8 +91,8 @@ function newSecureServer(
   { tls, requestCert }: NonNullable<MonitoringOptions['https']>,
 ): FastifyInstance {
   const context = (): SecureContextOptions => ({ ...tls.current, minVersion: 'TLSv1.2' });
-  const asks = { ALPNProtocols: [...alpnProtocols], requestCert, rejectUnauthorized: requestCert };
-  const app = fastify({ ...base, https: { ...limits, ...context(), ...asks } });
+  const handshake = { ALPNProtocols: [...alpnProtocols], requestCert, rejectUnauthorized: requestCert };
+  const app = fastify({ ...base, https: { ...limits, ...context(), ...handshake } });
   renewServer(app.server, [tls], context);
   return app;
 }
@@ -118,7 +118,7 @@ export function createGateway(options: GatewayOptions): FastifyInstance {
     route.preHandler = async (request) => await guard.checkAdmin(credentialsOf(request));
   });
   app.addHook('preHandler', async (request) => {
-    if (request.method === 'POST') options.cluster.checkServes(request.url, request.body);
+    if (request.method === 'POST') options.cluster.checkLearnerSupports(request.url, request.body);
   });
   addCalls(app, options);
   addStreams(app, { ...options.streams, credentialsOf, connections: streams }, options.requestBytesMax);
@@ -131,22 +131,24 @@ type Call = (body: unknown, credentials: Credentials) => Promise<string> | strin
 
 function addCalls(app: FastifyInstance, options: GatewayOptions): void {
   const { kv, lease, maintenance, credentialsOf } = options;
-  const grant: Call = async (body, who) =>
-    etcd.encodeLeaseGrantResponse(await lease.grant(etcd.decodeLeaseGrantRequest(body), who));
-  const revoke: Call = async (body, who) =>
-    etcd.encodeHeaderResponse(await lease.revoke(etcd.decodeLeaseRequest(body).id, who));
-  const timeToLive: Call = async (body, who) =>
-    etcd.encodeLeaseTimeToLiveResponse(await lease.timeToLive(etcd.decodeLeaseRequest(body), who));
+  const grant: Call = async (body, credentials) =>
+    etcd.encodeLeaseGrantResponse(await lease.grant(etcd.decodeLeaseGrantRequest(body), credentials));
+  const revoke: Call = async (body, credentials) =>
+    etcd.encodeHeaderResponse(await lease.revoke(etcd.decodeLeaseRequest(body).id, credentials));
+  const timeToLive: Call = async (body, credentials) =>
+    etcd.encodeLeaseTimeToLiveResponse(await lease.timeToLive(etcd.decodeLeaseRequest(body), credentials));
   const leases: Call = async () => etcd.encodeLeaseLeasesResponse(await lease.leases());
   const calls: Record<string, Call> = {
-    '/v3/kv/range': async (body, who) =>
-      etcd.encodeRangeResponse(await kv.range(etcd.decodeRangeRequest(body), who, 'json')),
-    '/v3/kv/put': async (body, who) => etcd.encodePutResponse(await kv.put(etcd.decodePutRequest(body), who)),
-    '/v3/kv/deleterange': async (body, who) =>
-      etcd.encodeDeleteRangeResponse(await kv.deleteRange(etcd.decodeDeleteRangeRequest(body), who, 'json')),
-    '/v3/kv/txn': async (body, who) => etcd.encodeTxnResponse(await kv.txn(etcd.decodeTxnRequest(body), who, 'json')),
-    '/v3/kv/compaction': async (body, who) =>
-      etcd.encodeHeaderResponse(await kv.compact(etcd.decodeCompactionRequest(body), who)),
+    '/v3/kv/range': async (body, credentials) =>
+      etcd.encodeRangeResponse(await kv.range(etcd.decodeRangeRequest(body), credentials, 'json')),
+    '/v3/kv/put': async (body, credentials) =>
+      etcd.encodePutResponse(await kv.put(etcd.decodePutRequest(body), credentials)),
+    '/v3/kv/deleterange': async (body, credentials) =>
+      etcd.encodeDeleteRangeResponse(await kv.deleteRange(etcd.decodeDeleteRangeRequest(body), credentials, 'json')),
+    '/v3/kv/txn': async (body, credentials) =>
+      etcd.encodeTxnResponse(await kv.txn(etcd.decodeTxnRequest(body), credentials, 'json')),
+    '/v3/kv/compaction': async (body, credentials) =>
+      etcd.encodeHeaderResponse(await kv.compact(etcd.decodeCompactionRequest(body), credentials)),
     '/v3/lease/grant': grant,
     '/v3/lease/revoke': revoke,
     '/v3/kv/lease/revoke': revoke,
@@ -159,15 +161,15 @@ function addCalls(app: FastifyInstance, options: GatewayOptions): void {
       const { header, hash } = await maintenance.hashKv(etcd.decodeHashRequest(body).revision);
       return `{"header":${etcd.encodeHeader(header)},"hash":${hash}}`;
     },
-    '/v3/maintenance/alarm': async (body, who) =>
-      etcd.encodeAlarmResponse(await maintenance.alarm(etcd.decodeAlarmRequest(body), who)),
+    '/v3/maintenance/alarm': async (body, credentials) =>
+      etcd.encodeAlarmResponse(await maintenance.alarm(etcd.decodeAlarmRequest(body), credentials)),
     '/v3/maintenance/transfer-leadership': async (body) =>
       etcd.encodeHeaderResponse(await maintenance.moveLeader(etcd.decodeMoveLeaderRequest(body).targetId)),
     // Defragmentation is a no-op, because compaction already frees the memory.
     '/v3/maintenance/defragment': () => '{}',
   };
   for (const { gateway, run } of authMethods(options.auth))
-    calls[gateway] = async (body, who) => encodeAuthAnswer(await run(body, who));
+    calls[gateway] = async (body, credentials) => encodeAuthResponse(await run(body, credentials));
   for (const { gateway, run } of clusterMethods(options.cluster))
     calls[gateway] = async (body) => etcd.encodeMemberChangeResponse(await run(body));
   for (const [path, call] of Object.entries(calls))

@@ -127,9 +127,9 @@ export class MaintenanceServer {
       await this.#proposer.propose({ type: 'alarm', activate: true, memberId, alarm }, credentials);
       return { alarms: [{ memberId, alarm }] };
     }
-    const lifted = this.#machine.alarms.filter((each) => matches(each, memberId, alarm));
-    for (const each of lifted) await this.#proposer.propose({ type: 'alarm', activate: false, ...each }, credentials);
-    return { alarms: lifted };
+    const disarmed = this.#machine.alarms.filter((each) => matches(each, memberId, alarm));
+    for (const each of disarmed) await this.#proposer.propose({ type: 'alarm', activate: false, ...each }, credentials);
+    return { alarms: disarmed };
   }
 }
 

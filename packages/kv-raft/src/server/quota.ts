@@ -5,7 +5,7 @@ import type { Proposer } from './proposer.ts';
 import type { KvStateMachine } from '../state-machine/state-machine.ts';
 
 /** The NOSPACE alarm is disarmed when the store shrinks to this fraction of its quota. */
-const LIFT_SHARE = 0.9;
+const DISARM_FRACTION = 0.9;
 
 /**
  * Enforces the storage quota. A write that would exceed it is rejected and raises the NOSPACE alarm, which makes all members
@@ -44,12 +44,12 @@ export class Quota {
    * Disarms this member's NOSPACE alarm if enough space is free. The leader disarms all of them, because the member that raised
    * one may be down or removed.
    */
-  async lift({ isLeader }: { readonly isLeader: boolean }): Promise<void> {
-    if (this.#machine.store.sizeBytes > this.bytesMax * LIFT_SHARE) return;
-    const lifted = this.#machine.alarms.filter(
+  async disarmIfSpaceFreed({ isLeader }: { readonly isLeader: boolean }): Promise<void> {
+    if (this.#machine.store.sizeBytes > this.bytesMax * DISARM_FRACTION) return;
+    const disarmed = this.#machine.alarms.filter(
       ({ alarm, memberId }) => alarm === 'NOSPACE' && (isLeader || memberId === this.#memberId),
     );
-    for (const { memberId } of lifted) await this.#alarm({ activate: false, memberId });
+    for (const { memberId } of disarmed) await this.#alarm({ activate: false, memberId });
   }
 
   #raised(): boolean {

@@ -175,7 +175,7 @@ export class Services implements Disposable {
     this.#cancelHousekeeping = every(clock, HOUSEKEEPING_MS, () => {
       hub.notifyProgress();
       quota
-        .lift({ isLeader: consensus.isLeader })
+        .disarmIfSpaceFreed({ isLeader: consensus.isLeader })
         .catch((error: unknown) => logger.warn({ err: error }, 'failed to disarm the NOSPACE alarm'));
     });
   }

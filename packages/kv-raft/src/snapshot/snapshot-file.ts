@@ -1,6 +1,6 @@
 import { crc32c } from '@node-rs/crc32';
 import { ByteReader, ByteWriter, DecodeError } from '../codec/bytes.ts';
-import { PieceReader } from '../codec/piece-reader.ts';
+import { ChunkReader } from '../codec/chunk-reader.ts';
 import type { ConfState, SnapshotMetadata } from '../raft/message.ts';
 
 /** The metadata at the start of a snapshot file. */
@@ -72,14 +72,14 @@ export async function* encodeSnapshot(
   yield new ByteWriter(BLOCK_HEADER_BYTES).u32(0).u32(crc).view();
 }
 
-async function take(reader: PieceReader, count: number): Promise<Buffer> {
+async function take(reader: ChunkReader, count: number): Promise<Buffer> {
   const bytes = await reader.take(count);
   if (bytes.length < count) throw new DecodeError('snapshot is truncated');
   return bytes;
 }
 
 async function readBlock(
-  reader: PieceReader,
+  reader: ChunkReader,
   previous: number,
 ): Promise<{ readonly bytes: Buffer; readonly crc: number }> {
   const head = await take(reader, BLOCK_HEADER_BYTES);
@@ -99,7 +99,7 @@ async function readBlock(
 export async function decodeSnapshot(
   pieces: AsyncIterable<Uint8Array>,
 ): Promise<{ readonly header: SnapshotHeader; readonly chunks: AsyncGenerator<Uint8Array> }> {
-  const reader = new PieceReader(pieces);
+  const reader = new ChunkReader(pieces);
   try {
     const magic = (await take(reader, 4)).readUInt32BE(0);
     if (magic !== MAGIC) throw new DecodeError('not a snapshot');
@@ -117,7 +117,7 @@ export async function decodeSnapshot(
   }
 }
 
-async function* readChunks(reader: PieceReader, headerCrc: number): AsyncGenerator<Uint8Array> {
+async function* readChunks(reader: ChunkReader, headerCrc: number): AsyncGenerator<Uint8Array> {
   try {
     for (let crc = headerCrc; ;) {
       const block = await readBlock(reader, crc);

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { readPieces, type Disk } from '../disk/disk.ts';
+import { readFileChunks, type Disk } from '../disk/disk.ts';
 import type { SnapshotMark } from '../wal/record.ts';
 import { decodeSnapshot, encodeSnapshot, type SnapshotHeader } from './snapshot-file.ts';
 
@@ -77,7 +77,7 @@ export class SnapshotStore {
   async *readBytes(mark: SnapshotMark): AsyncGenerator<Uint8Array> {
     const file = await this.#disk.open(join(this.#directory, snapshotName(mark)));
     try {
-      yield* readPieces(file, READ_BYTES);
+      yield* readFileChunks(file, READ_BYTES);
     } finally {
       await file.close();
     }

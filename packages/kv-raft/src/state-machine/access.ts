@@ -42,8 +42,8 @@ export function refuseOperation(context: AccessContext, info: AuthInfo | undefin
 
 function refuseTxn(context: AccessContext, info: AuthInfo | undefined, txn: TxnOperation): Verdict {
   // Even a txn that touches no key requires an authenticated user.
-  const stranger = context.auth.refuseStranger(info);
-  if (stranger !== undefined) return stranger;
+  const refusal = context.auth.refuseUnauthenticated(info);
+  if (refusal !== undefined) return refusal;
   const comparison = (each: Comparison): Verdict => context.auth.refuseRange(info, each, 'read');
   const operation = (each: Operation): Verdict => refuseOperation(context, info, each);
   return firstOf(txn.compare, comparison) ?? firstOf(txn.success, operation) ?? firstOf(txn.failure, operation);
@@ -60,7 +60,7 @@ function refuseLease({ auth, leases }: AccessContext, info: AuthInfo | undefined
 /** Returns an error code unless the user may read all keys attached to a lease. */
 export function refuseLeaseKeys({ auth, leases }: AccessContext, info: AuthInfo | undefined, id: bigint): Verdict {
   return (
-    auth.refuseStranger(info) ??
+    auth.refuseUnauthenticated(info) ??
     firstOf(leases.get(id)?.keys ?? [], (key) => auth.refuseRange(info, { key, end: '' }, 'read'))
   );
 }
@@ -78,10 +78,10 @@ export function refuseCommand(context: AccessContext, info: AuthInfo | undefined
       return refuseOperation(context, info, command);
     case 'compaction':
     case 'leaseGrant':
-      return auth.refuseStranger(info);
+      return auth.refuseUnauthenticated(info);
     case 'leaseRevoke':
     case 'leaseExpire':
-      return auth.refuseStranger(info) ?? refuseLease(context, info, command.id);
+      return auth.refuseUnauthenticated(info) ?? refuseLease(context, info, command.id);
     case 'leaseKeepAlive':
       // As in etcd, any client that knows a lease's ID may renew it.
       return undefined;

@@ -6,7 +6,7 @@
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { crc32 } from 'node:zlib';
-import { PieceReader } from '../codec/piece-reader.ts';
+import { ChunkReader } from '../codec/chunk-reader.ts';
 import { SnapshotLoader, snapshotPayloads, type SnapshotHeader } from './snapshot.ts';
 import type { MvccStore } from '../mvcc/store.ts';
 import type { VersionArchive } from '../mvcc/version-archive.ts';
@@ -62,7 +62,7 @@ export async function readSnapshot(
   archive?: VersionArchive,
 ): Promise<{ readonly store: MvccStore; readonly header: SnapshotHeader }> {
   const loader = new SnapshotLoader(archive);
-  const source = new PieceReader(chunks);
+  const source = new ChunkReader(chunks);
   if (!(await source.take(MAGIC.length)).equals(MAGIC)) throw new RangeError('snapshot: unknown format');
   for (;;) {
     const head = await source.take(FRAME_HEAD_BYTES);

@@ -1,6 +1,6 @@
 import { crc32c } from '@node-rs/crc32';
 import { ByteReader, DecodeError, type ByteWriter } from '../codec/bytes.ts';
-import type { PieceReader } from '../codec/piece-reader.ts';
+import type { ChunkReader } from '../codec/chunk-reader.ts';
 import type { Entry, HardState } from '../raft/message.ts';
 
 /** Identifies the member and cluster that own the WAL. Written at the start of every segment. */
@@ -132,7 +132,7 @@ interface WalRecord {
 }
 
 /** Reads the next record; undefined at the end of the stream, or if the record is torn or corrupt. */
-export async function takeRecord(reader: PieceReader): Promise<WalRecord | undefined> {
+export async function takeRecord(reader: ChunkReader): Promise<WalRecord | undefined> {
   const head = await reader.take(RECORD_HEADER_BYTES);
   const header = readHeader(head);
   if (header === undefined) return undefined;

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
-import { PieceReader } from '../codec/piece-reader.ts';
-import { readPieces, readWhole, type Disk } from '../disk/disk.ts';
+import { ChunkReader } from '../codec/chunk-reader.ts';
+import { readFileChunks, readWhole, type Disk } from '../disk/disk.ts';
 import type { Entry, HardState } from '../raft/message.ts';
 import {
   hasRecordAfter,
@@ -34,7 +34,7 @@ export interface SegmentName {
 }
 
 /** Read size for segments. Entries are views of these chunks, so a chunk stays in memory as long as any of its entries. */
-const PIECE_BYTES = 4 << 20;
+const CHUNK_BYTES = 4 << 20;
 
 const segmentPattern = /^([0-9a-f]{16})-([0-9a-f]{16})\.wal$/u;
 
@@ -144,7 +144,7 @@ export async function replayWal(disk: Disk, directory: string, after = 0): Promi
   const first = segments[0];
   if (first !== undefined && replay.metadata === undefined)
     throw new WalCorruptError(join(directory, first.name), 0, 'the metadata record is missing');
-  if (replay.lastRecord !== undefined) await writeAgain(disk, directory, replay.lastRecord);
+  if (replay.lastRecord !== undefined) await rewriteRecord(disk, directory, replay.lastRecord);
   return replay;
 }
 
@@ -152,7 +152,7 @@ export async function replayWal(disk: Disk, directory: string, after = 0): Promi
  * Rewrites and syncs a record. After a failed fsync, the page cache can hold data that never reached the disk, and a later fsync
  * does not retry it. Only the last record can be affected, because each record is written after the previous one is durable.
  */
-async function writeAgain(
+async function rewriteRecord(
   disk: Disk,
   directory: string,
   record: { readonly path: string; readonly offset: number; readonly end: number },
@@ -177,7 +177,7 @@ async function replaySegment(
   options: { readonly isFirst: boolean },
 ): Promise<{ readonly end: number; readonly size: number }> {
   const file = await disk.open(path);
-  const reader = new PieceReader(readPieces(file, PIECE_BYTES));
+  const reader = new ChunkReader(readFileChunks(file, CHUNK_BYTES));
   try {
     const size = await file.size();
     let offset = 0;

@@ -5,7 +5,7 @@ import { setImmediate as turn } from 'node:timers/promises';
 import t from 'tap';
 import fc from 'fast-check';
 import { DecodeError } from '../../src/codec/bytes.ts';
-import { frame, FrameCutter, frameTypes, PREFACE, settingsFrame } from '../../src/grpc/http2/frames.ts';
+import { frame, FrameSplitter, frameTypes, PREFACE, settingsFrame } from '../../src/grpc/http2/frames.ts';
 import { HpackDecoder, HpackError } from '../../src/grpc/http2/hpack-decoder.ts';
 import { encodeHeaders } from '../../src/grpc/http2/hpack-encoder.ts';
 import { Http2Connection } from '../../src/grpc/http2/http2-connection.ts';
@@ -62,7 +62,7 @@ await t.test('frames come out as they went in, wherever they are cut', (t) => {
   fc.assert(
     fc.property(frames, fc.array(fc.integer({ min: 1, max: 40 }), { minLength: 1 }), (sent, cuts) => {
       const whole = Buffer.concat(sent.map((each) => frame(...each)));
-      const cutter = new FrameCutter();
+      const cutter = new FrameSplitter();
       const received: (readonly [number, number, number, Buffer])[] = [];
       for (let at = 0, i = 0; at < whole.length; i++) {
         const end = at + (cuts[i % cuts.length] ?? 1);
@@ -78,7 +78,7 @@ await t.test('frames come out as they went in, wherever they are cut', (t) => {
 
 /** A connection whose other side is `receive`, and what it sends. */
 function openConnection(): Disposable & { receive(chunk: Buffer): void; readonly types: number[]; closed: number } {
-  const cutter = new FrameCutter();
+  const cutter = new FrameSplitter();
   const types: number[] = [];
   const socket = new Duplex({
     read: () => undefined,

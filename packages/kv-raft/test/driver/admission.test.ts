@@ -113,7 +113,7 @@ await t.test('without answers a founder waits until it is stopped, and a joining
   const clock = new VirtualClock(undefined, { settleTurns: 1 });
   const serving = new Set<PeerReport>();
   const discovery: Discovery = {
-    ask: () => Promise.resolve(undefined),
+    fetchReport: () => Promise.resolve(undefined),
     serve(report) {
       serving.add(report);
       return Promise.resolve({ [Symbol.asyncDispose]: () => Promise.resolve(void serving.delete(report)) });

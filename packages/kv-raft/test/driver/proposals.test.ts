@@ -10,7 +10,7 @@ await t.test('what a leader proposes for its term dies with it, and nothing else
   const written = proposals.add('normal', data('put'), { signal });
   proposals.submit(() => ({ outcome: 'dropped', reason: 'no-leader' }), 3);
   t.equal(proposals.queued, 2, 'without a leader both wait');
-  proposals.keepTerm(undefined);
+  proposals.rejectOtherTerms(undefined);
   await t.rejects(expired, { code: 'leader-lost' });
   const submitted: string[] = [];
   proposals.submit((batch) => {
@@ -21,7 +21,7 @@ await t.test('what a leader proposes for its term dies with it, and nothing else
   proposals.resolve({ instance: 1n, request: 2 }, 'done');
   t.equal(await written, 'done');
   const bound = proposals.add('normal', data('expire'), { signal, term: 5 });
-  proposals.keepTerm(5);
+  proposals.rejectOtherTerms(5);
   proposals.submit(() => ({ outcome: 'appended' }), 5);
   proposals.resolve({ instance: 1n, request: 3 }, 'expired');
   t.equal(await bound, 'expired');
@@ -51,7 +51,7 @@ await t.test('a leader that hands over fails none of its writes', async (t) => {
   for (let i = 0; i < 200; i++) {
     writes.push(member.propose(Buffer.from(`${i}`), { signal }));
     if (i % 20 === 0) await new Promise((resolve) => setImmediate(resolve));
-    if (i === 100) void member.handOver();
+    if (i === 100) void member.tryTransferLeadership();
   }
   t.equal(new Set(await Promise.all(writes)).size, 200);
   t.equal(machine.items.length, 201, 'and does none twice');

@@ -67,7 +67,7 @@ export async function fuzz(options: { readonly count: number; readonly seed: num
     const before = await settledBytes(client, member.machine);
     await send(options.count - warmUp);
     const after = await settledBytes(client, member.machine);
-    await checkServes(client);
+    await checkLearnerSupports(client);
     return { sent, seconds: (performance.now() - started) / 1000, grownBytes: after - before };
   } finally {
     await rm(folder, { recursive: true, force: true });
@@ -187,7 +187,7 @@ async function settledBytes(client: EtcdClient, machine: KvStateMachine): Promis
   return least;
 }
 
-async function checkServes(client: EtcdClient): Promise<void> {
+async function checkLearnerSupports(client: EtcdClient): Promise<void> {
   const key = Buffer.from('after');
   const { header } = await client.put({ key, value: Buffer.from('noise') });
   const { kvs } = await client.range({ key });

@@ -4,7 +4,7 @@ import t from 'tap';
 import { eventually, SeededRandom } from '@naru/testkit';
 import { HpackDecoder, HpackError } from '../../src/grpc/http2/hpack-decoder.ts';
 import { encodeHeaders } from '../../src/grpc/http2/hpack-encoder.ts';
-import { errorCodes, frame, FrameCutter, frameTypes, PREFACE, settingsFrame } from '../../src/grpc/http2/frames.ts';
+import { errorCodes, frame, FrameSplitter, frameTypes, PREFACE, settingsFrame } from '../../src/grpc/http2/frames.ts';
 import { Http2Connection } from '../../src/grpc/http2/http2-connection.ts';
 import type { Http2Stream } from '../../src/grpc/http2/http2-stream.ts';
 
@@ -70,7 +70,7 @@ class RawClient {
   ended = false;
 
   constructor() {
-    const cutter = new FrameCutter();
+    const cutter = new FrameSplitter();
     this.socket = connectTcp(port, '127.0.0.1');
     this.socket.on('data', (chunk: Buffer) =>
       cutter.push(chunk, (type, flag, stream, payload) => this.frames.push({ type, flag, stream, payload })),

@@ -26,16 +26,16 @@ const membersWith = (name: string): string =>
 
 await t.test('the report of an older release is derived from its member list, and is never "new"', async (t) => {
   bodies = { '/members': membersWith('other') };
-  const report = await discovery.ask([url], options);
+  const report = await discovery.fetchReport([url], options);
   t.match(report, { clusterId: 0xffn, memberId: 0xbn, phase: 'running' });
   t.same(report?.participants, [0xan]);
   bodies = { '/members': membersWith('') };
-  t.equal((await discovery.ask([url], options))?.phase, 'unknown');
+  t.equal((await discovery.fetchReport([url], options))?.phase, 'unknown');
 });
 
 await t.test('a malformed report counts as no answer', async (t) => {
   for (const body of ['', 'null', '{"phase":"new"}', '{"phase":"new","lastEntry":{}}']) {
     bodies = { '/members/report': body, '/members': membersWith('') };
-    t.equal(await discovery.ask([url], options), undefined, body);
+    t.equal(await discovery.fetchReport([url], options), undefined, body);
   }
 });

@@ -28,7 +28,7 @@ await t.test('a snapshot whose receiver does not answer is given up, so that ano
   await using transport = new HttpTransport({
     ids: { memberId: 1n, clusterId: 9n },
     listenUrls: ['http://127.0.0.1:0'],
-    snapshotSilenceMs: 200,
+    snapshotIdleTimeoutMs: 200,
     clock: systemClock,
     random: Math.random,
     logger: silentLogger(),

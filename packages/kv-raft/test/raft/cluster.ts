@@ -103,7 +103,7 @@ export class Node {
     const { appliedIndex, confState } = this.raft.status;
     const term = this.applied.at(-1)?.term ?? 0;
     const snapshot = { index: appliedIndex, term, confState };
-    this.raft.snapshotMade(snapshot);
+    this.raft.snapshotSaved(snapshot);
     this.raft.compact(appliedIndex);
     this.disk.entries.splice(0, appliedIndex - this.disk.snapshot.index);
     this.disk.snapshot = snapshot;

@@ -176,7 +176,7 @@ await t.test('the ranges of a user count together: checked against single keys',
       const inAsked = keys.filter((key) => contains(asked, key));
       const all = inAsked.every((key) => held.some((range) => contains(range, key)));
       if (inAsked.length === 0) return true;
-      return set.holds(asked) === (all && (asked.end !== '\0' || held.some((range) => range.end === '\0')));
+      return set.covers(asked) === (all && (asked.end !== '\0' || held.some((range) => range.end === '\0')));
     }),
     { seed: 1, numRuns: 2000 },
   );

@@ -115,7 +115,7 @@ export class Faults {
       case 'pause':
         return host.pause(random.integer(10, 5000));
       case 'transfer':
-        for (const { running } of hosts()) void running?.member.handOver();
+        for (const { running } of hosts()) void running?.member.tryTransferLeadership();
         return undefined;
       default:
         return fault satisfies never;

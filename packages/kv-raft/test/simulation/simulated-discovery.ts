@@ -28,7 +28,7 @@ export class SimulatedDiscovery implements Discovery {
     this.#questions = options.life * 1e6;
   }
 
-  async ask(peerUrls: readonly string[]): Promise<PeerReport | undefined> {
+  async fetchReport(peerUrls: readonly string[]): Promise<PeerReport | undefined> {
     this.#attach();
     const id = ++this.#questions;
     const to = (peerUrls[0] ?? '').replace('http://', '');

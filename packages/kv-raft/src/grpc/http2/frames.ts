@@ -100,7 +100,7 @@ export function settingsFrame(values: readonly (readonly [setting: number, value
 }
 
 /** Splits a client's byte stream into HTTP/2 frames. */
-export class FrameCutter {
+export class FrameSplitter {
   #rest: Buffer | undefined;
 
   /** Calls `visit` for each frame that `chunk` completes. @throws Http2Error for an oversized frame; any error from `visit` */

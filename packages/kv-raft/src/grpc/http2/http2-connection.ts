@@ -5,7 +5,7 @@ import {
   frame,
   FRAME_BYTES_MAX,
   FRAME_HEAD_BYTES,
-  FrameCutter,
+  FrameSplitter,
   frameTypes,
   Http2Error,
   numbersFrame,
@@ -56,7 +56,7 @@ interface HeaderBlock {
 export class Http2Connection implements StreamConnection {
   readonly #socket: Socket;
   readonly #options: Http2ConnectionOptions;
-  readonly #cutter = new FrameCutter();
+  readonly #splitter = new FrameSplitter();
   readonly #hpack = new HpackDecoder(HEADER_BYTES_MAX);
   readonly #streams = new Map<number, Http2Stream>();
   /** Streams whose queued data is blocked by flow control or socket backpressure. */
@@ -130,7 +130,7 @@ export class Http2Connection implements StreamConnection {
     this.#write(numbersFrame(frameTypes.RST_STREAM, stream, errorCodes[code]));
   }
 
-  sendCredit(stream: number, bytes: number): void {
+  sendWindowUpdate(stream: number, bytes: number): void {
     this.#write(numbersFrame(frameTypes.WINDOW_UPDATE, stream, bytes));
   }
 
@@ -201,7 +201,7 @@ export class Http2Connection implements StreamConnection {
     try {
       const data = this.#preface === undefined ? chunk : this.#readPreface(chunk);
       if (data !== undefined)
-        this.#cutter.push(data, (type, flag, stream, payload) => this.#frame(type, flag, stream, payload));
+        this.#splitter.push(data, (type, flag, stream, payload) => this.#frame(type, flag, stream, payload));
     } catch (error) {
       if (error instanceof Http2Error) this.#end(error);
       else if (error instanceof HpackError) this.#end(new Http2Error('COMPRESSION_ERROR', error.message));

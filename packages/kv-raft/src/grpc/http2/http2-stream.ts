@@ -19,7 +19,7 @@ export interface StreamConnection {
   sendData(stream: number, parts: readonly Uint8Array[], length: number): void;
   sendHeaders(stream: number, block: Buffer, endStream: boolean): void;
   sendReset(stream: number, code: ErrorCode): void;
-  sendCredit(stream: number, bytes: number): void;
+  sendWindowUpdate(stream: number, bytes: number): void;
   /** Releases consumed bytes to the connection's receive window. */
   consumed(bytes: number): void;
   /** Registers a stream whose queued data is blocked, to be resumed when the connection can send again. */
@@ -129,7 +129,7 @@ export class Http2Stream {
     if (this.#remoteEnded) return;
     this.#uncredited += bytes;
     if (this.#uncredited < this.#receiveWindowBytes / 4) return;
-    this.#connection.sendCredit(this.id, this.#uncredited);
+    this.#connection.sendWindowUpdate(this.id, this.#uncredited);
     this.#uncredited = 0;
   }
 
