@@ -112,7 +112,6 @@ await t.test("the README's commands", async (t) => {
         await type(command);
         await up?.sees(/ is down[^]*3 of 3/u);
         const shown = normalizeOutput(up?.shown ?? '');
-        t.comment(up?.shown.slice(-1500) ?? '');
         for (const line of normalizeOutput(await textOf('README.md', 'Watch a failover')).split('\n'))
           t.match(shown, line, 'the README shows real output');
       },
