@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { readFile, writeFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { imageArchive } from '../../packages/naru/src/machine/oci-archive.ts';
-import { imageArchitecture } from '../../packages/naru/src/machine/own-images.ts';
+import { imageArchitecture } from '../../packages/naru/src/machine/built-in-images.ts';
 
 const run = promisify(execFile);
 

@@ -12,7 +12,7 @@ import { CriClient } from '../../packages/kubelet/src/runtime/cri/cri-client.ts'
 import { CriImages } from '../../packages/kubelet/src/runtime/cri/cri-images.ts';
 import type { StoredImage } from '../../packages/kubelet/src/runtime-service.ts';
 import { imageArchive } from '../../packages/naru/src/machine/oci-archive.ts';
-import { imageArchitecture } from '../../packages/naru/src/machine/own-images.ts';
+import { imageArchitecture } from '../../packages/naru/src/machine/built-in-images.ts';
 import { machineLimits } from '../../scripts/machine-limits.ts';
 import { ensureContainerd } from '../../scripts/programs.ts';
 import { writeBusyboxImage } from './busybox-image.ts';

@@ -11,7 +11,7 @@ import { unmountBelow } from '@naru/node';
 import { eventually } from '@naru/testkit';
 import { containerNetwork } from '../../packages/naru/src/machine/container-network.ts';
 import { imageArchive } from '../../packages/naru/src/machine/oci-archive.ts';
-import { imageArchitecture } from '../../packages/naru/src/machine/own-images.ts';
+import { imageArchitecture } from '../../packages/naru/src/machine/built-in-images.ts';
 import { ControlClient } from '../../packages/naru/src/supervisor/control-client.ts';
 import { ensureContainerd } from '../../scripts/programs.ts';
 import { writeBusyboxImage } from './busybox-image.ts';

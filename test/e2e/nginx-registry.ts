@@ -2,7 +2,7 @@
 import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import { imageArchive } from '../../packages/naru/src/machine/oci-archive.ts';
-import { imageArchitecture } from '../../packages/naru/src/machine/own-images.ts';
+import { imageArchitecture } from '../../packages/naru/src/machine/built-in-images.ts';
 import { CertificateAuthority } from '../../packages/naru/src/pki/certificate-authority.ts';
 
 const HOST = 'registry-1.docker.io';

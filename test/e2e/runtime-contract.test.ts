@@ -24,7 +24,7 @@ import type {
   RuntimeService,
 } from '../../packages/kubelet/src/runtime-service.ts';
 import { ContainerRuntimes, importImages } from '../../packages/naru/src/machine/container-runtimes.ts';
-import { pluginFolder } from '../../packages/naru/src/machine/requirements.ts';
+import { findCniPluginDir } from '../../packages/naru/src/machine/requirements.ts';
 import { machineLimits } from '../../scripts/machine-limits.ts';
 import { ensureContainerd } from '../../scripts/programs.ts';
 import { writeBusyboxImage } from './busybox-image.ts';
@@ -346,14 +346,14 @@ await t.test('process', async (t) => {
   });
 });
 
-const plugins = pluginFolder();
+const plugins = findCniPluginDir();
 const skip = programs === undefined || plugins === undefined ? 'containerd needs root' : false;
 await t.test('containerd', { skip }, async (t) => {
   const runFolder = `/run/naru-contract-${process.pid}`;
   // Nobody asks its pods anything, and no route leads from them.
-  const place = { folder: join(folder, 'containerd'), runFolder, bridge: `naru-${process.pid}` };
+  const place = { containerdDir: join(folder, 'containerd'), runFolder, bridge: `naru-${process.pid}` };
   const runtimes = await ContainerRuntimes.prepare([place], { plugins: plugins ?? '' });
-  const containerd = spawn('containerd', ['--config', join(place.folder, 'config.toml')], { stdio: 'ignore' });
+  const containerd = spawn('containerd', ['--config', join(place.containerdDir, 'config.toml')], { stdio: 'ignore' });
   try {
     const archive = join(folder, 'busybox.tar');
     await writeBusyboxImage(archive, { name: IMAGE, busybox: programs?.busybox ?? '' });

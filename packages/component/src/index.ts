@@ -3,7 +3,7 @@ export { syncDirectory, writeDurably, writeDurablySync } from './durable-file.ts
 export { hopByHopHeaders } from './http/hop-by-hop-headers.ts';
 export { http, https, refusePlainHttp, withoutSchemas } from './http/http.ts';
 export { listen } from './http/listen.ts';
-export { rememberingLookup } from './http/name-lookup.ts';
+export { cachedLookup, rememberingLookup } from './http/name-lookup.ts';
 export { onUpgrade, upgradeResponse } from './http/upgrades.ts';
 export { CertificateAuthority } from './pki/certificate-authority.ts';
 export { alternativeNames, CertificateSigner, newCertificateRequest, selfSign } from './pki/certificate-issuing.ts';

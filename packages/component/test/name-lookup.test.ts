@@ -1,7 +1,7 @@
 import type { LookupAddress } from 'node:dns';
 import { promisify } from 'node:util';
 import t from 'tap';
-import { rememberingLookup, type Resolve } from '../src/http/name-lookup.ts';
+import { cachedLookup, type Resolve } from '../src/http/name-lookup.ts';
 
 const address = (text: string): LookupAddress[] => [{ address: text, family: 4 }];
 
@@ -9,7 +9,7 @@ await t.test('a name that nobody answers for any more means what it last meant',
   const answers = [Promise.resolve(address('10.0.0.1')), new Promise<never>(() => undefined)];
   let calls = 0;
   const resolve: Resolve = async () => await (answers[calls++] ?? Promise.reject(new Error('asked too often')));
-  const lookup = promisify(rememberingLookup(resolve));
+  const lookup = promisify(cachedLookup(resolve));
   t.equal(await lookup('kv-1', {}), '10.0.0.1');
   t.same(await Promise.all([lookup('kv-1', {}), lookup('kv-1', { all: true })]), ['10.0.0.1', address('10.0.0.1')]);
   t.equal(calls, 2, 'the thread that is held up is one');
@@ -22,7 +22,7 @@ await t.test('a new answer counts at once, and so does that there is none', asyn
     if (next === undefined) throw Object.assign(new Error('getaddrinfo ENOTFOUND kv-1'), { code: 'ENOTFOUND' });
     return await Promise.resolve(next);
   };
-  const lookup = promisify(rememberingLookup(resolve));
+  const lookup = promisify(cachedLookup(resolve));
   t.equal(await lookup('kv-1', {}), '10.0.0.1');
   t.equal(await lookup('kv-1', { family: 4 }), '10.0.0.2');
   await t.rejects(lookup('kv-1', {}), { code: 'ENOTFOUND' });

@@ -1,5 +1,5 @@
 import { Client, Pool, type Dispatcher } from 'undici';
-import { DynamicTls, RenewedConnections, rememberingLookup, type TlsMaterial } from '@naru/component';
+import { DynamicTls, RenewedConnections, cachedLookup, type TlsMaterial } from '@naru/component';
 import { EtcdError } from '@naru/etcd';
 import { SilenceWatch } from './silence-watch.ts';
 import { EndpointRefusal, isHttp2Answer } from './wire-error.ts';
@@ -56,7 +56,7 @@ interface EndpointsOptions {
 export class Endpoints implements AsyncDisposable {
   readonly urls: readonly string[];
   readonly #tls: DynamicTls;
-  readonly #lookup = rememberingLookup();
+  readonly #lookup = cachedLookup();
   readonly #pools: readonly RenewedConnections<Pool>[];
   readonly #silences: readonly SilenceWatch[];
   #current: number;

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { formatHostPort } from '@naru/component';
 import type { ContainerNode } from './machine/container-network.ts';
 import { containerdSocket } from './machine/containerd-config.ts';
-import { pauseImageName } from './machine/own-images.ts';
+import { pauseImageName } from './machine/built-in-images.ts';
 import {
   ANY_ADDRESS,
   LOOPBACK,
@@ -481,14 +481,14 @@ function containerdProcess(base: Placement, i: number, { namespace, runFolder }:
     role: 'containerd',
     node: nodeName(i),
     package: 'containerd',
-    args: ['--config', join(containerdFolder(base.options.dataDir, i), 'config.toml')],
+    args: ['--config', join(containerdDirOf(base.options.dataDir, i), 'config.toml')],
     networkNamespace: namespace,
     healthUrl: `unix:${containerdSocket(runFolder)}`,
   };
 }
 
 /** The directory in which a node's containerd stores images and containers. */
-export const containerdFolder = (dataDir: string, i: number): string => join(dataDir, `containerd-${i}`);
+export const containerdDirOf = (dataDir: string, i: number): string => join(dataDir, `containerd-${i}`);
 
 /** A kube-proxy for the control plane's host, so that it can reach Services and pods and serve NodePorts like a node. */
 function hostProxyProcess(base: Placement, proxy: NonNullable<Placement['hostProxy']>): ProcessSpec {

@@ -9,7 +9,7 @@ import { saveOptions } from '../src/cluster-file.ts';
 import { loadCommand } from '../src/commands/load.ts';
 import { ImageArchive } from '../src/machine/image-archive.ts';
 import { imageArchive } from '../src/machine/oci-archive.ts';
-import { imageArchitecture } from '../src/machine/own-images.ts';
+import { imageArchitecture } from '../src/machine/built-in-images.ts';
 import { defaultOptions } from '../src/topology.ts';
 
 const architecture = imageArchitecture();

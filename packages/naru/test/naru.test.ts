@@ -18,11 +18,11 @@ import type { Command } from '../src/commands/command.ts';
 import { joinCommand } from '../src/commands/join.ts';
 import { tokenCommand } from '../src/commands/token.ts';
 import { upCommand } from '../src/commands/up.ts';
-import { authorityHash } from '../src/joining/authority-hash.ts';
+import { caCertHash } from '../src/joining/ca-cert-hash.ts';
 import { saveJoinOptions } from '../src/joining/node-file.ts';
 import { CertificateAuthority } from '../src/pki/certificate-authority.ts';
-import { describeTakenPort } from '../src/machine/taken-port.ts';
-import { firstEnd } from '../src/pki/certificate-ends.ts';
+import { describePortConflict } from '../src/machine/port-conflict.ts';
+import { earliestExpiry } from '../src/pki/certificate-expiry.ts';
 import { ensureClusterPki } from '../src/pki/cluster-pki.ts';
 import { controlSocketPath } from '../src/supervisor/control-server.ts';
 import { ManagedProcess } from '../src/supervisor/managed-process.ts';
@@ -108,7 +108,7 @@ await t.test('clusters side by side share neither ports nor addresses', async (t
 
 await t.test('a port that somebody else has is named, with the flag that chooses others', async (t) => {
   const mine = { ...options, portBase: 21_900 };
-  t.equal(await describeTakenPort(describeCluster(mine).processes, mine.portBase), undefined);
+  t.equal(await describePortConflict(describeCluster(mine).processes, mine.portBase), undefined);
   const listen = async (host: string, port: number): Promise<Server> => {
     const server = createTcpServer().listen({ host, port });
     t.teardown(() => server.close());
@@ -118,14 +118,14 @@ await t.test('a port that somebody else has is named, with the flag that chooses
   const [node = ''] = describeCluster(mine).nodeAddresses;
   const kubelet = await listen(node, 10_250);
   t.equal(
-    await describeTakenPort(describeCluster(mine).processes, mine.portBase),
+    await describePortConflict(describeCluster(mine).processes, mine.portBase),
     `cannot start kubelet-1: ${node}:10250 is already in use; stop the process that listens on this port, possibly on 0.0.0.0`,
   );
   kubelet.close();
   await once(kubelet, 'close');
   await listen('127.0.0.1', 21_913);
   t.equal(
-    await describeTakenPort(describeCluster(mine).processes, mine.portBase),
+    await describePortConflict(describeCluster(mine).processes, mine.portBase),
     'cannot start kv-2: 127.0.0.1:21913 is already in use; choose another port range, for example --port-base 22900',
     "members' own ports count, too",
   );
@@ -194,8 +194,8 @@ await t.test('joining: who may not, and what is wrong, is said before anything i
 await t.test('an authority is known by the hash that kubeadm prints, which stays as it is renewed', async (t) => {
   const authority = await CertificateAuthority.create('ca', Date.now());
   const key = new X509Certificate(authority.pem.cert).publicKey.export({ type: 'spki', format: 'der' });
-  t.equal(authorityHash(authority.pem.cert), `sha256:${createHash('sha256').update(key).digest('hex')}`);
-  t.equal(authorityHash((await authority.renewed(Date.now())).pem.cert), authorityHash(authority.pem.cert));
+  t.equal(caCertHash(authority.pem.cert), `sha256:${createHash('sha256').update(key).digest('hex')}`);
+  t.equal(caCertHash((await authority.renewed(Date.now())).pem.cert), caCertHash(authority.pem.cert));
 });
 
 await t.test('what the data on disk depends on cannot change, the rest is kept until it is chosen anew', async (t) => {
@@ -268,7 +268,7 @@ await t.test(
     };
     const dayMs = 86_400_000;
     const nowMs = Date.now();
-    const yearOf = async (): Promise<number> => Number((await firstEnd(pki.dir, dir)).slice(0, 4));
+    const yearOf = async (): Promise<number> => Number((await earliestExpiry(pki.dir, dir)).slice(0, 4));
     const read = async (name: string): Promise<string> => await readFile(join(dir, 'pki', name), 'utf8');
     await ensureClusterPki({ ...pki, nowMs: nowMs - 730 * dayMs });
     t.ok(new X509Certificate(await read('apiserver.crt')).validToDate.getTime() < nowMs, 'it has ended');

@@ -10,7 +10,7 @@ import { resetCommand } from '../src/commands/reset.ts';
 import { upCommand } from '../src/commands/up.ts';
 import { claimDataDir } from '../src/data-dir.ts';
 import { saveJoinOptions } from '../src/joining/node-file.ts';
-import { ownImages } from '../src/machine/own-images.ts';
+import { builtInImages } from '../src/machine/built-in-images.ts';
 import { certificateSubjects } from '../src/pki/certificate-subjects.ts';
 import { ensureClusterPki } from '../src/pki/cluster-pki.ts';
 import { defaultOptions, describeCluster } from '../src/topology.ts';
@@ -69,7 +69,7 @@ async function writeCluster(dataDir: string): Promise<void> {
     'containerd-1/root/content',
     'containerd-1/config.toml',
   );
-  await writeFile(join(dataDir, 'images.tar'), ownImages());
+  await writeFile(join(dataDir, 'images.tar'), builtInImages());
 }
 
 async function claimAndWriteCluster(dataDir: string): Promise<void> {

@@ -23,8 +23,8 @@ import { checkIdentityFiles } from '../src/joining/identity-check.ts';
 import { lastGoodJoinOptions, readJoinOptions, saveJoinOptions } from '../src/joining/node-file.ts';
 import { repairCniConfig } from '../src/machine/cni-config.ts';
 import { cniTemplate } from '../src/machine/containerd-config.ts';
-import { followIdentities } from '../src/observer/cluster-access.ts';
-import { firstEnd } from '../src/pki/certificate-ends.ts';
+import { watchCredentials } from '../src/observer/cluster-access.ts';
+import { earliestExpiry } from '../src/pki/certificate-expiry.ts';
 import { ensureClusterPki, type ClusterPkiOptions } from '../src/pki/cluster-pki.ts';
 import { killLeftovers, processStartTime, writeProcessTable } from '../src/supervisor/process-table.ts';
 
@@ -67,8 +67,8 @@ const node = { server, nodeName: 'a', nodeIp: '127.0.0.1', labels: [], network }
 /** What `naru status` reads. */
 async function readCredentials(dataDir: string): Promise<void> {
   const pki = join(dataDir, 'pki');
-  await followIdentities({ server, storeEndpoints: [], pki }, AbortSignal.abort());
-  await firstEnd(pki, dataDir);
+  await watchCredentials({ server, storeEndpoints: [], pki }, AbortSignal.abort());
+  await earliestExpiry(pki, dataDir);
 }
 
 await t.test('a damaged or missing CA or signing key is an error that changes nothing', async (t) => {

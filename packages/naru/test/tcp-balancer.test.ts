@@ -3,14 +3,14 @@ import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import t, { type Test } from 'tap';
-import { rememberingLookup } from '@naru/component';
+import { cachedLookup } from '@naru/component';
 import { TcpBalancer } from '../src/compose/tcp-balancer.ts';
 
 const names: Readonly<Record<string, readonly string[]>> = {
   pair: ['127.0.0.2', '127.0.0.3'],
   refusing: ['127.0.0.4'],
 };
-const lookup = rememberingLookup(async (name) => {
+const lookup = cachedLookup(async (name) => {
   const addresses = names[name];
   if (addresses === undefined) throw new Error('ENOTFOUND');
   return await Promise.resolve(addresses.map((address) => ({ address, family: 4 })));

@@ -16,7 +16,7 @@ const ofSystem: Resolve = async (hostname) =>
  * threads, for many seconds if the name is gone and the query times out. A few such calls stall all other lookups and file I/O.
  * This function therefore runs at most one lookup per name at a time, and returns the last result if the lookup is slow.
  */
-export function rememberingLookup(resolve: Resolve = ofSystem): LookupFunction {
+export function cachedLookup(resolve: Resolve = ofSystem): LookupFunction {
   const known = new Map<string, readonly LookupAddress[]>();
   const asked = new Map<string, Promise<readonly LookupAddress[]>>();
 
@@ -63,3 +63,6 @@ export function rememberingLookup(resolve: Resolve = ofSystem): LookupFunction {
     })();
   };
 }
+
+/** @deprecated Use `cachedLookup`. */
+export const rememberingLookup = cachedLookup;

@@ -190,12 +190,12 @@ export async function newCertificateRequest(
 /** Issues certificates with a CA's key. */
 export class CertificateSigner {
   /** When the CA certificate expires. */
-  readonly endMs: number;
+  readonly notAfterMs: number;
   readonly #issuer: Issuer;
 
-  private constructor(issuer: Issuer, endMs: number) {
+  private constructor(issuer: Issuer, notAfterMs: number) {
     this.#issuer = issuer;
-    this.endMs = endMs;
+    this.notAfterMs = notAfterMs;
   }
 
   /**

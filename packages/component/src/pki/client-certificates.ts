@@ -18,7 +18,7 @@ export interface ClientCertificate extends CertificateSubject {
  */
 export class ClientCertificates {
   readonly #clock: Clock;
-  readonly #known = new WeakMap<Socket, { readonly client: ClientCertificate; readonly endMs: number }>();
+  readonly #known = new WeakMap<Socket, { readonly client: ClientCertificate; readonly notAfterMs: number }>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -32,20 +32,20 @@ export class ClientCertificates {
       const certificate = socket.getPeerX509Certificate();
       if (certificate === undefined) return undefined;
       const client = { ...readSubject(certificate.toLegacyObject().subject), certificate };
-      known = { client, endMs: endOf(certificate) };
+      known = { client, notAfterMs: earliestExpiry(certificate) };
       this.#known.set(socket, known);
     }
-    return this.#clock.now() <= known.endMs ? known.client : undefined;
+    return this.#clock.now() <= known.notAfterMs ? known.client : undefined;
   }
 }
 
 /** The earliest expiry time in the certificate's chain. */
-function endOf(certificate: X509Certificate): number {
-  let endMs = Infinity;
+function earliestExpiry(certificate: X509Certificate): number {
+  let notAfterMs = Infinity;
   let current: X509Certificate | undefined = certificate;
   for (let length = 0; current !== undefined && length < CHAIN_LENGTH_MAX; length++) {
-    endMs = Math.min(endMs, Date.parse(current.validTo));
+    notAfterMs = Math.min(notAfterMs, Date.parse(current.validTo));
     current = current.issuerCertificate;
   }
-  return endMs;
+  return notAfterMs;
 }

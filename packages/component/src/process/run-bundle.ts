@@ -22,8 +22,8 @@ export function runBundle(name: string, digest: string, meta: ImportMeta): void 
   // Set the flags first: V8 rejects a code cache that was created with different flags.
   setV8Flags();
   const filename = join(meta.dirname, 'internal', `${name}.cjs`);
-  const folder = process.env['NODE_COMPILE_CACHE'];
-  const file = folder === undefined ? undefined : join(folder, `${name}-${process.version}.code`);
+  const cacheDir = process.env['NODE_COMPILE_CACHE'];
+  const file = cacheDir === undefined ? undefined : join(cacheDir, `${name}-${process.version}.code`);
   const cachedData = file === undefined ? undefined : readCode(file, digest);
   const script = new Script(readFileSync(filename, 'latin1'), {
     filename,

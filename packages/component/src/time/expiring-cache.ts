@@ -3,7 +3,7 @@ import type { Clock } from './clock.ts';
 interface Entry<T> {
   readonly value: Promise<T>;
   /** The expiry time on the monotonic clock; Infinity while the value is loading. */
-  endMs: number;
+  expiresAtMs: number;
 }
 
 /** A bounded TTL cache of asynchronous results. Concurrent requests for a key share one load. */
@@ -20,8 +20,8 @@ export class ExpiringCache<T> {
   /** Returns the cached value, or loads it. `ttlMs` gives the lifetime of a loaded value. Failures are not cached. */
   async get(key: string, ask: () => Promise<T>, ttlMs: (value: T) => number): Promise<T> {
     const known = this.#entries.get(key);
-    if (known !== undefined && this.#clock.monotonic() < known.endMs) return await known.value;
-    const entry: Entry<T> = { value: ask(), endMs: Infinity };
+    if (known !== undefined && this.#clock.monotonic() < known.expiresAtMs) return await known.value;
+    const entry: Entry<T> = { value: ask(), expiresAtMs: Infinity };
     this.#entries.delete(key);
     // Evict in insertion order.
     for (const oldest of this.#entries.keys()) {
@@ -31,7 +31,7 @@ export class ExpiringCache<T> {
     this.#entries.set(key, entry);
     try {
       const value = await entry.value;
-      entry.endMs = this.#clock.monotonic() + ttlMs(value);
+      entry.expiresAtMs = this.#clock.monotonic() + ttlMs(value);
       return value;
     } catch (error) {
       if (this.#entries.get(key) === entry) this.#entries.delete(key);

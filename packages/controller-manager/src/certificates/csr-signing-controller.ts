@@ -38,7 +38,7 @@ export class CsrSigningController extends KeyedLoop {
     if (refusal === undefined) {
       const lasting = durationMs(request, this.#options.durationMs);
       const pem = await signer.sign(asked, {
-        ...validity(lasting, clock.now(), signer.endMs),
+        ...validity(lasting, clock.now(), signer.notAfterMs),
         usages,
         isCa: false,
         hasKeyIdentifier: true,

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { pipeline } from 'node:stream/promises';
-import { DynamicTls, rememberingLookup, type Clock, type Logger } from '@naru/component';
+import { DynamicTls, cachedLookup, type Clock, type Logger } from '@naru/component';
 import { ByteWriter } from '../codec/bytes.ts';
 import type { Message, MsgSnap } from '../raft/message.ts';
 import type { WalMetadata } from '../wal/record.ts';
@@ -37,7 +37,7 @@ const REMOTES_MAX = 16;
 export class HttpTransport implements Transport {
   readonly #options: HttpTransportOptions;
   readonly #streams = new Map<bigint, { readonly urls: string; readonly stream: PeerStream }>();
-  readonly #lookup = rememberingLookup();
+  readonly #lookup = cachedLookup();
   #peers = new Map<bigint, Peer>();
   /** Members that have connected but are not in the local member list yet, like etcd's remotes. */
   readonly #remotes = new Map<bigint, Peer>();

@@ -17,7 +17,7 @@ import { processStartTime } from '../supervisor/process-table.ts';
 import { describeCluster, files, type ProcessSpec } from '../topology.ts';
 import { dataDirFlag, parseWords, splitArguments, type Command, type CommandContext } from './command.ts';
 import { followStopLimits } from './stop-limits.ts';
-import { endLeftovers, SECOND_CTRL_C, typed } from './supervise.ts';
+import { stopLeftovers, SECOND_CTRL_C, commandLine } from './supervise.ts';
 
 /** How long to wait for the supervisor to exit after its child processes have exited. */
 const EXIT_TIMEOUT_MS = 120_000;
@@ -103,7 +103,7 @@ async function stopInstallation(
   const installation = await findInstallation(dataDir, context);
   if (installation === undefined) return ofSupervisor;
   const { processes, release } = installation;
-  const ofPods = ofSupervisor ?? (await endLeftovers({ dataDir, processes, graceMs }, context));
+  const ofPods = ofSupervisor ?? (await stopLeftovers({ dataDir, processes, graceMs }, context));
   const mounted = volumeDirectories(processes).filter((each) => mountsBelow(each).length > 0);
   try {
     // Release even after a clean shutdown: the supervisor cannot report a failure of this last step.
@@ -144,13 +144,13 @@ To shorten a shutdown in progress, run this command again with --grace-period.`,
     const dataDir = resolve(context.cwd, values['data-dir']);
     await refuseCompose(dataDir, 'run `docker compose down`');
     context.signal.addEventListener('abort', () => context.remark(SECOND_CTRL_C));
-    const shorter = typed('down --grace-period 5s', dataDir, context);
+    const shorter = commandLine('down --grace-period 5s', dataDir, context);
     const hint = setTimeout(() => context.remark(`to shorten the wait: ${shorter}`), HINT_MS);
     if (values['grace-period'] !== undefined) clearTimeout(hint);
     const errors = await stopInstallation(dataDir, values['grace-period'], context).finally(() => clearTimeout(hint));
     if (errors === undefined) throw new NotRunningError(`no cluster is running in ${dataDir}`);
     if (errors.length > 0) {
-      const again = typed('down', dataDir, context);
+      const again = commandLine('down', dataDir, context);
       throw new RefusedError(
         `failed to stop the cluster completely:\n  ${errors.join('\n  ')}\nFix the cause and run \`${again}\` again.`,
       );

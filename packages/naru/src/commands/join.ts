@@ -14,7 +14,7 @@ import { readJoinOptions, saveJoinOptions } from '../joining/node-file.ts';
 import { requireContainers } from '../machine/container-runtimes.ts';
 import { JoinedMachine } from '../machine/joined-machine.ts';
 import { refuseOtherOwner } from '../machine/machine-claim.ts';
-import { describeTakenPort } from '../machine/taken-port.ts';
+import { describePortConflict } from '../machine/port-conflict.ts';
 import { componentCommand } from '../supervisor/component-command.ts';
 import { ControlClient } from '../supervisor/control-client.ts';
 import { killLeftovers } from '../supervisor/process-table.ts';
@@ -27,7 +27,7 @@ import {
   type Command,
   type CommandContext,
 } from './command.ts';
-import { supervise, superviseInBackground, typed } from './supervise.ts';
+import { supervise, superviseInBackground, commandLine } from './supervise.ts';
 
 const joinFlags = {
   ...dataDirFlag,
@@ -50,7 +50,7 @@ const joinFlags = {
 type JoinFlags = FlagValues<typeof joinFlags>;
 
 /** The local source address of the route to `address`. */
-async function addressTowards(address: string): Promise<string> {
+async function sourceAddressFor(address: string): Promise<string> {
   const socket = createSocket('udp4');
   try {
     // Connecting a UDP socket sends no packet; it only makes the kernel select a route.
@@ -97,7 +97,7 @@ async function joinCluster(dataDir: string, server: string, values: JoinFlags): 
     dataDir,
     server,
     nodeName: (values['node-name'] ?? hostname()).toLowerCase(),
-    nodeIp: await addressTowards(await addressOf(server)),
+    nodeIp: await sourceAddressFor(await addressOf(server)),
     findsIp: true,
     labels: [],
     ...choice,
@@ -112,7 +112,7 @@ async function joinCluster(dataDir: string, server: string, values: JoinFlags): 
 async function joinAgain(before: JoinOptions, values: JoinFlags): Promise<JoinOptions> {
   await checkIdentityFiles(before);
   const options = { ...before, ...chosen(values) };
-  const nodeIp = options.findsIp === true ? await addressTowards(await addressOf(options.server)) : options.nodeIp;
+  const nodeIp = options.findsIp === true ? await sourceAddressFor(await addressOf(options.server)) : options.nodeIp;
   await saveJoinOptions({ ...options, nodeIp });
   return { ...options, nodeIp };
 }
@@ -129,7 +129,7 @@ async function superviseHere(node: JoinedNode, values: JoinFlags, context: Comma
   const logger = createLogger({ name: 'naru', level: 'warn' });
   const onReady = async (): Promise<undefined> => {
     context.print(
-      `${nodeName} has joined ${server}. Ctrl-C stops the node; \`${typed('join', dataDir, context)}\` starts it again.`,
+      `${nodeName} has joined ${server}. Ctrl-C stops the node; \`${commandLine('join', dataDir, context)}\` starts it again.`,
     );
     return await Promise.resolve(undefined);
   };
@@ -168,7 +168,7 @@ async function joinMachine(context: CommandContext): Promise<number> {
   refuseOtherOwner({ runFolder: node.runFolder, dataDir });
   const leftovers = await killLeftovers(join(dataDir, files.processes));
   if (leftovers.length > 0) context.print(`killed processes left over from a previous run: ${leftovers.join(', ')}`);
-  const taken = await describeTakenPort(node.processes, 0);
+  const taken = await describePortConflict(node.processes, 0);
   if (taken !== undefined) {
     context.print(taken);
     return 1;
@@ -178,7 +178,7 @@ async function joinMachine(context: CommandContext): Promise<number> {
   const supervised = { command: ['join'], dataDir, processes: node.processes, timeoutMs: values.timeout };
   if ((await superviseInBackground(supervised, context)) === undefined) return 1;
   context.print(
-    `${options.nodeName} has joined ${options.server}. To stop the node: ${typed('down', dataDir, context)}`,
+    `${options.nodeName} has joined ${options.server}. To stop the node: ${commandLine('down', dataDir, context)}`,
   );
   return 0;
 }

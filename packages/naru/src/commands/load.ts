@@ -9,7 +9,7 @@ import { readJoinOptions } from '../joining/node-file.ts';
 import { importImages } from '../machine/container-runtimes.ts';
 import { ImageArchive, type ArchivedImage } from '../machine/image-archive.ts';
 import { refuseOtherOwner } from '../machine/machine-claim.ts';
-import { imageArchitecture } from '../machine/own-images.ts';
+import { imageArchitecture } from '../machine/built-in-images.ts';
 import { dataDirFlag, splitArguments, type Command, type CommandContext } from './command.ts';
 
 interface Target {

@@ -51,9 +51,9 @@ Clusters started by \`naru up\` or Docker Compose do not need this command.`,
       print: context.print,
     };
     await ensureClusterPki(options);
-    const { firstEnd } = await import('../pki/certificate-ends.ts');
+    const { earliestExpiry } = await import('../pki/certificate-expiry.ts');
     context.print(
-      `certificates and kubeconfigs are in ${dir}; earliest certificate expiry: ${await firstEnd(dir, dir)}`,
+      `certificates and kubeconfigs are in ${dir}; earliest certificate expiry: ${await earliestExpiry(dir, dir)}`,
     );
     if (values['keep-renewed'])
       await keepRenewed(options, { logger: createLogger({ name: 'naru', level: 'warn' }), signal: context.signal });

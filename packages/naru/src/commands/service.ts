@@ -6,7 +6,7 @@ import { runComponent } from '../compose/component-service.ts';
 import { runFront } from '../compose/front-service.ts';
 import { runNode, runToken } from '../compose/node-service.ts';
 import { runBackup, runRestore } from '../compose/restore-service.ts';
-import { addressesOf } from '../machine/own-addresses.ts';
+import { addressesOf } from '../machine/host-addresses.ts';
 import { ANY_ADDRESS, LOOPBACK } from '../placement.ts';
 import { StoreRecord } from '../store/store-record.ts';
 import { toArgs, type Topology } from '../topology.ts';

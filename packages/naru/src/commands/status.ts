@@ -7,7 +7,7 @@ import { RefusedError } from '../errors.ts';
 import { findCluster, findComposeCluster } from '../find-cluster.ts';
 import { readJoinOptions } from '../joining/node-file.ts';
 import { storeMembersOf } from '../observer/cluster-access.ts';
-import { firstEnd } from '../pki/certificate-ends.ts';
+import { earliestExpiry } from '../pki/certificate-expiry.ts';
 import { describeCorruption, describeDegraded } from '../store/store-advice.ts';
 import { describeStatus, leaderOf, quorumOf, type StoreStatus } from '../store/store-status.ts';
 import { ControlClient } from '../supervisor/control-client.ts';
@@ -125,7 +125,9 @@ States:
     // A joined node has no store, and its kubelet renews its certificates itself.
     if (topology === undefined) return 0;
     for (const text of storeAdvice(topology, members, context)) context.remark(text);
-    context.remark(`earliest certificate expiry: ${await firstEnd(compose?.pki ?? join(dataDir, files.pki), dataDir)}`);
+    context.remark(
+      `earliest certificate expiry: ${await earliestExpiry(compose?.pki ?? join(dataDir, files.pki), dataDir)}`,
+    );
     return 0;
   },
 };

@@ -20,7 +20,7 @@ export async function openStoreRecord(topology: Topology): Promise<void> {
 }
 
 /** Whether the built-in store has been bootstrapped. Without a store record (earlier releases), any Raft log counts. */
-async function isFounded(topology: Topology): Promise<boolean> {
+async function isBootstrapped(topology: Topology): Promise<boolean> {
   const record = new StoreRecord(topology);
   return record.exists() ? (await record.state()) === 'existing' : membersOf(topology).some(hasLog);
 }
@@ -33,11 +33,11 @@ export async function checkStore(topology: Topology, context: CommandContext): P
     const before = await resolveOptions(options.dataDir, {});
     const isMoving =
       before.etcd === undefined
-        ? await isFounded(describeCluster(before))
+        ? await isBootstrapped(describeCluster(before))
         : before.etcd.servers.join() !== etcd.servers.join();
     return await checkEtcd(topology, etcd, { isMoving, print: context.print });
   }
-  if (!(await isFounded(topology))) return;
+  if (!(await isBootstrapped(topology))) return;
   const members = membersOf(topology);
   const record = new StoreRecord(topology);
   const empty: string[] = [];

@@ -29,7 +29,7 @@ export interface Supervised {
 
 const PROGRESS_POLL_MS = 100;
 /** After this long without output, the processes that are not ready yet are listed. */
-const SAY_WHAT_IS_MISSING_MS = 5_000;
+const REPORT_PENDING_AFTER_MS = 5_000;
 const NAMED_MAX = 5;
 /** Share of the timeout after which a usable cluster with missing store members is reported as degraded, rather than stopped. */
 const DEGRADED_TIMEOUT_SHARE = 0.75;
@@ -87,7 +87,7 @@ async function showProgress(
         waiting.shift();
         continue;
       }
-      if (performance.now() - saidAt > SAY_WHAT_IS_MISSING_MS)
+      if (performance.now() - saidAt > REPORT_PENDING_AFTER_MS)
         say(`  waiting for ${names(missing) || 'nodes to be Ready'} (${seconds()})`);
       break;
     }
@@ -109,7 +109,7 @@ async function showProgress(
 }
 
 /** The command line that the user would type to run `naru COMMAND` on this data directory. */
-export function typed(command: string, dataDir: string, context: CommandContext): string {
+export function commandLine(command: string, dataDir: string, context: CommandContext): string {
   const isDefault = dataDir === resolve(context.cwd, dataDirFlag['data-dir'].default);
   return `${invocation(context)} ${command}${isDefault ? '' : ` --data-dir ${dataDir}`}`;
 }
@@ -204,7 +204,7 @@ async function serve(
  * Cleans up after a killed supervisor: kills its orphaned processes, then stops the pods as in a normal shutdown.
  * @returns an error message for each remaining container or mount; undefined if there were no orphaned processes
  */
-export async function endLeftovers(
+export async function stopLeftovers(
   { dataDir, processes, graceMs }: Pick<Supervised, 'dataDir' | 'processes'> & { readonly graceMs: number | undefined },
   context: CommandContext,
 ): Promise<readonly string[] | undefined> {

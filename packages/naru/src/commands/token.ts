@@ -8,7 +8,7 @@ import { parseFlags, UsageError, type FlagTable, type FlagValues } from '@naru/c
 import { resolveOptions, saveOptions } from '../cluster-file.ts';
 import { NotRunningError } from '../errors.ts';
 import { refuseCompose } from '../find-cluster.ts';
-import { authorityHash } from '../joining/authority-hash.ts';
+import { caCertHash } from '../joining/ca-cert-hash.ts';
 import {
   clusterObjects,
   PROXY_TOKEN,
@@ -17,8 +17,8 @@ import {
   type ClusterNetwork,
   type JoinToken,
 } from '../joining/cluster-objects.ts';
-import { openToMachines } from '../machine/neighbours.ts';
-import { addressesOf } from '../machine/own-addresses.ts';
+import { openToJoinedHosts } from '../machine/joined-hosts.ts';
+import { addressesOf } from '../machine/host-addresses.ts';
 import { describeCluster, files } from '../topology.ts';
 import { damagedCredentials, parses, readPem } from '../pki/pem-files.ts';
 import { dataDirFlag, formatTable, splitArguments, type Command, type CommandContext } from './command.ts';
@@ -79,7 +79,7 @@ async function ownCluster(dataDir: string): Promise<JoinableCluster> {
     pki,
     network: { podCidr, serviceCidr, loadBalancerCidr, nodeCidr, dnsServiceIp },
     async open() {
-      await openToMachines(containers, options.listen ?? '');
+      await openToJoinedHosts(containers, options.listen ?? '');
       await saveOptions({ ...options, joinable: true });
     },
   };
@@ -125,7 +125,7 @@ async function create(
   context: CommandContext,
 ): Promise<void> {
   const ca = (await readPem(join(pki, 'ca.crt'))) ?? '';
-  if (!parses(() => authorityHash(ca))) throw damagedCredentials(join(pki, 'ca.crt'));
+  if (!parses(() => caCertHash(ca))) throw damagedCredentials(join(pki, 'ca.crt'));
   const cluster = { server, 'certificate-authority-data': Buffer.from(ca).toString('base64') };
   const kubeconfig = { apiVersion: 'v1', kind: 'Config', clusters: [{ name: '', cluster }], users: [], contexts: [] };
   for (const { resource, object } of clusterObjects(network, JSON.stringify(kubeconfig))) {
@@ -137,7 +137,7 @@ async function create(
   await untilProxyToken(client);
   await open();
   context.remark('To add a node, run this as root on another host in the same network:');
-  context.print(`naru join ${server} --token ${token.id}.${token.secret} --ca-hash ${authorityHash(ca)}`);
+  context.print(`naru join ${server} --token ${token.id}.${token.secret} --ca-hash ${caCertHash(ca)}`);
 }
 
 const textOf = ({ data }: Secret, field: string): string => Buffer.from(data?.[field] ?? '', 'base64').toString();

@@ -12,9 +12,9 @@ import { ContainerMachine } from '../machine/container-machine.ts';
 import { CONTAINER_NODES_MAX } from '../machine/container-network.ts';
 import { requireContainers } from '../machine/container-runtimes.ts';
 import { refuseOtherOwner } from '../machine/machine-claim.ts';
-import { addressesOf } from '../machine/own-addresses.ts';
+import { addressesOf } from '../machine/host-addresses.ts';
 import { missingForEgress } from '../machine/requirements.ts';
-import { describeTakenPort } from '../machine/taken-port.ts';
+import { describePortConflict } from '../machine/port-conflict.ts';
 import { StoreObserver } from '../observer/store-observer.ts';
 import { etcdFlags, parseEtcdFlags } from '../store/etcd-flags.ts';
 import { prepareMember } from '../store/member-launch.ts';
@@ -39,7 +39,7 @@ import {
 import { runtimeNotice } from './runtime-notice.ts';
 import { checkStore, openStoreRecord } from './store-preflight.ts';
 import { storeCommands } from './store-commands.ts';
-import { supervise, superviseInBackground, typed, type Supervised, type SupervisedStore } from './supervise.ts';
+import { supervise, superviseInBackground, commandLine, type Supervised, type SupervisedStore } from './supervise.ts';
 import { printStore } from './watch.ts';
 
 const upFlags = {
@@ -143,7 +143,7 @@ function printReady(topology: Topology, values: UpFlags, status: ClusterStatus, 
     `  curl --cacert ${pem} --cert ${pem} ${topology.server}/api/v1/nodes`,
     `  export KUBECONFIG=${join(dataDir, files.adminKubeconfig)}`,
     `  kubectl apply -f ${join(root, 'examples', 'hello.yaml')}`,
-    `  ${typed(topology.etcd === undefined ? 'kill kv-leader' : 'status', dataDir, context)}`,
+    `  ${commandLine(topology.etcd === undefined ? 'kill kv-leader' : 'status', dataDir, context)}`,
     '',
     ...runtimeNotice(topology.options, {
       lowestPort: lowestBindablePort(),
@@ -207,8 +207,8 @@ async function superviseDetached(topology: Topology, values: UpFlags, context: C
   if (status === undefined) return 1;
   printReady(topology, values, status, context);
   context.print('The cluster is running in the background.');
-  context.print(`  To watch the store: ${typed('watch', options.dataDir, context)}`);
-  context.print(`  To stop the cluster: ${typed('down', options.dataDir, context)}`);
+  context.print(`  To watch the store: ${commandLine('watch', options.dataDir, context)}`);
+  context.print(`  To stop the cluster: ${commandLine('down', options.dataDir, context)}`);
   return 0;
 }
 
@@ -265,7 +265,7 @@ async function up(context: CommandContext): Promise<number> {
   if (topology.containers !== undefined) refuseOtherOwner({ runFolder: topology.containers.runFolder, dataDir });
   const leftovers = await killLeftovers(join(dataDir, files.processes));
   if (leftovers.length > 0) context.print(`killed processes left over from a previous run: ${leftovers.join(', ')}`);
-  const taken = await describeTakenPort(topology.processes, options.portBase);
+  const taken = await describePortConflict(topology.processes, options.portBase);
   if (taken !== undefined) {
     context.print(taken);
     return 1;

@@ -1,6 +1,6 @@
 /** The Compose service `naru`, which forwards the published ports and reports the cluster's state. */
 import { join } from 'node:path';
-import { rememberingLookup } from '@naru/component';
+import { cachedLookup } from '@naru/component';
 import type { CommandContext } from '../commands/command.ts';
 import { followCluster } from '../commands/watch.ts';
 import { ANY_ADDRESS, LOOPBACK, portOffsets } from '../placement.ts';
@@ -65,7 +65,7 @@ The cluster is ready. In another terminal:
 export async function runFront(topology: Topology, context: CommandContext): Promise<number> {
   await declareHealthCheck(`http://${HEALTH_ADDRESS}/readyz`);
   await using balancers = new AsyncDisposableStack();
-  const lookup = rememberingLookup();
+  const lookup = cachedLookup();
   for (const { port, hosts } of forwardedPorts(topology))
     await balancers.use(new TcpBalancer({ listen: { host: ANY_ADDRESS, port }, hosts, port, lookup })).start();
   // admin.pem is the last file that the `pki` service writes.

@@ -9,7 +9,7 @@ import type { CommandContext } from '../commands/command.ts';
 import { RefusedError } from '../errors.ts';
 import { KEPT, restoreMembers, type MemberPaths } from '../store/restore-members.ts';
 import { takeBackup } from '../store/take-backup.ts';
-import { takesConnections } from '../supervisor/health.ts';
+import { acceptsConnections } from '../supervisor/health.ts';
 import type { Topology } from '../topology.ts';
 
 const volumeOf = ({ name }: { readonly name: string }): string => join('/members', name);
@@ -35,7 +35,7 @@ export async function runRestore(topology: Topology, context: CommandContext): P
     throw new UsageError('usage: docker compose run --rm -T restore [--disable-auth] < FILE');
   const flags = [`--disable-auth=${parseFlags(disableAuthFlag, context.argv)['disable-auth']}`];
   for (const { name, clientUrl } of topology.members)
-    if (await takesConnections({ host: name, port: Number(new URL(clientUrl).port) }))
+    if (await acceptsConnections({ host: name, port: Number(new URL(clientUrl).port) }))
       throw new RefusedError(`${name} is running; stop the cluster with \`docker compose down\` first`);
   const file = join(tmpdir(), 'backup.db');
   await pipeline(context.stdin, createWriteStream(file, { mode: 0o600 }));

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { configMaps, isStatusError, secrets, type ConfigMap } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { UsageError, writeDurably } from '@naru/component';
-import { authorityHash } from './authority-hash.ts';
+import { caCertHash } from './ca-cert-hash.ts';
 import { INFO, NETWORK, PROXY_TOKEN, type ClusterNetwork } from './cluster-objects.ts';
 import { identityFiles } from './joined-node.ts';
 
@@ -19,7 +19,7 @@ interface KubeconfigCluster {
 }
 
 /** Fetches the cluster CA anonymously over unverified TLS, and authenticates it by its hash. @throws UsageError */
-async function findAuthority({ server, caHash }: JoinRequest): Promise<string> {
+async function fetchClusterCa({ server, caHash }: JoinRequest): Promise<string> {
   await using stranger = new RestClient({ server, insecureSkipTlsVerify: true });
   const { data } = await stranger.get(configMaps, INFO.name, INFO).catch((error: unknown): ConfigMap => {
     throw new UsageError(
@@ -28,7 +28,7 @@ async function findAuthority({ server, caHash }: JoinRequest): Promise<string> {
   });
   const { clusters } = JSON.parse(data?.['kubeconfig'] ?? '{"clusters":[]}') as KubeconfigCluster;
   const ca = Buffer.from(clusters[0]?.cluster['certificate-authority-data'] ?? '', 'base64').toString();
-  const found = ca === '' ? 'no CA' : authorityHash(ca);
+  const found = ca === '' ? 'no CA' : caCertHash(ca);
   if (found !== caHash)
     throw new UsageError(
       `--ca-hash does not match: ${server} presented ${found}; it is a different cluster, or the connection is being intercepted`,
@@ -56,7 +56,7 @@ const kubeconfigOf = (server: string, ca: string, token: string): string => {
  */
 export async function discover(request: JoinRequest, dataDir: string): Promise<ClusterNetwork> {
   const { server, token } = request;
-  const ca = await findAuthority(request);
+  const ca = await fetchClusterCa(request);
   await using client = new RestClient({ server, tls: { ca }, bearerToken: token });
   const asBootstrapper = async <T>(call: Promise<T>): Promise<T> =>
     await call.catch((error: unknown) => {

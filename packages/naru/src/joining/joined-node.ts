@@ -33,7 +33,7 @@ export interface JoinedNode {
   /** The name of the bridge interface for the node's pods. */
   readonly bridge: string;
   /** The directory in which containerd stores images and containers. */
-  readonly folder: string;
+  readonly containerdDir: string;
   readonly runFolder: string;
   readonly cgroup: string;
   readonly processes: readonly ProcessSpec[];
@@ -52,7 +52,7 @@ export function describeJoinedNode(options: JoinOptions): JoinedNode {
   const { dataDir, nodeName, nodeIp, labels, network } = options;
   const place = {
     bridge: 'naru0',
-    folder: join(dataDir, 'containerd'),
+    containerdDir: join(dataDir, 'containerd'),
     runFolder: runFolderOf(nodeName),
     cgroup: `/naru-${nodeName}`,
   };
@@ -87,7 +87,7 @@ export function describeJoinedNode(options: JoinOptions): JoinedNode {
       role: 'containerd',
       node: nodeName,
       package: 'containerd',
-      args: ['--config', join(place.folder, 'config.toml')],
+      args: ['--config', join(place.containerdDir, 'config.toml')],
       healthUrl: `unix:${join(place.runFolder, 'containerd.sock')}`,
     },
     {

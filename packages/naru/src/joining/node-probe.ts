@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { nodes } from '@naru/api';
 import { loadKubeconfig, RestClient } from '@naru/client';
-import { answers } from '../supervisor/health.ts';
+import { passesHealthCheck } from '../supervisor/health.ts';
 import type { Probe } from '../supervisor/supervisor.ts';
 import type { ProcessSpec } from '../topology.ts';
 import { identityFiles, type JoinedNode } from './joined-node.ts';
@@ -17,7 +17,7 @@ export class NodeProbe implements Probe, AsyncDisposable {
   }
 
   async isHealthy({ healthUrl }: ProcessSpec): Promise<boolean> {
-    return await answers(healthUrl);
+    return await passesHealthCheck(healthUrl);
   }
 
   async readyNodes(): Promise<readonly string[]> {

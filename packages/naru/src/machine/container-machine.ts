@@ -1,5 +1,5 @@
 import { removeCgroup, removeTree, unmountTree } from '@naru/node';
-import { clusterDnsAddress, containerdFolder, type ClusterOptions, type Topology } from '../topology.ts';
+import { clusterDnsAddress, containerdDirOf, type ClusterOptions, type Topology } from '../topology.ts';
 import type { ContainerNetwork } from './container-network.ts';
 import { ContainerRuntimes, requireContainers } from './container-runtimes.ts';
 import { claimMachine, isFromEarlierRelease, ownsMachine } from './machine-claim.ts';
@@ -38,7 +38,7 @@ export class ContainerMachine implements AsyncDisposable {
       machines: options.joinable === true ? options.listen : undefined,
     });
     const nodes = containers.nodes.map(({ runFolder }, i) => ({
-      folder: containerdFolder(options.dataDir, i + 1),
+      containerdDir: containerdDirOf(options.dataDir, i + 1),
       runFolder,
       bridge: 'cni0',
     }));

@@ -10,8 +10,8 @@ import { UsageError } from '@naru/component';
 import { locateImage } from '@naru/node';
 import { repairCniConfig } from './cni-config.ts';
 import { cniTemplate, containerdConfig, containerdSocket } from './containerd-config.ts';
-import { ownImages } from './own-images.ts';
-import { mayLowerOomScore, missingRequirements, pluginFolder } from './requirements.ts';
+import { builtInImages } from './built-in-images.ts';
+import { mayLowerOomScore, missingRequirements, findCniPluginDir } from './requirements.ts';
 
 const run = promisify(execFile);
 /** The containerd namespace that CRI uses. */
@@ -55,15 +55,15 @@ export async function importImages(runFolder: string, archive: string | Readable
  */
 export function requireContainers(env: NodeJS.ProcessEnv, wish: string): string {
   const missing = missingRequirements(env);
-  const plugins = pluginFolder();
+  const plugins = findCniPluginDir();
   if (missing.length > 0 || plugins === undefined)
     throw new UsageError(`this host does not meet the requirements of ${wish}:\n  ${missing.join('\n  ')}`);
   return plugins;
 }
 
-interface RuntimeFolders {
+interface RuntimeDirs {
   /** Holds the images and containers. */
-  readonly folder: string;
+  readonly containerdDir: string;
   readonly runFolder: string;
   /** The name of the bridge interface for the node's pods. */
   readonly bridge: string;
@@ -74,24 +74,24 @@ export class ContainerRuntimes implements AsyncDisposable {
   readonly #stop = new AbortController();
   readonly #imports: Promise<unknown>;
 
-  private constructor(nodes: readonly RuntimeFolders[], images: Buffer) {
+  private constructor(nodes: readonly RuntimeDirs[], images: Buffer) {
     this.#imports = Promise.all(nodes.map(async ({ runFolder }) => await this.#import(runFolder, images)));
   }
 
   /** Writes the containerd and CNI configuration of each node. */
   static async prepare(
-    nodes: readonly RuntimeFolders[],
+    nodes: readonly RuntimeDirs[],
     { plugins }: { readonly plugins: string },
   ): Promise<ContainerRuntimes> {
-    for (const { folder, runFolder, bridge } of nodes) {
-      await mkdir(folder, { recursive: true, mode: 0o711 });
+    for (const { containerdDir, runFolder, bridge } of nodes) {
+      await mkdir(containerdDir, { recursive: true, mode: 0o711 });
       await mkdir(runFolder, { recursive: true, mode: 0o711 });
-      const config = { folder, runFolder, pluginFolder: plugins, restrictOomScoreAdj: !mayLowerOomScore() };
-      await writeFile(join(folder, 'config.toml'), containerdConfig(config));
-      await writeFile(join(folder, 'cni.template'), cniTemplate(folder, bridge));
-      await repairCniConfig(folder);
+      const config = { containerdDir, runFolder, cniPluginDir: plugins, restrictOomScoreAdj: !mayLowerOomScore() };
+      await writeFile(join(containerdDir, 'config.toml'), containerdConfig(config));
+      await writeFile(join(containerdDir, 'cni.template'), cniTemplate(containerdDir, bridge));
+      await repairCniConfig(containerdDir);
     }
-    return new ContainerRuntimes(nodes, ownImages());
+    return new ContainerRuntimes(nodes, builtInImages());
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -1,12 +1,12 @@
 import { join } from 'node:path';
-import { pauseImageName } from './own-images.ts';
+import { pauseImageName } from './built-in-images.ts';
 
 interface ContainerdOptions {
   /** Holds the images and containers of one node. */
-  readonly folder: string;
+  readonly containerdDir: string;
   /** Holds containerd's socket and the state that does not survive a reboot. */
   readonly runFolder: string;
-  readonly pluginFolder: string;
+  readonly cniPluginDir: string;
   /** Set if the host does not allow lowering oom_score_adj. Containers then get no lower value than containerd's own. */
   readonly restrictOomScoreAdj: boolean;
 }
@@ -20,10 +20,15 @@ const quote = (text: string): string => JSON.stringify(text);
  * The config.toml of a node's containerd. It keeps all state in the node's own directories, and takes the pod network from
  * `cniTemplate`.
  */
-export function containerdConfig({ folder, runFolder, pluginFolder, restrictOomScoreAdj }: ContainerdOptions): string {
+export function containerdConfig({
+  containerdDir,
+  runFolder,
+  cniPluginDir,
+  restrictOomScoreAdj,
+}: ContainerdOptions): string {
   const cri = 'plugins."io.containerd.grpc.v1.cri"';
   return `version = 2
-root = ${quote(join(folder, 'root'))}
+root = ${quote(join(containerdDir, 'root'))}
 state = ${quote(join(runFolder, 'state'))}
 disabled_plugins = [
   "io.containerd.snapshotter.v1.aufs", "io.containerd.snapshotter.v1.btrfs", "io.containerd.snapshotter.v1.devmapper",
@@ -45,19 +50,19 @@ disabled_plugins = [
         SystemdCgroup = false
         Root = ${quote(join(runFolder, 'runc'))}
   [${cri}.cni]
-    bin_dir = ${quote(pluginFolder)}
-    conf_dir = ${quote(join(folder, 'cni'))}
-    conf_template = ${quote(join(folder, 'cni.template'))}
+    bin_dir = ${quote(cniPluginDir)}
+    conf_dir = ${quote(join(containerdDir, 'cni'))}
+    conf_template = ${quote(join(containerdDir, 'cni.template'))}
   [${cri}.registry]
-    config_path = ${quote(join(folder, 'certs.d'))}
+    config_path = ${quote(join(containerdDir, 'certs.d'))}
 `;
 }
 
 /** The CNI configuration template. containerd fills in the pod CIDR when the kubelet passes it on. */
-export function cniTemplate(folder: string, bridgeName: string): string {
+export function cniTemplate(containerdDir: string, bridgeName: string): string {
   const ipam = {
     type: 'host-local',
-    dataDir: join(folder, 'addresses'),
+    dataDir: join(containerdDir, 'addresses'),
     ranges: [[{ subnet: '{{.PodCIDR}}' }]],
     routes: [{ dst: '0.0.0.0/0' }],
   };

@@ -6,7 +6,7 @@ import { promisify } from 'node:util';
 import type { HostPort } from '@naru/component';
 import { namespaceFile, type ContainerNetwork } from './container-network.ts';
 import { addRules, removeRules, type Rule } from './firewall.ts';
-import { FORWARDING, switchOn } from './kernel-settings.ts';
+import { FORWARDING, enableSysctl } from './kernel-settings.ts';
 
 const run = promisify(execFile);
 
@@ -24,7 +24,7 @@ function rulesOf({ hostInterface, nodeCidr, podCidr }: ContainerNetwork): readon
 }
 
 export async function openEgress(network: ContainerNetwork, dns: HostPort): Promise<void> {
-  await switchOn(FORWARDING, network.runFolder);
+  await enableSysctl(FORWARDING, network.runFolder);
   await addRules(rulesOf(network), network.hostInterface);
   for (const { namespace } of network.nodes) {
     await run('ip', ['-n', namespace, 'route', 'replace', 'default', 'via', network.hostAddress]);

@@ -6,7 +6,7 @@ import { removeCgroup, removeRoutes, removeTree, setRoute, unmountTree } from '@
 import type { JoinedNode } from '../joining/joined-node.ts';
 import { ContainerRuntimes, requireContainers } from './container-runtimes.ts';
 import { addRules, removeRules, type Rule } from './firewall.ts';
-import { FORWARDING, restoreSettings, switchOn } from './kernel-settings.ts';
+import { FORWARDING, restoreSysctls, enableSysctl } from './kernel-settings.ts';
 import { claimMachine, isFromEarlierRelease, ownsMachine } from './machine-claim.ts';
 import { serviceRanges } from './machine-network.ts';
 import { killStrayContainers } from './stray-containers.ts';
@@ -58,11 +58,11 @@ export class JoinedMachine implements AsyncDisposable {
     const { network, nodeIp, dataDir } = node.options;
     if (ownsMachine({ runFolder, dataDir })) await removeRoutesOfEarlierRelease(node);
     await claimMachine({ runFolder, dataDir }, async () => await removeAll(node, kubeProxy));
-    await switchOn(FORWARDING, runFolder);
+    await enableSysctl(FORWARDING, runFolder);
     await run('modprobe', ['br_netfilter']).catch(() => undefined);
     // Service replies between pods on one node cross only the bridge, and must pass through netfilter to have their DNAT
     // reversed.
-    await switchOn(BRIDGED, runFolder);
+    await enableSysctl(BRIDGED, runFolder);
     if (network.nodeCidr !== undefined) await setRoute({ cidr: network.nodeCidr, via: gateway });
     // Route the Service ranges locally, so that packets for them never leave the host.
     for (const cidr of serviceRanges(network)) await setRoute({ cidr, src: nodeIp });
@@ -107,7 +107,7 @@ async function removeAll(node: JoinedNode, kubeProxy: readonly string[]): Promis
   await run(program, [...first, '--cleanup']).catch(ignore);
   await run('ip', ['link', 'del', bridge]).catch(ignore);
   await removeHostPortChains();
-  await restoreSettings(runFolder);
+  await restoreSysctls(runFolder);
   removeCgroup(cgroup);
   await unmountTree(runFolder);
   await removeTree(runFolder);

@@ -4,8 +4,8 @@ import { promisify } from 'node:util';
 import type { HostPort } from '@naru/component';
 import { removeRoutes, setRoute } from '@naru/node';
 import { closeEgress, openEgress } from './egress.ts';
-import { restoreSettings } from './kernel-settings.ts';
-import { closeToMachines, openToMachines } from './neighbours.ts';
+import { restoreSysctls } from './kernel-settings.ts';
+import { closeToJoinedHosts, openToJoinedHosts } from './joined-hosts.ts';
 import { namespaceFile, type ContainerNetwork, type ContainerNode } from './container-network.ts';
 
 const run = promisify(execFile);
@@ -24,7 +24,7 @@ export const serviceRanges = (
   network: Pick<ContainerNetwork, 'serviceCidr' | 'loadBalancerCidr'>,
 ): readonly string[] => [network.serviceCidr, network.loadBalancerCidr];
 
-interface WaysOut {
+interface ExternalAccess {
   /** The DNS server for processes in the nodes' namespaces. Setting it enables egress. */
   readonly dns: HostPort | undefined;
   /** The address on which this host listens for joined nodes; undefined if the cluster is not joinable. */
@@ -32,11 +32,11 @@ interface WaysOut {
 }
 
 /** Creates the missing parts of the node network. Rejects with the error message of the command that failed. */
-export async function createNetwork(network: ContainerNetwork, { dns, machines }: WaysOut): Promise<void> {
+export async function createNetwork(network: ContainerNetwork, { dns, machines }: ExternalAccess): Promise<void> {
   await createSwitch(network);
   for (const node of network.nodes) await createNode(network, node);
   if (dns !== undefined) await openEgress(network, dns);
-  if (machines !== undefined) await openToMachines(network, machines);
+  if (machines !== undefined) await openToJoinedHosts(network, machines);
   // Route the Service ranges locally, so that packets for them never leave the host.
   for (const cidr of serviceRanges(network)) await setRoute({ cidr, src: network.hostAddress });
 }
@@ -88,8 +88,8 @@ export async function removeNetwork(network: ContainerNetwork): Promise<void> {
   // Include the pod CIDR, because kube-proxy does not remove its pod routes when it stops.
   for (const cidr of [...serviceRanges(network), network.podCidr]) await removeRoutes(cidr);
   await closeEgress(network);
-  await closeToMachines(network);
-  await restoreSettings(network.runFolder);
+  await closeToJoinedHosts(network);
+  await restoreSysctls(network.runFolder);
   // Deleting the veth also deletes its peer and the routes through it.
   await ip('link', 'del', network.hostInterface).catch(ignore);
   for (const name of [...network.nodes.map(({ namespace }) => namespace), network.switchNamespace])

@@ -15,14 +15,14 @@ const programs = [
 ] as const;
 
 const plugins = ['bridge', 'host-local', 'loopback', 'portmap'] as const;
-const pluginFolders = ['/opt/cni/bin', '/usr/lib/cni', '/usr/libexec/cni'] as const;
+const cniPluginDirs = ['/opt/cni/bin', '/usr/lib/cni', '/usr/libexec/cni'] as const;
 const controllers = ['cpu', 'memory', 'pids'] as const;
 
 /** Whether the program is in `path`, a PATH-style directory list. */
 export function hasProgram(name: string, path: string): boolean {
-  return path.split(delimiter).some((folder) => {
+  return path.split(delimiter).some((dir) => {
     try {
-      accessSync(join(folder, name), constants.X_OK);
+      accessSync(join(dir, name), constants.X_OK);
       return true;
     } catch {
       return false;
@@ -31,8 +31,8 @@ export function hasProgram(name: string, path: string): boolean {
 }
 
 /** The first standard directory that contains all required CNI plugins. */
-export function pluginFolder(): string | undefined {
-  return pluginFolders.find((folder) => plugins.every((each) => existsSync(join(folder, each))));
+export function findCniPluginDir(): string | undefined {
+  return cniPluginDirs.find((dir) => plugins.every((each) => existsSync(join(dir, each))));
 }
 
 /** Lists every requirement for container nodes that this host does not meet, with remedies. */
@@ -43,7 +43,7 @@ export function missingRequirements(env: NodeJS.ProcessEnv): readonly string[] {
   const packages = new Set(
     programs.filter(([name]) => !hasProgram(name, env['PATH'] ?? '')).map(([, debian]) => debian),
   );
-  if (pluginFolder() === undefined) packages.add('containernetworking-plugins' as never);
+  if (findCniPluginDir() === undefined) packages.add('containernetworking-plugins' as never);
   if (packages.size > 0) missing.push(`missing programs: apt-get install ${[...packages].join(' ')}`);
   const there = cgroupControllers();
   const off = controllers.filter((each) => !there.includes(each));

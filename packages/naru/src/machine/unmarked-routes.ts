@@ -6,7 +6,7 @@ import { execFile } from 'node:child_process';
 import { BlockList } from 'node:net';
 import { promisify } from 'node:util';
 import { formatIp } from '@naru/api';
-import { networksOf } from './own-addresses.ts';
+import { networksOf } from './host-addresses.ts';
 
 interface Ranges {
   /** The CIDRs that have local routes. */

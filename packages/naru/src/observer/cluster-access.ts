@@ -40,15 +40,15 @@ async function checkStoreFiles({ ca = '', cert = '', key = '' }: TlsFiles): Prom
  * Loads the CLI's TLS credentials: the admin's for the API servers and kubelets, and the API server's client certificate for the
  * store. Both are reloaded from disk until the signal aborts.
  */
-export async function followIdentities(
+export async function watchCredentials(
   { pki, etcd }: ClusterEndpoints,
   signal: AbortSignal,
 ): Promise<{ readonly cluster: DynamicTls; readonly store: DynamicTls }> {
   // The admin kubeconfig is in the certificate directory or its parent.
-  const folders = [pki, dirname(pki)];
-  const kubeconfig = folders.map((each) => join(each, files.adminKubeconfig)).find((each) => existsSync(each));
+  const dirs = [pki, dirname(pki)];
+  const kubeconfig = dirs.map((each) => join(each, files.adminKubeconfig)).find((each) => existsSync(each));
   if (kubeconfig === undefined)
-    throw new NotRunningError(`no cluster found: there is no ${files.adminKubeconfig} in ${folders.join(' or ')}`);
+    throw new NotRunningError(`no cluster found: there is no ${files.adminKubeconfig} in ${dirs.join(' or ')}`);
   const readAdmin = async (): Promise<TlsMaterial> => await kubeconfigTls(kubeconfig, await readKubeconfig(kubeconfig));
   const admin = await readAdmin().catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'EACCES') throw new RefusedError(error.message, { cause: error });

@@ -1,9 +1,9 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { rememberingLookup, RenewedConnections } from '@naru/component';
+import { cachedLookup, RenewedConnections } from '@naru/component';
 import { decodeStatusResponse } from '@naru/etcd';
 import { Agent, buildConnector, Client, request } from 'undici';
 import { storeStatusOf } from '../store/store-status.ts';
-import { followIdentities, storeMembersOf, type ClusterEndpoints } from './cluster-access.ts';
+import { watchCredentials, storeMembersOf, type ClusterEndpoints } from './cluster-access.ts';
 import type { MemberView, StoreView, WritesView } from './store-view.ts';
 
 /** Intervals between status polls of the members: normally, and while writes are being probed. */
@@ -48,7 +48,7 @@ export class StoreObserver implements AsyncDisposable {
 
   private constructor(
     endpoints: ClusterEndpoints,
-    { cluster, store }: Awaited<ReturnType<typeof followIdentities>>,
+    { cluster, store }: Awaited<ReturnType<typeof watchCredentials>>,
     onChange: (view: StoreView) => void,
     stop: AbortController,
   ) {
@@ -57,7 +57,7 @@ export class StoreObserver implements AsyncDisposable {
     // Disable keep-alive, so that each request to the shared port can reach a different API server.
     this.#api = new RenewedConnections(cluster, (connect) => new Agent({ pipelining: 0, connect }));
     this.#onChange = onChange;
-    const lookup = rememberingLookup();
+    const lookup = cachedLookup();
     this.#members = storeMembersOf(endpoints).map(({ name, url }) => {
       const client = new Client(url, {
         connect: (target, callback) => buildConnector({ ...store.current, lookup })(target, callback),
@@ -73,7 +73,7 @@ export class StoreObserver implements AsyncDisposable {
   /** @param onChange is called with the initial view, and again on every change */
   static async start(endpoints: ClusterEndpoints, onChange: (view: StoreView) => void): Promise<StoreObserver> {
     const stop = new AbortController();
-    const identities = await followIdentities(endpoints, stop.signal);
+    const identities = await watchCredentials(endpoints, stop.signal);
     const observer = new StoreObserver(endpoints, identities, onChange, stop);
     await observer.#look();
     onChange(observer.view);

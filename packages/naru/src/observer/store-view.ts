@@ -27,12 +27,12 @@ export interface StoreView {
 }
 
 /** Write gaps shorter than this are not reported. */
-const FELT_MS = 100;
+const REPORTED_GAP_MS_MIN = 100;
 
 function describeWrites({ state, longestGapMs, message }: WritesView): string {
   if (state === 'wait') return 'writes are blocked';
   if (state === 'fail') return `writes fail: ${message ?? 'no response'}`;
-  return longestGapMs < FELT_MS
+  return longestGapMs < REPORTED_GAP_MS_MIN
     ? 'writes succeed'
     : `writes succeed, longest gap ${(longestGapMs / 1000).toFixed(1)} s`;
 }

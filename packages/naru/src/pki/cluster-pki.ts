@@ -10,7 +10,7 @@ import {
   type CertificateAuthority,
   type CertificateRequest,
 } from './certificate-authority.ts';
-import { isDue } from './certificate-ends.ts';
+import { needsRenewal } from './certificate-expiry.ts';
 import { isPair, readPem, writePair, writePrivate } from './pem-files.ts';
 import { ensureAuthority, ensureServiceAccountKey } from './root-keys.ts';
 
@@ -38,7 +38,7 @@ export interface ClusterPkiOptions {
 /** The name of the cluster and the context in each kubeconfig. */
 const CLUSTER_NAME = 'naru';
 
-function isAsAsked(cert: string, { organizations = [], hosts = [] }: CertificateRequest): boolean {
+function matchesRequest(cert: string, { organizations = [], hosts = [] }: CertificateRequest): boolean {
   const certificate = new X509Certificate(cert);
   const groups = readSubject(certificate.toLegacyObject().subject).organizations;
   const isFor = (host: string): boolean =>
@@ -129,7 +129,7 @@ export async function ensureClusterPki(options: ClusterPkiOptions): Promise<void
   ): Promise<Identity> => {
     const path = join(kubeconfigDir, `${file}.kubeconfig`);
     const found = await readIdentity(path);
-    if (found?.server === server && found.ca === ca.pem.cert && !isDue(found.cert, nowMs)) return found;
+    if (found?.server === server && found.ca === ca.pem.cert && !needsRenewal(found.cert, nowMs)) return found;
     const isDamaged = found === undefined && existsSync(path);
     const pair = await ca.issue({ commonName, organizations, usages: ['client'] }, nowMs, lifeMs);
     const config = kubeconfigOf(server, commonName, ca.pem.cert, pair);
@@ -142,7 +142,7 @@ export async function ensureClusterPki(options: ClusterPkiOptions): Promise<void
     const [cert, key = ''] = await Promise.all([readPem(`${path}.crt`), readPem(`${path}.key`)]);
     const isWhole = cert !== undefined && isPair({ cert, key });
     // Check the issuer too, because the CA may have been replaced.
-    if (isWhole && !isDue(cert, nowMs) && by.issued(cert) && isAsAsked(cert, request)) return;
+    if (isWhole && !needsRenewal(cert, nowMs) && by.issued(cert) && matchesRequest(cert, request)) return;
     await writePair(path, await by.issue(request, nowMs, lifeMs));
     if (cert !== undefined && !isWhole) onRebuilt(`${path}.crt or its key`);
   };

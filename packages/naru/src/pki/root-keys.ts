@@ -6,7 +6,7 @@ import { createPrivateKey, createPublicKey, generateKeyPairSync, X509Certificate
 import { join } from 'node:path';
 import { RefusedError } from '../errors.ts';
 import { CertificateAuthority } from './certificate-authority.ts';
-import { isDue } from './certificate-ends.ts';
+import { needsRenewal } from './certificate-expiry.ts';
 import { parses, readPem, writePair, writePrivate, writePublic } from './pem-files.ts';
 
 interface AuthorityOptions {
@@ -38,7 +38,7 @@ export async function ensureAuthority(path: string, options: AuthorityOptions): 
   const loaded = await CertificateAuthority.load({ cert, key }).catch((error: Error) => {
     throw refusal(`${keyFile}: ${error.message}`);
   });
-  if (!isDue(cert, nowMs)) return loaded;
+  if (!needsRenewal(cert, nowMs)) return loaded;
   const renewed = await loaded.renewed(nowMs);
   await writePublic(certFile, renewed.pem.cert);
   return renewed;

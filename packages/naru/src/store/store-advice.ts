@@ -19,13 +19,13 @@ export const composeCommands: StoreCommands = {
   reset: 'docker compose down --volumes',
 };
 
-/** @param typed turns `status` into `naru status` with the data directory */
-export function machineCommands(typed: (command: string) => string): StoreCommands {
+/** @param commandLine turns `status` into `naru status` with the data directory */
+export function machineCommands(commandLine: (command: string) => string): StoreCommands {
   return {
-    replace: (names) => typed(`member replace ${names.join(' ')}`),
-    logs: (name) => typed(`logs ${name}`),
-    recover: `${typed('backup cluster.db')} && ${typed('restore cluster.db')}`,
-    reset: typed('reset'),
+    replace: (names) => commandLine(`member replace ${names.join(' ')}`),
+    logs: (name) => commandLine(`logs ${name}`),
+    recover: `${commandLine('backup cluster.db')} && ${commandLine('restore cluster.db')}`,
+    reset: commandLine('reset'),
   };
 }
 

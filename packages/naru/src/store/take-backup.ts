@@ -8,7 +8,7 @@ import { removeTree } from '@naru/node';
 import { Agent } from 'undici';
 import type { CommandContext } from '../commands/command.ts';
 import { NotRunningError, RefusedError } from '../errors.ts';
-import { followIdentities, storeMembersOf } from '../observer/cluster-access.ts';
+import { watchCredentials, storeMembersOf } from '../observer/cluster-access.ts';
 import type { Topology } from '../topology.ts';
 import { openSnapshot, rankMembers, type LiveMember } from './live-snapshot.ts';
 import { bumpFlags, runOffline } from './offline-command.ts';
@@ -84,7 +84,7 @@ function warnAbout({ name, isCorrupt, isUpToDate }: LiveMember, { topology }: Ba
 export async function takeBackup(options: BackupOptions, context: CommandContext): Promise<void> {
   const { topology, file, stopped } = options;
   const stop = new AbortController();
-  const tls = await followIdentities(topology, stop.signal).then(
+  const tls = await watchCredentials(topology, stop.signal).then(
     ({ store }) => store.current,
     (error: Error) => {
       if (error instanceof NotRunningError) throw error;

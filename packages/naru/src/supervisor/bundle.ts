@@ -66,12 +66,12 @@ const unusedOfUndici: Plugin = {
 /** The modification time of each input file of the bundles, by path relative to the root. */
 type Inputs = Readonly<Record<string, number>>;
 
-const folderOf = (root: string): string => join(root, 'dist');
-const inputsOf = (root: string): string => join(folderOf(root), 'inputs.json');
+const distDirOf = (root: string): string => join(root, 'dist');
+const inputsOf = (root: string): string => join(distDirOf(root), 'inputs.json');
 const outputsOf = (root: string): string[] => [
-  ...programs.flatMap(({ out }) => [bundleOf(root, out), join(folderOf(root), 'internal', `${out}.cjs`)]),
+  ...programs.flatMap(({ out }) => [bundleOf(root, out), join(distDirOf(root), 'internal', `${out}.cjs`)]),
   ...modules.map(({ out }) => bundleOf(root, out)),
-  ...libraries.map(({ out }) => join(folderOf(root), `${out}.cjs`)),
+  ...libraries.map(({ out }) => join(distDirOf(root), `${out}.cjs`)),
 ];
 
 /** Defines `require` in ES module bundles, for the CommonJS packages that they include. */
@@ -132,7 +132,7 @@ async function replaceFile(file: string, contents: string | Uint8Array): Promise
 
 /** The path of a component's bundle under `root`. */
 export function bundleOf(root: string, component: string): string {
-  return join(folderOf(root), `${component}.mjs`);
+  return join(distDirOf(root), `${component}.mjs`);
 }
 
 /**
@@ -149,7 +149,7 @@ export async function makeBundles(root: string, onStart?: () => void): Promise<v
   };
   const common = {
     absWorkingDir: root,
-    outdir: folderOf(root),
+    outdir: distDirOf(root),
     bundle: true,
     platform: 'node',
     target: 'node22.19',
@@ -190,7 +190,7 @@ export async function makeBundles(root: string, onStart?: () => void): Promise<v
       ...results.flatMap(({ metafile }) => Object.keys(metafile.inputs)),
     ]);
     const times = [...inputs].map((file) => [file, changedMs(join(root, file))] as const);
-    await mkdir(join(folderOf(root), 'internal'), { recursive: true });
+    await mkdir(join(distDirOf(root), 'internal'), { recursive: true });
     for (const { path, contents } of results.flatMap(({ outputFiles }) => outputFiles)) {
       await replaceFile(path, contents);
       const name = basename(path, '.cjs');

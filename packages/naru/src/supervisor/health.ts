@@ -2,7 +2,7 @@ import { connect, type NetConnectOpts } from 'node:net';
 import { wellKnownTaints, type Node as NodeObject, type Stored } from '@naru/api';
 import { RenewedConnections } from '@naru/component';
 import { Agent, request } from 'undici';
-import { followIdentities, storeMembersOf, type ClusterEndpoints } from '../observer/cluster-access.ts';
+import { watchCredentials, storeMembersOf, type ClusterEndpoints } from '../observer/cluster-access.ts';
 import { StoreAdmin } from '../store/store-admin.ts';
 import type { StoreStatus } from '../store/store-status.ts';
 import type { ProcessSpec } from '../topology.ts';
@@ -24,7 +24,7 @@ export class HealthProbe implements AsyncDisposable {
 
   private constructor(
     endpoints: ClusterEndpoints,
-    { cluster, store }: Awaited<ReturnType<typeof followIdentities>>,
+    { cluster, store }: Awaited<ReturnType<typeof watchCredentials>>,
     stop: AbortController,
   ) {
     this.#endpoints = endpoints;
@@ -38,11 +38,11 @@ export class HealthProbe implements AsyncDisposable {
 
   static async open(endpoints: ClusterEndpoints): Promise<HealthProbe> {
     const stop = new AbortController();
-    return new HealthProbe(endpoints, await followIdentities(endpoints, stop.signal), stop);
+    return new HealthProbe(endpoints, await watchCredentials(endpoints, stop.signal), stop);
   }
 
   async isHealthy(spec: Pick<ProcessSpec, 'role' | 'healthUrl'>): Promise<boolean> {
-    return await answers(spec.healthUrl, (spec.role === 'kv' ? this.#store : this.#cluster).current);
+    return await passesHealthCheck(spec.healthUrl, (spec.role === 'kv' ? this.#store : this.#cluster).current);
   }
 
   /** The status of each reachable store member. */
@@ -103,11 +103,11 @@ export class HealthProbe implements AsyncDisposable {
 }
 
 /** Whether the health check at `healthUrl` passes; see `ProcessSpec.healthUrl`. */
-export async function answers(healthUrl: string, dispatcher?: Agent): Promise<boolean> {
-  if (healthUrl.startsWith('unix:')) return await takesConnections({ path: healthUrl.slice('unix:'.length) });
+export async function passesHealthCheck(healthUrl: string, dispatcher?: Agent): Promise<boolean> {
+  if (healthUrl.startsWith('unix:')) return await acceptsConnections({ path: healthUrl.slice('unix:'.length) });
   // Try a TCP connection first: it usually fails during startup, and is much cheaper than an HTTP request.
   const { hostname, port } = new URL(healthUrl);
-  if (!(await takesConnections({ host: hostname, port: Number(port) }))) return false;
+  if (!(await acceptsConnections({ host: hostname, port: Number(port) }))) return false;
   try {
     const signal = AbortSignal.timeout(HEALTH_TIMEOUT_MS);
     const { statusCode, body } = await request(healthUrl, {
@@ -121,7 +121,7 @@ export async function answers(healthUrl: string, dispatcher?: Agent): Promise<bo
   }
 }
 
-export async function takesConnections(address: NetConnectOpts): Promise<boolean> {
+export async function acceptsConnections(address: NetConnectOpts): Promise<boolean> {
   const socket = connect({ ...address, timeout: HEALTH_TIMEOUT_MS });
   const answered = await new Promise<boolean>((resolve) => {
     socket.once('connect', () => resolve(true));

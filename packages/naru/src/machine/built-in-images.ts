@@ -26,7 +26,7 @@ const helloVersions = ['1', '2', '3'] as const;
  * An archive of the images preloaded on every container node: the sandbox image, and naru.dev/hello, which responds as it does
  * under the process runtime.
  */
-export function ownImages(): Buffer {
+export function builtInImages(): Buffer {
   const architecture = imageArchitecture();
   const image = (name: string, file: string, config: object = {}): ImageSource => ({
     name,

@@ -4,8 +4,8 @@ import { promisify } from 'node:util';
 import { formatCidr, maskedCidr } from '@naru/api';
 import type { ContainerNetwork } from './container-network.ts';
 import { addRules, removeRules, type Rule } from './firewall.ts';
-import { FORWARDING, switchOn } from './kernel-settings.ts';
-import { networksOf } from './own-addresses.ts';
+import { FORWARDING, enableSysctl } from './kernel-settings.ts';
+import { networksOf } from './host-addresses.ts';
 
 const run = promisify(execFile);
 
@@ -15,8 +15,8 @@ const rulesOf = ({ hostInterface }: ContainerNetwork): readonly Rule[] => [
 ];
 
 /** Routes traffic, without NAT, between this host's nodes and pods and the networks of the `listen` address. */
-export async function openToMachines(network: ContainerNetwork, listen: string): Promise<void> {
-  await switchOn(FORWARDING, network.runFolder);
+export async function openToJoinedHosts(network: ContainerNetwork, listen: string): Promise<void> {
+  await enableSysctl(FORWARDING, network.runFolder);
   await addRules(rulesOf(network), network.hostInterface);
   const networks = networksOf(listen).map((each) => formatCidr(maskedCidr(each)));
   for (const { namespace } of network.nodes)
@@ -24,7 +24,7 @@ export async function openToMachines(network: ContainerNetwork, listen: string):
       await run('ip', ['-n', namespace, 'route', 'replace', cidr, 'via', network.hostAddress]);
 }
 
-/** Removes the firewall rules that `openToMachines` added. */
-export async function closeToMachines(network: ContainerNetwork): Promise<void> {
+/** Removes the firewall rules that `openToJoinedHosts` added. */
+export async function closeToJoinedHosts(network: ContainerNetwork): Promise<void> {
   await removeRules(rulesOf(network), network.hostInterface);
 }

@@ -33,7 +33,7 @@ async function isTaken({ host, port }: Listener): Promise<boolean> {
  * A one-line message that names the first port already in use and the remedy; undefined if all ports are free. `portBase` is used
  * to suggest another port range.
  */
-export async function describeTakenPort(
+export async function describePortConflict(
   processes: readonly ProcessSpec[],
   portBase: number,
 ): Promise<string | undefined> {

@@ -8,14 +8,14 @@ import { damagedCredentials, parses } from './pem-files.ts';
 /** A certificate is renewed when less than this share of its validity period remains. */
 const RENEWAL_SHARE = 0.4;
 
-export function isDue(cert: string, nowMs: number): boolean {
+export function needsRenewal(cert: string, nowMs: number): boolean {
   const { validFrom, validTo } = new X509Certificate(cert);
   const [from, to] = [Date.parse(validFrom), Date.parse(validTo)];
   return to - nowMs < RENEWAL_SHARE * (to - from);
 }
 
 /** The earliest certificate expiry and its file, as in `2027-12-17 (apiserver.crt)`. @throws RefusedError for a damaged file */
-export async function firstEnd(pkiDir: string, kubeconfigDir: string): Promise<string> {
+export async function earliestExpiry(pkiDir: string, kubeconfigDir: string): Promise<string> {
   const certificates = (await readdir(pkiDir, { recursive: true })).filter((name) => name.endsWith('.crt'));
   const kubeconfigs = (await readdir(kubeconfigDir)).filter((name) => name.endsWith('.kubeconfig'));
   const all = await Promise.all([
@@ -40,9 +40,9 @@ export async function firstEnd(pkiDir: string, kubeconfigDir: string): Promise<s
     .flatMap(({ name, path, cert }) => {
       if (cert === undefined) return [];
       if (!parses(() => new X509Certificate(cert))) throw damagedCredentials(path);
-      return [{ name, endMs: Date.parse(new X509Certificate(cert).validTo) }];
+      return [{ name, notAfterMs: Date.parse(new X509Certificate(cert).validTo) }];
     })
-    .toSorted((a, b) => a.endMs - b.endMs || a.name.localeCompare(b.name));
+    .toSorted((a, b) => a.notAfterMs - b.notAfterMs || a.name.localeCompare(b.name));
   const [first] = ends;
-  return first === undefined ? 'never' : `${new Date(first.endMs).toISOString().slice(0, 10)} (${first.name})`;
+  return first === undefined ? 'never' : `${new Date(first.notAfterMs).toISOString().slice(0, 10)} (${first.name})`;
 }
