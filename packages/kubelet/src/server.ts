@@ -68,7 +68,8 @@ export async function start(options: StartOptions, environment: Environment): Pr
     const hosts = purpose === 'client' ? [] : [nodeName, nodeIP];
     const onRotated = async (): Promise<unknown> => await used?.refresh();
     const manager = new CertificateManager({ ...services, client, store, purpose, hosts, nodeName, onRotated });
-    stack.adopt(manager.run(stop.signal), async (rotation) => {
+    const rotation = manager.run(stop.signal);
+    stack.defer(async () => {
       stop.abort();
       await rotation;
     });

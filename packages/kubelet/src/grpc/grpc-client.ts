@@ -1,10 +1,12 @@
-import { createConnection } from 'node:net';
-import { connect, constants, type ClientHttp2Session, type IncomingHttpHeaders } from 'node:http2';
-import { fileURLToPath } from 'node:url';
-import type * as Protobuf from 'protobufjs';
+import { isIPv6, type Socket } from 'node:net';
+import { resolve } from 'node:path';
+import type * as Grpc from '@grpc/grpc-js';
+import { formatHostPort, type HostPort } from '@naru/component';
 import { GrpcStatusError, RuntimeError, type RuntimeErrorCode } from '../errors.ts';
+import { commonOptions, grpcLibrary } from './grpc-library.ts';
+import { methodsOf } from './grpc-service.ts';
 
-/** gRPC's codes that the kubelet tells apart. */
+/** The gRPC status codes that the kubelet distinguishes. */
 const codes: Readonly<Record<number, RuntimeErrorCode>> = {
   3: 'invalid-argument',
   4: 'deadline-exceeded',
@@ -15,47 +17,43 @@ const codes: Readonly<Record<number, RuntimeErrorCode>> = {
 };
 /** Upstream's runtime-request-timeout. */
 const TIMEOUT_MS = 120_000;
-/** Of one message; upstream's maxMsgSize. */
-const MESSAGE_BYTES_MAX = 16 * 1024 * 1024;
-/** A gRPC message: whether it is compressed (1 byte), its length (4), itself. */
-export const PREFIX_BYTES = 5;
-
-/** A message as it is sent, which is never compressed. */
-export function frame(bytes: Uint8Array): Buffer {
-  const prefix = Buffer.alloc(PREFIX_BYTES);
-  prefix.writeUInt32BE(bytes.length, 1);
-  return Buffer.concat([prefix, bytes]);
-}
+/** Details of the statuses that grpc-js generates itself when a response breaks off. */
+const brokenResponse =
+  /^(?:Connection dropped|Call cancelled|Cancelled on client|Received (?:RST_STREAM|message larger)|Response message parsing|(?:read|write) E[A-Z]+$)/u;
+/** Captures the cause of a failed connection, without the timestamp that would keep events from being aggregated. */
+const connectionFailure = /^No connection established\. Last error: (?:Error: )?(.*?)(?: \(\d{4}-\S+\))?\. Resolution/u;
 
 export interface CallOptions {
-  /** 0 waits for ever. */
+  /** 0 means no deadline. */
   readonly timeoutMs?: number;
   readonly signal?: AbortSignal;
 }
 
-interface GrpcClientOptions {
-  /** Of the socket, without `unix://`. */
-  readonly path: string;
+/** The server is at a Unix socket (`path`, without `unix://`), or at an IP address and port. */
+type GrpcClientOptions = ({ readonly path: string } | HostPort) & {
   /** A file in `proto/`, and the package in it. */
   readonly proto: string;
   readonly package: string;
-  /** Who answers, for errors: `container runtime`. */
+  /** The server's name in error messages, such as `container runtime`. */
   readonly peer: string;
-}
+  /** grpc-js appends its own name and version. */
+  readonly userAgent?: string;
+};
 
-/**
- * gRPC over a unix socket, which is opened at the first call and again after it was lost. Messages are plain objects with the names
- * of the protocol in lowerCamelCase; 64-bit integers are numbers, enums their names, bytes Buffers.
- */
+/** A plaintext gRPC client. It connects at the first call, and again at the first call after a failure, without backoff. */
 export class GrpcClient<Service extends string = string> implements Disposable {
   readonly #options: GrpcClientOptions;
-  #session: ClientHttp2Session | undefined;
+  readonly #sockets = new Set<Socket>();
+  #client: Grpc.Client | undefined;
 
   constructor(options: GrpcClientOptions) {
     this.#options = options;
   }
 
-  /** Rejects with a RuntimeError; `unavailable` when nobody answers at the socket. */
+  /**
+   * Rejects with a GrpcStatusError if the server returns an error. Otherwise a failure is a RuntimeError: `deadline-exceeded`
+   * after the timeout or an abort, and `unavailable` if the connection fails.
+   */
   async call<T>(service: Service, method: string, request: object = {}, options: CallOptions = {}): Promise<T> {
     let answer: T | undefined;
     await this.stream(service, method, request, { ...options, onMessage: (message) => (answer = message as T) });
@@ -66,126 +64,103 @@ export class GrpcClient<Service extends string = string> implements Disposable {
   /** Resolves when the server ends the stream. Rejects as `call`. */
   async stream(
     service: Service,
-    method: string,
+    name: string,
     request: object,
     options: CallOptions & { readonly onMessage: (message: unknown) => void },
   ): Promise<void> {
-    const { package: name, proto } = this.#options;
-    const types = await typesOf(proto);
-    const definition = types.lookupService(`${name}.${service}`).methods[method];
-    if (definition === undefined) throw new RuntimeError('unimplemented', `${name}.${service} has no method ${method}`);
-    const body = types.lookupType(`${name}.${definition.requestType}`);
-    const answers = types.lookupType(`${name}.${definition.responseType}`);
-    const { timeoutMs = TIMEOUT_MS } = options;
-    const signals = [options.signal, timeoutMs === 0 ? undefined : AbortSignal.timeout(timeoutMs)];
-    await this.#exchange(
-      { path: `/${name}.${service}/${method}`, bytes: body.encode(body.fromObject(request)).finish() },
-      AbortSignal.any(signals.filter((each) => each !== undefined)),
-      (bytes) =>
-        options.onMessage(answers.toObject(answers.decode(bytes), { longs: Number, enums: String, defaults: true })),
-    );
+    const { package: packageName, proto, peer } = this.#options;
+    const method = (await methodsOf({ proto, package: packageName, name: service }))(name);
+    if (method === undefined)
+      throw new RuntimeError('unimplemented', `${packageName}.${service} has no method ${name}`);
+    // Serialized here because grpc-js would report an invalid request as a failure of the call.
+    const bytes = method.request.serialize(request);
+    const client = this.#connect();
+    const call = client.makeServerStreamRequest(method.path, () => bytes, method.response.deserialize, request);
+    const { timeoutMs = TIMEOUT_MS, signal, onMessage } = options;
+    let [hasHeaders, isAborted] = [false, false];
+    const abort = (): void => {
+      isAborted = true;
+      call.cancel();
+    };
+    // Not a gRPC deadline: the server would race this timer with an error of its own.
+    const timer = timeoutMs === 0 ? undefined : setTimeout(abort, timeoutMs);
+    signal?.addEventListener('abort', abort);
+    if (signal?.aborted === true) abort();
+    call.on('metadata', () => (hasHeaders = true)).on('data', onMessage);
+    // Every error is also reported as the status, which can arrive before the last message is read.
+    call.on('error', () => undefined);
+    const [{ code, details, metadata }] = await Promise.all([
+      new Promise<Grpc.StatusObject>((done) => call.on('status', done)),
+      new Promise((done) => call.on('end', done)),
+    ]);
+    clearTimeout(timer);
+    signal?.removeEventListener('abort', abort);
+    const status: number = code;
+    if (status === 0) return;
+    const isTrailersOnly = metadata.get('content-type').length > 0;
+    if (isTrailersOnly || (hasHeaders && !brokenResponse.test(details)))
+      throw new GrpcStatusError(status, codes[status] ?? 'internal', details || `${name} failed`);
+    if (isAborted) throw new RuntimeError('deadline-exceeded', `${name}: deadline exceeded`);
+    this.#discardFailedChannel();
+    const cause = new Error(connectionFailure.exec(details)?.[1] ?? details);
+    throw new RuntimeError('unavailable', `${peer} is down: ${name}: ${cause.message}`, { cause });
   }
 
+  /** Calls in progress reject with `unavailable`. */
   [Symbol.dispose](): void {
-    this.#session?.destroy();
+    this.#client?.close();
+    this.#client = undefined;
+    for (const socket of this.#sockets) socket.destroy();
   }
 
-  #connect(): ClientHttp2Session {
-    if (this.#session !== undefined && !this.#session.closed && !this.#session.destroyed) return this.#session;
-    const session = connect('http://localhost', { createConnection: () => createConnection(this.#options.path) });
-    // Each call hears of it by its own stream.
-    session.on('error', () => session.destroy());
-    session.on('goaway', () => session.close());
-    this.#session = session;
-    return session;
+  /** A channel that failed to connect would fail every call until its backoff has passed. */
+  #discardFailedChannel(): void {
+    const state = this.#client?.getChannel().getConnectivityState(false);
+    if (state === undefined || state !== grpcLibrary().connectivityState.TRANSIENT_FAILURE) return;
+    this.#client?.close();
+    this.#client = undefined;
   }
 
-  async #exchange(
-    request: { readonly path: string; readonly bytes: Uint8Array },
-    signal: AbortSignal,
-    onMessage: (bytes: Buffer) => void,
-  ): Promise<void> {
-    const { path, bytes } = request;
-    const stream = this.#connect().request({
-      [constants.HTTP2_HEADER_METHOD]: 'POST',
-      [constants.HTTP2_HEADER_PATH]: path,
-      'content-type': 'application/grpc',
-      te: 'trailers',
+  #connect(): Grpc.Client {
+    this.#discardFailedChannel();
+    if (this.#client !== undefined) return this.#client;
+    const grpc = grpcLibrary();
+    const options = this.#options;
+    const credentials = observeSockets(grpc.credentials.createInsecure(), (socket) => {
+      if (this.#client !== client) socket.destroy();
+      this.#sockets.add(socket.once('close', () => this.#sockets.delete(socket)));
     });
-    const outcome = new GrpcOutcome();
-    const abort = (): void => stream.close(constants.NGHTTP2_CANCEL);
-    signal.addEventListener('abort', abort, { once: true });
-    if (signal.aborted) abort();
-    let failure: unknown;
-    stream.on('error', (error) => (failure = error));
-    stream.on('response', (headers) => outcome.read(headers));
-    stream.on('trailers', (headers) => outcome.read(headers));
-    const closed = new Promise<void>((resolve) => stream.once('close', resolve));
-    stream.end(frame(bytes));
-    let rest: Buffer = Buffer.alloc(0);
-    stream.on('data', (chunk: Buffer) => {
-      rest = rest.length === 0 ? chunk : Buffer.concat([rest, chunk]);
-      while (rest.length >= PREFIX_BYTES) {
-        const end = PREFIX_BYTES + rest.readUInt32BE(1);
-        if (end > MESSAGE_BYTES_MAX) {
-          failure = new Error(`message of ${end} bytes exceeds the limit of ${MESSAGE_BYTES_MAX}`);
-          abort();
-          return;
-        }
-        if (rest.length < end) break;
-        onMessage(rest.subarray(PREFIX_BYTES, end));
-        rest = rest.subarray(end);
-      }
+    const target =
+      'path' in options
+        ? `unix:${resolve(options.path)}`
+        : `${isIPv6(options.host) ? 'ipv6' : 'ipv4'}:${formatHostPort(options)}`;
+    const client = new grpc.Client(target, credentials, {
+      ...commonOptions,
+      'grpc.enable_http_proxy': 0,
+      // A subchannel from the global pool would bring the backoff of an earlier channel.
+      'grpc.use_local_subchannel_pool': 1,
+      'grpc.primary_user_agent': options.userAgent ?? '',
     });
-    await closed;
-    signal.removeEventListener('abort', abort);
-    if (outcome.status === 0) return;
-    const name = path.slice(path.lastIndexOf('/') + 1);
-    if (outcome.status !== undefined)
-      throw new GrpcStatusError(
-        outcome.status,
-        codes[outcome.status] ?? 'internal',
-        outcome.message || `${name} failed`,
-      );
-    if (signal.aborted) throw new RuntimeError('deadline-exceeded', `${name}: deadline exceeded`, { cause: failure });
-    const why = failure instanceof Error ? failure.message : 'the connection was lost';
-    throw new RuntimeError('unavailable', `${this.#options.peer} is down: ${name}: ${why}`, { cause: failure });
+    this.#client = client;
+    return client;
   }
 }
 
-/** How a call ended: in its trailers, or in its headers when there was nothing else. */
-class GrpcOutcome {
-  status: number | undefined;
-  message = '';
-
-  read(headers: IncomingHttpHeaders): void {
-    const status = headers['grpc-status'];
-    if (status === undefined) return;
-    this.status = Number(status);
-    this.message = decode(String(headers['grpc-message'] ?? ''));
-  }
-}
-
-function decode(message: string): string {
-  try {
-    return decodeURIComponent(message);
-  } catch {
-    return message;
-  }
-}
-
-const types = new Map<string, Promise<Protobuf.Root>>();
-
-/** Protobuf's library is loaded here, so that who never needs it does not pay for it. */
-export async function typesOf(proto: string): Promise<Protobuf.Root> {
-  const load = async (): Promise<Protobuf.Root> => {
-    const { default: protobuf } = await import('protobufjs');
-    const root = new protobuf.Root();
-    await root.load(fileURLToPath(import.meta.resolve(`#kubelet/proto/${proto}`)), { keepCase: false });
-    root.resolveAll();
-    return root;
-  };
-  const loaded = types.get(proto) ?? load();
-  types.set(proto, loaded);
-  return await loaded;
+/**
+ * grpc-js only closes connections gracefully, so a hung server would keep a socket open for each probe that timed out.
+ * The credentials' connector is the only place where the socket is accessible.
+ */
+function observeSockets(
+  credentials: Grpc.ChannelCredentials,
+  onSocket: (socket: Socket) => void,
+): Grpc.ChannelCredentials {
+  const createConnector = credentials._createSecureConnector.bind(credentials);
+  credentials._createSecureConnector = (...args) => ({
+    ...createConnector(...args),
+    async connect(socket) {
+      onSocket(socket);
+      return await Promise.resolve({ socket, secure: false });
+    },
+  });
+  return credentials;
 }

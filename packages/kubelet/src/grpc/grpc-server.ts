@@ -1,104 +1,77 @@
 import { once } from 'node:events';
 import { rmSync } from 'node:fs';
-import { createServer, type Http2Server, type ServerHttp2Stream } from 'node:http2';
-import type * as Protobuf from 'protobufjs';
+import { createServer, type Socket } from 'node:net';
+import type * as Grpc from '@grpc/grpc-js';
 import { messageOf } from '../errors.ts';
-import { frame, PREFIX_BYTES, typesOf } from './grpc-client.ts';
+import { commonOptions, grpcLibrary } from './grpc-library.ts';
+import { methodsOf, type GrpcService } from './grpc-service.ts';
 
+type Request = Record<string, unknown>;
 type Answer = object | AsyncIterable<object>;
 
-/** By the methods' names. An answer of a method that streams is iterable. What they throw is an error of code 2. */
-type GrpcMethods = Readonly<Record<string, (request: Record<string, unknown>) => Answer | Promise<Answer>>>;
+/** A streaming method returns an async iterable. A thrown error becomes the status Unknown. */
+type Handler = (request: Request) => Answer | Promise<Answer>;
 
-interface GrpcService {
-  /** A file in `proto/`, the package in it, and the service. */
-  readonly proto: string;
-  readonly package: string;
-  readonly name: string;
-}
-
-const UNKNOWN = 2;
-const UNIMPLEMENTED = 12;
-
-/** A gRPC server at a unix socket, with one service. Messages are as those of the client. */
+/** Serves one gRPC service on a Unix socket. grpc-js is loaded at the first connection: most nodes have no device plugin. */
 export class GrpcServer implements AsyncDisposable {
-  readonly #server: Http2Server;
-  readonly #service: Protobuf.Service;
-  readonly #methods: GrpcMethods;
-  readonly #streams = new Set<ServerHttp2Stream>();
+  readonly #listener = createServer((socket) => this.#accept(socket));
+  readonly #sockets = new Set<Socket>();
+  readonly #register: (server: Grpc.Server) => void;
+  #injector: Grpc.ConnectionInjector | undefined;
 
-  private constructor(service: Protobuf.Service, methods: GrpcMethods) {
-    this.#service = service;
-    this.#methods = methods;
-    this.#server = createServer();
-    this.#server.on('stream', (stream, headers) => {
-      this.#streams.add(stream);
-      stream.on('close', () => this.#streams.delete(stream));
-      stream.on('error', () => undefined);
-      this.#serve(stream, String(headers[':path']).split('/').at(-1) ?? '').catch((error: unknown) =>
-        fail(stream, UNKNOWN, messageOf(error)),
-      );
-    });
+  private constructor(register: (server: Grpc.Server) => void) {
+    this.#register = register;
   }
 
-  /** Takes the place of who listened there before. */
+  /** Replaces an existing socket at `path`. `handlers` is keyed by method name. */
   static async listen(
     path: string,
-    { proto, package: name, ...of }: GrpcService,
-    methods: GrpcMethods,
+    service: GrpcService,
+    handlers: Readonly<Record<string, Handler>>,
   ): Promise<GrpcServer> {
-    const server = new GrpcServer((await typesOf(proto)).lookupService(`${name}.${of.name}`), methods);
+    const methodOf = await methodsOf(service);
+    const server = new GrpcServer((grpcServer) => {
+      for (const [name, handler] of Object.entries(handlers)) {
+        const method = methodOf(name);
+        if (method === undefined) continue;
+        const handle: Grpc.handleServerStreamingCall<Request, object> = (call) => void respond(call, handler);
+        // On the wire, a unary response is a stream of one message.
+        grpcServer.register(method.path, handle, method.response.serialize, method.request.deserialize, 'serverStream');
+      }
+    });
     rmSync(path, { force: true });
-    server.#server.listen(path);
-    await once(server.#server, 'listening');
+    await once(server.#listener.listen(path), 'listening');
     return server;
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    const closed = once(this.#server, 'close');
-    this.#server.close();
-    for (const stream of this.#streams) stream.session?.destroy();
+    const closed = once(this.#listener.close(), 'close');
+    for (const socket of this.#sockets) socket.destroy();
+    this.#injector?.destroy();
     await closed;
   }
 
-  async #serve(stream: ServerHttp2Stream, method: string): Promise<void> {
-    const definition = this.#service.methods[method];
-    const run = this.#methods[method];
-    if (definition === undefined || run === undefined) {
-      fail(stream, UNIMPLEMENTED, `unknown method ${method}`);
-      return;
+  #accept(socket: Socket): void {
+    this.#sockets.add(socket.once('close', () => this.#sockets.delete(socket)));
+    if (this.#injector === undefined) {
+      const grpc = grpcLibrary();
+      const server = new grpc.Server(commonOptions);
+      this.#register(server);
+      this.#injector = server.createConnectionInjector(grpc.ServerCredentials.createInsecure());
     }
-    const [asked, answered] = [definition.requestType, definition.responseType].map((name) =>
-      this.#service.lookupType(name),
-    );
-    const chunks: Buffer[] = [];
-    for await (const chunk of stream) chunks.push(chunk as Buffer);
-    const message = asked?.decode(Buffer.concat(chunks).subarray(PREFIX_BYTES));
-    const answer = await run(
-      asked?.toObject(message ?? asked.create(), { enums: String, longs: Number, defaults: true }) ?? {},
-    );
-    stream.respond({ ':status': 200, 'content-type': 'application/grpc' }, { waitForTrailers: true });
-    stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': '0' }));
-    const all = Symbol.asyncIterator in answer ? answer : [answer];
-    for await (const each of all) {
-      if (stream.destroyed || answered === undefined) return;
-      stream.write(frame(answered.encode(answered.fromObject(each)).finish()));
-    }
-    stream.end();
+    this.#injector.injectConnection(socket);
   }
 }
 
-function fail(stream: ServerHttp2Stream, code: number, message: string): void {
-  if (stream.destroyed) return;
-  if (stream.headersSent) stream.close();
-  else
-    stream.respond(
-      {
-        ':status': 200,
-        'content-type': 'application/grpc',
-        'grpc-status': String(code),
-        'grpc-message': encodeURIComponent(message),
-      },
-      { endStream: true },
-    );
+async function respond(call: Grpc.ServerWritableStream<Request, object>, handler: Handler): Promise<void> {
+  try {
+    const answer = await handler(call.request);
+    for await (const message of Symbol.asyncIterator in answer ? answer : [answer]) {
+      if (call.cancelled) return;
+      call.write(message);
+    }
+    call.end();
+  } catch (error) {
+    call.emit('error', new Error(messageOf(error)));
+  }
 }

@@ -1,6 +1,7 @@
 import { connect, type ClientHttp2Session, type ClientHttp2Stream } from 'node:http2';
 import { connect as connectTcp } from 'node:net';
 import { Mutator, type SeededRandom } from '@naru/testkit';
+import { messageHead } from '../../src/grpc/frame-reader.ts';
 import { Pool } from 'undici';
 import { ByteWriter } from '../../src/codec/bytes.ts';
 import type { Messages } from '../../src/grpc/messages.ts';
@@ -208,9 +209,7 @@ export class GrpcTarget implements Target {
 
 /** A message with gRPC's head before it. */
 function grpcFrame(message: Buffer): Buffer {
-  const head = Buffer.alloc(5);
-  head.writeUInt32BE(message.length, 1);
-  return Buffer.concat([head, message]);
+  return Buffer.concat([messageHead([message]), message]);
 }
 
 /** Sends bytes on a connection of their own and waits a moment for the other side to end it. */

@@ -5,6 +5,7 @@ import t from 'tap';
 import { grpcCodes } from '@naru/etcd';
 import { EtcdClient } from '@naru/etcd-client';
 import { eventually } from '@naru/testkit';
+import { messageHead } from '../../src/grpc/frame-reader.ts';
 import { Messages } from '../../src/grpc/messages.ts';
 import { startTestServer } from './test-server.ts';
 
@@ -15,9 +16,8 @@ const server = await startTestServer();
 t.teardown(async () => await server[Symbol.asyncDispose]());
 
 const frame = (message: Uint8Array, flags = 0): Buffer => {
-  const head = Buffer.alloc(5);
+  const head = messageHead([message]);
   head[0] = flags;
-  head.writeUInt32BE(message.length, 1);
   return Buffer.concat([head, message]);
 };
 

@@ -44,7 +44,10 @@ const modules: { readonly in: string; readonly out: string }[] = [
 ];
 
 /** Libraries that are loaded with `require` at first use. */
-const libraries = ['protobufjs', 'yaml'].map((name) => ({ in: name, out: `internal/${name}` }));
+const libraries = ['@grpc/grpc-js', 'protobufjs', 'yaml'].map((name) => ({
+  in: name,
+  out: `internal/${basename(name)}`,
+}));
 
 /** Injected into the bundles as a polyfill for the AsyncDisposableStack global, which Node 22 lacks. */
 const missingGlobal = join(import.meta.dirname, 'async-disposable-stack.ts');
@@ -182,7 +185,14 @@ export async function makeBundles(root: string, onStart?: () => void): Promise<v
         banner: { js: banner },
         define,
       }),
-      build({ ...common, entryPoints: libraries, outExtension: { '.js': '.cjs' }, format: 'cjs' }),
+      build({
+        ...common,
+        entryPoints: libraries,
+        // Only grpc-js's channelz and ORCA services load it, and they are unused.
+        external: ['@grpc/proto-loader'],
+        outExtension: { '.js': '.cjs' },
+        format: 'cjs',
+      }),
     ]);
     const inputs = new Set([
       'package.json',
