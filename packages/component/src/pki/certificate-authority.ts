@@ -1,7 +1,7 @@
 import { X509Certificate } from 'node:crypto';
 import type { DynamicTls } from './dynamic-tls.ts';
 
-/** The maximum length of a client's certificate chain. Longer chains are rejected. */
+/** The maximum number of certificates of a client's chain that are considered. */
 const CHAIN_LENGTH_MAX = 10;
 
 const pemBlock = /-----BEGIN CERTIFICATE-----[\s\S]+?-----END CERTIFICATE-----/gu;
@@ -10,6 +10,18 @@ function certificatesOf(pem: string): X509Certificate[] {
   const certificates = [...pem.matchAll(pemBlock)].map(([block]) => new X509Certificate(block));
   if (certificates.length === 0) throw new Error('no certificate found');
   return certificates;
+}
+
+/** The client's certificate, followed by the others that it sent. Despite its name, `issuerCertificate` is just the next one. */
+export function presentedChain(certificate: X509Certificate): readonly X509Certificate[] {
+  const chain: X509Certificate[] = [];
+  let next: X509Certificate | undefined = certificate;
+  for (; next !== undefined && chain.length < CHAIN_LENGTH_MAX; next = next.issuerCertificate) chain.push(next);
+  return chain;
+}
+
+function isIssuedBy(subject: X509Certificate, issuer: X509Certificate): boolean {
+  return subject.checkIssued(issuer) && subject.verify(issuer.publicKey);
 }
 
 /** A reloadable client CA bundle, used to check which CA issued a client certificate. */
@@ -40,12 +52,14 @@ export class CertificateAuthority {
     return answer;
   }
 
+  /** The client chooses what else it presents, so every link is verified. The order of the chain does not matter. */
   #hasSigned(certificate: X509Certificate): boolean {
-    let current: X509Certificate | undefined = certificate;
-    for (let length = 0; current !== undefined && length < CHAIN_LENGTH_MAX; length++) {
-      const subject: X509Certificate = current;
-      if (this.#certificates.some((each) => subject.checkIssued(each) && subject.verify(each.publicKey))) return true;
-      current = subject.issuerCertificate;
+    const intermediates = presentedChain(certificate).filter((each) => each.ca);
+    // A Set's iteration also visits the issuers that the loop adds.
+    const verified = new Set([certificate]);
+    for (const subject of verified) {
+      if (this.#certificates.some((each) => isIssuedBy(subject, each))) return true;
+      for (const each of intermediates) if (!verified.has(each) && isIssuedBy(subject, each)) verified.add(each);
     }
     return false;
   }

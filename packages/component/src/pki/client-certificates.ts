@@ -1,11 +1,9 @@
 import type { X509Certificate } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
+import { presentedChain } from './certificate-authority.ts';
 import { readSubject, type CertificateSubject } from './certificate-subject.ts';
 import type { Clock } from '../time/clock.ts';
-
-/** The maximum number of chain certificates to check for expiry. */
-const CHAIN_LENGTH_MAX = 10;
 
 /** A verified client certificate and its subject. */
 export interface ClientCertificate extends CertificateSubject {
@@ -41,11 +39,5 @@ export class ClientCertificates {
 
 /** The earliest expiry time in the certificate's chain. */
 function earliestExpiry(certificate: X509Certificate): number {
-  let notAfterMs = Infinity;
-  let current: X509Certificate | undefined = certificate;
-  for (let length = 0; current !== undefined && length < CHAIN_LENGTH_MAX; length++) {
-    notAfterMs = Math.min(notAfterMs, Date.parse(current.validTo));
-    current = current.issuerCertificate;
-  }
-  return notAfterMs;
+  return Math.min(...presentedChain(certificate).map(({ validTo }) => Date.parse(validTo)));
 }
