@@ -29,6 +29,9 @@ export interface KubeObject {
 /** An object that was read from the API server or the store, and therefore has a name and a UID. See also `namespaceOf`. */
 export type Stored<T extends KubeObject = KubeObject> = T & { metadata: { name: string; uid: string } };
 
+/** An object that has a name but may not have been created yet, and so may lack a UID. */
+export type Named<T extends KubeObject> = T & { metadata: { name: string } };
+
 /** An object whose other fields are reached by name: what generic code works on. */
 export type UnstructuredObject = KubeObject & { [field: string]: unknown };
 

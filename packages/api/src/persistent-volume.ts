@@ -34,7 +34,7 @@ export function storageClassNameOf({ metadata, spec }: PersistentVolumeClaim | P
 }
 
 /** Of several default classes the newest counts; of as new ones, the first by name. */
-export function defaultStorageClassOf(classes: readonly StorageClass[]): StorageClass | undefined {
+export function defaultStorageClassOf<T extends StorageClass>(classes: readonly T[]): T | undefined {
   const created = ({ metadata }: StorageClass): string => metadata.creationTimestamp ?? '';
   return classes
     .filter(({ metadata }) => metadata.annotations?.[volumeAnnotations.isDefaultClass] === 'true')
@@ -83,16 +83,16 @@ export function hasAccessModes({ spec }: PersistentVolume, claim: PersistentVolu
  * The volume that suits a claim best: one that is kept for it, else the smallest of those with the fewest access modes.
  * @param options.node only volumes that this node reaches
  */
-export function findMatchingVolume(
+export function findMatchingVolume<T extends PersistentVolume>(
   claim: PersistentVolumeClaim,
-  volumes: Iterable<PersistentVolume>,
+  volumes: Iterable<T>,
   options: { readonly node?: Node | undefined } = {},
-): PersistentVolume | undefined {
+): T | undefined {
   const { node } = options;
   const wanted = storageOf(claim.spec?.resources?.requests);
   const className = storageClassNameOf(claim) ?? '';
   const selector = claim.spec?.selector === undefined ? undefined : labelSelectorFrom(claim.spec.selector);
-  let best: PersistentVolume | undefined;
+  let best: T | undefined;
   for (const volume of volumes) {
     const { metadata, spec } = volume;
     if (metadata.deletionTimestamp !== undefined || !hasVolumeMode(volume, claim)) continue;

@@ -1,4 +1,5 @@
 /** What objects of the API a pod needs on its node (k8s.io/kubernetes/pkg/api/v1/pod). */
+import { namespaceOf } from './object-meta.ts';
 import type { PersistentVolume, Pod, PodSpec, Volume } from './object.ts';
 import { allContainers } from './pod-containers.ts';
 
@@ -63,7 +64,7 @@ function resourceClaimsOf({ spec, status }: Pod): readonly Name[] {
 export function referencesOf(pod: Pod): string[] {
   const { spec } = pod;
   if (spec === undefined || isMirrorPod(pod)) return [];
-  const { namespace = '' } = pod.metadata;
+  const namespace = namespaceOf(pod);
   const all = {
     serviceaccounts: [spec.serviceAccountName],
     secrets: secretsOf(spec),

@@ -1,4 +1,12 @@
-import { apiVersionOf, events, formatTime, isStatusError, type CoreEvent, type KubeObject } from '@naru/api';
+import {
+  apiVersionOf,
+  events,
+  formatTime,
+  isStatusError,
+  type CoreEvent,
+  type KubeObject,
+  type Named,
+} from '@naru/api';
 import { systemClock, type Clock, type Logger } from '@naru/component';
 import type { Client } from './client.ts';
 
@@ -51,7 +59,7 @@ interface Similar {
 export class EventRecorder implements AsyncDisposable {
   readonly #options: EventRecorderOptions;
   readonly #clock: Clock;
-  readonly #queue: CoreEvent[] = [];
+  readonly #queue: Named<CoreEvent>[] = [];
   readonly #recorded = new Map<string, Recorded>();
   readonly #similar = new Map<string, Similar>();
   readonly #tokens = new Map<string, { tokens: number; atMs: number }>();
@@ -94,7 +102,7 @@ export class EventRecorder implements AsyncDisposable {
     await this.#sending;
   }
 
-  #build(object: KubeObject, note: EventNote, fieldPath: string | undefined): CoreEvent {
+  #build(object: KubeObject, note: EventNote, fieldPath: string | undefined): Named<CoreEvent> {
     const { name = '', namespace, uid, resourceVersion } = object.metadata;
     const now = formatTime(this.#clock.now());
     const where = namespace === undefined || namespace === '' ? 'default' : namespace;
@@ -151,7 +159,7 @@ export class EventRecorder implements AsyncDisposable {
   }
 
   /** One event for many that differ in their message only. */
-  #combine(event: CoreEvent): CoreEvent {
+  #combine(event: Named<CoreEvent>): Named<CoreEvent> {
     const key = similarKey(event);
     const nowMs = this.#clock.monotonic();
     let similar = this.#similar.get(key);
@@ -163,7 +171,7 @@ export class EventRecorder implements AsyncDisposable {
     return { ...event, message: `(combined from similar events): ${event.message}` };
   }
 
-  async #record(event: CoreEvent): Promise<void> {
+  async #record(event: Named<CoreEvent>): Promise<void> {
     const { client } = this.#options;
     const options = { namespace: event.metadata.namespace, signal: this.#stop.signal };
     const key = duplicateKey(event);
@@ -182,7 +190,7 @@ export class EventRecorder implements AsyncDisposable {
     }
     await client.create(events, event, options);
     remember(this.#recorded, key, {
-      name: event.metadata.name ?? '',
+      name: event.metadata.name,
       count: 1,
       firstTimestamp: String(event.firstTimestamp),
     });

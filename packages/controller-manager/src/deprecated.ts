@@ -17,7 +17,13 @@ export async function startControllerManager(
   try {
     const manager = await start(await toOptions(values, environment), environment);
     let disposal: PromiseLike<void> | undefined;
-    signal.addEventListener('abort', () => (disposal = manager[Symbol.asyncDispose]()), { once: true });
+    signal.addEventListener(
+      'abort',
+      () => {
+        disposal = manager[Symbol.asyncDispose]();
+      },
+      { once: true },
+    );
     return {
       ...manager,
       async [Symbol.asyncDispose]() {

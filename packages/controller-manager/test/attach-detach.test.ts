@@ -10,6 +10,7 @@ import {
   type Node,
   type PersistentVolume,
   type Pod,
+  type Stored,
   type VolumeAttachment,
 } from '@naru/api';
 import { attachmentNameOf } from '@naru/node';
@@ -28,10 +29,10 @@ const volume = (accessModes = ['ReadWriteOnce']): PersistentVolume => ({
   spec: { accessModes, claimRef: { namespace, name: 'data' }, csi: { driver: DRIVER, volumeHandle: 'h' } },
 });
 
-const attachment = (nodeName: string): VolumeAttachment => ({
+const attachment = (nodeName: string): Stored<VolumeAttachment> => ({
   apiVersion: 'storage.k8s.io/v1',
   kind: 'VolumeAttachment',
-  metadata: { name: attachmentNameOf({ driver: DRIVER, volumeHandle: 'h' }, nodeName) },
+  metadata: { name: attachmentNameOf({ driver: DRIVER, volumeHandle: 'h' }, nodeName), uid: nodeName },
   spec: { attacher: DRIVER, nodeName, source: { persistentVolumeName: 'v' } },
 });
 
@@ -123,7 +124,7 @@ await t.test('a volume follows its pod from node to node', async (t) => {
   await client.create(pods, pod('a', 'n1'));
   await running.until(async () => (await attachedTo()) === 'n1');
   // The driver's attacher does its work, the node's kubelet its own.
-  const { name = '' } = attachment('n1').metadata;
+  const { name } = attachment('n1').metadata;
   const status = { attached: true };
   await client.patch(volumeAttachments, name, 'merge', { status }, { subresource: 'status' });
   await running.until(async () => (await running.reasons('a')).includes('SuccessfulAttachVolume'));

@@ -10,6 +10,7 @@ import {
   signerNames,
   type CertificateSigningRequest,
   type Node,
+  type Stored,
 } from '@naru/api';
 import {
   DynamicTls,
@@ -109,14 +110,14 @@ void t.test('signers sign what upstream lets them', async (t) => {
 });
 
 void t.test('a serving certificate is for the node’s own names', (t) => {
-  const nodeOf = (name: string, address: string): Node => ({
+  const nodeOf = (name: string, address: string): Stored<Node> => ({
     apiVersion: 'v1',
     kind: 'Node',
-    metadata: { name },
+    metadata: { name, uid: name },
     status: { addresses: [{ type: 'InternalIP', address }] },
   });
   const usages = ['digital signature', 'server auth'];
-  const isApproved = (names: readonly string[], username: string, ...nodes: readonly Node[]): boolean => {
+  const isApproved = (names: readonly string[], username: string, ...nodes: readonly Stored<Node>[]): boolean => {
     const requested = {
       commonName: 'system:node:a',
       organizations: ['system:nodes'],

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { cronJobs, formatTime, jobs, parseCronSchedule, type CronJob, type Job } from '@naru/api';
+import { cronJobs, formatTime, jobs, parseCronSchedule, type CronJob, type Job, type Stored } from '@naru/api';
 import { listAll } from '@naru/client';
 import { eventually } from '@naru/testkit';
 import { CronJobController } from '../src/cronjob/cron-job-controller.ts';
@@ -9,16 +9,19 @@ import { Running } from './running.ts';
 const NOW_MS = Date.UTC(2026, 0, 1, 12);
 
 await t.test('CronJob', async (t) => {
-  const cronJob = (spec: Partial<NonNullable<CronJob['spec']>> = {}, status: CronJob['status'] = {}): CronJob => ({
+  const cronJob = (
+    spec: Partial<NonNullable<CronJob['spec']>> = {},
+    status: CronJob['status'] = {},
+  ): Stored<CronJob> => ({
     apiVersion: 'batch/v1',
     kind: 'CronJob',
     metadata: { name: 'c', namespace: 'default', uid: 'c', creationTimestamp: '2026-01-01T11:58:30Z' },
     spec: { schedule: '* * * * *', jobTemplate: {}, successfulJobsHistoryLimit: 1, failedJobsHistoryLimit: 1, ...spec },
     ...(status === undefined ? {} : { status }),
   });
-  const plan = (cron: CronJob, jobs: readonly Job[] = []): CronJobPlan =>
+  const plan = (cron: Stored<CronJob>, jobs: readonly Stored<Job>[] = []): CronJobPlan =>
     planCronJob({ cronJob: cron, schedule: parseCronSchedule(cron.spec?.schedule ?? '', 'UTC'), jobs, nowMs: NOW_MS });
-  const job = (name: string, end?: 'Complete' | 'Failed', startTime = '2026-01-01T11:00:00Z'): Job => ({
+  const job = (name: string, end?: 'Complete' | 'Failed', startTime = '2026-01-01T11:00:00Z'): Stored<Job> => ({
     apiVersion: 'batch/v1',
     kind: 'Job',
     metadata: { name, uid: name },

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { daemonSets, nodes, type DaemonSet, type Node, type Pod } from '@naru/api';
+import { daemonSets, nodes, type DaemonSet, type Node, type Pod, type Stored } from '@naru/api';
 import { DaemonSetController } from '../src/daemonset/daemon-set-controller.ts';
 import { targetNodeOf, templateForNode } from '../src/daemonset/plan/placement.ts';
 import { planDaemonSet } from '../src/daemonset/plan.ts';
@@ -11,23 +11,23 @@ const NOW_MS = Date.UTC(2026, 0, 1, 12);
 const HASH = 'controller-revision-hash';
 
 await t.test('DaemonSet', async (t) => {
-  const daemonSet: DaemonSet = {
+  const daemonSet: Stored<DaemonSet> = {
     apiVersion: 'apps/v1',
     kind: 'DaemonSet',
-    metadata: { name: 'agent', namespace: 'default', generation: 1 },
+    metadata: { name: 'agent', uid: 'agent', namespace: 'default', generation: 1 },
     spec: {
       selector: { matchLabels: { app: 'agent' } },
       updateStrategy: { type: 'RollingUpdate', rollingUpdate: { maxUnavailable: 1 } },
       template: { spec: { containers: [], nodeSelector: { os: 'linux' } } },
     },
   };
-  const node = (name: string, spec: Node['spec'] = {}, os = 'linux'): Node => ({
+  const node = (name: string, spec: Node['spec'] = {}, os = 'linux'): Stored<Node> => ({
     apiVersion: 'v1',
     kind: 'Node',
-    metadata: { name, labels: { os } },
+    metadata: { name, uid: name, labels: { os } },
     spec,
   });
-  const observe = (nodes: readonly Node[], pods: readonly Pod[]) => ({
+  const observe = (nodes: readonly Stored<Node>[], pods: readonly Stored<Pod>[]) => ({
     daemonSet,
     nodes,
     pods,
@@ -35,11 +35,14 @@ await t.test('DaemonSet', async (t) => {
     nowMs: NOW_MS,
     backoffLeftMs: () => 0,
   });
-  const plan = (nodes: readonly Node[], pods: readonly Pod[] = []): { create: readonly string[]; remove: string[] } => {
+  const plan = (
+    nodes: readonly Stored<Node>[],
+    pods: readonly Stored<Pod>[] = [],
+  ): { create: readonly string[]; remove: string[] } => {
     const { create, remove } = planDaemonSet(observe(nodes, pods));
     return { create, remove: remove.map(({ metadata }) => metadata.name ?? '') };
   };
-  const daemon = (name: string, on: string, facts: Parameters<typeof pod>[1] = {}): Pod =>
+  const daemon = (name: string, on: string, facts: Parameters<typeof pod>[1] = {}): Stored<Pod> =>
     pod(name, { node: on, labels: { [HASH]: 'new' }, ...facts });
 
   await t.test('runs on each node that it is for', (t) => {
@@ -93,7 +96,7 @@ await t.test('DaemonSet', async (t) => {
   });
 
   await t.test('surges: the new pod is there before the old one goes', (t) => {
-    const surging: DaemonSet = {
+    const surging: Stored<DaemonSet> = {
       ...daemonSet,
       spec: {
         ...(daemonSet.spec ?? { selector: {}, template: {} }),
@@ -101,7 +104,7 @@ await t.test('DaemonSet', async (t) => {
       },
     };
     const nodes = [node('a'), node('b')];
-    const planned = (pods: readonly Pod[]): { create: readonly string[]; remove: unknown[] } => {
+    const planned = (pods: readonly Stored<Pod>[]): { create: readonly string[]; remove: unknown[] } => {
       const { create, remove } = planDaemonSet({ ...observe(nodes, pods), daemonSet: surging });
       return { create, remove: remove.map(({ metadata }) => metadata.name) };
     };
@@ -147,9 +150,9 @@ await t.test('DaemonSet', async (t) => {
     const { metadata, spec } = templateForNode(
       {
         ...daemonSet,
-        metadata: { annotations: { 'deprecated.daemonset.template.generation': '3' } },
+        metadata: { ...daemonSet.metadata, annotations: { 'deprecated.daemonset.template.generation': '3' } },
         spec: { ...daemonSet.spec, template: { spec: { containers: [], tolerations: [brief], affinity } } },
-      } as DaemonSet,
+      } as Stored<DaemonSet>,
       'a',
       'h',
     );

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import t from 'tap';
-import { findCondition, formatTime, type Deployment, type ReplicaSet } from '@naru/api';
+import { findCondition, formatTime, type Deployment, type ReplicaSet, type Stored } from '@naru/api';
 import { planDeployment, type DeploymentPlan } from '../src/deployment/plan.ts';
 import { equalIgnoreHash, templateHash } from '../src/deployment/plan/revision.ts';
 import { planScaling } from '../src/deployment/plan/scaling.ts';
@@ -13,7 +13,7 @@ function template(image: string): Spec['template'] {
   return { metadata: { labels: { app: 'web' } }, spec: { containers: [{ name: 'c', image }] } };
 }
 
-function deployment(spec: Partial<Spec> = {}): Deployment {
+function deployment(spec: Partial<Spec> = {}): Stored<Deployment> {
   return {
     apiVersion: 'apps/v1',
     kind: 'Deployment',
@@ -32,8 +32,8 @@ function deployment(spec: Partial<Spec> = {}): Deployment {
 
 /** A cluster of one Deployment: applies plans, and plays the ReplicaSet controller and the kubelets. */
 class World {
-  deployment: Deployment;
-  replicaSets: ReplicaSet[] = [];
+  deployment: Stored<Deployment>;
+  replicaSets: Stored<ReplicaSet>[] = [];
   nowMs = START_MS;
   readonly events: string[] = [];
   readonly withRunningPods = new Set<string>();
@@ -67,7 +67,11 @@ class World {
       this.replicaSets.push({ ...plan.create, metadata });
     }
     for (const updated of plan.update)
-      this.replicaSets = this.replicaSets.map((each) => (each.metadata.uid === updated.metadata.uid ? updated : each));
+      this.replicaSets = this.replicaSets.map((each) =>
+        each.metadata.uid === updated.metadata.uid
+          ? { ...updated, metadata: { ...updated.metadata, uid: each.metadata.uid } }
+          : each,
+      );
     this.replicaSets = this.replicaSets.filter(
       (each) => !plan.remove.some(({ metadata }) => metadata.uid === each.metadata.uid),
     );
@@ -83,7 +87,7 @@ class World {
   }
 
   /** Creates and deletes pods as asked; of each ReplicaSet at most `ready` pods are available afterwards. */
-  run(ready: (replicaSet: ReplicaSet) => number = () => Infinity): void {
+  run(ready: (replicaSet: Stored<ReplicaSet>) => number = () => Infinity): void {
     this.replicaSets = this.replicaSets.map((each) => {
       const replicas = each.spec?.replicas ?? 0;
       const availableReplicas = Math.min(replicas, ready(each));
@@ -93,7 +97,7 @@ class World {
   }
 
   /** Syncs until nothing more is to be written; returns the number of syncs. */
-  settle(ready?: (replicaSet: ReplicaSet) => number): number {
+  settle(ready?: (replicaSet: Stored<ReplicaSet>) => number): number {
     for (let i = 1; i < 100; i++) {
       this.run(ready);
       const plan = this.sync();
@@ -279,7 +283,8 @@ await t.test('unhealthy old pods go first: a broken rollout can be replaced', (t
   });
   world.settle();
   world.change({ template: template('broken') });
-  const broken = (each: ReplicaSet): number => (each.spec?.template?.spec?.containers[0]?.image === 'broken' ? 0 : 10);
+  const broken = (each: Stored<ReplicaSet>): number =>
+    each.spec?.template?.spec?.containers[0]?.image === 'broken' ? 0 : 10;
   world.settle(broken);
   t.same(world.sizes, { v1: 8, broken: 5 });
   world.change({ template: template('v3') });
@@ -336,11 +341,12 @@ await t.test('a paused Deployment is scaled but not rolled out', (t) => {
 });
 
 await t.test('scaling in the middle of a rollout is spread in proportion', (t) => {
-  const sized = (image: string, replicas: number): ReplicaSet => ({
+  const sized = (image: string, replicas: number): Stored<ReplicaSet> => ({
     apiVersion: 'apps/v1',
     kind: 'ReplicaSet',
     metadata: {
       name: image,
+      uid: image,
       creationTimestamp: image === 'v1' ? '2026-01-01T00:00:00Z' : '2026-01-01T00:00:01Z',
       annotations: { 'deployment.kubernetes.io/desired-replicas': '10', 'deployment.kubernetes.io/max-replicas': '13' },
     },

@@ -1,6 +1,13 @@
 import fc from 'fast-check';
 import t from 'tap';
-import { wellKnownAnnotations, type Endpoints, type EndpointSlice, type Pod, type Service } from '@naru/api';
+import {
+  wellKnownAnnotations,
+  type Endpoints,
+  type EndpointSlice,
+  type Pod,
+  type Service,
+  type Stored,
+} from '@naru/api';
 import { planEndpoints } from '../src/endpoints/plan.ts';
 import { TriggerTimes, withTriggerTime } from '../src/endpointslice/trigger-times.ts';
 import { planEndpointSlices, type EndpointSlicePlan } from '../src/endpointslice/plan.ts';
@@ -8,7 +15,7 @@ import { endpointChanged } from '../src/endpointslice/service-selection.ts';
 import { isMirrored, planMirroring } from '../src/endpointslicemirroring/plan.ts';
 import { SliceTracker } from '../src/endpointslice/slice-tracker.ts';
 
-function service(spec: NonNullable<Service['spec']> = {}): Service {
+function service(spec: NonNullable<Service['spec']> = {}): Stored<Service> {
   return {
     apiVersion: 'v1',
     kind: 'Service',
@@ -20,7 +27,7 @@ function service(spec: NonNullable<Service['spec']> = {}): Service {
 function pod(
   name: string,
   facts: { ip?: string; ready?: boolean; deleting?: boolean; phase?: string; port?: number } = {},
-): Pod {
+): Stored<Pod> {
   const { ip = `10.1.0.${name}`, ready = true, deleting = false, phase = 'Running', port = 8080 } = facts;
   return {
     apiVersion: 'v1',
@@ -40,12 +47,17 @@ function pod(
   };
 }
 
+/** The slice with the name and UID that the API server would give it. */
+function stored(slice: EndpointSlice, uid: string): Stored<EndpointSlice> {
+  return { ...slice, metadata: { name: uid, uid, ...slice.metadata } };
+}
+
 /** A Service's slices, to which plans are applied. */
 class Slices {
-  slices: EndpointSlice[] = [];
+  slices: Stored<EndpointSlice>[] = [];
   #uid = 0;
 
-  sync(pods: readonly Pod[], options: { service?: Service; max?: number } = {}): EndpointSlicePlan {
+  sync(pods: readonly Stored<Pod>[], options: { service?: Stored<Service>; max?: number } = {}): EndpointSlicePlan {
     const plan = planEndpointSlices({
       service: options.service ?? service(),
       pods,
@@ -62,8 +74,8 @@ class Slices {
     const removed = new Set(plan.remove.map(uidOf));
     this.slices = this.slices
       .filter((each) => !removed.has(uidOf(each)))
-      .map((each) => updated.get(uidOf(each)) ?? each)
-      .concat(plan.create.map((each) => ({ ...each, metadata: { ...each.metadata, uid: `e${this.#uid++}` } })));
+      .map((each) => stored(updated.get(uidOf(each)) ?? each, each.metadata.uid))
+      .concat(plan.create.map((each) => stored(each, `e${this.#uid++}`)));
     return plan;
   }
 
@@ -75,7 +87,7 @@ class Slices {
 const writes = ({ create, update, remove }: EndpointSlicePlan): number => create.length + update.length + remove.length;
 
 await t.test('Endpoints written by hand are mirrored, a slice for each subset and family', (t) => {
-  const written = (subsets: NonNullable<Endpoints['subsets']>, metadata: object = {}): Endpoints => ({
+  const written = (subsets: NonNullable<Endpoints['subsets']>, metadata: object = {}): Stored<Endpoints> => ({
     apiVersion: 'v1',
     kind: 'Endpoints',
     metadata: { name: 'db', namespace: 'default', uid: 'e', labels: { team: 'a' }, ...metadata },
@@ -135,7 +147,7 @@ await t.test('Endpoints written by hand are mirrored, a slice for each subset an
 
 await t.test('slices have the labels that the Service has now', (t) => {
   const slices = new Slices();
-  const labelled = (labels: Record<string, string>): Service => ({
+  const labelled = (labels: Record<string, string>): Stored<Service> => ({
     ...service(),
     metadata: { ...service().metadata, labels },
   });
@@ -315,7 +327,7 @@ await t.test('endpoints say which change they were written for first', (t) => {
   const times = new TriggerTimes();
   const web = service();
   web.metadata.creationTimestamp = '2026-01-01T00:00:01Z';
-  const since = (name: string, lastTransitionTime: string): Pod => ({
+  const since = (name: string, lastTransitionTime: string): Stored<Pod> => ({
     ...pod(name),
     status: { conditions: [{ type: 'Ready', status: 'True', lastTransitionTime }] },
   });
@@ -331,10 +343,10 @@ await t.test('endpoints say which change they were written for first', (t) => {
 
 await t.test('the tracker tells a cache that is behind from one that is not', (t) => {
   const tracker = new SliceTracker();
-  const slice = (uid: string, generation: number): EndpointSlice => ({
+  const slice = (uid: string, generation: number): Stored<EndpointSlice> => ({
     apiVersion: 'discovery.k8s.io/v1',
     kind: 'EndpointSlice',
-    metadata: { uid, generation },
+    metadata: { name: uid, uid, generation },
     addressType: 'IPv4',
     endpoints: [],
   });

@@ -1,5 +1,5 @@
 // Upstream's algorithm as tables, and the controller between a target and its metrics.
-import { horizontalPodAutoscalers, pods, type HorizontalPodAutoscaler, type Pod } from '@naru/api';
+import { horizontalPodAutoscalers, pods, type HorizontalPodAutoscaler, type Pod, type Stored } from '@naru/api';
 import type { FakeReactor } from '@naru/testkit';
 import t from 'tap';
 import { decide, remember, type Behavior, type History } from '../src/podautoscaler/plan/behavior.ts';
@@ -33,9 +33,9 @@ interface Fact {
 }
 
 /** Pods that request a core each. */
-function observe(facts: readonly Fact[]): { readonly pods: readonly Pod[]; readonly metrics: PodMetrics } {
+function observe(facts: readonly Fact[]): { readonly pods: readonly Stored<Pod>[]; readonly metrics: PodMetrics } {
   const secondsAgo = (seconds: number): string => new Date(nowMs - seconds * 1000).toISOString();
-  const all = facts.map(({ phase = 'Running', ready = true, age = 3600, readySince = age - 1 }, i): Pod => {
+  const all = facts.map(({ phase = 'Running', ready = true, age = 3600, readySince = age - 1 }, i): Stored<Pod> => {
     const made = pod(`p${i}`, { phase, ready });
     const [condition] = made.status?.conditions ?? [];
     return {

@@ -1,5 +1,15 @@
 import t from 'tap';
-import { findCondition, leases, nodes, pods, type Lease, type Node, type Pod, type Taint } from '@naru/api';
+import {
+  findCondition,
+  leases,
+  nodes,
+  pods,
+  type Lease,
+  type Node,
+  type Pod,
+  type Stored,
+  type Taint,
+} from '@naru/api';
 import { listAll } from '@naru/client';
 import { eventually } from '@naru/testkit';
 import { NodeLifecycleController } from '../src/node-lifecycle/node-lifecycle-controller.ts';
@@ -157,7 +167,7 @@ await t.test('ranges of nodes', (t) => {
   t.end();
 });
 
-function pod(name: string, nodeName: string, rest: Partial<Pod> = {}): Pod {
+function pod(name: string, nodeName: string, rest: Partial<Pod> = {}): Stored<Pod> {
   return {
     apiVersion: 'v1',
     kind: 'Pod',
@@ -173,7 +183,7 @@ await t.test('pods that nobody else removes', (t) => {
     ['n1', node('n1', 'True')],
     ['n2', node('n2', 'Unknown', { taints: [{ key: 'node.kubernetes.io/out-of-service', effect: 'NoExecute' }] })],
   ]);
-  const ended = (name: string, created: string, reason?: string): Pod =>
+  const ended = (name: string, created: string, reason?: string): Stored<Pod> =>
     pod(name, 'n1', {
       metadata: { creationTimestamp: created },
       status: { phase: 'Failed', ...(reason === undefined ? {} : { reason }) },

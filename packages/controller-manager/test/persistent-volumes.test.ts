@@ -1,6 +1,7 @@
 import t from 'tap';
 import {
   events,
+  LOCAL_PROVISIONER,
   nodes,
   persistentVolumeClaims,
   persistentVolumes,
@@ -11,7 +12,7 @@ import {
   type PersistentVolumeClaim,
   type Pod,
   type StorageClass,
-  LOCAL_PROVISIONER,
+  type Stored,
 } from '@naru/api';
 import { EphemeralVolumeController } from '../src/ephemeral-volume/ephemeral-volume-controller.ts';
 import { LocalVolumeProvisioner } from '../src/local-volume/local-volume-provisioner.ts';
@@ -31,7 +32,7 @@ interface ClaimFields {
   readonly status?: PersistentVolumeClaim['status'];
 }
 
-function claim(name: string, { spec, annotations = {}, status }: ClaimFields = {}): PersistentVolumeClaim {
+function claim(name: string, { spec, annotations = {}, status }: ClaimFields = {}): Stored<PersistentVolumeClaim> {
   return {
     apiVersion: 'v1',
     kind: 'PersistentVolumeClaim',
@@ -51,11 +52,11 @@ interface VolumeFields extends Omit<ClaimFields, 'spec' | 'status'> {
   readonly phase?: string;
 }
 
-function volume(name: string, { spec, annotations = {}, phase }: VolumeFields = {}): PersistentVolume {
+function volume(name: string, { spec, annotations = {}, phase }: VolumeFields = {}): Stored<PersistentVolume> {
   return {
     apiVersion: 'v1',
     kind: 'PersistentVolume',
-    metadata: { name, annotations },
+    metadata: { name, uid: name, annotations },
     spec: {
       accessModes: ['ReadWriteOnce'],
       capacity: { storage: '1Gi' },
@@ -68,8 +69,14 @@ function volume(name: string, { spec, annotations = {}, phase }: VolumeFields = 
   };
 }
 
-function storageClass(name: string, fields: Partial<StorageClass> = {}): StorageClass {
-  return { apiVersion: 'storage.k8s.io/v1', kind: 'StorageClass', metadata: { name }, provisioner: 'p', ...fields };
+function storageClass(name: string, fields: Partial<Stored<StorageClass>> = {}): Stored<StorageClass> {
+  return {
+    apiVersion: 'storage.k8s.io/v1',
+    kind: 'StorageClass',
+    metadata: { name, uid: name },
+    provisioner: 'p',
+    ...fields,
+  };
 }
 
 const claimRef = (name: string, uid = name): { namespace: string; name: string; uid?: string } => ({
@@ -83,10 +90,10 @@ const late = storageClass('late', { volumeBindingMode: 'WaitForFirstConsumer' })
 await t.test('what becomes of a claim', (t) => {
   const cases: readonly [
     string,
-    PersistentVolumeClaim,
+    Stored<PersistentVolumeClaim>,
     {
-      readonly volumes?: readonly PersistentVolume[];
-      readonly classes?: readonly StorageClass[];
+      readonly volumes?: readonly Stored<PersistentVolume>[];
+      readonly classes?: readonly Stored<StorageClass>[];
       pods?: readonly Pod[];
     },
     object,
@@ -182,7 +189,7 @@ await t.test('what becomes of a claim', (t) => {
   }
   const { spec: { storageClassName: _none, ...spec } = {}, ...rest } = claim('c');
   const isDefault = storageClass('d', {
-    metadata: { name: 'd', annotations: { [volumeAnnotations.isDefaultClass]: 'true' } },
+    metadata: { name: 'd', uid: 'd', annotations: { [volumeAnnotations.isDefaultClass]: 'true' } },
   });
   const facts = { volume: () => undefined, reserved: [], available: () => [], storageClass: () => undefined, pods: [] };
   t.match(planClaim({ ...facts, claim: { ...rest, spec }, storageClasses: () => [isDefault] }), {
@@ -199,7 +206,7 @@ await t.test('what becomes of a volume', (t) => {
     spec: { ...taken.spec, persistentVolumeReclaimPolicy: 'Delete' },
   };
   const elsewhere = claim('c', { spec: { volumeName: 'w' } });
-  const cases: readonly [string, PersistentVolume, PersistentVolumeClaim | undefined, object][] = [
+  const cases: readonly [string, Stored<PersistentVolume>, Stored<PersistentVolumeClaim> | undefined, object][] = [
     ['nobody has it', volume('v'), undefined, { kind: 'phase', phase: 'Available' }],
     ['its claim has it', volume('v', taken), claim('c', { spec: { volumeName: 'v' } }), { phase: 'Bound' }],
     ['its claim is gone', volume('v', taken), undefined, { kind: 'reclaim' }],
@@ -230,7 +237,11 @@ await t.test('who gets a folder of a node', (t) => {
   t.match(plan({ annotations, spec: { volumeMode: 'Block' } }), { kind: 'refuse', message: /Block is not supported/u });
   const withOptions = { ...local, mountOptions: ['noexec'] };
   t.match(planProvision(claim('c', { annotations }), withOptions), { kind: 'provision' });
-  const at = { name: 'v', path: '/v', node: { apiVersion: 'v1', kind: 'Node', metadata: { name: 'n' } } } as const;
+  const at = {
+    name: 'v',
+    path: '/v',
+    node: { apiVersion: 'v1', kind: 'Node', metadata: { name: 'n', uid: 'n' } },
+  } as const;
   t.strictSame(newLocalVolume(claim('c'), withOptions, at).spec?.mountOptions, ['noexec']);
   t.end();
 });
@@ -243,7 +254,7 @@ await t.test('when a folder goes, and when it is said to have grown', (t) => {
   t.equal(planDeletion(volume('v', { annotations, phase: 'Released' })), 'none', 'it is retained');
   t.equal(planDeletion(volume('v', { spec, phase: 'Released' })), 'none', 'another provisioner’s');
   const status = { phase: 'Bound', capacity: { storage: '1Gi' } };
-  const wanting = (storage: string): PersistentVolumeClaim =>
+  const wanting = (storage: string): Stored<PersistentVolumeClaim> =>
     claim('c', { spec: { resources: { requests: { storage } } }, status });
   t.equal(planExpansion(wanting('2Gi'), volume('v')), '2Gi');
   t.equal(planExpansion(wanting('1Gi'), volume('v')), undefined);
@@ -276,13 +287,13 @@ await t.test('from a claim to a folder of a node, and back', async (t) => {
     },
   );
   const { client } = running;
-  const read = async (name: string): Promise<PersistentVolumeClaim> =>
+  const read = async (name: string): Promise<Stored<PersistentVolumeClaim>> =>
     await client.get(persistentVolumeClaims, name, { namespace });
   const choose = async (name: string, node: string): Promise<void> => {
     const annotations = { [selectedNode]: node };
     await client.patch(persistentVolumeClaims, name, 'merge', { metadata: { annotations } }, { namespace });
   };
-  const untilBound = async (name: string): Promise<PersistentVolumeClaim> =>
+  const untilBound = async (name: string): Promise<Stored<PersistentVolumeClaim>> =>
     await running.until(async () => {
       const found = await read(name);
       return found.status?.phase === 'Bound' && found;

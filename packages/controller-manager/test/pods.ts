@@ -1,10 +1,10 @@
-import type { Pod } from '@naru/api';
+import type { Pod, Stored } from '@naru/api';
 
 /** A pod that runs and is ready, unless the facts say otherwise. */
 export function pod(
   name: string,
   facts: { ready?: boolean; phase?: string; labels?: Record<string, string>; node?: string; deleting?: boolean } = {},
-): Pod {
+): Stored<Pod> {
   const { ready = true, phase = 'Running', labels = {}, node, deleting = false } = facts;
   return {
     apiVersion: 'v1',

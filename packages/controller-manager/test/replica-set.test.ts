@@ -7,6 +7,7 @@ import {
   selectorFromSet,
   type Pod,
   type ReplicaSet,
+  type Stored,
 } from '@naru/api';
 import { listAll } from '@naru/client';
 import { eventually, VirtualClock } from '@naru/testkit';
@@ -38,7 +39,7 @@ interface PodFacts {
   readonly cost?: string;
 }
 
-function pod(name: string, facts: PodFacts = {}): Pod {
+function pod(name: string, facts: PodFacts = {}): Stored<Pod> {
   const { node = 'n1', phase = 'Running', ready = true, readySince = '2026-01-01T00:00:00Z', restarts = 0 } = facts;
   return {
     apiVersion: 'v1',
@@ -84,7 +85,12 @@ await t.test('planReplicas', (t) => {
 });
 
 await t.test('pods to be deleted are ranked as upstream ranks them', (t) => {
-  const cases: readonly (readonly [why: string, first: Pod, second: Pod, related?: ReadonlyMap<string, number>])[] = [
+  const cases: readonly (readonly [
+    why: string,
+    first: Stored<Pod>,
+    second: Stored<Pod>,
+    related?: ReadonlyMap<string, number>,
+  ])[] = [
     [
       'not scheduled',
       pod('x', { node: '', phase: 'Pending', ready: false }),
@@ -160,7 +166,7 @@ await t.test('claims: owned, adopted, released', (t) => {
     metadata: { name: 'rs', namespace: 'default', uid: 'o' },
   };
   const reference = newControllerRef(owner, replicaSets);
-  const by = (name: string, uid: string | undefined, labels = { app: 'web' }): Pod => {
+  const by = (name: string, uid: string | undefined, labels = { app: 'web' }): Stored<Pod> => {
     const { metadata, ...rest } = pod(name);
     const ownerReferences = uid === undefined ? [] : [{ ...reference, uid }];
     return { ...rest, metadata: { ...metadata, labels, ownerReferences } };
@@ -232,7 +238,7 @@ const replicaSet: ReplicaSet = {
 await t.test('the controller', async (t) => {
   await using running = await Running.start((context) => [new ReplicaSetController(context, replicaSetKind, 2)]);
   const { server, client, clock } = running;
-  const list = async (): Promise<Pod[]> => (await listAll(client, pods, { namespace: 'default' })).items;
+  const list = async (): Promise<Stored<Pod>[]> => (await listAll(client, pods, { namespace: 'default' })).items;
   const names = async (): Promise<string[]> => (await list()).map(({ metadata }) => metadata.name ?? '').sort();
 
   await t.test('creates what is missing, with an owner reference', async (t) => {

@@ -1,4 +1,4 @@
-import { apiVersionOf, events, formatTime, pods, type Pod, type Resource } from '@naru/api';
+import { apiVersionOf, events, formatTime, pods, type Pod, type Resource, type Stored } from '@naru/api';
 import { silentLogger } from '@naru/component';
 import { EventRecorder, listAll, RestClient, SharedInformerFactory } from '@naru/client';
 import { eventually, FakeApiServer, VirtualClock } from '@naru/testkit';
@@ -67,9 +67,9 @@ export class Running implements AsyncDisposable {
     });
   }
 
-  async pods(): Promise<readonly Pod[]> {
+  async pods(): Promise<readonly Stored<Pod>[]> {
     const { items } = await listAll(this.client, pods, { namespace: 'default' });
-    return items.toSorted((a, b) => ((a.metadata.name ?? '') < (b.metadata.name ?? '') ? -1 : 1));
+    return items.toSorted((a, b) => (a.metadata.name < b.metadata.name ? -1 : 1));
   }
 
   /** Plays the kubelet: what it says of a pod. */

@@ -1,5 +1,5 @@
 import { generateKeyPairSync } from 'node:crypto';
-import { configMaps, namespaces, secrets, serviceAccounts, type Secret } from '@naru/api';
+import { configMaps, namespaces, secrets, serviceAccounts, type Secret, type Stored } from '@naru/api';
 import { decodeJwt, DynamicTls, isJwtSignedBy } from '@naru/component';
 import { eventually, TestAuthority } from '@naru/testkit';
 import t from 'tap';
@@ -10,10 +10,10 @@ import { Running } from './running.ts';
 
 const { privateKey, publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
 const account = { apiVersion: 'v1', kind: 'ServiceAccount', metadata: { name: 'a', namespace: 'default' } };
-const tokenSecret = (annotations: Record<string, string>, data = {}): Secret => ({
+const tokenSecret = (annotations: Record<string, string>, data = {}): Stored<Secret> => ({
   apiVersion: 'v1',
   kind: 'Secret',
-  metadata: { name: 's', namespace: 'default', annotations },
+  metadata: { name: 's', uid: 's', namespace: 'default', annotations },
   type: 'kubernetes.io/service-account-token',
   data,
 });

@@ -1,30 +1,33 @@
 import t from 'tap';
-import type { IPAddress, ServiceCIDR } from '@naru/api';
+import type { IPAddress, ServiceCIDR, Stored } from '@naru/api';
 import { FINALIZER, planServiceCidr } from '../src/servicecidrs/plan.ts';
 
 const nowMs = Date.parse('2026-01-01T00:00:30Z');
 
-function cidr(name: string, range: string, metadata: object = {}, status?: ServiceCIDR['status']): ServiceCIDR {
+function cidr(name: string, range: string, metadata: object = {}, status?: ServiceCIDR['status']): Stored<ServiceCIDR> {
   return {
     apiVersion: 'networking.k8s.io/v1',
     kind: 'ServiceCIDR',
-    metadata: { name, finalizers: [FINALIZER], ...metadata },
+    metadata: { name, uid: name, finalizers: [FINALIZER], ...metadata },
     spec: { cidrs: [range] },
     ...(status === undefined ? {} : { status }),
   };
 }
 
-const address = (name: string): IPAddress => ({
+const address = (name: string): Stored<IPAddress> => ({
   apiVersion: 'networking.k8s.io/v1',
   kind: 'IPAddress',
-  metadata: { name },
+  metadata: { name, uid: name },
   spec: { parentRef: { resource: 'services', name: 's' } },
 });
 
 void t.test('a range is ready, and stays while Services have addresses that only it has', async (t) => {
   const main = cidr('kubernetes', '10.0.0.0/24');
-  const plan = (object: ServiceCIDR, others: readonly ServiceCIDR[] = [], addresses: readonly string[] = []) =>
-    planServiceCidr(object, [object, ...others], addresses.map(address), nowMs);
+  const plan = (
+    object: Stored<ServiceCIDR>,
+    others: readonly Stored<ServiceCIDR>[] = [],
+    addresses: readonly string[] = [],
+  ) => planServiceCidr(object, [object, ...others], addresses.map(address), nowMs);
   t.same(plan(cidr('more', '10.1.0.0/24', { finalizers: [] })), { type: 'add-finalizer' });
   const first = plan(cidr('more', '10.1.0.0/24'));
   t.match(first, { type: 'set-condition', condition: { type: 'Ready', status: 'True' } });

@@ -6,9 +6,11 @@ import {
   pods,
   statefulSets,
   type ControllerRevision,
+  type Named,
   type PersistentVolumeClaim,
   type Pod,
   type StatefulSet,
+  type Stored,
 } from '@naru/api';
 import { claimsFor, isStale, planClaimOwners } from '../src/statefulset/plan/claims.ts';
 import { identityLabels } from '../src/statefulset/plan/identity.ts';
@@ -23,7 +25,7 @@ const NOW_MS = Date.UTC(2026, 0, 1, 12);
 const HASH = 'controller-revision-hash';
 
 await t.test('StatefulSet', async (t) => {
-  const revision = (name: string, image: string): ControllerRevision => ({
+  const revision = (name: string, image: string): Named<ControllerRevision> => ({
     apiVersion: 'apps/v1',
     kind: 'ControllerRevision',
     metadata: { name },
@@ -33,16 +35,16 @@ await t.test('StatefulSet', async (t) => {
   const statefulSet = (
     spec: Partial<NonNullable<StatefulSet['spec']>> = {},
     status?: StatefulSet['status'],
-  ): StatefulSet => ({
+  ): Stored<StatefulSet> => ({
     apiVersion: 'apps/v1',
     kind: 'StatefulSet',
     metadata: { name: 'db', namespace: 'default', uid: 's', generation: 1 },
     spec: { replicas: 3, serviceName: 'db', selector: { matchLabels: { app: 'db' } }, template: {}, ...spec },
     ...(status === undefined ? {} : { status }),
   });
-  const member = (ordinal: number, hash = 'r1', facts: Parameters<typeof pod>[1] = {}): Pod =>
+  const member = (ordinal: number, hash = 'r1', facts: Parameters<typeof pod>[1] = {}): Stored<Pod> =>
     pod(`db-${ordinal}`, { labels: { ...identityLabels(`db-${ordinal}`, ordinal), [HASH]: hash }, ...facts });
-  const observe = (set: StatefulSet, pods: readonly Pod[], update = 'r1'): ObservedStatefulSet => ({
+  const observe = (set: Stored<StatefulSet>, pods: readonly Stored<Pod>[], update = 'r1'): ObservedStatefulSet => ({
     statefulSet: set,
     pods,
     currentRevision: revision('r1', 'v1'),
@@ -164,7 +166,7 @@ await t.test('StatefulSet', async (t) => {
 });
 
 await t.test('claims go with whom the policy names', (t) => {
-  const set = (whenDeleted: string, whenScaled: string): StatefulSet => ({
+  const set = (whenDeleted: string, whenScaled: string): Stored<StatefulSet> => ({
     apiVersion: 'apps/v1',
     kind: 'StatefulSet',
     metadata: { name: 'db', namespace: 'default', uid: 's' },
@@ -208,7 +210,7 @@ await t.test('the controller', async (t) => {
       persistentVolumeClaimRetentionPolicy: { whenDeleted: 'Retain', whenScaled: 'Delete' },
     },
   });
-  const member = async (name: string, matches: (pod: Pod) => boolean = () => true): Promise<Pod> =>
+  const member = async (name: string, matches: (pod: Stored<Pod>) => boolean = () => true): Promise<Stored<Pod>> =>
     await running.until(
       async () => (await running.pods()).find((each) => each.metadata.name === name && matches(each)) ?? false,
     );
@@ -216,7 +218,7 @@ await t.test('the controller', async (t) => {
     phase: 'Running',
     conditions: [{ type: 'Ready', status: 'True', lastTransitionTime: '2026-01-01T00:00:00Z' }],
   };
-  const owned = ({ metadata }: Pod): boolean => (metadata.ownerReferences ?? []).length > 0;
+  const owned = ({ metadata }: Stored<Pod>): boolean => (metadata.ownerReferences ?? []).length > 0;
 
   await t.test('makes a pod anew whose label was changed and that is then deleted', async (t) => {
     const first = await member('db-0');

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { formatTime, type ClusterRole, type Job, type PodDisruptionBudget } from '@naru/api';
+import { formatTime, type ClusterRole, type Job, type PodDisruptionBudget, type Stored } from '@naru/api';
 import { planRules } from '../src/clusterrole-aggregation/plan.ts';
 import { planDisruption } from '../src/disruption/plan.ts';
 import { planHistory, planTruncation, templateOf, type RevisionOwner } from '../src/history/plan.ts';
@@ -34,7 +34,7 @@ await t.test('history: a template is one revision, and the latest when it is gon
   );
   const newer = { ...first.update, data: { spec: { template: { $patch: 'replace', ...owner('v1').template } } } };
   t.match(planHistory(owner('v1'), [newer]), { write: 'none' });
-  const { name = '', labels, annotations } = first.update.metadata;
+  const { name, labels, annotations } = first.update.metadata;
   t.same(labels, { app: 'a', [HASH]: name.slice('a-'.length) });
   t.same(annotations, { 'kubernetes.io/change-cause': 'v1' });
   t.match(planHistory(owner('v1'), [first.update]), { write: 'none', update: first.update });
@@ -104,13 +104,13 @@ await t.test('finished Jobs and aggregated roles', (t) => {
   };
   t.equal(ttlLeftMs(finished, NOW_MS), 6000);
   t.equal(ttlLeftMs({ ...finished, status: {} }, NOW_MS), undefined);
-  const role = (name: string, labels: Record<string, string>, resource: string): ClusterRole => ({
+  const role = (name: string, labels: Record<string, string>, resource: string): Stored<ClusterRole> => ({
     apiVersion: 'rbac.authorization.k8s.io/v1',
     kind: 'ClusterRole',
-    metadata: { name, labels },
+    metadata: { name, uid: name, labels },
     rules: [{ apiGroups: [''], resources: [resource], verbs: ['get'] }],
   });
-  const aggregated: ClusterRole = {
+  const aggregated: Stored<ClusterRole> = {
     ...role('all', { agg: 'yes' }, 'x'),
     rules: [],
     aggregationRule: { clusterRoleSelectors: [{ matchLabels: { agg: 'yes' } }] },

@@ -1,19 +1,21 @@
 import {
   controllerOf,
   equalJson,
+  namespaceOf,
   namespaces,
   nodes,
   podDisruptionBudgets,
   pods,
   replicaSets,
   replicationControllers,
+  reservedSpec,
   services,
   statefulSets,
-  reservedSpec,
   type KubeObject,
   type LabelSelector,
   type Node,
   type Pod,
+  type Stored,
 } from '@naru/api';
 import type { Informer, InformerFactory, Lister } from '@naru/client';
 import { SchedulerCache } from './cache/scheduler-cache.ts';
@@ -75,7 +77,7 @@ export class ClusterState {
         const selector = compileLabelSelector(spec?.selector);
         const disrupted = status?.disruptedPods ?? {};
         return {
-          namespace: metadata.namespace ?? '',
+          namespace: namespaceOf({ metadata }),
           disruptionsAllowed: status?.disruptionsAllowed ?? 0,
           matches: (pod) => selector.matches(pod.labels) && !Object.hasOwn(disrupted, pod.name),
         };
@@ -83,12 +85,12 @@ export class ClusterState {
   }
 
   /** Feeds events into cache and queue from now on. `responsible`: whether a pod without a node is ours to place. */
-  attach(queue: SchedulingQueue, responsible: (pod: Pod) => boolean): void {
+  attach(queue: SchedulingQueue, responsible: (pod: Stored<Pod>) => boolean): void {
     this.#informers.informer(podDisruptionBudgets);
     this.#attachNodes(queue);
     this.volumes.attach(queue);
-    const added = (pod: Pod): void => this.#podAdded(pod, queue, responsible);
-    const deleted = (pod: Pod): void => this.#podDeleted(pod, queue);
+    const added = (pod: Stored<Pod>): void => this.#podAdded(pod, queue, responsible);
+    const deleted = (pod: Stored<Pod>): void => this.#podDeleted(pod, queue);
     this.pods.addHandlers({
       added,
       updated: (pod, old) => {
@@ -126,13 +128,13 @@ export class ClusterState {
         queue.moveOnEvent({ kind: 'NodeUpdate', node, old });
       },
       deleted: (node) => {
-        this.cache.removeNode(node.metadata.name ?? '');
+        this.cache.removeNode(node.metadata.name);
         queue.moveOnEvent({ kind: 'NodeDelete', node });
       },
     });
   }
 
-  #podAdded(pod: Pod, queue: SchedulingQueue, responsible: (pod: Pod) => boolean): void {
+  #podAdded(pod: Stored<Pod>, queue: SchedulingQueue, responsible: (pod: Stored<Pod>) => boolean): void {
     if (isTerminal(pod)) return;
     const info = newPodInfo(pod);
     if (isAssigned(pod)) {
@@ -146,7 +148,7 @@ export class ClusterState {
     }
   }
 
-  #assignedPodUpdated(pod: Pod, old: Pod, queue: SchedulingQueue): void {
+  #assignedPodUpdated(pod: Stored<Pod>, old: Stored<Pod>, queue: SchedulingQueue): void {
     // Most updates are the kubelet's, of the status, and change nothing that pods are placed by.
     if (!placementChanged(pod, old)) return;
     const info = newPodInfo(pod);
@@ -154,7 +156,7 @@ export class ClusterState {
     queue.moveOnEvent({ kind: 'AssignedPodUpdate', pod: info, old: newPodInfo(old) });
   }
 
-  #podDeleted(pod: Pod, queue: SchedulingQueue): void {
+  #podDeleted(pod: Stored<Pod>, queue: SchedulingQueue): void {
     const info = newPodInfo(pod);
     queue.delete(info);
     this.#nominator.delete(info.uid);
@@ -188,20 +190,20 @@ export class ClusterState {
   }
 }
 
-export function isAssigned(pod: Pod): boolean {
+export function isAssigned(pod: Stored<Pod>): boolean {
   return (pod.spec?.nodeName ?? '') !== '';
 }
 
-function isTerminal({ status }: Pod): boolean {
+function isTerminal({ status }: Stored<Pod>): boolean {
   return status?.phase === 'Succeeded' || status?.phase === 'Failed';
 }
 
 /** What of a node decides about pods. */
-function matters({ metadata, spec, status }: Node): string {
+function matters({ metadata, spec, status }: Stored<Node>): string {
   return JSON.stringify([metadata.labels, spec?.taints, spec?.unschedulable, status?.allocatable, status?.images]);
 }
 
-function placementChanged(pod: Pod, old: Pod): boolean {
+function placementChanged(pod: Stored<Pod>, old: Stored<Pod>): boolean {
   return (
     pod.metadata.deletionTimestamp !== old.metadata.deletionTimestamp ||
     !equalJson(pod.metadata.labels, old.metadata.labels) ||

@@ -1,4 +1,4 @@
-import { formatTime, isNotFound, pods, type Pod } from '@naru/api';
+import { formatTime, isNotFound, pods, type Pod, type Stored } from '@naru/api';
 import type { Client, EventRecorder } from '@naru/client';
 import type { Clock, Logger } from '@naru/component';
 import { podKey, type PodInfo } from './framework/pod-info.ts';
@@ -20,7 +20,7 @@ export class PodStatusWriter implements AsyncDisposable {
   readonly #options: PodStatusWriterOptions;
   readonly #writes = new TaskPool({ concurrency: WRITES_MAX, waitingMax: WRITES_WAITING_MAX });
   /** The newest status of each pod that is not written yet. */
-  readonly #pending = new Map<string, { readonly pod: Pod; readonly status: Record<string, unknown> }>();
+  readonly #pending = new Map<string, { readonly pod: Stored<Pod>; readonly status: Record<string, unknown> }>();
 
   constructor(options: PodStatusWriterOptions) {
     this.#options = options;
@@ -28,7 +28,7 @@ export class PodStatusWriter implements AsyncDisposable {
 
   /** Condition PodScheduled=False with the reason; nothing is written when the pod says so already. */
   setUnscheduled(
-    pod: Pod,
+    pod: Stored<Pod>,
     outcome: { readonly reason: string; readonly message: string; readonly nominatedNodeName?: string | undefined },
   ): void {
     const { reason, message, nominatedNodeName } = outcome;
@@ -49,7 +49,7 @@ export class PodStatusWriter implements AsyncDisposable {
     });
   }
 
-  setNominatedNode(pod: Pod, nominatedNodeName: string): void {
+  setNominatedNode(pod: Stored<Pod>, nominatedNodeName: string): void {
     this.#write(pod, { nominatedNodeName: nominatedNodeName === '' ? null : nominatedNodeName });
   }
 
@@ -85,7 +85,7 @@ export class PodStatusWriter implements AsyncDisposable {
       const uid = victim.pod.metadata.uid;
       await client.delete(pods, victim.name, {
         ...where,
-        ...(uid === undefined ? {} : { body: { preconditions: { uid } } }),
+        body: { preconditions: { uid } },
       });
     } catch (error) {
       if (!isNotFound(error))
@@ -97,7 +97,7 @@ export class PodStatusWriter implements AsyncDisposable {
     recorder.event(victim.pod, { type: 'Normal', reason: 'Preempted', message });
   }
 
-  #write(pod: Pod, status: Record<string, unknown>): void {
+  #write(pod: Stored<Pod>, status: Record<string, unknown>): void {
     const key = podKey(pod);
     const waits = this.#pending.get(key);
     this.#pending.set(key, { pod, status: { ...waits?.status, ...status } });
@@ -109,13 +109,13 @@ export class PodStatusWriter implements AsyncDisposable {
     const pending = this.#pending.get(key);
     this.#pending.delete(key);
     if (pending === undefined) return;
-    const { name = '', namespace, uid } = pending.pod.metadata;
+    const { name, namespace, uid } = pending.pod.metadata;
     try {
       await this.#options.client.patch(
         pods,
         name,
         'strategic',
-        { ...(uid === undefined ? {} : { metadata: { uid } }), status: pending.status },
+        { metadata: { uid }, status: pending.status },
         { namespace, subresource: 'status' },
       );
     } catch (error) {

@@ -1,4 +1,4 @@
-import { isNotFound, pods, type Binding, type Pod } from '@naru/api';
+import { isNotFound, namespaceOf, pods, type Binding, type Pod, type Stored } from '@naru/api';
 import type { Client, EventRecorder } from '@naru/client';
 import type { Clock, Logger } from '@naru/component';
 import type { ClusterState } from './cluster-state.ts';
@@ -226,11 +226,11 @@ export class Scheduler implements AsyncDisposable {
   ): Promise<void> {
     const { client, recorder, extenders, metrics, clock, logger } = this.#options;
     const { info } = queued;
-    const { name, namespace, uid } = info.pod.metadata;
+    const { name, uid } = info.pod.metadata;
     const binding: Binding = {
       apiVersion: 'v1',
       kind: 'Binding',
-      metadata: { name: name ?? '', namespace: namespace ?? '', ...(uid === undefined ? {} : { uid }) },
+      metadata: { name, namespace: namespaceOf(info.pod), uid },
       target: { kind: 'Node', name: nodeName },
     };
     try {
@@ -334,7 +334,7 @@ export class Scheduler implements AsyncDisposable {
   }
 
   /** The pod as it is now, unless another took its name. */
-  #latest(info: PodInfo): Pod | undefined {
+  #latest(info: PodInfo): Stored<Pod> | undefined {
     const latest = this.#options.state.pods.get(info.namespace, info.name);
     return latest?.metadata.uid === info.pod.metadata.uid ? latest : undefined;
   }

@@ -9,6 +9,7 @@ import {
   type Node,
   type PersistentVolume,
   type PersistentVolumeClaim,
+  type Stored,
 } from '@naru/api';
 import type { Client } from '@naru/client';
 import type { Clock } from '@naru/component';
@@ -18,7 +19,7 @@ import { podVolumesAt } from './plugins/volume-binding.ts';
 
 /** What a pod's volumes wait for, as the scheduler has decided it; written or not. */
 export interface AssumedVolumes {
-  readonly node: Node;
+  readonly node: Stored<Node>;
   readonly volumes: readonly PersistentVolume[];
   readonly claims: readonly PersistentVolumeClaim[];
   /** Keys of the claims that must be bound in the end. */
@@ -51,13 +52,13 @@ export class VolumeBinder {
   }
 
   /** Takes what the pod needs on its node for given from now on; undefined: it has all its volumes. */
-  assume(pod: PodInfo, node: Node): AssumedVolumes | undefined {
+  assume(pod: PodInfo, node: Stored<Node>): AssumedVolumes | undefined {
     const { cache } = this.#options;
     const found = podVolumesAt(pod, node, cache);
     if (found === undefined) return undefined;
     const volumes = found.bindings.map(({ volume, claim }) => boundToClaim(volume, claim));
     const claims = found.provisions.map((claim) => {
-      const annotations = { ...claim.metadata.annotations, [volumeAnnotations.selectedNode]: node.metadata.name ?? '' };
+      const annotations = { ...claim.metadata.annotations, [volumeAnnotations.selectedNode]: node.metadata.name };
       return { ...claim, metadata: { ...claim.metadata, annotations } };
     });
     for (const volume of volumes) cache.assumedVolumes.set(volume);

@@ -60,7 +60,8 @@ export class Cluster implements AsyncDisposable {
   }
 
   async createNode(node: NodeShorthand): Promise<Node> {
-    return await this.client.create(nodes, newNode(node));
+    const { uid: _, ...metadata } = newNode(node).metadata;
+    return await this.client.create(nodes, { ...newNode(node), metadata });
   }
 
   async createPod(pod: PodShorthand): Promise<Pod> {

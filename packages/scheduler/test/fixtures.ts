@@ -10,6 +10,7 @@ import {
   type Pod,
   type PodSpec,
   type StorageClass,
+  type Stored,
 } from '@naru/api';
 import { SchedulerCache, type CacheSources } from '../src/cache/scheduler-cache.ts';
 import { defaultPreemptionOptions, Framework, type Profile } from '../src/framework/framework.ts';
@@ -37,7 +38,7 @@ export interface NodeShorthand {
   readonly images?: Record<string, number>;
 }
 
-export function newPod(shorthand: PodShorthand = {}): Pod {
+export function newPod(shorthand: PodShorthand = {}): Stored<Pod> {
   const { name = 'p', namespace = 'default', labels = {}, requests, spec, status, nodeName, priority } = shorthand;
   return {
     apiVersion: 'v1',
@@ -54,11 +55,11 @@ export function newPod(shorthand: PodShorthand = {}): Pod {
   };
 }
 
-export function newNode({ name, labels = {}, allocatable = {}, spec, images = {} }: NodeShorthand): Node {
+export function newNode({ name, labels = {}, allocatable = {}, spec, images = {} }: NodeShorthand): Stored<Node> {
   return {
     apiVersion: 'v1',
     kind: 'Node',
-    metadata: { name, labels: { 'kubernetes.io/hostname': name, ...labels } },
+    metadata: { name, uid: `uid-${name}`, labels: { 'kubernetes.io/hostname': name, ...labels } },
     ...(spec === undefined ? {} : { spec }),
     status: {
       allocatable: { cpu: '4', memory: '8Gi', pods: '110', ...allocatable },
@@ -70,7 +71,7 @@ export function newNode({ name, labels = {}, allocatable = {}, spec, images = {}
 export interface VolumeObjects {
   readonly claims?: readonly PersistentVolumeClaim[];
   readonly volumes?: readonly PersistentVolume[];
-  readonly classes?: readonly StorageClass[];
+  readonly classes?: readonly Stored<StorageClass>[];
   readonly csiNodes?: readonly CSINode[];
   readonly csiDrivers?: readonly CSIDriver[];
   readonly capacities?: readonly CSIStorageCapacity[];

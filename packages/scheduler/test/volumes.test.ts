@@ -8,6 +8,7 @@ import {
   type PersistentVolume,
   type PersistentVolumeClaim,
   type StorageClass,
+  type Stored,
 } from '@naru/api';
 import { eventually } from '@naru/testkit';
 import { podVolumesAt } from '../src/plugins/volume-binding.ts';
@@ -60,9 +61,9 @@ const at = (...hostnames: string[]): PersistentVolume['spec'] => ({
   },
 });
 
-function storageClass(name: string, fields: Partial<StorageClass> = {}): StorageClass {
+function storageClass(name: string, fields: Partial<Stored<StorageClass>> = {}): Stored<StorageClass> {
   const volumeBindingMode = 'WaitForFirstConsumer';
-  const metadata = { name };
+  const metadata = { name, uid: name };
   return {
     apiVersion: 'storage.k8s.io/v1',
     kind: 'StorageClass',

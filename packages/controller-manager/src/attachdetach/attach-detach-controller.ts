@@ -15,6 +15,7 @@ import {
   type PersistentVolume,
   type PersistentVolumeClaim,
   type Pod,
+  type Stored,
   type VolumeAttachment,
 } from '@naru/api';
 import type { EventRecorder, Informer } from '@naru/client';
@@ -65,14 +66,14 @@ export class AttachDetachController extends KeyedLoop {
   }
 
   #watch(): void {
-    const lookAtVolume = ({ metadata, spec }: PersistentVolume): void => {
+    const lookAtVolume = ({ metadata, spec }: Stored<PersistentVolume>): void => {
       if (spec?.csi !== undefined) this.queue.add(`volumes/${metadata.name}`);
     };
-    const lookAtClaim = ({ spec }: PersistentVolumeClaim): void => {
+    const lookAtClaim = ({ spec }: Stored<PersistentVolumeClaim>): void => {
       const volume = this.#volumes.get('', spec?.volumeName ?? '');
       if (volume !== undefined) lookAtVolume(volume);
     };
-    const lookAtPod = (pod: Pod): void => {
+    const lookAtPod = (pod: Stored<Pod>): void => {
       if ((pod.spec?.nodeName ?? '') === '') return;
       for (const key of claimKeysOf(pod)) {
         const { namespace, name } = splitKey(key);
@@ -80,7 +81,7 @@ export class AttachDetachController extends KeyedLoop {
         if (claim !== undefined) lookAtClaim(claim);
       }
     };
-    const lookAtAttachment = ({ spec }: VolumeAttachment): void => {
+    const lookAtAttachment = ({ spec }: Stored<VolumeAttachment>): void => {
       this.queue.add(`volumes/${spec.source.persistentVolumeName}`);
       this.queue.add(`nodes/${spec.nodeName}`);
     };
@@ -95,8 +96,8 @@ export class AttachDetachController extends KeyedLoop {
       },
       deleted: lookAtAttachment,
     });
-    const lookAtNode = ({ metadata }: Node): void => {
-      for (const attachment of this.#attachments.byIndex(BY_NODE, metadata.name ?? '')) lookAtAttachment(attachment);
+    const lookAtNode = ({ metadata }: Stored<Node>): void => {
+      for (const attachment of this.#attachments.byIndex(BY_NODE, metadata.name)) lookAtAttachment(attachment);
     };
     this.#nodes.addHandlers({
       updated(node, old) {
@@ -129,16 +130,16 @@ export class AttachDetachController extends KeyedLoop {
       node: (each) => this.#nodes.get('', each),
       uniqueName: uniqueVolumeNameOf(source),
       unwantedMs: ({ metadata }) => {
-        const since = this.#unwantedSince.get(metadata.name ?? '') ?? clock.monotonic();
-        this.#unwantedSince.set(metadata.name ?? '', since);
+        const since = this.#unwantedSince.get(metadata.name) ?? clock.monotonic();
+        this.#unwantedSince.set(metadata.name, since);
         return clock.monotonic() - since;
       },
     });
     for (const { metadata, spec } of attachments)
-      if (wanted.includes(spec.nodeName)) this.#unwantedSince.delete(metadata.name ?? '');
+      if (wanted.includes(spec.nodeName)) this.#unwantedSince.delete(metadata.name);
     for (const { metadata } of plan.detach) {
-      await unlessGone(client.delete(volumeAttachments, metadata.name ?? '', { signal }));
-      this.#unwantedSince.delete(metadata.name ?? '');
+      await unlessGone(client.delete(volumeAttachments, metadata.name, { signal }));
+      this.#unwantedSince.delete(metadata.name);
     }
     for (const node of wanted) if (!plan.blocked.includes(node)) this.#blocked.delete(`${name}/${node}`);
     for (const node of plan.blocked) this.#tellBlocked(volume, node, users);
@@ -199,7 +200,7 @@ export class AttachDetachController extends KeyedLoop {
   }
 
   /** Pods hear how the driver fares. */
-  #tell({ spec, status }: VolumeAttachment, old: VolumeAttachment): void {
+  #tell({ spec, status }: Stored<VolumeAttachment>, old: Stored<VolumeAttachment>): void {
     const name = spec.source.persistentVolumeName ?? '';
     const volume = this.#volumes.get('', name);
     if (volume === undefined) return;

@@ -1,5 +1,12 @@
 /** Which nodes a volume is to be attached to (pkg/controller/volume/attachdetach). */
-import { wellKnownTaints, type Node, type PersistentVolume, type Pod, type VolumeAttachment } from '@naru/api';
+import {
+  wellKnownTaints,
+  type Node,
+  type PersistentVolume,
+  type Pod,
+  type Stored,
+  type VolumeAttachment,
+} from '@naru/api';
 
 /** A node that is not ready keeps its volumes for so long: upstream's maxWaitForUnmountDuration. */
 export const FORCE_MS = 6 * 60_000;
@@ -8,17 +15,17 @@ interface AttachmentFacts {
   readonly volume: PersistentVolume;
   /** Nodes with pods that use the volume, the one that was first at first. */
   readonly wanted: readonly string[];
-  readonly attachments: readonly VolumeAttachment[];
+  readonly attachments: readonly Stored<VolumeAttachment>[];
   node(name: string): Node | undefined;
   /** As the nodes' statuses name the volume. */
   readonly uniqueName: string;
   /** For how long nobody has wanted an attachment. */
-  unwantedMs(attachment: VolumeAttachment): number;
+  unwantedMs(attachment: Stored<VolumeAttachment>): number;
 }
 
 interface AttachmentPlan {
   readonly attach: readonly string[];
-  readonly detach: readonly VolumeAttachment[];
+  readonly detach: readonly Stored<VolumeAttachment>[];
   /** Nodes that must wait until others have given the volume back. */
   readonly blocked: readonly string[];
   /** When a node that is not ready has had its time. */
@@ -50,7 +57,7 @@ export function planAttachments(facts: AttachmentFacts): AttachmentPlan {
 }
 
 /** How long a node that needs the volume no more may keep it: until it says that it has let go, if it can. */
-function untilDetached(facts: AttachmentFacts, attachment: VolumeAttachment): number {
+function untilDetached(facts: AttachmentFacts, attachment: Stored<VolumeAttachment>): number {
   const node = facts.node(attachment.spec.nodeName);
   if (node !== undefined) {
     if (node.status?.volumesInUse?.includes(facts.uniqueName) !== true) return 0;
@@ -74,7 +81,7 @@ export function isPodTerminated({ metadata, status }: Pod): boolean {
 export function multiAttachMessage(volume: PersistentVolume, pod: Pod, holders: readonly Pod[]): string {
   const names = holders
     .filter(({ metadata }) => metadata.namespace === pod.metadata.namespace)
-    .map(({ metadata }) => metadata.name ?? '');
+    .map(({ metadata }) => metadata.name);
   const others = holders.length - names.length;
   const elsewhere = `${others} pod(s) in different namespaces`;
   let why = "Volume is already exclusively attached to one node and can't be attached to another";

@@ -26,7 +26,7 @@ export class TokenCleanerController extends KeyedLoop {
     const leftMs = token.expirationMs - clock.now();
     if (leftMs > 0) return { requeueAfterMs: leftMs };
     const preconditions = {
-      uid: secret.metadata.uid ?? '',
+      uid: secret.metadata.uid,
       resourceVersion: secret.metadata.resourceVersion ?? '',
     };
     try {

@@ -8,6 +8,7 @@ import {
   subjectAccessReviews,
   type CertificateSigningRequest,
   type Node,
+  type Stored,
   type SubjectAccessReview,
 } from '@naru/api';
 import type { Informer } from '@naru/client';
@@ -25,10 +26,10 @@ export class CsrApprovingController extends KeyedLoop {
     super(context, { name: 'csrapproving' });
     this.#requests = context.informers.informer(certificateSigningRequests);
     this.#nodes = context.informers.informer(nodes);
-    const enqueue = (request: CertificateSigningRequest): void => {
+    const enqueue = (request: Stored<CertificateSigningRequest>): void => {
       const { signerName } = request.spec;
       const isKubelets = signerName === signerNames.kubeletClient || signerName === signerNames.kubeletServing;
-      if (isKubelets && isUndecided(request)) this.queue.add(request.metadata.name ?? '');
+      if (isKubelets && isUndecided(request)) this.queue.add(request.metadata.name);
     };
     this.#requests.addHandlers({ added: enqueue, updated: enqueue });
     // A new node may ask before its addresses are known.

@@ -1,4 +1,10 @@
-import { certificateSigningRequests, isConflict, isNotFound, type CertificateSigningRequest } from '@naru/api';
+import {
+  certificateSigningRequests,
+  isConflict,
+  isNotFound,
+  type CertificateSigningRequest,
+  type Stored,
+} from '@naru/api';
 import type { Informer, ReconcileResult } from '@naru/client';
 import { X509Certificate } from 'node:crypto';
 import type { ControllerContext } from '../controller-context.ts';
@@ -12,7 +18,7 @@ export class CsrCleanerController extends KeyedLoop {
   constructor(context: ControllerContext) {
     super(context, { name: 'csrcleaner' });
     this.#requests = context.informers.informer(certificateSigningRequests);
-    const enqueue = ({ metadata }: CertificateSigningRequest): void => this.queue.add(metadata.name ?? '');
+    const enqueue = ({ metadata }: Stored<CertificateSigningRequest>): void => this.queue.add(metadata.name);
     this.#requests.addHandlers({ added: enqueue, updated: enqueue });
   }
 
@@ -24,7 +30,7 @@ export class CsrCleanerController extends KeyedLoop {
     if (!Number.isFinite(leftMs)) return {};
     if (leftMs > 0) return { requeueAfterMs: leftMs };
     const preconditions = {
-      uid: request.metadata.uid ?? '',
+      uid: request.metadata.uid,
       resourceVersion: request.metadata.resourceVersion ?? '',
     };
     try {

@@ -1,4 +1,10 @@
-import { certificateSigningRequests, formatTime, isNotFound, type CertificateSigningRequest } from '@naru/api';
+import {
+  certificateSigningRequests,
+  formatTime,
+  isNotFound,
+  type CertificateSigningRequest,
+  type Stored,
+} from '@naru/api';
 import type { Informer } from '@naru/client';
 import { CertificateSigner, parseCertificateRequest, type TlsMaterial } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
@@ -17,9 +23,9 @@ export class CsrSigningController extends KeyedLoop {
     super(context, { name: 'csrsigning' });
     this.#options = options;
     this.#requests = context.informers.informer(certificateSigningRequests);
-    const enqueue = (request: CertificateSigningRequest): void => {
+    const enqueue = (request: Stored<CertificateSigningRequest>): void => {
       if (options.signers.has(request.spec.signerName) && awaitsSignature(request))
-        this.queue.add(request.metadata.name ?? '');
+        this.queue.add(request.metadata.name);
     };
     this.#requests.addHandlers({ added: enqueue, updated: enqueue });
   }

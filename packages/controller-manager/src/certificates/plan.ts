@@ -1,5 +1,5 @@
 /** Which CertificateSigningRequests are approved, signed and deleted: upstream's rules of the built-in signers. */
-import { parseTime, signerNames, type CertificateSigningRequest, type Node } from '@naru/api';
+import { parseTime, signerNames, type CertificateSigningRequest, type Node, type Stored } from '@naru/api';
 import type { RequestedCertificate } from '@naru/component';
 
 /** Of nodes' user names. */
@@ -84,10 +84,13 @@ export function isUndecided(request: CertificateSigningRequest): boolean {
 }
 
 /** Whether the names are the node's own: its addresses, which no other node has, and its name. */
-function isForItself({ commonName, dnsNames, ipAddresses }: RequestedCertificate, nodes: readonly Node[]): boolean {
+function isForItself(
+  { commonName, dnsNames, ipAddresses }: RequestedCertificate,
+  nodes: readonly Stored<Node>[],
+): boolean {
   const name = commonName.slice(NODE_PREFIX.length);
-  const namesOf = ({ metadata, status }: Node): string[] => [
-    metadata.name ?? '',
+  const namesOf = ({ metadata, status }: Stored<Node>): string[] => [
+    metadata.name,
     ...(status?.addresses ?? []).map(({ address }) => address),
   ];
   const wanted = [...dnsNames, ...ipAddresses];
@@ -103,7 +106,7 @@ function isForItself({ commonName, dnsNames, ipAddresses }: RequestedCertificate
 export function recognize(
   request: CertificateSigningRequest,
   requested: RequestedCertificate,
-  nodes: readonly Node[],
+  nodes: readonly Stored<Node>[],
 ): Recognition[] {
   const { signerName, usages = [], username } = request.spec;
   if (signerRefusal(signerName, requested, usages) !== undefined) return [];

@@ -22,13 +22,13 @@ export class ClusterRoleAggregationController implements ControlLoop {
     const changed = (): void => {
       if (!this.#clusterRoles.hasSynced) return;
       for (const { aggregationRule, metadata } of this.#clusterRoles.list())
-        if (aggregationRule !== undefined) this.#controller.queue.add(metadata.name ?? '');
+        if (aggregationRule !== undefined) this.#controller.queue.add(metadata.name);
     };
     this.#clusterRoles.addHandlers({ added: changed, updated: changed, deleted: changed });
   }
 
   start(signal: AbortSignal): void {
-    for (const { metadata } of this.#clusterRoles.list()) this.#controller.queue.add(metadata.name ?? '');
+    for (const { metadata } of this.#clusterRoles.list()) this.#controller.queue.add(metadata.name);
     this.#controller.start(signal);
   }
 

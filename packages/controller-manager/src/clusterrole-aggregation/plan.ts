@@ -1,12 +1,12 @@
 /** Rules of a ClusterRole that is made of others. */
-import { labelSelectorFrom, type ClusterRole, type PolicyRule, semanticDeepEqual } from '@naru/api';
+import { labelSelectorFrom, semanticDeepEqual, type ClusterRole, type PolicyRule, type Stored } from '@naru/api';
 import { canonicalJson } from '../canonical-json.ts';
 
 /** The rules of all that the role's selectors match, each once; undefined when it has them, or aggregates nothing. */
-export function planRules(role: ClusterRole, all: readonly ClusterRole[]): PolicyRule[] | undefined {
+export function planRules(role: Stored<ClusterRole>, all: readonly Stored<ClusterRole>[]): PolicyRule[] | undefined {
   if (role.aggregationRule === undefined) return undefined;
   const rules = new Map<string, PolicyRule>();
-  const byName = all.toSorted((a, b) => ((a.metadata.name ?? '') < (b.metadata.name ?? '') ? -1 : 1));
+  const byName = all.toSorted((a, b) => (a.metadata.name < b.metadata.name ? -1 : 1));
   for (const each of role.aggregationRule.clusterRoleSelectors ?? []) {
     const selector = labelSelectorFrom(each);
     for (const { metadata, rules: others } of byName) {

@@ -1,7 +1,7 @@
 import {
-  CronScheduleError,
   controllerOf,
   cronJobs,
+  CronScheduleError,
   isAlreadyExists,
   isNotFound,
   jobs,
@@ -12,6 +12,8 @@ import {
   type CronJob,
   type CronSchedule,
   type Job,
+  type Named,
+  type Stored,
 } from '@naru/api';
 import type { EventRecorder, Informer, ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
@@ -35,18 +37,18 @@ export class CronJobController extends KeyedLoop {
     this.#recorder = context.recorder('cronjob-controller');
     this.#cronJobs = context.informers.informer(cronJobs);
     this.#jobs = context.informers.informer(jobs, { indexers: controllerIndex });
-    const enqueue = (cronJob: CronJob): void => this.queue.add(keyOf(cronJob));
+    const enqueue = (cronJob: Stored<CronJob>): void => this.queue.add(keyOf(cronJob));
     this.#cronJobs.addHandlers({
       added: enqueue,
       updated: (cronJob, old) => {
         const [now, before] = [cronJob.spec, old.spec];
         if (now?.schedule !== before?.schedule || now?.timeZone !== before?.timeZone)
-          this.#scheduleChangedMs.set(cronJob.metadata.uid ?? '', context.clock.now());
+          this.#scheduleChangedMs.set(cronJob.metadata.uid, context.clock.now());
         enqueue(cronJob);
       },
-      deleted: ({ metadata }) => this.#scheduleChangedMs.delete(metadata.uid ?? ''),
+      deleted: ({ metadata }) => this.#scheduleChangedMs.delete(metadata.uid),
     });
-    const jobChanged = (job: Job): void => {
+    const jobChanged = (job: Stored<Job>): void => {
       const reference = controllerOf(job);
       if (reference?.kind === cronJobs.kind) this.queue.add(`${job.metadata.namespace}/${reference.name}`);
     };
@@ -70,15 +72,15 @@ export class CronJobController extends KeyedLoop {
     const plan = planCronJob({
       cronJob,
       schedule,
-      scheduleChangedMs: this.#scheduleChangedMs.get(cronJob.metadata.uid ?? ''),
+      scheduleChangedMs: this.#scheduleChangedMs.get(cronJob.metadata.uid),
       jobs: controlledBy(this.#jobs, cronJob),
       nowMs: clock.now(),
     });
     for (const event of plan.events) this.#recorder.event(cronJob, event);
     for (const { metadata } of plan.remove) {
-      const body = { propagationPolicy: 'Background', preconditions: { uid: metadata.uid ?? '' } };
+      const body = { propagationPolicy: 'Background', preconditions: { uid: metadata.uid } };
       try {
-        await client.delete(jobs, metadata.name ?? '', { namespace, signal, body });
+        await client.delete(jobs, metadata.name, { namespace, signal, body });
         const message = `Deleted job ${metadata.name}`;
         this.#recorder.event(cronJob, { type: 'Normal', reason: 'SuccessfulDelete', message });
       } catch (error) {
@@ -100,9 +102,9 @@ export class CronJobController extends KeyedLoop {
   }
 
   /** The Job that was started, also when that was in an earlier sync; undefined when it cannot be. */
-  async #start(cronJob: CronJob, job: Job, signal: AbortSignal): Promise<Job | undefined> {
+  async #start(cronJob: Stored<CronJob>, job: Named<Job>, signal: AbortSignal): Promise<Stored<Job> | undefined> {
     const { client } = this.context;
-    const { name = '', namespace } = job.metadata;
+    const { name, namespace } = job.metadata;
     try {
       const created = await client.create(jobs, job, { signal });
       this.#recorder.event(cronJob, { type: 'Normal', reason: 'SuccessfulCreate', message: `Created job ${name}` });

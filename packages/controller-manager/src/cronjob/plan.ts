@@ -1,15 +1,17 @@
 /** When a CronJob starts Jobs, and which of them it keeps. */
 import {
+  cronJobs,
   findCondition,
   formatTime,
   jobs,
   keyOf,
   newControllerRef,
-  cronJobs,
   parseTime,
   type CronJob,
   type CronSchedule,
   type Job,
+  type Named,
+  type Stored,
 } from '@naru/api';
 import { isFinished } from '../job/plan.ts';
 
@@ -22,18 +24,18 @@ const MISSED_MAX = 100;
 const REQUEUE_DELTA_MS = 100;
 
 interface ObservedCronJob {
-  readonly cronJob: CronJob;
+  readonly cronJob: Stored<CronJob>;
   readonly schedule: CronSchedule;
   /** When its schedule or time zone was changed, if that was seen: what was due before is not missed. */
   readonly scheduleChangedMs?: number | undefined;
   /** Those that it controls. */
-  readonly jobs: readonly Job[];
+  readonly jobs: readonly Stored<Job>[];
   readonly nowMs: number;
 }
 
 export interface CronJobPlan {
-  readonly create: Job | undefined;
-  readonly remove: readonly Job[];
+  readonly create: Named<Job> | undefined;
+  readonly remove: readonly Stored<Job>[];
   readonly status: CronJobStatus;
   readonly events: readonly {
     readonly type: 'Normal' | 'Warning';
@@ -43,7 +45,7 @@ export interface CronJobPlan {
   readonly requeueAfterMs: number | undefined;
 }
 
-const endOf = (job: Job): 'Complete' | 'Failed' =>
+const endOf = (job: Stored<Job>): 'Complete' | 'Failed' =>
   findCondition(job.status?.conditions, 'Complete')?.status === 'True' ? 'Complete' : 'Failed';
 
 interface DueTimes {
@@ -78,7 +80,7 @@ export function planCronJob(observed: ObservedCronJob): CronJobPlan {
   const { cronJob, nowMs } = observed;
   const { spec, metadata } = cronJob;
   const events: CronJobPlan['events'][number][] = [];
-  const byUid = new Map(observed.jobs.map((job) => [job.metadata.uid ?? '', job]));
+  const byUid = new Map(observed.jobs.map((job) => [job.metadata.uid, job]));
   let active = (cronJob.status?.active ?? []).filter(({ uid, name }) => {
     const job = byUid.get(uid ?? '');
     if (job !== undefined && !isFinished(job)) return true;
@@ -93,10 +95,10 @@ export function planCronJob(observed: ObservedCronJob): CronJobPlan {
     );
     return false;
   });
-  const remove: Job[] = [...surplus(observed, 'Complete'), ...surplus(observed, 'Failed')];
+  const remove: Stored<Job>[] = [...surplus(observed, 'Complete'), ...surplus(observed, 'Failed')];
   let { lastScheduleTime } = cronJob.status ?? {};
   const lastSuccessfulTime = lastSuccess(observed);
-  const result = (requeueAfterMs: number | undefined, create?: Job): CronJobPlan => ({
+  const result = (requeueAfterMs: number | undefined, create?: Named<Job>): CronJobPlan => ({
     create,
     remove,
     events,
@@ -140,7 +142,7 @@ export function planCronJob(observed: ObservedCronJob): CronJobPlan {
   return result(wait, jobAt(cronJob, last));
 }
 
-function jobAt(cronJob: CronJob, scheduledMs: number): Job {
+function jobAt(cronJob: Stored<CronJob>, scheduledMs: number): Named<Job> {
   const { metadata, spec } = cronJob.spec?.jobTemplate ?? {};
   const { name, namespace } = cronJob.metadata;
   const annotations = { ...metadata?.annotations, [SCHEDULED_TIMESTAMP]: formatTime(scheduledMs) };
@@ -160,7 +162,7 @@ function jobAt(cronJob: CronJob, scheduledMs: number): Job {
 }
 
 /** Finished Jobs beyond the history limit, the oldest first. */
-function surplus({ cronJob, jobs }: ObservedCronJob, end: 'Complete' | 'Failed'): Job[] {
+function surplus({ cronJob, jobs }: ObservedCronJob, end: 'Complete' | 'Failed'): Stored<Job>[] {
   const { successfulJobsHistoryLimit, failedJobsHistoryLimit } = cronJob.spec ?? {};
   const limit = end === 'Complete' ? successfulJobsHistoryLimit : failedJobsHistoryLimit;
   if (limit === undefined) return [];

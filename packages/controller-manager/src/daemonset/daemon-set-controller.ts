@@ -9,6 +9,7 @@ import {
   type DaemonSet,
   type Node,
   type Pod,
+  type Stored,
 } from '@naru/api';
 import type { EventRecorder, Informer, ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
@@ -49,7 +50,7 @@ export class DaemonSetController extends KeyedLoop {
     this.#history = new RevisionHistory(context, daemonSets, HASH_LABEL);
     this.#daemonSets = context.informers.informer(daemonSets);
     this.#nodes = context.informers.informer(nodes);
-    const enqueue = (daemonSet: DaemonSet): void => this.queue.add(keyOf(daemonSet));
+    const enqueue = (daemonSet: Stored<DaemonSet>): void => this.queue.add(keyOf(daemonSet));
     this.#daemonSets.addHandlers({
       added: enqueue,
       updated: enqueue,
@@ -101,7 +102,7 @@ export class DaemonSetController extends KeyedLoop {
     const failure =
       satisfied && !isBeingDeleted(daemonSet) ? await this.#carryOut(key, observed, plan, signal) : undefined;
     const live = new Set(claimed.map(({ metadata }) => `${name}-${metadata.labels?.[HASH_LABEL]}`));
-    live.add(revisions.update.metadata.name ?? '');
+    live.add(revisions.update.metadata.name);
     await this.#history.truncate(daemonSet, revisions, live, signal);
     const status = planStatus(observed);
     if (!semanticDeepEqual(status, daemonSet.status ?? {})) {
@@ -136,7 +137,7 @@ export class DaemonSetController extends KeyedLoop {
     return created.error ?? deleted.error;
   }
 
-  #tellOfEnd(daemonSet: DaemonSet, pod: Pod, nowMs: number): void {
+  #tellOfEnd(daemonSet: Stored<DaemonSet>, pod: Stored<Pod>, nowMs: number): void {
     const { namespace, name } = pod.metadata;
     const node = targetNodeOf(pod) ?? '';
     const what = `daemon pod ${namespace}/${name} on node ${node}`;
@@ -152,11 +153,11 @@ export class DaemonSetController extends KeyedLoop {
 }
 
 /** A changed DaemonSet may be one that the kubelet takes. */
-function backoffKey({ metadata }: DaemonSet, node: string): string {
+function backoffKey({ metadata }: Stored<DaemonSet>, node: string): string {
   return `${metadata.uid}/${metadata.generation}/${node}`;
 }
 
 /** What of a node decides whether daemons belong there. */
-function placementFacts({ metadata, spec }: Node): string {
+function placementFacts({ metadata, spec }: Stored<Node>): string {
   return JSON.stringify([metadata.labels, spec?.taints, spec?.unschedulable]);
 }

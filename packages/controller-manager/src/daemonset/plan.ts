@@ -1,5 +1,5 @@
 /** One pod of a DaemonSet on every node that it is for; two for a while where an update surges. */
-import { isBeingDeleted, type Node, type Pod } from '@naru/api';
+import { isBeingDeleted, type Node, type Pod, type Stored } from '@naru/api';
 import { HASH_LABEL } from '../history/plan.ts';
 import { isPodAvailable, isPodReady, isPodTerminal } from '../pod/plan/pod-state.ts';
 import { byNodeOf, type ObservedDaemonSet, oldestFirst } from './plan/observed.ts';
@@ -9,40 +9,40 @@ import { maxSurgeOf, planUpdate } from './plan/update.ts';
 export interface DaemonSetPlan {
   /** Names of nodes that lack their pod. */
   readonly create: readonly string[];
-  readonly remove: readonly Pod[];
+  readonly remove: readonly Stored<Pod>[];
   readonly requeueAfterMs: number | undefined;
 }
 
 /** What becomes of the pods on one node. */
 interface NodePlan {
   readonly create: boolean;
-  readonly remove: readonly Pod[];
+  readonly remove: readonly Stored<Pod>[];
   readonly requeueAfterMs?: number;
 }
 
 export function planDaemonSet(observed: ObservedDaemonSet): DaemonSetPlan {
   const { daemonSet, nodes } = observed;
   const create = new Set<string>();
-  const remove = new Set<Pod>();
+  const remove = new Set<Stored<Pod>>();
   let requeueAfterMs: number | undefined;
   const byNode = byNodeOf(observed.pods);
   const desired = nodes.filter((node) => placementOn(daemonSet, node).shouldRun);
   const surges = maxSurgeOf(daemonSet, desired.length) > 0;
   for (const node of nodes) {
-    const name = node.metadata.name ?? '';
+    const name = node.metadata.name;
     const plan = planNode(observed, node, byNode.get(name) ?? [], surges);
     if (plan.create) create.add(name);
     for (const pod of plan.remove) remove.add(pod);
     if (plan.requeueAfterMs !== undefined) requeueAfterMs = Math.min(requeueAfterMs ?? Infinity, plan.requeueAfterMs);
   }
   // Pods for nodes that are gone and that were never bound: nobody else removes them.
-  const names = new Set(nodes.map(({ metadata }) => metadata.name ?? ''));
+  const names = new Set(nodes.map(({ metadata }) => metadata.name));
   for (const [name, pods] of byNode)
     if (!names.has(name))
       for (const pod of pods) if ((pod.spec?.nodeName ?? '') === '' && !isBeingDeleted(pod)) remove.add(pod);
   // Nodes on which something is done already count as they will be.
   const left = new Map(
-    desired.map(({ metadata: { name = '' } }) => [
+    desired.map(({ metadata: { name } }) => [
       name,
       (byNode.get(name) ?? []).filter((pod) => !isBeingDeleted(pod) && !isPodTerminal(pod) && !remove.has(pod)),
     ]),
@@ -53,7 +53,12 @@ export function planDaemonSet(observed: ObservedDaemonSet): DaemonSetPlan {
   return { create: [...create], remove: [...remove], requeueAfterMs };
 }
 
-function planNode(observed: ObservedDaemonSet, node: Node, present: readonly Pod[], surges: boolean): NodePlan {
+function planNode(
+  observed: ObservedDaemonSet,
+  node: Stored<Node>,
+  present: readonly Stored<Pod>[],
+  surges: boolean,
+): NodePlan {
   const { shouldRun, shouldContinueRunning } = placementOn(observed.daemonSet, node);
   const alive = present.filter((pod) => !isBeingDeleted(pod));
   if (!shouldContinueRunning) return { create: false, remove: alive };
@@ -61,7 +66,7 @@ function planNode(observed: ObservedDaemonSet, node: Node, present: readonly Pod
   const ended = alive.filter(isPodTerminal);
   const running = alive.filter((pod) => !isPodTerminal(pod)).sort(oldestFirst);
   const waitMs = ended.some(({ status }) => status?.phase === 'Failed')
-    ? observed.backoffLeftMs(node.metadata.name ?? '')
+    ? observed.backoffLeftMs(node.metadata.name)
     : 0;
   const remove = waitMs > 0 ? ended.filter(({ status }) => status?.phase === 'Succeeded') : ended;
   const wait = waitMs > 0 ? { requeueAfterMs: waitMs } : {};
@@ -72,7 +77,10 @@ function planNode(observed: ObservedDaemonSet, node: Node, present: readonly Pod
 }
 
 /** Two pods may run only while the old one is ready and the new one is not available yet. */
-function surplusOf({ daemonSet, hash, nowMs }: ObservedDaemonSet, running: readonly Pod[]): readonly Pod[] {
+function surplusOf(
+  { daemonSet, hash, nowMs }: ObservedDaemonSet,
+  running: readonly Stored<Pod>[],
+): readonly Stored<Pod>[] {
   if (running.length <= 1) return [];
   const updated = running.find(({ metadata }) => metadata.labels?.[HASH_LABEL] === hash);
   const old = running.find(({ metadata }) => metadata.labels?.[HASH_LABEL] !== hash);

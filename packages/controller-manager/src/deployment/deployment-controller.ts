@@ -6,12 +6,15 @@ import {
   isNotFound,
   keyOf,
   labelSelectorFrom,
+  namespaceOf,
   pods,
   replicaSets,
   splitKey,
   type Deployment,
+  type Named,
   type Pod,
   type ReplicaSet,
+  type Stored,
 } from '@naru/api';
 import type { EventRecorder, Informer, ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
@@ -36,7 +39,7 @@ export class DeploymentController extends KeyedLoop {
     this.#deployments = context.informers.informer(deployments);
     this.#replicaSets = context.informers.informer(replicaSets, { indexers: controllerIndex });
     this.#pods = context.informers.informer(pods, { indexers: controllerIndex });
-    const enqueue = (deployment: Deployment): void => this.queue.add(keyOf(deployment));
+    const enqueue = (deployment: Stored<Deployment>): void => this.queue.add(keyOf(deployment));
     this.#deployments.addHandlers({ added: enqueue, updated: enqueue, deleted: enqueue });
     this.#replicaSets.addHandlers({
       added: (replicaSet) => this.#replicaSetChanged(replicaSet),
@@ -54,7 +57,7 @@ export class DeploymentController extends KeyedLoop {
     });
   }
 
-  #replicaSetChanged(replicaSet: ReplicaSet): void {
+  #replicaSetChanged(replicaSet: Named<ReplicaSet>): void {
     if (controllerOf(replicaSet) !== undefined) {
       this.#enqueueOwner(replicaSet);
       return;
@@ -64,14 +67,14 @@ export class DeploymentController extends KeyedLoop {
         this.queue.add(keyOf(deployment));
   }
 
-  #ownerOf(replicaSet: ReplicaSet): Deployment | undefined {
+  #ownerOf(replicaSet: Named<ReplicaSet>): Stored<Deployment> | undefined {
     const reference = controllerOf(replicaSet);
     if (reference === undefined || reference.kind !== deployments.kind) return undefined;
-    const owner = this.#deployments.get(replicaSet.metadata.namespace ?? '', reference.name);
+    const owner = this.#deployments.get(namespaceOf(replicaSet), reference.name);
     return owner?.metadata.uid === reference.uid ? owner : undefined;
   }
 
-  #enqueueOwner(replicaSet: ReplicaSet): void {
+  #enqueueOwner(replicaSet: Named<ReplicaSet>): void {
     const owner = this.#ownerOf(replicaSet);
     if (owner !== undefined) this.queue.add(keyOf(owner));
   }
@@ -80,7 +83,7 @@ export class DeploymentController extends KeyedLoop {
   #podEnded(pod: Pod): void {
     const reference = controllerOf(pod);
     if (reference?.kind !== replicaSets.kind) return;
-    const replicaSet = this.#replicaSets.get(pod.metadata.namespace ?? '', reference.name);
+    const replicaSet = this.#replicaSets.get(namespaceOf(pod), reference.name);
     const owner = replicaSet === undefined ? undefined : this.#ownerOf(replicaSet);
     if (owner?.spec?.strategy?.type === 'Recreate') this.queue.add(keyOf(owner));
   }
@@ -108,7 +111,7 @@ export class DeploymentController extends KeyedLoop {
     const withRunningPods = new Set(
       claimed
         .filter((each) => controlledBy(this.#pods, each).some((pod) => !isPodTerminal(pod)))
-        .map(({ metadata }) => metadata.uid ?? ''),
+        .map(({ metadata }) => metadata.uid),
     );
     const nowMs = clock.now();
     const plan = planDeployment({ deployment, replicaSets: claimed, withRunningPods, nowMs, now: formatTime(nowMs) });
@@ -116,7 +119,7 @@ export class DeploymentController extends KeyedLoop {
     return { requeueAfterMs: plan.requeueAfterMs };
   }
 
-  async #carryOut(deployment: Deployment, plan: DeploymentPlan, signal: AbortSignal): Promise<void> {
+  async #carryOut(deployment: Stored<Deployment>, plan: DeploymentPlan, signal: AbortSignal): Promise<void> {
     const { client } = this.context;
     const { namespace } = deployment.metadata;
     if (plan.create !== undefined && !(await this.#create(deployment, plan.create, signal))) return;
@@ -124,10 +127,10 @@ export class DeploymentController extends KeyedLoop {
     for (const event of plan.events) this.#recorder.event(deployment, { type: 'Normal', ...event });
     for (const { metadata } of plan.remove) {
       try {
-        await client.delete(replicaSets, metadata.name ?? '', {
+        await client.delete(replicaSets, metadata.name, {
           namespace,
           signal,
-          body: { preconditions: { uid: metadata.uid ?? '' } },
+          body: { preconditions: { uid: metadata.uid } },
         });
       } catch (error) {
         if (!isNotFound(error)) throw error;
@@ -142,7 +145,7 @@ export class DeploymentController extends KeyedLoop {
     await this.#updateStatus(current, status ?? deployment.status ?? {}, signal);
   }
 
-  async #updateStatus(deployment: Deployment, status: DeploymentStatus, signal: AbortSignal): Promise<void> {
+  async #updateStatus(deployment: Stored<Deployment>, status: DeploymentStatus, signal: AbortSignal): Promise<void> {
     const { namespace } = deployment.metadata;
     const options = { namespace, subresource: 'status', signal };
     try {
@@ -153,7 +156,7 @@ export class DeploymentController extends KeyedLoop {
   }
 
   /** False when there is nothing more to do in this sync. */
-  async #create(deployment: Deployment, replicaSet: ReplicaSet, signal: AbortSignal): Promise<boolean> {
+  async #create(deployment: Stored<Deployment>, replicaSet: Named<ReplicaSet>, signal: AbortSignal): Promise<boolean> {
     const { client, clock } = this.context;
     const { namespace, uid } = deployment.metadata;
     try {
@@ -163,7 +166,7 @@ export class DeploymentController extends KeyedLoop {
       if (isNamespaceTerminating(error)) return false;
       const status = deployment.status ?? {};
       if (isAlreadyExists(error)) {
-        const present = await client.get(replicaSets, replicaSet.metadata.name ?? '', { namespace, signal });
+        const present = await client.get(replicaSets, replicaSet.metadata.name, { namespace, signal });
         // Our own of an earlier sync that the cache does not show yet: it will.
         if (controllerOf(present)?.uid === uid && equalIgnoreHash(present.spec?.template, deployment.spec?.template))
           throw error;

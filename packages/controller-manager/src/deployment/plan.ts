@@ -1,11 +1,13 @@
 /** One step of a Deployment towards its pod template and size: from what there is to what is to be written. */
 import {
+  deployments,
   findCondition,
   newControllerRef,
-  deployments,
-  type Deployment,
-  type ReplicaSet,
   semanticDeepEqual,
+  type Deployment,
+  type Named,
+  type ReplicaSet,
+  type Stored,
 } from '@naru/api';
 import {
   calculateStatus,
@@ -42,9 +44,9 @@ import {
 import { isScalingEvent, planScaling } from './plan/scaling.ts';
 
 interface ObservedDeployment {
-  readonly deployment: Deployment;
+  readonly deployment: Stored<Deployment>;
   /** Those that the Deployment controls. */
-  readonly replicaSets: readonly ReplicaSet[];
+  readonly replicaSets: readonly Stored<ReplicaSet>[];
   /** Uids of ReplicaSets that have pods which have not ended: a Recreate waits for them. */
   readonly withRunningPods: ReadonlySet<string>;
   readonly nowMs: number;
@@ -54,12 +56,12 @@ interface ObservedDeployment {
 
 export interface DeploymentPlan {
   /** To be created, before anything else. */
-  readonly create: ReplicaSet | undefined;
+  readonly create: Named<ReplicaSet> | undefined;
   /** To be updated, in this order. */
-  readonly update: readonly ReplicaSet[];
+  readonly update: readonly Named<ReplicaSet>[];
   /** What to tell of it, in this order. */
   readonly events: readonly { readonly reason: string; readonly message: string }[];
-  readonly remove: readonly ReplicaSet[];
+  readonly remove: readonly Stored<ReplicaSet>[];
   /** To be set as the Deployment's revision annotation. */
   readonly revision: string | undefined;
   /** Undefined when the present one is right. */
@@ -74,14 +76,14 @@ export function planDeployment(observed: ObservedDeployment): DeploymentPlan {
 /** Works on copies, so that each step sees what the steps before have planned. */
 class Planner {
   readonly #observed: ObservedDeployment;
-  readonly #deployment: Deployment;
+  readonly #deployment: Stored<Deployment>;
   #status: DeploymentStatus;
-  #create: ReplicaSet | undefined;
-  #new: ReplicaSet | undefined;
-  #old: ReplicaSet[];
+  #create: Named<ReplicaSet> | undefined;
+  #new: Named<ReplicaSet> | undefined;
+  #old: Stored<ReplicaSet>[];
   readonly #updated = new Set<string>();
   readonly #events: { readonly reason: string; readonly message: string }[] = [];
-  readonly #remove: ReplicaSet[] = [];
+  readonly #remove: Stored<ReplicaSet>[] = [];
   #revision: string | undefined;
   #rollsOut = false;
 
@@ -107,14 +109,14 @@ class Planner {
     return this.#result();
   }
 
-  get #all(): ReplicaSet[] {
+  get #all(): Named<ReplicaSet>[] {
     return this.#new === undefined ? this.#old : [...this.#old, this.#new];
   }
 
   #result(): DeploymentPlan {
     const { deployment, nowMs } = this.#observed;
     const changed = !semanticDeepEqual(this.#status, deployment.status ?? {});
-    const update = this.#all.filter((each) => each !== this.#create && this.#updated.has(each.metadata.name ?? ''));
+    const update = this.#all.filter((each) => each !== this.#create && this.#updated.has(each.metadata.name));
     return {
       create: this.#create,
       update,
@@ -171,7 +173,7 @@ class Planner {
 
   #oldPodsRunning(): boolean {
     if (totalOf(this.#old, 'replicas') > 0) return true;
-    return this.#old.some(({ metadata }) => this.#observed.withRunningPods.has(metadata.uid ?? ''));
+    return this.#old.some(({ metadata }) => this.#observed.withRunningPods.has(metadata.uid));
   }
 
   #syncRollout(): void {
@@ -188,14 +190,8 @@ class Planner {
     const annotations = newReplicaSetAnnotations(this.#deployment, found.metadata.annotations ?? {}, revision);
     const minReadySeconds = this.#deployment.spec?.minReadySeconds ?? 0;
     const stale = (found.spec?.minReadySeconds ?? 0) !== minReadySeconds;
-    if (stale || !semanticDeepEqual(annotations, found.metadata.annotations)) {
-      const { spec, metadata } = found;
-      this.#replace(found, {
-        ...found,
-        metadata: { ...metadata, annotations },
-        ...(spec === undefined ? {} : { spec: { ...spec, minReadySeconds } }),
-      });
-    }
+    if (stale || !semanticDeepEqual(annotations, found.metadata.annotations))
+      this.#update(found, annotations, { minReadySeconds });
     this.#setRevision(annotations[REVISION] ?? String(revision));
     if (hasProgressDeadline(this.#deployment) && findCondition(this.#status.conditions, 'Progressing') === undefined)
       this.#setCondition('True', reasons.foundNewReplicaSet, `Found new replica set "${found.metadata.name}"`);
@@ -215,7 +211,7 @@ class Planner {
     const revision = maxRevision(this.#old) + 1n;
     const name = `${metadata.name}-${hash}`;
     const selector = spec?.selector ?? {};
-    const created: ReplicaSet = {
+    const created: Named<ReplicaSet> = {
       apiVersion: 'apps/v1',
       kind: 'ReplicaSet',
       metadata: {
@@ -283,7 +279,7 @@ class Planner {
   }
 
   /** Plans the size and the annotations that go with it; true if the size changes. */
-  #resize(replicaSet: ReplicaSet, size: number): boolean {
+  #resize(replicaSet: Named<ReplicaSet>, size: number): boolean {
     const replicas = replicasOf(this.#deployment);
     const annotations = withReplicasAnnotations(
       replicaSet.metadata.annotations ?? {},
@@ -292,22 +288,27 @@ class Planner {
     );
     const oldSize = sizeOf(replicaSet);
     if (size === oldSize && semanticDeepEqual(annotations, replicaSet.metadata.annotations)) return false;
-    const { metadata, spec } = replicaSet;
-    this.#replace(replicaSet, {
-      ...replicaSet,
-      metadata: { ...metadata, annotations },
-      ...(spec === undefined ? {} : { spec: { ...spec, replicas: size } }),
-    });
+    this.#update(replicaSet, annotations, { replicas: size });
     if (size === oldSize) return false;
-    this.#events.push(scaled(size > oldSize ? 'up' : 'down', metadata.name ?? '', oldSize, size));
+    this.#events.push(scaled(size > oldSize ? 'up' : 'down', replicaSet.metadata.name, oldSize, size));
     return true;
   }
 
-  #replace(old: ReplicaSet, next: ReplicaSet): void {
-    if (old === this.#create) this.#create = next;
-    else this.#updated.add(next.metadata.name ?? '');
-    if (old === this.#new) this.#new = next;
-    else this.#old = this.#old.map((each) => (each === old ? next : each));
+  /** Plans new annotations and spec fields for a ReplicaSet, and makes them visible to the following steps. */
+  #update(
+    target: Named<ReplicaSet>,
+    annotations: Record<string, string>,
+    fields: { readonly replicas?: number; readonly minReadySeconds?: number },
+  ): void {
+    const updated = <T extends Named<ReplicaSet>>(replicaSet: T): T => ({
+      ...replicaSet,
+      metadata: { ...replicaSet.metadata, annotations },
+      ...(replicaSet.spec === undefined ? {} : { spec: { ...replicaSet.spec, ...fields } }),
+    });
+    if (target === this.#new) this.#new = updated(target);
+    else this.#old = this.#old.map((each) => (each === target ? updated(each) : each));
+    if (target === this.#create) this.#create = this.#new;
+    else this.#updated.add(target.metadata.name);
   }
 
   /** Drops the oldest revisions beyond the history limit, if nothing of them is left. */

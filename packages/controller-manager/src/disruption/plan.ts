@@ -1,5 +1,12 @@
 /** How many pods of a PodDisruptionBudget may be evicted now. */
-import { parseTime, scaledValueFromIntOrPercent, setCondition, type Pod, type PodDisruptionBudget } from '@naru/api';
+import {
+  parseTime,
+  scaledValueFromIntOrPercent,
+  setCondition,
+  type Pod,
+  type PodDisruptionBudget,
+  type Stored,
+} from '@naru/api';
 import { isPodActive, isPodReady } from '../pod/plan/pod-state.ts';
 
 type DisruptionStatus = NonNullable<PodDisruptionBudget['status']>;
@@ -10,7 +17,7 @@ const DISRUPTED_TIMEOUT_MS = 120_000;
 interface ObservedBudget {
   readonly budget: PodDisruptionBudget;
   /** Those that it selects. */
-  readonly pods: readonly Pod[];
+  readonly pods: readonly Stored<Pod>[];
   /** Replicas that the controllers of these pods ask for; undefined when that is not known. */
   readonly expectedScale?: number | undefined;
   /** Why it is not known. */
@@ -35,7 +42,7 @@ export function planDisruption(observed: ObservedBudget): DisruptionPlan {
   // An ended pod can neither be healthy nor be disrupted.
   const pods = observed.pods.filter((pod) => isPodActive(pod));
   const currentHealthy = pods.filter(
-    (pod) => isPodReady(pod) && !Object.hasOwn(disruptedPods, pod.metadata.name ?? ''),
+    (pod) => isPodReady(pod) && !Object.hasOwn(disruptedPods, pod.metadata.name),
   ).length;
   const counts = expectedCounts(observed, observed.pods.filter(({ status }) => !isEnded(status?.phase)).length);
   const conditionsWith = (condition: {

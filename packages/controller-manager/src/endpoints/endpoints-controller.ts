@@ -3,6 +3,7 @@ import {
   isAlreadyExists,
   isNotFound,
   keyOf,
+  namespaceOf,
   pods,
   selectorFromSet,
   services,
@@ -11,6 +12,7 @@ import {
   type Endpoints,
   type Pod,
   type Service,
+  type Stored,
 } from '@naru/api';
 import { Controller, type Informer } from '@naru/client';
 import type { ControllerContext, ControlLoop } from '../controller-context.ts';
@@ -41,11 +43,11 @@ export class EndpointsController implements ControlLoop {
       reconcile: async (key, { signal }) => await this.#reconcile(key, signal),
     });
     const { queue } = this.#controller;
-    const enqueue = (service: Service): void => queue.add(keyOf(service));
+    const enqueue = (service: Stored<Service>): void => queue.add(keyOf(service));
     this.#services.addHandlers({ added: enqueue, updated: enqueue, deleted: enqueue });
     const selection = new ServiceSelection(this.#services);
-    const podChanged = (pod: Pod): void => {
-      for (const key of selection.servicesOf(pod.metadata.namespace ?? '', pod.metadata.labels)) queue.add(key);
+    const podChanged = (pod: Stored<Pod>): void => {
+      for (const key of selection.servicesOf(namespaceOf(pod), pod.metadata.labels)) queue.add(key);
     };
     this.#pods.addHandlers({
       added: podChanged,
@@ -55,8 +57,8 @@ export class EndpointsController implements ControlLoop {
       deleted: podChanged,
     });
     // Also what a Service left behind that was deleted while nobody looked.
-    const present = (each: Endpoints): void => {
-      if (this.#services.get(each.metadata.namespace ?? '', each.metadata.name ?? '')?.spec?.selector !== undefined)
+    const present = (each: Stored<Endpoints>): void => {
+      if (this.#services.get(namespaceOf(each), each.metadata.name)?.spec?.selector !== undefined)
         queue.add(keyOf(each));
     };
     this.#endpoints.addHandlers({ updated: present, deleted: present });

@@ -1,5 +1,14 @@
 /** The Endpoints of a Service: its pods' addresses, grouped by the ports that they share. */
-import { clusterIPsOf, isBeingDeleted, wellKnownLabels, type Endpoints, type Pod, type Service } from '@naru/api';
+import {
+  clusterIPsOf,
+  isBeingDeleted,
+  namespaceOf,
+  wellKnownLabels,
+  type Endpoints,
+  type Pod,
+  type Service,
+  type Stored,
+} from '@naru/api';
 import { canonicalJson } from '../canonical-json.ts';
 import { endpointPorts, type EndpointPort } from '../endpointslice/plan.ts';
 import { withTriggerTime } from '../endpointslice/trigger-times.ts';
@@ -24,8 +33,8 @@ type EndpointsPlan = { readonly type: 'none' } | { readonly type: 'create' | 'up
 
 /** What to write so that the Endpoints tell of these pods; `triggerTime`: since when they do not, if that is known. */
 export function planEndpoints(
-  service: Service,
-  pods: readonly Pod[],
+  service: Stored<Service>,
+  pods: readonly Stored<Pod>[],
   present: Endpoints | undefined,
   triggerTime?: string,
 ): EndpointsPlan {
@@ -38,7 +47,8 @@ export function planEndpoints(
   const annotations = withTriggerTime(present?.metadata.annotations, triggerTime);
   if (truncated) annotations[OVER_CAPACITY] = 'truncated';
   else delete annotations[OVER_CAPACITY];
-  const { name = '', namespace = '' } = service.metadata;
+  const { name } = service.metadata;
+  const namespace = namespaceOf(service);
   const metadata = {
     ...(present?.metadata ?? { name, namespace }),
     labels,
@@ -60,11 +70,12 @@ function sorted(subsets: readonly Subset[]): string[] {
   return subsets.map((each) => canonicalJson(each)).sort();
 }
 
-function entryOf(service: Service, pod: Pod): Entry | undefined {
+function entryOf(service: Stored<Service>, pod: Stored<Pod>): Entry | undefined {
   const tolerant = service.spec?.publishNotReadyAddresses === true;
   const ip = addressOf(service, pod);
   if (ip === undefined || isPodTerminal(pod) || (isBeingDeleted(pod) && !tolerant)) return undefined;
-  const { name = '', namespace = '', uid = '' } = pod.metadata;
+  const { name, uid } = pod.metadata;
+  const namespace = namespaceOf(pod);
   const nodeName = pod.spec?.nodeName;
   const hostname = pod.spec?.subdomain === service.metadata.name ? pod.spec?.hostname : undefined;
   return {
@@ -85,11 +96,11 @@ function addressOf({ spec }: Service, pod: Pod): string | undefined {
   return ips.find((ip) => ip !== '' && ip.includes(':') === v6);
 }
 
-function subsetsOf(service: Service, pods: readonly Pod[]): { subsets: Subset[]; truncated: boolean } {
+function subsetsOf(service: Stored<Service>, pods: readonly Stored<Pod>[]): { subsets: Subset[]; truncated: boolean } {
   const byIp = (a: Entry, b: Entry): number => (a.address.ip < b.address.ip ? -1 : 1);
   const all = pods
     .map((pod) => ({ pod, entry: entryOf(service, pod) }))
-    .filter((each): each is { pod: Pod; entry: Entry } => each.entry !== undefined)
+    .filter((each): each is { pod: Stored<Pod>; entry: Entry } => each.entry !== undefined)
     // Ready ones are kept when there are too many.
     .sort((a, b) => Number(b.entry.ready) - Number(a.entry.ready) || byIp(a.entry, b.entry));
   const byPort = new Map<string, { readonly port: EndpointPort | undefined; readonly entries: Entry[] }>();

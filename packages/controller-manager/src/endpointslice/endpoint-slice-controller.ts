@@ -1,6 +1,7 @@
 import {
   endpointSlices,
   keyOf,
+  namespaceOf,
   nodes,
   pods,
   selectorFromSet,
@@ -11,6 +12,7 @@ import {
   type Node,
   type Pod,
   type Service,
+  type Stored,
 } from '@naru/api';
 import type { EventRecorder, Informer, ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
@@ -45,11 +47,11 @@ export class EndpointSliceController extends KeyedLoop {
       indexers: { [BY_SERVICE]: (slice) => (isManaged(slice) ? [serviceKeyOf(slice)] : []) },
     });
     const { queue } = this;
-    const enqueue = (service: Service): void => queue.add(keyOf(service));
+    const enqueue = (service: Stored<Service>): void => queue.add(keyOf(service));
     this.#services.addHandlers({ added: enqueue, updated: enqueue, deleted: enqueue });
     const selection = new ServiceSelection(this.#services);
-    const podChanged = (pod: Pod): void => {
-      for (const key of selection.servicesOf(pod.metadata.namespace ?? '', pod.metadata.labels)) queue.add(key);
+    const podChanged = (pod: Stored<Pod>): void => {
+      for (const key of selection.servicesOf(namespaceOf(pod), pod.metadata.labels)) queue.add(key);
     };
     this.#pods.addHandlers({
       added: podChanged,
@@ -73,16 +75,16 @@ export class EndpointSliceController extends KeyedLoop {
   }
 
   /** A node's zone is part of the endpoints of its pods. */
-  #nodeChanged(node: Node, podChanged: (pod: Pod) => void): void {
+  #nodeChanged(node: Stored<Node>, podChanged: (pod: Stored<Pod>) => void): void {
     if (!this.#pods.hasSynced) return;
-    for (const pod of this.#pods.byIndex(BY_NODE, node.metadata.name ?? '')) podChanged(pod);
+    for (const pod of this.#pods.byIndex(BY_NODE, node.metadata.name)) podChanged(pod);
   }
 
-  #sliceChanged(slice: EndpointSlice): void {
+  #sliceChanged(slice: Stored<EndpointSlice>): void {
     if (isManaged(slice) && this.#tracker.observed(serviceKeyOf(slice), slice)) this.queue.add(serviceKeyOf(slice));
   }
 
-  #sliceDeleted(slice: EndpointSlice): void {
+  #sliceDeleted(slice: Stored<EndpointSlice>): void {
     if (!isManaged(slice)) return;
     this.#tracker.deletionObserved(serviceKeyOf(slice), slice);
     this.queue.add(serviceKeyOf(slice));
@@ -122,7 +124,7 @@ export class EndpointSliceController extends KeyedLoop {
 
   async #carryOut(
     key: string,
-    service: Service,
+    service: Stored<Service>,
     plan: ReturnType<typeof planEndpointSlices>,
     signal: AbortSignal,
   ): Promise<void> {
@@ -137,13 +139,13 @@ export class EndpointSliceController extends KeyedLoop {
   }
 }
 
-function isManaged({ metadata }: EndpointSlice): boolean {
+function isManaged({ metadata }: Stored<EndpointSlice>): boolean {
   return (
     metadata.labels?.[wellKnownLabels.endpointSliceManagedBy] === CONTROLLER_NAME &&
     metadata.labels[wellKnownLabels.serviceName] !== undefined
   );
 }
 
-function serviceKeyOf({ metadata }: EndpointSlice): string {
+function serviceKeyOf({ metadata }: Stored<EndpointSlice>): string {
   return `${metadata.namespace}/${metadata.labels?.[wellKnownLabels.serviceName]}`;
 }

@@ -11,6 +11,7 @@ import {
   type Pod,
   type Service,
   type ServicePort,
+  type Stored,
 } from '@naru/api';
 import { isPodReady, isPodTerminal } from '../pod/plan/pod-state.ts';
 import { withTriggerTime } from './trigger-times.ts';
@@ -28,12 +29,12 @@ export type EndpointPort = NonNullable<EndpointSlice['ports']>[number];
 type AddressType = 'IPv4' | 'IPv6';
 
 interface ObservedService {
-  readonly service: Service;
+  readonly service: Stored<Service>;
   /** Pods that the Service selects. */
-  readonly pods: readonly Pod[];
+  readonly pods: readonly Stored<Pod>[];
   readonly nodeOf: (name: string) => Node | undefined;
   /** The Service's slices that this controller manages. */
-  readonly slices: readonly EndpointSlice[];
+  readonly slices: readonly Stored<EndpointSlice>[];
   readonly maxEndpointsPerSlice: number;
   /** Since when they are not up to date, if that is known. */
   readonly triggerTime?: string | undefined;
@@ -42,13 +43,13 @@ interface ObservedService {
 export interface EndpointSlicePlan {
   readonly create: readonly EndpointSlice[];
   readonly update: readonly EndpointSlice[];
-  readonly remove: readonly EndpointSlice[];
+  readonly remove: readonly Stored<EndpointSlice>[];
 }
 
 export function planEndpointSlices(observed: ObservedService): EndpointSlicePlan {
   const create: EndpointSlice[] = [];
   const update: EndpointSlice[] = [];
-  const remove: EndpointSlice[] = [];
+  const remove: Stored<EndpointSlice>[] = [];
   const types = addressTypes(observed.service);
   for (const slice of observed.slices) if (!types.includes(slice.addressType as AddressType)) remove.push(slice);
   for (const type of types) {
@@ -66,7 +67,7 @@ export function planEndpointSlices(observed: ObservedService): EndpointSlicePlan
   return { create: create.map(told), update: update.map(told), remove };
 }
 
-function addressTypes({ spec }: Service): readonly AddressType[] {
+function addressTypes({ spec }: Stored<Service>): readonly AddressType[] {
   const families = spec?.ipFamilies ?? [];
   if (families.length > 0) return families as AddressType[];
   return spec?.clusterIP?.includes(':') === true ? ['IPv6'] : ['IPv4'];
@@ -80,7 +81,7 @@ interface PortGroup {
 function planAddressType(
   observed: ObservedService,
   type: AddressType,
-  slices: readonly EndpointSlice[],
+  slices: readonly Stored<EndpointSlice>[],
 ): EndpointSlicePlan {
   const groups = new Map<string, PortGroup>();
   for (const pod of observed.pods) {
@@ -94,7 +95,7 @@ function planAddressType(
   }
   const create: EndpointSlice[] = [];
   const update: EndpointSlice[] = [];
-  const remove: EndpointSlice[] = [];
+  const remove: Stored<EndpointSlice>[] = [];
   const byPorts = Map.groupBy(slices, ({ ports }) => portsKey(ports ?? []));
   for (const [key, group] of groups) {
     const plan = planPorts(observed, type, group, byPorts.get(key) ?? []);
@@ -116,14 +117,14 @@ function planPorts(
   observed: ObservedService,
   type: AddressType,
   { ports, endpoints }: PortGroup,
-  slices: readonly EndpointSlice[],
+  slices: readonly Stored<EndpointSlice>[],
 ): EndpointSlicePlan {
   const max = observed.maxEndpointsPerSlice;
   const desired = new Map(endpoints.map((endpoint) => [endpointKey(endpoint), endpoint]));
   const labels = sliceLabels(observed.service);
-  const unchanged: EndpointSlice[] = [];
-  const changed = new Map<EndpointSlice, Endpoint[]>();
-  const remove: EndpointSlice[] = [];
+  const unchanged: Stored<EndpointSlice>[] = [];
+  const changed = new Map<Stored<EndpointSlice>, Endpoint[]>();
+  const remove: Stored<EndpointSlice>[] = [];
   for (const slice of slices) {
     let dirty = !semanticDeepEqual(slice.metadata.labels ?? {}, labels);
     const kept: Endpoint[] = [];
@@ -146,7 +147,7 @@ function planPorts(
   for (const kept of changed.values()) if (kept.length < max) kept.push(...left.splice(0, max - kept.length));
   // What is left over goes into one slice with just enough room, rather than into a new one.
   if (left.length > 0 && left.length < max) {
-    const count = ({ endpoints: present = [] }: EndpointSlice): number => present.length;
+    const count = ({ endpoints: present = [] }: Stored<EndpointSlice>): number => present.length;
     const fitting = unchanged
       .filter((slice) => count(slice) + left.length <= max)
       .sort((a, b) => count(b) - count(a))[0];
@@ -164,12 +165,12 @@ function planPorts(
   return { create, update, remove };
 }
 
-function withEndpoints(service: Service, slice: EndpointSlice, endpoints: Endpoint[]): EndpointSlice {
+function withEndpoints(service: Stored<Service>, slice: Stored<EndpointSlice>, endpoints: Endpoint[]): EndpointSlice {
   return { ...slice, metadata: { ...slice.metadata, labels: sliceLabels(service) }, endpoints };
 }
 
 function newSlice(
-  service: Service,
+  service: Stored<Service>,
   addressType: AddressType,
   ports: readonly EndpointPort[],
   endpoints: Endpoint[],
@@ -191,12 +192,12 @@ function newSlice(
 }
 
 /** The Service's labels and those by which its slices are found. */
-function sliceLabels(service: Service): Record<string, string> {
+function sliceLabels(service: Stored<Service>): Record<string, string> {
   const own = Object.entries(service.metadata.labels ?? {}).filter(([name]) => !reserved.has(name));
   return {
     ...Object.fromEntries(own),
     ...(clusterIPsOf(service.spec).length === 0 ? { [wellKnownLabels.headless]: '' } : {}),
-    [wellKnownLabels.serviceName]: service.metadata.name ?? '',
+    [wellKnownLabels.serviceName]: service.metadata.name,
     [wellKnownLabels.endpointSliceManagedBy]: CONTROLLER_NAME,
   };
 }
@@ -215,17 +216,17 @@ export function portsKey(ports: readonly EndpointPort[]): string {
     .join();
 }
 
-function podAddress(pod: Pod, type: AddressType): string | undefined {
+function podAddress(pod: Stored<Pod>, type: AddressType): string | undefined {
   const ips = pod.status?.podIPs?.map(({ ip }) => ip) ?? [];
   const all = ips.length > 0 ? ips : [pod.status?.podIP ?? ''];
   return all.find((ip) => ip !== '' && ip.includes(':') === (type === 'IPv6'));
 }
 
 /** The pod as an endpoint; undefined when it has no address (yet) or has ended. */
-function endpointOf({ service, nodeOf }: ObservedService, pod: Pod, type: AddressType): Endpoint | undefined {
+function endpointOf({ service, nodeOf }: ObservedService, pod: Stored<Pod>, type: AddressType): Endpoint | undefined {
   const address = podAddress(pod, type);
   if (address === undefined || isPodTerminal(pod)) return undefined;
-  const { name = '', namespace, uid, deletionTimestamp } = pod.metadata;
+  const { name, namespace, uid, deletionTimestamp } = pod.metadata;
   const serving = isPodReady(pod);
   const terminating = deletionTimestamp !== undefined;
   const ready = service.spec?.publishNotReadyAddresses === true || (serving && !terminating);
@@ -240,7 +241,7 @@ function endpointOf({ service, nodeOf }: ObservedService, pod: Pod, type: Addres
       kind: 'Pod',
       ...(namespace === undefined ? {} : { namespace }),
       name,
-      ...(uid === undefined ? {} : { uid }),
+      uid,
     },
     ...(nodeName === undefined ? {} : { nodeName }),
     ...(zone === undefined ? {} : { zone }),
@@ -251,7 +252,7 @@ function endpointOf({ service, nodeOf }: ObservedService, pod: Pod, type: Addres
 
 /** Who should use an endpoint, by the Service's `trafficDistribution`: its zone, and its node where that is preferred. */
 function hintsOf(
-  { spec }: Service,
+  { spec }: Stored<Service>,
   { nodeName, zone }: { readonly nodeName: string | undefined; readonly zone: string | undefined },
 ): Endpoint['hints'] {
   const distribution = spec?.trafficDistribution;
@@ -264,7 +265,7 @@ function hintsOf(
 }
 
 /** The Service's ports as numbers of this pod; a named target port that the pod has not is left out. */
-export function endpointPorts(service: Service, pod: Pod): EndpointPort[] {
+export function endpointPorts(service: Stored<Service>, pod: Stored<Pod>): EndpointPort[] {
   const ports: EndpointPort[] = [];
   for (const servicePort of service.spec?.ports ?? []) {
     const port = targetPort(servicePort, pod);
@@ -276,7 +277,7 @@ export function endpointPorts(service: Service, pod: Pod): EndpointPort[] {
 }
 
 /** The number of a Service port's target in this pod. */
-function targetPort({ targetPort, port, protocol = 'TCP' }: ServicePort, pod: Pod): number | undefined {
+function targetPort({ targetPort, port, protocol = 'TCP' }: ServicePort, pod: Stored<Pod>): number | undefined {
   if (targetPort === undefined || targetPort === 0 || targetPort === '') return port;
   if (typeof targetPort === 'number') return targetPort;
   for (const container of longRunningContainers(pod.spec))

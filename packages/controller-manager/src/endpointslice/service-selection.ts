@@ -1,4 +1,14 @@
-import { equalJson, keyOf, selectorFromSet, splitKey, type Pod, type Selector, type Service } from '@naru/api';
+import {
+  equalJson,
+  keyOf,
+  namespaceOf,
+  selectorFromSet,
+  splitKey,
+  type Pod,
+  type Selector,
+  type Service,
+  type Stored,
+} from '@naru/api';
 import type { Informer } from '@naru/client';
 
 /** Finds, for pods, the Services that select them. Selectors are kept, parsed, per Service and namespace. */
@@ -21,14 +31,14 @@ export class ServiceSelection {
   }
 
   /** Keys of the Services that a pod's change concerns. */
-  affectedBy(pod: Pod, old: Pod): string[] {
-    const namespace = pod.metadata.namespace ?? '';
+  affectedBy(pod: Stored<Pod>, old: Stored<Pod>): string[] {
+    const namespace = namespaceOf(pod);
     const now = this.servicesOf(namespace, pod.metadata.labels);
     if (equalJson(pod.metadata.labels, old.metadata.labels)) return now;
     return [...new Set([...now, ...this.servicesOf(namespace, old.metadata.labels)])];
   }
 
-  #set(service: Service): void {
+  #set(service: Stored<Service>): void {
     const key = keyOf(service);
     const selector = service.spec?.selector;
     // Services without a selector have endpoints that others make.
@@ -36,7 +46,7 @@ export class ServiceSelection {
       this.#delete(key);
       return;
     }
-    const namespace = service.metadata.namespace ?? '';
+    const namespace = namespaceOf(service);
     const selectors = this.#byNamespace.get(namespace) ?? new Map<string, Selector>();
     this.#byNamespace.set(namespace, selectors.set(key, selectorFromSet(selector)));
   }
@@ -50,11 +60,11 @@ export class ServiceSelection {
 }
 
 /** Whether a pod's change can change its endpoint. */
-export function endpointChanged(pod: Pod, old: Pod): boolean {
+export function endpointChanged(pod: Stored<Pod>, old: Stored<Pod>): boolean {
   return endpointFacts(pod) !== endpointFacts(old);
 }
 
-function endpointFacts({ metadata, spec, status }: Pod): string {
+function endpointFacts({ metadata, spec, status }: Stored<Pod>): string {
   const ready = status?.conditions?.find(({ type }) => type === 'Ready')?.status;
   return JSON.stringify([
     metadata.labels,

@@ -1,4 +1,4 @@
-import { findCondition, keyOf, wellKnownAnnotations, type Pod, type Service } from '@naru/api';
+import { findCondition, keyOf, wellKnownAnnotations, type Pod, type Service, type Stored } from '@naru/api';
 
 interface Seen {
   readonly service: string;
@@ -11,13 +11,13 @@ export class TriggerTimes {
   readonly #seen = new Map<string, Seen>();
 
   /** The first change since this was asked last; undefined: none that has a time. */
-  next(service: Service, pods: readonly Pod[]): string | undefined {
+  next(service: Stored<Service>, pods: readonly Stored<Pod>[]): string | undefined {
     const key = keyOf(service);
     const created = service.metadata.creationTimestamp ?? '';
     const last = this.#seen.get(key);
     const times = new Map(
       pods.map(({ metadata, status }) => [
-        metadata.name ?? '',
+        metadata.name,
         findCondition(status?.conditions, 'Ready')?.lastTransitionTime ?? '',
       ]),
     );

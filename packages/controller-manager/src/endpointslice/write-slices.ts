@@ -14,7 +14,7 @@ export async function writeSlices(
   for (const slice of plan.update)
     tracker.written(key, await client.update(endpointSlices, slice, { namespace, signal }));
   for (const { metadata } of plan.remove) {
-    const { name = '', uid = '' } = metadata;
+    const { name, uid } = metadata;
     tracker.deleting(key, uid);
     try {
       await client.delete(endpointSlices, name, { namespace, signal, body: { preconditions: { uid } } });

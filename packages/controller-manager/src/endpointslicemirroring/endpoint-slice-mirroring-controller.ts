@@ -8,6 +8,7 @@ import {
   type Endpoints,
   type EndpointSlice,
   type Service,
+  type Stored,
 } from '@naru/api';
 import type { EventRecorder, Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
@@ -39,10 +40,10 @@ export class EndpointSliceMirroringController extends KeyedLoop {
       indexers: { [BY_SERVICE]: (slice) => (isOurs(slice) ? [serviceKeyOf(slice)] : []) },
     });
     const { queue } = this;
-    const enqueue = (object: Service | Endpoints): void => queue.add(keyOf(object));
+    const enqueue = (object: Stored<Service> | Endpoints): void => queue.add(keyOf(object));
     this.#services.addHandlers({ added: enqueue, updated: enqueue, deleted: enqueue });
     this.#endpoints.addHandlers({ added: enqueue, updated: enqueue, deleted: enqueue });
-    const sliceChanged = (slice: EndpointSlice): void => {
+    const sliceChanged = (slice: Stored<EndpointSlice>): void => {
       if (isOurs(slice) && this.#tracker.observed(serviceKeyOf(slice), slice)) queue.add(serviceKeyOf(slice));
     };
     this.#slices.addHandlers({

@@ -7,6 +7,7 @@ import {
   wellKnownLabels,
   type Endpoints,
   type EndpointSlice,
+  type Stored,
 } from '@naru/api';
 import { canonicalJson } from '../canonical-json.ts';
 import { portsKey, type Endpoint, type EndpointPort, type EndpointSlicePlan } from '../endpointslice/plan.ts';
@@ -41,15 +42,15 @@ interface Group {
 
 /** `slices`: those that mirror these Endpoints already. */
 export function planMirroring(
-  endpoints: Endpoints,
-  slices: readonly EndpointSlice[],
+  endpoints: Stored<Endpoints>,
+  slices: readonly Stored<EndpointSlice>[],
   addressesMax: number,
 ): MirrorPlan {
   const { groups, invalid, tooMany } = groupsOf(endpoints, addressesMax);
   const present = Map.groupBy(slices, ({ addressType, ports }) => `${addressType} ${portsKey(ports ?? [])}`);
   const create: EndpointSlice[] = [];
   const update: EndpointSlice[] = [];
-  const remove: EndpointSlice[] = [];
+  const remove: Stored<EndpointSlice>[] = [];
   for (const [key, group] of groups) {
     const [first, ...others] = present.get(key) ?? [];
     const wanted = sliceOf(endpoints, group);
@@ -109,8 +110,8 @@ function groupsOf(
   return { groups, invalid, tooMany };
 }
 
-function sliceOf(endpoints: Endpoints, group: Group): EndpointSlice {
-  const { name = '', namespace, labels, annotations } = endpoints.metadata;
+function sliceOf(endpoints: Stored<Endpoints>, group: Group): EndpointSlice {
+  const { name, namespace, labels, annotations } = endpoints.metadata;
   const copied = Object.entries(annotations ?? {}).filter(([key]) => !ownAnnotations.has(key));
   return {
     apiVersion: 'discovery.k8s.io/v1',

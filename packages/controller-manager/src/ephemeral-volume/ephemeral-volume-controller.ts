@@ -1,6 +1,7 @@
 import {
   claimReferencesOf,
   keyOf,
+  namespaceOf,
   newControllerRef,
   notClaimOfPod,
   persistentVolumeClaims,
@@ -58,7 +59,7 @@ export class EphemeralVolumeController extends KeyedLoop {
     template: (Pick<PersistentVolumeClaim, 'spec'> & { metadata?: PersistentVolumeClaim['metadata'] }) | undefined,
     signal: AbortSignal,
   ): Promise<void> {
-    const { namespace = '' } = pod.metadata;
+    const namespace = namespaceOf(pod);
     const present = this.#claims.get(namespace, name);
     if (present !== undefined) {
       const foreign = notClaimOfPod(pod, present);

@@ -1,4 +1,4 @@
-import { customResourceDefinitions, parseApiVersion, type KubeObject, type Resource } from '@naru/api';
+import { customResourceDefinitions, parseApiVersion, type KubeObject, type Resource, type Stored } from '@naru/api';
 import { SharedInformer, type Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { discover } from '../discovery.ts';
@@ -11,8 +11,8 @@ const REDISCOVER_RETRY_MS = 30_000;
 const ignored: ReadonlySet<string> = new Set(['/events', 'events.k8s.io/events']);
 
 interface DependencyHandlers {
-  observed(resource: Resource, object: KubeObject): void;
-  removed(resource: Resource, object: KubeObject): void;
+  observed(resource: Resource, object: Stored): void;
+  removed(resource: Resource, object: Stored): void;
 }
 
 /**
@@ -135,15 +135,15 @@ export class DependencyWatcher implements AsyncDisposable {
 }
 
 /** The metadata that the graph is made of. */
-function metadataOnly({ apiVersion, kind, metadata }: KubeObject): KubeObject {
+function metadataOnly({ apiVersion, kind, metadata }: Stored): Stored {
   const { name, namespace, uid, resourceVersion, ownerReferences, finalizers, deletionTimestamp } = metadata;
   return {
     apiVersion,
     kind,
     metadata: {
-      ...(name === undefined ? {} : { name }),
+      name,
       ...(namespace === undefined ? {} : { namespace }),
-      ...(uid === undefined ? {} : { uid }),
+      uid,
       ...(resourceVersion === undefined ? {} : { resourceVersion }),
       ...(ownerReferences === undefined ? {} : { ownerReferences }),
       ...(finalizers === undefined ? {} : { finalizers }),

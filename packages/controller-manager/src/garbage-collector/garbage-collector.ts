@@ -1,4 +1,4 @@
-import { isNotFound, type KubeObject, type OwnerReference, type Resource } from '@naru/api';
+import { isNotFound, namespaceOf, type OwnerReference, type Resource, type Stored } from '@naru/api';
 import { Controller, type EventRecorder } from '@naru/client';
 import type { ControllerContext, ControlLoop } from '../controller-context.ts';
 import { AbsentOwners } from './absent-owners.ts';
@@ -40,7 +40,7 @@ export class GarbageCollector implements ControlLoop {
     this.#recorder = context.recorder('garbage-collector-controller');
     this.#watcher = new DependencyWatcher(context, {
       observed: (resource, { metadata }) => this.#enqueue(this.#graph.observe({ resource, metadata })),
-      removed: (_resource, { metadata }) => this.#removed(metadata.uid ?? ''),
+      removed: (_resource, { metadata }) => this.#removed(metadata.uid),
     });
     this.#attemptToDelete = new Controller({
       name: 'garbage-collector-attempt-to-delete',
@@ -150,7 +150,7 @@ export class GarbageCollector implements ControlLoop {
     const states = await this.#ownerStates(live, signal);
     if (states === undefined) return;
     const plan = planDependent(node, live.metadata, states);
-    const { name = '', namespace, resourceVersion } = live.metadata;
+    const { name, namespace, resourceVersion } = live.metadata;
     switch (plan.type) {
       case 'keep':
         return;
@@ -178,7 +178,7 @@ export class GarbageCollector implements ControlLoop {
   }
 
   /** Removes the finalizer when no dependent blocks any more; else sees to it that those that block go. */
-  async #finishForeground(node: GraphNode, live: KubeObject, signal: AbortSignal): Promise<void> {
+  async #finishForeground(node: GraphNode, live: Stored, signal: AbortSignal): Promise<void> {
     const blocking = blockingDependents(node);
     if (blocking.length > 0) {
       for (const each of blocking) if (!each.beingDeleted) this.#attemptToDelete.queue.add(each.uid);
@@ -208,7 +208,7 @@ export class GarbageCollector implements ControlLoop {
     await this.#patchMetadata(dependent.resource, live, { ownerReferences }, signal);
   }
 
-  async #removeFinalizer(node: GraphNode, live: KubeObject, finalizer: string, signal: AbortSignal): Promise<void> {
+  async #removeFinalizer(node: GraphNode, live: Stored, finalizer: string, signal: AbortSignal): Promise<void> {
     const present = live.metadata.finalizers ?? [];
     if (node.resource === undefined || !present.includes(finalizer)) return;
     const finalizers = present.filter((each) => each !== finalizer);
@@ -218,11 +218,11 @@ export class GarbageCollector implements ControlLoop {
   /** Changes lists as a whole; of the very version that was read. */
   async #patchMetadata(
     resource: Resource,
-    live: KubeObject,
+    live: Stored,
     change: { readonly ownerReferences?: readonly OwnerReference[]; readonly finalizers?: readonly string[] },
     signal: AbortSignal,
   ): Promise<void> {
-    const { name = '', namespace, uid, resourceVersion } = live.metadata;
+    const { name, namespace, uid, resourceVersion } = live.metadata;
     const patch = { metadata: { uid, resourceVersion, ...change } };
     try {
       await this.#context.client.patch(resource, name, 'merge', patch, { namespace, signal });
@@ -232,7 +232,7 @@ export class GarbageCollector implements ControlLoop {
   }
 
   /** The object as the server has it; undefined when it is gone or another one has its name. */
-  async #getNode(node: GraphNode, signal: AbortSignal): Promise<KubeObject | undefined> {
+  async #getNode(node: GraphNode, signal: AbortSignal): Promise<Stored | undefined> {
     const resource = node.resource ?? this.#watcher.resourceOf(node.apiVersion, node.kind);
     if (resource === undefined) return this.#unknownKind(node.apiVersion, node.kind);
     return await this.#getByUid(resource, node.namespace, node.name, node.uid, signal);
@@ -244,7 +244,7 @@ export class GarbageCollector implements ControlLoop {
     name: string,
     uid: string,
     signal: AbortSignal,
-  ): Promise<KubeObject | undefined> {
+  ): Promise<Stored | undefined> {
     try {
       const options = resource.namespaced ? { namespace, signal } : { signal };
       const live = await this.#context.client.get(resource, name, options);
@@ -260,11 +260,11 @@ export class GarbageCollector implements ControlLoop {
    * such a reference can never be resolved, so that nothing is decided by it.
    */
   async #ownerStates(
-    { metadata }: KubeObject,
+    { metadata }: Stored,
     signal: AbortSignal,
   ): Promise<ReadonlyMap<OwnerReference, OwnerState> | undefined> {
     const states = new Map<OwnerReference, OwnerState>();
-    const { namespace = '' } = metadata;
+    const namespace = namespaceOf({ metadata });
     for (const reference of metadata.ownerReferences ?? []) {
       // Also where its kind is no longer served, which is then no reason to keep what it owned.
       if ([namespace, ''].some((each) => this.#absent.has(identityOf(reference, each)))) {

@@ -4,9 +4,10 @@ import {
   parseTime,
   safeEncodeString,
   type ControllerRevision,
-  type KubeObject,
+  type Named,
   type PodTemplateSpec,
   type Resource,
+  type Stored,
 } from '@naru/api';
 import { canonicalJson } from '../canonical-json.ts';
 
@@ -14,7 +15,7 @@ export const HASH_LABEL = 'controller-revision-hash';
 export const REVISION_HASH_LABEL = 'controller.kubernetes.io/hash';
 
 export interface RevisionOwner {
-  readonly object: KubeObject;
+  readonly object: Stored;
   readonly resource: Resource;
   readonly template: PodTemplateSpec;
   readonly collisionCount: number | undefined;
@@ -24,10 +25,10 @@ export interface RevisionOwner {
 
 export interface HistoryPlan {
   /** The revision of the present template, with its number; to be created or updated when told so. */
-  readonly update: ControllerRevision;
+  readonly update: Named<ControllerRevision>;
   readonly write: 'create' | 'update' | 'none';
   /** In ascending order, with the present one last. */
-  readonly all: readonly ControllerRevision[];
+  readonly all: readonly Named<ControllerRevision>[];
 }
 
 /**
@@ -49,7 +50,7 @@ function sortKeys<T>(value: T): T {
 }
 
 /** The pod template that a revision holds. */
-export function templateOf({ data }: ControllerRevision): PodTemplateSpec {
+export function templateOf({ data }: Named<ControllerRevision>): PodTemplateSpec {
   const { spec } = data as { readonly spec?: { readonly template?: PodTemplateSpec & { $patch?: string } } };
   const { $patch: _, metadata: { creationTimestamp: _time, ...metadata } = {}, ...template } = spec?.template ?? {};
   return { metadata, ...template };
@@ -69,13 +70,13 @@ function revisionHash(template: PodTemplateSpec, collisionCount: number | undefi
   return safeEncodeString(String(fnv32a(`${canonicalJson(template)}${collisionCount ?? ''}`)));
 }
 
-function ascending(a: ControllerRevision, b: ControllerRevision): number {
+function ascending(a: Named<ControllerRevision>, b: Named<ControllerRevision>): number {
   if (a.revision !== b.revision) return a.revision - b.revision;
   return parseTime(a.metadata.creationTimestamp) - parseTime(b.metadata.creationTimestamp);
 }
 
 /** Finds or makes the revision of the present template; one that is gone back to becomes the latest again. */
-export function planHistory(owner: RevisionOwner, present: readonly ControllerRevision[]): HistoryPlan {
+export function planHistory(owner: RevisionOwner, present: readonly Named<ControllerRevision>[]): HistoryPlan {
   const revisions = present.toSorted(ascending);
   const last = revisions.at(-1);
   const equal = revisions.findLast((each) => sameTemplate(templateOf(each), owner.template));
@@ -86,8 +87,8 @@ export function planHistory(owner: RevisionOwner, present: readonly ControllerRe
     return { update, write: 'update', all: [...revisions.filter((each) => each !== equal), update] };
   }
   const hash = revisionHash(owner.template, owner.collisionCount);
-  const { name = '', namespace, annotations } = owner.object.metadata;
-  const update: ControllerRevision = {
+  const { name, namespace, annotations } = owner.object.metadata;
+  const update: Named<ControllerRevision> = {
     apiVersion: 'apps/v1',
     kind: 'ControllerRevision',
     metadata: {
@@ -106,10 +107,10 @@ export function planHistory(owner: RevisionOwner, present: readonly ControllerRe
 
 /** Revisions beyond the limit that no pod is of: the oldest. */
 export function planTruncation(
-  all: readonly ControllerRevision[],
+  all: readonly Named<ControllerRevision>[],
   live: ReadonlySet<string>,
   limit: number,
-): readonly ControllerRevision[] {
-  const unused = all.filter(({ metadata }) => !live.has(metadata.name ?? ''));
+): readonly Named<ControllerRevision>[] {
+  const unused = all.filter(({ metadata }) => !live.has(metadata.name));
   return unused.slice(0, Math.max(0, unused.length - limit));
 }

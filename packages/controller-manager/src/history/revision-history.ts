@@ -6,6 +6,7 @@ import {
   type KubeObject,
   type PodTemplateSpec,
   type Resource,
+  type Stored,
 } from '@naru/api';
 import type { Client, Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
@@ -41,7 +42,7 @@ export class RevisionHistory<O extends Versioned> {
    * @throws Error when the revision's name is taken by another template: the owner then counts a collision, which gives
    *   the next try another name.
    */
-  async sync(object: O, signal: AbortSignal): Promise<HistoryPlan> {
+  async sync(object: Stored<O>, signal: AbortSignal): Promise<HistoryPlan> {
     const owner: RevisionOwner = {
       object,
       resource: this.#resource,
@@ -51,7 +52,7 @@ export class RevisionHistory<O extends Versioned> {
     };
     const plan = planHistory(owner, controlledBy(this.#revisions, object));
     if (plan.write === 'none') return plan;
-    const { name = '', namespace } = plan.update.metadata;
+    const { name, namespace } = plan.update.metadata;
     if (plan.write === 'update') {
       const update = await this.#client.update(controllerRevisions, plan.update, { namespace, signal });
       return { ...plan, update };
@@ -72,9 +73,14 @@ export class RevisionHistory<O extends Versioned> {
   }
 
   /** Removes the oldest revisions beyond the owner's limit; those whose names are `live` stay. */
-  async truncate(object: O, { all }: HistoryPlan, live: ReadonlySet<string>, signal: AbortSignal): Promise<void> {
+  async truncate(
+    object: Stored<O>,
+    { all }: HistoryPlan,
+    live: ReadonlySet<string>,
+    signal: AbortSignal,
+  ): Promise<void> {
     for (const { metadata } of planTruncation(all, live, object.spec?.revisionHistoryLimit ?? HISTORY_LIMIT)) {
-      const { name = '', namespace } = metadata;
+      const { name, namespace } = metadata;
       await unlessGone(this.#client.delete(controllerRevisions, name, { namespace, signal }));
     }
   }

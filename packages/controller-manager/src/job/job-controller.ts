@@ -8,11 +8,13 @@ import {
   jobs,
   keyOf,
   labelSelectorFrom,
+  namespaceOf,
   pods,
   semanticDeepEqual,
   splitKey,
   type Job,
   type Pod,
+  type Stored,
 } from '@naru/api';
 import { listAll, type EventRecorder, type Informer, type ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
@@ -40,7 +42,7 @@ const BATCH_MS = 1000;
 interface PodChanges {
   readonly action: SyncAction;
   readonly created: number;
-  readonly deleted: readonly Pod[];
+  readonly deleted: readonly Stored<Pod>[];
   readonly requeueAfterMs?: number | undefined;
   readonly error?: unknown;
 }
@@ -93,7 +95,7 @@ export class JobController extends KeyedLoop {
         this.#releasePods(job);
       },
     });
-    const seen = (pod: Pod): void => {
+    const seen = (pod: Stored<Pod>): void => {
       if (!hasFinalizer(pod, TRACKING_FINALIZER)) this.#untracked.delete(uidOf(pod));
     };
     this.#owned.informer.addHandlers({ updated: seen, deleted: (pod) => this.#untracked.delete(uidOf(pod)) });
@@ -109,7 +111,7 @@ export class JobController extends KeyedLoop {
     await this.#orphans[Symbol.asyncDispose]();
   }
 
-  #releasePods(job: Job): void {
+  #releasePods(job: Stored<Job>): void {
     for (const pod of this.#owned.of(job)) this.#orphans.check(pod);
   }
 
@@ -139,7 +141,7 @@ export class JobController extends KeyedLoop {
 
   async #sync(
     key: string,
-    job: Job,
+    job: Stored<Job>,
     signal: AbortSignal,
   ): Promise<{ readonly changes: PodChanges; readonly requeueAfterMs: number | undefined }> {
     // Before the pods are counted: one that is seen in between would be missing.
@@ -177,7 +179,7 @@ export class JobController extends KeyedLoop {
   }
 
   /** The pods of a Job whose end is decided keep their finalizer: their end is still counted. */
-  async #deleteActive(key: string, job: Job, { active }: JobCount, signal: AbortSignal): Promise<PodChanges> {
+  async #deleteActive(key: string, job: Stored<Job>, { active }: JobCount, signal: AbortSignal): Promise<PodChanges> {
     const { done, error } = await this.#podControl.delete(job, key, active, signal);
     return { action: 'pods_deleted', created: 0, deleted: done, error };
   }
@@ -191,7 +193,8 @@ export class JobController extends KeyedLoop {
     this.#podControl.expect(key, { create: create.length, remove });
     if (remove.length > 0) {
       // Without a finalizer they are not counted: nothing failed.
-      const untrack = async (pod: Pod): Promise<void> => await removeTrackingFinalizer(this.context, pod, signal);
+      const untrack = async (pod: Stored<Pod>): Promise<void> =>
+        await removeTrackingFinalizer(this.context, pod, signal);
       const { done, error } = await this.#podControl.delete(job, key, remove, signal, untrack);
       return { action: 'pods_deleted', created: 0, deleted: done, error };
     }
@@ -251,7 +254,7 @@ export class JobController extends KeyedLoop {
     if (failure !== undefined) throw failure.reason;
   }
 
-  async #untrack(pod: Pod, signal: AbortSignal): Promise<void> {
+  async #untrack(pod: Stored<Pod>, signal: AbortSignal): Promise<void> {
     const uid = uidOf(pod);
     this.#untracked.add(uid);
     try {
@@ -261,12 +264,13 @@ export class JobController extends KeyedLoop {
       throw error;
     }
     // Gone from the cache meanwhile: nobody would forget it.
-    const { namespace = '', name = '' } = pod.metadata;
+    const { name } = pod.metadata;
+    const namespace = namespaceOf(pod);
     if (this.#owned.informer.get(namespace, name)?.metadata.uid !== uid) this.#untracked.delete(uid);
   }
 
   /** The Job with this status; undefined when it is gone. */
-  async #updateStatus(job: Job, status: JobStatus, signal: AbortSignal): Promise<Job | undefined> {
+  async #updateStatus(job: Stored<Job>, status: JobStatus, signal: AbortSignal): Promise<Stored<Job> | undefined> {
     const old = job.status ?? {};
     if (semanticDeepEqual(status, old)) return job;
     const options = { namespace: job.metadata.namespace, subresource: 'status', signal };
@@ -281,7 +285,7 @@ export class JobController extends KeyedLoop {
     return updated;
   }
 
-  #finished(job: Job, status: JobStatus, outcome: Outcome): void {
+  #finished(job: Stored<Job>, status: JobStatus, outcome: Outcome): void {
     this.#metrics.finished(job, outcome);
     if (outcome.type === 'Failed') {
       this.#recorder.event(job, { type: 'Warning', reason: outcome.reason, message: outcome.message });
@@ -295,7 +299,7 @@ export class JobController extends KeyedLoop {
   }
 }
 
-function creationReason({ spec }: Job, { failed, terminating }: JobCount): string {
+function creationReason({ spec }: Stored<Job>, { failed, terminating }: JobCount): string {
   if (spec?.podReplacementPolicy === 'Failed' && failed > 0) return 'recreate_failed';
   return failed > 0 || terminating.length > 0 ? 'recreate_terminating_or_failed' : 'new';
 }

@@ -1,4 +1,4 @@
-import type { Job } from '@naru/api';
+import type { Job, Stored } from '@naru/api';
 import { Counter, Histogram, type Registry } from 'prom-client';
 import { parseIndexes } from './plan/indexes.ts';
 import { completionsOf, countsPerIndex, isIndexed, type JobStatus } from './plan.ts';
@@ -66,20 +66,23 @@ export class JobMetrics {
     });
   }
 
-  synced(job: Job, facts: { readonly failed: boolean; readonly action: SyncAction; readonly seconds: number }): void {
+  synced(
+    job: Stored<Job>,
+    facts: { readonly failed: boolean; readonly action: SyncAction; readonly seconds: number },
+  ): void {
     const labels = { completion_mode: modeOf(job), result: facts.failed ? 'error' : 'success', action: facts.action };
     this.#syncs.inc(labels);
     this.#syncDuration.observe(labels, facts.seconds);
   }
 
-  finished(job: Job, { type, reason }: Outcome): void {
+  finished(job: Stored<Job>, { type, reason }: Outcome): void {
     const failed = type === 'Failed';
     const labels = { result: failed ? 'failed' : 'succeeded', reason: failed ? reason : '' };
     this.#finished.inc({ completion_mode: modeOf(job), ...labels });
   }
 
   /** The stored counts went from those of `old` to those of `next`. */
-  counted(job: Job, old: JobStatus, next: JobStatus): void {
+  counted(job: Stored<Job>, old: JobStatus, next: JobStatus): void {
     const completion_mode = modeOf(job);
     const succeeded = (next.succeeded ?? 0) - (old.succeeded ?? 0);
     const failed = (next.failed ?? 0) - (old.failed ?? 0);
@@ -107,6 +110,6 @@ export class JobMetrics {
   }
 }
 
-function modeOf(job: Job): string {
+function modeOf(job: Stored<Job>): string {
   return isIndexed(job) ? 'Indexed' : 'NonIndexed';
 }

@@ -1,4 +1,16 @@
-import { controllerOf, hasFinalizer, isInvalid, jobs, keyOf, pods, splitKey, type Job, type Pod } from '@naru/api';
+import {
+  controllerOf,
+  hasFinalizer,
+  isInvalid,
+  jobs,
+  keyOf,
+  namespaceOf,
+  pods,
+  splitKey,
+  type Job,
+  type Pod,
+  type Stored,
+} from '@naru/api';
 import type { Informer, Lister } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
@@ -14,12 +26,12 @@ export class OrphanPods extends KeyedLoop {
     super(context, { name: 'job-orphan-pods' });
     this.#jobs = jobs;
     this.#pods = informer;
-    const changed = (pod: Pod): void => this.check(pod);
+    const changed = (pod: Stored<Pod>): void => this.check(pod);
     informer.addHandlers({ added: changed, updated: changed });
   }
 
   /** To be called when the pod's Job has changed so that it may be an orphan now. */
-  check(pod: Pod): void {
+  check(pod: Stored<Pod>): void {
     if (this.#isOrphan(pod)) this.queue.add(keyOf(pod));
   }
 
@@ -29,12 +41,12 @@ export class OrphanPods extends KeyedLoop {
     if (pod !== undefined && this.#isOrphan(pod)) await removeTrackingFinalizer(this.context, pod, signal);
   }
 
-  #isOrphan(pod: Pod): boolean {
+  #isOrphan(pod: Stored<Pod>): boolean {
     if (!hasFinalizer(pod, TRACKING_FINALIZER)) return false;
     const reference = controllerOf(pod);
     if (reference === undefined) return true;
     if (reference.kind !== jobs.kind) return false;
-    const job = this.#jobs.get(pod.metadata.namespace ?? '', reference.name);
+    const job = this.#jobs.get(namespaceOf(pod), reference.name);
     if (job?.metadata.uid !== reference.uid || job === undefined) return true;
     return isFinished(job) && externalManagerOf(job) === undefined;
   }
@@ -42,7 +54,7 @@ export class OrphanPods extends KeyedLoop {
 
 export async function removeTrackingFinalizer(
   { client }: ControllerContext,
-  { metadata: { name = '', namespace, uid } }: Pod,
+  { metadata: { name, namespace, uid } }: Stored<Pod>,
   signal: AbortSignal,
 ): Promise<void> {
   const patch = { metadata: { uid, '$deleteFromPrimitiveList/finalizers': [TRACKING_FINALIZER] } };

@@ -15,6 +15,7 @@ import {
   type PersistentVolume,
   type PersistentVolumeClaim,
   type StorageClass,
+  type Stored,
 } from '@naru/api';
 import type { EventRecorder, Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
@@ -115,8 +116,8 @@ export class LocalVolumeProvisioner extends KeyedLoop {
   }
 
   async #provision(
-    claim: PersistentVolumeClaim,
-    storageClass: StorageClass,
+    claim: Stored<PersistentVolumeClaim>,
+    storageClass: Stored<StorageClass>,
     { nodeName, volumeName }: { readonly nodeName: string; readonly volumeName: string },
     signal: AbortSignal,
   ): Promise<void> {
@@ -129,7 +130,7 @@ export class LocalVolumeProvisioner extends KeyedLoop {
       await this.#unlessThere(this.context.client.create(persistentVolumes, volume, { signal }));
     } catch (error) {
       if (signal.aborted) throw error;
-      const { name = '' } = storageClass.metadata;
+      const { name } = storageClass.metadata;
       this.#fail(claim, `failed to provision volume with StorageClass "${name}": ${messageOf(error)}`);
       await this.#letSchedulerChoose(claim, signal);
       return;

@@ -1,6 +1,7 @@
 /** Volumes that are folders of a node: who gets one, and what it looks like. */
 import {
   LOCAL_PROVISIONER,
+  namespaceOf,
   storageClassNameOf,
   storageOf,
   volumeAnnotations,
@@ -9,6 +10,7 @@ import {
   type PersistentVolume,
   type PersistentVolumeClaim,
   type StorageClass,
+  type Stored,
 } from '@naru/api';
 
 /** Keeps a volume until its data is gone: the name that upstream's library for provisioners gives it. */
@@ -43,13 +45,14 @@ export function planProvision(claim: PersistentVolumeClaim, storageClass: Storag
 }
 
 export function newLocalVolume(
-  claim: PersistentVolumeClaim,
-  storageClass: StorageClass,
-  at: { readonly name: string; readonly path: string; readonly node: Node },
+  claim: Stored<PersistentVolumeClaim>,
+  storageClass: Stored<StorageClass>,
+  at: { readonly name: string; readonly path: string; readonly node: Stored<Node> },
 ): PersistentVolume {
   const { reclaimPolicy = 'Delete', mountOptions = [] } = storageClass;
-  const hostname = at.node.metadata.labels?.[wellKnownLabels.hostname] ?? at.node.metadata.name ?? '';
-  const { name = '', namespace = '', uid = '', resourceVersion = '' } = claim.metadata;
+  const hostname = at.node.metadata.labels?.[wellKnownLabels.hostname] ?? at.node.metadata.name;
+  const { name, uid, resourceVersion = '' } = claim.metadata;
+  const namespace = namespaceOf(claim);
   const storageClassName = storageClassNameOf(claim);
   return {
     apiVersion: 'v1',

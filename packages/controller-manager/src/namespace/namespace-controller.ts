@@ -2,12 +2,13 @@ import {
   formatTime,
   isConflict,
   isNotFound,
+  namespaceOf,
   namespaces,
   pods,
-  type KubeObject,
   type Namespace,
   type Pod,
   type Resource,
+  type Stored,
 } from '@naru/api';
 import { listAll, type Informer, type ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
@@ -37,19 +38,19 @@ export class NamespaceController extends KeyedLoop {
     this.#namespaces = context.informers.informer(namespaces);
     this.#pods = context.informers.informer(pods);
     const { queue } = this;
-    const changed = ({ metadata }: Namespace): void => {
-      if (metadata.deletionTimestamp !== undefined) queue.add(metadata.name ?? '');
+    const changed = ({ metadata }: Stored<Namespace>): void => {
+      if (metadata.deletionTimestamp !== undefined) queue.add(metadata.name);
     };
     this.#namespaces.addHandlers({
       added: changed,
       updated: changed,
-      deleted: ({ metadata }) => this.#rechecks.delete(metadata.name ?? ''),
+      deleted: ({ metadata }) => this.#rechecks.delete(metadata.name),
     });
     // Pods go last, and need not be polled for.
     this.#pods.addHandlers({
       deleted: ({ metadata }) => {
-        const namespace = this.#namespaces.get('', metadata.namespace ?? '');
-        if (namespace?.metadata.deletionTimestamp !== undefined) queue.add(metadata.namespace ?? '');
+        const namespace = this.#namespaces.get('', namespaceOf({ metadata }));
+        if (namespace?.metadata.deletionTimestamp !== undefined) queue.add(namespaceOf({ metadata }));
       },
     });
   }
@@ -113,7 +114,7 @@ export class NamespaceController extends KeyedLoop {
   async #deleteAll(resource: Resource, namespace: string, signal: AbortSignal): Promise<Remaining | undefined> {
     const { client } = this.context;
     const body = { propagationPolicy: 'Background' };
-    const list = async (): Promise<KubeObject[]> =>
+    const list = async (): Promise<Stored[]> =>
       (await listAll(client, resource, { namespace, metadataOnly: true, signal })).items;
     const present = await list();
     if (present.length === 0) return undefined;
@@ -123,7 +124,7 @@ export class NamespaceController extends KeyedLoop {
         await client.deleteCollection(resource, { namespace, signal, body });
       else
         for (const { metadata } of pending)
-          await client.delete(resource, metadata.name ?? '', { namespace, signal, body }).catch((error: unknown) => {
+          await client.delete(resource, metadata.name, { namespace, signal, body }).catch((error: unknown) => {
             if (!isNotFound(error)) throw error;
           });
     }

@@ -1,4 +1,4 @@
-import { isNotFound, nodes, type Node } from '@naru/api';
+import { isNotFound, nodes, type Node, type Stored } from '@naru/api';
 import type { EventRecorder, Informer } from '@naru/client';
 import { UsageError } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
@@ -24,10 +24,10 @@ export class NodeIpamController extends KeyedLoop {
     this.#recorder = context.recorder('cidrAllocator');
     this.#nodes = context.informers.informer(nodes);
     // One worker: a range is taken before the next node is looked at.
-    const changed = (node: Node): void => {
+    const changed = (node: Stored<Node>): void => {
       const cidrs = cidrsOf(node);
       for (const cidr of cidrs) this.#cidrs.occupy(cidr);
-      if (cidrs.length === 0) this.queue.add(node.metadata.name ?? '');
+      if (cidrs.length === 0) this.queue.add(node.metadata.name);
     };
     this.#nodes.addHandlers({
       added: changed,
@@ -35,7 +35,7 @@ export class NodeIpamController extends KeyedLoop {
       deleted: (node) => {
         for (const cidr of cidrsOf(node)) this.#cidrs.release(cidr);
         // A range is free: those that had to wait may have it.
-        for (const each of this.#nodes.list()) if (cidrsOf(each).length === 0) this.queue.add(each.metadata.name ?? '');
+        for (const each of this.#nodes.list()) if (cidrsOf(each).length === 0) this.queue.add(each.metadata.name);
       },
     });
   }

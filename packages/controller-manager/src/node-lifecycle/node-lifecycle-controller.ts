@@ -1,4 +1,15 @@
-import { findCondition, formatTime, isNotFound, leases, nodes, pods, type Lease, type Node, type Pod } from '@naru/api';
+import {
+  findCondition,
+  formatTime,
+  isNotFound,
+  leases,
+  nodes,
+  pods,
+  type Lease,
+  type Node,
+  type Pod,
+  type Stored,
+} from '@naru/api';
 import { Controller, listAll, type EventRecorder, type Informer } from '@naru/client';
 import type { ControllerContext, ControlLoop } from '../controller-context.ts';
 import { isPodReady } from '../pod/plan/pod-state.ts';
@@ -45,9 +56,9 @@ export class NodeLifecycleController implements ControlLoop {
       logger: context.logger,
       reconcile: async (name, { signal }) => await this.#reconcile(name, signal),
     });
-    const enqueue = (node: Node): void => {
+    const enqueue = (node: Stored<Node>): void => {
       this.#observe(node);
-      this.#controller.queue.add(node.metadata.name ?? '');
+      this.#controller.queue.add(node.metadata.name);
     };
     this.#nodes.addHandlers({
       added: (node) => {
@@ -58,14 +69,14 @@ export class NodeLifecycleController implements ControlLoop {
       deleted: (node) => {
         const { metadata } = node;
         this.#tell(node, 'RemovingNode', `Removing Node ${metadata.name} from Controller`);
-        this.#health.delete(metadata.name ?? '');
-        this.#renewTimes.delete(metadata.name ?? '');
-        this.#evict.delete(metadata.name ?? '');
+        this.#health.delete(metadata.name);
+        this.#renewTimes.delete(metadata.name);
+        this.#evict.delete(metadata.name);
       },
     });
     // Seen when it happens, so that the grace period counts from the heartbeat and not from the next look at it.
-    const renewed = ({ metadata }: Lease): void => {
-      const node = this.#nodes.get('', metadata.name ?? '');
+    const renewed = ({ metadata }: Stored<Lease>): void => {
+      const node = this.#nodes.get('', metadata.name);
       if (node !== undefined) this.#observe(node);
     };
     this.#leases.addHandlers({ added: renewed, updated: renewed });
@@ -86,8 +97,8 @@ export class NodeLifecycleController implements ControlLoop {
     this.#recorder.event(node, { type: 'Normal', reason, message: `Node ${node.metadata.name} event: ${what}` });
   }
 
-  #observe(node: Node): void {
-    const name = node.metadata.name ?? '';
+  #observe(node: Stored<Node>): void {
+    const name = node.metadata.name;
     const cached = this.#leases.get(LEASE_NAMESPACE, name)?.spec?.renewTime ?? '';
     const asked = this.#renewTimes.get(name) ?? '';
     const renewTime = asked > cached ? asked : cached;
@@ -112,9 +123,9 @@ export class NodeLifecycleController implements ControlLoop {
     }
   }
 
-  async #checkHealth(node: Node, askLeases: () => Promise<void>, signal: AbortSignal): Promise<void> {
+  async #checkHealth(node: Stored<Node>, askLeases: () => Promise<void>, signal: AbortSignal): Promise<void> {
     const { clock, client, options } = this.#context;
-    const name = node.metadata.name ?? '';
+    const name = node.metadata.name;
     this.#observe(node);
     const health = this.#health.get(name);
     if (health === undefined || node.metadata.deletionTimestamp !== undefined) return;
@@ -141,7 +152,7 @@ export class NodeLifecycleController implements ControlLoop {
   /** Asks the API itself: a cache that stands still, as its server hangs, looks as if all nodes were silent. */
   async #askLeases(signal: AbortSignal): Promise<void> {
     const { items } = await listAll(this.#context.client, leases, { namespace: LEASE_NAMESPACE, signal });
-    for (const { metadata, spec } of items) this.#renewTimes.set(metadata.name ?? '', spec?.renewTime ?? '');
+    for (const { metadata, spec } of items) this.#renewTimes.set(metadata.name, spec?.renewTime ?? '');
   }
 
   /** Lets as many nodes that are not ready be tainted with NoExecute as their zones' rates allow. */
@@ -150,7 +161,7 @@ export class NodeLifecycleController implements ControlLoop {
     const all = this.#nodes.list();
     const rates = planEvictionRates(all, this.#context.options.nodeEvictionRatePerSecond);
     for (const node of all) {
-      const name = node.metadata.name ?? '';
+      const name = node.metadata.name;
       if (evictionTaintKey(node) === undefined || this.#evict.has(name)) continue;
       if (node.spec?.taints?.some(isManagedEvictionTaint) === true) continue;
       const zone = zoneOf(node);

@@ -1,4 +1,15 @@
-import { equalJson, isNotFound, keyOf, nodes, pods, splitKey, formatTime, type Node, type Pod } from '@naru/api';
+import {
+  equalJson,
+  formatTime,
+  isNotFound,
+  keyOf,
+  nodes,
+  pods,
+  splitKey,
+  type Node,
+  type Pod,
+  type Stored,
+} from '@naru/api';
 import type { EventRecorder, Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
@@ -33,19 +44,19 @@ export class TaintEvictionController extends KeyedLoop {
         if (moved || !equalJson(pod.spec?.tolerations, old.spec?.tolerations)) this.#podChanged(pod);
       },
       deleted: (pod) => {
-        if (this.#since.delete(pod.metadata.uid ?? '')) queue.forget(keyOf(pod));
+        if (this.#since.delete(pod.metadata.uid)) queue.forget(keyOf(pod));
       },
     });
   }
 
-  #nodeChanged({ metadata }: Node): void {
-    for (const pod of this.#pods.byIndex(BY_NODE, metadata.name ?? '')) this.queue.add(keyOf(pod));
+  #nodeChanged({ metadata }: Stored<Node>): void {
+    for (const pod of this.#pods.byIndex(BY_NODE, metadata.name)) this.queue.add(keyOf(pod));
   }
 
-  #podChanged(pod: Pod): void {
+  #podChanged(pod: Stored<Pod>): void {
     const node = this.#nodes.get('', pod.spec?.nodeName ?? '');
     const tainted = node?.spec?.taints?.some(({ effect }) => effect === 'NoExecute') === true;
-    if (tainted || this.#since.has(pod.metadata.uid ?? '')) this.queue.add(keyOf(pod));
+    if (tainted || this.#since.has(pod.metadata.uid)) this.queue.add(keyOf(pod));
   }
 
   protected async reconcile(key: string, signal: AbortSignal): Promise<{ requeueAfterMs?: number }> {

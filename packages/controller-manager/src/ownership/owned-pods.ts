@@ -2,12 +2,14 @@ import {
   controllerOf,
   equalJson,
   keyOf,
+  namespaceOf,
   pods,
   type KubeObject,
   type OwnerReference,
   type Pod,
   type Resource,
   type Selector,
+  type Stored,
 } from '@naru/api';
 import type { Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
@@ -17,7 +19,7 @@ import { claim, claimCandidates, controlledBy, controllerIndex } from './claim.t
 interface OwnedPodsOptions<O extends KubeObject> {
   readonly owners: Informer<O>;
   readonly ownerResource: Resource<O>;
-  readonly selectorOf: (owner: O) => Selector;
+  readonly selectorOf: (owner: Stored<O>) => Selector;
   /** Told of the creations and deletions that are seen, by the owner's key. */
   readonly expectations: Expectations;
   /** Called with the key of each owner that a change of a pod concerns. */
@@ -47,17 +49,21 @@ export class OwnedPods<O extends KubeObject> {
   }
 
   /** The owner that a pod's controller reference means: of this kind, and the same object still. */
-  ownerOf(pod: Pod): O | undefined {
+  ownerOf(pod: Stored<Pod>): Stored<O> | undefined {
     return this.#resolve(pod, controllerOf(pod));
   }
 
   /** What the owner controls, as the cache knows it. */
-  of(owner: O): readonly Pod[] {
+  of(owner: Stored<O>): readonly Stored<Pod>[] {
     return controlledBy(this.informer, owner);
   }
 
   /** What the owner has after it took the orphans that it selects and let go what it no longer selects. */
-  async claim(owner: O, signal: AbortSignal, filter: (pod: Pod) => boolean = () => true): Promise<Pod[]> {
+  async claim(
+    owner: Stored<O>,
+    signal: AbortSignal,
+    filter: (pod: Stored<Pod>) => boolean = () => true,
+  ): Promise<Stored<Pod>[]> {
     const { ownerResource, selectorOf, finalizers } = this.#options;
     return await claim({
       client: this.#context.client,
@@ -71,14 +77,14 @@ export class OwnedPods<O extends KubeObject> {
     });
   }
 
-  #resolve(pod: Pod, reference: OwnerReference | undefined): O | undefined {
+  #resolve(pod: Stored<Pod>, reference: OwnerReference | undefined): Stored<O> | undefined {
     const { owners, ownerResource } = this.#options;
     if (reference?.kind !== ownerResource.kind) return undefined;
-    const owner = owners.get(pod.metadata.namespace ?? '', reference.name);
+    const owner = owners.get(namespaceOf(pod), reference.name);
     return owner?.metadata.uid === reference.uid ? owner : undefined;
   }
 
-  #added(pod: Pod): void {
+  #added(pod: Stored<Pod>): void {
     // After a restart of this process a pod may first be seen when it is on its way out.
     if (pod.metadata.deletionTimestamp !== undefined) {
       this.#going(pod);
@@ -91,7 +97,7 @@ export class OwnedPods<O extends KubeObject> {
     } else if (controllerOf(pod) === undefined) this.#enqueueSelecting(pod);
   }
 
-  #updated(pod: Pod, old: Pod): void {
+  #updated(pod: Stored<Pod>, old: Stored<Pod>): void {
     const [reference, oldReference] = [controllerOf(pod), controllerOf(old)];
     const former = oldReference?.uid === reference?.uid ? undefined : this.#resolve(old, oldReference);
     if (former !== undefined) this.#options.enqueue(keyOf(former));
@@ -113,15 +119,15 @@ export class OwnedPods<O extends KubeObject> {
   }
 
   /** The pod is gone, or on its way out. */
-  #going(pod: Pod): void {
+  #going(pod: Stored<Pod>): void {
     const owner = this.ownerOf(pod);
     if (owner === undefined) return;
-    this.#options.expectations.deletionObserved(keyOf(owner), pod.metadata.uid ?? '');
+    this.#options.expectations.deletionObserved(keyOf(owner), pod.metadata.uid);
     this.#options.enqueue(keyOf(owner));
   }
 
   /** Whoever selects an orphan may adopt it. */
-  #enqueueSelecting(pod: Pod): void {
+  #enqueueSelecting(pod: Stored<Pod>): void {
     const { owners, selectorOf, enqueue } = this.#options;
     for (const owner of owners.list(pod.metadata.namespace))
       if (selectorOf(owner).matches(pod.metadata.labels)) enqueue(keyOf(owner));

@@ -1,10 +1,10 @@
-import { claimReferencesOf, type Pod } from '@naru/api';
+import { claimReferencesOf, namespaceOf, type Pod } from '@naru/api';
 
 export const BY_CLAIM = 'claim';
 
 /** Keys of the claims that a pod uses. */
 export function claimKeysOf(pod: Pod): readonly string[] {
-  return claimReferencesOf(pod).map(({ claimName }) => `${pod.metadata.namespace ?? ''}/${claimName}`);
+  return claimReferencesOf(pod).map(({ claimName }) => `${namespaceOf(pod)}/${claimName}`);
 }
 
 /** Finds pods by a claim that they use. */

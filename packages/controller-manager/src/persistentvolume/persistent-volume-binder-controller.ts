@@ -14,6 +14,7 @@ import {
   type PersistentVolumeClaim,
   type Pod,
   type StorageClass,
+  type Stored,
 } from '@naru/api';
 import type { EventNote, EventRecorder, Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
@@ -31,7 +32,7 @@ const UNBOUND = 'unbound';
 /** What waits for somebody else is looked at again, and said again, after this: upstream's resync. */
 const RESYNC_MS = 15_000;
 
-const claimRefKeyOf = ({ spec }: PersistentVolume): string[] =>
+const claimRefKeyOf = ({ spec }: Stored<PersistentVolume>): string[] =>
   spec?.claimRef === undefined ? [] : [`${spec.claimRef.namespace ?? ''}/${spec.claimRef.name ?? ''}`];
 
 type VolumePhase = 'Available' | 'Bound' | 'Released' | 'Failed';
@@ -67,8 +68,8 @@ export class PersistentVolumeBinderController extends KeyedLoop {
     this.#pods = informers.informer(pods, { indexers: claimIndex });
     this.#watchClaims();
     this.#watchVolumes();
-    const classChanged = ({ metadata }: StorageClass): void => {
-      this.#lookAtUnbound(metadata.name ?? '');
+    const classChanged = ({ metadata }: Stored<StorageClass>): void => {
+      this.#lookAtUnbound(metadata.name);
       this.#lookAtUnbound('');
     };
     this.#classes.addHandlers({ added: classChanged, updated: classChanged });
@@ -89,8 +90,7 @@ export class PersistentVolumeBinderController extends KeyedLoop {
   #watchClaims(): void {
     const look = (claim: PersistentVolumeClaim): void => this.#lookAtClaim(keyOf(claim));
     const lookAtVolumes = (claim: PersistentVolumeClaim): void => {
-      for (const { metadata } of this.#volumes.byIndex(BY_CLAIM_REF, keyOf(claim)))
-        this.#lookAtVolume(metadata.name ?? '');
+      for (const { metadata } of this.#volumes.byIndex(BY_CLAIM_REF, keyOf(claim))) this.#lookAtVolume(metadata.name);
     };
     this.#claims.addHandlers({
       added: look,
@@ -104,8 +104,8 @@ export class PersistentVolumeBinderController extends KeyedLoop {
   }
 
   #watchVolumes(): void {
-    const look = (volume: PersistentVolume): void => {
-      this.#lookAtVolume(volume.metadata.name ?? '');
+    const look = (volume: Stored<PersistentVolume>): void => {
+      this.#lookAtVolume(volume.metadata.name);
       const keys = claimRefKeyOf(volume);
       for (const key of keys) this.#lookAtClaim(key);
       if (keys.length === 0) this.#lookAtUnbound(storageClassNameOf(volume) ?? '');
@@ -181,14 +181,18 @@ export class PersistentVolumeBinderController extends KeyedLoop {
     this.#recorder.event(claim, { type: 'Normal', reason: 'ExternalProvisioning', message });
   }
 
-  async #bind(volume: PersistentVolume, claim: PersistentVolumeClaim, signal: AbortSignal): Promise<void> {
+  async #bind(
+    volume: Stored<PersistentVolume>,
+    claim: Stored<PersistentVolumeClaim>,
+    signal: AbortSignal,
+  ): Promise<void> {
     const { client } = this.context;
     const bound = boundToClaim(volume, claim);
     const written = bound === volume ? volume : await client.update(persistentVolumes, bound, { signal });
     await this.#setPhase(written, 'Bound', signal);
     const { bindCompleted, boundByController } = volumeAnnotations;
     const { annotations = {} } = claim.metadata;
-    const volumeName = volume.metadata.name ?? '';
+    const volumeName = volume.metadata.name;
     let current = claim;
     if (claim.spec?.volumeName !== volumeName || annotations[bindCompleted] === undefined) {
       const chosen = claim.spec?.volumeName === volumeName ? {} : { [boundByController]: 'yes' };
@@ -233,11 +237,11 @@ export class PersistentVolumeBinderController extends KeyedLoop {
   }
 
   async #setPhase(
-    volume: PersistentVolume,
+    volume: Stored<PersistentVolume>,
     phase: VolumePhase,
     signal: AbortSignal,
     message?: string,
-  ): Promise<PersistentVolume> {
+  ): Promise<Stored<PersistentVolume>> {
     if (volume.status?.phase === phase) return volume;
     const status = { phase, ...(message === undefined ? {} : { message }) };
     const options = { subresource: 'status', signal };
@@ -269,7 +273,7 @@ export class PersistentVolumeBinderController extends KeyedLoop {
     }
   }
 
-  #tellOfModes(volume: PersistentVolume, claim: PersistentVolumeClaim): void {
+  #tellOfModes(volume: Stored<PersistentVolume>, claim: PersistentVolumeClaim): void {
     const note = (message: string): EventNote => ({ type: 'Warning', reason: 'VolumeMismatch', message });
     const why = 'due to incompatible volumeMode.';
     this.#recorder.event(
@@ -283,7 +287,10 @@ export class PersistentVolumeBinderController extends KeyedLoop {
   }
 
   /** The claim that the volume names. That it is gone is asked of the server: the cache may not have it yet. */
-  async #claimOf({ spec, status }: PersistentVolume, signal: AbortSignal): Promise<PersistentVolumeClaim | undefined> {
+  async #claimOf(
+    { spec, status }: Stored<PersistentVolume>,
+    signal: AbortSignal,
+  ): Promise<PersistentVolumeClaim | undefined> {
     const { namespace = '', name = '', uid = '' } = spec?.claimRef ?? {};
     if (uid === '') return undefined;
     const cached = this.#claims.get(namespace, name);
@@ -299,7 +306,7 @@ export class PersistentVolumeBinderController extends KeyedLoop {
   }
 
   /** One that this controller gave away is free again; one that its maker meant for a claim goes on waiting for that. */
-  async #unbind(volume: PersistentVolume, signal: AbortSignal): Promise<void> {
+  async #unbind(volume: Stored<PersistentVolume>, signal: AbortSignal): Promise<void> {
     const { [volumeAnnotations.boundByController]: wasOurs, ...annotations } = volume.metadata.annotations ?? {};
     const { claimRef, ...spec } = volume.spec ?? {};
     const { uid: _uid, ...reserved } = claimRef ?? {};
@@ -310,7 +317,7 @@ export class PersistentVolumeBinderController extends KeyedLoop {
     await this.#setPhase(await this.context.client.update(persistentVolumes, free, { signal }), 'Available', signal);
   }
 
-  async #reclaim(volume: PersistentVolume, signal: AbortSignal): Promise<void> {
+  async #reclaim(volume: Stored<PersistentVolume>, signal: AbortSignal): Promise<void> {
     const phase = volume.status?.phase;
     const released =
       phase === 'Released' || phase === 'Failed' ? volume : await this.#setPhase(volume, 'Released', signal);

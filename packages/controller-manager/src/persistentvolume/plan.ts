@@ -12,6 +12,7 @@ import {
   type PersistentVolumeClaim,
   type Pod,
   type StorageClass,
+  type Stored,
 } from '@naru/api';
 import type { EventNote } from '@naru/client';
 
@@ -20,7 +21,7 @@ const warning = (reason: string, message: string): EventNote => ({ type: 'Warnin
 
 type ClaimPlan =
   /** Each is to name the other, and both are Bound. */
-  | { readonly kind: 'bind'; readonly volume: PersistentVolume }
+  | { readonly kind: 'bind'; readonly volume: Stored<PersistentVolume> }
   | { readonly kind: 'pending'; readonly event?: EventNote }
   | { readonly kind: 'lost'; readonly event: EventNote }
   /** Somebody is asked to make a volume. */
@@ -31,13 +32,13 @@ type ClaimPlan =
 /** What a claim is judged by. */
 interface ClaimFacts {
   readonly claim: PersistentVolumeClaim;
-  volume(name: string): PersistentVolume | undefined;
+  volume(name: string): Stored<PersistentVolume> | undefined;
   /** Volumes that name the claim. */
-  readonly reserved: readonly PersistentVolume[];
+  readonly reserved: readonly Stored<PersistentVolume>[];
   /** Volumes of a class that name no claim. */
-  available(className: string): readonly PersistentVolume[];
-  storageClass(name: string): StorageClass | undefined;
-  storageClasses(): readonly StorageClass[];
+  available(className: string): readonly Stored<PersistentVolume>[];
+  storageClass(name: string): Stored<StorageClass> | undefined;
+  storageClasses(): readonly Stored<StorageClass>[];
   /** Pods that use the claim. */
   readonly pods: readonly Pod[];
 }
@@ -72,7 +73,7 @@ function planUnboundClaim(facts: ClaimFacts): ClaimPlan {
   if (volume !== undefined) return { kind: 'bind', volume };
   if (className === undefined) {
     const found = defaultStorageClassOf(facts.storageClasses());
-    if (found !== undefined) return { kind: 'assign-class', storageClassName: found.metadata.name ?? '' };
+    if (found !== undefined) return { kind: 'assign-class', storageClassName: found.metadata.name };
   }
   if (isDelayed && claim.metadata.annotations?.[volumeAnnotations.selectedNode] === undefined)
     return { kind: 'pending', event: waitingEvent(facts.pods) };
@@ -92,7 +93,7 @@ function planUnboundClaim(facts: ClaimFacts): ClaimPlan {
 function waitingEvent(pods: readonly Pod[]): EventNote {
   const names = pods
     .filter(({ spec, status }) => (spec?.nodeName ?? '') === '' && !isOver(status?.phase))
-    .map(({ metadata }) => metadata.name ?? '');
+    .map(({ metadata }) => metadata.name);
   if (names.length === 0)
     return normal('WaitForFirstConsumer', 'waiting for first consumer to be created before binding');
   return normal(
@@ -120,7 +121,7 @@ function planClaimOfVolume({ claim, volume: find }: ClaimFacts): ClaimPlan {
 }
 
 /** Why a volume is not what the claim that names it asks for. */
-function mismatchOf(volume: PersistentVolume, claim: PersistentVolumeClaim): string | undefined {
+function mismatchOf(volume: Stored<PersistentVolume>, claim: PersistentVolumeClaim): string | undefined {
   const { metadata, spec } = volume;
   if (metadata.deletionTimestamp !== undefined) return `the volume is marked for deletion "${metadata.name}"`;
   if (storageOf(spec?.capacity).compare(storageOf(claim.spec?.resources?.requests)) < 0)
@@ -143,7 +144,7 @@ type VolumePlan =
   | { readonly kind: 'look-at-claim'; readonly mismatch?: boolean };
 
 /** @param claim the one that the volume names; of another uid, or gone: undefined */
-export function planVolume(volume: PersistentVolume, claim: PersistentVolumeClaim | undefined): VolumePlan {
+export function planVolume(volume: Stored<PersistentVolume>, claim: PersistentVolumeClaim | undefined): VolumePlan {
   const { claimRef, persistentVolumeReclaimPolicy } = volume.spec ?? {};
   if ((claimRef?.uid ?? '') === '') return { kind: 'phase', phase: 'Available' };
   if (claim === undefined) return { kind: 'reclaim' };
@@ -155,7 +156,7 @@ export function planVolume(volume: PersistentVolume, claim: PersistentVolumeClai
 }
 
 /** Why a volume that nobody has any more cannot be dealt with as its policy says; undefined: it can, or others do it. */
-export function reclaimFailure({ metadata, spec }: PersistentVolume): EventNote | undefined {
+export function reclaimFailure({ metadata, spec }: Stored<PersistentVolume>): EventNote | undefined {
   switch (spec?.persistentVolumeReclaimPolicy) {
     case 'Recycle':
       return warning('VolumeFailedRecycle', 'No recycler plugin found for the volume!');

@@ -1,21 +1,21 @@
 /** Pods that nobody else will ever remove. */
-import { parseTime, wellKnownTaints, type Node, type Pod } from '@naru/api';
+import { parseTime, wellKnownTaints, type Node, type Pod, type Stored } from '@naru/api';
 import { isPodTerminal } from '../pod/plan/pod-state.ts';
 
 type PodGcReason = 'terminated' | 'orphaned' | 'unscheduled-terminating' | 'out-of-service';
 
 export interface DoomedPod {
-  readonly pod: Pod;
+  readonly pod: Stored<Pod>;
   readonly reason: PodGcReason;
 }
 
 /** `nodes` by name. Pods on nodes that are not among them are candidates: the caller must ask the server. */
 export function planPodGc(
-  pods: readonly Pod[],
+  pods: readonly Stored<Pod>[],
   nodes: ReadonlyMap<string, Node>,
   terminatedThreshold: number,
 ): readonly DoomedPod[] {
-  const doomed = new Map<Pod, PodGcReason>();
+  const doomed = new Map<Stored<Pod>, PodGcReason>();
   for (const pod of pods) {
     const nodeName = pod.spec?.nodeName ?? '';
     const node = nodes.get(nodeName);
@@ -39,7 +39,7 @@ function isOutOfService({ spec, status }: Node): boolean {
   return !ready && spec?.taints?.some(({ key }) => key === wellKnownTaints.outOfService) === true;
 }
 
-function evictedThenOldest(a: Pod, b: Pod): number {
+function evictedThenOldest(a: Stored<Pod>, b: Stored<Pod>): number {
   const evicted = Number(b.status?.reason === 'Evicted') - Number(a.status?.reason === 'Evicted');
   if (evicted !== 0) return evicted;
   return parseTime(a.metadata.creationTimestamp) - parseTime(b.metadata.creationTimestamp);

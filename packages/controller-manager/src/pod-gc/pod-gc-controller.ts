@@ -47,7 +47,7 @@ export class PodGcController implements ControlLoop {
   }
 
   async #collect(signal: AbortSignal): Promise<void> {
-    const byName = new Map(this.#nodes.list().map((node) => [node.metadata.name ?? '', node]));
+    const byName = new Map(this.#nodes.list().map((node) => [node.metadata.name, node]));
     const doomed = planPodGc(this.#pods.list(), byName, this.#context.options.terminatedPodGcThreshold);
     const missing = await this.#missingNodes(doomed, signal);
     for (const each of doomed) {
@@ -81,7 +81,7 @@ export class PodGcController implements ControlLoop {
 
   async #remove({ pod, reason }: DoomedPod, signal: AbortSignal): Promise<void> {
     const { client, clock, logger } = this.#context;
-    const { name = '', namespace, uid = '' } = pod.metadata;
+    const { name, namespace, uid } = pod.metadata;
     logger.info({ pod: keyOf(pod), reason }, 'garbage collecting a pod');
     try {
       if (!isPodTerminal(pod)) {

@@ -1,4 +1,4 @@
-import { isNotFound, pods, type KubeObject, type Pod } from '@naru/api';
+import { isNotFound, pods, type KubeObject, type Pod, type Stored } from '@naru/api';
 import type { Client, EventRecorder } from '@naru/client';
 import type { Expectations } from '../expectations.ts';
 import { messageOf } from '../message-of.ts';
@@ -8,7 +8,7 @@ import { slowStartBatch } from '../slow-start.ts';
 /** What came of a number of writes. */
 interface PodWrites {
   /** Pods for which it was done. */
-  readonly done: readonly Pod[];
+  readonly done: readonly Stored<Pod>[];
   /** The first failure; undefined when there was none. */
   readonly error: unknown;
 }
@@ -29,17 +29,17 @@ export class PodControl {
   }
 
   /** Expects all of both: what is then not created or deleted is no longer expected. */
-  expect(key: string, work: { readonly create: number; readonly remove: readonly Pod[] }): void {
+  expect(key: string, work: { readonly create: number; readonly remove: readonly Stored<Pod>[] }): void {
     this.#expectations.expect(
       key,
       work.create,
-      work.remove.map(({ metadata }) => metadata.uid ?? ''),
+      work.remove.map(({ metadata }) => metadata.uid),
     );
   }
 
   /** Creates the pods in batches that grow, so that a server which refuses them is asked a few times only. */
   async create(owner: KubeObject, key: string, wanted: readonly Pod[], signal: AbortSignal): Promise<PodWrites> {
-    const done: Pod[] = [];
+    const done: Stored<Pod>[] = [];
     let next = 0;
     const { skipped, error } = await slowStartBatch(wanted.length, async () => {
       const pod = wanted[next++];
@@ -64,16 +64,16 @@ export class PodControl {
 
   /** Deletes the pods; `prepare` is called before each, and what is gone already counts as deleted. */
   async delete(
-    owner: KubeObject,
+    owner: Stored,
     key: string,
-    doomed: readonly Pod[],
+    doomed: readonly Stored<Pod>[],
     signal: AbortSignal,
-    prepare: (pod: Pod) => Promise<void> = async () => {},
+    prepare: (pod: Stored<Pod>) => Promise<void> = async () => {},
   ): Promise<PodWrites> {
-    const done: Pod[] = [];
+    const done: Stored<Pod>[] = [];
     const results = await Promise.allSettled(
       doomed.map(async (pod) => {
-        const { name = '', namespace, uid = '' } = pod.metadata;
+        const { name, namespace, uid } = pod.metadata;
         try {
           await prepare(pod);
           await this.#client.delete(pods, name, { namespace, signal, body: { preconditions: { uid } } });

@@ -4,6 +4,7 @@ import {
   horizontalPodAutoscalers,
   isConflict,
   keyOf,
+  namespaceOf,
   parseLabelSelector,
   parseQuantity,
   pods,
@@ -12,6 +13,7 @@ import {
   type HorizontalPodAutoscaler,
   type Pod,
   type Selector,
+  type Stored,
 } from '@naru/api';
 import type { EventRecorder, Informer, ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
@@ -191,7 +193,7 @@ export class HorizontalPodAutoscalerController extends KeyedLoop {
     readonly condition: Condition;
     readonly statuses: readonly MetricStatus[];
   }> {
-    const { namespace = '' } = autoscaler.metadata;
+    const namespace = namespaceOf(autoscaler);
     const selector = scale.status?.selector ?? '';
     if (selector === '') {
       this.#warn(autoscaler, 'SelectorRequired', 'selector is required');
@@ -246,7 +248,7 @@ export class HorizontalPodAutoscalerController extends KeyedLoop {
   }
 
   /** The autoscalers that count any of these pods: two would pull in two directions. */
-  #countedBy(counted: readonly Pod[], namespace: string): readonly string[] {
+  #countedBy(counted: readonly Stored<Pod>[], namespace: string): readonly string[] {
     return [...this.#selectors]
       .filter(([key, selector]) => {
         if (splitKey(key).namespace !== namespace) return false;

@@ -1,4 +1,4 @@
-import { newMilliQuantity, parseQuantity, type HorizontalPodAutoscaler, type Pod } from '@naru/api';
+import { newMilliQuantity, parseQuantity, type HorizontalPodAutoscaler, type Pod, type Stored } from '@naru/api';
 import { messageOf } from '../message-of.ts';
 import { selectorAsStruct, type MetricsReader } from './metrics-reader.ts';
 import {
@@ -21,7 +21,7 @@ interface Target {
   readonly selector: string;
   readonly specReplicas: number;
   readonly statusReplicas: number;
-  readonly pods: readonly Pod[];
+  readonly pods: readonly Stored<Pod>[];
 }
 
 /** What one metric asks for. */

@@ -7,6 +7,7 @@ import {
   type PodTemplateSpec,
   type ReplicaSet,
   type Selector,
+  type Stored,
 } from '@naru/api';
 import { withoutZeros } from '../without-zeros.ts';
 import { isPodAvailable, isPodReady, nextAvailableMs, readySinceMs } from '../pod/plan/pod-state.ts';
@@ -28,7 +29,7 @@ export interface ReplicaOwnerView {
 
 type ReplicaSetPlan =
   | { readonly type: 'create'; readonly count: number }
-  | { readonly type: 'delete'; readonly pods: readonly Pod[] }
+  | { readonly type: 'delete'; readonly pods: readonly Stored<Pod>[] }
   | { readonly type: 'none' };
 
 /**
@@ -37,7 +38,7 @@ type ReplicaSetPlan =
  */
 export function planReplicas(
   view: ReplicaOwnerView,
-  active: readonly Pod[],
+  active: readonly Stored<Pod>[],
   relatedByNode: () => ReadonlyMap<string, number>,
   nowMs: number,
 ): ReplicaSetPlan {
@@ -52,7 +53,7 @@ export function planReplicas(
 const phaseRank: Readonly<Record<string, number>> = { Pending: 0, Unknown: 1, Running: 2 };
 
 /** `controller.kubernetes.io/pod-deletion-cost`: an int32, else 0. */
-function deletionCost(pod: Pod): number {
+function deletionCost(pod: Stored<Pod>): number {
   const text = pod.metadata.annotations?.['controller.kubernetes.io/pod-deletion-cost'];
   if (text === undefined || !/^(0|[+-]?[1-9]\d*)$/u.test(text)) return 0;
   const cost = Number(text);
@@ -65,14 +66,14 @@ function logarithmicAge(sinceMs: number, nowMs: number): number {
   return ageNs > 0 ? Math.floor(Math.log2(ageNs)) : -1;
 }
 
-function compareAges(a: Pod, b: Pod, sinceA: number, sinceB: number, nowMs: number): number {
+function compareAges(a: Stored<Pod>, b: Stored<Pod>, sinceA: number, sinceB: number, nowMs: number): number {
   if (sinceA === sinceB) return 0;
   const difference = logarithmicAge(sinceA, nowMs) - logarithmicAge(sinceB, nowMs);
   if (difference !== 0) return difference;
-  return (a.metadata.uid ?? '') < (b.metadata.uid ?? '') ? -1 : 1;
+  return a.metadata.uid < b.metadata.uid ? -1 : 1;
 }
 
-function maxRestarts(pod: Pod): number {
+function maxRestarts(pod: Stored<Pod>): number {
   return Math.max(0, ...(pod.status?.containerStatuses ?? []).map(({ restartCount }) => restartCount));
 }
 
@@ -81,11 +82,11 @@ function maxRestarts(pod: Pod): number {
  * the kind, ready for a short time, often restarted, young.
  */
 export function rankForDeletion(
-  pods: readonly Pod[],
+  pods: readonly Stored<Pod>[],
   relatedByNode: ReadonlyMap<string, number>,
   nowMs: number,
-): readonly Pod[] {
-  const related = (pod: Pod): number => relatedByNode.get(pod.spec?.nodeName ?? '') ?? 0;
+): readonly Stored<Pod>[] {
+  const related = (pod: Stored<Pod>): number => relatedByNode.get(pod.spec?.nodeName ?? '') ?? 0;
   return pods.toSorted((a, b) => {
     const assigned = Number((a.spec?.nodeName ?? '') !== '') - Number((b.spec?.nodeName ?? '') !== '');
     if (assigned !== 0) return assigned;
@@ -119,7 +120,7 @@ export interface ReplicaFailure {
 /** The status that tells of these pods; the same object when nothing has changed. Not all kinds count terminating ones. */
 export function planStatus(
   view: ReplicaOwnerView,
-  { active, terminating }: { readonly active: readonly Pod[]; readonly terminating: number | undefined },
+  { active, terminating }: { readonly active: readonly Stored<Pod>[]; readonly terminating: number | undefined },
   failure: ReplicaFailure | undefined,
   now: { readonly ms: number; readonly time: string },
 ): Partial<ReplicaSetStatus> {
@@ -161,6 +162,10 @@ function planConditions(old: Conditions, failure: ReplicaFailure | undefined, ti
 }
 
 /** When to look again because a ready pod becomes available by time alone. */
-export function availabilityRequeueMs(view: ReplicaOwnerView, pods: readonly Pod[], nowMs: number): number | undefined {
+export function availabilityRequeueMs(
+  view: ReplicaOwnerView,
+  pods: readonly Stored<Pod>[],
+  nowMs: number,
+): number | undefined {
   return view.minReadySeconds === 0 ? undefined : nextAvailableMs(pods, view.minReadySeconds, nowMs);
 }

@@ -1,4 +1,13 @@
-import { controllerOf, formatTime, isBeingDeleted, keyOf, splitKey, type KubeObject, type Pod } from '@naru/api';
+import {
+  controllerOf,
+  formatTime,
+  isBeingDeleted,
+  keyOf,
+  splitKey,
+  type KubeObject,
+  type Pod,
+  type Stored,
+} from '@naru/api';
 import type { EventRecorder, Informer, ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { Expectations } from '../expectations.ts';
@@ -66,9 +75,9 @@ export class ReplicaSetController<T extends KubeObject> extends KeyedLoop {
 
   async #manageReplicas(
     key: string,
-    owner: T,
+    owner: Stored<T>,
     view: ReplicaOwnerView,
-    active: readonly Pod[],
+    active: readonly Stored<Pod>[],
     signal: AbortSignal,
   ): Promise<ReplicaFailure | undefined> {
     const related = (): ReadonlyMap<string, number> => this.#relatedByNode(owner, active);
@@ -94,7 +103,7 @@ export class ReplicaSetController<T extends KubeObject> extends KeyedLoop {
   }
 
   /** Active pods per node of all owners of this kind that have the same controller: a Deployment's old and new. */
-  #relatedByNode(owner: T, active: readonly Pod[]): ReadonlyMap<string, number> {
+  #relatedByNode(owner: Stored<T>, active: readonly Stored<Pod>[]): ReadonlyMap<string, number> {
     const uid = controllerOf(owner)?.uid;
     const related =
       uid === undefined

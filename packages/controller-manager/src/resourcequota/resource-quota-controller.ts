@@ -2,9 +2,11 @@ import {
   addAmounts,
   equalJson,
   isNotFound,
+  keyOf,
   quotaEvaluator,
   quotaUsage,
   resourceQuotas,
+  splitKey,
   type KubeObject,
   type Pod,
   type Quantity,
@@ -92,7 +94,7 @@ export class ResourceQuotaController implements ControlLoop {
     // Informers outlive the reconcile that makes them.
     const signal = this.#signal;
     if (signal === undefined) return {};
-    const [namespace = '', name = ''] = key.split('/');
+    const { namespace, name } = splitKey(key);
     const quota = this.#quotas.get(namespace, name);
     if (quota === undefined || quota.metadata.deletionTimestamp !== undefined) return {};
     const { client, clock, options } = this.#context;
@@ -111,10 +113,6 @@ export class ResourceQuotaController implements ControlLoop {
     }
     return { requeueAfterMs: lowers(quota, status) ? RECOUNT_MS : options.resourceQuotaSyncPeriodMs };
   }
-}
-
-function keyOf({ metadata }: ResourceQuota): string {
-  return `${metadata.namespace ?? ''}/${metadata.name ?? ''}`;
 }
 
 function isFinished(object: KubeObject): boolean {

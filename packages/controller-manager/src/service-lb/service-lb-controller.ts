@@ -1,4 +1,4 @@
-import { isNotFound, keyOf, services, splitKey, type Cidr, type Service } from '@naru/api';
+import { isNotFound, keyOf, services, splitKey, type Cidr, type Service, type Stored } from '@naru/api';
 import type { EventRecorder, Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
@@ -73,8 +73,8 @@ export class ServiceLbController extends KeyedLoop {
     }
   }
 
-  async #setIngress(service: Service, ingress: readonly object[], signal: AbortSignal): Promise<void> {
-    const { namespace, name = '', uid } = service.metadata;
+  async #setIngress(service: Stored<Service>, ingress: readonly object[], signal: AbortSignal): Promise<void> {
+    const { namespace, name, uid } = service.metadata;
     const patch = { metadata: { uid }, status: { loadBalancer: { ingress: ingress.length === 0 ? null : ingress } } };
     try {
       await this.context.client.patch(services, name, 'merge', patch, { namespace, subresource: 'status', signal });

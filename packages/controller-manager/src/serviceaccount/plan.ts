@@ -1,5 +1,5 @@
 /** What every namespace is given: the default ServiceAccount and the cluster's CA. */
-import type { ConfigMap, Namespace, ServiceAccount } from '@naru/api';
+import type { ConfigMap, Namespace, ServiceAccount, Stored } from '@naru/api';
 
 export const DEFAULT_SERVICE_ACCOUNT = 'default';
 export const ROOT_CA_CONFIG_MAP = 'kube-root-ca.crt';
@@ -14,11 +14,11 @@ function isGoing({ metadata, status }: Namespace): boolean {
 
 /** The ServiceAccount to create, if the namespace lacks it. */
 export function planServiceAccount(
-  namespace: Namespace | undefined,
-  present: ServiceAccount | undefined,
+  namespace: Stored<Namespace> | undefined,
+  present: Stored<ServiceAccount> | undefined,
 ): ServiceAccount | undefined {
   if (namespace === undefined || isGoing(namespace) || present !== undefined) return undefined;
-  const metadata = { name: DEFAULT_SERVICE_ACCOUNT, namespace: namespace.metadata.name ?? '' };
+  const metadata = { name: DEFAULT_SERVICE_ACCOUNT, namespace: namespace.metadata.name };
   return { apiVersion: 'v1', kind: 'ServiceAccount', metadata };
 }
 
@@ -26,7 +26,7 @@ type RootCaPlan = { readonly type: 'none' } | { readonly type: 'create' | 'updat
 
 /** Publishes the CA in the namespace, and restores what somebody changed. */
 export function planRootCa(
-  namespace: Namespace | undefined,
+  namespace: Stored<Namespace> | undefined,
   present: ConfigMap | undefined,
   rootCa: string,
 ): RootCaPlan {
@@ -34,7 +34,7 @@ export function planRootCa(
   const annotations = { [DESCRIPTION]: DESCRIPTION_TEXT };
   const data = { [ROOT_CA_KEY]: rootCa };
   if (present === undefined) {
-    const metadata = { name: ROOT_CA_CONFIG_MAP, namespace: namespace.metadata.name ?? '', annotations };
+    const metadata = { name: ROOT_CA_CONFIG_MAP, namespace: namespace.metadata.name, annotations };
     return { type: 'create', configMap: { apiVersion: 'v1', kind: 'ConfigMap', metadata, data } };
   }
   const keys = Object.keys(present.data ?? {});

@@ -1,4 +1,13 @@
-import { configMaps, isAlreadyExists, isNotFound, namespaces, type ConfigMap, type Namespace } from '@naru/api';
+import {
+  configMaps,
+  isAlreadyExists,
+  isNotFound,
+  namespaceOf,
+  namespaces,
+  type ConfigMap,
+  type Namespace,
+  type Stored,
+} from '@naru/api';
 import { Controller, type Informer } from '@naru/client';
 import type { Cancel, DynamicTls } from '@naru/component';
 import type { ControllerContext, ControlLoop } from '../controller-context.ts';
@@ -26,10 +35,10 @@ export class RootCaPublisher implements ControlLoop {
       reconcile: async (key, { signal }) => await this.#reconcile(key, signal),
     });
     const { queue } = this.#controller;
-    const enqueue = ({ metadata }: Namespace): void => queue.add(metadata.name ?? '');
+    const enqueue = ({ metadata }: Stored<Namespace>): void => queue.add(metadata.name);
     this.#namespaces.addHandlers({ added: enqueue, updated: enqueue });
     const changed = ({ metadata }: ConfigMap): void => {
-      if (metadata.name === ROOT_CA_CONFIG_MAP) queue.add(metadata.namespace ?? '');
+      if (metadata.name === ROOT_CA_CONFIG_MAP) queue.add(namespaceOf({ metadata }));
     };
     this.#configMaps.addHandlers({ updated: changed, deleted: changed });
     this.#forgetRootCa = rootCa.onChange(() => {

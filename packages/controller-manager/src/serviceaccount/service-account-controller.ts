@@ -1,4 +1,12 @@
-import { isAlreadyExists, namespaces, serviceAccounts, type Namespace, type ServiceAccount } from '@naru/api';
+import {
+  isAlreadyExists,
+  namespaceOf,
+  namespaces,
+  serviceAccounts,
+  type Namespace,
+  type ServiceAccount,
+  type Stored,
+} from '@naru/api';
 import type { Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
@@ -15,11 +23,11 @@ export class ServiceAccountController extends KeyedLoop {
     this.#namespaces = context.informers.informer(namespaces);
     this.#serviceAccounts = context.informers.informer(serviceAccounts);
     const { queue } = this;
-    const enqueue = ({ metadata }: Namespace): void => queue.add(metadata.name ?? '');
+    const enqueue = ({ metadata }: Stored<Namespace>): void => queue.add(metadata.name);
     this.#namespaces.addHandlers({ added: enqueue, updated: enqueue });
     this.#serviceAccounts.addHandlers({
       deleted: ({ metadata }) => {
-        if (metadata.name === DEFAULT_SERVICE_ACCOUNT) queue.add(metadata.namespace ?? '');
+        if (metadata.name === DEFAULT_SERVICE_ACCOUNT) queue.add(namespaceOf({ metadata }));
       },
     });
   }

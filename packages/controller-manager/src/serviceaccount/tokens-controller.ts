@@ -2,9 +2,11 @@ import type { KeyObject } from 'node:crypto';
 import {
   generateName,
   isNotFound,
+  keyOf,
   secrets,
   secretTypes,
   serviceAccounts,
+  splitKey,
   wellKnownAnnotations,
   type Secret,
   type ServiceAccount,
@@ -76,7 +78,7 @@ export class TokensController implements ControlLoop {
 
   async #reconcileSecret(key: string, signal: AbortSignal): Promise<void> {
     const { client, options } = this.#context;
-    const [namespace = '', name = ''] = key.split('/');
+    const { namespace, name } = splitKey(key);
     const secret = this.#secrets.get(namespace, name);
     if (secret === undefined || secret.metadata.deletionTimestamp !== undefined) return;
     const accountName = secret.metadata.annotations?.[wellKnownAnnotations.serviceAccountName] ?? '';
@@ -105,7 +107,7 @@ export class TokensController implements ControlLoop {
   /** Gives an account a Secret that it refers to. */
   async #reconcileAccount(key: string, signal: AbortSignal): Promise<void> {
     const { client, random } = this.#context;
-    const [namespace = '', name = ''] = key.split('/');
+    const { namespace, name } = splitKey(key);
     const account = this.#accounts.get(namespace, name);
     if (account === undefined || account.metadata.deletionTimestamp !== undefined) return;
     const own = this.#secrets.list(namespace).filter((secret) => isTokenOf(secret, account));
@@ -123,8 +125,4 @@ export class TokensController implements ControlLoop {
       if (!isNotFound(error) && !isNamespaceTerminating(error)) throw error;
     }
   }
-}
-
-function keyOf({ metadata }: Secret | ServiceAccount): string {
-  return `${metadata.namespace ?? ''}/${metadata.name ?? ''}`;
 }

@@ -9,6 +9,7 @@ import {
   type Cidr,
   type IPAddress,
   type ServiceCIDR,
+  type Stored,
 } from '@naru/api';
 import { planFinalizer } from '../storage-protection/plan.ts';
 
@@ -48,9 +49,9 @@ const rangesOf = ({ spec }: ServiceCIDR): readonly Cidr[] =>
 
 /** `others`: all ServiceCIDRs. */
 export function planServiceCidr(
-  object: ServiceCIDR,
-  others: readonly ServiceCIDR[],
-  addresses: readonly IPAddress[],
+  object: Stored<ServiceCIDR>,
+  others: readonly Stored<ServiceCIDR>[],
+  addresses: readonly Stored<IPAddress>[],
   nowMs: number,
 ): ServiceCidrPlan {
   const step = planFinalizer(object, FINALIZER);
@@ -64,7 +65,7 @@ export function planServiceCidr(
   const own = rangesOf(object);
   const isCovered = own.every((cidr) => left.some((other) => cidrCovers(other, cidr)));
   const isUsed = addresses.some(({ metadata }) => {
-    const ip = parseIp(metadata.name ?? '');
+    const ip = parseIp(metadata.name);
     const isIn = (cidr: Cidr): boolean => ip !== undefined && cidrContains(cidr, ip);
     return own.some(isIn) && !left.some(isIn);
   });

@@ -23,18 +23,18 @@ export class ServiceCidrsController extends KeyedLoop {
     this.#cidrs = context.informers.informer(serviceCIDRs);
     this.#addresses = context.informers.informer(ipAddresses);
     const enqueueAll = (): void => {
-      for (const { metadata } of this.#cidrs.list()) this.queue.add(metadata.name ?? '');
+      for (const { metadata } of this.#cidrs.list()) this.queue.add(metadata.name);
     };
     // What one range has to wait for may depend on another.
     this.#cidrs.addHandlers({
-      added: ({ metadata }) => this.queue.add(metadata.name ?? ''),
+      added: ({ metadata }) => this.queue.add(metadata.name),
       updated: enqueueAll,
       deleted: enqueueAll,
     });
     this.#addresses.addHandlers({
       deleted: () => {
         for (const { metadata } of this.#cidrs.list())
-          if (metadata.deletionTimestamp !== undefined) this.queue.add(metadata.name ?? '');
+          if (metadata.deletionTimestamp !== undefined) this.queue.add(metadata.name);
       },
     });
   }

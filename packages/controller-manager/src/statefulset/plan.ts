@@ -3,38 +3,40 @@ import {
   isBeingDeleted,
   scaledValueFromIntOrPercent,
   type ControllerRevision,
+  type Named,
   type Pod,
   type StatefulSet,
+  type Stored,
 } from '@naru/api';
 import { isPodAvailable, isPodReady, isPodTerminal } from '../pod/plan/pod-state.ts';
 import { hasOrdinal, identityLabels, ordinalOf, replicasOf, revisionOf, startOf } from './plan/identity.ts';
 import { podOf } from './plan/pod.ts';
 
 export interface ObservedStatefulSet {
-  readonly statefulSet: StatefulSet;
+  readonly statefulSet: Stored<StatefulSet>;
   /** Those that it controls. */
-  readonly pods: readonly Pod[];
-  readonly currentRevision: ControllerRevision;
-  readonly updateRevision: ControllerRevision;
+  readonly pods: readonly Stored<Pod>[];
+  readonly currentRevision: Named<ControllerRevision>;
+  readonly updateRevision: Named<ControllerRevision>;
   readonly nowMs: number;
 }
 
 export type StatefulSetAction =
-  | { readonly type: 'create'; readonly pod: Pod }
-  | { readonly type: 'delete'; readonly pod: Pod }
+  | { readonly type: 'create'; readonly pod: Named<Pod> }
+  | { readonly type: 'delete'; readonly pod: Stored<Pod> }
   /** By its labels Services and people find the one pod that they mean. */
-  | { readonly type: 'label'; readonly pod: Pod; readonly labels: Readonly<Record<string, string>> };
+  | { readonly type: 'label'; readonly pod: Stored<Pod>; readonly labels: Readonly<Record<string, string>> };
 
 export function planActions(observed: ObservedStatefulSet): StatefulSetAction[] {
   const { statefulSet, pods, nowMs } = observed;
   const start = startOf(statefulSet);
   const end = start + replicasOf(statefulSet);
   const minReadySeconds = statefulSet.spec?.minReadySeconds ?? 0;
-  const isAvailable = (pod: Pod): boolean =>
+  const isAvailable = (pod: Stored<Pod>): boolean =>
     pod.status?.phase === 'Running' && !isBeingDeleted(pod) && isPodAvailable(pod, minReadySeconds, nowMs);
   const ordered = statefulSet.spec?.podManagementPolicy !== 'Parallel';
-  const byOrdinal = new Map<number, Pod>();
-  const condemned: { readonly ordinal: number; readonly pod: Pod }[] = [];
+  const byOrdinal = new Map<number, Stored<Pod>>();
+  const condemned: { readonly ordinal: number; readonly pod: Stored<Pod> }[] = [];
   for (const pod of pods) {
     const ordinal = ordinalOf(statefulSet, pod);
     if (ordinal === undefined) continue;
@@ -55,14 +57,15 @@ export function planActions(observed: ObservedStatefulSet): StatefulSetAction[] 
       if (ordered) return actions;
       continue;
     }
-    const labels = identityLabels(pod.metadata.name ?? '', ordinal);
+    const labels = identityLabels(pod.metadata.name, ordinal);
     if (Object.entries(labels).some(([name, value]) => pod.metadata.labels?.[name] !== value))
       actions.push({ type: 'label', pod, labels });
     // In order, a pod that is not available holds all others up, even one of an outdated template: upstream's rule.
     if (ordered && !isAvailable(pod)) return actions;
   }
   condemned.sort((a, b) => b.ordinal - a.ordinal);
-  const isHealthy = (pod: Pod): boolean => pod.status?.phase === 'Running' && !isBeingDeleted(pod) && isPodReady(pod);
+  const isHealthy = (pod: Stored<Pod>): boolean =>
+    pod.status?.phase === 'Running' && !isBeingDeleted(pod) && isPodReady(pod);
   const firstUnhealthy = condemned.findLast(({ pod }) => !isHealthy(pod))?.pod;
   for (const { pod } of condemned) {
     // In order, scaling down halts while a pod below this one is broken too: upstream's rule.
@@ -76,8 +79,8 @@ export function planActions(observed: ObservedStatefulSet): StatefulSetAction[] 
 /** Outdated pods from the last ordinal down to the partition, as many as may be missing; broken ones are missing already. */
 function planUpdate(
   { statefulSet, updateRevision }: ObservedStatefulSet,
-  byOrdinal: ReadonlyMap<number, Pod>,
-  isAvailable: (pod: Pod) => boolean,
+  byOrdinal: ReadonlyMap<number, Stored<Pod>>,
+  isAvailable: (pod: Stored<Pod>) => boolean,
 ): StatefulSetAction[] {
   const { type, rollingUpdate } = statefulSet.spec?.updateStrategy ?? {};
   if (type === 'OnDelete') return [];
@@ -102,7 +105,7 @@ function planUpdate(
 function revisionFor(
   { statefulSet, currentRevision, updateRevision }: ObservedStatefulSet,
   ordinal: number,
-): ControllerRevision {
+): Named<ControllerRevision> {
   const { type, rollingUpdate } = statefulSet.spec?.updateStrategy ?? {};
   if (type === 'OnDelete') return updateRevision;
   const old = rollingUpdate?.partition ?? statefulSet.status?.currentReplicas ?? 0;

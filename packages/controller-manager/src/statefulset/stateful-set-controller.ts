@@ -4,15 +4,18 @@ import {
   isNotFound,
   keyOf,
   labelSelectorFrom,
+  namespaceOf,
   persistentVolumeClaims,
   pods,
   semanticDeepEqual,
   splitKey,
   statefulSets,
   type ControllerRevision,
+  type Named,
   type PersistentVolumeClaim,
   type Pod,
   type StatefulSet,
+  type Stored,
 } from '@naru/api';
 import type { EventRecorder, Informer, ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
@@ -47,7 +50,7 @@ export class StatefulSetController extends KeyedLoop {
     this.#expectations = new Expectations(context.clock);
     this.#statefulSets = context.informers.informer(statefulSets);
     this.#claims = context.informers.informer(persistentVolumeClaims);
-    const enqueue = (statefulSet: StatefulSet): void => this.queue.add(keyOf(statefulSet));
+    const enqueue = (statefulSet: Stored<StatefulSet>): void => this.queue.add(keyOf(statefulSet));
     this.#statefulSets.addHandlers({
       added: enqueue,
       updated: enqueue,
@@ -62,8 +65,8 @@ export class StatefulSetController extends KeyedLoop {
     });
     // A name that is free again is what a set may wait for, whoever had it.
     this.#owned.informer.addHandlers({
-      deleted: ({ metadata: { namespace = '', name } }) => {
-        const statefulSet = this.#statefulSets.get(namespace, parsePodName(name)?.set ?? '');
+      deleted: (pod) => {
+        const statefulSet = this.#statefulSets.get(namespaceOf(pod), parsePodName(pod.metadata.name)?.set ?? '');
         if (statefulSet !== undefined) enqueue(statefulSet);
       },
     });
@@ -114,8 +117,9 @@ export class StatefulSetController extends KeyedLoop {
     };
   }
 
-  async #syncClaimOwners(statefulSet: StatefulSet, pod: Pod, signal: AbortSignal): Promise<void> {
-    const { namespace = '', name: podName = '' } = pod.metadata;
+  async #syncClaimOwners(statefulSet: Stored<StatefulSet>, pod: Stored<Pod>, signal: AbortSignal): Promise<void> {
+    const { name: podName } = pod.metadata;
+    const namespace = namespaceOf(pod);
     for (const name of claimNames(statefulSet, podName).values()) {
       const claim = this.#claims.get(namespace, name);
       const ownerReferences = claim === undefined ? undefined : planClaimOwners(statefulSet, pod, claim);
@@ -129,13 +133,13 @@ export class StatefulSetController extends KeyedLoop {
   /** Resolves with the first failure. */
   async #carryOut(
     key: string,
-    statefulSet: StatefulSet,
+    statefulSet: Stored<StatefulSet>,
     actions: readonly StatefulSetAction[],
     signal: AbortSignal,
   ): Promise<unknown> {
     if (actions.length === 0) return undefined;
     const creations = actions.filter(({ type }) => type === 'create').length;
-    const deletions = actions.filter(({ type }) => type === 'delete').map(({ pod }) => pod.metadata.uid ?? '');
+    const deletions = actions.filter((action) => action.type === 'delete').map(({ pod }) => pod.metadata.uid);
     this.#expectations.expect(key, creations, deletions);
     const left = actions.toReversed();
     const { error } = await slowStartBatch(actions.length, async () => {
@@ -144,18 +148,23 @@ export class StatefulSetController extends KeyedLoop {
     });
     for (const { type, pod } of left)
       if (type === 'create') this.#expectations.creationObserved(key);
-      else this.#expectations.deletionObserved(key, pod.metadata.uid ?? '');
+      else this.#expectations.deletionObserved(key, pod.metadata.uid);
     return error;
   }
 
-  async #act(key: string, statefulSet: StatefulSet, action: StatefulSetAction, signal: AbortSignal): Promise<void> {
+  async #act(
+    key: string,
+    statefulSet: Stored<StatefulSet>,
+    action: StatefulSetAction,
+    signal: AbortSignal,
+  ): Promise<void> {
     switch (action.type) {
       case 'create':
         return await this.#create(key, statefulSet, action.pod, signal);
       case 'delete':
         return await this.#delete(key, statefulSet, action.pod, signal);
       case 'label': {
-        const { name = '', namespace, uid } = action.pod.metadata;
+        const { name, namespace, uid } = action.pod.metadata;
         const patch = { metadata: { uid, labels: action.labels } };
         await unlessGone(this.context.client.patch(pods, name, 'merge', patch, { namespace, signal }));
         return;
@@ -165,9 +174,9 @@ export class StatefulSetController extends KeyedLoop {
     }
   }
 
-  async #create(key: string, statefulSet: StatefulSet, pod: Pod, signal: AbortSignal): Promise<void> {
+  async #create(key: string, statefulSet: Stored<StatefulSet>, pod: Named<Pod>, signal: AbortSignal): Promise<void> {
     const { client } = this.context;
-    const { name = '' } = pod.metadata;
+    const { name } = pod.metadata;
     const set = statefulSet.metadata.name;
     try {
       // Its end brings the key back.
@@ -189,9 +198,10 @@ export class StatefulSetController extends KeyedLoop {
   }
 
   /** False when a claim of the name is still on its way out. */
-  async #createClaims(statefulSet: StatefulSet, podName: string, signal: AbortSignal): Promise<boolean> {
+  async #createClaims(statefulSet: Stored<StatefulSet>, podName: string, signal: AbortSignal): Promise<boolean> {
     for (const claim of claimsFor(statefulSet, podName)) {
-      const { name = '', namespace = '' } = claim.metadata;
+      const { name } = claim.metadata;
+      const namespace = namespaceOf(claim);
       const present = this.#claims.get(namespace, name);
       if (present !== undefined && isStale(present)) return false;
       if (present !== undefined) continue;
@@ -206,8 +216,13 @@ export class StatefulSetController extends KeyedLoop {
     return true;
   }
 
-  async #delete(key: string, statefulSet: StatefulSet, { metadata, status }: Pod, signal: AbortSignal): Promise<void> {
-    const { name = '', namespace, uid = '' } = metadata;
+  async #delete(
+    key: string,
+    statefulSet: Stored<StatefulSet>,
+    { metadata, status }: Stored<Pod>,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { name, namespace, uid } = metadata;
     const set = statefulSet.metadata.name;
     if (status?.phase === 'Failed') {
       const message = `StatefulSet ${namespace}/${set} is recreating failed Pod ${name}`;
@@ -225,6 +240,6 @@ export class StatefulSetController extends KeyedLoop {
 }
 
 /** The revision that the update started from, as the status names it; a new set's is the present one. */
-function currentOf({ status }: StatefulSet, { all, update }: HistoryPlan): ControllerRevision {
+function currentOf({ status }: Stored<StatefulSet>, { all, update }: HistoryPlan): Named<ControllerRevision> {
   return all.find(({ metadata }) => metadata.name === status?.currentRevision) ?? update;
 }

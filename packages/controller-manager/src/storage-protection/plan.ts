@@ -24,12 +24,12 @@ export function withoutFinalizer<T extends KubeObject>(object: T, finalizer: str
 export function podUsesClaim(pod: Pod, claim: PersistentVolumeClaim): boolean {
   const { metadata, spec } = pod;
   if ((spec?.nodeName ?? '') === '') return false;
-  const { name = '', ownerReferences = [] } = claim.metadata;
+  const { name, ownerReferences = [] } = claim.metadata;
   const isOwn = ownerReferences.some(({ uid, controller }) => controller === true && uid === metadata.uid);
   return (spec?.volumes ?? []).some((volume) =>
     volume.ephemeral === undefined
       ? volume.persistentVolumeClaim?.claimName === name
-      : isOwn && !isShutDown(pod) && `${metadata.name ?? ''}-${volume.name}` === name,
+      : isOwn && !isShutDown(pod) && `${metadata.name}-${volume.name}` === name,
   );
 }
 

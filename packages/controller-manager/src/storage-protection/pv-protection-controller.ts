@@ -1,4 +1,4 @@
-import { isNotFound, persistentVolumes, wellKnownFinalizers, type PersistentVolume } from '@naru/api';
+import { isNotFound, persistentVolumes, wellKnownFinalizers, type PersistentVolume, type Stored } from '@naru/api';
 import type { Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
@@ -11,9 +11,8 @@ export class PvProtectionController extends KeyedLoop {
   constructor(context: ControllerContext) {
     super(context, { name: 'persistentvolume-protection' });
     this.#volumes = context.informers.informer(persistentVolumes);
-    const enqueue = (volume: PersistentVolume): void => {
-      if (planFinalizer(volume, wellKnownFinalizers.pvProtection) !== undefined)
-        this.queue.add(volume.metadata.name ?? '');
+    const enqueue = (volume: Stored<PersistentVolume>): void => {
+      if (planFinalizer(volume, wellKnownFinalizers.pvProtection) !== undefined) this.queue.add(volume.metadata.name);
     };
     this.#volumes.addHandlers({ added: enqueue, updated: enqueue });
   }

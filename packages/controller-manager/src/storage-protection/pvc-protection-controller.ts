@@ -1,6 +1,7 @@
 import {
   isNotFound,
   keyOf,
+  namespaceOf,
   persistentVolumeClaims,
   pods,
   splitKey,
@@ -61,7 +62,7 @@ export class PvcProtectionController extends KeyedLoop {
   async #isUsed(claim: PersistentVolumeClaim, signal: AbortSignal): Promise<boolean> {
     const uses = (pod: Pod): boolean => podUsesClaim(pod, claim);
     if (this.#pods.byIndex(BY_CLAIM, keyOf(claim)).some(uses)) return true;
-    const { namespace = '' } = claim.metadata;
+    const namespace = namespaceOf(claim);
     const { items } = await listAll(this.context.client, pods, { namespace, signal });
     return items.some(uses);
   }

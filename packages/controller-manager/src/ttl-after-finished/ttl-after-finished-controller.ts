@@ -30,7 +30,7 @@ export class TtlAfterFinishedController extends KeyedLoop {
       const left = ttlLeftMs(live, clock.now());
       if (left === undefined) return {};
       if (left > 0) return { requeueAfterMs: left };
-      const preconditions = { uid: live.metadata.uid ?? '' };
+      const preconditions = { uid: live.metadata.uid };
       await client.delete(jobs, name, { namespace, signal, body: { propagationPolicy: 'Foreground', preconditions } });
     } catch (error) {
       if (!isNotFound(error)) throw error;

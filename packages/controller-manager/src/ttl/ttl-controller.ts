@@ -1,4 +1,4 @@
-import { nodes, type Node } from '@naru/api';
+import { nodes, type Node, type Stored } from '@naru/api';
 import type { Informer, ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
@@ -14,7 +14,7 @@ export class TtlController extends KeyedLoop {
   constructor(context: ControllerContext) {
     super(context, { name: 'ttl' });
     this.#nodes = context.informers.informer(nodes);
-    const enqueue = ({ metadata }: Node): void => this.queue.add(metadata.name ?? '');
+    const enqueue = ({ metadata }: Stored<Node>): void => this.queue.add(metadata.name);
     // Nodes change every few seconds: a new size of the cluster reaches them soon enough.
     this.#nodes.addHandlers({ added: enqueue, updated: enqueue });
   }

@@ -1,4 +1,4 @@
-import { equalJson, wellKnownLabels, type Node } from '@naru/api';
+import { equalJson, wellKnownLabels, type Node, type Stored } from '@naru/api';
 import { NodeInfo, type GenerationCounter } from '../framework/node-info.ts';
 import type { PodInfo } from '../framework/pod-info.ts';
 import type { PodQuery, Snapshot, TermKind, TermUsage, Topology, VolumeSnapshot } from '../framework/plugin.ts';
@@ -98,8 +98,8 @@ export class SchedulerCache implements Snapshot {
   }
 
   /** Adds the node or takes over its new state. */
-  setNode(node: Node): void {
-    const info = this.#nodeInfo(node.metadata.name ?? '');
+  setNode(node: Stored<Node>): void {
+    const info = this.#nodeInfo(node.metadata.name);
     const moved = info.node === undefined || zoneOf(info.labels) !== zoneOf(node.metadata.labels ?? {});
     if (info.node === undefined || !equalJson(info.labels, node.metadata.labels ?? {})) this.#nodeLabelsChanged();
     this.#countImages(info, -1);

@@ -14,6 +14,7 @@ import {
   type PersistentVolume,
   type PersistentVolumeClaim,
   type StorageClass,
+  type Stored,
 } from '@naru/api';
 import type { Informer, InformerFactory } from '@naru/client';
 import type { VolumeSnapshot } from '../framework/plugin.ts';
@@ -98,7 +99,7 @@ export class VolumeCache implements VolumeSnapshot {
     ].map((volume) => this.assumedVolumes.latest(volume));
   }
 
-  storageClass(name: string): StorageClass | undefined {
+  storageClass(name: string): Stored<StorageClass> | undefined {
     return name === '' ? undefined : this.#classes.get('', name);
   }
 

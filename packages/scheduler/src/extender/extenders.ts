@@ -1,5 +1,5 @@
 /** All extenders together, as upstream's scheduler asks them. */
-import type { Binding, Node, Pod } from '@naru/api';
+import type { Binding, Node, Pod, Stored } from '@naru/api';
 import type { Logger } from '@naru/component';
 import { MAX_NODE_SCORE, unresolvable, unschedulable, type Rejection } from '../framework/plugin.ts';
 import type { PodInfo } from '../framework/pod-info.ts';
@@ -26,12 +26,12 @@ export class Extenders implements AsyncDisposable {
     this.#logger = logger;
   }
 
-  areInterestedIn(pod: Pod): boolean {
+  areInterestedIn(pod: Stored<Pod>): boolean {
     return this.#extenders.some((each) => each.isInterested(pod));
   }
 
   /** Which of the nodes fit, one extender after the other, and how good they are. @throws Error when one fails that may not. */
-  async judge(pod: Pod, nodes: readonly Node[]): Promise<Opinion> {
+  async judge(pod: Stored<Pod>, nodes: readonly Stored<Node>[]): Promise<Opinion> {
     const interested = this.#extenders.filter((each) => each.isInterested(pod));
     const rejections = new Map<string, Rejection>();
     let left = nodes;
@@ -42,9 +42,9 @@ export class Extenders implements AsyncDisposable {
       for (const [name, reason] of Object.entries(answer.failed)) rejections.set(name, unschedulable(reason));
       for (const [name, reason] of Object.entries(answer.unresolvable)) rejections.set(name, unresolvable(reason));
       const names = new Set(answer.nodeNames);
-      left = left.filter(({ metadata }) => names.has(metadata.name ?? ''));
+      left = left.filter(({ metadata }) => names.has(metadata.name));
     }
-    const allowed = new Map(left.map(({ metadata }) => [metadata.name ?? '', 0]));
+    const allowed = new Map(left.map(({ metadata }) => [metadata.name, 0]));
     if (allowed.size > 1)
       await Promise.all(interested.map(async (each) => await this.#addScores(each, pod, left, allowed)));
     return { allowed, rejections };
@@ -80,7 +80,7 @@ export class Extenders implements AsyncDisposable {
   }
 
   /** Lets an extender bind the pod. Returns false when none does. @throws Error when it fails. */
-  async bind(pod: Pod, binding: Binding): Promise<boolean> {
+  async bind(pod: Stored<Pod>, binding: Binding): Promise<boolean> {
     for (const extender of this.#extenders) {
       if (extender.config.bindVerb === '' || !extender.isInterested(pod)) continue;
       const isBound = await this.#unlessIgnorable(extender, async () => {
@@ -99,8 +99,8 @@ export class Extenders implements AsyncDisposable {
   /** Without the scores of one that fails, the others decide. */
   async #addScores(
     extender: HttpExtender,
-    pod: Pod,
-    nodes: readonly Node[],
+    pod: Stored<Pod>,
+    nodes: readonly Stored<Node>[],
     totals: Map<string, number>,
   ): Promise<void> {
     const factor = (extender.config.weight * MAX_NODE_SCORE) / MAX_EXTENDER_SCORE;

@@ -1,7 +1,7 @@
 /** One extender, asked over HTTP in the words of upstream's extender/v1. */
 import { readFile } from 'node:fs/promises';
 import { trustedAuthorities } from '@naru/component';
-import { initAndRegularContainers, type Binding, type Node, type Pod } from '@naru/api';
+import { initAndRegularContainers, type Binding, type Node, type Pod, type Stored } from '@naru/api';
 import { Agent, request } from 'undici';
 import type { ExtenderConfig } from './extender-config.ts';
 
@@ -19,7 +19,7 @@ interface FilterAnswer {
 }
 
 interface Victims {
-  readonly pods: readonly Pod[];
+  readonly pods: readonly Stored<Pod>[];
   readonly budgetViolations: number;
 }
 
@@ -35,7 +35,7 @@ export class HttpExtender implements AsyncDisposable {
     return this.config.urlPrefix;
   }
 
-  isInterested({ spec }: Pod): boolean {
+  isInterested({ spec }: Stored<Pod>): boolean {
     const { managedResources } = this.config;
     if (managedResources.size === 0) return true;
     return initAndRegularContainers(spec).some(({ resources }) =>
@@ -46,16 +46,16 @@ export class HttpExtender implements AsyncDisposable {
   }
 
   /** @throws Error when it fails, answers with an error, or names other nodes than those it was asked about. */
-  async filter(pod: Pod, nodes: readonly Node[]): Promise<FilterAnswer> {
+  async filter(pod: Stored<Pod>, nodes: readonly Stored<Node>[]): Promise<FilterAnswer> {
     const { filterVerb } = this.config;
-    const asked = new Set(nodes.map(({ metadata }) => metadata.name ?? ''));
+    const asked = new Set(nodes.map(({ metadata }) => metadata.name));
     if (filterVerb === '') return { nodeNames: [...asked], failed: {}, unresolvable: {} };
     const answer = await this.#send(filterVerb, this.#question(pod, nodes));
     const error = field(answer, 'Error');
     if (typeof error === 'string' && error !== '') throw new Error(error);
     const names = field(answer, 'NodeNames') as readonly string[] | null | undefined;
-    const list = field(answer, 'Nodes') as { readonly items?: readonly Node[] | null } | null | undefined;
-    const nodeNames = names ?? (list?.items ?? []).map(({ metadata }) => metadata.name ?? '');
+    const list = field(answer, 'Nodes') as { readonly items?: readonly Stored<Node>[] | null } | null | undefined;
+    const nodeNames = names ?? (list?.items ?? []).map(({ metadata }) => metadata.name);
     const unknown = nodeNames.find((each) => !asked.has(each));
     if (unknown !== undefined)
       throw new Error(
@@ -69,7 +69,7 @@ export class HttpExtender implements AsyncDisposable {
   }
 
   /** The score of each node, 0 to 10 by the protocol, before it is weighted. @throws Error when it fails. */
-  async prioritize(pod: Pod, nodes: readonly Node[]): Promise<ReadonlyMap<string, number>> {
+  async prioritize(pod: Stored<Pod>, nodes: readonly Stored<Node>[]): Promise<ReadonlyMap<string, number>> {
     const { prioritizeVerb } = this.config;
     if (prioritizeVerb === '') return new Map();
     const answer = await this.#send(prioritizeVerb, this.#question(pod, nodes));
@@ -78,9 +78,9 @@ export class HttpExtender implements AsyncDisposable {
   }
 
   /** Which pods are to make room on which nodes, of those that the scheduler has found. @throws Error when it fails. */
-  async preempt(pod: Pod, victims: ReadonlyMap<string, Victims>): Promise<ReadonlyMap<string, Victims>> {
+  async preempt(pod: Stored<Pod>, victims: ReadonlyMap<string, Victims>): Promise<ReadonlyMap<string, Victims>> {
     const { preemptVerb, nodeCacheCapable } = this.config;
-    const told = (of: (pod: Pod) => unknown): object =>
+    const told = (of: (pod: Stored<Pod>) => unknown): object =>
       Object.fromEntries(
         [...victims].map(([name, { pods, budgetViolations }]) => [
           name,
@@ -127,7 +127,7 @@ export class HttpExtender implements AsyncDisposable {
     await (await this.#agent)?.destroy();
   }
 
-  #question(pod: Pod, nodes: readonly Node[]): object {
+  #question(pod: Stored<Pod>, nodes: readonly Stored<Node>[]): object {
     return this.config.nodeCacheCapable
       ? { Pod: pod, Nodes: null, NodeNames: nodes.map(({ metadata }) => metadata.name) }
       : { Pod: pod, Nodes: { metadata: {}, items: nodes }, NodeNames: null };

@@ -1,4 +1,4 @@
-import type { Namespace, Node, PersistentVolumeClaim } from '@naru/api';
+import type { Namespace, Node, PersistentVolumeClaim, Stored } from '@naru/api';
 import type { PodInfo } from './pod-info.ts';
 
 /** Something that happened in the cluster and that may let waiting pods fit. */
@@ -6,9 +6,9 @@ export type ClusterEvent =
   | { readonly kind: 'AssignedPodAdd'; readonly pod: PodInfo }
   | { readonly kind: 'AssignedPodUpdate'; readonly pod: PodInfo; readonly old: PodInfo }
   | { readonly kind: 'AssignedPodDelete'; readonly pod: PodInfo }
-  | { readonly kind: 'NodeAdd'; readonly node: Node }
-  | { readonly kind: 'NodeUpdate'; readonly node: Node; readonly old: Node }
-  | { readonly kind: 'NodeDelete'; readonly node: Node }
+  | { readonly kind: 'NodeAdd'; readonly node: Stored<Node> }
+  | { readonly kind: 'NodeUpdate'; readonly node: Stored<Node>; readonly old: Stored<Node> }
+  | { readonly kind: 'NodeDelete'; readonly node: Stored<Node> }
   /** A pod that waits was changed itself. */
   | { readonly kind: 'PodUpdate'; readonly pod: PodInfo; readonly old: PodInfo }
   | { readonly kind: 'NamespaceUpdate'; readonly namespace: Namespace }

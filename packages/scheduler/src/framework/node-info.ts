@@ -1,4 +1,4 @@
-import type { Node, Taint } from '@naru/api';
+import type { Node, Stored, Taint } from '@naru/api';
 import type { HostPort, PodInfo } from './pod-info.ts';
 import { addResources, newResources, resourcesOf, type MutableResources, type Resources } from './resources.ts';
 import type { Labels } from './selector.ts';
@@ -34,7 +34,7 @@ export class NodeInfo {
   generation = 0;
   readonly #usedPorts = new Map<string, number>();
   readonly #counter: GenerationCounter;
-  #node: Node | undefined;
+  #node: Stored<Node> | undefined;
   #allocatable: Resources = newResources();
   #unschedulable = false;
   #labels: Labels = {};
@@ -48,7 +48,7 @@ export class NodeInfo {
   }
 
   /** The Node object; there is none while only pods of the node are known. */
-  get node(): Node | undefined {
+  get node(): Stored<Node> | undefined {
     return this.#node;
   }
 
@@ -73,7 +73,7 @@ export class NodeInfo {
     return this.#images;
   }
 
-  setNode(node: Node | undefined): void {
+  setNode(node: Stored<Node> | undefined): void {
     this.#node = node;
     this.#allocatable = sharedResources(JSON.stringify(node?.status?.allocatable ?? node?.status?.capacity ?? {}));
     this.#labels = node?.metadata.labels ?? {};

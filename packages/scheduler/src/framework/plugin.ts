@@ -5,6 +5,7 @@ import type {
   PersistentVolume,
   PersistentVolumeClaim,
   StorageClass,
+  Stored,
 } from '@naru/api';
 import type { ClusterEvent, EventKind } from './cluster-event.ts';
 import type { NodeInfo } from './node-info.ts';
@@ -50,7 +51,7 @@ export interface VolumeSnapshot {
   volume(name: string): PersistentVolume | undefined;
   /** Volumes that the claim may get: those that name it, and those of its class that name nobody. */
   candidates(claim: PersistentVolumeClaim): readonly PersistentVolume[];
-  storageClass(name: string): StorageClass | undefined;
+  storageClass(name: string): Stored<StorageClass> | undefined;
   csiNode(name: string): CSINode | undefined;
   csiDriver(name: string): CSIDriver | undefined;
   /** How much room there is for volumes of a class. */

@@ -1,10 +1,12 @@
 import {
   claimReferencesOf,
   longRunningContainers,
+  namespaceOf,
   reservedSpec,
   type Affinity,
   type ClaimReference,
   type Pod,
+  type Stored,
 } from '@naru/api';
 import {
   DEFAULT_MEMORY_REQUEST_BYTES,
@@ -37,7 +39,7 @@ interface WeightedAffinityTerm extends AffinityTerm {
 
 /** A pod with what scheduling asks of it again and again, computed once. Never changed. */
 export interface PodInfo {
-  readonly pod: Pod;
+  readonly pod: Stored<Pod>;
   readonly uid: string;
   readonly namespace: string;
   readonly name: string;
@@ -56,12 +58,12 @@ export interface PodInfo {
 }
 
 /** `namespace/name`. */
-export function podKey(pod: Pod): string {
-  return `${pod.metadata.namespace ?? ''}/${pod.metadata.name ?? ''}`;
+export function podKey(pod: Stored<Pod>): string {
+  return `${namespaceOf(pod)}/${pod.metadata.name}`;
 }
 
 /** The pod's uid; its name where there is none. */
-export function podUid(pod: Pod): string {
+export function podUid(pod: Stored<Pod>): string {
   return pod.metadata.uid ?? podKey(pod);
 }
 
@@ -69,8 +71,8 @@ type PodAffinityTerm = NonNullable<
   NonNullable<Affinity['podAffinity']>['requiredDuringSchedulingIgnoredDuringExecution']
 >[number];
 
-function compileTerm(term: PodAffinityTerm, pod: Pod): AffinityTerm {
-  const own = pod.metadata.namespace ?? '';
+function compileTerm(term: PodAffinityTerm, pod: Stored<Pod>): AffinityTerm {
+  const own = namespaceOf(pod);
   const named = term.namespaces ?? [];
   const namespaces = new Set(named.length === 0 && term.namespaceSelector === undefined ? [own] : named);
   const namespaceSelector =
@@ -96,7 +98,7 @@ function compileTerm(term: PodAffinityTerm, pod: Pod): AffinityTerm {
   };
 }
 
-function portsOf(pod: Pod): readonly HostPort[] {
+function portsOf(pod: Stored<Pod>): readonly HostPort[] {
   return longRunningContainers(pod.spec).flatMap(({ ports }) =>
     (ports ?? []).flatMap(({ hostPort, hostIP, protocol }) =>
       hostPort === undefined || hostPort === 0
@@ -112,7 +114,7 @@ function portsOf(pod: Pod): readonly HostPort[] {
   );
 }
 
-export function newPodInfo(pod: Pod): PodInfo {
+export function newPodInfo(pod: Stored<Pod>): PodInfo {
   const affinity = pod.spec?.affinity;
   const weighted = (
     terms: readonly { readonly weight: number; readonly podAffinityTerm: PodAffinityTerm }[] | undefined,
@@ -125,8 +127,8 @@ export function newPodInfo(pod: Pod): PodInfo {
   return {
     pod,
     uid: podUid(pod),
-    namespace: pod.metadata.namespace ?? '',
-    name: pod.metadata.name ?? '',
+    namespace: namespaceOf(pod),
+    name: pod.metadata.name,
     labels: pod.metadata.labels ?? {},
     priority: pod.spec?.priority ?? 0,
     terminating: pod.metadata.deletionTimestamp !== undefined,

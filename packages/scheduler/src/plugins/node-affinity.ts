@@ -1,4 +1,10 @@
-import { matchesNodeAffinity as specMatchesNode, nodeSelectorTermMatches, type Affinity, type Node } from '@naru/api';
+import {
+  matchesNodeAffinity as specMatchesNode,
+  nodeSelectorTermMatches,
+  type Affinity,
+  type Node,
+  type Stored,
+} from '@naru/api';
 import type { NodeInfo } from '../framework/node-info.ts';
 import { normalizeScores, unresolvable, type Plugin, type QueueingHint } from '../framework/plugin.ts';
 import type { PodInfo } from '../framework/pod-info.ts';
@@ -6,7 +12,7 @@ import type { PodInfo } from '../framework/pod-info.ts';
 const reason = "node(s) didn't match Pod's node affinity/selector";
 
 /** Whether the node has what the pod's nodeSelector and required node affinity ask for. */
-export function matchesNodeAffinity(pod: PodInfo, node: Node): boolean {
+export function matchesNodeAffinity(pod: PodInfo, node: Stored<Node>): boolean {
   return specMatchesNode(pod.pod.spec, node);
 }
 

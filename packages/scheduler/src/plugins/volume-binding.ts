@@ -12,6 +12,7 @@ import {
   type PersistentVolume,
   type PersistentVolumeClaim,
   type StorageClass,
+  type Stored,
 } from '@naru/api';
 import { unresolvable, type Plugin, type QueueingHint, type VolumeSnapshot } from '../framework/plugin.ts';
 import type { PodInfo } from '../framework/pod-info.ts';
@@ -63,11 +64,11 @@ function claimsOf(pod: PodInfo, volumes: VolumeSnapshot): PodClaims | string {
   return isWaiting ? 'pod has unbound immediate PersistentVolumeClaims' : { bound, toBind, volumes };
 }
 
-const classOf = (claim: PersistentVolumeClaim, volumes: VolumeSnapshot): StorageClass | undefined =>
+const classOf = (claim: PersistentVolumeClaim, volumes: VolumeSnapshot): Stored<StorageClass> | undefined =>
   volumes.storageClass(storageClassNameOf(claim) ?? '');
 
 /** How the pod gets its volumes on this node, or why it cannot. */
-function findPodVolumes({ bound, toBind, volumes }: PodClaims, node: Node): PodVolumes | readonly string[] {
+function findPodVolumes({ bound, toBind, volumes }: PodClaims, node: Stored<Node>): PodVolumes | readonly string[] {
   for (const claim of bound) {
     const volume = volumes.volume(claim.spec?.volumeName ?? '');
     if (volume === undefined) return [reasons.gone];
@@ -97,7 +98,11 @@ function findPodVolumes({ bound, toBind, volumes }: PodClaims, node: Node): PodV
 const requestOf = ({ spec }: PersistentVolumeClaim) => storageOf(spec?.resources?.requests);
 
 /** Why no volume can be made for the claim that this node reaches. */
-function provisionProblem(claim: PersistentVolumeClaim, node: Node, volumes: VolumeSnapshot): string | undefined {
+function provisionProblem(
+  claim: PersistentVolumeClaim,
+  node: Stored<Node>,
+  volumes: VolumeSnapshot,
+): string | undefined {
   const storageClass = classOf(claim, volumes);
   if (storageClass === undefined || storageClass.provisioner === NO_PROVISIONER) return reasons.noVolume;
   const { labels = {} } = node.metadata;
@@ -112,14 +117,14 @@ function provisionProblem(claim: PersistentVolumeClaim, node: Node, volumes: Vol
 /** Only CSI drivers that say how much room there is are asked. */
 function hasCapacity(
   claim: PersistentVolumeClaim,
-  { metadata, provisioner }: StorageClass,
-  node: Node,
+  { metadata, provisioner }: Stored<StorageClass>,
+  node: Stored<Node>,
   volumes: VolumeSnapshot,
 ): boolean {
   if (volumes.csiDriver(provisioner)?.spec.storageCapacity !== true) return true;
   const wanted = requestOf(claim);
   return volumes
-    .capacities(metadata.name ?? '')
+    .capacities(metadata.name)
     .some(
       ({ capacity, maximumVolumeSize, nodeTopology }) =>
         storageOf({ storage: maximumVolumeSize ?? capacity ?? '0' }).compare(wanted) >= 0 &&
@@ -129,7 +134,7 @@ function hasCapacity(
 }
 
 /** The same for a pod that was placed; undefined: all its volumes are there. */
-export function podVolumesAt(pod: PodInfo, node: Node, volumes: VolumeSnapshot): PodVolumes | undefined {
+export function podVolumesAt(pod: PodInfo, node: Stored<Node>, volumes: VolumeSnapshot): PodVolumes | undefined {
   if (pod.claims.length === 0) return undefined;
   const claims = claimsOf(pod, volumes);
   if (typeof claims === 'string' || claims.toBind.length === 0) return undefined;

@@ -6,6 +6,7 @@ import {
   type Node,
   type Pod,
   type PodTemplateSpec,
+  type Stored,
   type Toleration,
 } from '@naru/api';
 import { HASH_LABEL } from '../../history/plan.ts';
@@ -32,7 +33,7 @@ function daemonTolerations(hostNetwork: boolean): readonly Toleration[] {
 const TEMPLATE_GENERATION = 'deprecated.daemonset.template.generation';
 
 /** The template of the pod for one node: with the daemons' tolerations, the revision's hash, and bound by affinity. */
-export function templateForNode(daemonSet: DaemonSet, node: string, hash: string): PodTemplateSpec {
+export function templateForNode(daemonSet: Stored<DaemonSet>, node: string, hash: string): PodTemplateSpec {
   const { metadata, spec } = daemonSet.spec?.template ?? {};
   const generation = daemonSet.metadata.annotations?.[TEMPLATE_GENERATION];
   const ours = daemonTolerations(spec?.hostNetwork === true);
@@ -65,7 +66,7 @@ export function templateForNode(daemonSet: DaemonSet, node: string, hash: string
 }
 
 /** The node that a daemon pod is on, or bound for. */
-export function targetNodeOf({ spec }: Pod): string | undefined {
+export function targetNodeOf({ spec }: Stored<Pod>): string | undefined {
   if (spec?.nodeName !== undefined && spec.nodeName !== '') return spec.nodeName;
   const terms = spec?.affinity?.nodeAffinity?.requiredDuringSchedulingIgnoredDuringExecution?.nodeSelectorTerms;
   for (const { matchFields } of terms ?? [])
@@ -79,7 +80,7 @@ interface Placement {
   readonly shouldContinueRunning: boolean;
 }
 
-export function placementOn(daemonSet: DaemonSet, node: Node): Placement {
+export function placementOn(daemonSet: Stored<DaemonSet>, node: Stored<Node>): Placement {
   const spec = daemonSet.spec?.template?.spec;
   const elsewhere = (spec?.nodeName ?? '') !== '' && spec?.nodeName !== node.metadata.name;
   if (elsewhere || !matchesNodeAffinity(spec, node)) return { shouldRun: false, shouldContinueRunning: false };

@@ -14,7 +14,7 @@ export function planStatus({ daemonSet, nodes, pods, hash, nowMs }: ObservedDaem
   const counts = { desired: 0, current: 0, misscheduled: 0, ready: 0, updated: 0, available: 0 };
   for (const node of nodes) {
     const { shouldRun } = placementOn(daemonSet, node);
-    const [oldest] = (byNode.get(node.metadata.name ?? '') ?? []).toSorted(oldestFirst);
+    const [oldest] = (byNode.get(node.metadata.name) ?? []).toSorted(oldestFirst);
     if (!shouldRun) {
       if (oldest !== undefined) counts.misscheduled++;
       continue;

@@ -1,5 +1,5 @@
 /** How a DaemonSet's pods of an old template are replaced, a few nodes at a time. */
-import { scaledValueFromIntOrPercent, type DaemonSet, type Pod } from '@naru/api';
+import { scaledValueFromIntOrPercent, type DaemonSet, type Pod, type Stored } from '@naru/api';
 import { HASH_LABEL } from '../../history/plan.ts';
 import { isPodAvailable } from '../../pod/plan/pod-state.ts';
 import type { ObservedDaemonSet } from './observed.ts';
@@ -7,17 +7,17 @@ import type { ObservedDaemonSet } from './observed.ts';
 interface UpdatePlan {
   /** Nodes that get their new pod beside the old one. */
   readonly create: readonly string[];
-  readonly remove: readonly Pod[];
+  readonly remove: readonly Stored<Pod>[];
 }
 
 /** Nodes on which a new pod may start before the old one ends. */
-export function maxSurgeOf({ spec }: DaemonSet, total: number): number {
+export function maxSurgeOf({ spec }: Stored<DaemonSet>, total: number): number {
   const { type, rollingUpdate } = spec?.updateStrategy ?? {};
   if (type === 'OnDelete') return 0;
   return scaledValueFromIntOrPercent(rollingUpdate?.maxSurge ?? 0, { total, roundUp: true });
 }
 
-function maxUnavailableOf({ spec }: DaemonSet, total: number): number {
+function maxUnavailableOf({ spec }: Stored<DaemonSet>, total: number): number {
   const max = spec?.updateStrategy?.rollingUpdate?.maxUnavailable ?? 1;
   // With neither surge nor a missing pod nothing could be updated.
   return Math.max(1, scaledValueFromIntOrPercent(max, { total, roundUp: true }));
@@ -26,15 +26,15 @@ function maxUnavailableOf({ spec }: DaemonSet, total: number): number {
 /** `running` are, by the names of the nodes that are to have one, the pods that are neither ended nor on their way out. */
 export function planUpdate(
   { daemonSet, hash, nowMs }: ObservedDaemonSet,
-  running: ReadonlyMap<string, readonly Pod[]>,
+  running: ReadonlyMap<string, readonly Stored<Pod>[]>,
 ): UpdatePlan {
   if (daemonSet.spec?.updateStrategy?.type === 'OnDelete') return { create: [], remove: [] };
   const minReadySeconds = daemonSet.spec?.minReadySeconds ?? 0;
   const maxSurge = maxSurgeOf(daemonSet, running.size);
   let left = maxSurge > 0 ? maxSurge : maxUnavailableOf(daemonSet, running.size);
   /** Whoever is not available already is replaced at once: nobody misses it. */
-  const broken: [string, Pod][] = [];
-  const candidates: [string, Pod][] = [];
+  const broken: [string, Stored<Pod>][] = [];
+  const candidates: [string, Stored<Pod>][] = [];
   for (const [node, pods] of running) {
     const updated = pods.find(({ metadata }) => metadata.labels?.[HASH_LABEL] === hash);
     const old = pods.find((pod) => pod !== updated);

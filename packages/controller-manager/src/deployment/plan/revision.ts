@@ -4,8 +4,10 @@ import {
   safeEncodeString,
   wellKnownAnnotations,
   type Deployment,
+  type Named,
   type PodTemplateSpec,
   type ReplicaSet,
+  type Stored,
 } from '@naru/api';
 import { canonicalJson } from '../../canonical-json.ts';
 
@@ -54,14 +56,17 @@ export function equalIgnoreHash(a: PodTemplateSpec | undefined, b: PodTemplateSp
   return canonicalJson(withoutHash(a ?? {})) === canonicalJson(withoutHash(b ?? {}));
 }
 
-export function byCreation(a: ReplicaSet, b: ReplicaSet): number {
+export function byCreation(a: Named<ReplicaSet>, b: Named<ReplicaSet>): number {
   const difference = parseTime(a.metadata.creationTimestamp) - parseTime(b.metadata.creationTimestamp);
   if (difference !== 0 && !Number.isNaN(difference)) return difference;
-  return (a.metadata.name ?? '') < (b.metadata.name ?? '') ? -1 : 1;
+  return a.metadata.name < b.metadata.name ? -1 : 1;
 }
 
 /** The oldest ReplicaSet of the present template: should there be several, all syncs agree on one. */
-export function findNewReplicaSet(deployment: Deployment, replicaSets: readonly ReplicaSet[]): ReplicaSet | undefined {
+export function findNewReplicaSet(
+  deployment: Stored<Deployment>,
+  replicaSets: readonly Named<ReplicaSet>[],
+): Named<ReplicaSet> | undefined {
   return replicaSets
     .toSorted(byCreation)
     .find(({ spec }) => equalIgnoreHash(spec?.template, deployment.spec?.template));
@@ -74,15 +79,15 @@ function parseRevision(text: string): bigint | undefined {
   return BigInt.asIntN(64, revision) === revision ? revision : undefined;
 }
 
-function revisionOf({ metadata }: ReplicaSet): bigint {
+function revisionOf({ metadata }: Named<ReplicaSet>): bigint {
   return parseRevision(metadata.annotations?.[REVISION] ?? '') ?? 0n;
 }
 
-export function byRevision(a: ReplicaSet, b: ReplicaSet): number {
+export function byRevision(a: Named<ReplicaSet>, b: Named<ReplicaSet>): number {
   return Number(revisionOf(a) - revisionOf(b));
 }
 
-export function maxRevision(replicaSets: readonly ReplicaSet[]): bigint {
+export function maxRevision(replicaSets: readonly Named<ReplicaSet>[]): bigint {
   return replicaSets.map(revisionOf).reduce((max, each) => (each > max ? each : max), 0n);
 }
 
@@ -91,7 +96,7 @@ export function maxRevision(replicaSets: readonly ReplicaSet[]): bigint {
  * before it was rolled back to.
  */
 export function newReplicaSetAnnotations(
-  deployment: Deployment,
+  deployment: Stored<Deployment>,
   present: Readonly<Record<string, string>>,
   revision: bigint,
 ): Record<string, string> {

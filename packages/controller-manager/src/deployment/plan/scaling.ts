@@ -1,15 +1,15 @@
 /** Changes of size that the user asks for, spread over the ReplicaSets of a rollout that is under way or paused. */
-import type { Deployment, ReplicaSet } from '@naru/api';
+import type { Deployment, Named, ReplicaSet, Stored } from '@naru/api';
 import { isRollingUpdate, maxSurgeOf, replicasOf, sizeOf, totalSize } from './fenceposts.ts';
 import { byCreation, DESIRED_REPLICAS, MAX_REPLICAS } from './revision.ts';
 
-function annotatedNumber({ metadata }: ReplicaSet, annotation: string): number | undefined {
+function annotatedNumber({ metadata }: Named<ReplicaSet>, annotation: string): number | undefined {
   const text = metadata.annotations?.[annotation];
   return text !== undefined && /^\d+$/u.test(text) ? Number(text) : undefined;
 }
 
 /** Whether the Deployment's size is no longer the one that its ReplicaSets were scaled for. */
-export function isScalingEvent(deployment: Deployment, all: readonly ReplicaSet[]): boolean {
+export function isScalingEvent(deployment: Stored<Deployment>, all: readonly Named<ReplicaSet>[]): boolean {
   return all.some((each) => {
     if (sizeOf(each) === 0) return false;
     const desired = annotatedNumber(each, DESIRED_REPLICAS);
@@ -17,7 +17,7 @@ export function isScalingEvent(deployment: Deployment, all: readonly ReplicaSet[
   });
 }
 
-function isSaturated(deployment: Deployment, newReplicaSet: ReplicaSet | undefined): boolean {
+function isSaturated(deployment: Stored<Deployment>, newReplicaSet: Named<ReplicaSet> | undefined): boolean {
   if (newReplicaSet === undefined) return false;
   const replicas = replicasOf(deployment);
   return (
@@ -29,10 +29,10 @@ function isSaturated(deployment: Deployment, newReplicaSet: ReplicaSet | undefin
 
 /** The sizes that ReplicaSets shall have, of those to be touched. */
 export function planScaling(
-  deployment: Deployment,
-  newReplicaSet: ReplicaSet | undefined,
-  old: readonly ReplicaSet[],
-): readonly { readonly replicaSet: ReplicaSet; readonly size: number }[] {
+  deployment: Stored<Deployment>,
+  newReplicaSet: Named<ReplicaSet> | undefined,
+  old: readonly Named<ReplicaSet>[],
+): readonly { readonly replicaSet: Named<ReplicaSet>; readonly size: number }[] {
   const replicas = replicasOf(deployment);
   const only = activeOrLatest(newReplicaSet, old);
   if (only !== undefined) return sizeOf(only) === replicas ? [] : [{ replicaSet: only, size: replicas }];
@@ -57,14 +57,22 @@ export function planScaling(
 }
 
 /** The only ReplicaSet with pods; or, when none has any, the new one, else the latest. */
-function activeOrLatest(newReplicaSet: ReplicaSet | undefined, old: readonly ReplicaSet[]): ReplicaSet | undefined {
+function activeOrLatest(
+  newReplicaSet: Named<ReplicaSet> | undefined,
+  old: readonly Named<ReplicaSet>[],
+): Named<ReplicaSet> | undefined {
   const all = newReplicaSet === undefined ? old : [...old, newReplicaSet];
   const active = all.filter((each) => sizeOf(each) > 0);
   if (active.length > 1) return undefined;
   return active[0] ?? newReplicaSet ?? old.toSorted(byCreation).at(-1);
 }
 
-function proportion(deployment: Deployment, replicaSet: ReplicaSet, toAdd: number, added: number): number {
+function proportion(
+  deployment: Stored<Deployment>,
+  replicaSet: Named<ReplicaSet>,
+  toAdd: number,
+  added: number,
+): number {
   const size = sizeOf(replicaSet);
   if (size === 0 || toAdd === added) return 0;
   const share = fraction(deployment, replicaSet);
@@ -73,7 +81,7 @@ function proportion(deployment: Deployment, replicaSet: ReplicaSet, toAdd: numbe
 }
 
 /** By how much this ReplicaSet's size should change to keep its part of the whole. */
-function fraction(deployment: Deployment, replicaSet: ReplicaSet): number {
+function fraction(deployment: Stored<Deployment>, replicaSet: Named<ReplicaSet>): number {
   const size = sizeOf(replicaSet);
   const replicas = replicasOf(deployment);
   if (replicas === 0) return -size;

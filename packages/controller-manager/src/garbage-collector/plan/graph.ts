@@ -1,5 +1,5 @@
 /** Who owns whom: the graph by which the garbage collector finds what to delete. */
-import { apiVersionOf, type ObjectMeta, type OwnerReference, type Resource } from '@naru/api';
+import { apiVersionOf, namespaceOf, type OwnerReference, type Resource, type Stored } from '@naru/api';
 import { identityKey, identityOf, refersTo, type Identity } from './identity.ts';
 
 export const ORPHAN_FINALIZER = 'orphan';
@@ -41,7 +41,7 @@ interface Stranger {
 
 interface ObservedObject {
   readonly resource: Resource;
-  readonly metadata: ObjectMeta;
+  readonly metadata: Stored['metadata'];
 }
 
 /** Collects what a change gives reason to. */
@@ -89,15 +89,15 @@ export class ObjectGraph {
   /** An object was added or changed. */
   observe({ resource, metadata }: ObservedObject): GraphChanges {
     const changes = new Changes();
-    const uid = metadata.uid ?? '';
+    const { uid } = metadata;
     const node = this.#nodes.get(uid) ?? this.#insert(uid);
     const first = node.virtual;
     node.virtual = false;
     node.resource = resource;
     node.apiVersion = apiVersionOf(resource);
     node.kind = resource.kind;
-    node.namespace = metadata.namespace ?? '';
-    node.name = metadata.name ?? '';
+    node.namespace = namespaceOf({ metadata });
+    node.name = metadata.name;
     if (first) for (const dependent of node.dependents) checkReferences(dependent, node, changes);
     this.#setOwners(node, metadata.ownerReferences ?? [], changes);
     node.beingDeleted = metadata.deletionTimestamp !== undefined;

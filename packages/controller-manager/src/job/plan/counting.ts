@@ -1,5 +1,5 @@
 /** What the pods of a Job say: how many run, succeeded and failed, and which of them the status does not count yet. */
-import { hasFinalizer, isBeingDeleted, type Job, type Pod } from '@naru/api';
+import { hasFinalizer, isBeingDeleted, type Job, type Pod, type Stored } from '@naru/api';
 import { isPodActive, isPodReady, isPodTerminating } from '../../pod/plan/pod-state.ts';
 import { finishedMs, nextBackoff, type Backoff } from './backoff.ts';
 import { indexOf, parseIndexes } from './indexes.ts';
@@ -11,9 +11,9 @@ export const INDEX_FAILURES = 'batch.kubernetes.io/job-index-failure-count';
 export const IGNORED_INDEX_FAILURES = 'batch.kubernetes.io/job-index-ignored-failure-count';
 
 export interface ObservedJob {
-  readonly job: Job;
+  readonly job: Stored<Job>;
   /** All that it controls. */
-  readonly pods: readonly Pod[];
+  readonly pods: readonly Stored<Pod>[];
   /** Uids of pods whose finalizer was removed already, whatever the cache still shows. */
   readonly untracked: ReadonlySet<string>;
   readonly backoff: Backoff;
@@ -22,37 +22,37 @@ export interface ObservedJob {
 }
 
 export interface JobCount {
-  readonly active: readonly Pod[];
+  readonly active: readonly Stored<Pod>[];
   readonly ready: number;
   /** On their way out, and not ended yet. */
-  readonly terminating: readonly Pod[];
+  readonly terminating: readonly Stored<Pod>[];
   /** Those that still have their finalizer: their end is not counted. */
-  readonly tracked: readonly Pod[];
+  readonly tracked: readonly Stored<Pod>[];
   readonly succeeded: number;
   readonly failed: number;
   readonly succeededIndexes: ReadonlySet<number>;
   /** Undefined where failures are not counted per index. */
   readonly failedIndexes: ReadonlySet<number> | undefined;
   /** By index, the last pod that failed and is not replaced yet: it tells its successor how often the index failed. */
-  readonly awaitingReplacement: ReadonlyMap<number, Pod>;
+  readonly awaitingReplacement: ReadonlyMap<number, Stored<Pod>>;
   readonly backoff: Backoff;
 }
 
-export const uidOf = ({ metadata }: Pod): string => metadata.uid ?? '';
+export const uidOf = ({ metadata }: Stored<Pod>): string => metadata.uid;
 
 /** Deleted pods count as failed, as some never get to say that they have; unless the Job waits for their end. */
-export function isPodFailed(job: Job, pod: Pod): boolean {
+export function isPodFailed(job: Stored<Job>, pod: Stored<Pod>): boolean {
   if (pod.status?.phase === 'Failed') return true;
   return !replacesFailedOnly(job) && isBeingDeleted(pod) && pod.status?.phase !== 'Succeeded';
 }
 
 /** Pods of an indexed Job count only with an index that it has. */
-export function hasValidIndex(job: Job, pod: Pod): boolean {
+export function hasValidIndex(job: Stored<Job>, pod: Stored<Pod>): boolean {
   return !isIndexed(job) || (indexOf(pod) ?? Infinity) < completionsOf(job);
 }
 
 /** An annotation that counts; anybody may have written it. */
-export function failuresNoted(pod: Pod, annotation: string): number {
+export function failuresNoted(pod: Stored<Pod>, annotation: string): number {
   const text = pod.metadata.annotations?.[annotation] ?? '';
   return /^\d{1,10}$/u.test(text) && Number(text) < 2 ** 31 ? Number(text) : 0;
 }
@@ -65,7 +65,7 @@ export function countPods({ job, pods, untracked, backoff }: ObservedJob): JobCo
     succeeded: status.uncountedTerminatedPods?.succeeded,
     failed: status.uncountedTerminatedPods?.failed,
   };
-  const fresh = (kind: 'succeeded' | 'failed', ended: (pod: Pod) => boolean): Pod[] => {
+  const fresh = (kind: 'succeeded' | 'failed', ended: (pod: Stored<Pod>) => boolean): Stored<Pod>[] => {
     const known = new Set(noted[kind]);
     return tracked.filter((pod) => !known.has(uidOf(pod)) && hasValidIndex(job, pod) && ended(pod));
   };
@@ -99,7 +99,7 @@ export function countPods({ job, pods, untracked, backoff }: ObservedJob): JobCo
   };
 }
 
-function failedIndexesOf(job: Job, failed: readonly Pod[]): ReadonlySet<number> {
+function failedIndexesOf(job: Stored<Job>, failed: readonly Stored<Pod>[]): ReadonlySet<number> {
   const indexes = parseIndexes(job.status?.failedIndexes, completionsOf(job));
   const limit = job.spec?.backoffLimitPerIndex ?? 0;
   for (const pod of failed) {
@@ -110,8 +110,11 @@ function failedIndexesOf(job: Job, failed: readonly Pod[]): ReadonlySet<number> 
   return indexes;
 }
 
-function awaitingReplacement(failed: readonly Pod[], settled: ReadonlySet<number>): ReadonlyMap<number, Pod> {
-  const last = new Map<number, Pod>();
+function awaitingReplacement(
+  failed: readonly Stored<Pod>[],
+  settled: ReadonlySet<number>,
+): ReadonlyMap<number, Stored<Pod>> {
+  const last = new Map<number, Stored<Pod>>();
   for (const pod of failed.toSorted((a, b) => finishedMs(a) - finishedMs(b))) {
     const index = indexOf(pod) ?? 0;
     const before = last.get(index);
@@ -122,6 +125,6 @@ function awaitingReplacement(failed: readonly Pod[], settled: ReadonlySet<number
 }
 
 /** Failures of the index before this pod, those that do not count too. */
-export function allFailures(pod: Pod): number {
+export function allFailures(pod: Stored<Pod>): number {
   return failuresNoted(pod, INDEX_FAILURES) + failuresNoted(pod, IGNORED_INDEX_FAILURES);
 }

@@ -1,5 +1,5 @@
 /** How a Job ends, and why. */
-import { findCondition, parseTime, type Job, type Pod } from '@naru/api';
+import { findCondition, parseTime, type Job, type Pod, type Stored } from '@naru/api';
 import { isPodActive } from '../../pod/plan/pod-state.ts';
 import { isPodFailed, type JobCount, type ObservedJob } from './counting.ts';
 import { completionsOf, isIndexed, isSuspended } from '../plan.ts';
@@ -45,13 +45,13 @@ export function outcomeOf(observed: ObservedJob, count: JobCount, startTime: str
 }
 
 /** The end of a Job that has done what it was asked for, when no pod runs any more. */
-export function completionOf({ spec }: Job, { succeeded }: JobCount, active: number): Outcome | undefined {
+export function completionOf({ spec }: Stored<Job>, { succeeded }: JobCount, active: number): Outcome | undefined {
   const enough = spec?.completions === undefined ? succeeded > 0 : succeeded >= spec.completions;
   if (!enough || active > 0) return undefined;
   return { type: 'Complete', reason: 'CompletionsReached', message: 'Reached expected number of succeeded pods' };
 }
 
-function failureByPolicy(job: Job, pods: readonly Pod[]): string | undefined {
+function failureByPolicy(job: Stored<Job>, pods: readonly Stored<Pod>[]): string | undefined {
   for (const pod of pods) {
     const failsJob = isPodFailed(job, pod) ? judgeFailure(job, pod).failsJob : undefined;
     if (failsJob !== undefined) return failsJob;
@@ -60,19 +60,19 @@ function failureByPolicy(job: Job, pods: readonly Pod[]): string | undefined {
 }
 
 /** Containers that are restarted in place fail without their pod's failing. */
-function restartsExceed({ spec }: Job, pods: readonly Pod[], backoffLimit: number): boolean {
+function restartsExceed({ spec }: Stored<Job>, pods: readonly Stored<Pod>[], backoffLimit: number): boolean {
   if (spec?.template.spec?.restartPolicy !== 'OnFailure') return false;
   const restarts = pods.filter(isPodActive).reduce((sum, pod) => sum + restartsOf(pod), 0);
   return restarts > 0 && restarts >= backoffLimit;
 }
 
-function restartsOf({ status }: Pod): number {
+function restartsOf({ status }: Stored<Pod>): number {
   const all = [...(status?.initContainerStatuses ?? []), ...(status?.containerStatuses ?? [])];
   return all.reduce((sum, { restartCount }) => sum + restartCount, 0);
 }
 
 /** Until the Job's deadline; undefined when it has none, or does not run. */
-export function deadlineLeftMs(job: Job, startTime: string | undefined, nowMs: number): number | undefined {
+export function deadlineLeftMs(job: Stored<Job>, startTime: string | undefined, nowMs: number): number | undefined {
   const seconds = job.spec?.activeDeadlineSeconds;
   if (seconds === undefined || startTime === undefined || isSuspended(job)) return undefined;
   return parseTime(startTime) + seconds * 1000 - nowMs;

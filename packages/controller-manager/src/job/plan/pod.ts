@@ -1,5 +1,5 @@
 /** The pod of a Job. */
-import { jobs, type Job, type Pod } from '@naru/api';
+import { jobs, type Job, type Pod, type Stored } from '@naru/api';
 import { podFromTemplate } from '../../pod/plan/pod-from-template.ts';
 import { failuresNoted, IGNORED_INDEX_FAILURES, INDEX_FAILURES } from './counting.ts';
 import { INDEX } from './indexes.ts';
@@ -10,7 +10,7 @@ import { judgeFailure } from './pod-failure-policy.ts';
 const GENERATE_NAME_MAX = 58;
 
 /** `failed` is the last pod of the index, where the Job counts failures per index. */
-export function podOf(job: Job, index: number | undefined, failed?: Pod): Pod {
+export function podOf(job: Stored<Job>, index: number | undefined, failed?: Stored<Pod>): Pod {
   const pod = podFromTemplate(job.spec?.template ?? {}, job, jobs);
   const { metadata, spec } = pod;
   const finalizers = [...new Set([...(metadata.finalizers ?? []), TRACKING_FINALIZER])];
@@ -28,7 +28,7 @@ export function podOf(job: Job, index: number | undefined, failed?: Pod): Pod {
     ...pod,
     metadata: {
       ...metadata,
-      generateName: `${(job.metadata.name ?? '').slice(0, GENERATE_NAME_MAX - end.length)}${end}`,
+      generateName: `${job.metadata.name.slice(0, GENERATE_NAME_MAX - end.length)}${end}`,
       finalizers,
       annotations: { ...metadata.annotations, [INDEX]: String(index), ...failureCounts(job, failed) },
       labels: { ...metadata.labels, [INDEX]: String(index) },
@@ -42,7 +42,7 @@ export function podOf(job: Job, index: number | undefined, failed?: Pod): Pod {
   };
 }
 
-function failureCounts(job: Job, failed: Pod | undefined): Record<string, string> {
+function failureCounts(job: Stored<Job>, failed: Stored<Pod> | undefined): Record<string, string> {
   if (!countsPerIndex(job)) return {};
   if (failed === undefined) return { [INDEX_FAILURES]: '0' };
   const { counts } = judgeFailure(job, failed);

@@ -1,5 +1,5 @@
 /** Which pods a Job creates and deletes now. */
-import type { Job, Pod } from '@naru/api';
+import type { Job, Pod, Stored } from '@naru/api';
 import { rankForDeletion } from '../../replicaset/plan.ts';
 import { backoffLeftMs, finishedMs } from './backoff.ts';
 import { allFailures, type JobCount, type ObservedJob } from './counting.ts';
@@ -13,7 +13,7 @@ interface PodWork {
   /** Completion indexes of pods to be created; undefined for each pod of a Job that is not indexed. */
   readonly create: readonly (number | undefined)[];
   /** Not needed, and not failed: their end does not count. */
-  readonly remove: readonly Pod[];
+  readonly remove: readonly Stored<Pod>[];
   readonly requeueAfterMs?: number;
 }
 
@@ -37,7 +37,7 @@ export function planPods({ job, nowMs }: ObservedJob, count: JobCount): PodWork 
   return { create, remove: [] };
 }
 
-function wantedPods({ spec }: Job, { active, succeeded }: JobCount): number {
+function wantedPods({ spec }: Stored<Job>, { active, succeeded }: JobCount): number {
   const { parallelism = 1, completions } = spec ?? {};
   if (completions !== undefined) return Math.max(0, Math.min(parallelism, completions - succeeded));
   // After a first success the others finish, and none is added.
@@ -45,10 +45,15 @@ function wantedPods({ spec }: Job, { active, succeeded }: JobCount): number {
 }
 
 /** At least `count` pods, and all whose index the Job has not or has twice. */
-function surplusPods(job: Job, active: readonly Pod[], count: number, nowMs: number): readonly Pod[] {
+function surplusPods(
+  job: Stored<Job>,
+  active: readonly Stored<Pod>[],
+  count: number,
+  nowMs: number,
+): readonly Stored<Pod>[] {
   const ranked = rankForDeletion(active, new Map(), nowMs);
   if (!isIndexed(job)) return ranked.slice(0, count);
-  const kept = new Map<number, Pod>();
+  const kept = new Map<number, Stored<Pod>>();
   for (const pod of ranked) {
     const index = indexOf(pod);
     // Of two pods of an index the one that is ranked last stays.
@@ -61,7 +66,7 @@ function surplusPods(job: Job, active: readonly Pod[], count: number, nowMs: num
 }
 
 /** The first indexes that have neither ended nor a pod. */
-function pendingIndexes(job: Job, count: JobCount, most: number): number[] {
+function pendingIndexes(job: Stored<Job>, count: JobCount, most: number): number[] {
   const taken = new Set(count.active.map(indexOf));
   if (replacesFailedOnly(job)) for (const pod of count.terminating) taken.add(indexOf(pod));
   const pending: number[] = [];
@@ -72,7 +77,7 @@ function pendingIndexes(job: Job, count: JobCount, most: number): number[] {
 }
 
 /** Each index waits for its own failures only. */
-function planIndependentIndexes(job: Job, count: JobCount, most: number, nowMs: number): PodWork {
+function planIndependentIndexes(job: Stored<Job>, count: JobCount, most: number, nowMs: number): PodWork {
   const create: number[] = [];
   let requeueAfterMs = Infinity;
   for (const index of pendingIndexes(job, count, most)) {

@@ -2,7 +2,7 @@
  * The status of a Job. The end of a pod is counted in three steps: its uid is noted, then its finalizer goes, then the number
  * goes up and the uid is dropped. Whatever is lost in between, each end is counted exactly once.
  */
-import { findCondition, isBeingDeleted, type Job, type Pod } from '@naru/api';
+import { findCondition, isBeingDeleted, type Job, type Pod, type Stored } from '@naru/api';
 import { withoutZeros } from '../../without-zeros.ts';
 import { hasValidIndex, isPodFailed, uidOf, type JobCount, type ObservedJob } from './counting.ts';
 import { formatIndexes, indexOf } from './indexes.ts';
@@ -29,7 +29,7 @@ export interface JobProgress {
 interface StatusPlan {
   readonly status: JobStatus;
   /** Their end is noted in this status: once it is written they may lose their finalizer. */
-  readonly untrack: readonly Pod[];
+  readonly untrack: readonly Stored<Pod>[];
 }
 
 export function planStatus(observed: ObservedJob, count: JobCount, progress: JobProgress): StatusPlan {
@@ -41,7 +41,7 @@ export function planStatus(observed: ObservedJob, count: JobCount, progress: Job
     failed: [...(stored.uncountedTerminatedPods?.failed ?? [])],
   };
   const known = new Set([...noted.succeeded, ...noted.failed]);
-  const untrack: Pod[] = [];
+  const untrack: Stored<Pod>[] = [];
   for (const pod of count.tracked) {
     if (untrack.length >= UNCOUNTED_MAX) break;
     if (!mayGo(job, pod, count, progress)) continue;
@@ -96,7 +96,7 @@ export function planSettled(
 }
 
 /** Counts the noted ends of pods that have lost their finalizer. */
-function settle(job: Job, status: JobStatus, tracked: ReadonlySet<string>): JobStatus {
+function settle(job: Stored<Job>, status: JobStatus, tracked: ReadonlySet<string>): JobStatus {
   const { succeeded = [], failed = [] } = status.uncountedTerminatedPods ?? {};
   const left = {
     succeeded: succeeded.filter((uid) => tracked.has(uid)),
@@ -122,14 +122,18 @@ function uncounted({ succeeded, failed }: { readonly succeeded: string[]; readon
 }
 
 /** Whether the pod's end is known. One that failed is kept until its successor has taken over the count of its index. */
-function mayGo(job: Job, pod: Pod, { awaitingReplacement }: JobCount, { ended }: JobProgress): boolean {
+function mayGo(job: Stored<Job>, pod: Stored<Pod>, { awaitingReplacement }: JobCount, { ended }: JobProgress): boolean {
   if (isBeingDeleted(job) || ended || pod.status?.phase === 'Succeeded') return true;
   const index = indexOf(pod);
   const kept = index !== undefined && awaitingReplacement.get(index) === pod;
   return isPodFailed(job, pod) && !kept;
 }
 
-function endOf(job: Job, pod: Pod, { outcome, ended }: JobProgress): 'succeeded' | 'failed' | undefined {
+function endOf(
+  job: Stored<Job>,
+  pod: Stored<Pod>,
+  { outcome, ended }: JobProgress,
+): 'succeeded' | 'failed' | undefined {
   // Indexes are counted themselves.
   if (pod.status?.phase === 'Succeeded') return isIndexed(job) ? undefined : 'succeeded';
   // What still ran when the Job failed has failed with it.
@@ -137,7 +141,7 @@ function endOf(job: Job, pod: Pod, { outcome, ended }: JobProgress): 'succeeded'
   return failed && hasValidIndex(job, pod) && judgeFailure(job, pod).counts ? 'failed' : undefined;
 }
 
-function withSuspension(job: Job, conditions: JobCondition[], now: string): JobCondition[] {
+function withSuspension(job: Stored<Job>, conditions: JobCondition[], now: string): JobCondition[] {
   if (isSuspended(job)) {
     const suspended = { type: 'Suspended', status: 'True', reason: 'JobSuspended', message: 'Job suspended' };
     return withCondition(conditions, suspended, now);

@@ -1,5 +1,13 @@
 /** How many pods a metric asks for (upstream's replica calculator). Amounts are thousandths, as metrics have them. */
-import { longRunningContainers, parseQuantity, parseTime, podRequests, requestsAsWhole, type Pod } from '@naru/api';
+import {
+  longRunningContainers,
+  parseQuantity,
+  parseTime,
+  podRequests,
+  requestsAsWhole,
+  type Pod,
+  type Stored,
+} from '@naru/api';
 import { isPodReady } from '../../pod/plan/pod-state.ts';
 
 export interface PodMetric {
@@ -54,7 +62,7 @@ const sum = (values: Iterable<number>): number => Iterator.from(values).reduce((
 
 /** For an average amount per pod. @throws Error with the reason why nothing can be said. */
 export function replicasForAverage(
-  input: { readonly currentReplicas: number; readonly pods: readonly Pod[]; readonly metrics: PodMetrics },
+  input: { readonly currentReplicas: number; readonly pods: readonly Stored<Pod>[]; readonly metrics: PodMetrics },
   target: { readonly average: number; readonly resource?: string },
   options: CalculatorOptions,
 ): Proposal {
@@ -75,12 +83,12 @@ export function replicasForAverage(
 
 /** For a percentage of what pods request. @throws Error with the reason why nothing can be said. */
 export function replicasForUtilization(
-  input: { readonly currentReplicas: number; readonly pods: readonly Pod[]; readonly metrics: PodMetrics },
+  input: { readonly currentReplicas: number; readonly pods: readonly Stored<Pod>[]; readonly metrics: PodMetrics },
   target: { readonly percent: number; readonly resource: string; readonly container?: string | undefined },
   options: CalculatorOptions,
 ): Proposal {
   const { percent, resource, container } = target;
-  const requests = new Map(input.pods.map((pod) => [pod.metadata.name ?? '', requestOf(pod, resource, container)]));
+  const requests = new Map(input.pods.map((pod) => [pod.metadata.name, requestOf(pod, resource, container)]));
   return replicasFor(
     input,
     {
@@ -99,7 +107,7 @@ export function replicasForUtilization(
   );
 }
 
-function requestOf(pod: Pod, resource: string, container: string | undefined): number {
+function requestOf(pod: Stored<Pod>, resource: string, container: string | undefined): number {
   if (container === undefined && requestsAsWhole(pod.spec)) {
     const request = podRequests(pod.spec).get(resource);
     if (request === undefined) throw new Error(`missing pod-level request for ${resource} in Pod ${pod.metadata.name}`);
@@ -122,7 +130,7 @@ function replicasFor(
     currentReplicas,
     pods,
     metrics,
-  }: { readonly currentReplicas: number; readonly pods: readonly Pod[]; readonly metrics: PodMetrics },
+  }: { readonly currentReplicas: number; readonly pods: readonly Stored<Pod>[]; readonly metrics: PodMetrics },
   target: Target,
   options: CalculatorOptions,
 ): Proposal {
@@ -146,14 +154,14 @@ function replicasFor(
 }
 
 function groupPods(
-  pods: readonly Pod[],
+  pods: readonly Stored<Pod>[],
   metrics: PodMetrics,
   resource: string,
   options: CalculatorOptions,
 ): { readonly ready: readonly string[]; readonly unready: readonly string[]; readonly missing: readonly string[] } {
   const groups = { ready: [] as string[], unready: [] as string[], missing: [] as string[] };
   for (const pod of pods) {
-    const { name = '', deletionTimestamp } = pod.metadata;
+    const { name, deletionTimestamp } = pod.metadata;
     if (deletionTimestamp !== undefined || pod.status?.phase === 'Failed') continue;
     const metric = metrics.get(name);
     if (pod.status?.phase === 'Pending') groups.unready.push(name);
@@ -165,7 +173,7 @@ function groupPods(
 }
 
 /** What a pod's start costs says nothing about its load. */
-function isStarting(pod: Pod, metric: PodMetric, options: CalculatorOptions): boolean {
+function isStarting(pod: Stored<Pod>, metric: PodMetric, options: CalculatorOptions): boolean {
   const { nowMs, cpuInitializationPeriodMs, initialReadinessDelayMs } = options;
   const startedAt = parseTime(pod.status?.startTime);
   const condition = pod.status?.conditions?.find(({ type }) => type === 'Ready');
@@ -179,7 +187,7 @@ function isStarting(pod: Pod, metric: PodMetric, options: CalculatorOptions): bo
 
 /** For one value for all pods together. */
 export function replicasForTotal(
-  { currentReplicas, pods }: { readonly currentReplicas: number; readonly pods: readonly Pod[] },
+  { currentReplicas, pods }: { readonly currentReplicas: number; readonly pods: readonly Stored<Pod>[] },
   { value, target }: { readonly value: number; readonly target: number },
   { tolerance }: Pick<CalculatorOptions, 'tolerance'>,
 ): Proposal {

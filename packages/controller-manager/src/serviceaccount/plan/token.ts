@@ -1,5 +1,12 @@
 /** Secrets with a ServiceAccount's token (type kubernetes.io/service-account-token). */
-import { secretTypes, wellKnownAnnotations, type Secret, type ServiceAccount } from '@naru/api';
+import {
+  namespaceOf,
+  secretTypes,
+  wellKnownAnnotations,
+  type Secret,
+  type ServiceAccount,
+  type Stored,
+} from '@naru/api';
 
 const ACCOUNT_UID = 'kubernetes.io/service-account.uid';
 const ISSUER = 'kubernetes/serviceaccount';
@@ -13,8 +20,8 @@ type TokenSecretPlan =
 
 /** What becomes of a token Secret, given the account that it names. */
 export function planTokenSecret(
-  secret: Secret,
-  account: ServiceAccount | undefined,
+  secret: Stored<Secret>,
+  account: Stored<ServiceAccount> | undefined,
   rootCa: string | undefined,
 ): TokenSecretPlan {
   const { metadata, data = {} } = secret;
@@ -22,7 +29,7 @@ export function planTokenSecret(
   const wanted = metadata.annotations?.[ACCOUNT_UID] ?? '';
   if (account === undefined || (wanted !== '' && wanted !== uid)) return { type: 'delete' };
   const filled = { ...data };
-  const namespace = metadata.namespace ?? '';
+  const namespace = namespaceOf({ metadata });
   if (rootCa !== undefined) filled['ca.crt'] = encode(rootCa);
   filled['namespace'] = encode(namespace);
   const needsToken = (data['token'] ?? '') === '';
@@ -30,16 +37,16 @@ export function planTokenSecret(
   if (isSame) return { type: 'none' };
   const annotations = {
     ...metadata.annotations,
-    [wellKnownAnnotations.serviceAccountName]: account.metadata.name ?? '',
+    [wellKnownAnnotations.serviceAccountName]: account.metadata.name,
     [ACCOUNT_UID]: uid,
   };
   const claims = {
     iss: ISSUER,
     [`${CLAIMS}/namespace`]: namespace,
-    [`${CLAIMS}/secret.name`]: metadata.name ?? '',
-    [`${CLAIMS}/service-account.name`]: account.metadata.name ?? '',
+    [`${CLAIMS}/secret.name`]: metadata.name,
+    [`${CLAIMS}/service-account.name`]: account.metadata.name,
     [`${CLAIMS}/service-account.uid`]: uid,
-    sub: `system:serviceaccount:${namespace}:${account.metadata.name ?? ''}`,
+    sub: `system:serviceaccount:${namespace}:${account.metadata.name}`,
   };
   return {
     type: 'fill',
@@ -63,15 +70,15 @@ export function isTokenOf(secret: Secret, { metadata }: ServiceAccount): boolean
 }
 
 /** The Secret that an account without a token gets, its token still missing. */
-export function newTokenSecret({ metadata }: ServiceAccount, name: string): Secret {
+export function newTokenSecret({ metadata }: Stored<ServiceAccount>, name: string): Secret {
   const annotations = {
-    [wellKnownAnnotations.serviceAccountName]: metadata.name ?? '',
-    [ACCOUNT_UID]: metadata.uid ?? '',
+    [wellKnownAnnotations.serviceAccountName]: metadata.name,
+    [ACCOUNT_UID]: metadata.uid,
   };
   return {
     apiVersion: 'v1',
     kind: 'Secret',
-    metadata: { name, namespace: metadata.namespace ?? '', annotations },
+    metadata: { name, namespace: namespaceOf({ metadata }), annotations },
     type: secretTypes.serviceAccountToken,
     data: {},
   };

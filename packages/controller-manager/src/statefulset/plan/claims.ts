@@ -3,29 +3,32 @@ import {
   controllerOf,
   equalJson,
   isBeingDeleted,
+  namespaceOf,
   newControllerRef,
   pods,
   statefulSets,
+  type Named,
   type OwnerReference,
   type PersistentVolumeClaim,
   type Pod,
   type StatefulSet,
+  type Stored,
 } from '@naru/api';
 import { hasOrdinal, parsePodName } from './identity.ts';
 
 type ClaimTemplate = NonNullable<NonNullable<StatefulSet['spec']>['volumeClaimTemplates']>[number];
 
-const templatesOf = ({ spec }: StatefulSet): readonly ClaimTemplate[] => spec?.volumeClaimTemplates ?? [];
+const templatesOf = ({ spec }: Stored<StatefulSet>): readonly ClaimTemplate[] => spec?.volumeClaimTemplates ?? [];
 
 /** The claims of the set's pod of this name, by the names of its volumes. */
-export function claimNames(statefulSet: StatefulSet, podName: string): ReadonlyMap<string, string> {
+export function claimNames(statefulSet: Stored<StatefulSet>, podName: string): ReadonlyMap<string, string> {
   return new Map(
     templatesOf(statefulSet).map(({ metadata }) => [metadata?.name ?? '', `${metadata?.name}-${podName}`]),
   );
 }
 
 /** The claims that a new pod needs. */
-export function claimsFor(statefulSet: StatefulSet, podName: string): PersistentVolumeClaim[] {
+export function claimsFor(statefulSet: Stored<StatefulSet>, podName: string): Named<PersistentVolumeClaim>[] {
   const { spec, metadata } = statefulSet;
   return templatesOf(statefulSet).map((template) => ({
     apiVersion: 'v1',
@@ -33,7 +36,7 @@ export function claimsFor(statefulSet: StatefulSet, podName: string): Persistent
     metadata: {
       ...template.metadata,
       name: `${template.metadata?.name}-${podName}`,
-      namespace: metadata.namespace ?? '',
+      namespace: namespaceOf({ metadata }),
       labels: { ...template.metadata?.labels, ...spec?.selector.matchLabels },
       ...(deletesWith(statefulSet, 'whenDeleted')
         ? { ownerReferences: [newControllerRef(statefulSet, statefulSets)] }
@@ -43,7 +46,7 @@ export function claimsFor(statefulSet: StatefulSet, podName: string): Persistent
   }));
 }
 
-function deletesWith({ spec }: StatefulSet, event: 'whenDeleted' | 'whenScaled'): boolean {
+function deletesWith({ spec }: Stored<StatefulSet>, event: 'whenDeleted' | 'whenScaled'): boolean {
   return spec?.persistentVolumeClaimRetentionPolicy?.[event] === 'Delete';
 }
 
@@ -52,8 +55,8 @@ function deletesWith({ spec }: StatefulSet, event: 'whenDeleted' | 'whenScaled')
  * when that is scaled away, else the set. One that somebody else controls is theirs.
  */
 export function planClaimOwners(
-  statefulSet: StatefulSet,
-  pod: Pod,
+  statefulSet: Stored<StatefulSet>,
+  pod: Stored<Pod>,
   { metadata }: PersistentVolumeClaim,
 ): OwnerReference[] | undefined {
   const present = metadata.ownerReferences ?? [];
@@ -62,7 +65,7 @@ export function planClaimOwners(
     (kind === pods.kind && name === pod.metadata.name);
   const others = present.filter((each) => !isOurs(each));
   const owners = [...others];
-  const { ordinal = -1 } = parsePodName(pod.metadata.name ?? '') ?? {};
+  const { ordinal = -1 } = parsePodName(pod.metadata.name) ?? {};
   if (!others.some(({ controller }) => controller === true)) {
     const scaledAway = !hasOrdinal(statefulSet, ordinal);
     if (scaledAway && deletesWith(statefulSet, 'whenScaled')) owners.push(newControllerRef(pod, pods));

@@ -1,12 +1,26 @@
 /** The pod of a StatefulSet's ordinal. */
-import { newControllerRef, statefulSets, type ControllerRevision, type Pod, type StatefulSet } from '@naru/api';
+import {
+  namespaceOf,
+  newControllerRef,
+  statefulSets,
+  type ControllerRevision,
+  type Named,
+  type Pod,
+  type StatefulSet,
+  type Stored,
+} from '@naru/api';
 import { HASH_LABEL, templateOf } from '../../history/plan.ts';
 import { claimNames } from './claims.ts';
 import { identityLabels } from './identity.ts';
 
-export function podOf(statefulSet: StatefulSet, ordinal: number, revision: ControllerRevision): Pod {
+export function podOf(
+  statefulSet: Stored<StatefulSet>,
+  ordinal: number,
+  revision: Named<ControllerRevision>,
+): Named<Pod> {
   const template = templateOf(revision);
-  const { name: setName = '', namespace = '' } = statefulSet.metadata;
+  const { name: setName } = statefulSet.metadata;
+  const namespace = namespaceOf(statefulSet);
   const name = `${setName}-${ordinal}`;
   const claims = claimNames(statefulSet, name);
   const volumes = [
@@ -25,7 +39,7 @@ export function podOf(statefulSet: StatefulSet, ordinal: number, revision: Contr
       // Names nothing where there is a `name`, but tells readers whose pods these are.
       generateName: `${setName}-`,
       namespace,
-      labels: { ...labels, ...identityLabels(name, ordinal), [HASH_LABEL]: revision.metadata.name ?? '' },
+      labels: { ...labels, ...identityLabels(name, ordinal), [HASH_LABEL]: revision.metadata.name },
       ...(annotations === undefined ? {} : { annotations }),
       ...(finalizers === undefined ? {} : { finalizers }),
       ownerReferences: [newControllerRef(statefulSet, statefulSets)],

@@ -15,8 +15,8 @@ export function planStatus({
   nowMs,
 }: ObservedStatefulSet): StatefulSetStatus {
   const minReadySeconds = statefulSet.spec?.minReadySeconds ?? 0;
-  const current = currentRevision.metadata.name ?? '';
-  const update = updateRevision.metadata.name ?? '';
+  const current = currentRevision.metadata.name;
+  const update = updateRevision.metadata.name;
   const ours = pods.filter((pod) => ordinalOf(statefulSet, pod) !== undefined && !isPodTerminal(pod));
   const ready = ours.filter((pod) => isPodReady(pod));
   const of = (revision: string): number =>
