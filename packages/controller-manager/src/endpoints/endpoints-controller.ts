@@ -16,7 +16,7 @@ import {
 } from '@naru/api';
 import { Controller, type Informer } from '@naru/client';
 import type { ControllerContext, ControlLoop } from '../controller-context.ts';
-import { endpointChanged, ServiceSelection } from '../endpointslice/service-selection.ts';
+import { enqueueAffectedServices } from '../endpointslice/service-selection.ts';
 import { TriggerTimes } from '../endpointslice/trigger-times.ts';
 import { isNamespaceTerminating } from '../namespace/terminating.ts';
 import { planEndpoints } from './plan.ts';
@@ -43,19 +43,7 @@ export class EndpointsController implements ControlLoop {
       reconcile: async (key, { signal }) => await this.#reconcile(key, signal),
     });
     const { queue } = this.#controller;
-    const enqueue = (service: Stored<Service>): void => queue.add(keyOf(service));
-    this.#services.addHandlers({ added: enqueue, updated: enqueue, deleted: enqueue });
-    const selection = new ServiceSelection(this.#services);
-    const podChanged = (pod: Stored<Pod>): void => {
-      for (const key of selection.servicesOf(namespaceOf(pod), pod.metadata.labels)) queue.add(key);
-    };
-    this.#pods.addHandlers({
-      added: podChanged,
-      updated: (pod, old) => {
-        if (endpointChanged(pod, old)) for (const key of selection.affectedBy(pod, old)) queue.add(key);
-      },
-      deleted: podChanged,
-    });
+    enqueueAffectedServices(this.#services, this.#pods, (key) => queue.add(key));
     // Also what a Service left behind that was deleted while nobody looked.
     const present = (each: Stored<Endpoints>): void => {
       if (this.#services.get(namespaceOf(each), each.metadata.name)?.spec?.selector !== undefined)

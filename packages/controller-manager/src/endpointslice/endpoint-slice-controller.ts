@@ -1,7 +1,5 @@
 import {
   endpointSlices,
-  keyOf,
-  namespaceOf,
   nodes,
   pods,
   selectorFromSet,
@@ -19,7 +17,7 @@ import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { isNamespaceTerminating } from '../namespace/terminating.ts';
 import { CONTROLLER_NAME, planEndpointSlices } from './plan.ts';
-import { endpointChanged, ServiceSelection } from './service-selection.ts';
+import { enqueueAffectedServices } from './service-selection.ts';
 import { SliceTracker } from './slice-tracker.ts';
 import { TriggerTimes } from './trigger-times.ts';
 import { writeSlices } from './write-slices.ts';
@@ -47,19 +45,7 @@ export class EndpointSliceController extends KeyedLoop {
       indexers: { [BY_SERVICE]: (slice) => (isManaged(slice) ? [serviceKeyOf(slice)] : []) },
     });
     const { queue } = this;
-    const enqueue = (service: Stored<Service>): void => queue.add(keyOf(service));
-    this.#services.addHandlers({ added: enqueue, updated: enqueue, deleted: enqueue });
-    const selection = new ServiceSelection(this.#services);
-    const podChanged = (pod: Stored<Pod>): void => {
-      for (const key of selection.servicesOf(namespaceOf(pod), pod.metadata.labels)) queue.add(key);
-    };
-    this.#pods.addHandlers({
-      added: podChanged,
-      updated: (pod, old) => {
-        if (endpointChanged(pod, old)) for (const key of selection.affectedBy(pod, old)) queue.add(key);
-      },
-      deleted: podChanged,
-    });
+    const podChanged = enqueueAffectedServices(this.#services, this.#pods, (key) => queue.add(key));
     this.#slices.addHandlers({
       added: (slice) => this.#sliceChanged(slice),
       updated: (slice) => this.#sliceChanged(slice),

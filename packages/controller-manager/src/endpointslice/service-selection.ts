@@ -7,12 +7,36 @@ import {
   type Pod,
   type Selector,
   type Service,
-  type Stored,
 } from '@naru/api';
 import type { Informer } from '@naru/client';
 
+/**
+ * Calls `enqueue` with the key of each Service whose endpoints may have changed, because it or one of its pods did.
+ * @returns a function that enqueues a pod's Services, for changes that are not pod events.
+ */
+export function enqueueAffectedServices(
+  services: Informer<Service>,
+  pods: Informer<Pod>,
+  enqueue: (key: string) => void,
+): (pod: Pod) => void {
+  const serviceChanged = (service: Service): void => enqueue(keyOf(service));
+  services.addHandlers({ added: serviceChanged, updated: serviceChanged, deleted: serviceChanged });
+  const selection = new ServiceSelection(services);
+  const podChanged = (pod: Pod): void => {
+    for (const key of selection.servicesOf(namespaceOf(pod), pod.metadata.labels)) enqueue(key);
+  };
+  pods.addHandlers({
+    added: podChanged,
+    updated: (pod, old) => {
+      if (endpointChanged(pod, old)) for (const key of selection.affectedBy(pod, old)) enqueue(key);
+    },
+    deleted: podChanged,
+  });
+  return podChanged;
+}
+
 /** Finds, for pods, the Services that select them. Selectors are kept, parsed, per Service and namespace. */
-export class ServiceSelection {
+class ServiceSelection {
   readonly #byNamespace = new Map<string, Map<string, Selector>>();
 
   constructor(informer: Informer<Service>) {
@@ -31,14 +55,14 @@ export class ServiceSelection {
   }
 
   /** Keys of the Services that a pod's change concerns. */
-  affectedBy(pod: Stored<Pod>, old: Stored<Pod>): string[] {
+  affectedBy(pod: Pod, old: Pod): string[] {
     const namespace = namespaceOf(pod);
     const now = this.servicesOf(namespace, pod.metadata.labels);
     if (equalJson(pod.metadata.labels, old.metadata.labels)) return now;
     return [...new Set([...now, ...this.servicesOf(namespace, old.metadata.labels)])];
   }
 
-  #set(service: Stored<Service>): void {
+  #set(service: Service): void {
     const key = keyOf(service);
     const selector = service.spec?.selector;
     // Services without a selector have endpoints that others make.
@@ -60,11 +84,11 @@ export class ServiceSelection {
 }
 
 /** Whether a pod's change can change its endpoint. */
-export function endpointChanged(pod: Stored<Pod>, old: Stored<Pod>): boolean {
+export function endpointChanged(pod: Pod, old: Pod): boolean {
   return endpointFacts(pod) !== endpointFacts(old);
 }
 
-function endpointFacts({ metadata, spec, status }: Stored<Pod>): string {
+function endpointFacts({ metadata, spec, status }: Pod): string {
   const ready = status?.conditions?.find(({ type }) => type === 'Ready')?.status;
   return JSON.stringify([
     metadata.labels,
