@@ -16,7 +16,6 @@ import {
 } from '@naru/api';
 import type { Clock, Logger } from '@naru/component';
 import type { EtcdClient } from '@naru/etcd-client';
-import { randomUUID } from 'node:crypto';
 import type { ResourceStack } from './registry/resource-stack.ts';
 import { loopbackContext } from './request/request-context.ts';
 import { prefixEnd } from './storage/keys.ts';
@@ -34,6 +33,8 @@ interface KubernetesServiceOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly etcdPrefix: string;
+  /** Distinguishes servers that share an address and a port through SO_REUSEPORT. */
+  readonly id: string;
   /** This server's address and port. */
   readonly address: string;
   readonly port: () => number;
@@ -43,8 +44,6 @@ interface KubernetesServiceOptions {
 export class KubernetesService {
   readonly #options: KubernetesServiceOptions;
   readonly #prefix: string;
-  /** Servers that share an address and a port, by SO_REUSEPORT, are told apart. */
-  readonly #id = randomUUID();
   #lease: bigint | undefined;
 
   constructor(options: KubernetesServiceOptions) {
@@ -77,7 +76,7 @@ export class KubernetesService {
   }
 
   get #ownKey(): string {
-    return `${this.#prefix}${this.#options.address}/${this.#id}`;
+    return `${this.#prefix}${this.#options.address}/${this.#options.id}`;
   }
 
   async #keepAlive(): Promise<void> {

@@ -33,6 +33,7 @@ interface SecurityOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly random: () => number;
+  readonly uuid: () => string;
 }
 
 /** What can be made before there are caches. @throws UsageError. */
@@ -113,6 +114,7 @@ export function createIdentity(
     publicKeys,
     store,
     clock,
+    uuid: options.uuid,
   });
   const configured = new ConfiguredIssuers(options);
   configured.use(config.authenticationConfig?.jwt ?? []);

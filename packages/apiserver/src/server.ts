@@ -1,6 +1,6 @@
 /** Wires the API server: store, caches, registries, security, HTTP. */
 import { builtInResources, customResourceDefinitions, newStatusError, podDisruptionBudgets, services } from '@naru/api';
-import { backoffMs, DynamicTls, kubernetesVersion, type Clock, type Component, type Logger } from '@naru/component';
+import { backoffMs, DynamicTls, kubernetesVersion, type Component, type Environment } from '@naru/component';
 import { EtcdClient } from '@naru/etcd-client';
 import type { FastifyInstance } from 'fastify';
 import { Aggregator } from './aggregation/aggregator.ts';
@@ -15,7 +15,8 @@ import { createBootstrapObjects } from './bootstrap.ts';
 import { FlowControl } from './flowcontrol/flow-control.ts';
 import { PolicyTypeChecks } from './admission/policies/policy-type-checks.ts';
 import { CustomResources } from './custom-resources/custom-resources.ts';
-import type { ApiserverConfig } from './config.ts';
+import { tlsCredentialsOf, withDynamicTls, type ApiserverConfig, type ApiserverStartOptions } from './config.ts';
+import { checkStoreEndpoints } from './endpoint-check.ts';
 import { KubernetesService } from './kubernetes-service.ts';
 import { createServiceAllocation, type ServiceAllocation } from './registry/allocator/service-allocation.ts';
 import { readyServiceCidrs } from './registry/allocator/service-cidrs.ts';
@@ -43,11 +44,8 @@ import type { ServedResources } from './server/handlers/served-resource.ts';
 import { SubresourceHandler } from './server/handlers/subresource-handler.ts';
 import { viewOf } from './server/negotiation/version-view.ts';
 
-export interface ApiServerOptions {
+interface ServerOptions extends Omit<Environment, 'signal'> {
   readonly config: ApiserverConfig;
-  readonly logger: Logger;
-  readonly clock: Clock;
-  readonly random: () => number;
 }
 
 /** How often watches that want bookmarks get one: often enough to show clients, within upstream's 45 s, that this server lives. */
@@ -71,8 +69,24 @@ function notReady(): Error {
   });
 }
 
-export class ApiServer implements Component {
-  readonly #options: ApiServerOptions;
+/**
+ * Starts an API server, and resolves when it is ready. It waits for the store until `environment.signal` aborts.
+ * @throws UsageError for an invalid option, or if no store endpoint can ever be used.
+ */
+export async function start(options: ApiserverStartOptions, environment: Environment): Promise<KubeApiserver> {
+  const { signal, ...dependencies } = environment;
+  const server = new KubeApiserver({ ...dependencies, config: withDynamicTls(options) });
+  try {
+    await server.start(AbortSignal.any([signal, server.checkEndpoints()]));
+  } catch (error) {
+    await server[Symbol.asyncDispose]();
+    throw error;
+  }
+  return server;
+}
+
+export class KubeApiserver implements Component {
+  readonly #options: ServerOptions;
   readonly #client: EtcdClient;
   readonly #stack: ResourceStack;
   readonly #documents: ApiDocuments;
@@ -97,16 +111,16 @@ export class ApiServer implements Component {
   /** Nobody new comes; whoever is answered is asked to go elsewhere. */
   #leaving = false;
   /** What runs beside the requests until `#stop`. */
-  #running: Promise<void>[] = [];
+  readonly #running: Promise<void>[] = [];
   #bootstrapped = false;
   readonly #ready = Promise.withResolvers<void>();
   #port = 0;
 
-  constructor(options: ApiServerOptions) {
+  constructor(options: ServerOptions) {
     this.#options = options;
-    const { config, logger, clock, random } = options;
+    const { config, logger, clock, random, uuid } = options;
     this.#client = new EtcdClient({ endpoints: config.etcdServers, tls: config.etcdTls });
-    const store = new ObjectStore(this.#client, config.encryption, toStoredJson);
+    const store = new ObjectStore(this.#client, clock, config.encryption, toStoredJson);
     this.#allocation = createServiceAllocation({
       store,
       clusterIpRange: config.serviceClusterIpRange,
@@ -114,10 +128,11 @@ export class ApiServer implements Component {
       nodePortRange: config.serviceNodePortRange,
       preferredNodePortRange: config.serviceNodePortPreferredRange,
       random,
+      uuid,
       clock,
       logger,
     });
-    this.#webhooks = new WebhookClient({ endpointRouting: config.aggregator.endpointRouting, random });
+    this.#webhooks = new WebhookClient({ endpointRouting: config.aggregator.endpointRouting, random, uuid });
     const { authorizer, admission, follow } = createAccessControl(options, this.#webhooks);
     this.#flowControl = new FlowControl({
       ...options,
@@ -131,6 +146,7 @@ export class ApiServer implements Component {
       clock,
       logger,
       random,
+      uuid,
       eventTtlMs: config.eventTtlMs,
       etcdPrefix: config.etcdPrefix,
       registrations: builtInResources.filter((each) => each.stored && viewOf(each) === undefined).map(registrationFor),
@@ -190,7 +206,7 @@ export class ApiServer implements Component {
       issuerDiscovery,
     });
     return createHttpServer({
-      tls: config.tls,
+      tls: config.tls && { ...config.tls, requestHeaderCa: config.requestHeader?.clientCa },
       authenticator,
       authorizer,
       logger,
@@ -242,11 +258,11 @@ export class ApiServer implements Component {
   }
 
   #newAuditor(): Auditor | undefined {
-    const { config, logger, clock } = this.#options;
+    const { config, logger, clock, uuid } = this.#options;
     if (config.audit === undefined) return undefined;
     const { policy, log } = config.audit;
     this.#auditLog = new AuditLog({ ...log, clock, logger });
-    return new Auditor(policy, this.#auditLog, clock);
+    return new Auditor(policy, this.#auditLog, { clock, uuid });
   }
 
   get stopDelayMs(): number {
@@ -257,27 +273,39 @@ export class ApiServer implements Component {
     return this.#port;
   }
 
+  /** Diagnoses the store's endpoints in the background. The returned signal aborts if none of them can ever be used. */
+  checkEndpoints(): AbortSignal {
+    const unusable = new AbortController();
+    this.#running.push(
+      checkStoreEndpoints(this.#options, this.#stop.signal).catch((error: unknown) => unusable.abort(error)),
+    );
+    return unusable.signal;
+  }
+
   /** Listens at once, so that health can be asked; serves the API when the caches are filled. */
   async start(abort?: AbortSignal): Promise<void> {
     const { config, logger, clock } = this.#options;
     const { signal } = this.#stop;
-    const background = [
+    this.#running.push(
       this.#stack.run(signal),
       this.#custom.run(signal),
       this.#followConfiguration(signal),
       this.#tendCaches(signal),
       runCompactor({ client: this.#client, clock, logger, intervalMs: config.compactionIntervalMs }, signal),
-      ...config.certificates.map(async (each) => await each.follow({ clock, logger }, signal)),
-    ];
-    this.#running = background;
+      ...tlsCredentialsOf(config).map(async (each) => await each.follow({ clock, logger }, signal)),
+    );
     await this.#http.ready();
     const [host = '0.0.0.0', ...others] = config.bindAddresses;
     this.#port = await this.#listeners.listen([host, ...others], config.port);
     logger.info({ host: config.bindAddresses.join(','), port: this.#port, purpose: 'api' }, 'listening');
     await this.#bootstrap(abort);
-    background.push(this.#allocation.repair.run(signal), this.#aggregator.run(signal), this.#flowControl.run(signal));
-    background.push(this.#policyTypes.run(signal));
-    if (config.reconcilesEndpoints) background.push(this.#joinService());
+    this.#running.push(
+      this.#allocation.repair.run(signal),
+      this.#aggregator.run(signal),
+      this.#flowControl.run(signal),
+    );
+    this.#running.push(this.#policyTypes.run(signal));
+    if (config.reconcilesEndpoints) this.#running.push(this.#joinService());
     this.#republishAuthentication();
     logger.info('ready');
   }
@@ -344,13 +372,14 @@ export class ApiServer implements Component {
   }
 
   async #joinService(): Promise<void> {
-    const { config, logger, clock } = this.#options;
+    const { config, logger, clock, uuid } = this.#options;
     const service = new KubernetesService({
       stack: this.#stack,
       client: this.#client,
       clock,
       logger,
       etcdPrefix: config.etcdPrefix,
+      id: uuid(),
       address: config.advertiseAddress,
       port: () => this.#port,
       clusterIp: this.#allocation.kubernetesServiceAddress,
@@ -423,6 +452,7 @@ export class ApiServer implements Component {
     await this.#kubelets[Symbol.asyncDispose]();
     await this.#webhooks[Symbol.asyncDispose]();
     await this.#auditLog?.[Symbol.asyncDispose]();
+    this.#stack.store[Symbol.dispose]();
     await this.#client[Symbol.asyncDispose]();
   }
 }

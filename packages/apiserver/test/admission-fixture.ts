@@ -1,6 +1,6 @@
 /** Admission plugins over objects in memory. */
 import { namespaces, serviceAccounts, type KubeObject, type Resource, type UnstructuredObject } from '@naru/api';
-import { VirtualClock } from '@naru/testkit';
+import { testEnvironment, VirtualClock } from '@naru/testkit';
 import type { AdmissionAttributes, AdmissionPlugin } from '../src/registry/admission.ts';
 import { createAdmissionPlugins } from '../src/admission/admission-plugins.ts';
 import { WebhookClient } from '../src/webhook/webhook-client.ts';
@@ -10,7 +10,7 @@ import { MemoryObjects } from './object-fixture.ts';
 export const alice: UserInfo = { name: 'alice', groups: ['system:authenticated'] };
 export const clock = new VirtualClock();
 const random = (): number => 0.5;
-const webhooks = new WebhookClient({ endpointRouting: true, random });
+const webhooks = new WebhookClient({ endpointRouting: true, random, uuid: testEnvironment().uuid });
 
 export function plugins(extra: Partial<Parameters<typeof createAdmissionPlugins>[0]> = {}): readonly AdmissionPlugin[] {
   return createAdmissionPlugins({ clock, random, webhooks, ...extra });

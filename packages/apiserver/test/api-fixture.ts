@@ -1,9 +1,7 @@
 /** An API server in this process on a store of its own, and a plain client for it. */
-import { parseFlags, silentLogger, systemClock } from '@naru/component';
-import type { Store } from '@naru/testkit';
-import { readConfig, type ApiserverConfig } from '../src/config.ts';
-import { apiserverFlags } from '../src/flags.ts';
-import { ApiServer } from '../src/server.ts';
+import { parseFlags, type Environment } from '@naru/component';
+import { testEnvironment, type Store } from '@naru/testkit';
+import { apiserverFlags, start, toOptions, type ApiserverStartOptions, type KubeApiserver } from '../src/index.ts';
 
 export { startStore, type Store } from '@naru/testkit';
 
@@ -47,15 +45,19 @@ export interface Event {
 }
 
 export class ApiFixture implements AsyncDisposable {
-  readonly server: ApiServer;
+  readonly server: KubeApiserver;
   readonly url: string;
 
-  private constructor(server: ApiServer) {
+  private constructor(server: KubeApiserver) {
     this.server = server;
     this.url = `http://127.0.0.1:${server.port}`;
   }
 
-  static async start(store: Store, changes: Partial<ApiserverConfig> = {}): Promise<ApiFixture> {
+  static async start(
+    store: Store,
+    changes: Partial<ApiserverStartOptions> = {},
+    environment: Environment = testEnvironment(),
+  ): Promise<ApiFixture> {
     const flags = parseFlags(apiserverFlags, [
       `--etcd-servers=${store.clientUrl}`,
       '--secure-port=0',
@@ -64,10 +66,7 @@ export class ApiFixture implements AsyncDisposable {
       '--disable-admission-plugins=ServiceAccount',
     ]);
     const tokens = 'admin,admin,admin,"system:masters"\njoe,joe,joe,""\n';
-    const config = { ...(await readConfig(flags)), tokens, ...changes };
-    const server = new ApiServer({ config, logger: silentLogger(), clock: systemClock, random: Math.random });
-    await server.start();
-    return new ApiFixture(server);
+    return new ApiFixture(await start({ ...(await toOptions(flags)), tokens, ...changes }, environment));
   }
 
   async request(method: string, path: string, options: RequestOptions = {}): Promise<Answer> {

@@ -1,6 +1,6 @@
 import { pods, secrets, serviceAccounts } from '@naru/api';
 import { decodeJwt, isJwtSignedBy, issueJwt } from '@naru/component';
-import { VirtualClock } from '@naru/testkit';
+import { testEnvironment, VirtualClock } from '@naru/testkit';
 import { generateKeyPairSync } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import t from 'tap';
@@ -26,7 +26,13 @@ function fixture() {
       metadata: { name: 'p', namespace: 'ns', uid: 'pod-uid' },
       spec: { serviceAccountName: 'sa', nodeName: 'n1', containers: [] },
     });
-  const tokens = new ServiceAccountTokens({ issuers: [issuer], signingKey: rsa.privateKey, store, clock });
+  const tokens = new ServiceAccountTokens({
+    issuers: [issuer],
+    signingKey: rsa.privateKey,
+    store,
+    clock,
+    uuid: testEnvironment().uuid,
+  });
   const account = {
     apiVersion: 'v1',
     kind: 'ServiceAccount',

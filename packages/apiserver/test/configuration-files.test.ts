@@ -1,8 +1,8 @@
 import { join } from 'node:path';
 import t from 'tap';
 import { parseFlags } from '@naru/component';
-import { readConfig, type ApiserverConfig } from '../src/config.ts';
-import { apiserverFlags } from '../src/flags.ts';
+import type { ApiserverConfig } from '../src/config.ts';
+import { apiserverFlags, toOptions } from '../src/flags.ts';
 
 const head = (kind: string): string => `apiVersion: apiserver.config.k8s.io/v1\nkind: ${kind}\n`;
 const podSecurity = 'apiVersion: pod-security.admission.config.k8s.io/v1, kind: PodSecurityConfiguration';
@@ -11,7 +11,7 @@ const webhook =
 
 async function load(flag: string, path: string): Promise<ApiserverConfig> {
   const others = ['--etcd-servers=http://127.0.0.1:1', '--audit-log-path=-'];
-  return await readConfig(parseFlags(apiserverFlags, [...others, `--${flag}=${path}`]));
+  return await toOptions(parseFlags(apiserverFlags, [...others, `--${flag}=${path}`]));
 }
 
 await t.test('errors name the flag, the file and the field', async (t) => {

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { connect, type AddressInfo } from 'node:net';
 import { silentLogger } from '@naru/component';
-import { eventually, VirtualClock } from '@naru/testkit';
+import { eventually, testEnvironment, VirtualClock } from '@naru/testkit';
 import t from 'tap';
 import { parseAuditPolicy } from '../src/audit/audit-policy.ts';
 import { Auditor } from '../src/audit/auditor.ts';
@@ -42,7 +42,7 @@ rules:
 - {level: RequestResponse}
 `),
   { write: (event) => void events.push(event as AuditEvent) },
-  clock,
+  testEnvironment({ clock }),
 );
 
 let handled: ApiRequest | undefined;

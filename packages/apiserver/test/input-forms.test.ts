@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
 import { parseFlags } from '@naru/component';
-import { readConfig, type ApiserverConfig } from '../src/config.ts';
-import { apiserverFlags } from '../src/flags.ts';
+import type { ApiserverConfig } from '../src/config.ts';
+import { apiserverFlags, toOptions } from '../src/flags.ts';
 import { readReviewWebhookConfig } from '../src/webhook/review-webhook.ts';
 import { parseAuditPolicy } from '../src/audit/audit-policy.ts';
 import { parseTokenFile } from '../src/authentication/token-file-authenticator.ts';
@@ -159,7 +159,7 @@ await t.test('files may be saved in any encoding of Unicode, with an end marker 
     return path;
   };
   const configOf = async (flag: string): Promise<ApiserverConfig> =>
-    await readConfig(parseFlags(apiserverFlags, ['--etcd-servers=http://127.0.0.1:1', `--${flag}=${path}`]));
+    await toOptions(parseFlags(apiserverFlags, ['--etcd-servers=http://127.0.0.1:1', `--${flag}=${path}`]));
   await save(
     'apiVersion: apiserver.config.k8s.io/v1\r\nkind: AuthorizationConfiguration\r\nauthorizers:\r\n- &r {type: RBAC, name: r}',
   );

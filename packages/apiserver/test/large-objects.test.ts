@@ -1,4 +1,5 @@
 /** Ranges and lists are bounded in bytes. test/interop/etcd-large-secrets.test.ts has the real sizes. */
+import { systemClock } from '@naru/component';
 import { PassThrough } from 'node:stream';
 import t from 'tap';
 import { secrets, type UnstructuredObject } from '@naru/api';
@@ -31,7 +32,7 @@ await t.test('a scan retries a page that is too large, and sees every key once a
   const keys = Array.from({ length: 100 }, (_, i) => `/scan/${String(i).padStart(3, '0')}`);
   for (const [i, key] of keys.entries())
     await client.put({ key: Buffer.from(key), value: Buffer.alloc(i < 60 ? 1 : 9000) });
-  const store = new ObjectStore(client);
+  const store = new ObjectStore(client, systemClock);
   const bytesMax = 100_000;
   const small: RangeReader = {
     range: async (start, end, options) => await store.range(start, end, { ...options, responseBytesMax: bytesMax }),

@@ -1,3 +1,4 @@
+import { systemClock } from '@naru/component';
 import { once } from 'node:events';
 import { createServer as createHttpServer } from 'node:http';
 import { connect, createServer, type AddressInfo } from 'node:net';
@@ -52,7 +53,7 @@ async function storeBehind(test: Test, fates: Fate[], onAnswerLost?: () => Promi
     await client[Symbol.asyncDispose]();
     proxy.close();
   });
-  return new ObjectStore(client);
+  return new ObjectStore(client, systemClock);
 }
 
 const direct = await storeBehind(t, []);
@@ -135,7 +136,7 @@ await t.test('where most members are down, that is what is said', async (t) => {
   t.teardown(() => alone.close());
   const left = `http://127.0.0.1:${(alone.address() as AddressInfo).port}`;
   await using client = new EtcdClient({ endpoints: [gone, left, gone] });
-  const store = new ObjectStore(client);
+  const store = new ObjectStore(client, systemClock);
   const message = /^2 of 3 members of the store are down/u;
   await t.rejects(store.create('/registry/a', Buffer.from('x')), { message });
   await t.rejects(store.get('/registry/a'), { message });

@@ -1,5 +1,5 @@
 import { silentLogger } from '@naru/component';
-import { SeededRandom, VirtualClock } from '@naru/testkit';
+import { SeededRandom, testEnvironment, VirtualClock } from '@naru/testkit';
 import type { UnstructuredObject } from '@naru/api';
 import t from 'tap';
 import type { AllocationStore } from '../src/registry/allocator/allocation-store.ts';
@@ -51,6 +51,7 @@ function serverOn(
     serviceCidrs,
     nodePortRange: '30000-30031',
     random: () => random.next(),
+    uuid: testEnvironment().uuid,
     clock: new VirtualClock(),
     logger: silentLogger(),
   });
@@ -234,6 +235,7 @@ const preferring = (store: MemoryStore, preferredNodePortRange: string) =>
     nodePortRange: '30000-32767',
     preferredNodePortRange,
     random: () => 0.5,
+    uuid: testEnvironment().uuid,
     clock: new VirtualClock(),
     logger: silentLogger(),
   });

@@ -1,4 +1,5 @@
 /** Requests while the watch cache does not follow the store: it lags, or the store was restored. */
+import { systemClock } from '@naru/component';
 import t from 'tap';
 import { EtcdClient } from '@naru/etcd-client';
 import { eventually } from '@naru/testkit';
@@ -61,7 +62,7 @@ for (const hasPassed of [false, true])
     await using api = await ApiFixture.start(proxy, { reconcilesEndpoints: false });
     await using from = new EtcdClient({ endpoints: [original.clientUrl] });
     await using to = new EtcdClient({ endpoints: [restored.clientUrl] });
-    for await (const { items } of scanRange(new ObjectStore(from), '/registry/namespaces/'))
+    for await (const { items } of scanRange(new ObjectStore(from, systemClock), '/registry/namespaces/'))
       for (const { key, value } of items) await to.put({ key: Buffer.from(key), value: value as Buffer });
     const undone = await api.request('POST', configMaps, { body: { metadata: { name: 'undone' } } });
     const oldRevision = Number(undone.body.metadata.resourceVersion);

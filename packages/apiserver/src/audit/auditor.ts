@@ -1,10 +1,9 @@
 /** What is logged of requests (audit.k8s.io/v1 Event). */
-import { randomUUID } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { isIP } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { formatMicroTime } from '@naru/api';
-import type { Clock } from '@naru/component';
+import type { Clock, Environment } from '@naru/component';
 import type { UserInfo } from '../authentication/authenticator.ts';
 import type { RequestInfo } from '../request/request-info.ts';
 import type { AuditLog } from './audit-log.ts';
@@ -41,11 +40,13 @@ export class Auditor {
   readonly #policy: AuditPolicy;
   readonly #log: Pick<AuditLog, 'write'>;
   readonly #clock: Clock;
+  readonly #uuid: () => string;
 
-  constructor(policy: AuditPolicy, log: Pick<AuditLog, 'write'>, clock: Clock) {
+  constructor(policy: AuditPolicy, log: Pick<AuditLog, 'write'>, { clock, uuid }: Pick<Environment, 'clock' | 'uuid'>) {
     this.#policy = policy;
     this.#log = log;
     this.#clock = clock;
+    this.#uuid = uuid;
   }
 
   /**
@@ -106,7 +107,7 @@ export class Auditor {
     user: UserInfo,
   ): (stage: AuditStage, more: object) => void {
     const given = raw.headers['audit-id'];
-    const auditID = typeof given === 'string' && given !== '' ? given : randomUUID();
+    const auditID = typeof given === 'string' && given !== '' ? given : this.#uuid();
     if (!response.headersSent) response.setHeader('audit-id', auditID);
     const received = formatMicroTime(this.#clock.now());
     return (stage, more) => {

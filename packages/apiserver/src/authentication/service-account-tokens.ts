@@ -1,6 +1,6 @@
 import { nodes, pods, secrets, serviceAccounts, type KubeObject, type Resource } from '@naru/api';
 import { decodeJwt, isJwtSignedBy, issueJwt, type Claims, type Clock } from '@naru/component';
-import { createPublicKey, randomUUID, type KeyObject } from 'node:crypto';
+import { createPublicKey, type KeyObject } from 'node:crypto';
 import type { StoredObjects } from '../cache/stored-objects.ts';
 import { serviceAccountUser, type UserInfo } from './authenticator.ts';
 
@@ -15,6 +15,7 @@ interface ServiceAccountTokenOptions {
   readonly publicKeys?: readonly KeyObject[];
   readonly store: StoredObjects;
   readonly clock: Clock;
+  readonly uuid: () => string;
 }
 
 export interface BoundObject {
@@ -91,7 +92,7 @@ export class ServiceAccountTokens {
       exp: now + subject.expirationSeconds,
       iat: now,
       iss: this.issuers[0] ?? '',
-      jti: randomUUID(),
+      jti: this.#options.uuid(),
       'kubernetes.io': {
         namespace,
         ...(bound?.kind === 'Node' ? { node: { name: bound.name, uid: bound.uid } } : {}),

@@ -1,5 +1,4 @@
 /** Conversion webhooks (k8s.io/apiextensions-apiserver/pkg/apiserver/conversion). */
-import { randomUUID } from 'node:crypto';
 import {
   apiVersionOf,
   cloneJson,
@@ -51,7 +50,7 @@ export function conversionWebhook(
     const [first] = objects;
     const isList = objects.length > 1;
     const what = `conversion webhook for ${first?.apiVersion ?? ''}, Kind=${isList ? listKind : (first?.kind ?? '')}`;
-    const uid = randomUUID();
+    const uid = options.client.newReviewUid();
     const version = conversionReviewVersions.find((each) => each === 'v1' || each === 'v1beta1');
     if (version === undefined) throw conversionError('no supported conversion review versions');
     const apiVersion = apiVersionOf({ group: 'apiextensions.k8s.io', version });

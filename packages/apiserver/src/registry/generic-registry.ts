@@ -1,5 +1,4 @@
 /** The generic registry: what create, get, update and patch mean for any kind (k8s.io/apiserver/pkg/registry/generic). */
-import { randomUUID } from 'node:crypto';
 import {
   cloneJson,
   equalJson,
@@ -81,6 +80,7 @@ export interface GenericRegistryOptions {
   readonly admission: readonly AdmissionPlugin[];
   readonly admissionStore: StoredObjects;
   readonly random: () => number;
+  readonly uuid: () => string;
   /** Lease of the kind's objects, for kinds that expire. */
   readonly lease?: (() => Promise<bigint>) | undefined;
 }
@@ -155,7 +155,7 @@ export class GenericRegistry {
     await this.#trackFields(object, undefined, context);
     const attributes = this.attributes('CREATE', '', object, undefined, context);
     await this.admit(attributes);
-    fillObjectMeta(object.metadata, { uid: randomUUID(), now: formatTime(context.nowMs) });
+    fillObjectMeta(object.metadata, { uid: this.#options.uuid(), now: formatTime(context.nowMs) });
     if (countsGenerations(resource)) object.metadata.generation = 1;
     if (strategy.prepareForCreate !== undefined) strategy.prepareForCreate(object, strategyContext(context));
     else if (this.#hasStatus) delete object['status'];

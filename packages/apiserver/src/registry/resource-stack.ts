@@ -22,6 +22,7 @@ interface ResourceStackOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly random: () => number;
+  readonly uuid: () => string;
   readonly eventTtlMs: number;
   readonly etcdPrefix: string;
   readonly registrations: readonly ResourceRegistration[];
@@ -89,7 +90,7 @@ export class ResourceStack {
     cache: WatchCache,
     own: Pick<GenericRegistryOptions, 'lease' | 'storageVersion' | 'equivalents' | 'versions'>,
   ): GenericRegistry {
-    const { hooksOf, admission, random } = this.#options;
+    const { hooksOf, admission, random, uuid } = this.#options;
     return new GenericRegistry({
       registration,
       hooks: hooksOf(registration.resource),
@@ -98,6 +99,7 @@ export class ResourceStack {
       admission,
       admissionStore: this.caches,
       random,
+      uuid,
       ...own,
     });
   }

@@ -8,7 +8,7 @@
  * the history up to there tells whether this one was applied.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { systemClock } from '@naru/component';
+import type { Clock } from '@naru/component';
 import {
   EtcdError,
   isEtcdError,
@@ -51,7 +51,7 @@ const RESEND_WITHIN_MS = 5_000;
 const RESENDS_MAX = 10;
 const RESEND_PAUSE_MS = 100;
 
-export class ObjectStore {
+export class ObjectStore implements Disposable {
   readonly #client: EtcdClient;
   readonly #encryption: Encryption | undefined;
   readonly #toJson: (value: Buffer) => Buffer;
@@ -65,12 +65,16 @@ export class ObjectStore {
   #nextRevisionRead: Promise<ResponseHeader> | undefined;
 
   /** `toJson` transcodes a decrypted value that another program wrote, or throws. */
-  constructor(client: EtcdClient, encryption?: Encryption, toJson = (value: Buffer): Buffer => value) {
+  constructor(client: EtcdClient, clock: Clock, encryption?: Encryption, toJson = (value: Buffer): Buffer => value) {
     this.#toJson = toJson;
     this.#client = client;
     this.#history = new CreationHistory(client);
-    this.#quorum = new QuorumMonitor(async () => await client.countMembers(), systemClock);
+    this.#quorum = new QuorumMonitor(async () => await client.countMembers(), clock);
     this.#encryption = encryption;
+  }
+
+  [Symbol.dispose](): void {
+    this.#quorum[Symbol.dispose]();
   }
 
   /** The revision in the store's last response. */

@@ -1,4 +1,4 @@
-import type { Clock } from '@naru/component';
+import type { Cancel, Clock } from '@naru/component';
 import { EtcdError, isEtcdError, type EtcdErrorCode } from '@naru/etcd';
 import type { MemberCount } from '@naru/etcd-client';
 
@@ -49,7 +49,7 @@ interface PendingCall {
  * Tells an outage of the store from a leader election. Calls wait an election out. Once probes have found no quorum for `OUTAGE_MS`,
  * pending calls are rejected, and new ones are rejected unsent until a probe finds quorum again.
  */
-export class QuorumMonitor {
+export class QuorumMonitor implements Disposable {
   readonly #countMembers: () => Promise<MemberCount>;
   readonly #clock: Clock;
   /** Oldest first. */
@@ -57,7 +57,8 @@ export class QuorumMonitor {
   /** Start of the first probe without quorum since the last sign of one. */
   #lostSinceMs: number | undefined;
   #probing: Promise<MemberCount> | undefined;
-  #isWatching = false;
+  #cancelTimer: Cancel | undefined;
+  #isDisposed = false;
 
   constructor(countMembers: () => Promise<MemberCount>, clock: Clock) {
     this.#countMembers = countMembers;
@@ -87,6 +88,11 @@ export class QuorumMonitor {
     return await promise;
   }
 
+  [Symbol.dispose](): void {
+    this.#isDisposed = true;
+    this.#cancelTimer?.();
+  }
+
   #isOutage(): boolean {
     return this.#lostSinceMs !== undefined && this.#clock.monotonic() - this.#lostSinceMs >= OUTAGE_MS;
   }
@@ -113,11 +119,10 @@ export class QuorumMonitor {
 
   /** One timer for all calls: most of them take a millisecond. */
   #watch(): void {
-    if (this.#isWatching || this.#pending.size === 0) return;
-    this.#isWatching = true;
-    this.#clock.after(PROBE_INTERVAL_MS, () => {
+    if (this.#cancelTimer !== undefined || this.#isDisposed || this.#pending.size === 0) return;
+    this.#cancelTimer = this.#clock.after(PROBE_INTERVAL_MS, () => {
       void this.#rejectInOutage().finally(() => {
-        this.#isWatching = false;
+        this.#cancelTimer = undefined;
         this.#watch();
       });
     });

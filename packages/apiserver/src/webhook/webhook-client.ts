@@ -33,10 +33,13 @@ interface Target {
 }
 
 export class WebhookClient {
+  /** Returns the UID for a new AdmissionReview or ConversionReview. */
+  readonly newReviewUid: () => string;
   readonly #routing: Omit<ServiceResolverOptions, 'store'>;
   readonly #agents = new Map<string, Agent>();
 
-  constructor(routing: Omit<ServiceResolverOptions, 'store'>) {
+  constructor({ uuid, ...routing }: Omit<ServiceResolverOptions, 'store'> & { readonly uuid: () => string }) {
+    this.newReviewUid = uuid;
     this.#routing = routing;
   }
 

@@ -1,5 +1,4 @@
 /** One webhook: is it to be asked, what does it say, what does that mean. */
-import { randomUUID } from 'node:crypto';
 import {
   namespaces,
   newBadRequest,
@@ -120,7 +119,7 @@ export async function callWebhook(
   const { name, sideEffects, failurePolicy } = webhook;
   if (attributes.dryRun && sideEffects !== 'None' && sideEffects !== 'NoneOnDryRun')
     throw newBadRequest(`admission webhook ${JSON.stringify(name)} does not support dry run`);
-  const uid = randomUUID();
+  const uid = client.newReviewUid();
   const reviewVersion = webhook.admissionReviewVersions.find((each) => each === 'v1' || each === 'v1beta1') ?? 'v1';
   const apiVersion = `admission.k8s.io/${reviewVersion}`;
   const review = { kind: 'AdmissionReview', apiVersion, request: admissionRequestOf(attributes, uid) };

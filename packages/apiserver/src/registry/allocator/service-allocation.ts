@@ -18,6 +18,7 @@ interface ServiceAllocationOptions {
   /** `--service-node-port-preferred-range`. */
   readonly preferredNodePortRange?: string | undefined;
   readonly random: () => number;
+  readonly uuid: () => string;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -35,11 +36,11 @@ export interface ServiceAllocation {
 
 /** Everything about the addresses and node ports of Services. @throws UsageError for a bad range. */
 export function createServiceAllocation(options: ServiceAllocationOptions): ServiceAllocation {
-  const { store, random, clock, logger } = options;
+  const { store, random, uuid, clock, logger } = options;
   const ipRange = parseIpRange(options.clusterIpRange, 'service-cluster-ip-range');
   const portRange = parsePortRange(options.nodePortRange);
   const ipRanges = (): readonly IpRange[] => [ipRange, ...furtherRanges(options.serviceCidrs?.() ?? [], ipRange)];
-  const addresses = newIpAllocator({ store, ranges: ipRanges, random, clock });
+  const addresses = newIpAllocator({ store, ranges: ipRanges, random, uuid, clock });
   const preferred = parsePreferredPortRange(options.preferredNodePortRange, portRange);
   const ports = newPortAllocator({ store, range: portRange, preferred, random });
   return {

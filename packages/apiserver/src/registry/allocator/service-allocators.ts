@@ -1,6 +1,5 @@
 import { formatTime, type UnstructuredObject } from '@naru/api';
 import { UsageError, type Clock } from '@naru/component';
-import { randomUUID } from 'node:crypto';
 import type { AllocationStore } from './allocation-store.ts';
 import { numberToIp, type IpRange } from './ip-range.ts';
 import { NumberAllocator, type NumberRange, type Owner } from './number-allocator.ts';
@@ -37,15 +36,17 @@ export function newIpAllocator(options: {
   readonly store: AllocationStore;
   readonly ranges: () => readonly IpRange[];
   readonly random: () => number;
+  readonly uuid: () => string;
   readonly clock: Clock;
 }): NumberAllocator {
-  const { store, ranges, random, clock } = options;
+  const { store, ranges, random, uuid, clock } = options;
   return new NumberAllocator({
     store,
     ranges: () => ranges().map(({ base, size }) => ({ first: base + 1, size })),
     prefix: '/registry/ipaddresses/',
     keyOf: numberToIp,
-    encode: (number, owner) => Buffer.from(JSON.stringify(newIpAddress(numberToIp(number), owner, clock.now()))),
+    encode: (number, owner) =>
+      Buffer.from(JSON.stringify(newIpAddress(numberToIp(number), owner, uuid(), clock.now()))),
     ownerOf(value) {
       const { spec } = JSON.parse(value.toString()) as { spec?: { parentRef?: Owner & { resource: string } } };
       const parent = spec?.parentRef;
@@ -55,13 +56,13 @@ export function newIpAllocator(options: {
   });
 }
 
-function newIpAddress(address: string, owner: Owner, nowMs: number): UnstructuredObject {
+function newIpAddress(address: string, owner: Owner, uid: string, nowMs: number): UnstructuredObject {
   return {
     kind: 'IPAddress',
     apiVersion: 'networking.k8s.io/v1',
     metadata: {
       name: address,
-      uid: randomUUID(),
+      uid,
       creationTimestamp: formatTime(nowMs),
       labels: {
         'ipaddress.kubernetes.io/ip-family': 'IPv4',
