@@ -5,12 +5,13 @@
 import {
   cloneJson,
   endpoints,
-  equalJson,
   endpointSlices,
+  equalJson,
   isAlreadyExists,
   isConflict,
   isNotFound,
   services,
+  wellKnownLabels,
   type Resource,
   type UnstructuredObject,
 } from '@naru/api';
@@ -144,7 +145,7 @@ export class KubernetesService {
         metadata: {
           name: SERVICE,
           namespace: NAMESPACE,
-          labels: { 'endpointslice.kubernetes.io/skip-mirror': 'true' },
+          labels: { [wellKnownLabels.skipMirror]: 'true' },
         },
         subsets: addresses.length === 0 ? [] : subsets,
       }),
@@ -156,7 +157,7 @@ export class KubernetesService {
       () => ({
         kind: 'EndpointSlice',
         apiVersion: 'discovery.k8s.io/v1',
-        metadata: { name: SERVICE, namespace: NAMESPACE, labels: { 'kubernetes.io/service-name': SERVICE } },
+        metadata: { name: SERVICE, namespace: NAMESPACE, labels: { [wellKnownLabels.serviceName]: SERVICE } },
         addressType: 'IPv4',
         endpoints: addresses.map((address) => ({ addresses: [address], conditions: { ready: true } })),
         ports: [{ name: 'https', port, protocol: 'TCP' }],

@@ -14,6 +14,7 @@ import type { AuthorizationAttributes } from '../src/authorization/authorizer.ts
 import { bootstrapPolicy } from '../src/authorization/bootstrap-policy.ts';
 import { createAuthorizer } from '../src/authorization/cluster-authorizer.ts';
 import { parseSelectors } from '../src/authorization/selectors.ts';
+import { asStored } from './object-fixture.ts';
 
 const everyVerb = ['get', 'list', 'watch', 'create', 'update', 'patch', 'delete', 'deletecollection'];
 
@@ -349,7 +350,11 @@ void t.test('who may do what', (t) => {
   const authorizer = createAuthorizer();
   const tell = (key: string, object: KubeObject): void => {
     const dot = key.indexOf('.');
-    authorizer.observe({ type: 'ADDED', resource: { resource: key.slice(0, dot), group: key.slice(dot + 1) }, object });
+    authorizer.observe({
+      type: 'ADDED',
+      resource: { resource: key.slice(0, dot), group: key.slice(dot + 1) },
+      object: asStored(object),
+    });
   };
   for (const object of bootstrapPolicy()) tell(`${object.kind.toLowerCase()}s.rbac.authorization.k8s.io`, object);
   for (const [key, object] of objects) tell(key, object);

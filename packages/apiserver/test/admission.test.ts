@@ -26,7 +26,7 @@ import type { UserInfo } from '../src/authentication/authenticator.ts';
 import { bootstrapPolicy } from '../src/authorization/bootstrap-policy.ts';
 import { createAuthorizer } from '../src/authorization/cluster-authorizer.ts';
 import { admit, alice, clock, cluster, newPod, plugins, type AdmissionRequest } from './admission-fixture.ts';
-import { MemoryObjects, refusalOf } from './object-fixture.ts';
+import { asStored, MemoryObjects, refusalOf } from './object-fixture.ts';
 
 void t.test('nothing is created in a namespace that is missing or being deleted', async (t) => {
   const configMap = (namespace: string) => ({
@@ -243,7 +243,11 @@ void t.test('limit ranges give defaults and bounds', async (t) => {
 void t.test('nobody grants what they do not have', async (t) => {
   const authorizer = createAuthorizer();
   const tell = (resource: string, object: KubeObject): void =>
-    authorizer.observe({ type: 'ADDED', resource: { group: 'rbac.authorization.k8s.io', resource }, object });
+    authorizer.observe({
+      type: 'ADDED',
+      resource: { group: 'rbac.authorization.k8s.io', resource },
+      object: asStored(object),
+    });
   for (const object of bootstrapPolicy()) {
     if (object.kind === 'ClusterRole') tell('clusterroles', object);
     if (object.kind === 'ClusterRoleBinding') tell('clusterrolebindings', object);

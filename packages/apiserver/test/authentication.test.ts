@@ -181,7 +181,7 @@ void t.test('reviews answer who one is and what one may do', async (t) => {
     serviceAccounts: tokens,
   });
   const authorizer = createAuthorizer();
-  const role = { apiVersion: '', kind: '', metadata: { name: 'r', namespace: 'ns' } };
+  const role = { apiVersion: '', kind: '', metadata: { uid: 'uid', name: 'r', namespace: 'ns' } };
   const group = 'rbac.authorization.k8s.io';
   authorizer.observe({
     type: 'ADDED',

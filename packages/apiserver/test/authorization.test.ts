@@ -8,6 +8,7 @@ import { newForbiddenRequest } from '../src/authorization/forbidden.ts';
 import { reconcilePolicy } from '../src/authorization/reconcile-policy.ts';
 import { formatRule, uncoveredRules } from '../src/authorization/rbac-rules.ts';
 import { bootstrapObjects } from '../src/registry/bootstrap-objects.ts';
+import { asStored } from './object-fixture.ts';
 
 const group = 'rbac.authorization.k8s.io';
 const plurals: Readonly<Record<string, string>> = {
@@ -22,7 +23,7 @@ function tell(authorizer: ObservingAuthorizer, object: KubeObject, type: 'ADDED'
   authorizer.observe({
     type,
     resource: resource === undefined ? { group: '', resource: `${object.kind.toLowerCase()}s` } : { group, resource },
-    object,
+    object: asStored(object),
   });
 }
 

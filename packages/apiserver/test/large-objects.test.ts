@@ -14,6 +14,7 @@ import { encodeObject } from '../src/storage/object-codec.ts';
 import { ObjectStore } from '../src/storage/object-store.ts';
 import { PAGE_KEYS_FIRST, PAGE_KEYS_MAX, scanRange, type RangeReader } from '../src/storage/range-scan.ts';
 import { startStore } from './api-fixture.ts';
+import { asStored } from './object-fixture.ts';
 
 const MIB = 1024 * 1024;
 
@@ -23,7 +24,7 @@ function secret(name: string, bytes: number): UnstructuredObject {
 
 function cached(name: string, bytes: number): CachedObject {
   const object = secret(name, bytes);
-  return newCachedObject(name, 1, encodeObject(object), object, {});
+  return newCachedObject(name, 1, encodeObject(object), asStored(object), {});
 }
 
 await t.test('a scan retries a page that is too large, and sees every key once at one revision', async (t) => {

@@ -170,7 +170,7 @@ void t.test('a kubelet gets tokens for its pods, and for whom they speak to', as
     authorizer.observe({
       type: 'ADDED',
       resource: { group, resource },
-      object: { apiVersion: `${group}/v1`, kind: '', metadata: { name: 'registry' }, ...more },
+      object: { apiVersion: `${group}/v1`, kind: '', metadata: { name: 'registry', uid: 'uid' }, ...more },
     });
   const ask = async (audiences: readonly string[], pod = 'p', more: object = {}): Promise<unknown> => {
     const boundObjectRef = { kind: 'Pod', apiVersion: 'v1', name: pod, uid: 'p-uid', ...more };

@@ -1,4 +1,4 @@
-import { isStatusError, type KubeObject, type Resource, type Status } from '@naru/api';
+import { isStatusError, type KubeObject, type Resource, type Status, type Stored } from '@naru/api';
 import type { StoredObjects } from '../src/cache/stored-objects.ts';
 
 const keyOf = ({ group, resource }: { readonly group: string; readonly resource: string }, namespace = '', name = '') =>
@@ -23,32 +23,32 @@ export class MemoryObjects implements StoredObjects {
     this.#changed.set(keyOf(resource), ++this.#revision);
   }
 
-  get<T extends KubeObject>(resource: Resource<T>, namespace: string, name: string): T | undefined {
-    return this.#objects.get(keyOf(resource, resource.namespaced ? namespace : '', name)) as T | undefined;
+  get<T extends KubeObject>(resource: Resource<T>, namespace: string, name: string): Stored<T> | undefined {
+    return this.#objects.get(keyOf(resource, resource.namespaced ? namespace : '', name)) as Stored<T> | undefined;
   }
 
-  list<T extends KubeObject>(resource: Resource<T>, namespace = ''): readonly T[] {
+  list<T extends KubeObject>(resource: Resource<T>, namespace = ''): readonly Stored<T>[] {
     const prefix = namespace === '' ? `${resource.resource}.${resource.group}/` : keyOf(resource, namespace);
-    return [...this.#objects].filter(([key]) => key.startsWith(prefix)).map(([, object]) => object as T);
+    return [...this.#objects].filter(([key]) => key.startsWith(prefix)).map(([, object]) => object as Stored<T>);
   }
 
   async getConsistent<T extends KubeObject>(
     resource: Resource<T>,
     namespace: string,
     name: string,
-  ): Promise<T | undefined> {
+  ): Promise<Stored<T> | undefined> {
     return Promise.resolve(this.get(resource, namespace, name));
   }
 
-  async listConsistent<T extends KubeObject>(resource: Resource<T>, namespace: string): Promise<readonly T[]> {
+  async listConsistent<T extends KubeObject>(resource: Resource<T>, namespace: string): Promise<readonly Stored<T>[]> {
     return Promise.resolve(this.list(resource, namespace));
   }
 
   async guaranteedUpdate<T extends KubeObject>(
     resource: Resource<T>,
     { namespace, name }: { readonly namespace: string; readonly name: string },
-    change: (object: T) => T,
-  ): Promise<T | undefined> {
+    change: (object: Stored<T>) => Stored<T>,
+  ): Promise<Stored<T> | undefined> {
     const present = this.get(resource, namespace, name);
     if (present === undefined) return Promise.resolve(undefined);
     const changed = change(structuredClone(present));
@@ -70,4 +70,9 @@ export async function refusalOf(promise: Promise<unknown>): Promise<Status> {
     throw error;
   }
   throw new Error('not refused');
+}
+
+/** The object with a UID, as the store would return it. */
+export function asStored<T extends KubeObject>(object: T): Stored<T> {
+  return { ...object, metadata: { name: '', uid: 'uid', ...object.metadata } };
 }

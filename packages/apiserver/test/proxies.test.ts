@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { createServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
-import { nodes, pods, type UnstructuredObject } from '@naru/api';
+import { nodes, pods, type Pod } from '@naru/api';
 import { DynamicTls } from '@naru/component';
 import { TestAuthority } from '@naru/testkit';
 import { fastify } from 'fastify';
@@ -16,7 +16,7 @@ import { HtmlLinks, MARKUP_CHARS_MAX } from '../src/server/proxy/html-links.ts';
 import { KubeletProxy } from '../src/server/proxy/kubelet-proxy.ts';
 import { ProxyTargets } from '../src/server/proxy/proxy-target.ts';
 import { acceptUpgrades } from '../src/server/proxy/upgrade-tunnels.ts';
-import { MemoryObjects, refusalOf } from './object-fixture.ts';
+import { asStored, MemoryObjects, refusalOf } from './object-fixture.ts';
 
 const isIdentity = identityHeaders({
   usernameHeaders: ['X-Remote-User', 'Remote-Name'],
@@ -176,12 +176,12 @@ void t.test('logs can be read through a WebSocket, in bytes and in base64', asyn
     random: () => 0,
     isIdentity: () => false,
   });
-  const pod: UnstructuredObject = {
+  const pod = asStored<Pod>({
     apiVersion: 'v1',
     kind: 'Pod',
     metadata: { name: 'p', namespace: 'ns' },
     spec: { nodeName: 'n1', containers: [{ name: 'c' }] },
-  };
+  });
   const api = fastify();
   acceptUpgrades(api);
   api.get('/log', async (_request, reply) => {

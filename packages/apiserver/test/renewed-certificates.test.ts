@@ -8,13 +8,13 @@ import type { AddressInfo, Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TLSSocket } from 'node:tls';
-import { nodes, type UnstructuredObject } from '@naru/api';
+import { nodes, type Pod } from '@naru/api';
 import { CertificateAuthority, DynamicTls } from '@naru/component';
 import { TestAuthority, VirtualClock } from '@naru/testkit';
 import t from 'tap';
 import { readReviewWebhookConfig, ReviewWebhook } from '../src/webhook/review-webhook.ts';
 import { KubeletProxy } from '../src/server/proxy/kubelet-proxy.ts';
-import { MemoryObjects } from './object-fixture.ts';
+import { asStored, MemoryObjects } from './object-fixture.ts';
 
 const authority = await TestAuthority.create('ca');
 const issue = async (name: string): ReturnType<TestAuthority['issue']> =>
@@ -57,12 +57,12 @@ void t.test('kubelets are shown the newest certificate, and asked for what upstr
     random: () => 0,
     isIdentity: () => false,
   });
-  const pod: UnstructuredObject = {
+  const pod = asStored<Pod>({
     apiVersion: 'v1',
     kind: 'Pod',
     metadata: { name: 'p', namespace: 'ns' },
     spec: { nodeName: 'n1', containers: [{ name: 'c' }] },
-  };
+  });
   const api = createServer((raw, response) => {
     const query = new URL(raw.url ?? '', 'http://x').searchParams;
     const answer =

@@ -6,6 +6,7 @@ import { Elapsed, humanDuration } from '../src/registry/tables/duration.ts';
 import { tableFor } from '../src/registry/tables/tables.ts';
 import { cachedTableRow, concatChunks, partialMetadata, tableRow } from '../src/server/negotiation/table.ts';
 import { encodeObject, metadataOf, spliceRevision } from '../src/storage/object-codec.ts';
+import { asStored } from './object-fixture.ts';
 
 const nowMs = Date.UTC(2026, 0, 1, 1);
 const created = '2026-01-01T00:00:00Z';
@@ -401,7 +402,7 @@ await t.test('a kept row is the same as a new one, whatever the time', (t) => {
       ],
     },
   } as UnstructuredObject;
-  const cached = newCachedObject('/registry/pods/ns/x', 7, Buffer.from(JSON.stringify(pod)), pod, {});
+  const cached = newCachedObject('/registry/pods/ns/x', 7, Buffer.from(JSON.stringify(pod)), asStored(pod), {});
   const shown = { None: null, Metadata: partialMetadata(pod), Object: pod };
   for (const resource of ['pods', 'configmaps', 'pods']) {
     const table = tableFor({ group: '', resource });

@@ -1,5 +1,5 @@
 /** CertificateApproval, CertificateSigning and CertificateSubjectRestriction: who may say what of a signing request. */
-import { equalJson, type CertificateSigningRequest } from '@naru/api';
+import { equalJson, signerNames, type CertificateSigningRequest } from '@naru/api';
 import { parseCertificateRequest } from '@naru/component';
 import type { UserInfo } from '../authentication/authenticator.ts';
 import { decide, type Authorizer } from '../authorization/authorizer.ts';
@@ -9,7 +9,6 @@ import { isResource, refuse } from './refusal.ts';
 const GROUP = 'certificates.k8s.io';
 const RESOURCE = 'certificatesigningrequests';
 const MASTERS = 'system:masters';
-const CLIENT_SIGNER = 'kubernetes.io/kube-apiserver-client';
 
 async function maySign(authorizer: Authorizer, user: UserInfo, verb: string, signerName: string): Promise<boolean> {
   const [domain = ''] = signerName.split('/');
@@ -72,11 +71,11 @@ export const certificateSubjectRestriction: AdmissionPlugin = {
     operation === 'CREATE' && subresource === '' && isResource(resource, GROUP, RESOURCE),
   async validate(attributes) {
     const request = attributes.object as CertificateSigningRequest | undefined;
-    if (request?.spec.signerName !== CLIENT_SIGNER) return;
+    if (request?.spec.signerName !== signerNames.client) return;
     const { requested } = await parseCertificateRequest(request.spec.request).catch((error: unknown) => {
       throw refuse(attributes, `failed to parse CSR: ${(error as Error).message}`);
     });
     if (requested.organizations.includes(MASTERS))
-      throw refuse(attributes, `use of ${CLIENT_SIGNER} signer with ${MASTERS} group is not allowed`);
+      throw refuse(attributes, `use of ${signerNames.client} signer with ${MASTERS} group is not allowed`);
   },
 };

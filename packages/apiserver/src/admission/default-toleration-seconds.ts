@@ -1,9 +1,9 @@
-import type { Pod, Toleration } from '@naru/api';
+import { wellKnownTaints, type Pod, type Toleration } from '@naru/api';
 import type { AdmissionPlugin } from '../registry/admission.ts';
 import { isResource } from './refusal.ts';
 
 const DEFAULT_TOLERATION_SECONDS = 300;
-const taints = ['node.kubernetes.io/not-ready', 'node.kubernetes.io/unreachable'];
+const taints = [wellKnownTaints.notReady, wellKnownTaints.unreachable];
 
 /** Pods stay for five minutes on a node that is gone, unless they say otherwise. */
 export const defaultTolerationSeconds: AdmissionPlugin = {

@@ -1,6 +1,6 @@
 import { newForbidden, newNotFound, newStatusError, namespaces, type Namespace } from '@naru/api';
 import type { StoredObjects } from '../cache/stored-objects.ts';
-import type { AdmissionAttributes, AdmissionPlugin } from '../registry/admission.ts';
+import { isNamespace, objectNameOf, type AdmissionAttributes, type AdmissionPlugin } from '../registry/admission.ts';
 
 const immortalNamespaces = ['default', 'kube-system', 'kube-public'];
 
@@ -14,7 +14,7 @@ export const namespaceLifecycle: AdmissionPlugin = {
 
   async admit(attributes, store) {
     const { operation, resource } = attributes;
-    if (resource.group === '' && resource.resource === 'namespaces') {
+    if (isNamespace(resource)) {
       if (operation === 'DELETE' && immortalNamespaces.includes(attributes.name))
         throw newForbidden(resource, attributes.name, 'this namespace may not be deleted');
       return;
@@ -40,7 +40,7 @@ function isTerminating(namespace: Namespace): boolean {
 }
 
 function newTerminating({ resource, name, object, namespace }: AdmissionAttributes): Error {
-  const objectName = name === '' ? (object?.metadata.name ?? '') : name;
+  const objectName = objectNameOf({ name, object });
   const why = `unable to create new content in namespace ${namespace} because it is being terminated`;
   const { status } = newForbidden(resource, objectName, why);
   return newStatusError('Forbidden', status.message ?? why, {

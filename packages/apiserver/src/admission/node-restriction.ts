@@ -5,12 +5,15 @@ import {
   equalJson,
   isMirrorPod,
   mirrorAnnotation,
+  namespaceOf,
   newNotFound,
   nodes,
   persistentVolumeClaims,
   persistentVolumes,
   pods,
   referencedKind,
+  signerNames,
+  wellKnownLabels,
   type CertificateSigningRequest,
   type Node,
   type PersistentVolumeClaim,
@@ -23,7 +26,7 @@ import { parseCertificateRequest } from '@naru/component';
 import { decide, type Authorizer } from '../authorization/authorizer.ts';
 import { isNode, nodeNameOf } from '../authorization/node-authorizer.ts';
 import type { StoredObjects } from '../cache/stored-objects.ts';
-import type { AdmissionAttributes, AdmissionPlugin } from '../registry/admission.ts';
+import { objectNameOf, type AdmissionAttributes, type AdmissionPlugin } from '../registry/admission.ts';
 import { refuse } from './refusal.ts';
 
 interface Restriction {
@@ -64,17 +67,12 @@ export function nodeRestriction(authorizer: Authorizer | undefined): AdmissionPl
   };
 }
 
-/** By the path, or by the object where that is new and the path has no name yet. */
-function nameOf({ name, object }: AdmissionAttributes): string {
-  return name === '' ? (object?.metadata.name ?? '') : name;
-}
-
 function restrictPods(request: Restriction): void {
   const { attributes, node, store } = request;
   const { operation, subresource, namespace, object } = attributes;
   const quoted = JSON.stringify(node);
   const isOwn = (): boolean => {
-    const name = nameOf(attributes);
+    const name = objectNameOf(attributes);
     const pod = (attributes.oldObject as Pod | undefined) ?? store.get(pods, namespace, name);
     if (pod === undefined) throw newNotFound(pods, name);
     return pod.spec?.nodeName === node;
@@ -146,17 +144,17 @@ function restrictPodStatus(attributes: AdmissionAttributes, node: string, pod: P
 
 /** Labels of the reserved domains that a kubelet may set on its own node. */
 const ownLabels: ReadonlySet<string> = new Set([
-  'kubernetes.io/hostname',
-  'topology.kubernetes.io/zone',
-  'topology.kubernetes.io/region',
-  'failure-domain.beta.kubernetes.io/zone',
-  'failure-domain.beta.kubernetes.io/region',
+  wellKnownLabels.hostname,
+  wellKnownLabels.zone,
+  wellKnownLabels.region,
+  wellKnownLabels.betaZone,
+  wellKnownLabels.betaRegion,
   'node.kubernetes.io/instance-type',
-  'beta.kubernetes.io/instance-type',
-  'kubernetes.io/os',
-  'kubernetes.io/arch',
-  'beta.kubernetes.io/os',
-  'beta.kubernetes.io/arch',
+  wellKnownLabels.betaInstanceType,
+  wellKnownLabels.os,
+  wellKnownLabels.arch,
+  wellKnownLabels.betaOs,
+  wellKnownLabels.betaArch,
 ]);
 
 function isRestrictedLabel(label: string): boolean {
@@ -169,7 +167,7 @@ function isRestrictedLabel(label: string): boolean {
 
 function restrictNodes({ attributes, node }: Restriction): void {
   const { operation, object, oldObject } = attributes;
-  const name = nameOf(attributes);
+  const name = objectNameOf(attributes);
   const quoted = JSON.stringify(node);
   if (name !== node) throw refuse(attributes, `node ${quoted} is not allowed to modify node ${JSON.stringify(name)}`);
   if (operation === 'DELETE' || object === undefined) return;
@@ -280,7 +278,7 @@ function namesAudience(pod: Pod, volume: Volume, audience: string, store: Stored
 }
 
 function driverOfClaim(pod: Pod, volume: Volume, store: StoredObjects): string | undefined {
-  const claim = store.get(persistentVolumeClaims, pod.metadata.namespace ?? '', claimNameOf(pod, volume) ?? '');
+  const claim = store.get(persistentVolumeClaims, namespaceOf(pod), claimNameOf(pod, volume) ?? '');
   return store.get(persistentVolumes, '', claim?.spec?.volumeName ?? '')?.spec?.csi?.driver;
 }
 
@@ -291,7 +289,7 @@ function restrictLeases({ attributes, node }: Restriction): void {
 }
 
 function checkOwnName(attributes: AdmissionAttributes, node: string, what: string): void {
-  if (nameOf(attributes) !== node)
+  if (objectNameOf(attributes) !== node)
     throw refuse(attributes, `can only access ${what} with the same name as the requesting node`);
 }
 
@@ -305,7 +303,7 @@ function restrictSlices({ attributes, node }: Restriction): void {
     );
 }
 
-const kubeletSigners = ['kubernetes.io/kubelet-serving', 'kubernetes.io/kube-apiserver-client-kubelet'];
+const kubeletSigners: readonly string[] = [signerNames.kubeletServing, signerNames.kubeletClient];
 
 async function restrictSigningRequests({ attributes, node }: Restriction): Promise<void> {
   const { spec } = attributes.object as unknown as CertificateSigningRequest;

@@ -1,4 +1,4 @@
-import { priorityClasses, type KubeObject, type Pod, type PriorityClass } from '@naru/api';
+import { priorityClasses, type KubeObject, type Pod, type PriorityClass, type Stored } from '@naru/api';
 import type { StoredObjects } from '../cache/stored-objects.ts';
 import type { AdmissionAttributes, AdmissionPlugin } from '../registry/admission.ts';
 import { isResource, refuse } from './refusal.ts';
@@ -35,10 +35,10 @@ async function setPriority(attributes: AdmissionAttributes, store: StoredObjects
   const spec = (attributes.object as Pod | undefined)?.spec;
   if (spec === undefined) return;
   const name = spec.priorityClassName ?? '';
-  let found: PriorityClass | undefined;
+  let found: Stored<PriorityClass> | undefined;
   if (name === '') {
     found = defaultClass(store.list(priorityClasses));
-    if (found !== undefined) spec.priorityClassName = found.metadata.name ?? '';
+    if (found !== undefined) spec.priorityClassName = found.metadata.name;
   } else {
     found = store.get(priorityClasses, '', name) ?? (await store.getConsistent(priorityClasses, '', name));
     if (found === undefined) throw refuse(attributes, `no PriorityClass with name ${name} was found`);
@@ -60,17 +60,17 @@ async function setPriority(attributes: AdmissionAttributes, store: StoredObjects
 }
 
 /** Of several default classes the one with the lowest value counts. */
-function defaultClass(classes: readonly PriorityClass[]): PriorityClass | undefined {
+function defaultClass(classes: readonly Stored<PriorityClass>[]): Stored<PriorityClass> | undefined {
   return classes.filter((each) => each.globalDefault === true).toSorted((a, b) => (a.value ?? 0) - (b.value ?? 0))[0];
 }
 
-function checkGlobalDefault(attributes: AdmissionAttributes, classes: readonly PriorityClass[]): void {
+function checkGlobalDefault(attributes: AdmissionAttributes, classes: readonly Stored<PriorityClass>[]): void {
   const object = attributes.object as (KubeObject & { globalDefault?: boolean }) | undefined;
   if (object?.globalDefault !== true) return;
   const other = classes.find((each) => each.globalDefault === true && each.metadata.name !== object.metadata.name);
   if (other !== undefined)
     throw refuse(
       attributes,
-      `PriorityClass ${other.metadata.name ?? ''} is already marked as default. Only one default can exist`,
+      `PriorityClass ${other.metadata.name} is already marked as default. Only one default can exist`,
     );
 }

@@ -1,4 +1,4 @@
-import { nodes, type Node, type Pod } from '@naru/api';
+import { allContainers, nodes, type Node, type Pod } from '@naru/api';
 import { HELLO_IMAGE, parseImage } from '@naru/node';
 import type { StoredObjects } from '../cache/stored-objects.ts';
 import type { AdmissionPlugin } from '../registry/admission.ts';
@@ -53,12 +53,7 @@ function mayRunOn({ nodeName = '', nodeSelector = {} }: PodSpec, { metadata }: N
 }
 
 function warningsOf(spec: PodSpec | undefined): readonly string[] {
-  const containers = [
-    ...(spec?.initContainers ?? []),
-    ...(spec?.containers ?? []),
-    ...(spec?.ephemeralContainers ?? []),
-  ];
-  return containers.flatMap(({ name, image = '', command = [] }) => {
+  return allContainers(spec).flatMap(({ name, image = '', command = [] }) => {
     if (parseImage(image).name === HELLO_IMAGE) return [];
     const outcome =
       command.length === 0

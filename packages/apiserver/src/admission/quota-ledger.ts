@@ -1,8 +1,8 @@
-import { resourceQuotas, type ResourceQuota } from '@naru/api';
+import { resourceQuotas, type ResourceQuota, type Stored } from '@naru/api';
 import type { StoredObjects } from '../cache/stored-objects.ts';
 
 /** What one request does to a quota's status; throws when the quota does not allow it. */
-type Charge = (quota: ResourceQuota) => ResourceQuota;
+type Charge = (quota: Stored<ResourceQuota>) => Stored<ResourceQuota>;
 
 interface Entry {
   readonly charge: Charge;

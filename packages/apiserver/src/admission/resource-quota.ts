@@ -8,6 +8,7 @@ import {
   type Quantity,
   type QuotaEvaluator,
   type ResourceQuota,
+  type Stored,
 } from '@naru/api';
 import type { Clock } from '@naru/component';
 import type { AdmissionAttributes, AdmissionPlugin } from '../registry/admission.ts';
@@ -40,7 +41,7 @@ export function resourceQuotaPlugin(clock: Clock): AdmissionPlugin {
       for (const quota of quotas) checkQuota(quota, { attributes, evaluator, delta });
       if (delta.size === 0 || attributes.dryRun) return;
       for (const { metadata } of quotas)
-        await ledger.charge(store, namespace, metadata.name ?? '', (quota) =>
+        await ledger.charge(store, namespace, metadata.name, (quota) =>
           quotaMatches(quota, evaluator, object) ? checkQuota(quota, { attributes, evaluator, delta }) : quota,
         );
     },
@@ -65,8 +66,8 @@ interface Request {
 }
 
 /** The quota with what the request uses. @throws StatusError Forbidden. */
-function checkQuota(quota: ResourceQuota, { attributes, evaluator, delta }: Request): ResourceQuota {
-  const name = quota.metadata.name ?? '';
+function checkQuota(quota: Stored<ResourceQuota>, { attributes, evaluator, delta }: Request): Stored<ResourceQuota> {
+  const name = quota.metadata.name;
   const hard = amountsOf(quota.status?.hard ?? {});
   const used = amountsOf(quota.status?.used ?? {});
   const restricted = evaluator.matchingResources(hard.keys());

@@ -1,5 +1,6 @@
 import {
   generateName,
+  initAndRegularContainers,
   isMirrorPod,
   refersToSecrets,
   serviceAccounts,
@@ -92,8 +93,7 @@ function mountToken(spec: PodSpec, random: () => number): void {
   const known = (spec.volumes ?? []).find(({ name }) => name.startsWith(TOKEN_VOLUME_PREFIX))?.name;
   const volumeName = known ?? generateName(TOKEN_VOLUME_PREFIX, random);
   let isMounted = false;
-  for (const container of [...(spec.initContainers ?? []), ...(spec.containers ?? [])])
-    if (mountInto(container, volumeName)) isMounted = true;
+  for (const container of initAndRegularContainers(spec)) if (mountInto(container, volumeName)) isMounted = true;
   if (isMounted && known === undefined) spec.volumes = [...(spec.volumes ?? []), tokenVolume(volumeName)];
 }
 

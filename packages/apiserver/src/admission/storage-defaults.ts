@@ -4,6 +4,7 @@ import {
   storageClasses,
   storageClassNameOf,
   storageOf,
+  wellKnownFinalizers,
   type PersistentVolumeClaim,
 } from '@naru/api';
 import type { AdmissionPlugin } from '../registry/admission.ts';
@@ -18,13 +19,13 @@ export const defaultStorageClass: AdmissionPlugin = {
     const claim = object as PersistentVolumeClaim | undefined;
     if (claim?.spec === undefined || storageClassNameOf(claim) !== undefined) return;
     const found = defaultStorageClassOf(store.list(storageClasses));
-    if (found !== undefined) claim.spec.storageClassName = found.metadata.name ?? '';
+    if (found !== undefined) claim.spec.storageClassName = found.metadata.name;
   },
 };
 
 const protectionFinalizers: Readonly<Record<string, string>> = {
-  persistentvolumeclaims: 'kubernetes.io/pvc-protection',
-  persistentvolumes: 'kubernetes.io/pv-protection',
+  persistentvolumeclaims: wellKnownFinalizers.pvcProtection,
+  persistentvolumes: wellKnownFinalizers.pvProtection,
 };
 
 /** Claims and volumes get the finalizer that their protection controllers take off when nobody uses them. */

@@ -1,8 +1,8 @@
-import type { Node } from '@naru/api';
+import { wellKnownTaints, type Node } from '@naru/api';
 import type { AdmissionPlugin } from '../registry/admission.ts';
 import { isResource } from './refusal.ts';
 
-const notReady = { key: 'node.kubernetes.io/not-ready', effect: 'NoSchedule' };
+const notReady = { key: wellKnownTaints.notReady, effect: 'NoSchedule' };
 
 /** A new node takes no pods until the node lifecycle controller has seen it ready. */
 export const taintNodesByCondition: AdmissionPlugin = {

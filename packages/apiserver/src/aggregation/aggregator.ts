@@ -12,13 +12,15 @@ import {
   formatTime,
   isConflict,
   isNotFound,
+  namespaceOf,
   services,
   setCondition,
+  wellKnownLabels,
   type APIService,
   type CustomResourceDefinition,
   type UnstructuredObject,
 } from '@naru/api';
-import { DynamicTls, type Clock, type Logger } from '@naru/component';
+import { DynamicTls, WorkQueue, type Clock, type Logger } from '@naru/component';
 import type { Dispatcher } from 'undici';
 import type { UserInfo } from '../authentication/authenticator.ts';
 import type { ObjectChange, ObjectObserver } from '../cache/object-observer.ts';
@@ -37,12 +39,11 @@ import { availabilityOf } from './availability.ts';
 import type { RemoteGroupVersion } from '../server/merged-documents.ts';
 import { RemoteApi, type RemoteDiscovery } from './remote-api.ts';
 import { userHeaders } from './remote-client.ts';
-import { ReconcileQueue } from '../registry/reconcile-queue.ts';
 import type { ServiceResolver } from '../webhook/service-resolver.ts';
 
 /** How often available servers are asked whether they still are, and what they serve. */
 const RESYNC_MS = 30_000;
-const RETRY = { baseMs: 5, maxMs: 30_000 } as const;
+const RETRY = { baseDelayMs: 5, maxDelayMs: 30_000 } as const;
 const CONNECT_TIMEOUT_MS = 30_000;
 
 interface AggregatorOptions extends Pick<ForwardOptions, 'isIdentity'> {
@@ -73,21 +74,16 @@ const groupVersionPath = /^\/apis\/(?<group>[^/?]+)\/(?<version>[^/?]+)(?:[/?]|$
 export class Aggregator {
   readonly #options: AggregatorOptions;
   readonly #registration: AutoRegistration;
-  readonly #queue: ReconcileQueue;
+  readonly #queue: WorkQueue<string>;
   /** By the APIService's name. */
   readonly #remotes = new Map<string, Remote>();
   readonly #tunnels = new UpgradeTunnels({ tls: new DynamicTls({}), connectTimeoutMs: CONNECT_TIMEOUT_MS });
 
   constructor(options: AggregatorOptions) {
     this.#options = options;
-    const { clock, logger } = options;
+    const { clock } = options;
     this.#registration = new AutoRegistration(options);
-    this.#queue = new ReconcileQueue({
-      clock,
-      retry: RETRY,
-      reconcile: async (name) => await this.#reconcile(name),
-      failed: (name, error) => logger.debug({ err: error, name }, 'extension API server is unavailable'),
-    });
+    this.#queue = new WorkQueue({ clock, ...RETRY });
   }
 
   static readonly observed: ObjectObserver['resources'] = [
@@ -98,12 +94,13 @@ export class Aggregator {
   ];
 
   observe({ type, resource, object }: ObjectChange): void {
-    const { namespace = '', name = '', labels } = object.metadata;
+    const { name, labels } = object.metadata;
+    const namespace = namespaceOf(object);
     switch (resource.resource) {
       case 'apiservices':
         this.#follow(name, type === 'DELETED' ? undefined : object);
         this.#registration.mark(name);
-        this.#queue.mark(name);
+        this.#queue.add(name);
         return;
       case 'customresourcedefinitions': {
         const { group, versions } = (object as CustomResourceDefinition).spec;
@@ -114,14 +111,14 @@ export class Aggregator {
         this.#serviceChanged(namespace, name);
         return;
       default:
-        if (this.#remotes.size > 0) this.#serviceChanged(namespace, labels?.['kubernetes.io/service-name'] ?? '');
+        if (this.#remotes.size > 0) this.#serviceChanged(namespace, labels?.[wellKnownLabels.serviceName] ?? '');
     }
   }
 
   #serviceChanged(namespace: string, name: string): void {
     for (const [key, { api }] of this.#remotes) {
       const service = remoteServiceOf(api.apiService);
-      if (service?.namespace === namespace && service.name === name) this.#queue.mark(key);
+      if (service?.namespace === namespace && service.name === name) this.#queue.add(key);
     }
   }
 
@@ -146,11 +143,20 @@ export class Aggregator {
   async run(signal: AbortSignal): Promise<void> {
     const resync = async (): Promise<void> => {
       while (!signal.aborted) {
-        for (const name of this.#remotes.keys()) this.#queue.mark(name);
+        for (const name of this.#remotes.keys()) this.#queue.add(name);
         await this.#options.clock.sleep(RESYNC_MS, { signal }).catch(() => undefined);
       }
     };
-    await Promise.all([this.#registration.run(signal), this.#queue.run(signal), resync()]);
+    const workers = this.#queue.run(
+      {
+        workers: 5,
+        reconcile: async (name) => await this.#reconcile(name),
+        failed: (name, error) =>
+          this.#options.logger.debug({ err: error, name }, 'extension API server is unavailable'),
+      },
+      signal,
+    );
+    await Promise.all([this.#registration.run(signal), workers, resync()]);
     await Promise.all([...this.#remotes.values()].map(async ({ api }) => await api[Symbol.asyncDispose]()));
   }
 

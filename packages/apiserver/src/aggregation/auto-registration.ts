@@ -9,12 +9,11 @@ import {
   isNotFound,
   type UnstructuredObject,
 } from '@naru/api';
-import type { Clock, Logger } from '@naru/component';
+import { WorkQueue, type Clock, type Logger } from '@naru/component';
 import { deleteObject } from '../registry/deletion.ts';
 import type { ResourceStack } from '../registry/resource-stack.ts';
 import { loopbackContext } from '../request/request-context.ts';
 import { isAutoManaged, wantedApiServices } from './api-services.ts';
-import { ReconcileQueue } from '../registry/reconcile-queue.ts';
 
 interface AutoRegistrationOptions {
   readonly stack: ResourceStack;
@@ -24,29 +23,31 @@ interface AutoRegistrationOptions {
 
 export class AutoRegistration {
   readonly #options: AutoRegistrationOptions;
-  readonly #queue: ReconcileQueue;
+  readonly #queue: WorkQueue<string>;
 
   constructor(options: AutoRegistrationOptions) {
     this.#options = options;
-    this.#queue = new ReconcileQueue({
-      clock: options.clock,
-      retry: { baseMs: 100, maxMs: 5000 },
-      reconcile: async (name) => await this.#reconcile(name),
-      failed: (name, error) => options.logger.warn({ err: error, name }, 'failed to register an APIService'),
-    });
+    this.#queue = new WorkQueue({ clock: options.clock, baseDelayMs: 100, maxDelayMs: 5000 });
   }
 
   /** Something may have changed of this APIService, or of what it stands for. */
   mark(name: string): void {
-    this.#queue.mark(name);
+    this.#queue.add(name);
   }
 
   /** Works until the signal aborts; the definitions that there are must be known by then. */
   async run(signal: AbortSignal): Promise<void> {
     const { caches } = this.#options.stack;
     for (const name of this.#wanted().keys()) this.mark(name);
-    for (const { metadata } of caches.list(apiServices)) this.mark(metadata.name ?? '');
-    await this.#queue.run(signal);
+    for (const { metadata } of caches.list(apiServices)) this.mark(metadata.name);
+    await this.#queue.run(
+      {
+        workers: 5,
+        reconcile: async (name) => await this.#reconcile(name),
+        failed: (name, error) => this.#options.logger.warn({ err: error, name }, 'failed to register an APIService'),
+      },
+      signal,
+    );
   }
 
   #wanted(): ReturnType<typeof wantedApiServices> {

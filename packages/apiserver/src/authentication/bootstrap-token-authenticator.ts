@@ -1,12 +1,11 @@
 /** Bootstrap tokens: Secrets of kube-system by which nodes that have no identity yet ask for one. */
 import { timingSafeEqual } from 'node:crypto';
-import { parseTime, secrets, type Secret } from '@naru/api';
+import { parseTime, secrets, secretTypes, type Secret } from '@naru/api';
 import type { Clock } from '@naru/component';
 import type { StoredObjects } from '../cache/stored-objects.ts';
 import type { UserInfo } from './authenticator.ts';
 
 const NAMESPACE = 'kube-system';
-const TYPE = 'bootstrap.kubernetes.io/token';
 const GROUP = 'system:bootstrappers';
 const tokenPattern = /^([a-z0-9]{6})\.([a-z0-9]{16})$/u;
 const groupPattern = /^system:bootstrappers:[a-z0-9:-]{0,255}[a-z0-9]$/u;
@@ -25,7 +24,11 @@ export class BootstrapTokenAuthenticator {
     const [, id = '', given = ''] = tokenPattern.exec(token) ?? [];
     if (id === '') return undefined;
     const secret = this.#store.get(secrets, NAMESPACE, `bootstrap-token-${id}`);
-    if (secret === undefined || secret.metadata.deletionTimestamp !== undefined || secret.type !== TYPE)
+    if (
+      secret === undefined ||
+      secret.metadata.deletionTimestamp !== undefined ||
+      secret.type !== secretTypes.bootstrapToken
+    )
       return undefined;
     if (textOf(secret, 'token-id') !== id || !isSame(textOf(secret, 'token-secret'), given)) return undefined;
     const expiration = textOf(secret, 'expiration');

@@ -1,4 +1,4 @@
-import { nodes, pods, secrets, serviceAccounts, type KubeObject, type Resource } from '@naru/api';
+import { namespaceOf, nodes, pods, secrets, serviceAccounts, type Resource, type Stored } from '@naru/api';
 import { decodeJwt, isJwtSignedBy, issueJwt, type Claims, type Clock } from '@naru/component';
 import { createPublicKey, type KeyObject } from 'node:crypto';
 import type { StoredObjects } from '../cache/stored-objects.ts';
@@ -25,7 +25,7 @@ export interface BoundObject {
 }
 
 interface TokenSubject {
-  readonly serviceAccount: KubeObject;
+  readonly serviceAccount: Stored;
   readonly bound?: BoundObject;
   /** The node that the bound pod runs on. */
   readonly node?: { readonly name: string; readonly uid?: string };
@@ -84,7 +84,8 @@ export class ServiceAccountTokens {
   async issue(subject: TokenSubject): Promise<{ readonly token: string; readonly issuedAtSeconds: number }> {
     const { signingKey, clock } = this.#options;
     if (signingKey === undefined) throw new Error('no signing key');
-    const { namespace = '', name = '', uid = '' } = subject.serviceAccount.metadata;
+    const { name, uid } = subject.serviceAccount.metadata;
+    const namespace = namespaceOf(subject.serviceAccount);
     const now = Math.floor(clock.now() / 1000);
     const { bound, node, warnAfterSeconds } = subject;
     const claims = {

@@ -1,12 +1,12 @@
 /** The RBAC objects that every cluster starts with: upstream's plugin/pkg/auth/authorizer/rbac/bootstrappolicy as data. */
-import type { KubeObject } from '@naru/api';
+import { signerNames, wellKnownAnnotations, type KubeObject } from '@naru/api';
 import type { PolicyRule } from './rbac-rules.ts';
 
 const group = 'rbac.authorization.k8s.io';
 const apiVersion = `${group}/v1`;
 const bootstrapMeta = {
   labels: { 'kubernetes.io/bootstrapping': 'rbac-defaults' },
-  annotations: { 'rbac.authorization.kubernetes.io/autoupdate': 'true' },
+  annotations: { [wellKnownAnnotations.rbacAutoUpdate]: 'true' },
 } as const;
 
 const read = ['get', 'list', 'watch'];
@@ -292,16 +292,16 @@ const clusterRoles: Readonly<Record<string, RoleDefinition>> = {
     rules: [rule('create', 'certificates.k8s.io', 'certificatesigningrequests/selfnodeclient')],
   },
   'system:certificates.k8s.io:legacy-unknown-approver': {
-    rules: [rule('approve', 'certificates.k8s.io', 'signers', 'kubernetes.io/legacy-unknown')],
+    rules: [rule('approve', 'certificates.k8s.io', 'signers', signerNames.legacyUnknown)],
   },
   'system:certificates.k8s.io:kubelet-serving-approver': {
-    rules: [rule('approve', 'certificates.k8s.io', 'signers', 'kubernetes.io/kubelet-serving')],
+    rules: [rule('approve', 'certificates.k8s.io', 'signers', signerNames.kubeletServing)],
   },
   'system:certificates.k8s.io:kube-apiserver-client-approver': {
-    rules: [rule('approve', 'certificates.k8s.io', 'signers', 'kubernetes.io/kube-apiserver-client')],
+    rules: [rule('approve', 'certificates.k8s.io', 'signers', signerNames.client)],
   },
   'system:certificates.k8s.io:kube-apiserver-client-kubelet-approver': {
-    rules: [rule('approve', 'certificates.k8s.io', 'signers', 'kubernetes.io/kube-apiserver-client-kubelet')],
+    rules: [rule('approve', 'certificates.k8s.io', 'signers', signerNames.kubeletClient)],
   },
   'system:service-account-issuer-discovery': {
     rules: [
@@ -525,7 +525,7 @@ const controllerRules: Readonly<Record<string, readonly PolicyRule[]>> = {
   'certificate-controller': [
     rule('delete get list watch', 'certificates.k8s.io', 'certificatesigningrequests'),
     rule('update', 'certificates.k8s.io', 'certificatesigningrequests/approval certificatesigningrequests/status'),
-    rule('approve', 'certificates.k8s.io', 'signers', 'kubernetes.io/kube-apiserver-client-kubelet'),
+    rule('approve', 'certificates.k8s.io', 'signers', signerNames.kubeletClient),
     rule(
       'sign',
       'certificates.k8s.io',

@@ -1,4 +1,5 @@
 import {
+  namespaceOf,
   referencesOf,
   volumeSecretsOf,
   type GroupResource,
@@ -27,7 +28,8 @@ export class NodeGraph implements ObjectObserver {
   readonly #nodes = new Map<string, string>();
 
   observe({ type, resource: { resource }, object }: ObjectChange): void {
-    const { namespace = '', name = '' } = object.metadata;
+    const { name } = object.metadata;
+    const namespace = namespaceOf(object);
     const isGone = type === 'DELETED';
     switch (resource) {
       case 'pods': {

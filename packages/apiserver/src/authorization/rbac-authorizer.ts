@@ -1,4 +1,4 @@
-import type { GroupResource, KubeObject } from '@naru/api';
+import { namespaceOf, type GroupResource, type KubeObject, type Stored } from '@naru/api';
 import type { UserInfo } from '../authentication/authenticator.ts';
 import type { ObjectChange, ObjectObserver } from '../cache/object-observer.ts';
 import type { AuthorizationAttributes, Authorizer, Decision } from './authorizer.ts';
@@ -37,14 +37,14 @@ export class RbacAuthorizer implements Authorizer, ObjectObserver {
   readonly #bySubject = new Map<string, Map<string, Binding>>();
 
   observe({ type, resource, object }: ObjectChange): void {
-    const key = `${object.metadata.namespace ?? ''}/${object.metadata.name ?? ''}`;
+    const key = `${namespaceOf(object)}/${object.metadata.name}`;
     if (resource.resource === 'roles' || resource.resource === 'clusterroles') {
       if (type === 'DELETED') this.#roles.delete(key);
       else this.#roles.set(key, (object as KubeObject & { rules?: PolicyRule[] | null }).rules ?? []);
       return;
     }
     this.#removeBinding(key);
-    if (type !== 'DELETED') this.#addBinding(key, object as KubeObject & { roleRef: RoleRef; subjects?: Subject[] });
+    if (type !== 'DELETED') this.#addBinding(key, object as Stored & { roleRef: RoleRef; subjects?: Subject[] });
   }
 
   authorize(attributes: AuthorizationAttributes): { readonly decision: Decision; readonly reason: string } {
@@ -90,10 +90,10 @@ export class RbacAuthorizer implements Authorizer, ObjectObserver {
     return this.rulesOfRole(binding.roleRef, binding.namespace);
   }
 
-  #addBinding(key: string, object: KubeObject & { roleRef: RoleRef; subjects?: Subject[] }): void {
+  #addBinding(key: string, object: Stored & { roleRef: RoleRef; subjects?: Subject[] }): void {
     const binding: Binding = {
-      namespace: object.metadata.namespace ?? '',
-      name: object.metadata.name ?? '',
+      namespace: namespaceOf(object),
+      name: object.metadata.name,
       roleRef: object.roleRef,
       subjects: object.subjects ?? [],
     };

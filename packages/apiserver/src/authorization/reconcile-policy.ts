@@ -1,8 +1,6 @@
 /** How default RBAC objects are kept up to date (k8s.io/component-helpers/auth/rbac/reconciliation): what is missing is added. */
-import { equalJson, type KubeObject, type UnstructuredObject } from '@naru/api';
+import { equalJson, wellKnownAnnotations, type KubeObject, type UnstructuredObject } from '@naru/api';
 import { uncoveredRules, type PolicyRule } from './rbac-rules.ts';
-
-const AUTOUPDATE = 'rbac.authorization.kubernetes.io/autoupdate';
 
 type Role = UnstructuredObject & { rules?: PolicyRule[]; aggregationRule?: { clusterRoleSelectors?: unknown[] } };
 type Binding = UnstructuredObject & { roleRef?: unknown; subjects?: Subject[] };
@@ -21,7 +19,7 @@ export type Reconciliation =
 
 /** What to do with a default role or binding that is there. Whoever annotates it with `autoupdate: "false"` has it as it is. */
 export function reconcilePolicy(expected: KubeObject, present: UnstructuredObject): Reconciliation {
-  if (present.metadata.annotations?.[AUTOUPDATE] === 'false') return { type: 'none' };
+  if (present.metadata.annotations?.[wellKnownAnnotations.rbacAutoUpdate] === 'false') return { type: 'none' };
   const isBinding = expected.kind.endsWith('Binding');
   if (isBinding && !equalJson((present as Binding).roleRef, (expected as Binding).roleRef)) return { type: 'recreate' };
   const { annotations, labels } = present.metadata;

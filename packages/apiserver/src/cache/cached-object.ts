@@ -1,4 +1,4 @@
-import type { UnstructuredObject } from '@naru/api';
+import { namespaceOf, type Stored, type UnstructuredObject } from '@naru/api';
 
 /** What the cache knows of one object: its bytes, and beside them what lists and watches select by. */
 export interface CachedObject {
@@ -25,10 +25,11 @@ export function newCachedObject(
   key: string,
   revision: number,
   bytes: Buffer,
-  parsed: UnstructuredObject,
+  parsed: Stored<UnstructuredObject>,
   selectable: SelectableFields,
 ): CachedObject {
-  const { name = '', namespace = '', labels } = parsed.metadata;
+  const { name, labels } = parsed.metadata;
+  const namespace = namespaceOf(parsed);
   const fields: Record<string, string> = { 'metadata.name': name };
   if (namespace !== '') fields['metadata.namespace'] = namespace;
   for (const [field, valueOf] of Object.entries(selectable)) fields[field] = valueOf(parsed);

@@ -1,10 +1,10 @@
-import type { GroupResource, KubeObject } from '@naru/api';
+import type { GroupResource, Stored } from '@naru/api';
 
 export interface ObjectChange {
   readonly type: 'ADDED' | 'MODIFIED' | 'DELETED';
   readonly resource: GroupResource;
   /** The object as it is now, or as it was last when deleted. */
-  readonly object: KubeObject;
+  readonly object: Stored;
 }
 
 /** Keeps an index of stored objects in memory. It is told of all that exist, then of every change in order. */

@@ -5,7 +5,7 @@
  * An unreadable value is neither served nor taken for a deletion: lists and watches that cover its key fail until it is deleted or
  * overwritten. `get` and `lastReadable` keep its last readable version for the server's own use, as an informer would.
  */
-import { newExpired, type UnstructuredObject } from '@naru/api';
+import { newExpired, type Stored, type UnstructuredObject } from '@naru/api';
 import sortedBtree from 'sorted-btree';
 import { CorruptObjectError, newStorageReadError } from '../storage/corrupt-object.ts';
 import { readObject, spliceRevision } from '../storage/object-codec.ts';
@@ -41,7 +41,7 @@ export interface WatchCacheOptions {
   readonly historyEventsMax?: number;
   readonly historyBytesMax?: number;
   /** Told of every object and every change, in order; after a gap, of what the gap came to. */
-  readonly onChange?: ((type: CacheEventType, object: UnstructuredObject) => void) | undefined;
+  readonly onChange?: ((type: CacheEventType, object: Stored<UnstructuredObject>) => void) | undefined;
 }
 
 /** A page of objects in key order. */
@@ -87,7 +87,7 @@ export class WatchCache {
   readonly #objects = new Map<string, CachedObject>();
   readonly #tree: Tree = new BTree(undefined, compareKeys);
   readonly #unreadable = new Map<string, CorruptObjectError>();
-  readonly #parsed = new WeakMap<CachedObject, UnstructuredObject>();
+  readonly #parsed = new WeakMap<CachedObject, Stored<UnstructuredObject>>();
   /** Invariant: holds every change after #windowStart, in order. */
   #history: (CacheEvent | undefined)[] = [];
   #historyStart = 0;
@@ -136,7 +136,7 @@ export class WatchCache {
   }
 
   /** The object parsed, kept as long as the object is: for kinds that the server itself reads often. Never change it. */
-  parsed(object: CachedObject): UnstructuredObject {
+  parsed(object: CachedObject): Stored<UnstructuredObject> {
     let parsed = this.#parsed.get(object);
     if (parsed === undefined) {
       parsed = parseBytes(object);
@@ -361,8 +361,8 @@ export class WatchCache {
   }
 }
 
-function parseBytes(object: CachedObject): UnstructuredObject {
-  return JSON.parse(object.bytes.toString()) as UnstructuredObject;
+function parseBytes(object: CachedObject): Stored<UnstructuredObject> {
+  return JSON.parse(object.bytes.toString()) as Stored<UnstructuredObject>;
 }
 
 /** The namespace and name in a key below `prefix`. */

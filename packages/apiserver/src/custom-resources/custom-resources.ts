@@ -11,6 +11,7 @@ import {
   isConditionTrue,
   isNotFound,
   type CustomResourceDefinition,
+  type Stored,
   type UnstructuredObject,
 } from '@naru/api';
 import { backoffMs, type Clock, type Logger } from '@naru/component';
@@ -78,7 +79,7 @@ export class CustomResources {
   }
 
   observe({ object }: Pick<ObjectChange, 'object'>): void {
-    this.#markDirty(object.metadata.name ?? '');
+    this.#markDirty(object.metadata.name);
   }
 
   #markDirty(name: string): void {
@@ -135,7 +136,7 @@ export class CustomResources {
     await Promise.all(this.#finalizing.values());
   }
 
-  #definition(name: string): CustomResourceDefinition | undefined {
+  #definition(name: string): Stored<CustomResourceDefinition> | undefined {
     return this.#options.stack.caches.get(customResourceDefinitions, '', name);
   }
 
@@ -147,7 +148,7 @@ export class CustomResources {
       const group = name.slice(name.indexOf('.') + 1);
       for (const other of this.#options.stack.caches.list(customResourceDefinitions))
         if (other.spec.group === group && !isConditionTrue(other.status?.conditions, 'NamesAccepted'))
-          this.#markDirty(other.metadata.name ?? '');
+          this.#markDirty(other.metadata.name);
       return;
     }
     // With the status that it should have, the cache tells of it again.
@@ -157,7 +158,7 @@ export class CustomResources {
   }
 
   /** True: it was not as it should be, and is written; then the cache has the new one. */
-  async #updateStatus(definition: CustomResourceDefinition): Promise<boolean> {
+  async #updateStatus(definition: Stored<CustomResourceDefinition>): Promise<boolean> {
     const { stack, clock } = this.#options;
     const statusOf = (each: CustomResourceDefinition): CustomResourceDefinition['status'] =>
       definitionStatus(each, stack.caches.list(customResourceDefinitions), builtInResources, formatTime(clock.now()));
@@ -170,7 +171,7 @@ export class CustomResources {
         status: statusOf(old as unknown as CustomResourceDefinition),
       });
       const context = loopbackContext('', clock.now(), 'status');
-      const { object } = await registry.update(definition.metadata.name ?? '', 'status', make, context);
+      const { object } = await registry.update(definition.metadata.name, 'status', make, context);
       await stack.feed.waitFor(Number(object.metadata.resourceVersion));
     } catch (error) {
       if (!isNotFound(error)) throw error;
@@ -185,7 +186,7 @@ export class CustomResources {
     return registry;
   }
 
-  async #serve(name: string, definition: CustomResourceDefinition, signal: AbortSignal): Promise<void> {
+  async #serve(name: string, definition: Stored<CustomResourceDefinition>, signal: AbortSignal): Promise<void> {
     const { stack, resources, etcdPrefix, webhooks: client } = this.#options;
     const { spec, status, metadata } = definition;
     const isTerminating = metadata.deletionTimestamp !== undefined;
@@ -218,7 +219,7 @@ export class CustomResources {
     this.#options.logger.info({ name, versions: served.map(({ resource }) => resource.version) }, 'serving');
   }
 
-  #newCache(prefix: string, definition: CustomResourceDefinition): WatchCache {
+  #newCache(prefix: string, definition: Stored<CustomResourceDefinition>): WatchCache {
     return new WatchCache({ prefix, selectableFields: selectableFieldsOf(selectablePathsOf(definition)) });
   }
 
@@ -260,8 +261,8 @@ export class CustomResources {
   }
 
   /** Deletes the objects beside the other definitions' work, for it may take long; then lets the definition go. */
-  #finalize(definition: CustomResourceDefinition, signal: AbortSignal): void {
-    const { name = '', uid = '', finalizers = [] } = definition.metadata;
+  #finalize(definition: Stored<CustomResourceDefinition>, signal: AbortSignal): void {
+    const { name, uid, finalizers = [] } = definition.metadata;
     if (!finalizers.includes(cleanupFinalizer) || this.#finalizing.has(uid)) return;
     const done = this.#deleteObjects(name, uid, signal).finally(() => this.#finalizing.delete(uid));
     this.#finalizing.set(uid, done);

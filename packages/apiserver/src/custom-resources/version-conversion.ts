@@ -13,6 +13,7 @@ import {
   type JsonSchema,
   type KindModel,
   type Resource,
+  type Stored,
   type UnstructuredObject,
 } from '@naru/api';
 import type { EquivalentResources } from '../registry/admission.ts';
@@ -70,7 +71,7 @@ export class VersionConversion implements KindVersions {
   storageVersion(served: Resource, stored: Resource): StorageVersion | undefined {
     if (!this.#mayDiffer(served, stored)) return undefined;
     return {
-      fromStored: async (object) => await this.#one(this.#defaulted(object), apiVersionOf(served)),
+      fromStored: async (object) => (await this.read([object], apiVersionOf(served)))[0] ?? object,
       toStored: async (object) => await this.#one(cloneJson(object), apiVersionOf(stored)),
     };
   }
@@ -98,11 +99,13 @@ export class VersionConversion implements KindVersions {
   }
 
   /** Stored objects in a version. */
-  async read(objects: readonly UnstructuredObject[], apiVersion: string): Promise<readonly UnstructuredObject[]> {
-    return await this.convertAll(
-      objects.map((object) => this.#defaulted(object)),
-      apiVersion,
-    );
+  async read(
+    objects: readonly Stored<UnstructuredObject>[],
+    apiVersion: string,
+  ): Promise<readonly Stored<UnstructuredObject>[]> {
+    const defaulted = objects.map((object) => this.#defaulted(object));
+    // A conversion that changes the name or the UID is rejected.
+    return (await this.convertAll(defaulted, apiVersion)) as readonly Stored<UnstructuredObject>[];
   }
 
   /** Objects in a version; those that have another may be changed. */

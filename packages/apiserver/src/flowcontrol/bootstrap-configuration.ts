@@ -10,6 +10,7 @@ import {
   type FlowSchema,
   type KubeObject,
   type Resource,
+  type Stored,
   type UnstructuredObject,
 } from '@naru/api';
 import type { Clock, Logger } from '@naru/component';
@@ -116,7 +117,7 @@ export class BootstrapConfiguration implements ObjectObserver {
   }
 
   /** The condition by which users see that a FlowSchema leads nowhere. */
-  async #writeStatus(schema: FlowSchema): Promise<void> {
+  async #writeStatus(schema: Stored<FlowSchema>): Promise<void> {
     const { clock } = this.#options;
     const { caches } = this.#options.stack();
     const level = schema.spec?.priorityLevelConfiguration.name ?? '';
@@ -136,7 +137,7 @@ export class BootstrapConfiguration implements ObjectObserver {
       status: { ...(old['status'] as object | undefined), conditions: [...others, condition] },
     });
     try {
-      await this.#registryOf(flowSchemas).update(schema.metadata.name ?? '', 'status', make, this.#context(consumer));
+      await this.#registryOf(flowSchemas).update(schema.metadata.name, 'status', make, this.#context(consumer));
     } catch (error) {
       if (!isConflict(error) && !isNotFound(error)) throw error;
     }

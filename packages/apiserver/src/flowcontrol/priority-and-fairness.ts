@@ -9,6 +9,7 @@ import {
   type FlowSchema,
   type KubeObject,
   type PriorityLevelConfiguration,
+  type Stored,
 } from '@naru/api';
 import type { Clock } from '@naru/component';
 import type { ObjectChange, ObjectObserver } from '../cache/object-observer.ts';
@@ -258,10 +259,10 @@ interface Stay {
 function keep<T extends KubeObject>(
   kept: Map<string, T>,
   type: ObjectChange['type'],
-  object: KubeObject,
+  object: Stored,
   mandatory: readonly T[],
 ): void {
-  const { name = '' } = object.metadata;
+  const { name } = object.metadata;
   if (type !== 'DELETED') {
     kept.set(name, object as T);
     return;

@@ -41,3 +41,12 @@ export interface AdmissionPlugin {
   admit?(attributes: AdmissionAttributes, store: StoredObjects): Promise<void> | void;
   validate?(attributes: AdmissionAttributes, store: StoredObjects): Promise<void> | void;
 }
+
+/** The name from the request's path or, for a create, from the object. */
+export function objectNameOf({ name, object }: Pick<AdmissionAttributes, 'name' | 'object'>): string {
+  return name === '' ? (object?.metadata?.name ?? '') : name;
+}
+
+export function isNamespace({ group, resource }: Resource): boolean {
+  return group === '' && resource === 'namespaces';
+}

@@ -4,18 +4,26 @@
  */
 import {
   cloneJson,
+  fieldInvalid,
   formatTime,
   newBadRequest,
   newConflict,
   newInvalid,
-  fieldInvalid,
   type DeleteOptions,
   type ObjectMeta,
   type Resource,
+  type Stored,
   type UnstructuredObject,
 } from '@naru/api';
-import { strategyContext, type GenericRegistry, type UpdateStep, type UpdatedObject } from './generic-registry.ts';
+import {
+  strategyContext,
+  uidMismatch,
+  type GenericRegistry,
+  type UpdatedObject,
+  type UpdateStep,
+} from './generic-registry.ts';
 import type { RequestContext } from '../request/request-context.ts';
+import { isNamespace } from './admission.ts';
 
 const orphanFinalizer = 'orphan';
 const foregroundFinalizer = 'foregroundDeletion';
@@ -76,12 +84,8 @@ export async function deleteObject(
 }
 
 /** @throws StatusError Conflict when the object is not the one, or not the version, that is to be deleted. */
-function checkDeletion(
-  resource: Resource,
-  { metadata }: UnstructuredObject,
-  { preconditions = {} }: DeleteOptions,
-): void {
-  const { name = '', uid = '', resourceVersion = '' } = metadata;
+function checkDeletion(resource: Resource, { metadata }: Stored, { preconditions = {} }: DeleteOptions): void {
+  const { name, uid, resourceVersion = '' } = metadata;
   const { uid: ofUid = '', resourceVersion: ofVersion = '' } = preconditions;
   const isOther = ofUid !== '' && ofUid !== uid;
   if (!isOther && (ofVersion === '' || ofVersion === resourceVersion)) return;
@@ -91,7 +95,7 @@ function checkDeletion(
       resource,
       name,
       isOther
-        ? `Precondition failed: UID in precondition: ${ofUid}, UID in object meta: ${uid}`
+        ? uidMismatch(ofUid, uid)
         : `Precondition failed: ResourceVersion in precondition: ${ofVersion}, ResourceVersion in object meta: ${resourceVersion}`,
     );
   throw newConflict(
@@ -181,10 +185,6 @@ function finalizersFor(
 function setFinalizers(metadata: ObjectMeta, finalizers: string[]): void {
   if (finalizers.length === 0) delete metadata.finalizers;
   else metadata.finalizers = finalizers;
-}
-
-function isNamespace({ group, resource }: Resource): boolean {
-  return group === '' && resource === 'namespaces';
 }
 
 /** A namespace terminates: it goes when its finalizers are gone, which the namespace controller sees to. */

@@ -7,6 +7,7 @@ import {
   formatTime,
   generateName,
   ignoreTimestamps,
+  namespaceOf,
   newAlreadyExists,
   newConflict,
   newInvalid,
@@ -14,8 +15,8 @@ import {
   newNotFound,
   newUnknownError,
   type FieldError,
-  type ObjectMeta,
   type Resource,
+  type Stored,
   type UnstructuredObject,
 } from '@naru/api';
 import type { StoredObjects } from '../cache/stored-objects.ts';
@@ -62,7 +63,7 @@ export interface UpdatedObject extends WrittenObject {
  * takes it out of the store.
  */
 export type UpdateStep = (
-  old: UnstructuredObject,
+  old: Stored<UnstructuredObject>,
   stored: StoredValue,
 ) => Promise<{ readonly object: UnstructuredObject; readonly transition?: Transition; readonly remove?: boolean }>;
 
@@ -195,7 +196,7 @@ export class GenericRegistry {
   }
 
   /** A stored object as the registry has it. */
-  async #fromStored(object: UnstructuredObject): Promise<UnstructuredObject> {
+  async #fromStored(object: Stored<UnstructuredObject>): Promise<Stored<UnstructuredObject>> {
     return (await this.#options.storageVersion?.fromStored(object)) ?? object;
   }
 
@@ -269,7 +270,7 @@ export class GenericRegistry {
 
   async #tryUpdate(
     key: string,
-    old: UnstructuredObject,
+    old: Stored<UnstructuredObject>,
     stored: StoredValue,
     context: { readonly dryRun: boolean },
     step: UpdateStep,
@@ -308,7 +309,7 @@ export class GenericRegistry {
   async update(
     name: string,
     subresource: string,
-    make: (old: UnstructuredObject) => UnstructuredObject | Promise<UnstructuredObject>,
+    make: (old: Stored<UnstructuredObject>) => UnstructuredObject | Promise<UnstructuredObject>,
     context: RequestContext,
   ): Promise<WrittenObject> {
     return await this.guaranteedUpdate(context.namespace, name, context, async (old) => {
@@ -320,14 +321,14 @@ export class GenericRegistry {
 
   async #prepareUpdate(
     object: UnstructuredObject,
-    old: UnstructuredObject,
+    old: Stored<UnstructuredObject>,
     subresource: string,
     context: RequestContext,
   ): Promise<Transition | undefined> {
     const { strategy, resource } = this;
     ensureNamespace(object, resource, context.namespace);
     if (strategy.allowUnconditionalUpdate === false && (object.metadata.resourceVersion ?? '') === '')
-      throw newInvalid({ group: resource.group, kind: resource.resource }, old.metadata.name ?? '', [
+      throw newInvalid({ group: resource.group, kind: resource.resource }, old.metadata.name, [
         fieldInvalid('metadata.resourceVersion', 0, 'must be specified for an update'),
       ]);
     checkPreconditions(resource, old, undefined, object.metadata.resourceVersion);
@@ -456,31 +457,35 @@ export function strategyContext(context: RequestContext): StrategyContext {
   return { now: formatTime(context.nowMs), user: context.user };
 }
 
-/** @throws StatusError Conflict when an update is of another object than the one that has its name now. */
-export function checkUid(registry: GenericRegistry, { metadata }: UnstructuredObject, uid: string | undefined): void {
-  if (uid === undefined || uid === '' || uid === metadata.uid) return;
-  const { name = '', namespace = '' } = metadata;
+/**
+ * Checks the UID in a request body against the object at that name. A missing object has the UID `''`.
+ * @throws StatusError Conflict if they differ.
+ */
+export function checkUid(registry: GenericRegistry, current: Pick<Stored, 'metadata'>, uid: string | undefined): void {
+  if (uid === undefined || uid === '' || uid === current.metadata.uid) return;
+  const { name } = current.metadata;
   throw newConflict(
     registry.resource,
     name,
-    `StorageError: invalid object, Code: 4, Key: ${registry.keyOf(namespace, name)}, ResourceVersion: 0, AdditionalErrorMsg: ${otherUid(metadata, uid)}`,
+    `StorageError: invalid object, Code: 4, Key: ${registry.keyOf(namespaceOf(current), name)}, ResourceVersion: 0, AdditionalErrorMsg: ${uidMismatch(uid, current.metadata.uid)}`,
   );
 }
 
-function otherUid(metadata: ObjectMeta, uid: string): string {
-  return `Precondition failed: UID in precondition: ${uid}, UID in object meta: ${metadata.uid ?? ''}`;
+/** Upstream's message for a failed UID precondition. */
+export function uidMismatch(expected: string, actual: string): string {
+  return `Precondition failed: UID in precondition: ${expected}, UID in object meta: ${actual}`;
 }
 
 /** @throws StatusError Conflict when the object is not the one, or not the version, that the client means. */
 export function checkPreconditions(
   resource: Resource,
-  object: UnstructuredObject,
+  object: Stored,
   uid: string | undefined,
   resourceVersion: string | undefined,
 ): void {
-  const name = object.metadata.name ?? '';
+  const { name } = object.metadata;
   if (uid !== undefined && uid !== '' && uid !== object.metadata.uid)
-    throw newConflict(resource, name, otherUid(object.metadata, uid));
+    throw newConflict(resource, name, uidMismatch(uid, object.metadata.uid));
   if (resourceVersion !== undefined && resourceVersion !== '' && resourceVersion !== object.metadata.resourceVersion)
     throw newModifiedConflict(resource, name);
 }

@@ -1,10 +1,11 @@
 import {
   limitRanges,
   newModifiedConflict,
-  resourceQuotas,
   newNotFound,
+  resourceQuotas,
   type KubeObject,
   type Resource,
+  type Stored,
   type UnstructuredObject,
 } from '@naru/api';
 import type { Clock } from '@naru/component';
@@ -51,23 +52,23 @@ export class ParsedCaches implements StoredObjects {
     this.#clock = options.clock;
   }
 
-  get<T extends KubeObject>(resource: Resource<T>, namespace: string, name: string): T | undefined {
+  get<T extends KubeObject>(resource: Resource<T>, namespace: string, name: string): Stored<T> | undefined {
     const cache = this.#cacheOf(resource);
     const key = objectKey(cache.prefix, resource.namespaced ? namespace : '', name);
     const object = cache.get(key);
-    if (object !== undefined) return cache.parsed(object) as unknown as T;
+    if (object !== undefined) return cache.parsed(object) as unknown as Stored<T>;
     const error = cache.readError(key);
     if (error !== undefined) throw error;
     return undefined;
   }
 
-  list<T extends KubeObject>(resource: Resource<T>, namespace = ''): readonly T[] {
+  list<T extends KubeObject>(resource: Resource<T>, namespace = ''): readonly Stored<T>[] {
     const cache = this.#cacheOf(resource);
     if (isPolicy(resource)) {
       const unknown = cache.readErrors({ namespace }).filter(({ key }) => cache.get(key) === undefined);
       if (unknown.length > 0) throw newStorageReadError(unknown);
     }
-    return cache.lastReadable(namespace).map((object) => cache.parsed(object) as unknown as T);
+    return cache.lastReadable(namespace).map((object) => cache.parsed(object) as unknown as Stored<T>);
   }
 
   changedRevision(resource: Resource): number {
@@ -78,17 +79,17 @@ export class ParsedCaches implements StoredObjects {
     resource: Resource<T>,
     namespace: string,
     name: string,
-  ): Promise<T | undefined> {
+  ): Promise<Stored<T> | undefined> {
     const key = objectKey(resourcePrefix(resource, this.#etcdPrefix), resource.namespaced ? namespace : '', name);
     const stored = await this.#store.get(key);
-    return stored === undefined ? undefined : (readObject(key, stored) as unknown as T);
+    return stored === undefined ? undefined : (readObject(key, stored) as unknown as Stored<T>);
   }
 
-  async listConsistent<T extends KubeObject>(resource: Resource<T>, namespace: string): Promise<readonly T[]> {
+  async listConsistent<T extends KubeObject>(resource: Resource<T>, namespace: string): Promise<readonly Stored<T>[]> {
     const prefix = resourcePrefix(resource, this.#etcdPrefix);
-    const objects: T[] = [];
+    const objects: Stored<T>[] = [];
     for await (const { items } of scanRange(this.#store, namespace === '' ? prefix : `${prefix}${namespace}/`)) {
-      for (const item of items) objects.push(readObject(item.key, item) as unknown as T);
+      for (const item of items) objects.push(readObject(item.key, item) as unknown as Stored<T>);
       if (objects.length >= LIST_MAX) break;
     }
     return objects.slice(0, LIST_MAX);
@@ -97,8 +98,8 @@ export class ParsedCaches implements StoredObjects {
   async guaranteedUpdate<T extends KubeObject>(
     resource: Resource<T>,
     { namespace, name }: { readonly namespace: string; readonly name: string },
-    change: (object: T) => T,
-  ): Promise<T | undefined> {
+    change: (object: Stored<T>) => Stored<T>,
+  ): Promise<Stored<T> | undefined> {
     const cache = this.#cacheOf(resource);
     const key = objectKey(cache.prefix, resource.namespaced ? namespace : '', name);
     const cached = cache.get(key);
@@ -110,8 +111,8 @@ export class ParsedCaches implements StoredObjects {
         isFresh = true;
         if (current === undefined) return undefined;
       }
-      const object = readObject(key, current) as unknown as T;
-      let changed: T;
+      const object = readObject(key, current) as unknown as Stored<T>;
+      let changed: Stored<T>;
       try {
         changed = change(object);
       } catch (error) {

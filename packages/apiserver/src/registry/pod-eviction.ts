@@ -1,5 +1,5 @@
 /** pods/eviction: a deletion that asks the pod's PodDisruptionBudget first (k8s.io/kubernetes/pkg/registry/core/pod). */
-import type { StatusError } from '@naru/api';
+import { namespaceOf, type StatusError, type Stored } from '@naru/api';
 import {
   cloneJson,
   findCondition,
@@ -52,7 +52,7 @@ export async function evictPod(
       // Such a pod costs no budget, as long as it is what was decided about.
       const { uid, resourceVersion } = pod.metadata;
       deletion = { ...options, preconditions: { uid, resourceVersion, ...options.preconditions } as object };
-    } else await takeFromBudget(budgets, budget.metadata.name ?? '', name, context);
+    } else await takeFromBudget(budgets, budget.metadata.name, name, context);
   }
   const marked = await markDisrupted(pods, name, deletion, context);
   await deleteObject(pods, name, marked, context);
@@ -64,12 +64,13 @@ function isBeyondBudgets({ metadata, status }: Pod): boolean {
   return phase === 'Succeeded' || phase === 'Failed' || phase === 'Pending' || metadata.deletionTimestamp !== undefined;
 }
 
-function budgetOf(pod: Pod, budgets: GenericRegistry): PodDisruptionBudget | undefined {
-  const { labels = {}, namespace = '' } = pod.metadata;
+function budgetOf(pod: Pod, budgets: GenericRegistry): Stored<PodDisruptionBudget> | undefined {
+  const { labels = {} } = pod.metadata;
+  const namespace = namespaceOf(pod);
   if (Object.keys(labels).length === 0) return undefined;
-  const found: PodDisruptionBudget[] = [];
+  const found: Stored<PodDisruptionBudget>[] = [];
   for (const object of budgets.cache.page({ namespace, limit: 0, matches: undefined }).objects) {
-    const budget = budgets.cache.parsed(object) as PodDisruptionBudget;
+    const budget = budgets.cache.parsed(object) as Stored<PodDisruptionBudget>;
     const selector = budget.spec?.selector;
     if (selector !== undefined && labelSelectorFrom(selector).matches(labels)) found.push(budget);
   }
@@ -81,7 +82,7 @@ function budgetOf(pod: Pod, budgets: GenericRegistry): PodDisruptionBudget | und
 }
 
 /** A pod that is not ready does not count for the budget; whether it may go is the budget's policy. */
-function isDisruptedAlready({ status }: Pod, { spec, status: counts }: PodDisruptionBudget): boolean {
+function isDisruptedAlready({ status }: Pod, { spec, status: counts }: Stored<PodDisruptionBudget>): boolean {
   if (isConditionTrue(status?.conditions, 'Ready')) return false;
   if (spec?.unhealthyPodEvictionPolicy === 'AlwaysAllow') return true;
   const { currentHealthy = 0, desiredHealthy = 0 } = counts ?? {};
@@ -97,7 +98,7 @@ async function takeFromBudget(
 ): Promise<void> {
   await budgets.guaranteedUpdate(context.namespace, budgetName, context, async (old) => {
     const object = cloneJson(old);
-    const budget = object as PodDisruptionBudget;
+    const budget = object as Stored<PodDisruptionBudget>;
     const status = checkBudget(budget);
     const now = formatTime(context.nowMs);
     status.disruptionsAllowed = (status.disruptionsAllowed ?? 0) - 1;
@@ -123,8 +124,8 @@ async function takeFromBudget(
 type BudgetStatus = NonNullable<PodDisruptionBudget['status']>;
 
 /** The status, if one more pod may go. @throws StatusError TooManyRequests or Forbidden. */
-function checkBudget({ metadata, status }: PodDisruptionBudget): BudgetStatus {
-  const { name = '', generation = 0 } = metadata;
+function checkBudget({ metadata, status }: Stored<PodDisruptionBudget>): BudgetStatus {
+  const { name, generation = 0 } = metadata;
   if (status === undefined || (status.observedGeneration ?? 0) < generation)
     throw newBudgetRefusal(`The disruption budget ${name} is still being processed by the server.`, RETRY_SECONDS);
   const { disruptionsAllowed = 0, desiredHealthy, currentHealthy, disruptedPods = {} } = status;

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import type { Resource, UnstructuredObject } from '@naru/api';
+import type { Resource, Stored, UnstructuredObject } from '@naru/api';
 
 /**
  * Between objects as a registry has them and as the store does, where the two differ. Neither method changes what it is
@@ -7,7 +7,7 @@ import type { Resource, UnstructuredObject } from '@naru/api';
  */
 export interface StorageVersion {
   toStored(object: UnstructuredObject): Promise<UnstructuredObject>;
-  fromStored(object: UnstructuredObject): Promise<UnstructuredObject>;
+  fromStored(object: Stored<UnstructuredObject>): Promise<Stored<UnstructuredObject>>;
 }
 
 const HASH_BYTES = 8;

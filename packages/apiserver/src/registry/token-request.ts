@@ -1,6 +1,7 @@
 import {
   fieldInvalid,
   formatTime,
+  namespaceOf,
   newBadRequest,
   newConflict,
   newInvalid,
@@ -14,6 +15,7 @@ import {
   type Node,
   type Pod,
   type Resource,
+  type Stored,
   type UnstructuredObject,
 } from '@naru/api';
 import type { BoundObject, ServiceAccountTokens } from '../authentication/service-account-tokens.ts';
@@ -82,7 +84,7 @@ function metadataOf({ metadata }: KubeObject): KubeObject['metadata'] {
   };
 }
 
-function checkNames(account: UnstructuredObject, object: UnstructuredObject): void {
+function checkNames(account: Stored, object: UnstructuredObject): void {
   for (const field of ['name', 'namespace'] as const) {
     const given = object.metadata?.[field] ?? '';
     const wanted = account.metadata[field] ?? '';
@@ -109,11 +111,7 @@ interface Bound {
   readonly node?: { readonly name: string; readonly uid?: string };
 }
 
-async function findBound(
-  account: UnstructuredObject,
-  { boundObjectRef }: TokenRequestSpec,
-  store: StoredObjects,
-): Promise<Bound> {
+async function findBound(account: Stored, { boundObjectRef }: TokenRequestSpec, store: StoredObjects): Promise<Bound> {
   if (boundObjectRef === undefined) return {};
   const { kind: boundKind = '', apiVersion = '', name = '', uid = '' } = boundObjectRef;
   const resource = apiVersion === 'v1' ? bindable[boundKind] : undefined;
@@ -121,7 +119,8 @@ async function findBound(
     throw newBadRequest(
       `cannot bind token to object of type ${apiVersion === 'v1' ? '/v1' : apiVersion}, Kind=${boundKind}`,
     );
-  const { namespace = '', name: accountName = '' } = account.metadata;
+  const { name: accountName } = account.metadata;
+  const namespace = namespaceOf(account);
   const scope = resource.namespaced ? namespace : '';
   const found = store.get(resource, scope, name) ?? (await store.getConsistent(resource, scope, name));
   if (found === undefined) throw newNotFound(resource, name);
@@ -130,7 +129,7 @@ async function findBound(
     throw newBadRequest(
       `cannot bind token for serviceaccount ${JSON.stringify(accountName)} to pod running with different serviceaccount name.`,
     );
-  const realUid = found.metadata.uid ?? '';
+  const realUid = found.metadata.uid;
   if (uid !== '' && uid !== realUid)
     throw newConflict(
       resource,

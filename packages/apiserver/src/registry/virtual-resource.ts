@@ -1,4 +1,4 @@
-import type { Resource, UnstructuredObject } from '@naru/api';
+import type { Resource, Stored, UnstructuredObject } from '@naru/api';
 import type { UserInfo } from '../authentication/authenticator.ts';
 
 export interface VirtualRequest {
@@ -23,5 +23,9 @@ export interface VirtualSubresource {
   readonly parent: Resource;
   readonly subresource: string;
   /** `parent` is the stored object. */
-  create(parent: UnstructuredObject, object: UnstructuredObject, request: VirtualRequest): Promise<UnstructuredObject>;
+  create(
+    parent: Stored<UnstructuredObject>,
+    object: UnstructuredObject,
+    request: VirtualRequest,
+  ): Promise<UnstructuredObject>;
 }

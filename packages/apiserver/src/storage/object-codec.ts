@@ -3,7 +3,7 @@
  * the write. Encoding puts kind, apiVersion and metadata first, so that the resourceVersion is spliced in after a known
  * prefix and no object is parsed or encoded anew for that.
  */
-import type { ObjectMeta, UnstructuredObject } from '@naru/api';
+import type { ObjectMeta, Stored, UnstructuredObject } from '@naru/api';
 import { CorruptObjectError } from './corrupt-object.ts';
 
 const metadataStart = Buffer.from('"metadata":{');
@@ -69,21 +69,18 @@ export function metadataOf(bytes: Buffer): Buffer {
   return bytes.subarray(start, i);
 }
 
-/** Where the string that opens at `start` closes. */
-function endOfString(bytes: Buffer, start: number): number {
-  let end = bytes.indexOf(openQuote, start + 1);
-  while (isEscaped(bytes, end)) end = bytes.indexOf(openQuote, end + 1);
-  return end;
-}
-
-function isEscaped(bytes: Buffer, at: number): boolean {
-  let backslashes = 0;
-  while (bytes[at - 1 - backslashes] === backslash) backslashes++;
-  return backslashes % 2 === 1;
+/** The offset of the quote that closes the JSON string opening at `start`, or the length if it is unterminated. */
+export function endOfString(bytes: Buffer, start: number): number {
+  for (let at = bytes.indexOf(openQuote, start + 1); at !== -1; at = bytes.indexOf(openQuote, at + 1)) {
+    let backslashes = 0;
+    while (bytes[at - 1 - backslashes] === backslash) backslashes++;
+    if (backslashes % 2 === 0) return at;
+  }
+  return bytes.length;
 }
 
 /** The object that stored bytes are, with its resourceVersion. For bytes known to be an object; else see `readObject`. */
-export function decodeObject(stored: Buffer, revision: number): UnstructuredObject {
+export function decodeObject(stored: Buffer, revision: number): Stored<UnstructuredObject> {
   const object = parseObject(stored);
   object.metadata.resourceVersion = String(revision);
   return object;
@@ -93,7 +90,7 @@ export function decodeObject(stored: Buffer, revision: number): UnstructuredObje
 export function readObject(
   key: string,
   { value, modRevision }: { readonly value: Buffer | CorruptObjectError; readonly modRevision: number },
-): UnstructuredObject {
+): Stored<UnstructuredObject> {
   if (value instanceof CorruptObjectError) throw value;
   try {
     return decodeObject(value, modRevision);
@@ -103,7 +100,7 @@ export function readObject(
 }
 
 /** @throws Error that does not quote the bytes, which may be a secret. */
-export function parseObject(bytes: Buffer): UnstructuredObject {
+export function parseObject(bytes: Buffer): Stored<UnstructuredObject> {
   let value: { readonly metadata?: { readonly name?: unknown } | null } | null;
   try {
     value = JSON.parse(bytes.toString()) as typeof value;
@@ -111,5 +108,5 @@ export function parseObject(bytes: Buffer): UnstructuredObject {
     throw new Error('the value is neither JSON nor Kubernetes protobuf');
   }
   if (typeof value?.metadata?.name !== 'string') throw new Error('the value is not an object with metadata.name');
-  return value as UnstructuredObject;
+  return value as Stored<UnstructuredObject>;
 }

@@ -1,5 +1,13 @@
 /** Where a Service that extends the API, or a webhook, is reached (k8s.io/apiserver/pkg/util/proxy). */
-import { endpointSlices, newNotFound, newStatusError, services, type EndpointSlice } from '@naru/api';
+import {
+  clusterIPsOf,
+  endpointSlices,
+  newNotFound,
+  newStatusError,
+  services,
+  wellKnownLabels,
+  type EndpointSlice,
+} from '@naru/api';
 import type { StoredObjects } from '../cache/stored-objects.ts';
 
 interface ServiceReference {
@@ -36,12 +44,13 @@ export class ServiceResolver {
     const { store, endpointRouting, random } = this.#options;
     const service = store.get(services, namespace, name);
     if (service === undefined) throw newNotFound({ group: '', resource: 'service' }, name);
-    const { type = 'ClusterIP', clusterIP = '', externalName = '', ports = [] } = service.spec ?? {};
+    const { type = 'ClusterIP', externalName = '', ports = [] } = service.spec ?? {};
     if (type === 'ExternalName') return { host: externalName, port };
     const found = ports.find((each) => each.port === port);
     if (found === undefined)
       throw newStatusError('ServiceUnavailable', `no service port ${port} found for service ${JSON.stringify(name)}`);
-    if (!endpointRouting && clusterIP !== '' && clusterIP !== 'None') return { host: clusterIP, port };
+    const [clusterIP] = clusterIPsOf(service.spec);
+    if (!endpointRouting && clusterIP !== undefined) return { host: clusterIP, port };
     const all = readyEndpoints(store, { namespace, service: name, portName: found.name ?? '' });
     const chosen = all[Math.floor(random() * all.length)];
     if (chosen === undefined)
@@ -56,7 +65,7 @@ export function slicesOf(
 ): readonly EndpointSlice[] {
   return store
     .list(endpointSlices, namespace)
-    .filter((each) => each.metadata.labels?.['kubernetes.io/service-name'] === service);
+    .filter((each) => each.metadata.labels?.[wellKnownLabels.serviceName] === service);
 }
 
 /** Addresses of a Service's ready endpoints. */

@@ -1,5 +1,6 @@
 /** The checks of the baseline level (k8s.io/pod-security-admission/policy). */
-import { containersOf, isInUserNamespace, named, namesOf, quoted, type PodSpec, type Violation } from './containers.ts';
+import { allContainers } from '@naru/api';
+import { isInUserNamespace, named, namesOf, quoted, type PodSpec, type Violation } from './containers.ts';
 
 /** `minor`: of the version of Kubernetes whose checks are meant; Infinity: the latest. */
 export type Check = (
@@ -75,7 +76,7 @@ function hostPathVolumes(spec: PodSpec): Violation | undefined {
 }
 
 function hostPorts(spec: PodSpec): Violation | undefined {
-  const using = containersOf(spec).filter(({ ports = [] }) => ports.some(({ hostPort = 0 }) => hostPort !== 0));
+  const using = allContainers(spec).filter(({ ports = [] }) => ports.some(({ hostPort = 0 }) => hostPort !== 0));
   if (using.length === 0) return undefined;
   const ports = using.flatMap((container) => (container.ports ?? []).map(({ hostPort = 0 }) => hostPort));
   const shown = [...new Set(ports.filter((port) => port !== 0))].toSorted((a, b) => a - b);
@@ -106,7 +107,7 @@ function baselineCapabilities(spec: PodSpec): Violation | undefined {
 function hostProbesAndHostLifecycle(spec: PodSpec, _: object, minor: number): Violation | undefined {
   if (minor < 34) return undefined;
   const hosts = new Set<string>();
-  const names = containersOf(spec).flatMap(({ name, livenessProbe, readinessProbe, startupProbe, lifecycle }) => {
+  const names = allContainers(spec).flatMap(({ name, livenessProbe, readinessProbe, startupProbe, lifecycle }) => {
     const handlers = [livenessProbe, readinessProbe, startupProbe, lifecycle?.postStart, lifecycle?.preStop];
     const found = handlers
       .flatMap((handler) => [handler?.httpGet?.host ?? '', handler?.tcpSocket?.host ?? ''])

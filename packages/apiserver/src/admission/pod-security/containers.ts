@@ -1,4 +1,4 @@
-import type { Container, Pod } from '@naru/api';
+import { allContainers, type Container, type Pod } from '@naru/api';
 
 export type PodSpec = NonNullable<Pod['spec']>;
 export type SecurityContext = NonNullable<Container['securityContext']>;
@@ -12,14 +12,6 @@ export interface Violation {
 /** Whether root in the pod is nobody on its node, which the policies count since 1.35. */
 export const isInUserNamespace = (spec: PodSpec, minor: number): boolean => spec.hostUsers === false && minor >= 35;
 
-export function containersOf(spec: PodSpec): readonly Container[] {
-  return [
-    ...(spec.initContainers ?? []),
-    ...(spec.containers ?? []),
-    ...((spec.ephemeralContainers ?? []) as readonly Container[]),
-  ];
-}
-
 export const quoted = (names: readonly string[]): string => names.map((name) => JSON.stringify(name)).join(', ');
 
 /** `container "a"`, `containers "a", "b"`. */
@@ -28,6 +20,6 @@ export function named(kind: string, names: readonly string[]): string {
 }
 
 export const namesOf = (spec: PodSpec, holds: (context: SecurityContext, container: Container) => boolean): string[] =>
-  containersOf(spec)
+  allContainers(spec)
     .filter((container) => holds(container.securityContext ?? {}, container))
     .map(({ name }) => name);

@@ -177,7 +177,7 @@ function warnOfPods(
     if (problem === undefined) continue;
     // The details differ from pod to pod; the reasons tell what it is about.
     const reasons = problem.replaceAll(/ \([^()]*\)/gu, '');
-    byProblem.set(reasons, [...(byProblem.get(reasons) ?? []), pod.metadata.name ?? '']);
+    byProblem.set(reasons, [...(byProblem.get(reasons) ?? []), pod.metadata.name]);
   }
   if (byProblem.size === 0) return;
   attributes.warn(

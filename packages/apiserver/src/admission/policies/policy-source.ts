@@ -1,5 +1,5 @@
 /** Policies with their bindings, compiled anew when one of them changes. */
-import type { KubeObject, LabelSelector, Resource } from '@naru/api';
+import type { KubeObject, LabelSelector, Resource, Stored } from '@naru/api';
 import { celEnvironment, CelError, type CelProgram, compileCel } from '@naru/cel';
 import type { StoredObjects } from '../../cache/stored-objects.ts';
 import {
@@ -94,12 +94,12 @@ export class PolicySource<Spec extends PolicySpec> {
   list(store: StoredObjects): readonly CompiledPolicy<Spec>[] {
     const revisions = `${store.changedRevision(this.#policies)} ${store.changedRevision(this.#bindings)}`;
     if (revisions === this.#revisions) return this.#compiled;
-    const bindings = store.list(this.#bindings).map((each: Policy) => ({
-      name: each.metadata.name ?? '',
+    const bindings = store.list(this.#bindings).map((each: Stored<Policy>) => ({
+      name: each.metadata.name,
       spec: (each.spec ?? {}) as BindingSpec,
     }));
-    this.#compiled = store.list(this.#policies).flatMap((policy: Policy) => {
-      const name = policy.metadata.name ?? '';
+    this.#compiled = store.list(this.#policies).flatMap((policy: Stored<Policy>) => {
+      const name = policy.metadata.name;
       const own = bindings.filter(({ spec }) => spec.policyName === name);
       return own.length === 0 ? [] : [this.#compile(name, policy.spec as Spec, own)];
     });

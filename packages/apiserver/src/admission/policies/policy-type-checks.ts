@@ -13,14 +13,13 @@ import {
   type Resource,
   type UnstructuredObject,
 } from '@naru/api';
-import type { Clock, Logger } from '@naru/component';
-import { ReconcileQueue } from '../../registry/reconcile-queue.ts';
+import { WorkQueue, type Clock, type Logger } from '@naru/component';
 import type { ObjectChange } from '../../cache/object-observer.ts';
 import type { ResourceStack } from '../../registry/resource-stack.ts';
 import { loopbackContext } from '../../request/request-context.ts';
 import { typeWarnings, type KindFinder, type KnownKind } from './type-warnings.ts';
 
-const RETRY = { baseMs: 100, maxMs: 30_000 } as const;
+const RETRY = { baseDelayMs: 100, maxDelayMs: 30_000 } as const;
 
 type Policy = KubeObject & { readonly spec?: unknown; readonly status?: { readonly observedGeneration?: number } };
 
@@ -29,7 +28,8 @@ export class PolicyTypeChecks {
 
   readonly #stack: ResourceStack;
   readonly #clock: Clock;
-  readonly #queue: ReconcileQueue;
+  readonly #logger: Logger;
+  readonly #queue: WorkQueue<string>;
 
   constructor({
     stack,
@@ -42,21 +42,24 @@ export class PolicyTypeChecks {
   }) {
     this.#stack = stack;
     this.#clock = clock;
-    this.#queue = new ReconcileQueue({
-      clock,
-      retry: RETRY,
-      reconcile: async (name) => await this.#reconcile(name),
-      failed: (name, err) => logger.warn({ err, name }, 'failed to type-check an admission policy'),
-    });
+    this.#logger = logger;
+    this.#queue = new WorkQueue({ clock, ...RETRY });
   }
 
   observe({ object }: Pick<ObjectChange, 'object'>): void {
-    this.#queue.mark(object.metadata.name ?? '');
+    this.#queue.add(object.metadata.name);
   }
 
   /** Works until the signal aborts. */
   async run(signal: AbortSignal): Promise<void> {
-    await this.#queue.run(signal);
+    await this.#queue.run(
+      {
+        workers: 5,
+        reconcile: async (name) => await this.#reconcile(name),
+        failed: (name, err) => this.#logger.warn({ err, name }, 'failed to type-check an admission policy'),
+      },
+      signal,
+    );
   }
 
   async #reconcile(name: string): Promise<void> {

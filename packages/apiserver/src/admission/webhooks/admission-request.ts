@@ -1,6 +1,6 @@
 /** The request of an AdmissionReview, as webhooks get it and expressions see it. */
 import { apiVersionOf, type Resource, type UnstructuredObject } from '@naru/api';
-import type { AdmissionAttributes } from '../../registry/admission.ts';
+import { objectNameOf, type AdmissionAttributes } from '../../registry/admission.ts';
 
 interface AdmissionRequest {
   readonly uid: string;
@@ -20,7 +20,7 @@ export function admissionRequestOf(attributes: AdmissionAttributes, uid: string)
   const kind = kindOf(resource, subresource);
   const sub = subresource === '' ? {} : { subResource: subresource };
   const requestSub = subresource === '' ? {} : { requestSubResource: subresource };
-  const shownName = name === '' ? (object?.metadata?.name ?? '') : name;
+  const shownName = objectNameOf({ name, object });
   return {
     uid,
     kind,

@@ -1,7 +1,7 @@
 /** Which requests a webhook or a policy is about: rules, scope and selectors (k8s.io/apiserver/pkg/admission/plugin/webhook/predicates). */
 import { labelSelectorFrom, namespaces, type Labels, type LabelSelector, type Resource } from '@naru/api';
 import type { StoredObjects } from '../../cache/stored-objects.ts';
-import type { AdmissionAttributes } from '../../registry/admission.ts';
+import { isNamespace, objectNameOf, type AdmissionAttributes } from '../../registry/admission.ts';
 
 export interface Rule {
   readonly apiGroups?: readonly string[];
@@ -67,7 +67,7 @@ function matchesRule(rule: Rule, attributes: AdmissionAttributes, version: strin
   if (rule.scope === 'Namespaced' && (!resource.namespaced || isNamespace(resource))) return false;
   if (rule.scope === 'Cluster' && resource.namespaced) return false;
   const names = rule.resourceNames ?? [];
-  const objectName = name === '' ? (object?.metadata.name ?? '') : name;
+  const objectName = objectNameOf({ name, object });
   return (
     has(rule.operations, operation) &&
     has(rule.apiGroups, resource.group) &&
@@ -82,10 +82,6 @@ function matchesResource(pattern: string, resource: string, subresource: string)
   const [wanted = '', wantedSub = ''] = pattern.split('/');
   if (wanted !== '*' && wanted !== resource) return false;
   return wantedSub === '*' || wantedSub === subresource;
-}
-
-function isNamespace({ group, resource }: Resource): boolean {
-  return group === '' && resource === 'namespaces';
 }
 
 function isEmpty(selector: LabelSelector | undefined): boolean {

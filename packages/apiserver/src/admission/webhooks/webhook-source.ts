@@ -18,9 +18,9 @@ export class WebhookSource<T extends Configuration> {
     const revision = store.changedRevision(this.#resource);
     if (revision === this.#revision) return this.#webhooks;
     const configurations = store.list(this.#resource);
-    const byName = configurations.toSorted((a, b) => ((a.metadata.name ?? '') < (b.metadata.name ?? '') ? -1 : 1));
+    const byName = configurations.toSorted((a, b) => (a.metadata.name < b.metadata.name ? -1 : 1));
     this.#webhooks = byName.flatMap(({ metadata, webhooks = [] }) =>
-      webhooks.map((webhook) => compileWebhook(webhook as Webhook, metadata.name ?? '')),
+      webhooks.map((webhook) => compileWebhook(webhook as Webhook, metadata.name)),
     );
     this.#revision = revision;
     return this.#webhooks;

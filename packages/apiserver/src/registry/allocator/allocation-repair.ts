@@ -1,4 +1,4 @@
-import type { Service } from '@naru/api';
+import { namespaceOf, type Service, type Stored } from '@naru/api';
 import type { Clock, Logger } from '@naru/component';
 import { objectKey } from '../../storage/keys.ts';
 import { readObject } from '../../storage/object-codec.ts';
@@ -58,7 +58,7 @@ export class AllocationRepair {
     const unreadable = new Set<string>();
     for await (const { items } of scanRange(store, servicePrefix))
       for (const item of items) {
-        let service: Service;
+        let service: Stored<Service>;
         try {
           service = readObject(item.key, item);
         } catch {
@@ -80,9 +80,10 @@ export class AllocationRepair {
   }
 
   /** Allocates what the Service uses, unless it is taken, and adds it to `used`. */
-  async #claim({ metadata, spec = {} }: Service, used: Set<string>): Promise<void> {
+  async #claim(service: Stored<Service>, used: Set<string>): Promise<void> {
+    const { metadata, spec = {} } = service;
     const { addresses, ports } = this.#options;
-    const owner = { namespace: metadata.namespace ?? '', name: metadata.name ?? '' };
+    const owner = { namespace: namespaceOf(service), name: metadata.name };
     for (const address of addressesOf(spec)) {
       used.add(`${owner.namespace}/${owner.name}/${address}`);
       const number = ipToNumber(address);

@@ -1,5 +1,6 @@
 import {
   fieldInvalid,
+  isHeadless,
   newInternalError,
   newInvalid,
   type Service,
@@ -103,7 +104,7 @@ class Allocation {
   }
 
   async takeAddresses(spec: ServiceSpec, old: ServiceSpec | undefined): Promise<void> {
-    if (!needsClusterIp(spec) || spec.clusterIP === 'None') return;
+    if (!needsClusterIp(spec) || isHeadless(spec)) return;
     const kept = old === undefined ? [] : addressesOf(old);
     const wanted = addressesOf(spec);
     if (wanted.length === 0) {

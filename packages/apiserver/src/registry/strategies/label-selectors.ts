@@ -3,6 +3,7 @@ import {
   fieldInvalid,
   fieldRequired,
   isValidLabelValue,
+  labelSelectorFrom,
   type FieldError,
   type LabelSelector,
 } from '@naru/api';
@@ -19,9 +20,11 @@ export function validateLabelSelector(path: string, selector: LabelSelector | un
   ];
 }
 
-function validateRequirement(
+/** Node selectors also have the operators `Gt` and `Lt`. */
+export function validateRequirement(
   path: string,
   { key, operator = '', values = [] }: { key?: string; operator?: string; values?: string[] },
+  selector: 'label' | 'node' = 'label',
 ): FieldError[] {
   const errors: FieldError[] = [];
   if (operator === 'In' || operator === 'NotIn') {
@@ -32,6 +35,9 @@ function validateRequirement(
       errors.push(
         fieldForbidden(`${path}.values`, "may not be specified when `operator` is 'Exists' or 'DoesNotExist'"),
       );
+  } else if (selector === 'node' && (operator === 'Gt' || operator === 'Lt')) {
+    if (values.length !== 1)
+      errors.push(fieldRequired(`${path}.values`, "must be specified single value when `operator` is 'Lt' or 'Gt'"));
   } else errors.push(fieldInvalid(`${path}.operator`, operator, 'not a valid selector operator'));
   errors.push(...labelName(`${path}.key`, key));
   for (const [i, value] of values.entries())
@@ -43,29 +49,10 @@ export function isEmptySelector(selector: LabelSelector | undefined): boolean {
   return Object.keys(selector?.matchLabels ?? {}).length === 0 && (selector?.matchExpressions ?? []).length === 0;
 }
 
-/** Whether labels match. An invalid selector matches nothing. */
-export function selectorMatches(
+/** Whether the selector does not match the labels. False for an invalid selector, which `validateLabelSelector` reports. */
+export function selectorExcludes(
   selector: LabelSelector | undefined,
   labels: Readonly<Record<string, string>> | undefined,
 ): boolean {
-  if (selector === undefined) return false;
-  const byLabel = Object.entries(selector.matchLabels ?? {}).every(([key, value]) => labels?.[key] === value);
-  return (
-    byLabel &&
-    (selector.matchExpressions ?? []).every(({ key, operator, values = [] }) => {
-      const value = labels?.[key];
-      switch (operator) {
-        case 'In':
-          return value !== undefined && values.includes(value);
-        case 'NotIn':
-          return value === undefined || !values.includes(value);
-        case 'Exists':
-          return value !== undefined;
-        case 'DoesNotExist':
-          return value === undefined;
-        default:
-          return false;
-      }
-    })
-  );
+  return validateLabelSelector('', selector).length === 0 && !labelSelectorFrom(selector).matches(labels ?? {});
 }

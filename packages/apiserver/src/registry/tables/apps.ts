@@ -1,6 +1,13 @@
-import type { DaemonSet, Deployment, PodTemplateSpec, ReplicaSet, StatefulSet } from '@naru/api';
+import {
+  formatLabelSelector,
+  type DaemonSet,
+  type Deployment,
+  type PodTemplateSpec,
+  type ReplicaSet,
+  type StatefulSet,
+} from '@naru/api';
 import type { TableConvertor } from '../strategy.ts';
-import { containerImages, containerNames, formatLabels, formatLabelSelector } from './cells.ts';
+import { containerImages, containerNames, formatLabels } from './cells.ts';
 import { ageColumn, column, nameColumn, tableOf, wide } from './column.ts';
 import { integer, containers } from './workload-cells.ts';
 

@@ -1,6 +1,6 @@
-import type { CronJob, Job } from '@naru/api';
+import { formatLabelSelector, type CronJob, type Job } from '@naru/api';
 import type { TableConvertor } from '../strategy.ts';
-import { containerImages, containerNames, formatLabelSelector, orNone } from './cells.ts';
+import { containerImages, containerNames, orNone } from './cells.ts';
 import { ageColumn, column, nameColumn, tableOf, wide } from './column.ts';
 import { ageOf, Elapsed, humanDuration } from './duration.ts';
 import { integer, containers } from './workload-cells.ts';

@@ -1,5 +1,5 @@
 /** Texts that several kinds' cells are made of. */
-import type { LabelSelector, PodSpec } from '@naru/api';
+import type { PodSpec } from '@naru/api';
 
 /** Of a long list, so many are named. */
 export const SHOWN_MAX = 3;
@@ -15,35 +15,6 @@ export function formatLabels(labels: Readonly<Record<string, string>> | undefine
       .toSorted()
       .join(','),
   );
-}
-
-/** metav1.FormatLabelSelector. */
-export function formatLabelSelector(selector: LabelSelector | undefined): string {
-  if (selector === undefined) return '<none>';
-  const requirements = [
-    ...Object.entries(selector.matchLabels ?? {}).map(([key, value]) => ({ key, text: `${key}=${value}` })),
-    ...(selector.matchExpressions ?? []).map(({ key, operator, values = [] }) => ({
-      key,
-      text: formatExpression(key, operator, values),
-    })),
-  ];
-  return orNone(
-    requirements
-      .toSorted((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : 0))
-      .map(({ text }) => text)
-      .join(','),
-  );
-}
-
-function formatExpression(key: string, operator: string, values: readonly string[]): string {
-  switch (operator) {
-    case 'Exists':
-      return key;
-    case 'DoesNotExist':
-      return `!${key}`;
-    default:
-      return `${key} ${operator === 'In' ? 'in' : 'notin'} (${values.toSorted().join(',')})`;
-  }
 }
 
 export const containerNames = (spec: PodSpec | undefined): string =>

@@ -1,24 +1,31 @@
-import type { UnstructuredObject } from '@naru/api';
+import type { Stored, UnstructuredObject } from '@naru/api';
 import type { TableColumn, TableConvertor } from '../strategy.ts';
 import { ageOf } from './duration.ts';
 
+/** A cell's argument: tables show stored objects. */
+type Row<T> = T & Pick<Stored, 'metadata'>;
+
 /** A column together with how its cell comes about. */
 export interface ColumnOf<T> extends TableColumn {
-  cell(object: T): unknown;
+  cell(object: Row<T>): unknown;
 }
 
 /** A string column. */
-export function column<T>(name: string, cell: (object: T) => unknown, options: Partial<TableColumn> = {}): ColumnOf<T> {
+export function column<T>(
+  name: string,
+  cell: (object: Row<T>) => unknown,
+  options: Partial<TableColumn> = {},
+): ColumnOf<T> {
   return { name, type: 'string', cell, ...options };
 }
 
 /** A column that only `-o wide` shows. */
-export function wide<T>(name: string, cell: (object: T) => unknown): ColumnOf<T> {
+export function wide<T>(name: string, cell: (object: Row<T>) => unknown): ColumnOf<T> {
   return column(name, cell, { priority: 1 });
 }
 
-export function nameColumn<T extends { readonly metadata: { name?: string } }>(): ColumnOf<T> {
-  return column<T>('Name', (object) => object.metadata.name ?? '', {
+export function nameColumn<T>(): ColumnOf<T> {
+  return column<T>('Name', (object) => object.metadata.name, {
     format: 'name',
     description: 'Name must be unique within a namespace.',
   });
@@ -38,6 +45,6 @@ export function tableOf<T>(columns: readonly ColumnOf<T>[]): TableConvertor {
       description,
       priority,
     })),
-    cells: (object: UnstructuredObject) => columns.map((each) => each.cell(object as unknown as T)),
+    cells: (object: UnstructuredObject) => columns.map((each) => each.cell(object as unknown as Row<T>)),
   };
 }

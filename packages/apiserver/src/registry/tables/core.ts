@@ -178,7 +178,7 @@ export const eventTable: TableConvertor = tableOf<AnyEvent>([
   column('Message', ({ message, note }) => (message ?? note ?? '').trim()),
   wide('First Seen', firstSeen),
   wide('Count', eventCount),
-  column('Name', ({ metadata }) => metadata.name ?? '', { format: 'name', priority: 1 }),
+  column('Name', ({ metadata }) => metadata.name, { format: 'name', priority: 1 }),
 ]);
 
 type ComponentCondition = NonNullable<ComponentStatus['conditions']>[number];

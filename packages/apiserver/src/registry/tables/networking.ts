@@ -1,5 +1,6 @@
+import { formatLabelSelector } from '@naru/api';
 import type { TableConvertor } from '../strategy.ts';
-import { SHOWN_MAX, firstOf, formatLabelSelector, orNone } from './cells.ts';
+import { firstOf, orNone, SHOWN_MAX } from './cells.ts';
 import { ageColumn, column, nameColumn, tableOf } from './column.ts';
 
 interface Ingress {

@@ -1,5 +1,5 @@
 /** The cells of a pod: upstream's printPod (pkg/printers/internalversion/printers.go). */
-import type { ContainerStatus, Pod } from '@naru/api';
+import { isSidecar, type ContainerStatus, type Pod, type Stored } from '@naru/api';
 import type { TableColumn, TableConvertor } from '../strategy.ts';
 import { orNone } from './cells.ts';
 import { ageOf, Elapsed } from './duration.ts';
@@ -24,9 +24,7 @@ interface Tally {
 function summarize(pod: Pod): PodSummary {
   const status = pod.status ?? {};
   const tally: Tally = { restarts: 0, restartableRestarts: 0, lastRestart: 0, lastRestartableRestart: 0 };
-  const restartable = new Set(
-    (pod.spec?.initContainers ?? []).filter((each) => each.restartPolicy === 'Always').map((each) => each.name),
-  );
+  const restartable = new Set((pod.spec?.initContainers ?? []).filter(isSidecar).map((each) => each.name));
   let total = pod.spec?.containers?.length ?? 0;
   let ready = 0;
   let reason = status.reason !== undefined && status.reason !== '' ? status.reason : (status.phase ?? '');
@@ -161,11 +159,11 @@ const columns: readonly TableColumn[] = [
 export const podTable: TableConvertor = {
   columns,
   cells(object) {
-    const pod = object as unknown as Pod;
+    const pod = object as Stored<Pod>;
     const { metadata, spec, status } = pod;
     const { ready, total, reason, restarts } = summarize(pod);
     return [
-      metadata.name ?? '',
+      metadata.name,
       `${ready}/${total}`,
       reason,
       restarts,

@@ -1,23 +1,10 @@
+import { storageClassNameOf, volumeAnnotations, type PersistentVolume, type PersistentVolumeClaim } from '@naru/api';
 import type { TableConvertor } from '../strategy.ts';
 import { formatAccessModes, orUnset } from './cells.ts';
 import { ageColumn, column, nameColumn, tableOf, wide, type ColumnOf } from './column.ts';
 import type { Meta } from './created-at.ts';
 
-interface PersistentVolume extends Meta {
-  readonly spec?: {
-    capacity?: Record<string, string>;
-    accessModes?: string[];
-    persistentVolumeReclaimPolicy?: string;
-    claimRef?: { namespace?: string; name?: string };
-    storageClassName?: string;
-    volumeAttributesClassName?: string;
-    volumeMode?: string;
-  };
-  readonly status?: { phase?: string; reason?: string };
-}
-
-const classOf = ({ metadata, spec }: PersistentVolume | PersistentVolumeClaim): string =>
-  metadata.annotations?.['volume.beta.kubernetes.io/storage-class'] ?? spec?.storageClassName ?? '';
+const classOf = (object: PersistentVolume | PersistentVolumeClaim): string => storageClassNameOf(object) ?? '';
 
 const phaseOf = ({ metadata, status }: Meta & { status?: { phase?: string } }): string =>
   metadata.deletionTimestamp === undefined ? (status?.phase ?? '') : 'Terminating';
@@ -37,16 +24,6 @@ export const persistentVolumeTable: TableConvertor = tableOf<PersistentVolume>([
   ageColumn(),
   wide('VolumeMode', ({ spec }) => orUnset(spec?.volumeMode)),
 ]);
-
-interface PersistentVolumeClaim extends Meta {
-  readonly spec?: {
-    volumeName?: string;
-    storageClassName?: string;
-    volumeAttributesClassName?: string;
-    volumeMode?: string;
-  };
-  readonly status?: { phase?: string; capacity?: Record<string, string>; accessModes?: string[] };
-}
 
 const isBound = ({ spec }: PersistentVolumeClaim): boolean => (spec?.volumeName ?? '') !== '';
 
@@ -73,9 +50,9 @@ export const storageClassTable: TableConvertor = tableOf<StorageClass>([
   column(
     'Name',
     ({ metadata }) =>
-      metadata.annotations?.['storageclass.kubernetes.io/is-default-class'] === 'true'
-        ? `${metadata.name ?? ''} (default)`
-        : (metadata.name ?? ''),
+      metadata.annotations?.[volumeAnnotations.isDefaultClass] === 'true'
+        ? `${metadata.name} (default)`
+        : metadata.name,
     { format: 'name' },
   ),
   column('Provisioner', ({ provisioner }) => provisioner ?? ''),

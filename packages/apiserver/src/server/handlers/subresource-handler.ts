@@ -4,7 +4,9 @@ import {
   cloneJson,
   newBadRequest,
   type DeleteOptions,
+  type Pod,
   type Status,
+  type Stored,
   type UnstructuredObject,
 } from '@naru/api';
 import { validateDeleteOptions } from '../../registry/deletion.ts';
@@ -161,15 +163,12 @@ export class SubresourceHandler {
     else if (info.verb === 'patch') change = newPatch(request, resource, context);
     else {
       const body = requiredBody(request);
-      change = (old) => {
-        const object = decodeObjectBody(body, resource, context);
-        checkUid(registry, old, object.metadata.uid);
-        return object;
-      };
+      change = () => decodeObjectBody(body, resource, context);
     }
-    const make = async (old: UnstructuredObject): Promise<UnstructuredObject> => {
+    const make = async (old: Stored<UnstructuredObject>): Promise<UnstructuredObject> => {
       const object =
         view === undefined ? await change(old) : view.toStored(await change(view.fromStored(cloneJson(old))));
+      if (info.verb !== 'patch') checkUid(registry, old, object.metadata.uid);
       return checkName(object, info.name);
     };
     const { bytes } = await registry.update(info.name, part, make, context);
@@ -261,7 +260,7 @@ export class SubresourceHandler {
 
   async #log(request: ApiRequest, registry: GenericRegistry): Promise<ApiResponse> {
     const { query } = request;
-    const pod = JSON.parse((await this.#read(request, registry)).toString()) as UnstructuredObject;
+    const pod = JSON.parse((await this.#read(request, registry)).toString()) as Stored<Pod>;
     await this.#kubelets.proxyLogs(pod, query, request.response);
     return { type: 'streamed' };
   }
@@ -281,7 +280,7 @@ export class SubresourceHandler {
 
   async #stream(request: ApiRequest, registry: GenericRegistry, subresource: StreamSubresource): Promise<ApiResponse> {
     const { query, raw, response, info } = request;
-    const pod = JSON.parse((await this.#read(request, registry)).toString()) as UnstructuredObject;
+    const pod = JSON.parse((await this.#read(request, registry)).toString()) as Stored<Pod>;
     const kind = registry.resource.subresources.find(({ name }) => name === subresource)?.kind ?? '';
     const options = { apiVersion: 'v1', kind, metadata: {}, ...streamOptionsOf(query) };
     const attributes = {

@@ -1,6 +1,7 @@
 import { DEPTH_MAX } from '@naru/component/configuration';
+import { endOfString } from '../../storage/object-codec.ts';
 
-const [QUOTE, BACKSLASH, OPEN_LIST, CLOSE_LIST, OPEN_OBJECT, CLOSE_OBJECT] = Buffer.from('"\\[]{}');
+const [QUOTE, OPEN_LIST, CLOSE_LIST, OPEN_OBJECT, CLOSE_OBJECT] = Buffer.from('"[]{}');
 
 /** Whether bytes that begin as a JSON object or list do are nested deeper than is allowed. Other bytes are not looked at. */
 export function isTooDeep(body: Buffer): boolean {
@@ -14,14 +15,4 @@ export function isTooDeep(body: Buffer): boolean {
     } else if (byte === CLOSE_OBJECT || byte === CLOSE_LIST) depth--;
   }
   return false;
-}
-
-/** The place of the quote that ends the string which begins at `start`; the end of the bytes if none does. */
-function endOfString(body: Buffer, start: number): number {
-  for (let at = body.indexOf(0x22, start + 1); at !== -1; at = body.indexOf(0x22, at + 1)) {
-    let backslashes = 0;
-    while (body[at - 1 - backslashes] === BACKSLASH) backslashes++;
-    if (backslashes % 2 === 0) return at;
-  }
-  return body.length;
 }

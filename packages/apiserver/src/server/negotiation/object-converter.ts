@@ -1,5 +1,5 @@
 /** Cached objects in another version, for versions that somebody else must be asked for. */
-import type { Resource, UnstructuredObject } from '@naru/api';
+import type { Resource, Stored, UnstructuredObject } from '@naru/api';
 import { apiVersionOf, hasDefaults } from '@naru/api';
 import { CacheEvent } from '../../cache/cache-event.ts';
 import { newCachedObject, type CachedObject, type SelectableFields } from '../../cache/cached-object.ts';
@@ -12,7 +12,7 @@ interface ObjectConverterOptions {
   readonly resource: Resource;
   readonly selectableFields: SelectableFields;
   /** Stored objects in the resource's version. */
-  readonly read: (objects: readonly UnstructuredObject[]) => Promise<readonly UnstructuredObject[]>;
+  readonly read: (objects: readonly Stored<UnstructuredObject>[]) => Promise<readonly Stored<UnstructuredObject>[]>;
 }
 
 export class ObjectConverter {

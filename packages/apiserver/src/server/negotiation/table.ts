@@ -1,5 +1,5 @@
 /** meta.k8s.io/v1 Tables and PartialObjectMetadata: what kubectl shows and what metadata-only clients read. */
-import { newBadRequest, type UnstructuredObject } from '@naru/api';
+import { newBadRequest, type Stored, type UnstructuredObject } from '@naru/api';
 import { frameHead, type CacheEventType, type FrameEncoder } from '../../cache/cache-event.ts';
 import type { CachedObject } from '../../cache/cached-object.ts';
 import type { TableConvertor } from '../../registry/strategy.ts';
@@ -17,8 +17,8 @@ export function includeObjectOf(query: URLSearchParams): IncludeObject {
   throw newBadRequest(`unrecognized includeObject value: ${JSON.stringify(value)}`);
 }
 
-export function parseCached(bytes: Buffer): UnstructuredObject {
-  return JSON.parse(bytes.toString()) as UnstructuredObject;
+export function parseCached(bytes: Buffer): Stored<UnstructuredObject> {
+  return JSON.parse(bytes.toString()) as Stored<UnstructuredObject>;
 }
 
 /** One buffer of pieces of JSON. */

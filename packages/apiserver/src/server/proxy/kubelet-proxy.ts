@@ -3,13 +3,14 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { pipeline } from 'node:stream/promises';
 import {
   booleanParameter,
+  namespaceOf,
   newBadRequest,
   newInternalError,
   newNotFound,
   newStatusError,
   nodes,
   type Pod,
-  type UnstructuredObject,
+  type Stored,
 } from '@naru/api';
 import type { DynamicTls, RenewedConnections } from '@naru/component';
 import type { Agent, Dispatcher } from 'undici';
@@ -52,8 +53,7 @@ export class KubeletProxy implements AsyncDisposable {
   }
 
   /** Streams a container's log into the response. @throws StatusError before anything is written. */
-  async proxyLogs(object: UnstructuredObject, query: URLSearchParams, response: ServerResponse): Promise<void> {
-    const pod = object as unknown as Pod;
+  async proxyLogs(pod: Stored<Pod>, query: URLSearchParams, response: ServerResponse): Promise<void> {
     const container = containerOf(pod, query.get('container') ?? '');
     const node = pod.spec?.nodeName ?? '';
     if (node === '') {
@@ -67,7 +67,8 @@ export class KubeletProxy implements AsyncDisposable {
       const value = query.get(name);
       if (value !== null) parameters.set(name, value);
     }
-    const { namespace = '', name = '' } = pod.metadata;
+    const { name } = pod.metadata;
+    const namespace = namespaceOf(pod);
     const path = `/containerLogs/${namespace}/${name}/${container}?${parameters.toString()}`;
     const answer = await this.#request(node, path, response);
     if (answer.statusCode !== 200) throw refusalOf(answer.statusCode, await answer.body.text());
@@ -85,13 +86,12 @@ export class KubeletProxy implements AsyncDisposable {
 
   /** Joins the client's connection with one to the kubelet. @throws StatusError before anything is written. */
   async proxyStream(
-    object: UnstructuredObject,
+    pod: Stored<Pod>,
     stream: { readonly subresource: StreamSubresource; readonly query: URLSearchParams },
     raw: IncomingMessage,
     response: ServerResponse,
   ): Promise<void> {
-    const pod = object as unknown as Pod;
-    const { name = '' } = pod.metadata;
+    const { name } = pod.metadata;
     const path = streamPath(pod, stream);
     const nodeName = pod.spec?.nodeName ?? '';
     if (nodeName === '') throw newBadRequest(`pod ${name} does not have a host assigned`);
@@ -128,8 +128,8 @@ export class KubeletProxy implements AsyncDisposable {
 }
 
 /** The container that a log request means. @throws StatusError BadRequest. */
-function containerOf(pod: Pod, wanted: string): string {
-  const { name = '' } = pod.metadata;
+function containerOf(pod: Stored<Pod>, wanted: string): string {
+  const { name } = pod.metadata;
   const containers = (pod.spec?.containers ?? []).map((each) => each.name);
   const inits = (pod.spec?.initContainers ?? []).map((each) => each.name);
   const ephemerals = (pod.spec?.ephemeralContainers ?? []).map((each) => each.name);
@@ -150,11 +150,12 @@ function containerOf(pod: Pod, wanted: string): string {
 
 /** The kubelet's path for a stream, and its names of the options. @throws StatusError BadRequest. */
 function streamPath(
-  pod: Pod,
+  pod: Stored<Pod>,
   stream: { readonly subresource: StreamSubresource; readonly query: URLSearchParams },
 ): string {
   const { subresource, query } = stream;
-  const { namespace = '', name = '' } = pod.metadata;
+  const { name } = pod.metadata;
+  const namespace = namespaceOf(pod);
   if (subresource === 'portforward') {
     const ports = query.getAll('ports').flatMap((each) => each.split(','));
     const asked = new URLSearchParams(ports.map((each): [string, string] => ['port', each]));

@@ -8,7 +8,7 @@ import {
   type LabelSelector,
   type PodTemplateSpec,
 } from '@naru/api';
-import { isEmptySelector, selectorMatches, validateLabelSelector } from '../label-selectors.ts';
+import { isEmptySelector, selectorExcludes, validateLabelSelector } from '../label-selectors.ts';
 import { validatePodTemplate } from '../core/pod-spec.ts';
 
 /** The selector must be there, select something, and select the template's pods. */
@@ -30,7 +30,7 @@ export function validateSelectorAndTemplate(
   if (template === undefined) return [...errors, fieldRequired(`${path}.template`)];
   const labels = template.metadata?.labels;
   const selectsAll = selector !== undefined && isEmptySelector(selector);
-  if (!selectsAll && !selectorMatches(selector, labels))
+  if (!selectsAll && selectorExcludes(selector, labels))
     errors.push(
       fieldInvalid(`${path}.template.metadata.labels`, labels ?? null, '`selector` does not match template `labels`'),
     );

@@ -12,7 +12,7 @@ import {
 } from '@naru/api';
 import type { Strategy } from '../../strategy.ts';
 import { immutable, nonNegative, oneOf, optionalOneOf } from '../field-rules.ts';
-import { selectorMatches, validateLabelSelector } from '../label-selectors.ts';
+import { selectorExcludes, validateLabelSelector } from '../label-selectors.ts';
 import { validatePodTemplate } from '../core/pod-spec.ts';
 import { podWarnings } from '../core/pod-warnings.ts';
 import { setCronJobDefaults, setJobDefaults } from '../apps/workload-defaults.ts';
@@ -91,12 +91,12 @@ function validateJob(object: UnstructuredObject): FieldError[] {
   const selector = spec?.selector;
   if (selector === undefined) errors.push(fieldRequired('spec.selector'));
   else {
-    if (spec?.manualSelector !== true && !selectorMatches(selector, generatedLabels(metadata)))
+    if (spec?.manualSelector !== true && selectorExcludes(selector, generatedLabels(metadata)))
       errors.push(fieldInvalid('spec.selector', selector, '`selector` not auto-generated'));
     errors.push(...validateLabelSelector('spec.selector', selector));
   }
   const labels = spec?.template?.metadata?.labels;
-  if (!selectorMatches(selector, labels))
+  if (selectorExcludes(selector, labels))
     errors.push(
       fieldInvalid('spec.template.metadata.labels', labels ?? null, '`selector` does not match template `labels`'),
     );

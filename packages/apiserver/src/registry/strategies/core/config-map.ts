@@ -3,9 +3,11 @@ import {
   fieldInvalid,
   fieldRequired,
   fieldTooLong,
+  secretTypes,
+  semanticDeepEqual,
+  wellKnownAnnotations,
   type FieldError,
   type Secret,
-  semanticDeepEqual,
   type UnstructuredObject,
 } from '@naru/api';
 import type { Strategy } from '../../strategy.ts';
@@ -71,8 +73,8 @@ function validateSecret(object: UnstructuredObject): FieldError[] {
   const type = secretType(object);
   const errors = Object.keys(data).flatMap((key) => dataKey(`data[${key}]`, key));
   if (sizeOf(data, base64Size) > DATA_BYTES_MAX) errors.push(fieldTooLong('data', DATA_BYTES_MAX));
-  if (type === 'kubernetes.io/service-account-token') {
-    const account = object.metadata.annotations?.['kubernetes.io/service-account.name'] ?? '';
+  if (type === secretTypes.serviceAccountToken) {
+    const account = object.metadata.annotations?.[wellKnownAnnotations.serviceAccountName] ?? '';
     if (account === '') errors.push(fieldRequired('metadata.annotations[kubernetes.io/service-account.name]'));
   }
   for (const key of secretKeys[type] ?? []) {

@@ -5,7 +5,9 @@ import {
   fieldNotFound,
   fieldNotSupported,
   fieldRequired,
+  initAndRegularContainers,
   isRelaxedEnvVarName,
+  isSidecar,
   isValidPortName,
   type Container,
   type FieldError,
@@ -96,7 +98,7 @@ const notForEphemeral = [
 /** spec.ephemeralContainers of a pod that runs. */
 export function validateEphemeralContainers(spec: PodSpec, path: string): FieldError[] {
   const volumes = new Set((spec.volumes ?? []).map((each) => each.name));
-  const others = [...(spec.containers ?? []), ...(spec.initContainers ?? [])].map((each) => each.name);
+  const others = initAndRegularContainers(spec).map((each) => each.name);
   const names = new Set(others);
   return (spec.ephemeralContainers ?? []).flatMap((container, i) => {
     const at = `${path}[${i}]`;
@@ -148,9 +150,8 @@ function validateInitContainer(
 ): FieldError[] {
   const errors = validateContainer(path, container, context, names);
   errors.push(...hostPortConflicts([container], path.replace(/\[\d+\]$/u, '')));
-  const isSidecar = container.restartPolicy === 'Always';
   errors.push(...validateRestartRules(path, container));
-  if (isSidecar) {
+  if (isSidecar(container)) {
     errors.push(...validateLifecycle(path, container, context.spec.terminationGracePeriodSeconds));
     errors.push(...validateProbes(path, container));
     return errors;

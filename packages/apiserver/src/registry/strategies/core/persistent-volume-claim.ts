@@ -3,10 +3,11 @@ import {
   fieldForbidden,
   fieldInvalid,
   fieldRequired,
+  semanticDeepEqual,
+  volumeAnnotations,
   type FieldError,
   type LabelSelector,
   type ObjectMeta,
-  semanticDeepEqual,
   type UnstructuredObject,
 } from '@naru/api';
 import type { Strategy } from '../../strategy.ts';
@@ -16,7 +17,6 @@ import { validateLabelSelector } from '../label-selectors.ts';
 import { quantityAt, validateResourceAmount } from './resource-requirements.ts';
 
 const accessModes = ['ReadOnlyMany', 'ReadWriteMany', 'ReadWriteOnce', 'ReadWriteOncePod'];
-const CLASS_ANNOTATION = 'volume.beta.kubernetes.io/storage-class';
 
 export function validateAccessModes(path: string, modes: readonly string[] = [], whyRequired = ''): FieldError[] {
   if (modes.length === 0) return [fieldRequired(path, whyRequired)];
@@ -131,7 +131,7 @@ export function validateClaimTemplate(path: string, { metadata = {}, spec }: Cla
 
 /** Whether a claim takes its class in another way, or only now: then it may. */
 function mayTakeClass(object: UnstructuredObject, old: UnstructuredObject): boolean {
-  const [now, before] = [object, old].map(({ metadata }) => metadata.annotations?.[CLASS_ANNOTATION]);
+  const [now, before] = [object, old].map(({ metadata }) => metadata.annotations?.[volumeAnnotations.betaStorageClass]);
   const { storageClassName } = claimOf(object);
   if (storageClassName === undefined || claimOf(old).storageClassName !== undefined) return false;
   return before === undefined ? now === undefined : before === storageClassName && (now ?? before) === before;
@@ -157,7 +157,9 @@ function validateClaimUpdate(object: UnstructuredObject, oldObject: Unstructured
   if ((old.volumeName ?? '') === '') old.volumeName = spec.volumeName ?? '';
   if (mayTakeClass(object, oldObject)) delete spec.storageClassName;
   else {
-    const [now, before] = [object, oldObject].map(({ metadata }) => metadata.annotations?.[CLASS_ANNOTATION]);
+    const [now, before] = [object, oldObject].map(
+      ({ metadata }) => metadata.annotations?.[volumeAnnotations.betaStorageClass],
+    );
     errors.push(...immutable('metadata', now, before));
   }
   const { phase }: { phase?: string } = object['status'] ?? {};

@@ -3,9 +3,10 @@ import {
   fieldInvalid,
   fieldNotSupported,
   fieldRequired,
+  semanticDeepEqual,
+  wellKnownLabels,
   type FieldError,
   type NodeSelectorTerm,
-  semanticDeepEqual,
   type UnstructuredObject,
 } from '@naru/api';
 import type { Strategy } from '../../strategy.ts';
@@ -97,8 +98,8 @@ const volumeOf = (object: UnstructuredObject): VolumeSpec => object['spec'] ?? {
 
 /** Labels of zones and regions may take their newer names. */
 const newerTopologyLabels: Readonly<Record<string, string>> = {
-  'failure-domain.beta.kubernetes.io/zone': 'topology.kubernetes.io/zone',
-  'failure-domain.beta.kubernetes.io/region': 'topology.kubernetes.io/region',
+  [wellKnownLabels.betaZone]: wellKnownLabels.zone,
+  [wellKnownLabels.betaRegion]: wellKnownLabels.region,
 };
 
 function withNewerLabels({ nodeAffinity }: VolumeSpec): unknown {

@@ -4,12 +4,13 @@ import {
   fieldForbidden,
   fieldInvalid,
   isMirrorPod,
+  isSidecar,
   podQosClass,
+  semanticDeepEqual,
   type Container,
   type FieldError,
   type Pod,
   type PodSpec,
-  semanticDeepEqual,
   type UnstructuredObject,
 } from '@naru/api';
 import type { SubresourceStrategy } from '../../strategy.ts';
@@ -88,7 +89,7 @@ export const resizeStrategy: SubresourceStrategy = {
       errors.push(fieldInvalid('spec', podQosClass(spec), 'Pod QOS Class may not change as a result of resizing'));
     for (const field of containerFields)
       for (const [i, container] of (spec[field] ?? []).entries()) {
-        const isShort = field === 'initContainers' && container.restartPolicy !== 'Always';
+        const isShort = field === 'initContainers' && !isSidecar(container);
         const old = before[field]?.[i];
         const path = `spec.${field}[${i}].resources`;
         errors.push(

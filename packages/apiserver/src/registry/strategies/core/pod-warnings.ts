@@ -1,12 +1,19 @@
 /** What is allowed in a pod or a template but is hardly meant (k8s.io/kubernetes/pkg/api/pod/warnings.go). */
-import { parseQuantity, QuantityError, type Container, type PodSpec, type PodTemplateSpec } from '@naru/api';
+import {
+  parseQuantity,
+  QuantityError,
+  wellKnownLabels,
+  type Container,
+  type PodSpec,
+  type PodTemplateSpec,
+} from '@naru/api';
 
 const deprecatedLabels: Readonly<Record<string, string>> = {
-  'beta.kubernetes.io/arch': 'deprecated since v1.14; use "kubernetes.io/arch" instead',
-  'beta.kubernetes.io/os': 'deprecated since v1.14; use "kubernetes.io/os" instead',
-  'beta.kubernetes.io/instance-type': 'deprecated since v1.17; use "node.kubernetes.io/instance-type" instead',
-  'failure-domain.beta.kubernetes.io/region': 'deprecated since v1.17; use "topology.kubernetes.io/region" instead',
-  'failure-domain.beta.kubernetes.io/zone': 'deprecated since v1.17; use "topology.kubernetes.io/zone" instead',
+  [wellKnownLabels.betaArch]: 'deprecated since v1.14; use "kubernetes.io/arch" instead',
+  [wellKnownLabels.betaOs]: 'deprecated since v1.14; use "kubernetes.io/os" instead',
+  [wellKnownLabels.betaInstanceType]: 'deprecated since v1.17; use "node.kubernetes.io/instance-type" instead',
+  [wellKnownLabels.betaRegion]: 'deprecated since v1.17; use "topology.kubernetes.io/region" instead',
+  [wellKnownLabels.betaZone]: 'deprecated since v1.17; use "topology.kubernetes.io/zone" instead',
 };
 
 const deprecatedAnnotations: Readonly<Record<string, string>> = {

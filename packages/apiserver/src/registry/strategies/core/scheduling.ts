@@ -15,7 +15,7 @@ import {
   type Toleration,
 } from '@naru/api';
 import { invalidAll, labelName, required } from '../field-rules.ts';
-import { validateLabelSelector } from '../label-selectors.ts';
+import { validateLabelSelector, validateRequirement } from '../label-selectors.ts';
 
 const effects = ['NoSchedule', 'PreferNoSchedule', 'NoExecute'];
 
@@ -103,7 +103,7 @@ export function validateNodeSelector(path: string, terms: readonly NodeSelectorT
 
 function validateTerm(path: string, { matchExpressions = [], matchFields = [] }: NodeSelectorTerm): FieldError[] {
   return [
-    ...matchExpressions.flatMap((each, i) => validateNodeRequirement(`${path}.matchExpressions[${i}]`, each)),
+    ...matchExpressions.flatMap((each, i) => validateRequirement(`${path}.matchExpressions[${i}]`, each, 'node')),
     ...matchFields.flatMap((each, i) => validateFieldRequirement(`${path}.matchFields[${i}]`, each)),
   ];
 }
@@ -112,35 +112,6 @@ interface Requirement {
   key?: string;
   operator?: string;
   values?: string[];
-}
-
-function validateNodeRequirement(path: string, { key, operator = '', values = [] }: Requirement): FieldError[] {
-  const errors: FieldError[] = [];
-  switch (operator) {
-    case 'In':
-    case 'NotIn':
-      if (values.length === 0)
-        errors.push(fieldRequired(`${path}.values`, "must be specified when `operator` is 'In' or 'NotIn'"));
-      break;
-    case 'Exists':
-    case 'DoesNotExist':
-      if (values.length > 0)
-        errors.push(
-          fieldForbidden(`${path}.values`, "may not be specified when `operator` is 'Exists' or 'DoesNotExist'"),
-        );
-      break;
-    case 'Gt':
-    case 'Lt':
-      if (values.length !== 1)
-        errors.push(fieldRequired(`${path}.values`, "must be specified single value when `operator` is 'Lt' or 'Gt'"));
-      break;
-    default:
-      errors.push(fieldInvalid(`${path}.operator`, operator, 'not a valid selector operator'));
-  }
-  errors.push(...labelName(`${path}.key`, key));
-  for (const [i, value] of values.entries())
-    errors.push(...invalidAll(`${path}.values[${i}]`, value, isValidLabelValue(value)));
-  return errors;
 }
 
 function validateFieldRequirement(path: string, { key = '', operator = '', values = [] }: Requirement): FieldError[] {

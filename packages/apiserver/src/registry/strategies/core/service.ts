@@ -5,9 +5,10 @@ import {
   fieldNotSupported,
   fieldRequired,
   isDns1123Subdomain,
+  isHeadless,
   parseIp,
-  type FieldError,
   semanticDeepEqual,
+  type FieldError,
   type Service,
   type ServicePort,
   type UnstructuredObject,
@@ -39,10 +40,6 @@ const serviceTypes = ['ClusterIP', 'ExternalName', 'LoadBalancer', 'NodePort'];
 const familyPolicies = ['PreferDualStack', 'RequireDualStack', 'SingleStack'];
 
 const specOf = (object: UnstructuredObject): ServiceSpec => (object as unknown as Service).spec ?? {};
-
-function isHeadless(spec: ServiceSpec): boolean {
-  return spec.clusterIP === 'None' || (spec.clusterIPs ?? [])[0] === 'None';
-}
 
 function validateService(object: UnstructuredObject): FieldError[] {
   const spec = specOf(object);
