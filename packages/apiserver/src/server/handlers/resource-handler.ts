@@ -1,18 +1,19 @@
 /** Requests to resources: finds the registry and does what the verb says. */
 import {
-  booleanParameter,
-  integerParameter,
   apiVersionOf,
+  booleanParameter,
   cloneJson,
-  newStatusError,
+  integerParameter,
   isAlreadyExists,
   isNotFound,
   newConflict,
+  newStatusError,
   statusReasons,
   type DeleteOptions,
   type ObjectMeta,
   type Resource,
   type Status,
+  type Stored,
   type UnstructuredObject,
 } from '@naru/api';
 import type { Clock } from '@naru/component';
@@ -57,8 +58,8 @@ import { serveWatch } from './watch-response.ts';
 /** Objects that one DELETE of a collection works on at a time. */
 const DELETE_COLLECTION_WORKERS = 8;
 
-/** Tries of an apply whose object comes and goes. */
-const APPLY_TRIES_MAX = 5;
+/** Attempts of a create-on-update while other requests create and delete the object. */
+const UPDATE_OR_CREATE_TRIES_MAX = 5;
 
 interface ResourceHandlerOptions {
   readonly resources: ServedResources;
@@ -247,21 +248,19 @@ export class ResourceHandler {
     const object = decode();
     checkName(object, info.name);
     let isFirst = true;
-    const make = (old?: UnstructuredObject): UnstructuredObject => {
+    const make = (old: Stored | undefined): UnstructuredObject => {
       // Each try changes the object that it is given.
       const next = isFirst ? object : decode();
       isFirst = false;
-      if (old !== undefined) checkUid(registry, old, next.metadata.uid);
+      checkUid(
+        registry,
+        old ?? { metadata: { name: info.name, namespace: context.namespace, uid: '' } },
+        next.metadata.uid,
+      );
       next.metadata.name = info.name;
       return next;
     };
-    if (registry.strategy.allowCreateOnUpdate === true) {
-      await this.#options.reads.waitFor(undefined);
-      if (registry.cache.get(registry.keyOf(context.namespace, info.name)) === undefined) {
-        const { bytes } = await registry.create(make(), context);
-        return { type: 'object', code: 201, bytes, registry, view };
-      }
-    }
+    if (registry.strategy.allowCreateOnUpdate === true) return await updateOrCreate(request, served, make, context);
     const { bytes } = await registry.update(info.name, '', make, context);
     return { type: 'object', code: 200, bytes, registry, view };
   }
@@ -288,32 +287,16 @@ export class ResourceHandler {
     const make = async (old: UnstructuredObject | undefined): Promise<UnstructuredObject> => {
       const live = old === undefined ? undefined : (view?.fromStored(cloneJson(old)) ?? old);
       const applied = checkName(await apply(live), name);
+      const { uid = '' } = applied.metadata;
+      if (old === undefined && uid !== '')
+        throw newConflict(
+          resource,
+          name,
+          `uid mismatch: the provided object specified uid ${uid}, and no existing object was found`,
+        );
       return view?.toStored(applied) ?? applied;
     };
-    for (let tries = 1; ; tries++) {
-      try {
-        const { bytes } = await registry.update(name, '', make, context);
-        return { type: 'object', code: 200, bytes, registry, view };
-      } catch (error) {
-        if (!isNotFound(error) || tries === APPLY_TRIES_MAX) throw error;
-      }
-      await request.authorize('create');
-      try {
-        const object = await make(undefined);
-        const { uid = '' } = object.metadata;
-        if (uid !== '')
-          throw newConflict(
-            resource,
-            name,
-            `uid mismatch: the provided object specified uid ${uid}, and no existing object was found`,
-          );
-        delete object.metadata.resourceVersion;
-        const { bytes } = await registry.create(object, context);
-        return { type: 'object', code: 201, bytes, registry, view };
-      } catch (error) {
-        if (!isAlreadyExists(error)) throw error;
-      }
-    }
+    return await updateOrCreate(request, served, make, context);
   }
 
   async #delete(request: ApiRequest, served: StoredResource): Promise<ApiResponse> {
@@ -368,6 +351,35 @@ export class ResourceHandler {
 
 function isGoneAlready(error: unknown): boolean {
   return (error as { code?: unknown }).code === statusReasons.NotFound;
+}
+
+/**
+ * Create-on-update, for PUT and server-side apply. `make` gets undefined if the object does not exist. Creating it then also
+ * requires the `create` verb, and ignores the body's resourceVersion.
+ */
+async function updateOrCreate(
+  request: ApiRequest,
+  { registry, view }: StoredResource,
+  make: (old: Stored<UnstructuredObject> | undefined) => UnstructuredObject | Promise<UnstructuredObject>,
+  context: RequestContext,
+): Promise<ApiResponse> {
+  for (let tries = 1; ; tries++) {
+    try {
+      const { bytes } = await registry.update(request.info.name, '', make, context);
+      return { type: 'object', code: 200, bytes, registry, view };
+    } catch (error) {
+      if (!isNotFound(error) || tries === UPDATE_OR_CREATE_TRIES_MAX) throw error;
+    }
+    const object = await make(undefined);
+    await request.authorize('create');
+    delete object.metadata.resourceVersion;
+    try {
+      const { bytes } = await registry.create(object, context);
+      return { type: 'object', code: 201, bytes, registry, view };
+    } catch (error) {
+      if (!isAlreadyExists(error)) throw error;
+    }
+  }
 }
 
 /** The 405 of a create when the kind itself is going. */
