@@ -119,7 +119,7 @@ export class KubeApiserver implements Component {
   constructor(options: ServerOptions) {
     this.#options = options;
     const { config, logger, clock, random, uuid } = options;
-    this.#client = new EtcdClient({ endpoints: config.etcdServers, tls: config.etcdTls });
+    this.#client = new EtcdClient({ endpoints: config.etcdServers, tls: config.etcdTls, random });
     const store = new ObjectStore(this.#client, clock, config.encryption, toStoredJson);
     this.#allocation = createServiceAllocation({
       store,
@@ -156,7 +156,7 @@ export class KubeApiserver implements Component {
     });
     const identity = createIdentity(options, authorizer, this.#stack.caches);
     const { etcdServers, etcdTls } = config;
-    const statuses = createComponentStatuses({ etcdServers, etcdTls, store: this.#stack.caches, clock });
+    const statuses = createComponentStatuses({ etcdServers, etcdTls, store: this.#stack.caches, clock, random });
     const resources = serveResources(this.#stack, identity, clock, [statuses]);
     this.#followConfiguration = async (signal) => {
       await Promise.all([follow(signal), identity.follow(signal)]);

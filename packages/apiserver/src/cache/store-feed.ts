@@ -6,7 +6,7 @@
  * A restored store has another history than the caches. That shows in one of three ways, and each causes a relist: another cluster
  * ID, a revision below the caches', or another event at the caches' revision, which every new watch replays for that purpose.
  */
-import { backoffMs, type Clock, type Logger } from '@naru/component';
+import { backoffMs, type Cancel, type Clock, type Logger } from '@naru/component';
 import { isEtcdError, type ResponseHeader, type WatchEvent } from '@naru/etcd';
 import type { EtcdClient } from '@naru/etcd-client';
 import { newExpired, newStatusError } from '@naru/api';
@@ -29,6 +29,7 @@ export interface StoreFeedOptions {
   readonly store: Pick<ObjectStore, 'range' | 'open' | 'readHeader' | 'currentHeader'>;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly random: () => number;
   /** `--etcd-prefix`; default /registry. */
   readonly etcdPrefix?: string;
 }
@@ -36,6 +37,7 @@ export interface StoreFeedOptions {
 interface Waiter {
   readonly revision: number;
   readonly resolve: () => void;
+  readonly timeOut: () => void;
 }
 
 export class StoreFeed {
@@ -60,7 +62,9 @@ export class StoreFeed {
   #waiters: Waiter[] = [];
   /** Caches whose watchers have something to be written to them. */
   readonly #touched = new Set<WatchCache>();
-  #pausing = false;
+  /** Set while flushing is paused. */
+  #cancelPause: Cancel | undefined;
+  #stopped = false;
 
   constructor(options: StoreFeedOptions) {
     this.#options = options;
@@ -172,10 +176,11 @@ export class StoreFeed {
 
   /**
    * Resolves when the caches have reached `revision`.
-   * @throws StatusError Timeout when that takes too long.
+   * @throws StatusError Timeout when that takes too long, or once the feed has stopped.
    */
   async waitFor(revision: number): Promise<void> {
     if (this.#synced && this.#revision >= revision) return;
+    if (this.#stopped) throw tooLargeResourceVersion(revision, this.#revision);
     await new Promise<void>((resolve, reject) => {
       const waiter: Waiter = {
         revision,
@@ -183,18 +188,20 @@ export class StoreFeed {
           cancel();
           resolve();
         },
+        timeOut: () => {
+          cancel();
+          this.#waiters = this.#waiters.filter((each) => each !== waiter);
+          reject(tooLargeResourceVersion(revision, this.#revision));
+        },
       };
-      const cancel = this.#options.clock.after(WAIT_MS, () => {
-        this.#waiters = this.#waiters.filter((each) => each !== waiter);
-        reject(tooLargeResourceVersion(revision, this.#revision));
-      });
+      const cancel = this.#options.clock.after(WAIT_MS, waiter.timeOut);
       this.#waiters.push(waiter);
     });
   }
 
   /** Lists and watches until the signal aborts, through every failure of the store. */
   async run(signal: AbortSignal): Promise<void> {
-    const { clock, logger } = this.#options;
+    const { clock, logger, random } = this.#options;
     let failures = 0;
     while (!signal.aborted) {
       try {
@@ -208,9 +215,12 @@ export class StoreFeed {
       }
       if (signal.aborted) break;
       await clock
-        .sleep(backoffMs(failures++, { baseMs: 20, maxMs: 2000, jitter: 0.5 }), { signal })
+        .sleep(backoffMs(failures++, { baseMs: 20, maxMs: 2000, jitter: 0.5, random }), { signal })
         .catch(() => undefined);
     }
+    this.#stopped = true;
+    this.#cancelPause?.();
+    for (const waiter of this.#waiters) waiter.timeOut();
     for (const cache of this.#caches.values()) cache.endWatches();
   }
 
@@ -322,20 +332,21 @@ export class StoreFeed {
    * each of them gets in one write what has come by then, and half the time is left for everything else.
    */
   #flush(): void {
-    if (this.#pausing) return;
+    if (this.#cancelPause !== undefined) return;
     const { clock } = this.#options;
     const begun = clock.monotonic();
     let watchers = 0;
     for (const cache of this.#touched) watchers += cache.flush();
     this.#touched.clear();
     if (watchers < PAUSE_WATCHERS_MIN) return;
-    this.#pausing = true;
     const goOn = (): void => {
-      this.#pausing = false;
+      this.#cancelPause = undefined;
       this.#flush();
     };
     // What was written goes out at the end of this turn.
-    clock.after(0, () => clock.after(Math.min(clock.monotonic() - begun, PAUSE_MS_MAX), goOn));
+    this.#cancelPause = clock.after(0, () => {
+      this.#cancelPause = clock.after(Math.min(clock.monotonic() - begun, PAUSE_MS_MAX), goOn);
+    });
   }
 
   #keep(key: string, event: WatchEvent): void {

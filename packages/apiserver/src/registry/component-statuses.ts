@@ -17,6 +17,7 @@ interface ComponentStatusesOptions {
   readonly etcdTls: EtcdClientOptions['tls'];
   readonly store: StoredObjects;
   readonly clock: Clock;
+  readonly random: () => number;
 }
 
 export function createComponentStatuses(options: ComponentStatusesOptions): VirtualResource {
@@ -51,8 +52,11 @@ function problemOfLease(name: string, { store, clock }: ComponentStatusesOptions
   return isHeld ? undefined : `the Lease kube-system/${name} was last renewed at ${String(spec?.renewTime)}`;
 }
 
-async function problemOfMember(url: string, { etcdTls, clock }: ComponentStatusesOptions): Promise<string | undefined> {
-  await using client = new EtcdClient({ endpoints: [url], tls: etcdTls });
+async function problemOfMember(
+  url: string,
+  { etcdTls, clock, random }: ComponentStatusesOptions,
+): Promise<string | undefined> {
+  await using client = new EtcdClient({ endpoints: [url], tls: etcdTls, random });
   const late = new AbortController();
   const cancel = clock.after(CHECK_MS, () => late.abort(new Error(`no response within ${CHECK_MS} ms`)));
   try {

@@ -48,9 +48,9 @@ export class ResourceStack {
 
   constructor(options: ResourceStackOptions) {
     this.#options = options;
-    const { client, clock, logger, etcdPrefix } = options;
+    const { client, clock, logger, random, etcdPrefix } = options;
     this.store = options.store;
-    this.feed = new StoreFeed({ client, store: this.store, clock, logger, etcdPrefix });
+    this.feed = new StoreFeed({ client, store: this.store, clock, logger, random, etcdPrefix });
     const leases = new EventLeases(client, () => clock.monotonic());
     const eventTtlSeconds = Math.ceil(options.eventTtlMs / 1000);
     const byPrefix = new Map<string, WatchCache>();

@@ -82,7 +82,7 @@ class ScriptedStore {
         });
       },
     };
-    return { client, store, clock, logger: silentLogger() };
+    return { client, store, clock, logger: silentLogger(), random: () => 0.5 };
   }
 
   async *#play(
