@@ -84,6 +84,11 @@ void t.test('bad objects are refused with upstream’s errors', (t) => {
     ],
     [
       'Deployment',
+      workload({ selector: { matchExpressions: [{ key: 'app', operator: 'Is' }] } }),
+      ['spec.selector.matchExpressions[0].operator: Invalid value: "Is": not a valid selector operator'],
+    ],
+    [
+      'Deployment',
       workload({ replicas: -1 }),
       ['spec.replicas: Invalid value: -1: must be greater than or equal to 0'],
     ],

@@ -1,7 +1,6 @@
 /** Where a pod may run: node selectors, affinity, tolerations, taints, topology spread. */
 import {
   fieldDuplicate,
-  fieldForbidden,
   fieldInvalid,
   fieldNotSupported,
   fieldRequired,
