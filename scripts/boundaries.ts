@@ -66,6 +66,7 @@ const folders: Readonly<Record<string, readonly string[]>> = {
   ],
   kubelet: [
     'errors.ts',
+    'abort.ts',
     'runtime-service.ts',
     'plan',
     'read-runtime-pod.ts',
@@ -78,9 +79,9 @@ const folders: Readonly<Record<string, readonly string[]>> = {
     'devices',
     'volume',
     'probe',
-    'runtime',
     'pod',
     'node',
+    'runtime',
     'server',
     'hello',
   ],
@@ -114,6 +115,7 @@ const purePaths: readonly string[] = [
   'packages/metrics-server/src/plan',
   'packages/cluster-dns/src/message',
   'packages/kubelet/src/plan',
+  'packages/kubelet/src/runtime/hollow/hollow-life.ts',
   'packages/testkit/src/linearizability',
 ];
 /** Reads the generated schemas, two files of its own package, at first use: everything else of packages/api is pure. */

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
-import type { Container, Pod } from '@naru/api';
+import type { Container, Pod, Stored } from '@naru/api';
 import { silentLogger, systemClock } from '@naru/component';
 import { removeCgroup } from '@naru/node';
 import { eventually } from '@naru/testkit';
@@ -254,7 +254,7 @@ async function usersAreMapped(t: Test, runtime: RuntimeService): Promise<void> {
   const limits = linuxPods(cgroupRoot);
   const main: Container = { name: 'main', image: IMAGE };
   const metadata = { name: 'users', namespace: 'default', uid: `users-${process.pid}` };
-  const pod: Pod = { apiVersion: 'v1', kind: 'Pod', metadata, spec: { hostUsers: false, containers: [main] } };
+  const pod: Stored<Pod> = { apiVersion: 'v1', kind: 'Pod', metadata, spec: { hostUsers: false, containers: [main] } };
   const sandbox = await new TestPod(runtime, limits.sandbox(pod)).start();
   const linux = limits.container(pod, main, { image: { id: '' } });
   const { uids = [], gids = [] } = linux.securityContext.namespaceOptions.usernsOptions ?? {};
@@ -282,7 +282,7 @@ async function limitsHold(t: Test, runtime: RuntimeService): Promise<void> {
   };
   const [main, hungry] = [container('main', '32Mi'), container('hungry', '16Mi')];
   const metadata = { name: 'limited', namespace: 'default', uid: `limited-${process.pid}` };
-  const pod: Pod = { apiVersion: 'v1', kind: 'Pod', metadata, spec: { containers: [main, hungry] } };
+  const pod: Stored<Pod> = { apiVersion: 'v1', kind: 'Pod', metadata, spec: { containers: [main, hungry] } };
   const sandbox = await new TestPod(runtime, limits.sandbox(pod)).start();
   limits.limit(pod);
   const image = { id: '' };

@@ -5,7 +5,6 @@ import { mountsBelow, removeTree, unmountTree } from '@naru/node';
 import { CsiDrivers } from './volume/csi/csi-drivers.ts';
 import { hasCsiVolumes } from './volume/csi/csi-plugin.ts';
 import { messageOf } from './errors.ts';
-import { userAgent } from './kubelet.ts';
 import { LOCAL_VOLUMES_DIRECTORY, LocalVolumes } from './volume/local-volumes.ts';
 import { NodeStopper, type StoppingVolumes } from './node/node-stopper.ts';
 import { StopReporter } from './node/stop-reporter.ts';
@@ -14,7 +13,8 @@ import { ContainerKiller } from './pod/container-killer.ts';
 import { GracePeriod } from './pod/grace-period.ts';
 import { LifecycleHooks } from './pod/lifecycle-hooks.ts';
 import { ObjectCache } from './object-cache.ts';
-import { openRuntime, type OpenRuntimeOptions, type RuntimeName } from './runtime/open-runtime.ts';
+import { userAgent } from './runtime/host-parts.ts';
+import { mayHaveContainers, openRuntime, type OpenRuntimeOptions, type RuntimeName } from './runtime/open-runtime.ts';
 import { VolumeManager } from './volume/volume-manager.ts';
 
 /** How long a CRI runtime may take to answer: it may have been started just now. */
@@ -22,6 +22,7 @@ const RUNTIME_SECONDS = 30;
 
 interface CleanUpOptions extends OpenRuntimeOptions {
   readonly runtime: RuntimeName;
+  readonly random: () => number;
   /** Undefined without credentials: pods are then not reported, and CSI volumes are unmounted without their drivers. */
   readonly client: Client | undefined;
   /** Receives the function that limits the time left to all pods, before any of them is stopped. */
@@ -38,7 +39,7 @@ const entriesOf = (directory: string): readonly string[] => (existsSync(director
  */
 export async function cleanUp(options: CleanUpOptions): Promise<readonly string[]> {
   const { runtime, rootDir } = options;
-  if (runtime === 'hollow' || (runtime === 'process' && !existsSync(join(rootDir, 'runtime')))) return [];
+  if (!mayHaveContainers(runtime, rootDir)) return [];
   const errors = await stopPods(options).catch((error: unknown) => [messageOf(error)]);
   if (errors.length === 0) await removeTree(join(rootDir, 'network'));
   return [...errors, ...(await unmountVolumes(rootDir))];
@@ -50,7 +51,8 @@ async function stopPods(options: CleanUpOptions): Promise<readonly string[]> {
   await using runtime = opened.runtime;
   await using hooks = new LifecycleHooks({ runtime, clock, userAgent });
   const api = new StopReporter(options);
-  const killer = new ContainerKiller({ runtime, hooks, recorder: api, clock, logger, isHollow: false });
+  const { signal } = new AbortController();
+  const killer = new ContainerKiller({ runtime, hooks, recorder: api, clock, logger, signal });
   const { isolates } = opened;
   const volumes = openCsi({ ...options, isolates });
   const stopper = new NodeStopper({ runtime, killer, api, volumes, isolates, clock, report });
@@ -69,7 +71,7 @@ async function stopPods(options: CleanUpOptions): Promise<readonly string[]> {
 function openCsi(
   options: CleanUpOptions & { readonly isolates: boolean },
 ): StoppingVolumes & { readonly inUse: () => readonly string[] } {
-  const { rootDir, client, clock, logger } = options;
+  const { rootDir, client, clock, random, logger } = options;
   const podsFolder = join(rootDir, 'pods');
   const podUids = entriesOf(podsFolder).filter((uid) => hasCsiVolumes(join(podsFolder, uid)));
   if (client === undefined || podUids.length === 0)
@@ -86,8 +88,8 @@ function openCsi(
     podsFolder,
     drivers,
     signal,
-    objects: new ObjectCache({ client, clock, logger, onChange: () => undefined }),
-    localVolumes: new LocalVolumes({ folder: join(rootDir, LOCAL_VOLUMES_DIRECTORY), isHollow: false }),
+    objects: new ObjectCache({ client, clock, random, logger, onChange: () => undefined }),
+    localVolumes: new LocalVolumes(join(rootDir, LOCAL_VOLUMES_DIRECTORY)),
     node: () => undefined,
     reportInUse: async () => {},
     onChange: () => undefined,

@@ -13,6 +13,7 @@ import type { Clock, Logger } from '@naru/component';
 interface ObjectCacheOptions {
   readonly client: Client;
   readonly clock: Clock;
+  readonly random: () => number;
   readonly logger: Logger;
   /** A ConfigMap or Secret that these pods refer to has changed. */
   readonly onChange: (podUids: readonly string[]) => void;
@@ -85,11 +86,11 @@ export class ObjectCache implements AsyncDisposable {
     const key = `${resource.resource}/${pod.namespace}/${name}`;
     const known = this.#watched.get(key);
     if (known !== undefined) return known;
-    const { client, clock, logger } = this.#options;
+    const { client, clock, random, logger } = this.#options;
     const informer = new SharedInformer(
       resource,
       { namespace: pod.namespace, fieldSelector: `metadata.name=${name}` },
-      { client, clock, logger },
+      { client, clock, random, logger },
     );
     const watched: Watched = { informer, podUids: new Set() };
     const changed = (): void => {

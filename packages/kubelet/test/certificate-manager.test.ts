@@ -175,7 +175,7 @@ await t.test('a node without an identity gets one by its bootstrap kubeconfig', 
   const bootstrap = async (): Promise<void> => {
     const { signal } = new AbortController();
     const files = { kubeconfig, bootstrapKubeconfig, store, nodeName: 'node-1' };
-    await bootstrapIdentity({ ...files, clock, signal, logger: silentLogger() });
+    await bootstrapIdentity({ ...files, clock, random: Math.random, signal, logger: silentLogger() });
   };
   await using client = new RestClient(cluster);
   const issue = async (): Promise<void> => {

@@ -113,7 +113,7 @@ await t.test('a claim resolves to its volume, or the pod waits with an event', a
 
 await t.test('a pod starts when its claim is bound, and leaves its data', async (t) => {
   await using node = new TestNode();
-  const local = new LocalVolumes({ folder: join(node.folder, 'local-volumes'), isHollow: false });
+  const local = new LocalVolumes(join(node.folder, 'local-volumes'));
   const path = local.create('v');
   node.putObject(claim({ status: { phase: 'Pending' } }));
   node.putObject(volume({ local: { path } }));
@@ -134,7 +134,7 @@ await t.test('a pod starts when its claim is bound, and leaves its data', async 
 
 await t.test('a volume for one pod alone waits for the end of a pod that was deleted by force', async (t) => {
   await using node = new TestNode();
-  const path = new LocalVolumes({ folder: join(node.folder, 'local-volumes'), isHollow: false }).create('v');
+  const path = new LocalVolumes(join(node.folder, 'local-volumes')).create('v');
   const create = (): Pod =>
     node.create('p', { volumes, containers: [{ name: 'main', image: 'host', command: ['x'], ...mount }] });
   const replace = (): void => {

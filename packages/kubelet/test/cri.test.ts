@@ -2,7 +2,7 @@
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Pod, PodSpec } from '@naru/api';
+import type { Pod, PodSpec, Stored } from '@naru/api';
 import { silentLogger, systemClock } from '@naru/component';
 import t from 'tap';
 import { GrpcServer } from '../src/grpc/grpc-server.ts';
@@ -15,7 +15,7 @@ import type { ContainerConfig, PodSandboxConfig } from '../src/runtime-service.t
 const folder = mkdtempSync(join(tmpdir(), 'kubelet-cri-'));
 t.teardown(() => rmSync(folder, { recursive: true, force: true }));
 
-const newPod = (spec: Partial<PodSpec>): Pod => ({
+const newPod = (spec: Partial<PodSpec>): Stored<Pod> => ({
   apiVersion: 'v1',
   kind: 'Pod',
   metadata: { name: 'p', namespace: 'default', uid: 'uid-1' },
@@ -137,7 +137,7 @@ await t.test('each pod with users of its own has a range of IDs, until its folde
   const podsFolder = join(folder, 'pods');
   const options = { cgroupRoot: '/', resolvConf: '', seccompProfileRoot: '', clusterDomain: '', clusterDNS: [] };
   mkdirSync(podsFolder);
-  const usersOf = (pod: Pod): unknown =>
+  const usersOf = (pod: Stored<Pod>): unknown =>
     new LinuxPods(options, podsFolder).sandbox(pod).linux?.securityContext.namespaceOptions.usernsOptions;
   const pod = newPod({ hostUsers: false });
   const range = { hostId: Number, containerId: 0, length: 65_536 };

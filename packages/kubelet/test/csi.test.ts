@@ -10,6 +10,7 @@ import {
   type PersistentVolumeClaim,
   type Pod,
   type PodSpec,
+  type Stored,
   type VolumeAttachment,
 } from '@naru/api';
 import { RestClient } from '@naru/client';
@@ -27,11 +28,11 @@ import { TestNode } from './support/test-node.ts';
 const folder = mkdtempSync(join(tmpdir(), 'csi-'));
 t.teardown(() => rmSync(folder, { recursive: true, force: true }));
 
-function volume(spec: PersistentVolume['spec'] = {}): PersistentVolume {
+function volume(spec: PersistentVolume['spec'] = {}): Stored<PersistentVolume> {
   return {
     apiVersion: 'v1',
     kind: 'PersistentVolume',
-    metadata: { name: 'v' },
+    metadata: { name: 'v', uid: 'pv-uid' },
     spec: {
       claimRef: { uid: 'c' },
       capacity: { storage: '1Gi' },
@@ -228,7 +229,7 @@ await t.test('truncated records are rebuilt, and the running pod keeps its volum
     await node.restart(() => {
       for (const path of damaged) writeFileSync(path, '{"spec');
     });
-    await node.until(() => node.volumes.claimPlaces(node.get('p') as Pod).length > 0);
+    await node.until(() => node.volumes.claimPlaces(node.get('p') as Stored<Pod>).length > 0);
     t.strictSame(driver.names, ['stage', 'publish']);
     for (const path of records) t.match(JSON.parse(readFileSync(path, 'utf8')), { volumeHandle: 'h' });
   }
@@ -313,7 +314,7 @@ await t.test('whose files are given to the pod’s group', (t) => {
   t.equal(belongsToFsGroup({ ...disk, accessModes: ['ReadWriteOncePod'] }, undefined), true);
   t.equal(belongsToFsGroup(disk, policy('None')), false);
   t.equal(belongsToFsGroup({ ...disk, readOnly: true }, policy('File')), false);
-  const pod = { apiVersion: 'v1', kind: 'Pod', metadata: { namespace: 'ns', uid: 'u' } } as const;
+  const pod = { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'p', namespace: 'ns', uid: 'u' } } as const;
   const own = ephemeralCsiVolume(pod, 'own', { driver: DRIVER, nodePublishSecretRef: { name: 's' } });
   t.strictSame(own.publishSecret, { namespace: 'ns', name: 's' });
   t.end();

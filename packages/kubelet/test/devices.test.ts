@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
-import type { Container, Pod } from '@naru/api';
+import type { Container, Pod, Stored } from '@naru/api';
 import { silentLogger } from '@naru/component';
 import { eventually, VirtualClock } from '@naru/testkit';
 import { DeviceManager } from '../src/devices/device-manager.ts';
@@ -120,7 +120,7 @@ const container = (name: string, count?: number): Container => ({
   image: 'i',
   ...(count === undefined ? {} : { resources: { limits: { [RESOURCE]: String(count) } } }),
 });
-const podOf = (uid: string, containers: Container[], initContainers: Container[] = []): Pod => ({
+const podOf = (uid: string, containers: Container[], initContainers: Container[] = []): Stored<Pod> => ({
   apiVersion: 'v1',
   kind: 'Pod',
   metadata: { name: uid, uid },

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import t from 'tap';
-import type { Pod } from '@naru/api';
+import type { Pod, Stored } from '@naru/api';
 import { silentLogger } from '@naru/component';
 import { eventually, VirtualClock } from '@naru/testkit';
 import { EvictionManager, type EvictionManagerOptions } from '../src/node/eviction-manager.ts';
@@ -13,7 +13,7 @@ import { TestNode } from './support/test-node.ts';
 
 const MI = 2 ** 20;
 
-const pod = (name: string, { priority = 0, request = '0' } = {}): Pod => ({
+const pod = (name: string, { priority = 0, request = '0' } = {}): Stored<Pod> => ({
   apiVersion: 'v1',
   kind: 'Pod',
   metadata: { name, uid: name },
@@ -160,7 +160,7 @@ await t.test('pods that take more of the disk than their limits are evicted', as
     data: { file: randomBytes(2 * MI), link: t.fixture('symlink', '../logs') },
     logs: { c: { '0.log': randomBytes(MI) } },
   });
-  const limited = (name: string, sizeLimit: string, own: string, others = '0'): Pod => ({
+  const limited = (name: string, sizeLimit: string, own: string, others = '0'): Stored<Pod> => ({
     ...pod(name),
     spec: {
       volumes: [{ name: 'data', emptyDir: { sizeLimit } }],

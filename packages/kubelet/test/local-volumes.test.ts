@@ -14,12 +14,12 @@ import { join } from 'node:path';
 import t from 'tap';
 import { LOCAL_PROVISIONER, volumeAnnotations, type PersistentVolume } from '@naru/api';
 import { LocalVolumes } from '../src/volume/local-volumes.ts';
+import { hollowLocalVolumes } from '../src/runtime/hollow/hollow-parts.ts';
 
 const scratch = mkdtempSync(join(tmpdir(), 'kubelet-local-volumes-'));
 t.teardown(() => rmSync(scratch, { recursive: true, force: true }));
 
-const volumesIn = (root: string): LocalVolumes =>
-  new LocalVolumes({ folder: join(scratch, root, 'local-volumes'), isHollow: false });
+const volumesIn = (root: string): LocalVolumes => new LocalVolumes(join(scratch, root, 'local-volumes'));
 
 const volumeAt = (path: string, provisioner?: string): PersistentVolume => ({
   apiVersion: 'v1',
@@ -43,7 +43,7 @@ await t.test('volumes are created and deleted by name', async (t) => {
   await local.delete('a');
   await local.delete('a');
   t.notOk(existsSync(path));
-  t.notOk(existsSync(new LocalVolumes({ folder: scratch, isHollow: true }).create('b')));
+  t.notOk(existsSync(hollowLocalVolumes(scratch).create('b')));
 });
 
 await t.test('a copied root directory uses and deletes only its own volumes', async (t) => {

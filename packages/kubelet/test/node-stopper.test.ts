@@ -35,7 +35,14 @@ async function stoppedKubelet(
   const lines: string[] = [];
   const stopper = new NodeStopper({
     runtime,
-    killer: new ContainerKiller({ runtime, hooks, recorder, clock, logger: silentLogger(), isHollow: false }),
+    killer: new ContainerKiller({
+      runtime,
+      hooks,
+      recorder,
+      clock,
+      logger: silentLogger(),
+      signal: new AbortController().signal,
+    }),
     api: {
       listPods: async () =>
         options.hasApi === false ? [] : Object.keys(specs).flatMap((name) => node.get(name) ?? []),

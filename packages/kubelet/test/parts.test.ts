@@ -4,7 +4,7 @@ import { createServer as createHttp2Server, constants } from 'node:http2';
 import { createServer, type AddressInfo, type Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Pod, Probe } from '@naru/api';
+import type { Pod, Probe, Stored } from '@naru/api';
 import { silentLogger } from '@naru/component';
 import { VirtualClock } from '@naru/testkit';
 import t from 'tap';
@@ -57,7 +57,7 @@ function runtimePod(container: ContainerStatus): RuntimePod {
   return sortRuntimePod([sandbox], [container]);
 }
 
-function podWith(probes: { readonly [key: string]: Probe }, change: Partial<Pod> = {}): Pod {
+function podWith(probes: { readonly [key: string]: Probe }, change: Partial<Stored<Pod>> = {}): Stored<Pod> {
   return {
     apiVersion: 'v1',
     kind: 'Pod',

@@ -1,4 +1,15 @@
-import type { ConfigMap, Container, Node, Pod, PodSpec, PodStatus, Secret, Service } from '@naru/api';
+import {
+  setPodSpecDefaults,
+  type ConfigMap,
+  type Container,
+  type Node,
+  type Pod,
+  type PodSpec,
+  type PodStatus,
+  type Secret,
+  type Service,
+  type Stored,
+} from '@naru/api';
 import t from 'tap';
 import { StartError } from '../src/errors.ts';
 import { admit } from '../src/plan/admit.ts';
@@ -9,7 +20,7 @@ import { readEnvFile } from '../src/plan/env-file.ts';
 import { expandCommand, makeEnvironment } from '../src/plan/environment.ts';
 import { expand } from '../src/plan/expansion.ts';
 import { nodeStatus, nodeStatusChanged, nodeStatusPatch, type NodeFacts } from '../src/plan/node-status.ts';
-import { containerHash, gracePeriodSeconds, qosClass } from '../src/plan/pod-spec.ts';
+import { containerHash, gracePeriodSeconds } from '../src/plan/pod-spec.ts';
 import { podStatus, statusPatch } from '../src/plan/pod-status.ts';
 import { unenforcedFields } from '../src/plan/process-limits.ts';
 import { initialState, observe, probeParameters, wantsProbe } from '../src/plan/probe-state.ts';
@@ -21,13 +32,13 @@ type ContainerPort = NonNullable<Container['ports']>[number];
 
 const NOW = Date.UTC(2026, 0, 1, 12);
 
-function newPod(spec: Partial<PodSpec>, change: Partial<Pod> = {}): Pod {
+function newPod(spec: Partial<PodSpec>, change: Partial<Pod> = {}): Stored<Pod> {
   return {
     apiVersion: 'v1',
     kind: 'Pod',
-    metadata: { name: 'p', namespace: 'ns', uid: 'u', generation: 3 },
     spec: { containers: [{ name: 'main', image: 'a' }], ...spec },
     ...change,
+    metadata: { name: 'p', uid: 'u', ...(change.metadata ?? { namespace: 'ns', generation: 3 }) },
   };
 }
 
@@ -521,10 +532,10 @@ await t.test('variables: references, services, sources, order', async (t) => {
   };
   for (const [text, expected] of Object.entries(cases)) t.equal(expand(text, known), expected, text);
 
-  const service = (name: string, namespace: string, clusterIP: string): Service => ({
+  const service = (name: string, namespace: string, clusterIP: string): Stored<Service> => ({
     apiVersion: 'v1',
     kind: 'Service',
-    metadata: { name, namespace },
+    metadata: { name, namespace, uid: name },
     spec: { clusterIP, ports: [{ name: 'web-ui', port: 80, protocol: 'TCP' }] },
   });
   const configMap: ConfigMap = {
@@ -633,8 +644,17 @@ await t.test('files of variables are read as shells read them, or not at all', a
 });
 
 await t.test('amounts: quality of service, divisors, grace periods', async (t) => {
-  const pod = (resources: object[]): Pod =>
+  const pod = (resources: object[]): Stored<Pod> =>
     newPod({ containers: resources.map((resources, i) => ({ name: `c${i}`, resources })) });
+  const qosClass = ({ spec = { containers: [] } }: Pod): unknown => {
+    setPodSpecDefaults(spec, { isPod: true });
+    return status(newPod(spec), { sandboxes: [], containers: [] }).qosClass;
+  };
+  t.equal(
+    qosClass(newPod({ resources: { limits: { cpu: '1', memory: '1Gi' } } })),
+    'Guaranteed',
+    'pod-level resources',
+  );
   t.equal(qosClass(pod([{}])), 'BestEffort');
   t.equal(qosClass(pod([{ requests: { cpu: '1' } }, {}])), 'Burstable');
   t.equal(qosClass(pod([{ limits: { cpu: '1', memory: '1Gi' } }])), 'Guaranteed');

@@ -32,7 +32,7 @@ import { selfSignedCertificate } from '../src/server/serving-certificate.ts';
 const scratch = mkdtempSync(join(tmpdir(), 'kubelet-state-'));
 t.teardown(() => rmSync(scratch, { recursive: true, force: true, maxRetries: 20, retryDelay: 50 }));
 const newDir = (): string => mkdtempSync(join(scratch, 'root-'));
-const context = { clock: systemClock, logger: silentLogger() };
+const context = { clock: systemClock, random: Math.random, logger: silentLogger() };
 
 const damaged = (text: string): readonly string[] => ['', text.slice(0, text.length / 2), '{}', 'null'];
 
@@ -243,7 +243,10 @@ await t.test('a damaged device checkpoint is ignored', async (t) => {
       onChange: () => undefined,
     });
     await manager.start();
-    const prepared = await manager.prepare({ apiVersion: 'v1', kind: 'Pod', metadata: {} }, { name: 'c' });
+    const prepared = await manager.prepare(
+      { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'p', uid: 'u' } },
+      { name: 'c' },
+    );
     t.strictSame([prepared, manager.counts], [[], {}]);
   }
 });

@@ -23,6 +23,7 @@ import { spdyDictionary } from '../src/streaming/spdy-headers.ts';
 import { StreamTargets } from '../src/streaming/stream-targets.ts';
 import { serveStreams } from '../src/streaming/streaming.ts';
 import { SpdyClient, SpdyFrames } from './support/spdy-client.ts';
+import { HollowStreamTargets } from '../src/runtime/hollow/hollow-parts.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'kubelet-streaming-'));
 const network = new LoopbackNetwork({ folder: join(folder, 'network') });
@@ -42,7 +43,7 @@ const stop = new AbortController();
 const app = fastify({ https: await selfSignedCertificate(folder, { nodeName: 'node-1', nodeIP: '127.0.0.1' }) });
 const find = (namespace: string, name: string) =>
   namespace === 'default' && name === 'pod' ? { uid: 'uid' } : undefined;
-serveStreams(app, { targets: new StreamTargets({ runtime, isHollow: false, find }), stop: stop.signal });
+serveStreams(app, { targets: new StreamTargets({ runtime, find }), stop: stop.signal });
 await app.listen({ host: '127.0.0.1', port: 0 });
 const { port } = app.addresses()[0] as { port: number };
 
@@ -471,7 +472,7 @@ await t.test('an upgrade that is pipelined behind another request is answered af
 });
 
 await t.test('hollow pods say why not', async (t) => {
-  const hollow = new StreamTargets({ runtime, isHollow: true, find });
+  const hollow = new HollowStreamTargets({ runtime, find });
   await t.rejects(hollow.container({ namespace: 'default', pod: 'pod', container: 'main' }), {
     status: 400,
     message: /hollow pods have no processes/u,

@@ -15,7 +15,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setImmediate as turn } from 'node:timers/promises';
 import t from 'tap';
-import type { KubeObject, PersistentVolume, Pod, PodSpec } from '@naru/api';
+import type { KubeObject, PersistentVolume, Pod, PodSpec, Stored } from '@naru/api';
 import { isMountPoint, mountsAt, mountsBelow, removeTree, unmountTree } from '@naru/node';
 import { applyFsGroup } from '../src/volume/volume-ownership.ts';
 import { DRIVER, TestDriver } from './support/test-driver.ts';
@@ -32,7 +32,7 @@ const mount = (...args: readonly string[]): void => void execFileSync('mount', a
 const modeAndGroup = (path: string): string => `${(statSync(path).mode & 0o7777).toString(8)} ${statSync(path).gid}`;
 const newDirectory = (): string => mkdtempSync(join(scratch, 'disk-'));
 
-async function start(node: TestNode, name: string, spec: Partial<PodSpec>): Promise<Pod> {
+async function start(node: TestNode, name: string, spec: Partial<PodSpec>): Promise<Stored<Pod>> {
   const pod = node.create(name, spec);
   await node.until(() => node.status(name).phase === 'Running');
   return pod;
@@ -60,10 +60,10 @@ const onClaim = (securityContext: PodSpec['securityContext'] = {}): Partial<PodS
   securityContext,
   volumes: [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }],
 });
-const claimPath = (node: TestNode, pod: Pod): string => node.volumes.claimPlaces(pod)[0]?.path ?? '';
+const claimPath = (node: TestNode, pod: Stored<Pod>): string => node.volumes.claimPlaces(pod)[0]?.path ?? '';
 
 /** Restarts the kubelet, and waits until it has set up the pod's claim again. */
-async function restart(node: TestNode, pod: Pod): Promise<void> {
+async function restart(node: TestNode, pod: Stored<Pod>): Promise<void> {
   await node.restart();
   await node.until(() => claimPath(node, pod) !== '');
 }
@@ -211,7 +211,7 @@ await t.test('fsGroup yields to the event loop, and stays within the volume', { 
   symlinkSync(outside, join(disk, 'link'));
   mkdirSync(join(disk, 'mounted'));
   mount('--bind', outside, join(disk, 'mounted'));
-  const pod = { metadata: {}, spec: { containers: [], securityContext: { fsGroup: 999 } } } as unknown as Pod;
+  const pod = { metadata: {}, spec: { containers: [], securityContext: { fsGroup: 999 } } } as unknown as Stored<Pod>;
   const stop = new AbortController();
   const walk = applyFsGroup(disk, { pod, signal: stop.signal, warn: (_, message) => t.fail(message) });
   const changed = (): number => files.filter((file) => statSync(file).gid === 999).length;

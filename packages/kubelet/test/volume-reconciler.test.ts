@@ -2,7 +2,7 @@
 import { deepStrictEqual } from 'node:assert';
 import fc from 'fast-check';
 import t from 'tap';
-import type { Pod } from '@naru/api';
+import type { Pod, Stored } from '@naru/api';
 import { silentLogger } from '@naru/component';
 import { VirtualClock } from '@naru/testkit';
 import { ActualState, type Mounter } from '../src/volume/volume-plugin.ts';
@@ -54,7 +54,7 @@ await t.test('the actual state converges, and no volume is taken from a pod that
     const stop = new AbortController();
     const reconciler = new VolumeReconciler({
       actual,
-      async resolve({ metadata: { uid = '' } }, { name }) {
+      async resolve({ metadata: { uid } }, { name }) {
         await operate(`resolve ${uid}/${name}`);
         return mounter(name, uid);
       },
@@ -70,7 +70,7 @@ await t.test('the actual state converges, and no volume is taken from a pod that
       if (action === 'want') {
         wanted.add(uid);
         const volumes = volumesOf[uid]?.map((name) => ({ name })) ?? [];
-        reconciler.want({ metadata: { uid } } as Pod, volumes, { isRunning: false });
+        reconciler.want({ metadata: { uid } } as Stored<Pod>, volumes, { isRunning: false });
       } else {
         wanted.delete(uid);
         pending++;

@@ -15,6 +15,7 @@ interface BootstrapOptions {
   readonly nodeName: string;
   readonly store: CertificateStore;
   readonly clock: Clock;
+  readonly random: () => number;
   readonly logger: Logger;
   readonly signal: AbortSignal;
 }
@@ -24,7 +25,7 @@ interface BootstrapOptions {
  * that leads to it. Does nothing where the kubeconfig is good.
  */
 export async function bootstrapIdentity(options: BootstrapOptions): Promise<void> {
-  const { bootstrapKubeconfig, nodeName, store, clock, logger, signal } = options;
+  const { bootstrapKubeconfig, nodeName, store, clock, random, logger, signal } = options;
   await repairKubeconfig(options);
   if (await isUsable(options)) return;
   const api = await loadKubeconfig(bootstrapKubeconfig);
@@ -37,7 +38,7 @@ export async function bootstrapIdentity(options: BootstrapOptions): Promise<void
     } catch (error) {
       signal.throwIfAborted();
       logger.warn({ err: error }, 'failed to obtain a client certificate, retrying');
-      await clock.sleep(backoffMs(failures, retry), { signal });
+      await clock.sleep(backoffMs(failures, { ...retry, random }), { signal });
     }
   await writeKubeconfig(options, api);
 }

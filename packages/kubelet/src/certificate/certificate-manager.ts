@@ -38,7 +38,9 @@ export class CertificateManager {
       } catch (error) {
         if (signal.aborted) return;
         logger.warn({ err: error, purpose }, 'failed to rotate certificate, retrying');
-        await clock.sleep(backoffMs(failures++, retry), { signal }).catch(() => undefined);
+        await clock
+          .sleep(backoffMs(failures++, { ...retry, random: this.#options.random }), { signal })
+          .catch(() => undefined);
       }
     }
   }

@@ -1,12 +1,19 @@
 /** Devices that plugins offer, and the containers that have them (kubelet/cm/devicemanager). */
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { isExtendedResource, type Container, type Pod } from '@naru/api';
+import {
+  initAndRegularContainers,
+  isExtendedResource,
+  isSidecar,
+  type Container,
+  type Pod,
+  type Stored,
+} from '@naru/api';
 import { writeDurablySync, type Clock, type Logger } from '@naru/component';
 import { messageOf } from '../errors.ts';
 import { GrpcServer } from '../grpc/grpc-server.ts';
 import { choose, offer, wantedDevices, type DeviceIds } from '../plan/device-allocation.ts';
-import { isSidecar, specOf } from '../plan/pod-spec.ts';
+import { specOf } from '../plan/pod-spec.ts';
 import type { PluginHandler, PluginInfo } from '../plugins/plugin-watcher.ts';
 import { DevicePlugin, type DeviceAccess, type DevicePluginOptions } from './device-plugin.ts';
 
@@ -139,16 +146,15 @@ export class DeviceManager implements PluginHandler, AsyncDisposable {
   }
 
   /** Gives the containers of a pod their devices, as far as they do not have them. @throws Error in upstream's words */
-  async allocate(pod: Pod): Promise<void> {
-    const { initContainers = [], containers } = specOf(pod);
-    if (![...initContainers, ...containers].some((each) => this.#wanted(each).length > 0)) return;
+  async allocate(pod: Stored<Pod>): Promise<void> {
+    if (!initAndRegularContainers(pod.spec).some((each) => this.#wanted(each).length > 0)) return;
     const run = this.#last.then(async () => await this.#allocateAll(pod));
     this.#last = run.catch(() => undefined);
     await run;
   }
 
   /** What a container needs for its devices to work; its plugins are told that it starts. */
-  async prepare(pod: Pod, container: Container): Promise<readonly DeviceAccess[]> {
+  async prepare(pod: Stored<Pod>, container: Container): Promise<readonly DeviceAccess[]> {
     const own = this.#allocations.filter(
       (each) => each.podUid === pod.metadata.uid && each.container === container.name,
     );
@@ -160,9 +166,9 @@ export class DeviceManager implements PluginHandler, AsyncDisposable {
     return wantedDevices(container, (resource) => this.#plugins.has(resource) || this.#gone.has(resource));
   }
 
-  async #allocateAll(pod: Pod): Promise<void> {
+  async #allocateAll(pod: Stored<Pod>): Promise<void> {
     const active = this.#options.activePods();
-    const uid = pod.metadata.uid ?? '';
+    const uid = pod.metadata.uid;
     this.#allocations = this.#allocations.filter(({ podUid }) => podUid === uid || active.has(podUid));
     const { initContainers = [], containers } = specOf(pod);
     for (const container of initContainers) await this.#allocateContainer(uid, container, initContainers);

@@ -1,7 +1,12 @@
 import { basename, join } from 'node:path';
+import { namespaceOf, type Pod, type Stored } from '@naru/api';
 
 /** In the kubelet's root directory; holds `POD/CONTAINER/ATTEMPT.log`. */
 export const POD_LOGS_DIRECTORY = 'pod-logs';
+
+export function podLogFolder(podLogsFolder: string, pod: Stored<Pod>): string {
+  return `${podLogsFolder}/${namespaceOf(pod)}_${pod.metadata.name}_${pod.metadata.uid}`;
+}
 
 /**
  * Where the log of an ended container is now. A runtime reports the path that the container was created with, which is in another

@@ -1,4 +1,4 @@
-import { podQosClass, type Pod } from '@naru/api';
+import { podQosClass, type Pod, type Stored } from '@naru/api';
 import type { Clock, Logger } from '@naru/component';
 import { messageOf } from '../errors.ts';
 import {
@@ -37,7 +37,7 @@ export interface EvictionManagerOptions {
   readonly observe: () => Promise<Observations>;
   readonly pods: () => readonly EvictablePod[];
   readonly usage: () => Promise<Usage>;
-  readonly storage: (pod: Pod, usage: PodUsage | undefined) => Promise<StorageUsage>;
+  readonly storage: (pod: Stored<Pod>, usage: PodUsage | undefined) => Promise<StorageUsage>;
   /** Frees what nobody needs, before a pod has to go for it. */
   readonly reclaimDisk: () => Promise<void>;
   /** Tells of the node. */
@@ -85,7 +85,7 @@ export class EvictionManager {
   }
 
   /** Why a pod is not let in now: those without requests would be the first to go. */
-  refusal(pod: Pod): string | undefined {
+  refusal(pod: Stored<Pod>): string | undefined {
     if (isCritical(pod)) return undefined;
     const { spec } = pod;
     const { memory, disk, pid } = this.#pressure;
@@ -132,13 +132,13 @@ export class EvictionManager {
     }
   }
 
-  async #usage(): Promise<(pod: Pod) => PodUsage | undefined> {
+  async #usage(): Promise<(pod: Stored<Pod>) => PodUsage | undefined> {
     const used = new Map((await this.#options.usage()).pods.map((each) => [each.uid, each]));
-    return ({ metadata }) => used.get(metadata.uid ?? '');
+    return ({ metadata }) => used.get(metadata.uid);
   }
 
   /** A pod that cannot be measured does not shield the others. */
-  async #storage(pod: Pod, usage: PodUsage | undefined): Promise<StorageUsage> {
+  async #storage(pod: Stored<Pod>, usage: PodUsage | undefined): Promise<StorageUsage> {
     return await this.#options.storage(pod, usage).catch((error: unknown) => {
       this.#options.logger.warn({ err: messageOf(error) }, 'failed to measure the ephemeral storage of a pod');
       return { emptyDirs: new Map(), containers: new Map() };

@@ -3,7 +3,6 @@ import { readFileSync, statfsSync } from 'node:fs';
 import { arch, cpus, freemem, hostname, release, totalmem } from 'node:os';
 import type { Observation, Observations } from '../plan/eviction.ts';
 import type { Machine } from '../plan/node-status.ts';
-import { bootId } from '../runtime/process/proc-stat.ts';
 
 const architectures: Readonly<Record<string, string>> = { x64: 'amd64', ia32: '386' };
 
@@ -29,7 +28,7 @@ export function readMachine(rootDir: string): Machine {
     osImage,
     machineID,
     systemUUID: readText('/sys/class/dmi/id/product_uuid') || machineID,
-    bootID: bootId(),
+    bootID: readText('/proc/sys/kernel/random/boot_id'),
   };
 }
 

@@ -8,6 +8,7 @@ import {
   nodes,
   type Lease,
   type Node,
+  type Stored,
   type Taint,
 } from '@naru/api';
 import type { Client, EventRecorder, Informer } from '@naru/client';
@@ -40,6 +41,7 @@ interface NodeAgentOptions {
   readonly informer: Informer<Node>;
   readonly recorder: Pick<EventRecorder, 'event'>;
   readonly clock: Clock;
+  readonly random: () => number;
   readonly logger: Logger;
   readonly signal: AbortSignal;
   readonly name: string;
@@ -80,13 +82,13 @@ export class NodeAgent {
   }
 
   /** The Node as the API has it, once it is known. */
-  get node(): Node | undefined {
+  get node(): Stored<Node> | undefined {
     return this.#options.informer.get('', this.#options.name);
   }
 
   /** Registers the node, trying until it is there or the signal aborts, then keeps it up to date in the background. */
   async start(): Promise<void> {
-    const { clock, logger, signal } = this.#options;
+    const { clock, random, logger, signal } = this.#options;
     for (let failures = 0; ; failures++) {
       try {
         await this.#register();
@@ -94,7 +96,7 @@ export class NodeAgent {
       } catch (error) {
         if (signal.aborted) return;
         logger.warn({ err: messageOf(error) }, 'failed to register node, retrying');
-        await clock.sleep(backoffMs(failures, retry), { signal });
+        await clock.sleep(backoffMs(failures, { ...retry, random }), { signal });
       }
     }
     this.#every(RENEW_MS, async () => await this.#renewLease());
@@ -115,7 +117,7 @@ export class NodeAgent {
 
   /** At once, then after each `ms`; a failure is tried again soon. */
   #every(ms: number, task: () => Promise<void>): void {
-    const { clock, logger, signal } = this.#options;
+    const { clock, random, logger, signal } = this.#options;
     let failures = 0;
     const run = (): void => {
       if (signal.aborted) return;
@@ -127,7 +129,7 @@ export class NodeAgent {
             failures++;
           },
         )
-        .finally(() => clock.after(failures === 0 ? ms : Math.min(ms, backoffMs(failures, retry)), run));
+        .finally(() => clock.after(failures === 0 ? ms : Math.min(ms, backoffMs(failures, { ...retry, random })), run));
     };
     run();
   }
@@ -179,7 +181,7 @@ export class NodeAgent {
   }
 
   /** Somebody may have deleted it: it is registered again, as upstream does at its next start. */
-  async #getOrRegister(): Promise<Node> {
+  async #getOrRegister(): Promise<Stored<Node>> {
     const { client, signal, name } = this.#options;
     try {
       return await client.get(nodes, name, { signal });
@@ -225,7 +227,7 @@ export class NodeAgent {
       this.#lease = undefined;
       if (!isNotFound(error)) throw error;
       const node = this.node ?? (await client.get(nodes, name, { signal }));
-      const ownerReferences = [{ apiVersion: 'v1', kind: 'Node', name, uid: node.metadata.uid ?? '' }];
+      const ownerReferences = [{ apiVersion: 'v1', kind: 'Node', name, uid: node.metadata.uid }];
       this.#lease = await client.create(
         leases,
         {

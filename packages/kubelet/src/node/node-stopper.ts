@@ -1,4 +1,4 @@
-import { isMirrorPod, mirrorAnnotation, type Pod } from '@naru/api';
+import { isMirrorPod, mirrorAnnotation, type Pod, type Stored } from '@naru/api';
 import type { Clock } from '@naru/component';
 import { messageOf } from '../errors.ts';
 import { hasCriticalPriority } from '../plan/eviction.ts';
@@ -21,8 +21,8 @@ const CSI_SHORTENED_SECONDS = 10;
 /** The API, as far as it answers. Neither method rejects, and both return within seconds. */
 export interface StoppingApi {
   /** The pods of this node; empty if the API does not answer. */
-  listPods(): Promise<readonly Pod[]>;
-  reportNotReady(pods: readonly Pod[]): Promise<void>;
+  listPods(): Promise<readonly Stored<Pod>[]>;
+  reportNotReady(pods: readonly Stored<Pod>[]): Promise<void>;
 }
 
 export interface StoppingVolumes {
@@ -46,13 +46,13 @@ interface NodeStopperOptions {
 
 interface StoppingPod {
   readonly uid: string;
-  readonly pod: Pod;
+  readonly pod: Stored<Pod>;
   /** Undefined if the API did not provide it: `pod` is then restored from the runtime's annotations. */
-  readonly inApi: Pod | undefined;
+  readonly inApi: Stored<Pod> | undefined;
   readonly runtime: RuntimePod;
 }
 
-const keyOf = ({ metadata }: Pod): string => `${metadata.namespace}/${metadata.name}`;
+const keyOf = ({ metadata }: Stored<Pod>): string => `${metadata.namespace}/${metadata.name}`;
 const runs = ({ runtime }: StoppingPod): boolean => runtime.containers.some(isRunning);
 
 /**

@@ -1,4 +1,4 @@
-import { nodes, pods, type Pod } from '@naru/api';
+import { nodes, pods, type Pod, type Stored } from '@naru/api';
 import { EventRecorder, type Client } from '@naru/client';
 import type { Clock, Logger } from '@naru/component';
 import { messageOf } from '../errors.ts';
@@ -15,6 +15,7 @@ interface StopReporterOptions {
   readonly client: Client | undefined;
   readonly nodeName: string;
   readonly clock: Clock;
+  readonly random: () => number;
   readonly logger: Logger;
 }
 
@@ -28,9 +29,9 @@ export class StopReporter implements StoppingApi {
     this.#options = options;
   }
 
-  async listPods(): Promise<readonly Pod[]> {
+  async listPods(): Promise<readonly Stored<Pod>[]> {
     const { nodeName, clock, logger } = this.#options;
-    let items: readonly Pod[] = [];
+    let items: readonly Stored<Pod>[] = [];
     await this.#step(async (client, signal) => {
       ({ items } = await client.list(pods, { fieldSelector: `spec.nodeName=${nodeName}`, signal }));
       this.#recorder = new EventRecorder({ client, component: 'kubelet', host: nodeName, logger, clock });
@@ -38,10 +39,10 @@ export class StopReporter implements StoppingApi {
     return items.map((pod) => ({ ...pod, apiVersion: 'v1', kind: 'Pod' }));
   }
 
-  async reportNotReady(running: readonly Pod[]): Promise<void> {
-    const { clock, logger } = this.#options;
+  async reportNotReady(running: readonly Stored<Pod>[]): Promise<void> {
+    const { clock, random, logger } = this.#options;
     await this.#step(async (client, signal) => {
-      const statuses = new StatusManager({ client, clock, logger, signal });
+      const statuses = new StatusManager({ client, clock, random, logger, signal });
       for (const pod of running) {
         const { status = {} } = pod;
         const all = [...(status.initContainerStatuses ?? []), ...(status.containerStatuses ?? [])];
@@ -49,7 +50,7 @@ export class StopReporter implements StoppingApi {
           all.some((each) => each.name === name && each.started);
         statuses.set(pod, withProbeResults(pod, status, { isReady: () => false, isStarted, nowMs: clock.now() }));
       }
-      await Promise.all(running.map(async ({ metadata }) => await statuses.flushed(metadata.uid ?? '')));
+      await Promise.all(running.map(async ({ metadata }) => await statuses.flushed(metadata.uid)));
     });
   }
 

@@ -1,8 +1,7 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
-import type { Pod } from '@naru/api';
+import { allContainers, type Pod } from '@naru/api';
 import type { StorageUsage } from '../plan/local-storage.ts';
-import { allContainers } from '../plan/pod-spec.ts';
 import type { PodUsage } from '../plan/usage.ts';
 
 const DU_TIMEOUT_MS = 120_000;
@@ -24,7 +23,7 @@ export async function readStorageUsage(
     if (emptyDir !== undefined && emptyDir.medium !== 'Memory')
       emptyDirs.set(name, await diskBytes(folders.emptyDir(name)));
   const containers = new Map<string, number>();
-  for (const { name } of allContainers(pod)) {
+  for (const { name } of allContainers(pod.spec)) {
     const layer = usage?.containers.find((each) => each.name === name)?.writableLayerBytes ?? 0;
     containers.set(name, layer + (await diskBytes(join(folders.logs, name))));
   }

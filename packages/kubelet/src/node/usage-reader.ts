@@ -1,7 +1,6 @@
 import { readFileSync } from 'node:fs';
-import { parseTime, type Pod, type PodStatus } from '@naru/api';
+import { namespaceOf, parseTime, type Pod, type PodStatus, type Stored } from '@naru/api';
 import type { Clock } from '@naru/component';
-import { hollowUsage } from '../plan/hollow-life.ts';
 import { allContainerStatuses } from '../plan/pod-spec.ts';
 import type { Amounts, ContainerUsage, NodeUsage, PodUsage, Usage } from '../plan/usage.ts';
 import type { ContainerStats, RuntimeService } from '../runtime-service.ts';
@@ -11,15 +10,23 @@ import { readVolumeUsage } from './volume-usage.ts';
 /** How far apart two readings are for the cores at work between them. */
 const RATE_MS_MIN = 1000;
 
+/** Provides raw CPU and memory samples. */
+export interface UsageSource {
+  /** Samples all containers at once, and resolves with a lookup. `previous` is the container's last reading. */
+  sampleContainers(): Promise<
+    (id: string, pod: Stored<Pod>, previous: Reading | undefined) => Omit<ContainerStats, 'id'> | undefined
+  >;
+  sampleNode(containers: readonly ContainerUsage[]): Pick<ContainerStats, 'cpuNanoseconds' | 'workingSetBytes'>;
+}
+
 interface UsageReaderOptions {
   readonly nodeName: string;
-  readonly runtime: RuntimeService;
-  readonly isHollow: boolean;
+  readonly source: UsageSource;
   /** Those that are not over, with their status. */
-  readonly pods: () => readonly { readonly pod: Pod; readonly status: PodStatus }[];
+  readonly pods: () => readonly { readonly pod: Stored<Pod>; readonly status: PodStatus }[];
   readonly memoryBytes: () => number;
   /** Where a pod's claims are. */
-  readonly claimPlaces: (pod: Pod) => readonly ClaimPlace[];
+  readonly claimPlaces: (pod: Stored<Pod>) => readonly ClaimPlace[];
   readonly clock: Clock;
 }
 
@@ -38,8 +45,8 @@ export class UsageReader {
   }
 
   async read(): Promise<Usage> {
-    const { pods, runtime, isHollow, clock, claimPlaces } = this.#options;
-    const stats = new Map((await runtime.listContainerStats()).map((each) => [each.id, each]));
+    const { pods, source, claimPlaces } = this.#options;
+    const statsOf = await source.sampleContainers();
     const last = this.#last;
     this.#last = new Map();
     const active = pods();
@@ -48,14 +55,15 @@ export class UsageReader {
         const { containerID = '', name, image, state } = each;
         if (state?.running === undefined) return [];
         const id = containerID.slice(containerID.indexOf('://') + 3);
-        const used = isHollow ? hollowStats(id, pod, clock.now(), last.get(id)) : stats.get(id);
+        const used = statsOf(id, pod, last.get(id));
         if (used === undefined) return [];
         const startedAt = parseTime(state.running.startedAt);
         return [
           { ...this.#rated(id, used, last), name, image, startedAt, writableLayerBytes: used.writableLayerBytes },
         ];
       });
-      const { namespace = '', name = '', uid = '' } = pod.metadata;
+      const { name, uid } = pod.metadata;
+      const namespace = namespaceOf(pod);
       return { namespace, name, uid, startedAt: parseTime(status.startTime) || 0, containers };
     });
     const volumes = await Promise.all(active.map(async ({ pod }) => await readVolumeUsage(claimPlaces(pod))));
@@ -83,31 +91,24 @@ export class UsageReader {
     return { timestamp, cpuSeconds, cores, workingSetBytes };
   }
 
-  /** Hollow: the sum of its pods; otherwise all that runs on the machine. */
   #node(pods: readonly PodUsage[], last: ReadonlyMap<string, Reading>): NodeUsage {
-    const { nodeName, isHollow, memoryBytes, clock } = this.#options;
+    const { nodeName, source, memoryBytes, clock } = this.#options;
     const timestamp = clock.now();
-    const containers = pods.flatMap((each) => each.containers);
-    const used = isHollow
-      ? {
-          cpuNanoseconds: containers.reduce((sum, { cpuSeconds }) => sum + cpuSeconds * 1e9, 0),
-          workingSetBytes: containers.reduce((sum, each) => sum + each.workingSetBytes, 0),
-        }
-      : machineUsage();
+    const used = source.sampleNode(pods.flatMap((each) => each.containers));
     const amounts = this.#rated('', { timestamp, ...used }, last);
     const availableBytes = Math.max(0, memoryBytes() - used.workingSetBytes);
     return { ...amounts, name: nodeName, startedAt: this.#startedAt, availableBytes };
   }
 }
 
-/** What a hollow container has used so far if it has used what its pod says since the last reading. */
-function hollowStats(id: string, pod: Pod, now: number, before: Reading | undefined): Omit<ContainerStats, 'id'> {
-  const { cores, bytes } = hollowUsage(pod);
-  const passedMs = before === undefined ? 0 : now - before.timestamp;
+/** Containers are measured by the runtime. The node's usage is that of the whole machine. */
+export function measuredUsage(runtime: RuntimeService): UsageSource {
   return {
-    timestamp: now,
-    cpuNanoseconds: (before?.cpuSeconds ?? 0) * 1e9 + cores * passedMs * 1e6,
-    workingSetBytes: bytes,
+    async sampleContainers() {
+      const stats = new Map((await runtime.listContainerStats()).map((each) => [each.id, each]));
+      return (id) => stats.get(id);
+    },
+    sampleNode: machineUsage,
   };
 }
 

@@ -1,5 +1,5 @@
 import { stat, statfs } from 'node:fs/promises';
-import type { Pod } from '@naru/api';
+import { namespaceOf, type Pod, type Stored } from '@naru/api';
 import { Gauge, type Registry } from 'prom-client';
 import type { VolumeUsage } from '../plan/usage.ts';
 import type { ClaimPlace } from '../volume/claimed-volumes.ts';
@@ -44,7 +44,10 @@ const gauges = {
 /** The series kubelet_volume_stats_*, read when they are asked for. */
 export function measureVolumes(
   registry: Registry,
-  options: { readonly pods: () => readonly Pod[]; readonly placesOf: (pod: Pod) => readonly ClaimPlace[] },
+  options: {
+    readonly pods: () => readonly Stored<Pod>[];
+    readonly placesOf: (pod: Stored<Pod>) => readonly ClaimPlace[];
+  },
 ): void {
   for (const [name, [field, help]] of Object.entries(gauges))
     registry.registerMetric(
@@ -57,10 +60,7 @@ export function measureVolumes(
           this.reset();
           for (const pod of options.pods())
             for (const usage of await readVolumeUsage(options.placesOf(pod)))
-              this.set(
-                { namespace: pod.metadata.namespace ?? '', persistentvolumeclaim: usage.claimName },
-                usage[field],
-              );
+              this.set({ namespace: namespaceOf(pod), persistentvolumeclaim: usage.claimName }, usage[field]);
         },
       }),
     );

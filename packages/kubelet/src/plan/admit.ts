@@ -1,5 +1,6 @@
 import {
   isTolerated,
+  longRunningContainers,
   matchesNodeAffinity,
   parseQuantity,
   podRequests,
@@ -8,7 +9,6 @@ import {
   type Node,
   type Pod,
 } from '@naru/api';
-import { isSidecar } from './pod-spec.ts';
 
 type ContainerPort = NonNullable<Container['ports']>[number];
 
@@ -25,8 +25,9 @@ function requested(pod: Pod, resource: string): number {
 
 /** The ports of the host that a pod has for as long as it lives. */
 function hostPorts({ spec }: Pod): readonly ContainerPort[] {
-  const containers = [...(spec?.containers ?? []), ...(spec?.initContainers ?? []).filter(isSidecar)];
-  return containers.flatMap(({ ports }) => ports ?? []).filter(({ hostPort }) => (hostPort ?? 0) !== 0);
+  return longRunningContainers(spec)
+    .flatMap(({ ports }) => ports ?? [])
+    .filter(({ hostPort }) => (hostPort ?? 0) !== 0);
 }
 
 const everyAddress = '0.0.0.0';

@@ -12,7 +12,7 @@ const HTTPS_PORT = 443;
  * The `kubernetes` Service as the environment of a host process is to name it. Beside the process runtime, kube-proxy binds each
  * ClusterIP and port itself, as the same user. If that user may not bind the Service's port, pods get the API server's own address.
  */
-export function reachableApiService(service: Service, access: DirectApiAccess | undefined): Service {
+export function reachableApiService<T extends Service>(service: T, access: DirectApiAccess | undefined): T {
   const [first] = service.spec?.ports ?? [];
   if (access === undefined || first === undefined || first.port >= access.lowestBindablePort) return service;
   const { protocol, hostname, port } = new URL(access.server);

@@ -1,6 +1,6 @@
-import type { Container, Pod } from '@naru/api';
+import { isSidecar, type Container, type Pod } from '@naru/api';
 import { annotations, type ContainerStatus } from '../runtime-service.ts';
-import { allContainerStatuses, containerHash, isSidecar, specOf } from './pod-spec.ts';
+import { allContainerStatuses, containerHash, specOf } from './pod-spec.ts';
 import { needsRestart, noResize, type ResizeProgress } from './resize.ts';
 import { isRestartable, roundBegan, shouldRestart, type KilledContainers } from './restart-policy.ts';
 import { hasExited, isRunning, newestContainer, readySandbox, type RuntimePod } from './runtime-pod.ts';

@@ -1,6 +1,6 @@
-import { formatTime, type Container, type ContainerStatus as ApiContainerStatus, type Pod } from '@naru/api';
+import { formatTime, isSidecar, type Container, type ContainerStatus as ApiContainerStatus, type Pod } from '@naru/api';
 import type { ContainerStatus } from '../runtime-service.ts';
-import { allContainerStatuses, isEphemeral, isInitContainer, isSidecar, specOf } from './pod-spec.ts';
+import { allContainerStatuses, isEphemeral, isInitContainer, specOf } from './pod-spec.ts';
 import type { ResizeProgress, ResourceRequirements } from './resize.ts';
 import { shouldRestart, type KilledContainers } from './restart-policy.ts';
 import { hasExited, newestContainer, type RuntimePod } from './runtime-pod.ts';

@@ -1,8 +1,8 @@
-import { parseQuantity, type Container, type Pod } from '@naru/api';
-import { allContainers, specOf } from './pod-spec.ts';
+import { allContainers, namespaceOf, parseQuantity, type Container, type Pod, type Stored } from '@naru/api';
+import { specOf } from './pod-spec.ts';
 
 export interface DownwardFacts {
-  readonly pod: Pod;
+  readonly pod: Stored<Pod>;
   readonly podIP: string;
   readonly hostIP: string;
   /** What the node can give to pods: the default of a container's limits. */
@@ -27,11 +27,11 @@ export function fieldValue(facts: DownwardFacts, fieldPath: string): string | un
   }
   switch (fieldPath) {
     case 'metadata.name':
-      return metadata.name ?? '';
+      return metadata.name;
     case 'metadata.namespace':
-      return metadata.namespace ?? '';
+      return namespaceOf(facts.pod);
     case 'metadata.uid':
-      return metadata.uid ?? '';
+      return metadata.uid;
     case 'metadata.labels':
       return formatMap(metadata.labels);
     case 'metadata.annotations':
@@ -67,7 +67,7 @@ export function resourceValue(
   const container =
     reference.containerName === undefined || reference.containerName === ''
       ? self
-      : allContainers(facts.pod).find(({ name }) => name === reference.containerName);
+      : allContainers(facts.pod.spec).find(({ name }) => name === reference.containerName);
   const [kind = '', ...rest] = reference.resource.split('.');
   const name = rest.join('.');
   if (container === undefined || (kind !== 'limits' && kind !== 'requests') || name === '') return undefined;

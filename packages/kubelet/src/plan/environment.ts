@@ -1,4 +1,14 @@
-import type { ConfigMap, Container, Pod, Secret, Service } from '@naru/api';
+import {
+  initAndRegularContainers,
+  isHeadless,
+  namespaceOf,
+  type ConfigMap,
+  type Container,
+  type Pod,
+  type Secret,
+  type Service,
+  type Stored,
+} from '@naru/api';
 import { messageOf, StartError } from '../errors.ts';
 import { fieldValue, resourceValue, type DownwardFacts } from './downward-api.ts';
 import { readEnvFile } from './env-file.ts';
@@ -7,7 +17,7 @@ import { specOf } from './pod-spec.ts';
 
 interface EnvironmentFacts extends DownwardFacts {
   /** Of the pod's namespace, and the one called `kubernetes` in `default`. */
-  readonly services: readonly Service[];
+  readonly services: readonly Stored<Service>[];
   configMap(name: string): ConfigMap | undefined;
   secret(name: string): Secret | undefined;
   /** The text of a file in a volume of the pod; undefined if there is none. @throws Error */
@@ -29,12 +39,12 @@ function decode(value: string): string {
 }
 
 /** The variables of a service: its address, and one set per port in the form of Docker's links. */
-function serviceVariables(service: Service): [string, string][] {
-  const ip = service.spec?.clusterIP;
+function serviceVariables(service: Stored<Service>): [string, string][] {
+  const ip = service.spec?.clusterIP ?? '';
   const ports = service.spec?.ports ?? [];
   const [first] = ports;
-  if (ip === undefined || ip === '' || ip === 'None' || first === undefined) return [];
-  const prefix = (service.metadata.name ?? '').toUpperCase().replaceAll('-', '_');
+  if (ip === '' || isHeadless(service.spec) || first === undefined) return [];
+  const prefix = service.metadata.name.toUpperCase().replaceAll('-', '_');
   const named = ports.flatMap(({ name, port }): [string, string][] =>
     name === undefined || name === ''
       ? []
@@ -63,7 +73,7 @@ function serviceVariables(service: Service): [string, string][] {
 /** Variables of the services that a pod may know: always the API server's, the others if enableServiceLinks. */
 function servicesEnvironment(facts: EnvironmentFacts): Map<string, string> {
   const { namespace } = facts.pod.metadata;
-  const isMaster = ({ metadata }: Service): boolean =>
+  const isMaster = ({ metadata }: Stored<Service>): boolean =>
     metadata.namespace === 'default' && metadata.name === 'kubernetes';
   const withLinks = specOf(facts.pod).enableServiceLinks !== false;
   const chosen = facts.services.filter(
@@ -100,7 +110,7 @@ function fromSource(facts: EnvironmentFacts, source: EnvFromSource): [string, st
 /** The value of `valueFrom`; undefined if it is optional and missing. */
 function valueFrom(facts: EnvironmentFacts, container: Container, source: EnvVarSource): string | undefined {
   const { fieldRef, resourceFieldRef, configMapKeyRef, secretKeyRef, fileKeyRef } = source;
-  const namespace = facts.pod.metadata.namespace ?? '';
+  const namespace = namespaceOf(facts.pod);
   if (fieldRef !== undefined) {
     const value = fieldValue(facts, fieldRef.fieldPath);
     if (value === undefined) throw fail(`unsupported fieldPath: ${fieldRef.fieldPath}`);
@@ -179,14 +189,17 @@ export function expandCommand(
 }
 
 /** Names of the ConfigMaps and Secrets that a pod refers to, in variables and volumes. */
-export function referencedObjects(pod: Pod): { readonly configMaps: Set<string>; readonly secrets: Set<string> } {
+export function referencedObjects(pod: Stored<Pod>): {
+  readonly configMaps: Set<string>;
+  readonly secrets: Set<string>;
+} {
   const spec = specOf(pod);
   const configMaps = new Set<string>();
   const secrets = new Set<string>();
   const add = (set: Set<string>, name: string | undefined): void => {
     if (name !== undefined && name !== '') set.add(name);
   };
-  for (const container of [...(spec.initContainers ?? []), ...spec.containers]) {
+  for (const container of initAndRegularContainers(spec)) {
     for (const { configMapRef, secretRef } of container.envFrom ?? []) {
       add(configMaps, configMapRef?.name);
       add(secrets, secretRef?.name);

@@ -1,6 +1,16 @@
-import { parseQuantity, type Container, type Pod } from '@naru/api';
+import {
+  allContainers,
+  isSidecar,
+  longRunningContainers,
+  parseQuantity,
+  podQosClass,
+  type Container,
+  type Pod,
+  type QosClass,
+  type Stored,
+} from '@naru/api';
 import type { LinuxContainerResources } from '../runtime-service.ts';
-import { allContainers, isInitContainer, isSidecar, qosClass, specOf, type QosClass } from './pod-spec.ts';
+import { isInitContainer, specOf } from './pod-spec.ts';
 
 /** Upstream's figures, of pkg/kubelet/cm and pkg/kubelet/qos. */
 const CPU_SHARES_PER_CPU = 1024;
@@ -16,7 +26,7 @@ const valueOf = (quantity: string | undefined): number =>
 
 /** The cgroup settings of a container, as upstream's kubelet asks the runtime for them. */
 export function containerResources(
-  pod: Pod,
+  pod: Stored<Pod>,
   container: Container,
   { memoryCapacityBytes }: { readonly memoryCapacityBytes: number },
 ): LinuxContainerResources {
@@ -47,9 +57,9 @@ function cpuResources({ request, limit }: { readonly request: number; readonly l
 }
 
 /** Who is killed first when memory runs out: the less of its memory a container has asked for, the sooner. */
-function oomScoreAdjust(pod: Pod, container: Container, memoryCapacityBytes: number): number {
+function oomScoreAdjust(pod: Stored<Pod>, container: Container, memoryCapacityBytes: number): number {
   if ((specOf(pod).priority ?? 0) >= SYSTEM_CRITICAL_PRIORITY) return OOM_SCORE.guaranteed;
-  const quality = qosClass(pod);
+  const quality = podQosClass(specOf(pod));
   if (quality === 'Guaranteed') return OOM_SCORE.guaranteed;
   if (quality === 'BestEffort') return OOM_SCORE.bestEffort;
   const scoreOf = ({ resources }: Container): number => {
@@ -71,8 +81,8 @@ const cgroupParents: Readonly<Record<QosClass, string>> = {
 };
 
 /** The cgroup of a pod, below `root`: quality of service first, as upstream. */
-export function podCgroup(pod: Pod, root: string): string {
-  return cgroupOf(pod.metadata.uid ?? '', cgroupParents[qosClass(pod)], root);
+export function podCgroup(pod: Stored<Pod>, root: string): string {
+  return cgroupOf(pod.metadata.uid, cgroupParents[podQosClass(specOf(pod))], root);
 }
 
 /** All cgroups that a pod may have, whatever its quality of service. */
@@ -85,20 +95,19 @@ function cgroupOf(podUid: string, parent: string, root: string): string {
 }
 
 /** What all containers of a pod may have together; undefined where one of them has no limit. */
-export function podResources(pod: Pod): LinuxContainerResources {
+export function podResources(pod: Stored<Pod>): LinuxContainerResources {
   const spec = specOf(pod);
   const sum = (kind: 'requests' | 'limits', name: 'cpu' | 'memory'): number => {
     const of = ({ resources }: Container): number =>
       valueOf(resources?.[kind]?.[name] ?? (kind === 'requests' ? resources?.limits?.[name] : undefined));
     const own = spec.resources?.[kind]?.[name];
     if (own !== undefined) return valueOf(own);
-    const sidecars = (spec.initContainers ?? []).filter(isSidecar);
-    const together = [...spec.containers, ...sidecars].reduce((total, each) => total + of(each), 0);
+    const together = longRunningContainers(spec).reduce((total, each) => total + of(each), 0);
     return Math.max(together, ...(spec.initContainers ?? []).filter((each) => !isSidecar(each)).map(of));
   };
   const isLimited = (name: 'cpu' | 'memory'): boolean =>
     spec.resources?.limits?.[name] !== undefined ||
-    allContainers(pod)
+    allContainers(pod.spec)
       .filter((each) => !(spec.ephemeralContainers ?? []).some(({ name: other }) => other === each.name))
       .every(({ resources }) => valueOf(resources?.limits?.[name]) > 0);
   const memory = isLimited('memory') ? sum('limits', 'memory') : 0;

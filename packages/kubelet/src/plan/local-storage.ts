@@ -1,6 +1,5 @@
 /** Limits of the disk space that a pod may take on its node. The kernel does not enforce them: a pod that exceeds one is evicted. */
-import { parseQuantity, podLimits, type Pod, type Quantity } from '@naru/api';
-import { allContainers } from './pod-spec.ts';
+import { allContainers, parseQuantity, podLimits, type Pod, type Quantity } from '@naru/api';
 
 export const EPHEMERAL_STORAGE = 'ephemeral-storage';
 
@@ -36,7 +35,7 @@ export function storageLimits(pod: Pod): readonly StorageLimit[] {
   if (total !== undefined) {
     const message = `Pod ephemeral local storage usage exceeds the total limit of containers ${total.toString()}. `;
     limits.push({ limit: total, used: totalBytes, message });
-    for (const { name, resources } of allContainers(pod)) {
+    for (const { name, resources } of allContainers(pod.spec)) {
       const limit = parseQuantity(resources?.limits?.[EPHEMERAL_STORAGE] ?? 0);
       const own = `Container ${name} exceeded its local ephemeral storage limit "${limit.toString()}". `;
       limits.push({ limit, used: ({ containers }) => containers.get(name) ?? 0, message: own });

@@ -1,4 +1,4 @@
-import { canonicalQuantity, equalJson, type Node, type Taint } from '@naru/api';
+import { canonicalQuantity, equalJson, wellKnownAnnotations, wellKnownLabels, type Node, type Taint } from '@naru/api';
 import type { RuntimeFeatures, StoredImage } from '../runtime-service.ts';
 import type { Pressure } from './eviction.ts';
 
@@ -70,13 +70,13 @@ export function newNode(facts: NodeFacts): Node {
 }
 
 /** Volumes are attached and detached by the controller-manager. */
-export const nodeAnnotations = { 'volumes.kubernetes.io/controller-managed-attach-detach': 'true' } as const;
+export const nodeAnnotations = { [wellKnownAnnotations.controllerManagedAttachDetach]: 'true' } as const;
 
 export function nodeLabels({ name, machine, labels }: NodeFacts): Record<string, string> {
   return {
-    'kubernetes.io/hostname': name,
-    'kubernetes.io/os': 'linux',
-    'kubernetes.io/arch': machine.architecture,
+    [wellKnownLabels.hostname]: name,
+    [wellKnownLabels.os]: 'linux',
+    [wellKnownLabels.arch]: machine.architecture,
     ...labels,
   };
 }

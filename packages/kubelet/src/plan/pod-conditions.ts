@@ -1,5 +1,5 @@
-import type { ContainerStatus as ApiContainerStatus, Pod, PodStatus } from '@naru/api';
-import { isSidecar, isTerminalPhase, specOf } from './pod-spec.ts';
+import { isSidecar, type ContainerStatus as ApiContainerStatus, type Pod, type PodStatus } from '@naru/api';
+import { isTerminalPhase, specOf } from './pod-spec.ts';
 import type { ResizeProgress } from './resize.ts';
 import { mayRestartAll } from './restart-policy.ts';
 

@@ -1,4 +1,4 @@
-import type { Pod } from '@naru/api';
+import { initAndRegularContainers, type Pod, type Stored } from '@naru/api';
 import type { DNSConfig, PortMapping } from '../runtime-service.ts';
 import { specOf } from './pod-spec.ts';
 
@@ -25,11 +25,11 @@ interface PodNames {
 }
 
 /** @throws Error when the pod wants a host name that the kernel does not take */
-export function podNames(pod: Pod, { clusterDomain }: ClusterNames): PodNames {
+export function podNames(pod: Stored<Pod>, { clusterDomain }: ClusterNames): PodNames {
   const spec = specOf(pod);
   const override = spec.hostnameOverride;
   if (override !== undefined && override !== '') return { hostname: override, fqdn: undefined };
-  const short = (spec.hostname ?? pod.metadata.name ?? '').slice(0, HOSTNAME_LENGTH_MAX).replace(/[-.]+$/u, '');
+  const short = (spec.hostname ?? pod.metadata.name).slice(0, HOSTNAME_LENGTH_MAX).replace(/[-.]+$/u, '');
   const { subdomain = '' } = spec;
   if (subdomain === '') return { hostname: short, fqdn: undefined };
   const fqdn = `${short}.${subdomain}.${pod.metadata.namespace}.svc.${clusterDomain}`;
@@ -56,13 +56,13 @@ export function parseResolvConf(text: string): DNSConfig {
 }
 
 /** Whether the pod wants the cluster's DNS. */
-function wantsClusterDNS(pod: Pod): boolean {
+function wantsClusterDNS(pod: Stored<Pod>): boolean {
   const { dnsPolicy = 'ClusterFirst', hostNetwork } = specOf(pod);
   return dnsPolicy === 'ClusterFirstWithHostNet' || (dnsPolicy === 'ClusterFirst' && hostNetwork !== true);
 }
 
 /** A pod's resolv.conf, by its dnsPolicy and dnsConfig. */
-export function dnsConfig(pod: Pod, cluster: ClusterNames, node: DNSConfig): DNSConfig {
+export function dnsConfig(pod: Stored<Pod>, cluster: ClusterNames, node: DNSConfig): DNSConfig {
   const { dnsPolicy, dnsConfig: own } = specOf(pod);
   let base = node;
   if (dnsPolicy === 'None') base = { servers: [], searches: [], options: [] };
@@ -113,7 +113,7 @@ const localNames = [
 
 /** A pod's /etc/hosts: the node's own with its network, else the pod's names; then the pod's hostAliases. */
 export function hostsFile(
-  pod: Pod,
+  pod: Stored<Pod>,
   {
     names,
     podIPs,
@@ -133,10 +133,9 @@ export function hostsFile(
 }
 
 /** The ports of the node that lead to the pod: none with its own network, where they are the node's anyway. */
-export function portMappings(pod: Pod): readonly PortMapping[] {
-  const { containers, initContainers = [], hostNetwork } = specOf(pod);
-  if (hostNetwork === true) return [];
-  return [...initContainers, ...containers].flatMap(({ ports = [] }) =>
+export function portMappings(pod: Stored<Pod>): readonly PortMapping[] {
+  if (specOf(pod).hostNetwork === true) return [];
+  return initAndRegularContainers(pod.spec).flatMap(({ ports = [] }) =>
     ports.flatMap(({ hostPort = 0, containerPort, protocol = 'TCP', hostIP = '' }) =>
       hostPort === 0
         ? []

@@ -1,6 +1,8 @@
 import {
   equalJson,
   formatTime,
+  isSidecar,
+  podQosClass,
   type Container,
   type ContainerStatus as ApiContainerStatus,
   type Pod,
@@ -15,7 +17,7 @@ import {
   type PodCondition,
   type Verdict,
 } from './pod-conditions.ts';
-import { isSidecar, isTerminalPhase, qosClass, specOf } from './pod-spec.ts';
+import { isTerminalPhase, specOf } from './pod-spec.ts';
 import { isRestartingAll, restartsWhenLost, roundBegan, shouldRestart } from './restart-policy.ts';
 import { newestContainer, readySandbox } from './runtime-pod.ts';
 
@@ -134,7 +136,7 @@ export function podStatus(input: StatusInput): PodStatus {
     ...(init.length === 0 ? {} : { initContainerStatuses: init }),
     containerStatuses: byName(regular),
     ...(ephemeral.length === 0 ? {} : { ephemeralContainerStatuses: byName(ephemeral) }),
-    qosClass: qosClass(pod),
+    qosClass: podQosClass(specOf(pod)),
   };
 }
 

@@ -1,5 +1,5 @@
 /** What a pod asks for that only a runtime which isolates containers can give. */
-import type { Container, Pod } from '@naru/api';
+import { initAndRegularContainers, type Container, type Pod } from '@naru/api';
 
 type VolumeMount = NonNullable<Container['volumeMounts']>[number];
 import { specOf } from './pod-spec.ts';
@@ -27,7 +27,7 @@ const isReadOnly = ({ readOnly, mountPath }: VolumeMount): boolean =>
 /** The fields of a pod that mean nothing where containers are processes of the node's user, by their names; each once. */
 export function unenforcedFields(pod: Pod): readonly string[] {
   const spec = specOf(pod);
-  const containers: readonly Container[] = [...(spec.initContainers ?? []), ...spec.containers];
+  const containers = initAndRegularContainers(spec);
   const contexts = [spec.securityContext, ...containers.map(({ securityContext }) => securityContext)] as readonly (
     | Readonly<Record<string, unknown>>
     | undefined

@@ -1,7 +1,7 @@
 /** What containers may use can change while they run (KEP-1287): what they hold, what they ask for, and the difference. */
-import { parseQuantity, type Container, type Pod } from '@naru/api';
+import { longRunningContainers, parseQuantity, type Container, type Pod } from '@naru/api';
 import type { Verdict } from './pod-conditions.ts';
-import { allContainerStatuses, isSidecar, specOf } from './pod-spec.ts';
+import { allContainerStatuses, specOf } from './pod-spec.ts';
 
 export type ResourceRequirements = NonNullable<Container['resources']>;
 /** By the container's name. */
@@ -21,21 +21,15 @@ export interface ResizeProgress {
 
 export const noResize: ResizeProgress = { outdated: new Map(), pending: undefined, inProgress: undefined };
 
-/** Containers whose resources may change; others that initialize the pod are over too soon. */
-function resizableContainers(pod: Pod): readonly Container[] {
-  const { containers, initContainers = [] } = specOf(pod);
-  return [...containers, ...initContainers.filter(isSidecar)];
-}
-
 export function wantedResources(pod: Pod): Allocation {
-  return new Map(resizableContainers(pod).map(({ name, resources = {} }) => [name, resources]));
+  return new Map(longRunningContainers(pod.spec).map(({ name, resources = {} }) => [name, resources]));
 }
 
 /** As the API remembers it from an earlier kubelet; a container that has not been there yet gets what it asks for. */
 export function heldResources(pod: Pod): Allocation {
   const statuses = allContainerStatuses(pod.status);
   return new Map(
-    resizableContainers(pod).map(({ name, resources = {} }) => {
+    longRunningContainers(pod.spec).map(({ name, resources = {} }) => {
       const status = statuses.find((each) => each.name === name);
       return [name, status?.containerID === undefined ? resources : (status.resources ?? {})];
     }),
@@ -43,12 +37,12 @@ export function heldResources(pod: Pod): Allocation {
 }
 
 /** The pod with what it holds instead of what it asks for; the same object when that is the same. */
-export function withResources(pod: Pod, held: Allocation): Pod {
+export function withResources<T extends Pod>(pod: T, held: Allocation): T {
   const holds = (container: Container): boolean => {
     const own = held.get(container.name);
     return own === undefined || changedResources(container.resources, own).length === 0;
   };
-  if (resizableContainers(pod).every(holds)) return pod;
+  if (longRunningContainers(pod.spec).every(holds)) return pod;
   const change = (container: Container): Container =>
     holds(container) ? container : { ...container, resources: held.get(container.name) ?? {} };
   const spec = specOf(pod);

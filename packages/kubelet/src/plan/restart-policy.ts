@@ -1,4 +1,4 @@
-import type { Container, Pod } from '@naru/api';
+import { initAndRegularContainers, type Container, type Pod } from '@naru/api';
 import type { ContainerStatus } from '../runtime-service.ts';
 import { specOf } from './pod-spec.ts';
 import { hasExited, isRunning, type RuntimePod } from './runtime-pod.ts';
@@ -57,8 +57,7 @@ export function restartsWhenLost(pod: Pod, container: Container): boolean {
 
 /** Whether any container has a rule that restarts all. */
 export function mayRestartAll(pod: Pod): boolean {
-  const { containers, initContainers = [] } = specOf(pod);
-  return [...initContainers, ...containers].some(
+  return initAndRegularContainers(pod.spec).some(
     ({ restartPolicyRules }) => restartPolicyRules?.some(({ action }) => action === 'RestartAllContainers') === true,
   );
 }
@@ -74,8 +73,7 @@ export function isRestartingAll(pod: Pod, runtime: RuntimePod): boolean {
  * earlier round, and does not count. -Infinity if none did.
  */
 export function roundBegan(pod: Pod, runtime: RuntimePod): number {
-  const { containers, initContainers = [] } = specOf(pod);
-  const ends = [...initContainers, ...containers].flatMap((container) =>
+  const ends = initAndRegularContainers(pod.spec).flatMap((container) =>
     runtime.containers
       .filter((status) => status.metadata.name === container.name && hasExited(status))
       .filter(({ exitCode }) => matchingRule(container, exitCode)?.action === 'RestartAllContainers')

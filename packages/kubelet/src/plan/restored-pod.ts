@@ -1,15 +1,15 @@
-import type { Container, Pod } from '@naru/api';
+import { isSidecar, type Container, type Pod, type Stored } from '@naru/api';
 import { annotations, type ContainerStatus, type PodSandbox } from '../runtime-service.ts';
-import { isSidecar, specOf } from './pod-spec.ts';
+import { specOf } from './pod-spec.ts';
 
 /** Lets `restoredPod` tell a sidecar, and its position. */
-export function sidecarAnnotation(pod: Pod, container: Container): Record<string, string> {
+export function sidecarAnnotation(pod: Stored<Pod>, container: Container): Record<string, string> {
   const index = specOf(pod).initContainers?.findIndex(({ name }) => name === container.name) ?? -1;
   return index >= 0 && isSidecar(container) ? { [annotations.sidecarIndex]: String(index) } : {};
 }
 
 /** What is needed of a pod to end it, from what the runtime keeps: the API has forgotten it, or does not answer. */
-export function restoredPod({ metadata }: PodSandbox, containers: readonly ContainerStatus[]): Pod {
+export function restoredPod({ metadata }: PodSandbox, containers: readonly ContainerStatus[]): Stored<Pod> {
   const { name, namespace, uid } = metadata;
   const byName = new Map<string, Container>();
   const sidecarIndexes = new Map<string, number>();

@@ -1,4 +1,4 @@
-import type { Container, Pod } from '@naru/api';
+import { allContainers, type Container, type Pod } from '@naru/api';
 import type {
   Image,
   Int64Value,
@@ -8,7 +8,7 @@ import type {
   SecurityProfile,
   UserNamespace,
 } from '../runtime-service.ts';
-import { allContainers, specOf } from './pod-spec.ts';
+import { specOf } from './pod-spec.ts';
 
 type PodSecurityContext = NonNullable<NonNullable<Pod['spec']>['securityContext']>;
 type SeccompProfile = NonNullable<PodSecurityContext['seccompProfile']>;
@@ -92,7 +92,7 @@ export function sandboxSecurityContext(pod: Pod, options: PodSecurityOptions): L
     supplementalGroups: groupsOf(own),
     supplementalGroupsPolicy: own.supplementalGroupsPolicy as 'Merge' | 'Strict' | undefined,
     // A container may have no more than its sandbox.
-    privileged: allContainers(pod).some(({ securityContext }) => securityContext?.privileged === true),
+    privileged: allContainers(pod.spec).some(({ securityContext }) => securityContext?.privileged === true),
     // The sandbox's own program needs nothing; the pod's profile is for its containers.
     seccomp: { profileType: 'RuntimeDefault' as const },
   });

@@ -9,6 +9,7 @@ import {
   validateSchema,
   type Node,
   type Pod,
+  type Stored,
 } from '@naru/api';
 
 const hashAnnotation = 'kubernetes.io/config.hash';
@@ -23,7 +24,7 @@ interface Manifest {
 }
 
 /** The pod that a decoded file describes. @throws Error that says why it is none */
-export function staticPod(manifest: unknown, { nodeName, hash }: Manifest): Pod {
+export function staticPod(manifest: unknown, { nodeName, hash }: Manifest): Stored<Pod> {
   if (!isJsonObject(manifest) || manifest['kind'] !== 'Pod' || manifest['apiVersion'] !== 'v1')
     throw new Error('the manifest must have apiVersion v1 and kind Pod');
   const { error } = validateSchema('V1Pod', manifest);
@@ -39,7 +40,7 @@ export function staticPod(manifest: unknown, { nodeName, hash }: Manifest): Pod 
   spec.nodeName = nodeName;
   const tolerations = spec.tolerations ?? [];
   if (!tolerations.some((each) => equalJson(each, everyNoExecute))) spec.tolerations = [...tolerations, everyNoExecute];
-  const pod: Pod = {
+  const pod: Stored<Pod> = {
     apiVersion: 'v1',
     kind: 'Pod',
     metadata: {
@@ -63,9 +64,9 @@ export function isStaticPod({ metadata }: Pod): boolean {
 }
 
 /** By which the API shows a static pod. It goes with its node. */
-export function mirrorOf({ apiVersion, kind, metadata, spec }: Pod, node: Node): Pod {
-  const { uid = '', ...rest } = metadata;
-  const owner = { apiVersion: 'v1', kind: 'Node', name: node.metadata.name ?? '', uid: node.metadata.uid ?? '' };
+export function mirrorOf({ apiVersion, kind, metadata, spec }: Stored<Pod>, node: Stored<Node>): Pod {
+  const { uid, ...rest } = metadata;
+  const owner = { apiVersion: 'v1', kind: 'Node', name: node.metadata.name, uid: node.metadata.uid };
   return {
     apiVersion,
     kind,

@@ -1,16 +1,18 @@
-import type { Container, Pod } from '@naru/api';
-import { allContainers, gracePeriodSeconds, isSidecar, specOf } from '../plan/pod-spec.ts';
+import { allContainers, isSidecar, type Container, type Pod, type Stored } from '@naru/api';
+import type { Clock, Logger } from '@naru/component';
+import { unlessAborted } from '../abort.ts';
+import { gracePeriodSeconds, specOf } from '../plan/pod-spec.ts';
 import { isRunning, type RuntimePod } from '../plan/runtime-pod.ts';
-import type { ContainerStatus } from '../runtime-service.ts';
+import type { ContainerStatus, RuntimeService } from '../runtime-service.ts';
 import { GracePeriod } from './grace-period.ts';
-import { hookFailure } from './lifecycle-hooks.ts';
-import { containerFieldPath, type PodContext } from './pod-context.ts';
+import { hookFailure, type Hooks } from './lifecycle-hooks.ts';
+import { containerEvents, type PodRecorder } from './pod-events.ts';
 
 /** What is left to a container after its preStop hook, at least, as upstream. */
 const GRACE_SECONDS_MIN = 2;
 
 interface KillRequest {
-  readonly pod: Pod;
+  readonly pod: Stored<Pod>;
   readonly status: ContainerStatus;
   /** For the event. */
   readonly message: string;
@@ -18,12 +20,21 @@ interface KillRequest {
   readonly podIP: string;
 }
 
-type KillContext = Pick<PodContext, 'runtime' | 'hooks' | 'recorder' | 'clock' | 'logger' | 'isHollow'>;
+interface ContainerKillerOptions {
+  readonly runtime: Pick<RuntimeService, 'stopContainer'>;
+  readonly hooks: Hooks;
+  readonly recorder: PodRecorder;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** Abandons the kills in progress, which then reject. The next kubelet repeats them. */
+  readonly signal: AbortSignal;
+}
 
 interface Ending {
   readonly podUid: string;
   readonly grace: GracePeriod;
   readonly done: Promise<void>;
+  readonly abandon: AbortController;
 }
 
 /**
@@ -31,15 +42,20 @@ interface Ending {
  * time.
  */
 export class ContainerKiller {
-  readonly #context: KillContext;
+  readonly #options: ContainerKillerOptions;
   readonly #endings = new Map<string, Ending>();
 
-  constructor(context: KillContext) {
-    this.#context = context;
+  constructor(options: ContainerKillerOptions) {
+    this.#options = options;
+    // One listener for all kills, of which there can be thousands.
+    options.signal.addEventListener('abort', () => {
+      for (const { abandon } of this.#endings.values()) abandon.abort(options.signal.reason);
+    });
   }
 
   /** `turn`: what the container outlives; its preStop hook does not wait for that. */
   async kill(request: KillRequest, turn: Promise<unknown> = Promise.resolve()): Promise<void> {
+    this.#options.signal.throwIfAborted();
     const { id } = request.status;
     const known = this.#endings.get(id);
     if (known !== undefined) {
@@ -47,9 +63,10 @@ export class ContainerKiller {
       await known.done;
       return;
     }
-    const grace = new GracePeriod(this.#context.clock, request.graceSeconds);
-    const done = this.#end(request, grace, turn).finally(() => this.#endings.delete(id));
-    this.#endings.set(id, { podUid: request.pod.metadata.uid ?? '', grace, done });
+    const grace = new GracePeriod(this.#options.clock, request.graceSeconds);
+    const abandon = new AbortController();
+    const done = this.#end(request, { grace, turn, signal: abandon.signal }).finally(() => this.#endings.delete(id));
+    this.#endings.set(id, { podUid: request.pod.metadata.uid, grace, done, abandon });
     await done;
   }
 
@@ -59,7 +76,7 @@ export class ContainerKiller {
   }
 
   /** All running containers of a pod: the regular ones together, then the sidecars from the last to the first. */
-  async killPod(pod: Pod, runtime: RuntimePod, graceSeconds: number): Promise<void> {
+  async killPod(pod: Stored<Pod>, runtime: RuntimePod, graceSeconds: number): Promise<void> {
     const running = runtime.containers.filter(isRunning);
     const podIP = runtime.sandboxes[0]?.ip ?? '';
     const sidecars = (specOf(pod).initContainers ?? []).filter(isSidecar).map(({ name }) => name);
@@ -81,15 +98,23 @@ export class ContainerKiller {
     await before;
   }
 
-  async #end(request: KillRequest, grace: GracePeriod, turn: Promise<unknown>): Promise<void> {
+  async #end(
+    request: KillRequest,
+    {
+      grace,
+      turn,
+      signal,
+    }: { readonly grace: GracePeriod; readonly turn: Promise<unknown>; readonly signal: AbortSignal },
+  ): Promise<void> {
     const { pod, status, message, graceSeconds, podIP } = request;
-    const { recorder, runtime } = this.#context;
+    const { recorder, runtime } = this.#options;
     const { name } = status.metadata;
-    const container = allContainers(pod).find((each) => each.name === name);
-    recorder.event(pod, { type: 'Normal', reason: 'Killing', message }, { fieldPath: containerFieldPath(pod, name) });
+    const container = allContainers(pod.spec).find((each) => each.name === name);
+    containerEvents(recorder, pod, name)({ type: 'Normal', reason: 'Killing', message });
     if (container !== undefined && graceSeconds > 0)
-      await grace.wait(this.#preStop(pod, container, { status, graceSeconds, podIP }));
+      await grace.wait(unlessAborted(this.#preStop(pod, container, { status, graceSeconds, podIP, signal }), signal));
     await grace.wait(turn);
+    signal.throwIfAborted();
     const stop = async (): Promise<'stopped'> => {
       const left = Math.ceil(grace.leftMs / 1000);
       const timeoutSeconds = graceSeconds > 0 ? Math.max(left, GRACE_SECONDS_MIN) : 0;
@@ -99,14 +124,14 @@ export class ContainerKiller {
     // The runtime is asked again when there is less time than it was told.
     for (;;) {
       const stopping = stop();
-      if ((await Promise.race([stopping, grace.shortened()])) === 'stopped') return;
+      if ((await unlessAborted(Promise.race([stopping, grace.shortened()]), signal)) === 'stopped') return;
       stopping.catch(() => undefined);
     }
   }
 
   /** Liveness and startup probes may have a grace period of their own. */
-  probeGraceSeconds(pod: Pod, name: string, reason: string): number {
-    const container = allContainers(pod).find((each) => each.name === name);
+  probeGraceSeconds(pod: Stored<Pod>, name: string, reason: string): number {
+    const container = allContainers(pod.spec).find((each) => each.name === name);
     const probe =
       reason === 'LivenessProbe'
         ? container?.livenessProbe
@@ -117,23 +142,30 @@ export class ContainerKiller {
   }
 
   async #preStop(
-    pod: Pod,
+    pod: Stored<Pod>,
     container: Container,
-    at: { readonly status: ContainerStatus; readonly graceSeconds: number; readonly podIP: string },
+    at: {
+      readonly status: ContainerStatus;
+      readonly graceSeconds: number;
+      readonly podIP: string;
+      readonly signal: AbortSignal;
+    },
   ): Promise<void> {
     const handler = container.lifecycle?.preStop;
-    if (handler === undefined || this.#context.isHollow) return;
-    const { hooks, recorder, logger } = this.#context;
-    const { status, graceSeconds, podIP } = at;
+    if (handler === undefined) return;
+    const { hooks, recorder, logger } = this.#options;
+    const { status, graceSeconds, podIP, signal } = at;
     try {
-      await hooks.run(handler, { container, containerId: status.id, podIP }, { timeoutMs: graceSeconds * 1000 });
-    } catch (error) {
-      logger.info({ pod: pod.metadata.name, container: container.name, err: error }, 'preStop hook failed');
-      recorder.event(
-        pod,
-        { type: 'Warning', reason: 'FailedPreStopHook', message: hookFailure(handler, error) },
-        { fieldPath: containerFieldPath(pod, container.name) },
+      await hooks.run(
+        handler,
+        { container, containerId: status.id, podIP },
+        { timeoutMs: graceSeconds * 1000, signal },
       );
+    } catch (error) {
+      if (signal.aborted) return;
+      logger.info({ pod: pod.metadata.name, container: container.name, err: error }, 'preStop hook failed');
+      const emit = containerEvents(recorder, pod, container.name);
+      emit({ type: 'Warning', reason: 'FailedPreStopHook', message: hookFailure(handler, error) });
     }
   }
 }

@@ -1,8 +1,8 @@
 import { isAbsolute, join, relative, resolve } from 'node:path';
-import type { Container, Pod, Volume } from '@naru/api';
+import { allContainers, type Container, type Pod, type Volume } from '@naru/api';
 import { StartError } from '../errors.ts';
 import { expand } from '../plan/expansion.ts';
-import { allContainers, specOf } from '../plan/pod-spec.ts';
+import { specOf } from '../plan/pod-spec.ts';
 import { isRecursivelyReadOnly } from '../plan/runtime-features.ts';
 import type { Device, ImageSpec, Mount } from '../runtime-service.ts';
 import { makeMountPoint } from '../volume/atomic-writer.ts';
@@ -59,7 +59,7 @@ export function readOnlyVolumesOf(pod: Pod): ReadonlySet<string> {
 /** For all containers at once, so that a volume looks the same whichever starts first. */
 function makeNestedMountPoints({ pod, places }: MountSources): void {
   const projections = new Set(specOf(pod).volumes?.flatMap((each) => (isProjection(each) ? [each.name] : [])));
-  for (const { volumeMounts = [] } of allContainers(pod)) {
+  for (const { volumeMounts = [] } of allContainers(pod.spec)) {
     const mounts = volumeMounts
       .map(({ name, mountPath, subPath = '', subPathExpr = '' }) => ({
         name,

@@ -1,4 +1,4 @@
-import type { Pod, Secret } from '@naru/api';
+import { namespaceOf, type Pod, type Secret, type Stored } from '@naru/api';
 import type { Clock } from '@naru/component';
 import { messageOf, StartError } from '../errors.ts';
 import { CrashLoopBackoff } from '../plan/crash-loop-backoff.ts';
@@ -6,6 +6,7 @@ import { specOf } from '../plan/pod-spec.ts';
 import { registryCredentials } from '../plan/registry-credentials.ts';
 import type { Image, ImageService } from '../runtime-service.ts';
 import type { ObjectCache } from '../object-cache.ts';
+import type { EmitEvent } from './pod-events.ts';
 
 interface ImagePullerOptions {
   readonly images: ImageService;
@@ -20,12 +21,6 @@ interface WantedImage {
   readonly policy: string | undefined;
 }
 
-interface ImageEvent {
-  readonly type: 'Normal' | 'Warning';
-  readonly reason: string;
-  readonly message: string;
-}
-
 /** Sees to it that images of containers and volumes are there, by their pull policies, one pull at a time (upstream's image manager). */
 export class ImagePuller {
   readonly #options: ImagePullerOptions;
@@ -38,21 +33,21 @@ export class ImagePuller {
   }
 
   /** @throws StartError with the waiting reason of the container */
-  async ensure(pod: Pod, { name, policy }: WantedImage, tell: (event: ImageEvent) => void): Promise<Image> {
+  async ensure(pod: Stored<Pod>, { name, policy }: WantedImage, emit: EmitEvent): Promise<Image> {
     const { images } = this.#options;
     const quoted = JSON.stringify(name);
     const present = await images.imageStatus(name);
     if (present !== undefined && policy !== 'Always') {
-      tell({ type: 'Normal', reason: 'Pulled', message: `Container image ${quoted} already present on machine` });
+      emit({ type: 'Normal', reason: 'Pulled', message: `Container image ${quoted} already present on machine` });
       return present;
     }
     if (policy === 'Never') {
       const message = `Container image ${quoted} is not present with pull policy of Never`;
-      tell({ type: 'Warning', reason: 'ErrImageNeverPull', message });
+      emit({ type: 'Warning', reason: 'ErrImageNeverPull', message });
       throw new StartError('ErrImageNeverPull', message);
     }
-    this.#checkBackoff(pod, name, tell);
-    await this.#pull(pod, name, tell);
+    this.#checkBackoff(pod, name, emit);
+    await this.#pull(pod, name, emit);
     const pulled = await images.imageStatus(name);
     if (pulled === undefined) throw new StartError('ErrImagePull', `image ${quoted} not found after it was pulled`);
     return pulled;
@@ -64,23 +59,23 @@ export class ImagePuller {
     for (const key of this.#failures.keys()) if (key.startsWith(`${podUid}/`)) this.#failures.delete(key);
   }
 
-  #checkBackoff(pod: Pod, name: string, tell: (event: ImageEvent) => void): void {
+  #checkBackoff(pod: Stored<Pod>, name: string, emit: EmitEvent): void {
     const key = `${pod.metadata.uid}/${name}`;
     const failure = this.#failures.get(key);
     if (failure === undefined) return;
     if (this.#backoff.check(key, failure.at, this.#options.clock.now()) === undefined) return;
     const quoted = JSON.stringify(name);
     const message = `Back-off pulling image ${quoted}`;
-    tell({ type: 'Normal', reason: 'BackOff', message });
+    emit({ type: 'Normal', reason: 'BackOff', message });
     const { reason, message: why } = failure.error;
     throw new StartError('ImagePullBackOff', `${message}: ${reason}: ${why}`);
   }
 
-  async #pull(pod: Pod, name: string, tell: (event: ImageEvent) => void): Promise<void> {
+  async #pull(pod: Stored<Pod>, name: string, emit: EmitEvent): Promise<void> {
     const { clock } = this.#options;
     const key = `${pod.metadata.uid}/${name}`;
     const quoted = JSON.stringify(name);
-    tell({ type: 'Normal', reason: 'Pulling', message: `Pulling image ${quoted}` });
+    emit({ type: 'Normal', reason: 'Pulling', message: `Pulling image ${quoted}` });
     const before = this.#last;
     const asked = clock.monotonic();
     const pull = (async () => {
@@ -95,12 +90,12 @@ export class ImagePuller {
       const now = clock.monotonic();
       const seconds = (ms: number): string => `${(ms / 1000).toFixed(3)}s`;
       const took = `${seconds(now - began)} (${seconds(now - asked)} including waiting)`;
-      tell({ type: 'Normal', reason: 'Pulled', message: `Successfully pulled image ${quoted} in ${took}` });
+      emit({ type: 'Normal', reason: 'Pulled', message: `Successfully pulled image ${quoted} in ${took}` });
       this.#failures.delete(key);
     } catch (error) {
       const failure =
         error instanceof StartError ? error : new StartError('ErrImagePull', messageOf(error), { cause: error });
-      tell({ type: 'Warning', reason: 'Failed', message: `Failed to pull image ${quoted}: ${failure.message}` });
+      emit({ type: 'Warning', reason: 'Failed', message: `Failed to pull image ${quoted}: ${failure.message}` });
       this.#backoff.next(key, this.#failures.get(key)?.at ?? clock.now(), clock.now());
       this.#failures.set(key, { at: clock.now(), error: failure });
       throw failure;
@@ -108,9 +103,10 @@ export class ImagePuller {
   }
 
   /** With each of the pod's credentials that fit, or without any. */
-  async #tryCredentials(pod: Pod, name: string): Promise<void> {
+  async #tryCredentials(pod: Stored<Pod>, name: string): Promise<void> {
     const { images, objects } = this.#options;
-    const { namespace = '', uid = '' } = pod.metadata;
+    const { uid } = pod.metadata;
+    const namespace = namespaceOf(pod);
     const secrets: Secret[] = [];
     for (const { name: secret = '' } of specOf(pod).imagePullSecrets ?? []) {
       // One that is missing may not be needed, as upstream.

@@ -9,6 +9,8 @@ type LifecycleHandler = NonNullable<NonNullable<Container['lifecycle']>['postSta
 
 const HTTP_HOOK_TIMEOUT_MS = 600_000;
 
+export type Hooks = Pick<LifecycleHooks, 'run'>;
+
 /** Runs postStart and preStop handlers. */
 export class LifecycleHooks implements AsyncDisposable {
   readonly #runtime: RuntimeService;

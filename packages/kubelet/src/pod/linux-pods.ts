@@ -1,7 +1,7 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import { join } from 'node:path';
-import type { Container, Pod } from '@naru/api';
+import type { Container, Pod, Stored } from '@naru/api';
 import { limitCgroup, removeCgroup } from '@naru/node';
 import { containerResources, podCgroup, podCgroups, podResources, widerResources } from '../plan/linux-resources.ts';
 import {
@@ -46,7 +46,7 @@ export class LinuxPods {
   }
 
   /** @throws Error for a host name that the kernel does not take, and when there are no users left for the pod */
-  sandbox(pod: Pod): Pick<PodSandboxConfig, 'hostname' | 'dnsConfig' | 'portMappings' | 'linux'> {
+  sandbox(pod: Stored<Pod>): Pick<PodSandboxConfig, 'hostname' | 'dnsConfig' | 'portMappings' | 'linux'> {
     const { securityContext: { sysctls = [] } = {} } = specOf(pod);
     return {
       hostname: podNames(pod, this.#options).hostname,
@@ -64,12 +64,12 @@ export class LinuxPods {
    * Limits what all containers of a pod take together. To be called once its sandbox is there, which makes the cgroup.
    * `before`: the pod as some of its containers still are.
    */
-  limit(pod: Pod, before: Pod = pod): void {
+  limit(pod: Stored<Pod>, before: Stored<Pod> = pod): void {
     const limits = widerResources(podResources(pod), podResources(before));
     limitCgroup(podCgroup(pod, this.#options.cgroupRoot), limits);
   }
 
-  resources(pod: Pod, container: Container): LinuxContainerResources {
+  resources(pod: Stored<Pod>, container: Container): LinuxContainerResources {
     return containerResources(pod, container, { memoryCapacityBytes: totalmem() });
   }
 
@@ -80,7 +80,7 @@ export class LinuxPods {
 
   /** @param targetId the container whose processes an ephemeral one shall see */
   container(
-    pod: Pod,
+    pod: Stored<Pod>,
     container: Container,
     { image, targetId }: { readonly image: Image; readonly targetId?: string | undefined },
   ): NonNullable<ContainerConfig['linux']> {
@@ -92,14 +92,14 @@ export class LinuxPods {
     };
   }
 
-  #userNamespace(pod: Pod): UserNamespace {
+  #userNamespace(pod: Stored<Pod>): UserNamespace {
     if (specOf(pod).hostUsers !== false) return { mode: 'NODE' };
-    return userNamespaceOf(this.#podsFolder, pod.metadata.uid ?? '');
+    return userNamespaceOf(this.#podsFolder, pod.metadata.uid);
   }
 
   /** The pod's /etc/hosts, written anew for each start of a container; undefined when the container mounts its own. */
   hostsMount(
-    pod: Pod,
+    pod: Stored<Pod>,
     container: Container,
     at: { readonly podFolder: string; readonly podIP: string },
   ): Mount | undefined {

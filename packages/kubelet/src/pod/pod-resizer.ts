@@ -1,5 +1,7 @@
-import type { Pod } from '@naru/api';
+import type { Pod, Stored } from '@naru/api';
+import type { Clock } from '@naru/component';
 import { messageOf } from '../errors.ts';
+import type { Refusal } from '../plan/admit.ts';
 import type { ContainerToUpdate } from '../plan/compute-pod-actions.ts';
 import type { Verdict } from '../plan/pod-conditions.ts';
 import {
@@ -13,22 +15,34 @@ import {
   type ResourceRequirements,
 } from '../plan/resize.ts';
 import { isRunning, type RuntimePod } from '../plan/runtime-pod.ts';
-import type { PodContext } from './pod-context.ts';
+import type { RuntimeService } from '../runtime-service.ts';
+import type { PodRecorder } from './pod-events.ts';
+import type { ResourceLimits } from './pod-setup.ts';
 
 /** What the node or the runtime has refused is asked for again after this. */
 const RETRY_MS = 10_000;
 
+interface PodResizerOptions {
+  readonly runtime: Pick<RuntimeService, 'updateContainerResources' | 'listContainerStats'>;
+  /** Undefined if the runtime enforces no limits. */
+  readonly limits: ResourceLimits | undefined;
+  /** Why the node cannot grant the pod's new resources, or undefined if it can. */
+  readonly admitResize: (pod: Stored<Pod>) => Refusal | undefined;
+  readonly recorder: PodRecorder;
+  readonly clock: Clock;
+}
+
 /** Gives a pod's running containers what its spec asks for now, as far as the node has it. */
 export class PodResizer {
-  readonly #context: PodContext;
+  readonly #options: PodResizerOptions;
   readonly #outdated = new Map<string, ResourceRequirements>();
   #held: Allocation;
   #pending: Verdict | undefined;
   #error: string | undefined;
   #isUnderWay = false;
 
-  constructor(context: PodContext, pod: Pod) {
-    this.#context = context;
+  constructor(options: PodResizerOptions, pod: Stored<Pod>) {
+    this.#options = options;
     this.#held = heldResources(pod);
   }
 
@@ -42,27 +56,27 @@ export class PodResizer {
   }
 
   /** The pod as this node runs it. */
-  held(pod: Pod): Pod {
+  held(pod: Stored<Pod>): Stored<Pod> {
     return withResources(pod, this.#held);
   }
 
   /** Takes what the pod asks for now, if the node has room for it. Returns when to try again. */
-  allocate(wanted: Pod, runtime: RuntimePod): number | undefined {
+  allocate(wanted: Stored<Pod>, runtime: RuntimePod): number | undefined {
     const running = runtime.containers.filter(isRunning);
     for (const id of this.#outdated.keys()) if (!running.some((each) => each.id === id)) this.#outdated.delete(id);
     const before = this.held(wanted);
-    const refusal = before === wanted ? undefined : this.#context.admitResize(wanted);
+    const refusal = before === wanted ? undefined : this.#options.admitResize(wanted);
     if (refusal !== undefined) {
       const { reason, message } = refusal;
       if (this.#pending?.message !== message)
         this.#event(wanted, 'Warning', `Resize${reason}`, resizeMessage(wanted, reason, message));
       this.#pending = { status: 'True', reason, message };
-      return reason === 'Deferred' ? this.#context.clock.now() + RETRY_MS : undefined;
+      return reason === 'Deferred' ? this.#options.clock.now() + RETRY_MS : undefined;
     }
     this.#pending = undefined;
     if (before !== wanted) {
       // A part may never be allowed more than the whole.
-      this.#context.linux?.pods.limit(wanted, before);
+      this.#options.limits?.limit(wanted, before);
       const now = wantedResources(wanted);
       for (const { id, metadata } of running) {
         const held = this.#held.get(metadata.name);
@@ -78,10 +92,10 @@ export class PodResizer {
   }
 
   /** Changes what running containers may use. Returns when to try again. */
-  async update(pod: Pod, containers: readonly ContainerToUpdate[]): Promise<number | undefined> {
-    const { linux, runtime } = this.#context;
+  async update(pod: Stored<Pod>, containers: readonly ContainerToUpdate[]): Promise<number | undefined> {
+    const { limits, runtime } = this.#options;
     try {
-      const updates = containers.map((each) => ({ ...each, resources: linux?.pods.resources(pod, each.container) }));
+      const updates = containers.map((each) => ({ ...each, resources: limits?.resources(pod, each.container) }));
       await this.#checkUsage(updates);
       for (const { id, resources } of updates) {
         if (resources !== undefined) await runtime.updateContainerResources?.(id, resources);
@@ -106,7 +120,7 @@ export class PodResizer {
         ).includes('memory'),
     );
     if (limited.length === 0) return;
-    const stats = await this.#context.runtime.listContainerStats();
+    const stats = await this.#options.runtime.listContainerStats();
     const problems = limited.flatMap(({ id, container, resources }) => {
       const usage = stats.find((each) => each.id === id)?.workingSetBytes ?? 0;
       const limit = resources?.memoryLimitInBytes ?? Infinity;
@@ -117,10 +131,10 @@ export class PodResizer {
   }
 
   /** Once all containers have what they may, the pod as a whole needs no more. */
-  #finish(pod: Pod): number | undefined {
+  #finish(pod: Stored<Pod>): number | undefined {
     if (!this.#isUnderWay || this.#outdated.size > 0) return undefined;
     try {
-      this.#context.linux?.pods.limit(pod);
+      this.#options.limits?.limit(pod);
     } catch (error) {
       return this.#failed(pod, error);
     }
@@ -130,14 +144,14 @@ export class PodResizer {
     return undefined;
   }
 
-  #failed(pod: Pod, error: unknown): number {
+  #failed(pod: Stored<Pod>, error: unknown): number {
     const message = messageOf(error);
     if (message !== this.#error) this.#event(pod, 'Warning', 'ResizeError', resizeMessage(pod, 'error', message));
     this.#error = message;
-    return this.#context.clock.now() + RETRY_MS;
+    return this.#options.clock.now() + RETRY_MS;
   }
 
-  #event(pod: Pod, type: 'Normal' | 'Warning', reason: string, message: string): void {
-    this.#context.recorder.event(pod, { type, reason, message });
+  #event(pod: Stored<Pod>, type: 'Normal' | 'Warning', reason: string, message: string): void {
+    this.#options.recorder.event(pod, { type, reason, message });
   }
 }

@@ -1,38 +1,54 @@
-import { existsSync, readdirSync } from 'node:fs';
-import { join } from 'node:path';
-import { equalJson, isMirrorPod, type Pod } from '@naru/api';
+import { isMirrorPod, type Pod, type Stored } from '@naru/api';
 import type { Informer } from '@naru/client';
-import { removeTree } from '@naru/node';
-import { messageOf } from '../errors.ts';
+import type { Clock, Logger } from '@naru/component';
 import { restoredPod } from '../plan/restored-pod.ts';
-import { labels } from '../runtime-service.ts';
-import { ContainerKiller } from './container-killer.ts';
-import { ContainerStarter } from './container-starter.ts';
-import type { PodContext } from './pod-context.ts';
-import { PodWorker } from './pod-worker.ts';
+import { labels, type RuntimeService } from '../runtime-service.ts';
+import type { PodStorage } from './pod-storage.ts';
+import type { PodWorker } from './pod-worker.ts';
+import type { StatusManager } from './status-manager.ts';
 
-/** Pods are looked at this often even if nothing happened: what volumes show may have changed unseen. */
-const RESYNC_MS = 60_000;
-const ORPHAN_RETRY_MS = 10_000;
+/** How eagerly a runtime's pods are synced. */
+export interface SyncPolicy {
+  /** The period of the container relist, which catches missed runtime events. */
+  readonly relistMs: number;
+  /** The period at which every pod is synced without a trigger; undefined for never. */
+  readonly resyncMs: number | undefined;
+  /** Whether an update from the API triggers a sync. */
+  readonly needsSync: (pod: Stored<Pod>, previous: Stored<Pod>) => boolean;
+  /** Whether a deleted pod's final status is written before the pod is removed from the API. */
+  readonly reportsFinalStatus: boolean;
+}
+
+interface PodWorkersOptions {
+  readonly runtime: RuntimeService;
+  readonly statuses: Pick<StatusManager, 'observe'>;
+  readonly storage: Pick<PodStorage, 'removeOrphans'>;
+  readonly syncPolicy: SyncPolicy;
+  readonly newWorker: (pod: Stored<Pod>, onFinished: () => void) => PodWorker;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly signal: AbortSignal;
+}
 
 /** One worker per pod of this node: follows the API's pods and the runtime's events. */
 export class PodWorkers implements AsyncDisposable {
-  readonly #context: PodContext;
-  readonly #starter: ContainerStarter;
-  readonly #killer: ContainerKiller;
+  readonly #options: PodWorkersOptions;
   readonly #workers = new Map<string, PodWorker>();
   #watchesRuntime = false;
   /** What the runtime had at the last relist, by container. */
   #seen = new Map<string, { readonly state: string; readonly podUid: string }>();
 
-  constructor(context: PodContext) {
-    this.#context = context;
-    this.#killer = new ContainerKiller(context);
-    this.#starter = new ContainerStarter(context, this.#killer);
+  constructor(options: PodWorkersOptions) {
+    this.#options = options;
   }
 
   get workers(): Iterable<PodWorker> {
     return this.#workers.values();
+  }
+
+  /** The workers whose pods may still use the node's resources. */
+  get active(): readonly PodWorker[] {
+    return [...this.#workers.values()].filter(({ isActive }) => isActive);
   }
 
   get size(): number {
@@ -53,8 +69,8 @@ export class PodWorkers implements AsyncDisposable {
   }
 
   /** Begins to follow the API's pods; to be called once the informer has synced and the runtime has taken up what runs. */
-  async start(informer: Informer<Pod>, options: { readonly relistMs: number }): Promise<void> {
-    this.watchRuntime(options);
+  async start(informer: Informer<Pod>): Promise<void> {
+    this.watchRuntime();
     informer.addHandlers({
       added: (pod) => this.#observe(pod),
       updated: (pod, old) => {
@@ -68,30 +84,33 @@ export class PodWorkers implements AsyncDisposable {
   }
 
   /** Looks after what runs from now on; what the API says may come later. */
-  watchRuntime(options: { readonly relistMs: number }): void {
+  watchRuntime(): void {
     if (this.#watchesRuntime) return;
     this.#watchesRuntime = true;
-    const { runtime, signal, clock } = this.#context;
+    const { runtime, signal, clock, syncPolicy } = this.#options;
+    const { relistMs, resyncMs } = syncPolicy;
     runtime.onContainerEvent(({ podUid }) => this.wake(podUid));
     const relist = (): void => {
       if (signal.aborted) return;
       this.#relist()
-        .catch((error: unknown) => this.#context.logger.warn({ err: error }, 'failed to list containers'))
-        .finally(() => clock.after(options.relistMs, relist));
+        .catch((error: unknown) => this.#options.logger.warn({ err: error }, 'failed to list containers'))
+        .finally(() => clock.after(relistMs, relist));
     };
-    clock.after(options.relistMs, relist);
+    clock.after(relistMs, relist);
+    if (resyncMs === undefined) return;
     const resync = (): void => {
       if (signal.aborted) return;
-      if (!this.#context.isHollow) for (const worker of this.#workers.values()) worker.wake();
-      clock.after(RESYNC_MS, resync);
+      for (const worker of this.#workers.values()) worker.wake();
+      clock.after(resyncMs, resync);
     };
-    clock.after(RESYNC_MS, resync);
+    clock.after(resyncMs, resync);
   }
 
   wake(podUid: string): void {
     this.#workers.get(podUid)?.wake();
   }
 
+  /** Waits for the syncs in progress. The signal must have aborted, or new ones can start. */
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all([...this.#workers.values()].map(async (worker) => await worker.idle()));
   }
@@ -102,45 +121,39 @@ export class PodWorkers implements AsyncDisposable {
   }
 
   /** What a mirror shows runs here already. */
-  #observe(pod: Pod): void {
+  #observe(pod: Stored<Pod>): void {
     if (!isMirrorPod(pod)) this.put(pod);
   }
 
   /** Runs a pod, or takes notice of its change. */
-  put(pod: Pod): void {
-    const uid = pod.metadata.uid ?? '';
+  put(pod: Stored<Pod>): void {
+    const uid = pod.metadata.uid;
     const known = this.#workers.get(uid);
     if (known !== undefined) {
-      this.#context.statuses.observe(pod);
-      // Thousands of hollow pods: what only echoes their status is not worth another look.
-      if (this.#context.isHollow && isEcho(pod, known.pod)) return;
-      known.update(pod);
+      this.#options.statuses.observe(pod);
+      if (this.#options.syncPolicy.needsSync(pod, known.pod)) known.update(pod);
       return;
     }
     this.#add(pod).wake();
   }
 
-  #add(pod: Pod): PodWorker {
-    const worker = new PodWorker(pod, {
-      context: this.#context,
-      starter: this.#starter,
-      killer: this.#killer,
-      onFinished: (uid) => this.#workers.delete(uid),
-    });
-    this.#workers.set(worker.uid, worker);
+  #add(pod: Stored<Pod>): PodWorker {
+    const { uid } = pod.metadata;
+    const worker = this.#options.newWorker(pod, () => this.#workers.delete(uid));
+    this.#workers.set(uid, worker);
     return worker;
   }
 
   /** Ends a pod that is wanted no more. */
-  remove(pod: Pod): void {
-    this.#workers.get(pod.metadata.uid ?? '')?.remove();
+  remove(pod: Stored<Pod>): void {
+    this.#workers.get(pod.metadata.uid)?.remove();
   }
 
   /** The net under the events: wakes the pods of which a container is not as it was at the last look. */
   async #relist(): Promise<void> {
     const now = new Map<string, { readonly state: string; readonly podUid: string }>();
     const changed = new Set<string>();
-    for (const { id, state, labels: of } of await this.#context.runtime.listContainers()) {
+    for (const { id, state, labels: of } of await this.#options.runtime.listContainers()) {
       const podUid = of[labels.podUid] ?? '';
       now.set(id, { state, podUid });
       if (this.#seen.get(id)?.state !== state) changed.add(podUid);
@@ -152,7 +165,7 @@ export class PodWorkers implements AsyncDisposable {
 
   /** Pods that were deleted while no kubelet looked end as any other does; what is left of those that ended is removed. */
   async #endOrphans(): Promise<void> {
-    const { runtime, logger, podsFolder, podLogsFolder, isHollow } = this.#context;
+    const { runtime, storage, logger } = this.#options;
     for (const sandbox of await runtime.listPodSandbox()) {
       const { uid, namespace, name } = sandbox.metadata;
       if (this.#workers.has(uid)) continue;
@@ -160,33 +173,6 @@ export class PodWorkers implements AsyncDisposable {
       const containers = await runtime.listContainers({ labelSelector: { [labels.podUid]: uid } });
       this.#add(restoredPod(sandbox, containers)).remove();
     }
-    if (isHollow) return;
-    for (const uid of readdirSync(podsFolder)) if (!this.#workers.has(uid)) this.#tearDown(uid);
-    if (!existsSync(podLogsFolder)) return;
-    for (const entry of readdirSync(podLogsFolder)) {
-      const uid = entry.slice(entry.lastIndexOf('_') + 1);
-      if (!this.#workers.has(uid)) await removeTree(join(podLogsFolder, entry));
-    }
+    await storage.removeOrphans((uid) => this.#workers.has(uid));
   }
-
-  /** By the volumes' own way, which unmounts first. What needs a driver waits until that is there: it may run in a pod itself. */
-  #tearDown(uid: string): void {
-    const { volumes, logger, clock, signal } = this.#context;
-    volumes.tearDown(uid).catch((error: unknown) => {
-      if (signal.aborted) return;
-      logger.warn({ pod: uid, err: messageOf(error) }, 'failed to clean up the volumes of an orphaned pod, retrying');
-      clock.after(ORPHAN_RETRY_MS, () => this.#tearDown(uid));
-    });
-  }
-}
-
-/** Whether nothing that a hollow pod lives by differs between two versions of it. */
-function isEcho({ metadata: a }: Pod, { metadata: b }: Pod): boolean {
-  return (
-    a.generation !== undefined &&
-    a.generation === b.generation &&
-    a.deletionTimestamp === b.deletionTimestamp &&
-    equalJson(a.annotations, b.annotations) &&
-    a.deletionGracePeriodSeconds === b.deletionGracePeriodSeconds
-  );
 }

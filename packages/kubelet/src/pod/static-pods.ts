@@ -1,7 +1,16 @@
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { isMirrorPod, isNotFound, mirrorAnnotation, pods, type Node, type Pod } from '@naru/api';
+import {
+  isMirrorPod,
+  isNotFound,
+  mirrorAnnotation,
+  namespaceOf,
+  pods,
+  type Node,
+  type Pod,
+  type Stored,
+} from '@naru/api';
 import type { Client, Informer } from '@naru/client';
 import type { Clock, Logger } from '@naru/component';
 import { decodeYaml } from '@naru/component/configuration';
@@ -20,7 +29,7 @@ interface StaticPodsOptions {
   readonly path: string | undefined;
   readonly nodeName: string;
   /** As the API has it, once it is known. */
-  readonly node: () => Node | undefined;
+  readonly node: () => Stored<Node> | undefined;
   readonly client: Client;
   readonly workers: Pick<PodWorkers, 'put' | 'remove' | 'has'>;
   readonly statuses: Pick<StatusManager, 'mirror'>;
@@ -29,16 +38,16 @@ interface StaticPodsOptions {
   readonly signal: AbortSignal;
 }
 
-const keyOf = ({ metadata }: Pod): string => `${metadata.namespace}/${metadata.name}`;
-const uidOf = ({ metadata }: Pod): string => metadata.uid ?? '';
+const keyOf = ({ metadata }: Stored<Pod>): string => `${metadata.namespace}/${metadata.name}`;
+const uidOf = ({ metadata }: Stored<Pod>): string => metadata.uid;
 
 /** Runs the pods that files describe, with the API or without, and shows them in the API by mirrors. */
 export class StaticPods {
   readonly #options: StaticPodsOptions;
   /** By file. */
-  readonly #files = new Map<string, Pod>();
+  readonly #files = new Map<string, Stored<Pod>>();
   /** What runs, by namespace and name. */
-  readonly #running = new Map<string, Pod>();
+  readonly #running = new Map<string, Stored<Pod>>();
   #mirrors: Pick<Informer<Pod>, 'list'> | undefined;
   #syncing = false;
   #dirty = false;
@@ -62,7 +71,7 @@ export class StaticPods {
   /** Shows them in the API from now on, whose pods the informer has. */
   follow(informer: Pick<Informer<Pod>, 'list' | 'addHandlers'>): void {
     this.#mirrors = informer;
-    const changed = (pod: Pod): void => {
+    const changed = (pod: Stored<Pod>): void => {
       if (isMirrorPod(pod)) this.#wake();
     };
     informer.addHandlers({ added: changed, updated: changed, deleted: changed });
@@ -139,7 +148,8 @@ export class StaticPods {
         statuses.mirror(uid, mirror);
         continue;
       }
-      const { namespace = '', name } = mirror.metadata;
+      const { name } = mirror.metadata;
+      const namespace = namespaceOf(mirror);
       const body = { gracePeriodSeconds: 0, preconditions: { uid: uidOf(mirror) } };
       await client.delete(pods, name, { namespace, signal, body }).catch((error: unknown) => {
         if (!isNotFound(error)) throw error;
@@ -147,12 +157,12 @@ export class StaticPods {
       mirrors.delete(key);
     }
     const node = nodeOf();
-    if (node?.metadata.uid === undefined) return;
+    if (node === undefined) return;
     for (const [key, pod] of this.#running) {
       if (mirrors.has(key) || !workers.has(uidOf(pod))) continue;
       statuses.mirror(uidOf(pod), undefined);
       const mirror = mirrorOf(pod, node);
-      const made = await client.create(pods, mirror, { namespace: mirror.metadata.namespace ?? '', signal });
+      const made = await client.create(pods, mirror, { namespace: namespaceOf(mirror), signal });
       statuses.mirror(uidOf(pod), made);
     }
   }

@@ -1,4 +1,4 @@
-import { isNotFound, pods, type Pod, type PodStatus } from '@naru/api';
+import { isNotFound, namespaceOf, pods, type Pod, type PodStatus, type Stored } from '@naru/api';
 import type { Client } from '@naru/client';
 import { backoffMs, type Clock, type Logger } from '@naru/component';
 import { messageOf } from '../errors.ts';
@@ -10,7 +10,7 @@ const backoff = { baseMs: 200, maxMs: 10_000, jitter: 0.2 };
 
 interface Entry {
   /** As the API has it; undefined: the kubelet's own, without a mirror at present. */
-  pod: Pod | undefined;
+  pod: Stored<Pod> | undefined;
   desired: PodStatus | undefined;
   /** What the API has, as far as is known. */
   known: PodStatus;
@@ -25,6 +25,7 @@ interface Entry {
 interface StatusManagerOptions {
   readonly client: Client;
   readonly clock: Clock;
+  readonly random: () => number;
   readonly logger: Logger;
   readonly signal: AbortSignal;
 }
@@ -33,7 +34,7 @@ function newEntry(of: Pick<Entry, 'pod' | 'known' | 'knownVersion'>): Entry {
   return { ...of, desired: undefined, failures: 0, sending: false, gone: false, waiters: [] };
 }
 
-const versionOf = (pod: Pod): number => Number(pod.metadata.resourceVersion ?? 0);
+const versionOf = (pod: Stored<Pod>): number => Number(pod.metadata.resourceVersion ?? 0);
 
 /**
  * Writes pods' statuses to the API: one PATCH per real change, of what changed alone, the latest status when several came
@@ -48,6 +49,9 @@ export class StatusManager {
 
   constructor(options: StatusManagerOptions) {
     this.#options = options;
+    options.signal.addEventListener('abort', () => {
+      for (const { waiters } of this.#entries.values()) for (const wake of waiters.splice(0)) wake();
+    });
   }
 
   /** The latest status that was set; the API may not have it yet. */
@@ -55,14 +59,14 @@ export class StatusManager {
     return this.#entries.get(podUid)?.desired;
   }
 
-  set(pod: Pod, status: PodStatus): void {
+  set(pod: Stored<Pod>, status: PodStatus): void {
     const entry = this.#entry(pod);
     entry.desired = status;
-    this.#enqueue(pod.metadata.uid ?? '');
+    this.#enqueue(pod.metadata.uid);
   }
 
   /** The API's pod as the watch shows it: what it has instead of what was written is put right. */
-  observe(pod: Pod, uid = pod.metadata.uid ?? ''): void {
+  observe(pod: Stored<Pod>, uid = pod.metadata.uid): void {
     const entry = this.#entries.get(uid);
     if (entry === undefined) return;
     entry.pod = pod;
@@ -73,7 +77,7 @@ export class StatusManager {
   }
 
   /** A pod of the kubelet's own is known to the API by its mirror, if there is one: that gets the status. */
-  mirror(podUid: string, mirror: Pod | undefined): void {
+  mirror(podUid: string, mirror: Stored<Pod> | undefined): void {
     const entry = this.#entries.get(podUid);
     if (mirror !== undefined && entry?.pod?.metadata.uid === mirror.metadata.uid) {
       this.observe(mirror, podUid);
@@ -86,12 +90,26 @@ export class StatusManager {
     this.#enqueue(podUid);
   }
 
-  /** Resolves when the API has the latest status, or has the pod no more. */
+  /** Resolves when the API has the latest status, when the pod is deleted, or when the signal aborts. */
   async flushed(podUid: string): Promise<void> {
     const entry = this.#entries.get(podUid);
     if (entry === undefined || this.#options.signal.aborted) return;
     if (!entry.sending && !this.#queue.has(podUid) && entry.failures === 0) return;
     await new Promise<void>((resolve) => entry.waiters.push(resolve));
+  }
+
+  /** Completes the deletion of a pod that has terminated. */
+  async deletePod(pod: Stored<Pod>): Promise<void> {
+    const { client, signal } = this.#options;
+    const { name, uid, finalizers = [], deletionGracePeriodSeconds } = pod.metadata;
+    // Only a finalizer keeps it in the API, so another DELETE would change nothing.
+    if (finalizers.length > 0 && deletionGracePeriodSeconds === 0) return;
+    const body = { gracePeriodSeconds: 0, preconditions: { uid } };
+    try {
+      await client.delete(pods, name, { namespace: namespaceOf(pod), signal, body });
+    } catch (error) {
+      if (!isNotFound(error)) throw error;
+    }
   }
 
   forget(podUid: string): void {
@@ -103,8 +121,8 @@ export class StatusManager {
     for (const wake of entry.waiters.splice(0)) wake();
   }
 
-  #entry(pod: Pod): Entry {
-    const uid = pod.metadata.uid ?? '';
+  #entry(pod: Stored<Pod>): Entry {
+    const uid = pod.metadata.uid;
     let entry = this.#entries.get(uid);
     if (entry === undefined) {
       entry = newEntry({ pod, known: pod.status ?? {}, knownVersion: versionOf(pod) });
@@ -144,7 +162,7 @@ export class StatusManager {
   }
 
   async #send(uid: string, entry: Entry): Promise<void> {
-    const { client, clock, logger, signal } = this.#options;
+    const { client, clock, random, logger, signal } = this.#options;
     const { desired, pod, known } = entry;
     const patch =
       desired === undefined || pod === undefined || entry.gone ? undefined : statusPatch(pod, known, desired);
@@ -152,7 +170,8 @@ export class StatusManager {
       entry.failures = 0;
       return;
     }
-    const { name = '', namespace = '' } = pod.metadata;
+    const { name } = pod.metadata;
+    const namespace = namespaceOf(pod);
     try {
       const result = await client.patch(pods, name, 'strategic', patch, { namespace, subresource: 'status', signal });
       entry.failures = 0;
@@ -168,7 +187,7 @@ export class StatusManager {
         return;
       }
       entry.failures++;
-      const delay = backoffMs(entry.failures, backoff);
+      const delay = backoffMs(entry.failures, { ...backoff, random });
       logger.warn(
         { pod: `${namespace}/${name}`, err: messageOf(error), delay },
         'failed to update pod status, retrying',

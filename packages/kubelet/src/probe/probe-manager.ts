@@ -1,7 +1,7 @@
-import type { Container, Pod, Probe } from '@naru/api';
+import { allContainers, isSidecar, type Container, type Pod, type Probe, type Stored } from '@naru/api';
 import type { Cancel, Clock } from '@naru/component';
 import type { ProbeResults } from '../plan/compute-pod-actions.ts';
-import { allContainers, allContainerStatuses, isInitContainer, isSidecar } from '../plan/pod-spec.ts';
+import { allContainerStatuses, isInitContainer } from '../plan/pod-spec.ts';
 import {
   initialState,
   observe,
@@ -21,12 +21,12 @@ interface ProbeManagerOptions {
   readonly clock: Clock;
   /** What a pod's probes say has changed. */
   readonly onChange: (podUid: string) => void;
-  readonly onUnhealthy: (pod: Pod, container: Container, message: string) => void;
+  readonly onUnhealthy: (pod: Stored<Pod>, container: Container, message: string) => void;
 }
 
 /** What a pod's worker asks of probes. */
 export interface Probes extends Disposable {
-  sync(pod: Pod, runtime: RuntimePod): void;
+  sync(pod: Stored<Pod>, runtime: RuntimePod): void;
   stopLiveness(podUid: string): void;
   remove(podUid: string): void;
   results(podUid: string): ProbeResults;
@@ -43,12 +43,12 @@ export class ProbeManager implements Probes {
   }
 
   /** Probes what runs now of a pod, and nothing else of it. A container that was probed goes on; a new one begins. */
-  sync(pod: Pod, runtime: RuntimePod): void {
-    const uid = pod.metadata.uid ?? '';
+  sync(pod: Stored<Pod>, runtime: RuntimePod): void {
+    const uid = pod.metadata.uid;
     const podIP = readySandbox(runtime)?.ip ?? '';
     const wanted = new Map<string, ProbeWorker>();
     const known = this.#workers.get(uid);
-    for (const container of allContainers(pod)) {
+    for (const container of allContainers(pod.spec)) {
       if (isInitContainer(pod, container.name) && !isSidecar(container)) continue;
       const status = newestContainer(runtime, container.name);
       if (status === undefined || !isRunning(status)) continue;
@@ -204,7 +204,7 @@ class ProbeWorker implements Disposable {
     this.#state = observe(this.#state, answer.result, parameters);
     if (this.#state.result === before) return;
     if (kind === 'startup' && this.#state.result === 'success') onStarted();
-    onChange(target.pod.metadata.uid ?? '');
+    onChange(target.pod.metadata.uid);
   }
 }
 

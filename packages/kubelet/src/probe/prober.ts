@@ -1,4 +1,4 @@
-import type { Container, Pod, Probe } from '@naru/api';
+import type { Container, Pod, Probe, Stored } from '@naru/api';
 import { messageOf, RuntimeError } from '../errors.ts';
 import type { RuntimeService } from '../runtime-service.ts';
 import { probeGrpc } from './grpc-probe.ts';
@@ -10,7 +10,7 @@ const TRIES_MAX = 3;
 const OUTPUT_CHARS_MAX = 1024;
 
 export interface ProbeTarget {
-  readonly pod: Pod;
+  readonly pod: Stored<Pod>;
   readonly container: Container;
   readonly containerId: string;
   readonly podIP: string;

@@ -1,18 +1,26 @@
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Pod } from '@naru/api';
+import type { Pod, Stored } from '@naru/api';
 import type { Clock, Logger } from '@naru/component';
 import { POD_LOGS_DIRECTORY } from '../log/log-path.ts';
+import { ImagePuller } from '../pod/image-puller.ts';
+import { LinuxPods } from '../pod/linux-pods.ts';
 import { CriClient } from './cri/cri-client.ts';
 import { CriImages } from './cri/cri-images.ts';
+import { CriPodSetup } from './cri/cri-pod-setup.ts';
 import { CriRuntime } from './cri/cri-runtime.ts';
 import { CriStatus } from './cri/cri-status.ts';
 import { HollowNetwork } from './hollow/hollow-network.ts';
-import { HollowImages, HollowRuntime } from './hollow/hollow-runtime.ts';
+import { createHollowParts } from './hollow/hollow-parts.ts';
+import { HollowRuntime } from './hollow/hollow-runtime.ts';
+import { createHostParts } from './host-parts.ts';
 import { LoopbackNetwork } from './process/loopback-network.ts';
 import { ProcessImages } from './process/process-images.ts';
+import { ProcessPodSetup } from './process/process-pod-setup.ts';
 import { ProcessRuntime } from './process/process-runtime.ts';
 import { repairRecords } from './process/record-repair.ts';
-import type { ImageService, ImageStore, PodNetwork, RuntimeFeatures, RuntimeService } from '../runtime-service.ts';
+import type { PartsDependencies, RuntimeParts } from './runtime-parts.ts';
+import type { ImageStore, PodNetwork, RuntimeFeatures, RuntimeService } from '../runtime-service.ts';
 
 export const runtimeNames = ['process', 'hollow', 'remote'] as const;
 export type RuntimeName = (typeof runtimeNames)[number];
@@ -34,10 +42,8 @@ export interface OpenRuntimeOptions {
 /** A runtime with its network and images, as the kubelet wires them. */
 export interface OpenedRuntime {
   readonly runtime: RuntimeService;
-  readonly images: ImageService;
   /** For a runtime that keeps images on the node's disk. */
   readonly imageStore?: ImageStore;
-  readonly isHollow: boolean;
   /** Whether containers are made of images and isolated from each other. */
   readonly isolates: boolean;
   /** Takes up what runs. */
@@ -50,7 +56,13 @@ export interface OpenedRuntime {
   notReadyReason(): string | undefined;
   setPodCIDR(podCIDR: string): void;
   /** For a runtime without a memory of its own: what the API says runs here. */
-  restore(pods: readonly Pod[]): void;
+  restore(pods: readonly Stored<Pod>[]): void;
+  createParts(dependencies: PartsDependencies): RuntimeParts;
+}
+
+/** Whether an earlier kubelet with this runtime and root directory can have left containers running. */
+export function mayHaveContainers(name: RuntimeName, rootDir: string): boolean {
+  return name === 'remote' || (name === 'process' && existsSync(join(rootDir, 'runtime')));
 }
 
 export function openRuntime(name: RuntimeName, options: OpenRuntimeOptions): OpenedRuntime {
@@ -61,8 +73,6 @@ export function openRuntime(name: RuntimeName, options: OpenRuntimeOptions): Ope
       const runtime = new ProcessRuntime({ ...options, folder, network });
       return {
         runtime,
-        images: new ProcessImages(),
-        isHollow: false,
         isolates: false,
         available: Promise.resolve(),
         features: () => ({ handlers: [] }),
@@ -76,6 +86,18 @@ export function openRuntime(name: RuntimeName, options: OpenRuntimeOptions): Ope
         },
         setPodCIDR: (podCIDR) => network.setPodCIDR(podCIDR),
         restore: () => undefined,
+        createParts: (dependencies) =>
+          createHostParts(
+            {
+              runtime,
+              isolates: false,
+              relistMs: 10_000,
+              createSetup: ({ inputs }) =>
+                new ProcessPodSetup({ images: new ProcessImages(), inputs, recorder: dependencies.recorder }),
+            },
+            options,
+            dependencies,
+          ),
       };
     }
     case 'hollow': {
@@ -83,8 +105,6 @@ export function openRuntime(name: RuntimeName, options: OpenRuntimeOptions): Ope
       const runtime = new HollowRuntime({ ...options, network });
       return {
         runtime,
-        images: new HollowImages(),
-        isHollow: true,
         isolates: false,
         available: Promise.resolve(),
         features: () => ({ handlers: [] }),
@@ -94,6 +114,7 @@ export function openRuntime(name: RuntimeName, options: OpenRuntimeOptions): Ope
         restore(pods) {
           for (const pod of pods) runtime.restore(pod);
         },
+        createParts: (dependencies) => createHollowParts(runtime, options.rootDir, dependencies),
       };
     }
     case 'remote':
@@ -117,9 +138,7 @@ function openRemote(options: OpenRuntimeOptions): OpenedRuntime {
   const images = new CriImages(client);
   return {
     runtime,
-    images,
     imageStore: images,
-    isHollow: false,
     isolates: true,
     available: status.available,
     features: () => status.features,
@@ -130,5 +149,31 @@ function openRemote(options: OpenRuntimeOptions): OpenedRuntime {
     },
     setPodCIDR: (podCIDR) => status.setPodCIDR(podCIDR),
     restore: () => undefined,
+    createParts(dependencies) {
+      const { client: api, recorder, clock, signal } = dependencies;
+      const podsFolder = join(options.rootDir, 'pods');
+      return createHostParts(
+        {
+          runtime,
+          imageStore: images,
+          isolates: true,
+          relistMs: 60_000,
+          createSetup: ({ inputs, objects }) =>
+            new CriPodSetup({
+              runtime,
+              features: () => status.features,
+              linux: new LinuxPods(dependencies.linux, podsFolder),
+              puller: new ImagePuller({ images, objects, clock }),
+              inputs,
+              client: api,
+              recorder,
+              podsFolder,
+              signal,
+            }),
+        },
+        options,
+        dependencies,
+      );
+    },
   };
 }

@@ -1,9 +1,17 @@
 import { once } from 'node:events';
 import type { SecureContextOptions } from 'node:tls';
 import { isDns1123Subdomain, type Pod } from '@naru/api';
-import { refusePlainHttp, renewServer, withoutSchemas, type DynamicTls, type Logger } from '@naru/component';
+import {
+  refusePlainHttp,
+  renewServer,
+  withoutSchemas,
+  type Clock,
+  type DynamicTls,
+  type Logger,
+} from '@naru/component';
 import { fastify, type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
 import type { Registry } from 'prom-client';
+import type { ContainerLog, FindContainerLog } from '../log/container-log.ts';
 import { readLog } from '../log/log-reader.ts';
 import type { LocalVolumes } from '../volume/local-volumes.ts';
 import type { Machine } from '../plan/node-status.ts';
@@ -27,6 +35,7 @@ export interface KubeletServerOptions {
   /** Asked about each call of a known caller; without, all of them may do everything. */
   readonly authorizer?: Pick<KubeletAuthorizer, 'allows'> | undefined;
   readonly registry: Registry;
+  readonly clock: Clock;
   readonly logger: Logger;
   readonly pods: () => readonly Pod[];
   /** What the node and its pods use. */
@@ -37,15 +46,10 @@ export interface KubeletServerOptions {
   readonly containerLog: (
     target: { readonly namespace: string; readonly pod: string; readonly container: string },
     options: { readonly previous: boolean },
-  ) => Promise<ContainerLog | { readonly status: number; readonly message: string }>;
+  ) => ReturnType<FindContainerLog>;
   /** Served at /logs/; default: nothing is. */
   readonly systemLogFolder?: string | undefined;
   readonly streamTargets: StreamTargets;
-}
-
-interface ContainerLog {
-  readonly path: string;
-  readonly isRunning: () => Promise<boolean>;
 }
 
 interface LogRoute {
@@ -178,7 +182,7 @@ export class KubeletServer implements AsyncDisposable {
   async #containerLogs(request: FastifyRequest<LogRoute>, reply: FastifyReply): Promise<FastifyReply> {
     const text = async (code: number, message: string): Promise<FastifyReply> =>
       await reply.code(code).type('text/plain; charset=utf-8').send(`${message}\n`);
-    const query = parseLogQuery(queryOf(request), Date.now());
+    const query = parseLogQuery(queryOf(request), this.#options.clock.now());
     if (typeof query === 'string') return await text(400, query);
     const log = await this.#options.containerLog(request.params, { previous: query.previous });
     if ('status' in log) return await text(log.status, log.message);

@@ -29,8 +29,6 @@ interface ContainerTarget {
 
 interface StreamTargetsOptions {
   readonly runtime: RuntimeService;
-  /** Nothing runs in a hollow pod. */
-  readonly isHollow: boolean;
   readonly find: (namespace: string, name: string) => { readonly uid: string } | undefined;
 }
 
@@ -45,7 +43,7 @@ export class StreamTargets {
   /** The id of a container that runs. Rejects with a StreamRefusal. */
   async container(target: ContainerTarget): Promise<string> {
     const { runtime } = this.#options;
-    const uid = this.#uid(target.namespace, target.pod);
+    const uid = this.podUid(target.namespace, target.pod);
     const found = newestContainer(await readRuntimePod(runtime, uid), target.container);
     if (found?.state !== 'CONTAINER_RUNNING')
       throw new StreamRefusal(
@@ -58,7 +56,7 @@ export class StreamTargets {
   /** How to reach the ports of a pod that runs. Rejects with a StreamRefusal. */
   async ports(namespace: string, pod: string): Promise<PortForwardTarget['connect']> {
     const { runtime } = this.#options;
-    const sandbox = readySandbox(await readRuntimePod(runtime, this.#uid(namespace, pod)));
+    const sandbox = readySandbox(await readRuntimePod(runtime, this.podUid(namespace, pod)));
     if (sandbox === undefined) throw new StreamRefusal(500, `unable to upgrade connection: pod ${pod} is not running`);
     return runtime.portForward?.bind(runtime, sandbox.id) ?? portsAt(sandbox.ip);
   }
@@ -98,11 +96,10 @@ export class StreamTargets {
     yield* readLog(logPath, { follow: true, timestamps: false, ...tail, isRunning, signal, stream });
   }
 
-  #uid(namespace: string, name: string): string {
+  /** @throws StreamRefusal */
+  protected podUid(namespace: string, name: string): string {
     const found = this.#options.find(namespace, name);
     if (found === undefined) throw new StreamRefusal(404, 'unable to upgrade connection: pod does not exist');
-    if (this.#options.isHollow)
-      throw new StreamRefusal(400, 'hollow pods have no processes: exec, attach and port-forward are not supported');
     return found.uid;
   }
 }

@@ -1,20 +1,23 @@
 import {
+  allContainers,
+  namespaceOf,
   notClaimOfPod,
   persistentVolumeClaims,
   persistentVolumes,
   storageOf,
+  wellKnownFinalizers,
   type ClaimReference,
   type PersistentVolume,
   type PersistentVolumeClaim,
   type Pod,
+  type Stored,
 } from '@naru/api';
 import type { Client } from '@naru/client';
 import { messageOf } from '../errors.ts';
-import { allContainers } from '../plan/pod-spec.ts';
 
 export interface ClaimedVolume {
   readonly claim: PersistentVolumeClaim;
-  readonly volume: PersistentVolume;
+  readonly volume: Stored<PersistentVolume>;
 }
 
 /** Where a claim of a pod is on this node. */
@@ -28,11 +31,11 @@ export interface ClaimPlace {
 /** Finds the volume behind a pod's claim, as upstream's kubelet does: by what the API says, each time. @throws Error */
 export async function findClaimedVolume(
   client: Client,
-  pod: Pod,
+  pod: Stored<Pod>,
   reference: ClaimReference,
   signal?: AbortSignal,
 ): Promise<ClaimedVolume> {
-  const { namespace = '' } = pod.metadata;
+  const namespace = namespaceOf(pod);
   const { claimName, volume, isEphemeral } = reference;
   const options = signal === undefined ? {} : { signal };
   const fetched = async <T>(what: string, call: Promise<T>): Promise<T> => {
@@ -57,16 +60,16 @@ export async function findClaimedVolume(
 }
 
 function boundVolumeName({ metadata, spec, status }: PersistentVolumeClaim): string {
-  const isProtected = metadata.finalizers?.includes('kubernetes.io/pvc-protection') === true;
+  const isProtected = metadata.finalizers?.includes(wellKnownFinalizers.pvcProtection) === true;
   if (metadata.deletionTimestamp !== undefined && !isProtected) throw new Error('PVC is being deleted');
   if (status?.phase !== 'Bound') throw new Error('PVC is not bound');
   if ((spec?.volumeName ?? '') === '') throw new Error('PVC has empty pvc.Spec.VolumeName');
   return spec?.volumeName ?? '';
 }
 
-function checkMode(pod: Pod, volumeName: string, { spec }: PersistentVolume): void {
+function checkMode(pod: Stored<Pod>, volumeName: string, { spec }: Stored<PersistentVolume>): void {
   const mode = spec?.volumeMode ?? 'Filesystem';
-  const containers = allContainers(pod);
+  const containers = allContainers(pod.spec);
   const isUsed = (uses: readonly { readonly name: string }[] | undefined): boolean =>
     uses?.some(({ name }) => name === volumeName) === true;
   if (mode !== 'Filesystem' && containers.some(({ volumeMounts }) => isUsed(volumeMounts)))

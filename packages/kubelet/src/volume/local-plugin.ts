@@ -1,9 +1,8 @@
 import { mkdirSync, statSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import type { PersistentVolume, Pod } from '@naru/api';
+import { allContainers, type PersistentVolume, type Pod, type Stored } from '@naru/api';
 import { isMountPoint, unmountTree } from '@naru/node';
 import type { LocalVolumes } from './local-volumes.ts';
-import { allContainers } from '../plan/pod-spec.ts';
 import { setUpHostPath } from './host-path.ts';
 import { runMount } from './mount-command.ts';
 import { directoriesIn, removeMountPoint } from './volume-directories.ts';
@@ -14,8 +13,8 @@ const PLUGIN_DIRECTORY = join('volumes', 'kubernetes.io~local-volume');
 
 const uniqueNameOf = (volumeName: string): string => `kubernetes.io/local-volume/${volumeName}`;
 
-const hasBidirectionalMount = (pod: Pod): boolean =>
-  allContainers(pod).some(({ volumeMounts = [] }) =>
+const hasBidirectionalMount = (pod: Stored<Pod>): boolean =>
+  allContainers(pod.spec).some(({ volumeMounts = [] }) =>
     volumeMounts.some((each) => each.mountPropagation === 'Bidirectional'),
   );
 
@@ -41,8 +40,8 @@ export class LocalPlugin {
       for (const directory of directoriesIn(join(pod, PLUGIN_DIRECTORY))) this.#record(basename(pod), directory);
   }
 
-  mounter(volume: PersistentVolume, { readOnly }: { readonly readOnly: boolean }): Mounter {
-    const { name = '' } = volume.metadata;
+  mounter(volume: Stored<PersistentVolume>, { readOnly }: { readonly readOnly: boolean }): Mounter {
+    const { name } = volume.metadata;
     return {
       uniqueName: uniqueNameOf(name),
       isAttachable: false,
@@ -52,10 +51,13 @@ export class LocalPlugin {
     };
   }
 
-  async #mount(volume: PersistentVolume, request: MountRequest & { readonly readOnly: boolean }): Promise<string> {
-    const { name = '' } = volume.metadata;
+  async #mount(
+    volume: Stored<PersistentVolume>,
+    request: MountRequest & { readonly readOnly: boolean },
+  ): Promise<string> {
+    const { name } = volume.metadata;
     const { hostPath, volumeMode, mountOptions = [] } = volume.spec ?? {};
-    const { uid = '' } = request.pod.metadata;
+    const { uid } = request.pod.metadata;
     const source = hostPath === undefined ? this.#sourceOf(volume) : setUpHostPath(hostPath);
     const directory = join(this.#options.podsFolder, uid, PLUGIN_DIRECTORY, name);
     this.#record(uid, directory);
@@ -78,8 +80,8 @@ export class LocalPlugin {
     return directory;
   }
 
-  #sourceOf(volume: PersistentVolume): string {
-    const { name = '' } = volume.metadata;
+  #sourceOf(volume: Stored<PersistentVolume>): string {
+    const { name } = volume.metadata;
     const path = this.#options.localVolumes.pathOf(volume);
     const stat = statSync(path, { throwIfNoEntry: false });
     if (stat === undefined)

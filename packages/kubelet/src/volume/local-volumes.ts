@@ -9,18 +9,14 @@ export const LOCAL_VOLUMES_DIRECTORY = 'local-volumes';
 /** The directories of dynamically provisioned volumes. They outlive pods and the kubelet, until they are deleted by name. */
 export class LocalVolumes {
   readonly #folder: string;
-  readonly #isHollow: boolean;
 
-  /** @param options.isHollow volumes exist by name alone, as pods do */
-  constructor(options: { readonly folder: string; readonly isHollow: boolean }) {
-    this.#folder = options.folder;
-    this.#isHollow = options.isHollow;
+  constructor(folder: string) {
+    this.#folder = folder;
   }
 
   /** Creates an empty volume, unless it exists. Returns its path. */
   create(name: string): string {
     const path = join(this.#folder, name);
-    if (this.#isHollow) return path;
     mkdirSync(path, { recursive: true });
     // Containers may run as any user.
     chmodSync(path, 0o777);
@@ -42,6 +38,6 @@ export class LocalVolumes {
 
   /** Deletes a volume with all its data. Idempotent. @throws Error, deleting nothing, if something is mounted in it */
   async delete(name: string): Promise<void> {
-    if (!this.#isHollow) await removeTree(join(this.#folder, name));
+    await removeTree(join(this.#folder, name));
   }
 }

@@ -1,6 +1,6 @@
-import type { Pod, Volume } from '@naru/api';
+import { allContainers, namespaceOf, type Pod, type Stored, type Volume } from '@naru/api';
 import { fieldValue, resourceValue, type DownwardFacts } from '../plan/downward-api.ts';
-import { allContainers, specOf } from '../plan/pod-spec.ts';
+import { specOf } from '../plan/pod-spec.ts';
 import type { ObjectCache } from '../object-cache.ts';
 import type { Payload, ProjectedFile } from './atomic-writer.ts';
 import type { ServiceAccountTokens } from './service-account-token.ts';
@@ -78,14 +78,14 @@ export class ProjectedFiles {
   }
 
   /** Only its user may read a token, where that can be known, as upstream. */
-  #tokenOwner(pod: Pod, defaultMode: number): { readonly mode: number; readonly uid?: number } {
+  #tokenOwner(pod: Stored<Pod>, defaultMode: number): { readonly mode: number; readonly uid?: number } {
     const uid = this.#options.isolates ? onlyUser(pod) : undefined;
     if (uid !== undefined) return { mode: 0o600, uid };
     return { mode: this.#options.isolates && specOf(pod).securityContext?.fsGroup === undefined ? defaultMode : 0o600 };
   }
 
   async #object(
-    pod: Pod,
+    pod: Stored<Pod>,
     source: ObjectSource,
     payload: Map<string, ProjectedFile>,
     signal?: AbortSignal,
@@ -111,11 +111,11 @@ export class ProjectedFiles {
   }
 
   async #data(
-    pod: Pod,
+    pod: Stored<Pod>,
     { kind, name }: ObjectSource,
     signal?: AbortSignal,
   ): Promise<ReadonlyMap<string, Buffer> | undefined> {
-    const reference = { namespace: pod.metadata.namespace ?? '', uid: pod.metadata.uid ?? '' };
+    const reference = { namespace: namespaceOf(pod), uid: pod.metadata.uid };
     const decoded = (data: Readonly<Record<string, string>> | undefined): [string, Buffer][] =>
       Object.entries(data ?? {}).map(([key, value]) => [key, Buffer.from(value, 'base64')]);
     if (kind === 'secret') {
@@ -133,9 +133,9 @@ export class ProjectedFiles {
 }
 
 /** The user that all containers of a pod run as, if the pod says so. */
-function onlyUser(pod: Pod): number | undefined {
+function onlyUser(pod: Stored<Pod>): number | undefined {
   const ofPod = specOf(pod).securityContext?.runAsUser;
-  const users = new Set(allContainers(pod).map(({ securityContext }) => securityContext?.runAsUser ?? ofPod));
+  const users = new Set(allContainers(pod.spec).map(({ securityContext }) => securityContext?.runAsUser ?? ofPod));
   return users.size === 1 ? [...users][0] : undefined;
 }
 

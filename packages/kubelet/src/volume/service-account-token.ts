@@ -1,4 +1,4 @@
-import { parseTime, serviceAccounts, type KubeObject, type Pod } from '@naru/api';
+import { namespaceOf, parseTime, serviceAccounts, type KubeObject, type Pod, type Stored } from '@naru/api';
 import type { Client } from '@naru/client';
 import type { Clock } from '@naru/component';
 import { messageOf } from '../errors.ts';
@@ -36,12 +36,13 @@ export class ServiceAccountTokens {
     this.#clock = options.clock;
   }
 
-  async token(pod: Pod, options: TokenOptions): Promise<string> {
+  async token(pod: Stored<Pod>, options: TokenOptions): Promise<string> {
     return (await this.issue(pod, options)).token;
   }
 
-  async issue(pod: Pod, options: TokenOptions): Promise<Token> {
-    const { namespace = '', name = '', uid = '' } = pod.metadata;
+  async issue(pod: Stored<Pod>, options: TokenOptions): Promise<Token> {
+    const { name, uid } = pod.metadata;
+    const namespace = namespaceOf(pod);
     const expirationSeconds = options.expirationSeconds ?? DEFAULT_EXPIRATION_SECONDS;
     const key = `${uid}/${options.audience ?? ''}/${expirationSeconds}`;
     const known = this.#tokens.get(key);

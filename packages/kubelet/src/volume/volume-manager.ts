@@ -1,6 +1,6 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { claimReferencesOf, type Node, type Pod, type Volume } from '@naru/api';
+import { claimReferencesOf, type Node, type Pod, type Stored, type Volume } from '@naru/api';
 import type { Client, EventRecorder } from '@naru/client';
 import type { Clock, Logger } from '@naru/component';
 import { removeTree, unmountTree } from '@naru/node';
@@ -114,7 +114,7 @@ export class VolumeManager {
    */
   async setUp(facts: DownwardFacts, options: SetUpOptions): Promise<ReadonlyMap<string, string> | undefined> {
     const { pod } = facts;
-    const { uid = '' } = pod.metadata;
+    const { uid } = pod.metadata;
     // The runtime mounts image volumes.
     const volumes = (specOf(pod).volumes ?? []).filter(({ image }) => image === undefined || !this.#options.isolates);
     if (volumes.some(isReconciled)) this.#reconciler.want(pod, volumes.filter(isReconciled), options);
@@ -136,15 +136,15 @@ export class VolumeManager {
   }
 
   /** Where a pod's claims are mounted. */
-  claimPlaces(pod: Pod): readonly ClaimPlace[] {
+  claimPlaces(pod: Stored<Pod>): readonly ClaimPlace[] {
     return claimReferencesOf(pod).flatMap(({ claimName, volume: { name } }) => {
-      const path = this.#reconciler.pathOf(pod.metadata.uid ?? '', name);
+      const path = this.#reconciler.pathOf(pod.metadata.uid, name);
       return path === undefined ? [] : [{ name, claimName, path }];
     });
   }
 
-  emptyDirFolder(pod: Pod, name: string): string {
-    return join(this.#kindDirectory(pod.metadata.uid ?? '', 'emptyDir'), name);
+  emptyDirFolder(pod: Stored<Pod>, name: string): string {
+    return join(this.#kindDirectory(pod.metadata.uid, 'emptyDir'), name);
   }
 
   /** When a token in the pod's volumes must be renewed. */
@@ -184,7 +184,7 @@ export class VolumeManager {
   }
 
   async #setUpVolume(facts: DownwardFacts, volume: Volume, options: SetUpOptions): Promise<string | undefined> {
-    const { uid = '' } = facts.pod.metadata;
+    const { uid } = facts.pod.metadata;
     const { name, hostPath } = volume;
     if (isReconciled(volume)) return this.#reconciler.pathOf(uid, name);
     if (hostPath !== undefined) return await runStep('MountVolume.SetUp', name, () => setUpHostPath(hostPath));
@@ -240,7 +240,7 @@ export class VolumeManager {
     return join(this.#options.podsFolder, podUid, 'volumes', `kubernetes.io~${pluginNames[kind]}`);
   }
 
-  #warn(pod: Pod, reason: string, message: string): void {
+  #warn(pod: Stored<Pod>, reason: string, message: string): void {
     this.#options.recorder.event(pod, { type: 'Warning', reason, message });
   }
 }

@@ -1,5 +1,5 @@
 /** What the volume reconciler and its plugins, local and CSI, know of each other. */
-import type { Pod } from '@naru/api';
+import type { Pod, Stored } from '@naru/api';
 import { messageOf } from '../errors.ts';
 import type { DeviceFacts, MountFacts } from '../plan/volume-operations.ts';
 
@@ -27,7 +27,7 @@ export class ActualState {
 }
 
 export interface MountRequest {
-  readonly pod: Pod;
+  readonly pod: Stored<Pod>;
   /** Whether the pod already runs, so that an earlier kubelet has finished setting up its volumes. */
   readonly isRunning: boolean;
   /** Aborts when the pod no longer needs the volume. */

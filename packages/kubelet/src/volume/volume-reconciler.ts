@@ -1,4 +1,4 @@
-import type { Pod, Volume } from '@naru/api';
+import type { Pod, Stored, Volume } from '@naru/api';
 import { backoffMs, type Cancel, type Clock, type Logger } from '@naru/component';
 import { messageOf } from '../errors.ts';
 import { planVolumeOperations, type DesiredVolumeFacts, type VolumeOperation } from '../plan/volume-operations.ts';
@@ -11,19 +11,19 @@ const REFRESH_MS = 30_000;
 
 interface VolumeReconcilerOptions {
   readonly actual: ActualState;
-  readonly resolve: (pod: Pod, volume: Volume, signal: AbortSignal) => Promise<Mounter>;
+  readonly resolve: (pod: Stored<Pod>, volume: Volume, signal: AbortSignal) => Promise<Mounter>;
   /** A volume of the pod has been mounted for the first time, or unmounted. */
   readonly onChange: (podUid: string) => void;
   /** The value of `inUse` has changed. */
   readonly onInUseChange: () => void;
-  readonly warn: (pod: Pod, reason: string, message: string) => void;
+  readonly warn: (pod: Stored<Pod>, reason: string, message: string) => void;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly signal: AbortSignal;
 }
 
 interface DesiredPod {
-  pod: Pod;
+  pod: Stored<Pod>;
   isRunning: boolean;
   readonly volumes: DesiredVolume[];
   readonly unwanted: AbortController;
@@ -86,8 +86,8 @@ export class VolumeReconciler {
   }
 
   /** Declares that a pod needs these volumes, which do not change, until `release`. */
-  want(pod: Pod, sources: readonly Volume[], { isRunning }: { readonly isRunning: boolean }): void {
-    const { uid: podUid = '' } = pod.metadata;
+  want(pod: Stored<Pod>, sources: readonly Volume[], { isRunning }: { readonly isRunning: boolean }): void {
+    const { uid: podUid } = pod.metadata;
     const known = this.#desired.get(podUid);
     if (known !== undefined) {
       Object.assign(known, { pod, isRunning });

@@ -1,4 +1,12 @@
-import { claimReferencesOf, volumeIsAt, type Node, type PersistentVolume, type Pod, type Volume } from '@naru/api';
+import {
+  claimReferencesOf,
+  volumeIsAt,
+  type Node,
+  type PersistentVolume,
+  type Pod,
+  type Stored,
+  type Volume,
+} from '@naru/api';
 import type { Client } from '@naru/client';
 import { ephemeralCsiVolume, persistentCsiVolume } from './csi/csi-volume.ts';
 import type { CsiPlugin } from './csi/csi-plugin.ts';
@@ -33,7 +41,7 @@ export class VolumeResolver {
   }
 
   /** @throws Error for the FailedMount event */
-  async resolve(pod: Pod, volume: Volume, signal: AbortSignal): Promise<Mounter> {
+  async resolve(pod: Stored<Pod>, volume: Volume, signal: AbortSignal): Promise<Mounter> {
     try {
       if (volume.csi === undefined) return await this.#resolveClaim(pod, volume, signal);
       return await this.#options.csi.mounter(ephemeralCsiVolume(pod, volume.name, volume.csi), { signal });
@@ -42,7 +50,7 @@ export class VolumeResolver {
     }
   }
 
-  async #resolveClaim(pod: Pod, volume: Volume, signal: AbortSignal): Promise<Mounter> {
+  async #resolveClaim(pod: Stored<Pod>, volume: Volume, signal: AbortSignal): Promise<Mounter> {
     const references = claimReferencesOf(pod);
     const reference = references.find((each) => each.volume.name === volume.name);
     if (reference === undefined) throw noPluginError(volume.name);
@@ -73,7 +81,7 @@ export class VolumeResolver {
   ): Promise<Mounter> {
     const { client, local, csi } = this.#options;
     const {
-      metadata: { name = '' },
+      metadata: { name },
       spec = {},
     } = claimed.volume;
     if (spec.local !== undefined || spec.hostPath !== undefined) return local.mounter(claimed.volume, { readOnly });
@@ -91,21 +99,21 @@ export class VolumeResolver {
     };
   }
 
-  #checkNodeAffinity(volume: PersistentVolume): void {
+  #checkNodeAffinity(volume: Stored<PersistentVolume>): void {
     if (volume.spec?.nodeAffinity?.required === undefined) return;
     const node = this.#options.node();
     if (node !== undefined && volumeIsAt(volume, node)) return;
     const problem = node === undefined ? 'the node is not registered yet' : 'no matching NodeSelectorTerms';
-    throw new VolumeError('MountVolume.NodeAffinity check', volume.metadata.name ?? '', problem);
+    throw new VolumeError('MountVolume.NodeAffinity check', volume.metadata.name, problem);
   }
 
   /** The scheduler enforces ReadWriteOncePod too, but a force-deleted pod may still be running here. */
-  #checkExclusive(pod: Pod, { metadata, spec }: PersistentVolume, uniqueName: string): void {
+  #checkExclusive(pod: Stored<Pod>, { metadata, spec }: Stored<PersistentVolume>, uniqueName: string): void {
     const { accessModes = [] } = spec ?? {};
     if (accessModes.length !== 1 || accessModes[0] !== 'ReadWriteOncePod') return;
     const users = [...this.#options.actual.mounts.values()].filter((each) => each.uniqueName === uniqueName);
     if (users.length === 0 || users.some(({ podUid }) => podUid === pod.metadata.uid)) return;
     const problem = 'volume uses the ReadWriteOncePod access mode and is already in use by another pod';
-    throw new VolumeError('MountVolume.SetUp', metadata.name ?? '', problem);
+    throw new VolumeError('MountVolume.SetUp', metadata.name, problem);
   }
 }

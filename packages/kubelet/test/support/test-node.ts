@@ -18,16 +18,14 @@ import {
 import type { Client, Informer, InformerHandlers } from '@naru/client';
 import { silentLogger } from '@naru/component';
 import { removeTree, unmountTree } from '@naru/node';
-import { eventually, VirtualClock } from '@naru/testkit';
+import { eventually, testEnvironment, VirtualClock } from '@naru/testkit';
 import { CsiDrivers } from '../../src/volume/csi/csi-drivers.ts';
-import { CrashLoopBackoff } from '../../src/plan/crash-loop-backoff.ts';
 import { ImagePuller } from '../../src/pod/image-puller.ts';
 import { LifecycleHooks } from '../../src/pod/lifecycle-hooks.ts';
 import type { LinuxPods } from '../../src/pod/linux-pods.ts';
 import { ObjectCache } from '../../src/object-cache.ts';
-import type { PodContext } from '../../src/pod/pod-context.ts';
 import { LocalVolumes } from '../../src/volume/local-volumes.ts';
-import { PodWorkers } from '../../src/pod/pod-workers.ts';
+import type { PodWorkers } from '../../src/pod/pod-workers.ts';
 import { StaticPods } from '../../src/pod/static-pods.ts';
 import { StatusManager } from '../../src/pod/status-manager.ts';
 import { ProbeManager } from '../../src/probe/probe-manager.ts';
@@ -35,6 +33,17 @@ import { Prober } from '../../src/probe/prober.ts';
 import type { ImageService, RuntimeFeatures } from '../../src/runtime-service.ts';
 import { VolumeManager } from '../../src/volume/volume-manager.ts';
 import { ScriptedRuntime } from './scripted-runtime.ts';
+import type { DeviceManager } from '../../src/devices/device-manager.ts';
+import type { Refusal } from '../../src/plan/admit.ts';
+import type { DownwardFacts } from '../../src/plan/downward-api.ts';
+import { ContainerInputs } from '../../src/pod/container-inputs.ts';
+import { createPodWorkers } from '../../src/pod/create-pod-workers.ts';
+import type { PodRecorder } from '../../src/pod/pod-events.ts';
+import { DiskPodStorage } from '../../src/pod/pod-storage.ts';
+import { CriPodSetup } from '../../src/runtime/cri/cri-pod-setup.ts';
+import { ProcessPodSetup } from '../../src/runtime/process/process-pod-setup.ts';
+
+type Devices = Pick<DeviceManager, 'allocate' | 'prepare'> | undefined;
 
 const ids = [{ hostId: 65_536, containerId: 0, length: 65_536 }];
 /** Of each pod with `hostUsers: false`. */
@@ -42,7 +51,7 @@ export const ownUsers = { mode: 'POD', uids: ids, gids: ids } as const;
 
 /** Nothing of the kernel is asked for. */
 const noLinuxPods: Partial<LinuxPods> = {
-  sandbox: ({ metadata: { name = '' } }) => ({ hostname: name }),
+  sandbox: ({ metadata: { name } }) => ({ hostname: name }),
   limit: () => undefined,
   resources: (_pod, { resources: { limits } = {} }) => ({ memoryLimitInBytes: Number(limits?.['memory'] ?? 0) }),
   removeCgroup: () => undefined,
@@ -74,7 +83,7 @@ export class TestNode implements AsyncDisposable {
   reportedInUse: readonly string[] = [];
   volumes!: VolumeManager;
   /** Whether the node has what a pod asks for now. */
-  onResize: PodContext['admitResize'] = () => undefined;
+  onResize: (pod: Pod) => Refusal | undefined = () => undefined;
   /** Those that the runtime has not, and cannot pull. */
   readonly missingImages = new Set<string>();
   /** What the runtime can. */
@@ -90,31 +99,31 @@ export class TestNode implements AsyncDisposable {
   /** Whether the runtime isolates containers. */
   readonly #isolates: boolean;
   readonly #csiDrivers: CsiDrivers;
-  readonly #devices: PodContext['devices'];
+  readonly #devices: Devices;
   #revision = 1;
 
   constructor({
     isolates = false,
     csiDrivers = new CsiDrivers({ install: async () => {}, uninstall: async () => {} }),
     devices,
-  }: { readonly isolates?: boolean; readonly csiDrivers?: CsiDrivers; readonly devices?: PodContext['devices'] } = {}) {
+  }: { readonly isolates?: boolean; readonly csiDrivers?: CsiDrivers; readonly devices?: Devices } = {}) {
     this.#devices = devices;
     this.#isolates = isolates;
     this.#csiDrivers = csiDrivers;
     this.folder = mkdtempSync(join(tmpdir(), 'kubelet-node-'));
     this.runtime = new ScriptedRuntime(this.clock);
-    this.workers = new PodWorkers(this.#context());
+    this.workers = this.#newWorkers();
   }
 
   async start(): Promise<void> {
-    await this.workers.start(this.#informer(), { relistMs: 10_000 });
+    await this.workers.start(this.#informer());
     await this.clock.settle();
   }
 
   /** Runs the pods that files in `path` describe, before the API is there; returns how to let it come. */
   startStaticPods(path: string): () => Promise<void> {
     const { workers, clock } = this;
-    const node = (): Node => ({ metadata: { name: 'n1', uid: 'node-uid' } }) as Node;
+    const node = (): Stored<Node> => ({ apiVersion: 'v1', kind: 'Node', metadata: { name: 'n1', uid: 'node-uid' } });
     const statuses = this.#statuses;
     if (statuses === undefined) throw new Error('there are no statuses yet');
     const { signal } = this.#stop;
@@ -122,7 +131,7 @@ export class TestNode implements AsyncDisposable {
     const logger = silentLogger();
     const options = { path, nodeName: 'n1', node, client, workers, statuses, clock, logger, signal };
     const staticPods = new StaticPods(options);
-    workers.watchRuntime({ relistMs: 10_000 });
+    workers.watchRuntime();
     staticPods.start();
     return async () => {
       await this.start();
@@ -153,7 +162,7 @@ export class TestNode implements AsyncDisposable {
     await this.#end();
     meanwhile();
     this.#stop = new AbortController();
-    this.workers = new PodWorkers(this.#context());
+    this.workers = this.#newWorkers();
   }
 
   /** Advances the clock until the condition holds; for tests whose drivers or programs answer in real time. */
@@ -164,8 +173,8 @@ export class TestNode implements AsyncDisposable {
     });
   }
 
-  create(name: string, spec: Partial<PodSpec>, metadata: Pod['metadata'] = {}): Pod {
-    const pod: Pod = {
+  create(name: string, spec: Partial<PodSpec>, metadata: Pod['metadata'] = {}): Stored<Pod> {
+    const pod: Stored<Pod> = {
       apiVersion: 'v1',
       kind: 'Pod',
       metadata: { name, namespace: 'default', uid: `uid-${this.#uids++}`, ...metadata, resourceVersion: this.#next() },
@@ -180,7 +189,7 @@ export class TestNode implements AsyncDisposable {
     return pod;
   }
 
-  get(name: string): Pod | undefined {
+  get(name: string): Stored<Pod> | undefined {
     return this.#pods.get(name);
   }
 
@@ -293,14 +302,16 @@ export class TestNode implements AsyncDisposable {
     return client as Client;
   }
 
-  #context(): PodContext {
+  #newWorkers(): PodWorkers {
     const { clock, runtime, folder } = this;
     const { signal } = this.#stop;
     const logger = silentLogger();
     const client = this.#client();
+    const { random } = testEnvironment();
+    const podLogsFolder = join(folder, 'pod-logs');
     const podsFolder = join(folder, 'pods');
     mkdirSync(podsFolder, { recursive: true });
-    const objects = new ObjectCache({ client, clock, logger, onChange: () => undefined });
+    const objects = new ObjectCache({ client, clock, random, logger, onChange: () => undefined });
     const images: ImageService = {
       imageStatus: async (id) => (this.missingImages.has(id) ? undefined : { id }),
       pullImage: async () => undefined,
@@ -308,9 +319,9 @@ export class TestNode implements AsyncDisposable {
     const prober = new Prober({ runtime, userAgent: 'test' });
     const hooks = new LifecycleHooks({ runtime, clock, userAgent: 'test' });
     this.#disposables.push(objects, prober, hooks);
-    const statuses = new StatusManager({ client, clock, logger, signal });
+    const statuses = new StatusManager({ client, clock, random, logger, signal });
     this.#statuses = statuses;
-    const recorder: PodContext['recorder'] = {
+    const recorder: PodRecorder = {
       event: (_pod, { reason, message }) => {
         this.events.push(reason);
         this.messages.push(message);
@@ -328,7 +339,7 @@ export class TestNode implements AsyncDisposable {
       client,
       objects,
       drivers: this.#csiDrivers,
-      localVolumes: new LocalVolumes({ folder: join(folder, 'local-volumes'), isHollow: false }),
+      localVolumes: new LocalVolumes(join(folder, 'local-volumes')),
       isolates: this.#isolates,
       reportInUse: async () => void (this.reportedInUse = volumes.inUse),
       onChange: (uid) => this.workers.wake(uid),
@@ -338,39 +349,51 @@ export class TestNode implements AsyncDisposable {
       signal,
     });
     this.volumes = volumes;
-    return {
-      client,
-      runtime,
-      images,
-      features: () => this.features,
-      networkNotReady: () => undefined,
-      linux: this.#isolates
-        ? { pods: noLinuxPods as LinuxPods, images: new ImagePuller({ images, objects, clock }) }
-        : undefined,
-      recorder,
-      clock,
-      logger,
-      signal,
-      statuses,
-      probes: new ProbeManager({
-        probe: async (probe, target, timeoutMs) => await prober.probe(probe, target, timeoutMs),
-        clock,
-        onChange: (uid) => this.workers.probed(uid),
-        onUnhealthy: () => this.events.push('Unhealthy'),
-      }),
-      hooks,
-      volumes,
-      objects,
-      services: { list: () => [], get: () => undefined, byIndex: () => [] },
-      node: () => undefined,
-      startBackoff: new CrashLoopBackoff(),
-      hostIP: '127.0.0.1',
-      podLogsFolder: join(folder, 'pod-logs'),
-      podsFolder,
-      isHollow: false,
-      devices: this.#devices,
-      admit: () => undefined,
-      admitResize: (pod) => this.onResize(pod),
-    };
+    const devices = this.#devices;
+    const hostIP = '127.0.0.1';
+    const features = (): RuntimeFeatures => this.features;
+    const downwardFacts = (pod: Stored<Pod>, podIP: string): DownwardFacts => ({ pod, podIP, hostIP, allocatable: {} });
+    const services = { list: () => [], get: () => undefined, byIndex: () => [] };
+    const inputs = new ContainerInputs({ objects, services, devices, downwardFacts, podsFolder, signal });
+    const linux = noLinuxPods as LinuxPods;
+    const puller = new ImagePuller({ images, objects, clock });
+    return createPodWorkers(
+      {
+        runtime,
+        features,
+        networkNotReady: () => undefined,
+        statuses,
+        hostIP,
+        podLogsFolder,
+        admit: () => undefined,
+        admitResize: (pod) => this.onResize(pod),
+      },
+      {
+        setup: this.#isolates
+          ? new CriPodSetup({ runtime, features, linux, puller, inputs, client, recorder, podsFolder, signal })
+          : new ProcessPodSetup({ images, inputs, recorder }),
+        storage: new DiskPodStorage({
+          volumes,
+          objects,
+          downwardFacts,
+          podsFolder,
+          podLogsFolder,
+          clock,
+          logger,
+          signal,
+        }),
+        probes: new ProbeManager({
+          probe: async (probe, target, timeoutMs) => await prober.probe(probe, target, timeoutMs),
+          clock,
+          onChange: (uid) => this.workers.probed(uid),
+          onUnhealthy: () => this.events.push('Unhealthy'),
+        }),
+        hooks,
+        recorder,
+        devices,
+        syncPolicy: { relistMs: 10_000, resyncMs: 60_000, needsSync: () => true, reportsFinalStatus: true },
+      },
+      { clock, random, logger, signal },
+    );
   }
 }

@@ -1,9 +1,9 @@
-import { parseTime, type Container, type Pod } from '@naru/api';
+import { allContainers, namespaceOf, parseTime, type Container, type Pod, type Stored } from '@naru/api';
 import { parseDuration, type Cancel, type Clock } from '@naru/component';
 import { RuntimeError } from '../../errors.ts';
-import { hollowLife, type HollowLife } from '../../plan/hollow-life.ts';
+import { hollowLife, type HollowLife } from './hollow-life.ts';
 import type { HollowNetwork } from './hollow-network.ts';
-import { allContainers, allContainerStatuses, containerHash, specOf } from '../../plan/pod-spec.ts';
+import { allContainerStatuses, containerHash, specOf } from '../../plan/pod-spec.ts';
 import {
   annotations,
   labels,
@@ -13,8 +13,6 @@ import {
   type ContainerStatus,
   type ExecProcess,
   type ExecSyncResponse,
-  type Image,
-  type ImageService,
   type LabelFilter,
   type PodSandbox,
   type PodSandboxConfig,
@@ -25,7 +23,7 @@ import {
 const lifeAnnotation = 'hollow.naru.dev/life';
 
 /** What a container's config tells the hollow runtime of its end. */
-export function hollowLifeAnnotation(pod: Pod, container: Container): Readonly<Record<string, string>> {
+export function hollowLifeAnnotation(pod: Stored<Pod>, container: Container): Readonly<Record<string, string>> {
   const life = hollowLife(pod, container, parseDuration);
   return life === undefined ? {} : { [lifeAnnotation]: JSON.stringify(life) };
 }
@@ -64,8 +62,9 @@ export class HollowRuntime implements RuntimeService {
   }
 
   /** Takes up a pod that the API says runs here, as it was before this kubelet started. */
-  restore(pod: Pod): void {
-    const { uid = '', name = '', namespace = '' } = pod.metadata;
+  restore(pod: Stored<Pod>): void {
+    const { uid, name } = pod.metadata;
+    const namespace = namespaceOf(pod);
     const statuses = allContainerStatuses(pod.status);
     const podIP = pod.status?.podIP;
     if (podIP === undefined || !statuses.some(({ state }) => state?.running !== undefined)) return;
@@ -82,7 +81,7 @@ export class HollowRuntime implements RuntimeService {
     if (!config.hostNetwork) this.#options.network.reserve(id, podIP);
     for (const { name, restartCount, containerID, state, image } of statuses) {
       const startedAt = parseTime(state?.running?.startedAt ?? state?.terminated?.startedAt);
-      const container = allContainers(pod).find((each) => each.name === name);
+      const container = allContainers(pod.spec).find((each) => each.name === name);
       if (containerID === undefined || container === undefined || state?.waiting !== undefined) continue;
       this.#putContainer(uid, {
         id: containerID.slice(containerID.indexOf('://') + 3),
@@ -294,13 +293,4 @@ export class HollowRuntime implements RuntimeService {
     const reason = exitCode === 0 ? 'Completed' : 'Error';
     pod.containers.set(id, { ...status, state: 'CONTAINER_EXITED', finishedAt, exitCode, reason });
   }
-}
-
-/** Every image is there. */
-export class HollowImages implements ImageService {
-  async imageStatus(image: string): Promise<Image | undefined> {
-    return { id: image };
-  }
-
-  async pullImage(): Promise<void> {}
 }

@@ -47,7 +47,7 @@ export function isAlive(identity: ProcessIdentity): boolean {
 }
 
 /** Changes with every boot of the machine. */
-export function bootId(): string {
+function bootId(): string {
   return readOrUndefined('/proc/sys/kernel/random/boot_id')?.trim() ?? '';
 }
 

@@ -255,6 +255,7 @@ export class ProcessContainer implements Disposable {
   /** Lets go of the container; it runs on. */
   [Symbol.dispose](): void {
     this.#isDisposed = true;
+    for (const wake of this.#waiters.splice(0)) wake();
     this.#unwatch();
     this.#pump.close();
   }
@@ -317,6 +318,7 @@ export class ProcessContainer implements Disposable {
     for (;;) {
       this.check();
       if (this.#exit !== undefined) return true;
+      if (this.#isDisposed) throw new RuntimeError('unavailable', 'the runtime is closed');
       const left = deadline - clock.monotonic();
       if (left <= 0) return false;
       // Changes of the folder wake it; the limit is for a shim that was killed and so writes nothing.

@@ -1,4 +1,4 @@
-import { csiNodes, equalJson, isConflict, isNotFound, nodes, type CSINode, type Node } from '@naru/api';
+import { csiNodes, equalJson, isConflict, isNotFound, nodes, type CSINode, type Node, type Stored } from '@naru/api';
 import type { Client } from '@naru/client';
 import type { CsiNodeInfo } from './csi-driver.ts';
 
@@ -50,7 +50,7 @@ export class CsiNodeRecord {
     await this.#updateDrivers(node, (drivers) => drivers.filter((each) => each.name !== name));
   }
 
-  async #updateNode(change: (node: Node) => Node['metadata']): Promise<Node> {
+  async #updateNode(change: (node: Stored<Node>) => Node['metadata']): Promise<Stored<Node>> {
     return await unlessChanged(async () => {
       const node = await this.#client.get(nodes, this.#nodeName);
       const metadata = change(node);
@@ -58,7 +58,7 @@ export class CsiNodeRecord {
     });
   }
 
-  async #updateDrivers(node: Node, change: (drivers: readonly Driver[]) => Driver[]): Promise<void> {
+  async #updateDrivers(node: Stored<Node>, change: (drivers: readonly Driver[]) => Driver[]): Promise<void> {
     const name = this.#nodeName;
     await unlessChanged(async () => {
       const present = await this.#client.get(csiNodes, name).catch((error: unknown) => {
@@ -67,7 +67,7 @@ export class CsiNodeRecord {
       });
       const drivers = change(present?.spec.drivers ?? []);
       if (present === undefined) {
-        const ownerReferences = [{ apiVersion: 'v1', kind: 'Node', name, uid: node.metadata.uid ?? '' }];
+        const ownerReferences = [{ apiVersion: 'v1', kind: 'Node', name, uid: node.metadata.uid }];
         const metadata = { name, ownerReferences };
         await this.#client.create(csiNodes, {
           apiVersion: 'storage.k8s.io/v1',

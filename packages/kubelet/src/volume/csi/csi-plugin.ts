@@ -1,7 +1,16 @@
 import { createHash } from 'node:crypto';
 import { mkdirSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { csiDrivers, formatTime, isNotFound, secrets, volumeAttachments, type CSIDriver, type Pod } from '@naru/api';
+import {
+  csiDrivers,
+  formatTime,
+  isNotFound,
+  secrets,
+  volumeAttachments,
+  type CSIDriver,
+  type Pod,
+  type Stored,
+} from '@naru/api';
 import type { Client } from '@naru/client';
 import type { Clock, Logger } from '@naru/component';
 import { attachmentNameOf, uniqueVolumeNameOf } from '@naru/node';
@@ -130,7 +139,7 @@ export class CsiPlugin {
     const { drivers, isolates } = this.#options;
     const { specName, lifecycle } = volume;
     const { pod, signal } = request;
-    const target = this.#targetOf(pod.metadata.uid ?? '', volume);
+    const target = this.#targetOf(pod.metadata.uid, volume);
     if (this.#ready.has(target.path) && settings?.spec.requiresRepublish !== true) return target.path;
     checkLifecycle(volume, settings);
     const publishContext = needsAttach(volume, settings)
@@ -291,7 +300,7 @@ export class CsiPlugin {
   }
 
   /** Tokens of the pod's account, for drivers that act in its name. */
-  async #tokensFor(pod: Pod, settings: CSIDriver | undefined): Promise<Strings> {
+  async #tokensFor(pod: Stored<Pod>, settings: CSIDriver | undefined): Promise<Strings> {
     const { tokenRequests = [] } = settings?.spec ?? {};
     if (tokenRequests.length === 0) return {};
     const tokens = await Promise.all(

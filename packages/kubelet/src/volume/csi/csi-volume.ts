@@ -1,6 +1,6 @@
 /** What the kubelet asks of a CSI driver for a volume (pkg/volume/csi). */
 import { createHash } from 'node:crypto';
-import type { CSIDriver, PersistentVolume, Pod, Volume } from '@naru/api';
+import { namespaceOf, type CSIDriver, type PersistentVolume, type Pod, type Stored, type Volume } from '@naru/api';
 import { specOf } from '../../plan/pod-spec.ts';
 
 type Strings = Readonly<Record<string, string>>;
@@ -37,12 +37,12 @@ function secretReference(
 }
 
 export function persistentCsiVolume(
-  { metadata, spec = {} }: PersistentVolume,
+  { metadata, spec = {} }: Stored<PersistentVolume>,
   source: NonNullable<NonNullable<PersistentVolume['spec']>['csi']>,
   { readOnly }: { readonly readOnly: boolean },
 ): CsiVolume {
   return {
-    specName: metadata.name ?? '',
+    specName: metadata.name,
     driver: source.driver,
     volumeHandle: source.volumeHandle,
     lifecycle: 'Persistent',
@@ -58,8 +58,8 @@ export function persistentCsiVolume(
   };
 }
 
-export function ephemeralCsiVolume(pod: Pod, name: string, source: NonNullable<Volume['csi']>): CsiVolume {
-  const { namespace, uid = '' } = pod.metadata;
+export function ephemeralCsiVolume(pod: Stored<Pod>, name: string, source: NonNullable<Volume['csi']>): CsiVolume {
+  const { namespace, uid } = pod.metadata;
   return {
     specName: name,
     driver: source.driver,
@@ -103,9 +103,10 @@ export function belongsToFsGroup(volume: CsiVolume, driver: CSIDriver | undefine
 }
 
 /** What a driver is told of the pod, if it wants to know. */
-export function podInfo(pod: Pod, { lifecycle }: CsiVolume, driver: CSIDriver | undefined): Strings {
+export function podInfo(pod: Stored<Pod>, { lifecycle }: CsiVolume, driver: CSIDriver | undefined): Strings {
   if (driver?.spec.podInfoOnMount !== true) return {};
-  const { name = '', namespace = '', uid = '' } = pod.metadata;
+  const { name, uid } = pod.metadata;
+  const namespace = namespaceOf(pod);
   return {
     'csi.storage.k8s.io/pod.name': name,
     'csi.storage.k8s.io/pod.namespace': namespace,

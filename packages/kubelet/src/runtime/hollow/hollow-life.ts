@@ -2,8 +2,8 @@
  * What becomes of a hollow pod's containers. Init containers end at once and those of a Job's pods after a moment, both well; others
  * run until they are stopped. Annotations of the pod, which templates hand on, choose otherwise for all but its init containers.
  */
-import { parseQuantity, type Container, type Pod } from '@naru/api';
-import { isInitContainer, isSidecar } from './pod-spec.ts';
+import { isSidecar, parseQuantity, type Container, type Pod } from '@naru/api';
+import { isInitContainer } from '../../plan/pod-spec.ts';
 
 const hollowAnnotations = {
   /** How long containers run, as a Go duration. */

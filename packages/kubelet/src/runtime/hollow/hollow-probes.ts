@@ -1,9 +1,9 @@
-import type { Pod } from '@naru/api';
+import type { Pod, Stored } from '@naru/api';
 import { parseDuration, type Cancel, type Clock } from '@naru/component';
-import type { ProbeResults } from '../plan/compute-pod-actions.ts';
-import { hollowReadyMs } from '../plan/hollow-life.ts';
-import { isRunning, type RuntimePod } from '../plan/runtime-pod.ts';
-import type { Probes } from './probe-manager.ts';
+import type { ProbeResults } from '../../plan/compute-pod-actions.ts';
+import { hollowReadyMs } from './hollow-life.ts';
+import { isRunning, type RuntimePod } from '../../plan/runtime-pod.ts';
+import type { Probes } from '../../probe/probe-manager.ts';
 
 interface Waiting {
   readonly readyAt: number;
@@ -22,8 +22,8 @@ export class HollowProbes implements Probes {
     this.#onChange = options.onChange;
   }
 
-  sync(pod: Pod, runtime: RuntimePod): void {
-    const uid = pod.metadata.uid ?? '';
+  sync(pod: Stored<Pod>, runtime: RuntimePod): void {
+    const uid = pod.metadata.uid;
     const readyMs = hollowReadyMs(pod, parseDuration);
     if (readyMs === 0) return;
     const waiting = this.#waiting.get(uid) ?? new Map<string, Waiting>();

@@ -1,0 +1,123 @@
+import { join } from 'node:path';
+import { namespaceOf, type ConfigMap, type Pod, type Secret, type Service, type Stored } from '@naru/api';
+import type { Lister } from '@naru/client';
+import type { DeviceManager } from '../devices/device-manager.ts';
+import type { ObjectCache } from '../object-cache.ts';
+import { reachableApiService, type DirectApiAccess } from '../plan/api-endpoint.ts';
+import type { DownwardFacts } from '../plan/downward-api.ts';
+import { makeEnvironment, referencedObjects, type EnvironmentVariable } from '../plan/environment.ts';
+import type { Device, ImageSpec, Mount } from '../runtime-service.ts';
+import { readFileWithin } from '../volume/sub-path.ts';
+import { devicesOf, mountsOf, readOnlyVolumesOf } from './container-mounts.ts';
+import type { ContainerRequest, RuntimeContainerConfig } from './pod-setup.ts';
+import { terminationMessageMount } from './termination-message.ts';
+
+/** Containers write env files, and the kubelet reads them into memory. */
+const ENV_FILE_BYTES_MAX = 1024 * 1024;
+
+interface ContainerInputsOptions {
+  readonly objects: Pick<ObjectCache, 'configMap' | 'secret'>;
+  readonly services: Lister<Service>;
+  readonly devices: Pick<DeviceManager, 'prepare'> | undefined;
+  readonly downwardFacts: (pod: Stored<Pod>, podIP: string) => DownwardFacts;
+  readonly directApiAccess?: DirectApiAccess | undefined;
+  readonly podsFolder: string;
+  readonly signal: AbortSignal;
+}
+
+interface MountOptions {
+  /** Image volumes by name. */
+  readonly images: ReadonlyMap<string, ImageSpec>;
+  /** Whether subPaths are bind-mounted. Otherwise they are resolved to a host path. */
+  readonly bindsSubPaths: boolean;
+  readonly supportsRecursiveReadOnly: boolean;
+}
+
+interface ResolvedInputs {
+  readonly config: Pick<RuntimeContainerConfig, 'envs' | 'annotations' | 'CDIDevices'>;
+  /** A separate step, so that the caller can reject the container before anything is created on the host. */
+  prepareMounts(options: MountOptions): Promise<{
+    readonly volumeMounts: readonly Mount[];
+    /** The mounts of device plugins, and the termination message file. */
+    readonly otherMounts: readonly Mount[];
+    readonly devices: readonly Device[];
+  }>;
+}
+
+/** Resolves a container's environment variables, mounts and devices, for the process and CRI runtimes. */
+export class ContainerInputs {
+  readonly #options: ContainerInputsOptions;
+
+  constructor(options: ContainerInputsOptions) {
+    this.#options = options;
+  }
+
+  async resolve(request: ContainerRequest): Promise<ResolvedInputs> {
+    const { pod, container, attempt, volumes } = request;
+    const plugins = (await this.#options.devices?.prepare(pod, container)) ?? [];
+    const envs = override(await this.#environment(request), Object.assign({}, ...plugins.map((each) => each.envs)));
+    const CDIDevices = plugins.flatMap(({ cdiDevices }) => cdiDevices);
+    return {
+      config: {
+        envs,
+        annotations: Object.assign({}, ...plugins.map((each) => each.annotations)),
+        ...(CDIDevices.length > 0 ? { CDIDevices } : {}),
+      },
+      prepareMounts: async ({ images, bindsSubPaths, supportsRecursiveReadOnly }) => {
+        const folder = join(this.#options.podsFolder, pod.metadata.uid);
+        const values = new Map(envs.map(({ key, value }) => [key, value]));
+        const sources = { pod, places: volumes, images, readOnly: readOnlyVolumesOf(pod) };
+        return {
+          devices: [...devicesOf(container, sources), ...plugins.flatMap((each) => each.devices)],
+          volumeMounts: await mountsOf(container, {
+            ...sources,
+            lookup: (name) => values.get(name),
+            subPathDirectory: bindsSubPaths ? join(folder, 'volume-subpaths') : undefined,
+            supportsRecursiveReadOnly,
+          }),
+          otherMounts: [
+            ...plugins.flatMap(({ mounts }) =>
+              mounts.map(({ readOnly, ...mount }) => ({ ...mount, readonly: readOnly })),
+            ),
+            terminationMessageMount(folder, container, attempt),
+          ],
+        };
+      },
+    };
+  }
+
+  async #environment({ pod, container, sandbox, volumes }: ContainerRequest): Promise<readonly EnvironmentVariable[]> {
+    const { objects, services, downwardFacts, directApiAccess, signal } = this.#options;
+    const owner = { namespace: namespaceOf(pod), uid: pod.metadata.uid };
+    const configMaps = new Map<string, ConfigMap | undefined>();
+    const secrets = new Map<string, Secret | undefined>();
+    const references = referencedObjects({ ...pod, spec: { containers: [container] } });
+    for (const name of references.configMaps) configMaps.set(name, await objects.configMap(owner, name, signal));
+    for (const name of references.secrets) secrets.set(name, await objects.secret(owner, name, signal));
+    const apiService = services.get('default', 'kubernetes');
+    const local = services.list(owner.namespace).filter((each) => each !== apiService);
+    return makeEnvironment(
+      {
+        ...downwardFacts(pod, sandbox.ip),
+        services: apiService === undefined ? local : [...local, reachableApiService(apiService, directApiAccess)],
+        configMap: (name) => configMaps.get(name),
+        secret: (name) => secrets.get(name),
+        file: (volumeName, path) => {
+          const place = volumes.get(volumeName);
+          if (place === undefined) throw new Error(`volume ${volumeName} not found`);
+          return readFileWithin(place, path, ENV_FILE_BYTES_MAX);
+        },
+      },
+      container,
+    );
+  }
+}
+
+/** A device plugin's variables replace the container's variables of the same name. */
+function override(
+  environment: readonly EnvironmentVariable[],
+  overrides: Readonly<Record<string, string>>,
+): readonly EnvironmentVariable[] {
+  const own = environment.filter(({ key }) => overrides[key] === undefined);
+  return [...own, ...Object.entries(overrides).map(([key, value]) => ({ key, value }))];
+}

@@ -1,0 +1,88 @@
+import type { Pod, Stored } from '@naru/api';
+import type { Environment } from '@naru/component';
+import type { DeviceManager } from '../devices/device-manager.ts';
+import { messageOf } from '../errors.ts';
+import type { Refusal } from '../plan/admit.ts';
+import type { Probes } from '../probe/probe-manager.ts';
+import type { RuntimeFeatures, RuntimeService } from '../runtime-service.ts';
+import { ContainerKiller } from './container-killer.ts';
+import { ContainerStarter } from './container-starter.ts';
+import type { Hooks } from './lifecycle-hooks.ts';
+import type { PodRecorder } from './pod-events.ts';
+import { PodReporter } from './pod-reporter.ts';
+import { PodResizer } from './pod-resizer.ts';
+import { PodSandboxes } from './pod-sandboxes.ts';
+import type { PodSetup } from './pod-setup.ts';
+import type { PodStorage } from './pod-storage.ts';
+import { PodWorker } from './pod-worker.ts';
+import { PodWorkers, type SyncPolicy } from './pod-workers.ts';
+import type { StatusManager } from './status-manager.ts';
+
+/** The runtime's implementations of the interfaces that pod/ declares. */
+export interface PodParts {
+  readonly setup: PodSetup;
+  readonly storage: PodStorage;
+  readonly probes: Probes;
+  readonly hooks: Hooks;
+  readonly recorder: PodRecorder;
+  readonly devices: Pick<DeviceManager, 'allocate'> | undefined;
+  readonly syncPolicy: SyncPolicy;
+}
+
+interface NodeOptions {
+  readonly runtime: RuntimeService;
+  readonly features: () => RuntimeFeatures;
+  readonly networkNotReady: () => string | undefined;
+  readonly statuses: StatusManager;
+  readonly hostIP: string;
+  readonly podLogsFolder: string;
+  readonly admit: (pod: Stored<Pod>) => Refusal | undefined;
+  readonly admitResize: (pod: Stored<Pod>) => Refusal | undefined;
+}
+
+/** Wires the classes of pod/ together, passing each one only the dependencies that it declares. */
+export function createPodWorkers(
+  { runtime, features, networkNotReady, statuses, hostIP, podLogsFolder, admit, admitResize }: NodeOptions,
+  { setup, storage, probes, hooks, recorder, devices, syncPolicy }: PodParts,
+  { clock, random, logger, signal }: Omit<Environment, 'uuid'>,
+): PodWorkers {
+  const sandboxes = new PodSandboxes({ runtime, setup, networkNotReady, podLogsFolder, recorder });
+  const killer = new ContainerKiller({ runtime, hooks, recorder, clock, logger, signal });
+  const starter = new ContainerStarter({ runtime, setup, sandboxes, killer, hooks, logger, signal });
+  const resizerOptions = { runtime, limits: setup.limits, admitResize, recorder, clock };
+  const runtimeName = (): string => runtime.version.runtimeName;
+  const reporterOptions = { statuses, probes, storage, runtimeName, features, hostIP, clock };
+  const admitAndAllocate = async (pod: Stored<Pod>): Promise<Refusal | undefined> =>
+    admit(pod) ?? (await allocateDevices(pod, devices));
+  const newWorker = (pod: Stored<Pod>, onFinished: () => void): PodWorker =>
+    new PodWorker(pod, {
+      runtime,
+      sandboxes,
+      starter,
+      killer,
+      probes,
+      storage,
+      statuses,
+      recorder,
+      reporter: new PodReporter(reporterOptions),
+      resizer: new PodResizer(resizerOptions, pod),
+      admit: admitAndAllocate,
+      reportsFinalStatus: syncPolicy.reportsFinalStatus,
+      onFinished,
+      clock,
+      random,
+      logger,
+      signal,
+    });
+  return new PodWorkers({ runtime, statuses, storage, syncPolicy, newWorker, clock, logger, signal });
+}
+
+async function allocateDevices(pod: Stored<Pod>, devices: PodParts['devices']): Promise<Refusal | undefined> {
+  try {
+    await devices?.allocate(pod);
+    return undefined;
+  } catch (error) {
+    const message = `Allocate failed due to ${messageOf(error)}, which is unexpected`;
+    return { reason: 'UnexpectedAdmissionError', message };
+  }
+}

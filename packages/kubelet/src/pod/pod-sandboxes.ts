@@ -1,0 +1,95 @@
+import { namespaceOf, type Pod, type Stored } from '@naru/api';
+import { messageOf } from '../errors.ts';
+import { removeLogs } from '../log/log-manager.ts';
+import { podLogFolder } from '../log/log-path.ts';
+import { specOf } from '../plan/pod-spec.ts';
+import { readRuntimePod } from '../read-runtime-pod.ts';
+import { labels, type PodSandboxConfig, type RuntimeService } from '../runtime-service.ts';
+import type { PodRecorder } from './pod-events.ts';
+import type { SandboxSetup } from './pod-setup.ts';
+
+/** Dead containers kept per name, besides the latest: for `kubectl logs --previous` (upstream's MaxPerPodContainer). */
+const DEAD_KEPT = 1;
+
+interface PodSandboxesOptions {
+  readonly runtime: RuntimeService;
+  readonly setup: SandboxSetup;
+  /** Why pods cannot get a network yet, or undefined if they can. */
+  readonly networkNotReady: () => string | undefined;
+  readonly podLogsFolder: string;
+  readonly recorder: PodRecorder;
+}
+
+/** The labels that identify a pod's sandboxes and containers in the runtime. */
+export function podLabels(pod: Stored<Pod>): Record<string, string> {
+  const { name, uid } = pod.metadata;
+  return { [labels.podName]: name, [labels.podNamespace]: namespaceOf(pod), [labels.podUid]: uid };
+}
+
+/** Creates, garbage-collects and removes pod sandboxes. */
+export class PodSandboxes {
+  readonly #options: PodSandboxesOptions;
+
+  constructor(options: PodSandboxesOptions) {
+    this.#options = options;
+  }
+
+  config(pod: Stored<Pod>, attempt: number): PodSandboxConfig {
+    const { name, uid } = pod.metadata;
+    const spec = specOf(pod);
+    return {
+      metadata: { name, namespace: namespaceOf(pod), uid, attempt },
+      // The kernel's limit, as upstream.
+      hostname: (spec.hostname ?? name).slice(0, 63).replace(/[-.]+$/u, ''),
+      logDirectory: podLogFolder(this.#options.podLogsFolder, pod),
+      labels: { ...pod.metadata.labels, ...podLabels(pod) },
+      annotations: pod.metadata.annotations ?? {},
+      hostNetwork: spec.hostNetwork === true,
+      ...this.#options.setup.sandboxConfig?.(pod),
+    };
+  }
+
+  /** A failure is recorded as an event and rethrown. */
+  async create(pod: Stored<Pod>, attempt: number): Promise<void> {
+    const { runtime, setup, networkNotReady, recorder } = this.#options;
+    try {
+      const reason = specOf(pod).hostNetwork === true ? undefined : networkNotReady();
+      if (reason !== undefined) throw new Error(`network is not ready: ${reason}`);
+      const handler = await setup.selectHandler?.(pod);
+      await runtime.runPodSandbox({ ...this.config(pod, attempt), ...handler });
+      setup.sandboxCreated?.(pod);
+    } catch (error) {
+      const message = `Failed to create pod sandbox: ${messageOf(error)}`;
+      recorder.event(pod, { type: 'Warning', reason: 'FailedCreatePodSandBox', message });
+      throw error;
+    }
+  }
+
+  /** Removes a pod's older dead containers with their logs, and old sandboxes that have no container left. */
+  async collectGarbage(podUid: string): Promise<void> {
+    const { runtime } = this.#options;
+    const { containers, sandboxes } = await readRuntimePod(runtime, podUid);
+    const seen = new Map<string, number>();
+    const kept = new Set<string>();
+    for (const container of containers) {
+      const { name } = container.metadata;
+      const before = seen.get(name) ?? 0;
+      seen.set(name, before + 1);
+      if (before <= DEAD_KEPT || container.state === 'CONTAINER_RUNNING') kept.add(container.podSandboxId);
+      else {
+        await runtime.removeContainer(container.id);
+        removeLogs(container.logPath);
+      }
+    }
+    for (const { id, state } of sandboxes.slice(1))
+      if (state !== 'SANDBOX_READY' && !kept.has(id)) await runtime.removePodSandbox(id);
+  }
+
+  /** Removes all sandboxes and containers of a pod. */
+  async remove(podUid: string): Promise<void> {
+    const { runtime, setup } = this.#options;
+    const { sandboxes } = await readRuntimePod(runtime, podUid);
+    for (const { id } of sandboxes) await runtime.removePodSandbox(id);
+    setup.podRemoved?.(podUid);
+  }
+}

@@ -1,0 +1,156 @@
+import { join } from 'node:path';
+import type { Pod, Stored } from '@naru/api';
+import { kubernetesRelease } from '@naru/component';
+import { DeviceManager } from '../devices/device-manager.ts';
+import { findContainerLog } from '../log/container-log.ts';
+import { LogManager } from '../log/log-manager.ts';
+import { POD_LOGS_DIRECTORY, podLogFolder } from '../log/log-path.ts';
+import { observeMachine } from '../node/machine.ts';
+import { readStorageUsage } from '../node/storage-usage.ts';
+import { measuredUsage } from '../node/usage-reader.ts';
+import { ObjectCache } from '../object-cache.ts';
+import type { DownwardFacts } from '../plan/downward-api.ts';
+import { PluginWatcher } from '../plugins/plugin-watcher.ts';
+import { ContainerInputs } from '../pod/container-inputs.ts';
+import { LifecycleHooks } from '../pod/lifecycle-hooks.ts';
+import { containerEvents } from '../pod/pod-events.ts';
+import type { PodSetup } from '../pod/pod-setup.ts';
+import { DiskPodStorage } from '../pod/pod-storage.ts';
+import { ProbeManager } from '../probe/probe-manager.ts';
+import { Prober } from '../probe/prober.ts';
+import type { ImageStore, RuntimeService } from '../runtime-service.ts';
+import { StreamTargets } from '../streaming/stream-targets.ts';
+import { CsiDrivers } from '../volume/csi/csi-drivers.ts';
+import { CsiNodeRecord } from '../volume/csi/csi-node-record.ts';
+import { LOCAL_VOLUMES_DIRECTORY, LocalVolumes } from '../volume/local-volumes.ts';
+import { VolumeManager } from '../volume/volume-manager.ts';
+import type { PartsDependencies, RuntimeParts } from './runtime-parts.ts';
+
+/** The User-Agent of HTTP probes and hooks. */
+export const userAgent = `kube-probe/${kubernetesRelease.major}.${kubernetesRelease.minor}`;
+/** Pods are synced this often even without an event, in case a change to a volume's source was missed. */
+const RESYNC_MS = 60_000;
+
+interface HostRuntime {
+  readonly runtime: RuntimeService;
+  readonly imageStore?: ImageStore;
+  readonly isolates: boolean;
+  readonly relistMs: number;
+  readonly createSetup: (shared: { readonly inputs: ContainerInputs; readonly objects: ObjectCache }) => PodSetup;
+}
+
+/** Creates the parts for a runtime whose containers really run on the machine: the process runtime and CRI runtimes. */
+export function createHostParts(
+  { runtime, imageStore, isolates, relistMs, createSetup }: HostRuntime,
+  { rootDir, nodeName, nodeIP }: { readonly rootDir: string; readonly nodeName: string; readonly nodeIP: string },
+  dependencies: PartsDependencies,
+): RuntimeParts {
+  const { client, recorder, services, node, updateNodeStatus, workers, directApiAccess } = dependencies;
+  const { clock, random, logger, signal } = dependencies;
+  const podsFolder = join(rootDir, 'pods');
+  const podLogsFolder = join(rootDir, POD_LOGS_DIRECTORY);
+  const wake = (uid: string): void => workers().wake(uid);
+  const downwardFacts = (pod: Stored<Pod>, podIP: string): DownwardFacts => ({
+    pod,
+    podIP,
+    hostIP: nodeIP,
+    allocatable: node()?.status?.allocatable ?? {},
+  });
+  const objects = new ObjectCache({
+    client,
+    clock,
+    random,
+    logger,
+    onChange: (uids) => {
+      for (const uid of uids) wake(uid);
+    },
+  });
+  const drivers = new CsiDrivers(new CsiNodeRecord({ client, nodeName }));
+  const localVolumes = new LocalVolumes(join(rootDir, LOCAL_VOLUMES_DIRECTORY));
+  const volumes = new VolumeManager({
+    rootDir,
+    podsFolder,
+    nodeName,
+    node,
+    client,
+    objects,
+    drivers,
+    localVolumes,
+    isolates,
+    reportInUse: updateNodeStatus,
+    onChange: wake,
+    recorder,
+    clock,
+    logger,
+    signal,
+  });
+  const devices = new DeviceManager({
+    folder: join(rootDir, 'device-plugins'),
+    activePods: () => new Set(workers().active.map(({ uid }) => uid)),
+    onChange: () =>
+      void updateNodeStatus().catch((error: unknown) => logger.warn({ err: error }, 'failed to update node status')),
+    clock,
+    logger,
+  });
+  const prober = new Prober({ runtime, userAgent });
+  const probes = new ProbeManager({
+    probe: async (probe, target, timeoutMs) => await prober.probe(probe, target, timeoutMs),
+    clock,
+    onChange: (uid) => workers().probed(uid),
+    onUnhealthy: (pod, { name }, message) =>
+      containerEvents(recorder, pod, name)({ type: 'Warning', reason: 'Unhealthy', message }),
+  });
+  const hooks = new LifecycleHooks({ runtime, clock, userAgent });
+  const inputs = new ContainerInputs({
+    objects,
+    services,
+    devices,
+    downwardFacts,
+    directApiAccess,
+    podsFolder,
+    signal,
+  });
+  return {
+    pods: {
+      setup: createSetup({ inputs, objects }),
+      storage: new DiskPodStorage({
+        volumes,
+        objects,
+        downwardFacts,
+        podsFolder,
+        podLogsFolder,
+        clock,
+        logger,
+        signal,
+      }),
+      probes,
+      hooks,
+      recorder,
+      devices,
+      syncPolicy: { relistMs, resyncMs: RESYNC_MS, needsSync: () => true, reportsFinalStatus: true },
+    },
+    volumes,
+    localVolumes,
+    usage: measuredUsage(runtime),
+    streamTargets: new StreamTargets({ runtime, find: (namespace, name) => workers().find(namespace, name) }),
+    findContainerLog: async (request) => await findContainerLog(runtime, request),
+    devices,
+    eviction: {
+      observe: async () => observeMachine(rootDir, await imageStore?.imageFolder().catch(() => undefined)),
+      storage: async (pod, usage) =>
+        await readStorageUsage(pod, usage, {
+          emptyDir: (name) => volumes.emptyDirFolder(pod, name),
+          logs: podLogFolder(podLogsFolder, pod),
+        }),
+    },
+    start() {
+      const handlers = { CSIPlugin: drivers, DevicePlugin: devices };
+      new PluginWatcher({ folder: join(rootDir, 'plugins_registry'), handlers, clock, logger, signal }).start();
+      new LogManager({ runtime, clock, logger, signal }).start();
+    },
+    async [Symbol.asyncDispose]() {
+      probes[Symbol.dispose]();
+      for (const each of [objects, devices, prober, hooks]) await each[Symbol.asyncDispose]();
+    },
+  };
+}

@@ -1,0 +1,81 @@
+import type { Pod, Stored } from '@naru/api';
+import { portMappings } from '../../plan/pod-network.ts';
+import { specOf } from '../../plan/pod-spec.ts';
+import { unenforcedFields } from '../../plan/process-limits.ts';
+import type { ContainerInputs } from '../../pod/container-inputs.ts';
+import { startFailure, type PodRecorder } from '../../pod/pod-events.ts';
+import type { ContainerImages, ContainerRequest, PodSetup, RuntimeContainerConfig } from '../../pod/pod-setup.ts';
+import type { Image, ImageService } from '../../runtime-service.ts';
+
+interface ProcessPodSetupOptions {
+  readonly images: ImageService;
+  readonly inputs: ContainerInputs;
+  readonly recorder: PodRecorder;
+}
+
+/** Sets up pods whose containers are host processes, without isolation or limits. */
+export class ProcessPodSetup implements PodSetup {
+  readonly #options: ProcessPodSetupOptions;
+
+  constructor(options: ProcessPodSetupOptions) {
+    this.#options = options;
+  }
+
+  /** Records an event for each feature of the pod that this runtime ignores. */
+  sandboxCreated(pod: Stored<Pod>): void {
+    const { recorder } = this.#options;
+    const ports = portMappings(pod).map(({ hostPort }) => hostPort);
+    if (ports.length > 0) {
+      const message = `hostPort ${ports.join(', ')} is ignored: this node's runtime does not support host ports; use the pod IP or a NodePort Service`;
+      recorder.event(pod, { type: 'Warning', reason: 'HostPortNotSupported', message });
+    }
+    const { runtimeClassName = '' } = specOf(pod);
+    if (runtimeClassName !== '') {
+      const message = `runtimeClassName ${runtimeClassName} is ignored: this node's runtime does not support RuntimeClass handlers`;
+      recorder.event(pod, { type: 'Warning', reason: 'RuntimeClassNotSupported', message });
+    }
+    const fields = unenforcedFields(pod);
+    if (fields.length > 0) {
+      const message = `the process runtime does not enforce ${fields.join(', ')}: containers run as host processes of the kubelet's user`;
+      recorder.event(pod, { type: 'Normal', reason: 'NotEnforced', message });
+    }
+  }
+
+  async ensureImages(request: ContainerRequest): Promise<ContainerImages> {
+    return { image: await this.#ensureImage(request), volumes: new Map() };
+  }
+
+  async containerConfig(request: ContainerRequest, images: ContainerImages): Promise<RuntimeContainerConfig> {
+    const inputs = await this.#options.inputs.resolve(request);
+    const { volumeMounts, otherMounts, devices } = await inputs.prepareMounts({
+      images: images.volumes,
+      bindsSubPaths: false,
+      // No mount is read-only here, which the NotEnforced event reports.
+      supportsRecursiveReadOnly: true,
+    });
+    // A device is linked into the container's directory like any other mount.
+    const deviceMounts = devices.map((each) => ({ ...each, readonly: false }));
+    return { ...inputs.config, mounts: [...volumeMounts, ...deviceMounts, ...otherMounts] };
+  }
+
+  async #ensureImage({ container, emit }: ContainerRequest): Promise<Image> {
+    const { images } = this.#options;
+    const { image = '', command = [] } = container;
+    // A command runs a program of the host, so the image is only a label.
+    if (command.length > 0) return { id: image };
+    const present = await images.imageStatus(image);
+    if (present !== undefined) {
+      const message = `Container image ${JSON.stringify(image)} already present on machine`;
+      emit({ type: 'Normal', reason: 'Pulled', message });
+      return present;
+    }
+    const message = `Container image ${JSON.stringify(image)} is not present with pull policy of Never`;
+    if (container.imagePullPolicy === 'Never') throw startFailure(emit, 'ErrImageNeverPull', new Error(message));
+    try {
+      await images.pullImage(image);
+      return { id: image };
+    } catch (error) {
+      throw startFailure(emit, 'ErrImagePull', error);
+    }
+  }
+}

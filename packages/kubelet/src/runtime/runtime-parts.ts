@@ -1,0 +1,47 @@
+import type { Node, Service } from '@naru/api';
+import type { Client, Lister } from '@naru/client';
+import type { Environment } from '@naru/component';
+import type { DeviceManager } from '../devices/device-manager.ts';
+import type { FindContainerLog } from '../log/container-log.ts';
+import type { EvictionManagerOptions } from '../node/eviction-manager.ts';
+import type { UsageSource } from '../node/usage-reader.ts';
+import type { DirectApiAccess } from '../plan/api-endpoint.ts';
+import type { PodParts } from '../pod/create-pod-workers.ts';
+import type { LinuxPodsOptions } from '../pod/linux-pods.ts';
+import type { PodRecorder } from '../pod/pod-events.ts';
+import type { PodWorkers } from '../pod/pod-workers.ts';
+import type { StreamTargets } from '../streaming/stream-targets.ts';
+import type { LocalVolumes } from '../volume/local-volumes.ts';
+import type { VolumeManager } from '../volume/volume-manager.ts';
+
+/** The parts of a kubelet whose implementation depends on the runtime. */
+export interface RuntimeParts extends AsyncDisposable {
+  readonly pods: PodParts;
+  readonly volumes: Pick<VolumeManager, 'inUse' | 'claimPlaces'>;
+  readonly localVolumes: Pick<LocalVolumes, 'create' | 'delete'>;
+  readonly usage: UsageSource;
+  readonly streamTargets: StreamTargets;
+  readonly findContainerLog: FindContainerLog;
+  readonly devices?: Pick<DeviceManager, 'start' | 'counts'>;
+  /** The measurements that eviction needs. Absent if pods use none of the machine's resources. */
+  readonly eviction?: Pick<EvictionManagerOptions, 'observe' | 'storage'>;
+  /** Starts the background loops, which end with the kubelet's signal. */
+  start?(): void;
+}
+
+/** What the kubelet provides to a runtime's parts. */
+export interface PartsDependencies extends Omit<Environment, 'uuid'> {
+  readonly client: Client;
+  readonly recorder: PodRecorder;
+  readonly services: Lister<Service>;
+  /** The kubelet's Node, once the informer has it. */
+  readonly node: () => Node | undefined;
+  /** Resolves when the Node's status is written. */
+  readonly updateNodeStatus: () => Promise<void>;
+  /** A function, because the workers are created from the parts. */
+  readonly workers: () => PodWorkers;
+  /** For a CRI runtime. */
+  readonly linux: LinuxPodsOptions;
+  /** For the process runtime. */
+  readonly directApiAccess: DirectApiAccess | undefined;
+}
