@@ -35,7 +35,7 @@ export async function cleanupCommand(
     ...options,
     ...services,
     runtimeVersion: '',
-    client: api === undefined ? undefined : new RestClient({ ...api, userAgent: 'kubelet' }),
+    client: api === undefined ? undefined : new RestClient({ ...api, userAgent: 'kubelet', clock: services.clock }),
     onShorten(shorten) {
       if (graceMs !== undefined) shorten(graceMs / 1000);
       ipc.on('message', ({ graceSeconds }: { readonly graceSeconds: number }) => shorten(graceSeconds));

@@ -59,7 +59,7 @@ export async function start(options: StartOptions, environment: Environment): Pr
     await bootstrapIdentity({ ...environment, kubeconfig, bootstrapKubeconfig, nodeName, store: clientStore });
   }
   const followed = 'kubeconfig' in access ? await followAccess(access, certDir, background) : access;
-  const api = { ...followed, tls: DynamicTls.of(followed.tls ?? {}), userAgent: 'kubelet' };
+  const api = { ...followed, tls: DynamicTls.of(followed.tls ?? {}), userAgent: 'kubelet', clock: services.clock };
   const client = stack.use(new RestClient(api));
   const timeoutMs = Math.min(options.statusUpdateMs, RENEW_MS);
   const heartbeatClient = stack.use(new RestClient({ ...api, connections: 2, leavesFailingServer: true, timeoutMs }));

@@ -1,3 +1,4 @@
+import { join } from 'node:path';
 import t from 'tap';
 import { parseFlags } from '@naru/component';
 import { EtcdClient } from '@naru/etcd-client';
@@ -25,4 +26,12 @@ await t.test('a member runs in-process on a virtual clock, and leaves no timer o
     t.ok(clock.pending > 0);
   }
   t.equal(clock.pending, 0);
+});
+
+await t.test('the keys of --auth-token are read and checked with the flags', async (t) => {
+  const key = join(t.testdir({ key: 'secret' }), 'key');
+  const read = async (method: string): ReturnType<typeof toOptions> =>
+    await toOptions(parseFlags(flags, [`--auth-token=jwt,sign-method=${method},priv-key=${key}`]));
+  t.match(await read('HS256'), { jwt: { method: 'HS256', privateKey: Buffer.from('secret'), ttlSeconds: 300 } });
+  await t.rejects(read('RS256'), { name: 'UsageError', message: /^--auth-token jwt,sign-method=RS256/u });
 });
