@@ -192,14 +192,7 @@ export class ProcessContainer implements Disposable {
     this[Symbol.dispose]();
     // Without its record, the next kubelet deletes the rest.
     rmSync(join(this.folder, 'container.json'), { force: true });
-    for (let attempt = 1; ; attempt++) {
-      try {
-        return await removeTree(this.folder);
-      } catch (error) {
-        // The shim of a killed program may still write its last files.
-        if ((error as NodeJS.ErrnoException).code !== 'ENOTEMPTY' || attempt === REMOVE_ATTEMPTS_MAX) throw error;
-      }
-    }
+    await removeContainerFolder(this.folder);
   }
 
   /** See RuntimeService.attach. */
@@ -447,4 +440,15 @@ function unknownExit(at: number): Exit {
     reason: 'ContainerStatusUnknown',
     message: 'The container could not be located when the pod was terminated',
   };
+}
+
+/** Retries while the directory is refilled: the shim of a killed program may still write its last files. */
+export async function removeContainerFolder(folder: string): Promise<void> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await removeTree(folder);
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'ENOTEMPTY' || attempt === REMOVE_ATTEMPTS_MAX) throw error;
+    }
+  }
 }

@@ -25,7 +25,7 @@ import { readJson, writeJson, type ContainerRecord, type SandboxRecord } from '.
 import { exitCodeOf, startExec } from './exec-process.ts';
 import { linkMounts, unlinkMounts } from './mount-links.ts';
 import { isSamePidNamespace, pidNamespaceId } from './proc-stat.ts';
-import { ProcessContainer } from './process-container.ts';
+import { ProcessContainer, removeContainerFolder } from './process-container.ts';
 import { ProcessUsage } from './process-usage.ts';
 import { imageDefaults, resolveProgram } from './process-images.ts';
 
@@ -87,7 +87,7 @@ export class ProcessRuntime implements RuntimeService {
     for (const id of readdirSync(this.#containersFolder)) {
       const folder = join(this.#containersFolder, id);
       // Without a record it was being made or removed when the kubelet was killed; nothing of it runs.
-      if (!existsSync(join(folder, 'container.json'))) await removeTree(folder);
+      if (!existsSync(join(folder, 'container.json'))) await removeContainerFolder(folder);
       else this.#containers.set(id, ProcessContainer.load(folder, this.#containerOptions(id)));
     }
     await Promise.all([...this.#containers.values()].map(async (container) => await container.adopt()));
