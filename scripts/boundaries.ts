@@ -2,6 +2,7 @@
 // names say nothing, and where files may be deleted recursively.
 import { readFile, readdir } from 'node:fs/promises';
 import { basename, dirname, join, relative, resolve, sep } from 'node:path';
+import { checkComponentRules } from './component-rules.ts';
 
 /** What each package's src may import of ours. Components never import components. */
 const mayImport: Readonly<Record<string, readonly string[]>> = {
@@ -222,6 +223,7 @@ export async function checkBoundaries(root: string): Promise<string[]> {
       if (path.split('/').some((part) => bannedNames.test(part)) || bannedNames.test(basename(path)))
         problems.push(`${path}: generic name; name it after its subject`);
       problems.push(...checkImports(root, file, source), ...checkPure(path, source), ...checkDeletion(path, source));
+      problems.push(...checkComponentRules(path, stripProse(source)));
     }
   }
   return problems;

@@ -3,20 +3,9 @@ import { execFile } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { components } from '../packages/naru/src/supervisor/bundle.ts';
 
 const root = join(import.meta.dirname, '..');
-
-export const components = [
-  'kv-raft',
-  'apiserver',
-  'controller-manager',
-  'scheduler',
-  'kubelet',
-  'kube-proxy',
-  'cluster-dns',
-  'ingress',
-  'metrics-server',
-] as const;
 
 export const flagsDocPath = join(root, 'docs', 'flags.md');
 export const cliDocPath = join(root, 'docs', 'cli.md');

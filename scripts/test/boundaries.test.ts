@@ -95,3 +95,30 @@ await t.test('only the guard deletes recursively or unmounts', async (t) => {
   ];
   await check(t, table);
 });
+
+await t.test(
+  'components share one way to start, and take time, randomness and configuration as arguments',
+  async (t) => {
+    await check(t, [
+      ['packages/scheduler/src/server.ts', 'export async function start(options, environment) {}'],
+      [
+        'packages/scheduler/src/server.ts',
+        'export async function startScheduler() {}',
+        /must contain "export async function start\(/u,
+      ],
+      ['packages/ingress/src/flags.ts', 'export const flags = {};', /must contain .*toOptions/u],
+      ['packages/ingress/src/main.ts', 'void runMain({ path: process.env.PATH });'],
+      ['packages/ingress/src/a.ts', 'const { PATH } = process.env;', /only main\.ts may use process\.env/u],
+      ['packages/ingress/src/a.ts', 'const now = Date.now();', /use the Environment instead of Date\.now/u],
+      [
+        'packages/client/src/a.ts',
+        "import { setTimeout as delay } from 'node:timers/promises';",
+        /instead of setTimeout/u,
+      ],
+      ['packages/kubelet/src/pod/a.ts', 'const { random = Math.random } = options;', /instead of Math\.random/u],
+      ['packages/ingress/src/a.ts', 'socket.setTimeout(5); AbortSignal.timeout(5); // not Date.now()'],
+      ['packages/cluster-dns/src/forwarder.ts', 'setTimeout(fail, 5);'],
+      ['packages/naru/src/a.ts', 'const now = Date.now();'],
+    ]);
+  },
+);

@@ -2,7 +2,8 @@ import { spawnSync } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import t from 'tap';
 import { componentMain } from '@naru/testkit';
-import { cliDoc, cliDocPath, components, flagsDoc, flagsDocPath } from '../../scripts/flags-doc.ts';
+import { components } from '../../packages/naru/src/supervisor/bundle.ts';
+import { cliDoc, cliDocPath, flagsDoc, flagsDocPath } from '../../scripts/flags-doc.ts';
 
 // It starts about forty processes, which is slow on a busy machine.
 t.setTimeout(180_000);

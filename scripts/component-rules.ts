@@ -1,0 +1,82 @@
+// Every component starts the same way, and takes time, randomness and its configuration from its arguments. A test can therefore run
+// several in one process, on a virtual clock. boundaries.ts applies these rules to each source file.
+import { components } from '../packages/naru/src/supervisor/bundle.ts';
+
+/** The declaration that each of a component's entry files must contain. */
+const entryFiles: Readonly<Record<string, string>> = {
+  'server.ts': 'export async function start(',
+  'flags.ts': 'export async function toOptions(',
+  'main.ts': 'runMain({',
+};
+
+/** The CLI and the testkit are not components. A `deprecated.ts` adapts released entry points, which have no environment. */
+const exempt = /^(?:naru|testkit)\/|^component\/process\/|\/deprecated\.ts$/u;
+
+const processState = /(?<![.\w])process\.(?:argv|env|exit|on|once)\b/u;
+
+/** `AbortSignal.timeout` and a socket's `setTimeout` are always I/O deadlines, and are allowed everywhere. */
+const systemTimeOrRandomness =
+  /\b(?:systemClock|systemEnvironment|Math\.random|randomUUID|Date\.now|performance\.now)\b|new Date\(\)|(?<![.\w])set(?:Timeout|Interval)\b/u;
+
+/** The files that may use the system's time or randomness, by reason. Paths are `PACKAGE/PATH-IN-SRC`. */
+const systemUsers: Readonly<Record<string, readonly string[]>> = {
+  'the system clock itself': ['component/index.ts', 'component/time/clock.ts'],
+  'defaults for optional arguments; components pass their own': [
+    'client/controller.ts',
+    'client/event-recorder.ts',
+    'client/leader-elector.ts',
+    'client/rest-client.ts',
+    'client/shared-informer.ts',
+    'component/http/upgrades.ts',
+    'component/time/backoff.ts',
+    'component/time/work-queue.ts',
+    'etcd-client/client.ts',
+    'kubelet/kubelet.ts',
+    'kv-raft/store-server.ts',
+  ],
+  'deadlines and polling of real I/O': [
+    'apiserver/server/proxy/upgrade-tunnels.ts',
+    'apiserver/storage/object-store.ts',
+    'client/connector.ts',
+    'cluster-dns/forwarder.ts',
+    'component/http/name-lookup.ts',
+    'etcd-client/silence-watch.ts',
+    'etcd-client/watch-stream.ts',
+    'kube-proxy/userspace/userspace-proxier.ts',
+    'kubelet/grpc/grpc-client.ts',
+    'kubelet/log/log-reader.ts',
+    'kubelet/runtime/process/process-runtime.ts',
+    'kubelet/runtime/process/terminal-size.ts',
+    'kubelet/streaming/spdy-remote-command.ts',
+    'kubelet/streaming/stream-targets.ts',
+    'kv-raft/grpc/grpc-server.ts',
+    'kv-raft/peer/cluster-client.ts',
+    'kv-raft/server.ts',
+    'kv-raft/server/shared-port.ts',
+  ],
+  'measurements of real durations': [
+    'apiserver/server/handlers/list-response.ts',
+    'ingress/proxy/ingress-proxy.ts',
+    'kv-raft/wal/wal.ts',
+  ],
+  'TLS peers check validity against the real date': ['kubelet/server/serving-certificate.ts'],
+  'names of temporary files': ['kv-raft/backup/store-state.ts', 'node/remove-tree.ts'],
+  "a container's program": ['kubelet/hello/main.ts'],
+};
+const mayUseSystem: ReadonlySet<string> = new Set(Object.values(systemUsers).flat());
+
+/** @param code the file's source without its comments */
+export function checkComponentRules(path: string, code: string): string[] {
+  const [, name = '', file = ''] = /^packages\/([^/]+)\/src\/(.+)$/u.exec(path) ?? [];
+  const key = `${name}/${file}`;
+  if (name === '' || exempt.test(key)) return [];
+  const problems: string[] = [];
+  const declaration = components.some((each) => each === name) ? entryFiles[file] : undefined;
+  if (declaration !== undefined && !code.includes(declaration)) problems.push(`${path}: must contain "${declaration}"`);
+  const [state] = /(?:^|\/)main\.ts$/u.test(file) ? [] : (processState.exec(code) ?? []);
+  if (state !== undefined) problems.push(`${path}: only main.ts may use ${state}`);
+  const [system] = mayUseSystem.has(key) ? [] : (systemTimeOrRandomness.exec(code) ?? []);
+  if (system !== undefined)
+    problems.push(`${path}: use the Environment instead of ${system}, or list the file in scripts/component-rules.ts`);
+  return problems;
+}
