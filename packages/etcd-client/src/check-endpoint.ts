@@ -4,14 +4,14 @@ import { encodeRangeRequest, type EtcdErrorCode } from '@naru/etcd';
 import { untrustedServerCodes, type EtcdTls } from './endpoints.ts';
 import { errorOfText, isHttp2Answer } from './wire-error.ts';
 
-/** How long an endpoint may take to answer. */
+/** Timeout for checking one endpoint. */
 const CHECK_TIMEOUT_MS = 5000;
-/** The answer is one empty range or an error. */
+/** Maximum response size. The expected response is an empty range or an error. */
 const ANSWER_BYTES_MAX = 64 * 1024;
 
-/** Why a client cannot use an endpoint. */
+/** The reason a client cannot use an endpoint. */
 export interface EndpointProblem {
-  /** `unreachable`, `unavailable` and `learner` may pass by themselves; the others need a change of configuration. */
+  /** `unreachable`, `unavailable` and `learner` may be transient. The others require a configuration change. */
   readonly cause:
     | 'unreachable'
     | 'unavailable'
@@ -27,7 +27,7 @@ export interface EndpointProblem {
 
 interface CheckOptions {
   readonly tls?: EtcdTls | undefined;
-  /** The keys that the client will use. Default `/registry`. */
+  /** The key prefix that the client will use. Default `/registry`. */
   readonly prefix?: string | undefined;
   readonly signal?: AbortSignal | undefined;
 }
@@ -41,8 +41,8 @@ const grpcOnly: EndpointProblem = {
 };
 
 /**
- * Makes one linearizable read through the endpoint's JSON gateway. Resolves within CHECK_TIMEOUT_MS, to undefined if the read
- * worked. Rejects only with the signal's reason.
+ * Checks an endpoint with one linearizable read through its JSON gateway. Resolves within CHECK_TIMEOUT_MS, to undefined if the
+ * read succeeded. Rejects only with the signal's reason.
  */
 export async function checkEndpoint(url: string, options: CheckOptions = {}): Promise<EndpointProblem | undefined> {
   const { tls = {}, prefix = '/registry', signal } = options;
@@ -90,7 +90,7 @@ function problemOfAnswer(statusCode: number, text: string, prefix: string): Endp
       cause: 'unauthorized',
       message: `the store has authentication enabled and refuses this client (${message}). On kv-raft, set --client-cert-auth and use an --etcd-certfile whose common name is a user with read and write access to ${prefix}, such as root. On etcd, run 'etcdctl auth disable'`,
     };
-  // The gateway is a gRPC client of its own server, and presents the server's certificate.
+  // etcd's gateway is a gRPC client of its own server, and presents the serving certificate as its client certificate.
   if (/\b(?:tls|x509|transport): |connection (?:closed|reset)|broken pipe/u.test(message))
     return {
       cause: 'tls',

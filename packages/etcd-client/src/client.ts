@@ -32,34 +32,34 @@ export interface EtcdClientOptions {
   /** The members' client URLs, such as `https://127.0.0.1:2379`. */
   readonly endpoints: readonly string[];
   readonly tls?: EtcdTls | undefined;
-  /** Connections per endpoint for requests; watches have their own. Default 64. */
+  /** Maximum connections per endpoint for unary requests. Each watch stream has its own connection. Default 64. */
   readonly connectionsMax?: number | undefined;
-  /** How long one request may wait for its answer, per endpoint. Default 10 s: longer than the server's own limit of 7 s. */
+  /** Response timeout for each attempt of a request. Default 10 s, which exceeds the server's own 7 s timeout. */
   readonly requestTimeoutMs?: number | undefined;
-  /** Picks the first endpoint. Default Math.random. */
+  /** The random source for choosing the initial endpoint. Default Math.random. */
   readonly random?: (() => number) | undefined;
 }
 
 export interface CallOptions {
   readonly signal?: AbortSignal | undefined;
-  /** A larger response body is aborted; see `isResponseTooLarge`. Default for a range of keys: 500 MiB. */
+  /** Aborts a response whose body is larger; see `isResponseTooLarge`. Default: 500 MiB for a multi-key range, otherwise none. */
   readonly responseBytesMax?: number | undefined;
 }
 
 export interface WatchOptions extends Pick<CallOptions, 'signal'> {
-  /** A quiet stream is probed with a progress request after this time, and given up after twice of it. Default 10 s. */
+  /** An idle stream sends a progress request after this time, and fails after twice this time. Default 10 s. */
   readonly keepAliveMs?: number | undefined;
 }
 
 export interface MemberCount {
   readonly members: number;
-  /** Members that do not answer. */
+  /** Number of members that do not respond. */
   readonly down: number;
-  /** Whether any member knows of a leader. */
+  /** Whether any member reports a leader. */
   readonly hasLeader: boolean;
 }
 
-/** What a request may do when its answer is lost: a read goes to the next endpoint, a write's fate is unknown. */
+/** Decides how a lost response is handled: a read is retried on the next endpoint, and a write fails with `unknownFate`. */
 type Effect = 'read' | 'write';
 
 const CONNECTIONS_MAX = 64;
@@ -67,7 +67,7 @@ const REQUEST_TIMEOUT_MS = 10_000;
 /** A response is parsed as one string, and V8's longest is just under 512 MiB. */
 const RANGE_RESPONSE_BYTES_MAX = 500 * 1024 * 1024;
 
-/** Answers to a write that leave open whether it was applied. */
+/** Errors after which a write may or may not have been applied. */
 const fateUnknown: ReadonlySet<EtcdErrorCode> = new Set([
   'timeout',
   'timeoutDueToLeaderFail',
@@ -77,9 +77,9 @@ const fateUnknown: ReadonlySet<EtcdErrorCode> = new Set([
 ]);
 
 /**
- * An etcd v3 client over the JSON gateway. Calls reject with an EtcdError, or with the signal's reason. A connection that
- * cannot be made sends any call to the next endpoint; a lost answer does so for reads only: a write whose fate is
- * unknown rejects with code `unknownFate` and is never sent twice.
+ * An etcd v3 client for the JSON gateway. Calls reject with an EtcdError or the signal's reason. If a connection cannot be
+ * established, any call fails over to the next endpoint. If a response is lost, only reads do: a write rejects with code
+ * `unknownFate` and is never resent.
  */
 export class EtcdClient implements AsyncDisposable {
   readonly #endpoints: Endpoints;
@@ -123,9 +123,9 @@ export class EtcdClient implements AsyncDisposable {
   }
 
   /**
-   * Opens a stream with one watch; iterate over it for the responses, the first of which has `created`. It ends without
-   * an error only when `signal` aborts or it is disposed of; a lost connection throws `unavailable`: watch again from
-   * the last revision seen plus one.
+   * Opens a stream with one watch. Iterate over it for the responses; the first has `created` set. The iteration ends normally
+   * only when `signal` aborts or the stream is disposed of. A lost connection throws `unavailable`, and the caller should watch
+   * again from the last seen revision plus one.
    */
   watch(request: WatchCreateRequest, options: WatchOptions = {}): WatchStream {
     const stream = new WatchStream(this.#endpoints, request, {
@@ -146,7 +146,7 @@ export class EtcdClient implements AsyncDisposable {
     return etcd.decodeHeaderResponse(await this.#call('/v3/lease/revoke', body, 'write', options));
   }
 
-  /** Renews the lease once. A `ttl` of 0 says that it is gone. */
+  /** Renews the lease once. A `ttl` of 0 in the response means that the lease does not exist. */
   async leaseKeepAlive(id: bigint, options: CallOptions = {}): Promise<LeaseKeepAliveResponse> {
     const answer = await this.#call('/v3/lease/keepalive', etcd.encodeLeaseRequest({ id }), 'read', options);
     return etcd.decodeLeaseKeepAliveResponse(answer);
@@ -164,7 +164,7 @@ export class EtcdClient implements AsyncDisposable {
     return etcd.decodeLeaseLeasesResponse(await this.#call('/v3/lease/leases', '{}', 'read', options));
   }
 
-  /** The state of whichever member answers. */
+  /** Returns the status of the first member that responds. */
   async status(options: CallOptions = {}): Promise<StatusResponse> {
     return etcd.decodeStatusResponse(await this.#call('/v3/maintenance/status', '{}', 'read', options));
   }
@@ -195,7 +195,7 @@ export class EtcdClient implements AsyncDisposable {
         if (options.signal?.aborted === true) throw options.signal.reason;
         if (isEtcdError(error)) {
           const lost = fateUnknown.has(error.code);
-          // A member that is cut off from the others answers so for ever.
+          // A partitioned member would return these errors indefinitely, so move to the next endpoint.
           if (error.code === 'noLeader' || (lost && error.code !== 'leaderChanged')) this.#endpoints.markFailed(index);
           if (effect === 'write' && lost)
             throw new EtcdError('unknownFate', { message: unknownFateMessage(error.message), cause: error });
@@ -239,7 +239,7 @@ function unknownFateMessage(reason: string): string {
   return `etcdclient: the outcome of the write is unknown, it may or may not have been applied: ${reason}`;
 }
 
-/** The message in a unary answer, or the last one of a streamed answer. */
+/** Parses a gateway response body, and unwraps the `result` of a streaming method. @throws EtcdError for an error response */
 function parseAnswer(text: string, statusCode: number): unknown {
   let value: unknown;
   try {

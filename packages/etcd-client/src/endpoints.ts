@@ -4,12 +4,12 @@ import { EtcdError } from '@naru/etcd';
 import { SilenceWatch } from './silence-watch.ts';
 import { EndpointRefusal, isHttp2Answer } from './wire-error.ts';
 
-/** `cert` and `key` are the client's own, for mutual TLS. */
+/** The client's TLS settings. `cert` and `key` are the client certificate, for mutual TLS. */
 export type EtcdTls = TlsMaterial | DynamicTls;
 
 /** How long a TCP and TLS handshake may take before the next endpoint is tried. */
 const CONNECT_TIMEOUT_MS = 2000;
-/** How long a member may take to say that it is there while requests wait for it. */
+/** Timeout for the status probe that checks whether a member is responsive. */
 const HUNG_MS = 3000;
 
 /** Errors of a TLS handshake in which the server's certificate was rejected. */
@@ -22,7 +22,7 @@ export const untrustedServerCodes: ReadonlySet<string> = new Set([
   'ERR_TLS_CERT_ALTNAME_INVALID',
 ]);
 
-/** Errors of a connection that was never made: nothing was sent, so even a write may go to another endpoint. */
+/** Errors from establishing a connection. Nothing was sent, so even a write can be retried on another endpoint. */
 const notConnected: ReadonlySet<string> = new Set([
   'ECONNREFUSED',
   'ENOTFOUND',
@@ -34,7 +34,7 @@ const notConnected: ReadonlySet<string> = new Set([
   ...untrustedServerCodes,
 ]);
 
-/** True when `error` says that the request never reached the store: no connection was made, or the endpoint refuses all requests. */
+/** True if the store never processed the request: no connection was established, or the endpoint refuses all requests. */
 export function isNotConnected(error: unknown): boolean {
   if (error instanceof EndpointRefusal || isHttp2Answer(error)) return true;
   return error instanceof Error && notConnected.has(String((error as NodeJS.ErrnoException).code));
@@ -45,13 +45,13 @@ type MemberState = 'serving' | 'leaderless' | 'silent';
 interface EndpointsOptions {
   readonly urls: readonly string[];
   readonly tls?: EtcdTls | undefined;
-  /** Connections kept to one endpoint. */
+  /** Maximum pooled connections per endpoint. */
   readonly connectionsMax: number;
 }
 
 /**
- * The members' client URLs, one keep-alive pool each, and which of them is in use. All calls go to one endpoint until it
- * fails: connections stay warm and a member that is down costs one attempt, not one in three.
+ * The members' client URLs, each with a keep-alive pool. All calls use one endpoint until it fails. That keeps connections warm,
+ * and a member that is down costs one failed attempt, rather than one per round-robin cycle.
  */
 export class Endpoints implements AsyncDisposable {
   readonly urls: readonly string[];
@@ -75,12 +75,15 @@ export class Endpoints implements AsyncDisposable {
     this.#current = Math.floor(random() * this.urls.length);
   }
 
-  /** How connections are made that begin now. */
+  /** undici's options for a new connection, with the current TLS material. */
   get connect(): Readonly<Record<string, unknown>> {
     return { timeout: CONNECT_TIMEOUT_MS, lookup: this.#lookup, ...this.#tls.current };
   }
 
-  /** A member without a leader is worth waiting for during an election, but not once another member has one: then it is cut off. */
+  /**
+   * Whether to keep waiting for a member. A leaderless member may just be in an election, but it is partitioned if another member
+   * has a leader.
+   */
   async #isThere(url: string): Promise<boolean> {
     const state = await this.#stateOf(url);
     if (state !== 'leaderless') return state === 'serving';
@@ -91,12 +94,12 @@ export class Endpoints implements AsyncDisposable {
     });
   }
 
-  /** The state of each member, in the order of `urls`. */
+  /** Probes each member, and returns their states in the order of `urls`. */
   async states(): Promise<readonly MemberState[]> {
     return await Promise.all(this.urls.map(async (url) => await this.#stateOf(url)));
   }
 
-  /** Over a connection of its own: those of the pool may all be waiting. */
+  /** Probes a member's status over a new connection, because all pooled connections may be busy. */
   async #stateOf(url: string): Promise<MemberState> {
     const client = new Client(url, { connect: this.connect });
     try {
@@ -117,7 +120,7 @@ export class Endpoints implements AsyncDisposable {
     }
   }
 
-  /** The indexes of all endpoints, the one in use first. */
+  /** Yields the indexes of all endpoints in failover order, starting with the current one. */
   *order(): Generator<number> {
     const first = this.#current;
     for (let i = 0; i < this.urls.length; i++) yield (first + i) % this.urls.length;
@@ -135,7 +138,7 @@ export class Endpoints implements AsyncDisposable {
     return silence;
   }
 
-  /** Moves on from an endpoint that failed, unless another call has done so already. */
+  /** Fails over from this endpoint to the next, unless another call already has. */
   markFailed(index: number): void {
     if (this.#current === index) this.#current = (index + 1) % this.urls.length;
   }

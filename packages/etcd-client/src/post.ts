@@ -6,9 +6,9 @@ interface Post {
   readonly path: string;
   readonly body: string;
   readonly signal: AbortSignal | undefined;
-  /** How long the answer's head, and then each part of its body, may take. */
+  /** Timeout for the response headers, and then for each chunk of the body. */
   readonly timeoutMs: number;
-  /** Hears that the request waits, and may end it. */
+  /** Tracks the pending request, and cancels it if the member is unresponsive. */
   readonly silence: SilenceWatch;
 }
 
@@ -20,9 +20,9 @@ interface Answer {
 const headers = ['content-type', 'application/json'];
 
 /**
- * Posts JSON and reads the whole answer. It takes the answer from the dispatcher as it comes: `request`, with a stream for
- * each body, costs twice the CPU.
- * @throws what the dispatcher does, an EndpointRefusal, or the signal's reason.
+ * Posts JSON and buffers the response. It calls `dispatch` directly, because undici's `request` creates a stream for each body
+ * and takes twice the CPU.
+ * @throws the dispatcher's error, an EndpointRefusal, or the signal's reason
  */
 export async function post(dispatcher: Dispatcher, { path, body, signal, timeoutMs, silence }: Post): Promise<Answer> {
   const options = {

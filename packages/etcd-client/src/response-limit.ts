@@ -1,9 +1,9 @@
 import { EtcdError, isEtcdError } from '@naru/etcd';
 import type { Dispatcher } from 'undici';
 
-/** Whether a response was refused for its size, by this client or by the server. A smaller request may succeed. */
+/** Whether this client or the server rejected a response as too large. A smaller request may succeed. */
 export function isResponseTooLarge(error: unknown): boolean {
-  // gRPC has no code of its own for this.
+  // gRPC has no dedicated status code for an oversized message, so match the text too.
   return isEtcdError(error) && error.grpcCode === 'ResourceExhausted' && error.message.includes('larger than max');
 }
 

@@ -1,12 +1,12 @@
-/** A member that answers nothing for this long is asked whether it is there. */
+/** A member is probed after it has completed none of its pending requests for this long. */
 const SILENT_MS = 1000;
 
-/** Ends a request; it rejects with the reason. */
+/** Cancels a pending request, which rejects with `reason`. */
 type Cancel = (reason: Error) => void;
 
 /**
- * Finds out whether a member hangs while requests wait for it. Some take long by their nature, so silence alone says nothing: one
- * question for all of them, which any member answers at once, does.
+ * Detects an unresponsive member and cancels its pending requests. Some requests are legitimately slow, so a delay alone proves
+ * nothing. It triggers a single probe, which a healthy member answers immediately.
  */
 export class SilenceWatch {
   readonly #isThere: () => Promise<boolean>;

@@ -9,7 +9,7 @@ import { decodeWatchResponse } from '@naru/etcd';
 import { errorOf, errorOfText, refusalOf } from './wire-error.ts';
 
 const KEEP_ALIVE_MS = 10_000;
-/** The largest response line that is read: a revision's events with previous values, base64. */
+/** Maximum size of a response line, which can hold a whole revision's events and previous values in base64. */
 const LINE_BYTES_MAX = 256 * 1024 * 1024;
 const NEWLINE = 0x0a;
 
@@ -20,22 +20,22 @@ interface WatchStreamOptions {
 }
 
 /**
- * One watch stream: a connection of its own, requests going up as JSON messages in one streaming body while responses come
- * down as lines. It can carry many watches (`create`). Iterate over it once; the iteration is the backpressure.
+ * A watch stream on a dedicated connection. Requests are JSON messages in a streaming request body, and responses are JSON lines.
+ * One stream can carry many watches (`create`). Iterate over it only once; a slow consumer applies backpressure.
  *
- * The answer to `requestProgress` has `watchId` -1. On kv-raft its revision is safe: all events up to it were sent before.
- * etcd before 3.4.25 answers at once, even while events are still on their way.
+ * The response to `requestProgress` has `watchId` -1. kv-raft sends it after all events up to its revision. etcd before 3.4.25
+ * responds immediately, even while earlier events are still pending.
  */
 export class WatchStream implements AsyncIterable<WatchResponse>, Disposable {
   readonly #endpoints: Endpoints;
   readonly #options: WatchStreamOptions;
   #upload = new PassThrough();
-  /** What was asked before the stream was open, for the next endpoint if one refuses. */
+  /** Requests made before the stream opened, which are resent if it fails over to another endpoint. */
   #unsent: string[] | undefined = [];
   readonly #abort = new AbortController();
   readonly #onAbort = (): void => this.close();
   #lastReceived = 0;
-  /** False while the consumer is busy: then silence is its own doing. */
+  /** False while the consumer is processing a response. That time does not count toward the keepalive timeout. */
   #reading = true;
 
   constructor(endpoints: Endpoints, request: WatchCreateRequest, options: WatchStreamOptions) {
@@ -51,12 +51,12 @@ export class WatchStream implements AsyncIterable<WatchResponse>, Disposable {
     this.#send({ createRequest: request });
   }
 
-  /** Ends one watch; its last response has `canceled`. */
+  /** Cancels one watch. Its last response has `canceled` set. */
   cancel(watchId: number): void {
     this.#send({ cancelRequest: { watchId } });
   }
 
-  /** Asks for a response that tells how far all watches of this stream have come. */
+  /** Requests a progress notification with the revision that all watches on this stream have reached. */
   requestProgress(): void {
     this.#send({ progressRequest: {} });
   }
@@ -92,7 +92,7 @@ export class WatchStream implements AsyncIterable<WatchResponse>, Disposable {
       if (!this.#abort.signal.aborted) throw new Error('the server closed the stream');
     } catch (error) {
       if (this.#abort.signal.aborted) return;
-      // Whatever ends a stream, another member is the better one for the next.
+      // After any stream failure, prefer another member for the next watch.
       if (endpoint !== undefined) this.#endpoints.markFailed(endpoint);
       if (error instanceof EtcdError && error.code !== 'unknown') throw error;
       const reason = error instanceof Error ? error.message : String(error);
@@ -135,10 +135,10 @@ export class WatchStream implements AsyncIterable<WatchResponse>, Disposable {
         const answer = await client.request({
           method: 'POST',
           path: '/v3/watch',
-          // A member without a leader hears of nothing new: it is to end the stream, and another one is asked.
+          // Require a leader, so that a partitioned member closes the stream and the caller can fail over.
           headers: { 'content-type': 'application/json', 'grpc-metadata-hasleader': 'true' },
           body: this.#upload,
-          // Without `connection: close` a Go server waits for the end of the body before it answers.
+          // Sends `connection: close`. Without it, a Go server waits for the end of the request body before responding.
           reset: true,
           signal: this.#abort.signal,
         });
@@ -179,7 +179,7 @@ export class WatchStream implements AsyncIterable<WatchResponse>, Disposable {
   }
 }
 
-/** Splits a stream into lines. Calls `onReading` with true before it waits for a chunk and with false after it came. */
+/** Splits a stream into lines. Calls `onReading(true)` before waiting for the next chunk, and `onReading(false)` on arrival. */
 async function* linesOf(body: AsyncIterable<Buffer>, onReading: (reading: boolean) => void): AsyncGenerator<Buffer> {
   let parts: Buffer[] = [];
   let length = 0;

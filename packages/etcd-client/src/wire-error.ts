@@ -1,6 +1,6 @@
 import { EtcdError } from '@naru/etcd';
 
-/** The error in a unary (`{error, code, message}`) or streamed (`{error: {grpc_code, message}}`) answer. */
+/** Converts a unary (`{error, code, message}`) or streaming (`{error: {grpc_code, message}}`) error body to an EtcdError. */
 export function errorOf(value: unknown, statusCode: number): EtcdError {
   let source = (typeof value === 'object' && value !== null ? value : {}) as Record<string, unknown>;
   if (typeof source.error === 'object' && source.error !== null) source = source.error as Record<string, unknown>;
@@ -11,7 +11,7 @@ export function errorOf(value: unknown, statusCode: number): EtcdError {
   return EtcdError.fromWire(code, message);
 }
 
-/** The same for a body that may not be JSON. */
+/** Like `errorOf`, for a raw body that may not be JSON. */
 export function errorOfText(text: string, statusCode: number): EtcdError {
   try {
     return errorOf(JSON.parse(text), statusCode);
@@ -20,12 +20,12 @@ export function errorOfText(text: string, statusCode: number): EtcdError {
   }
 }
 
-/** An endpoint refused a request without looking at it, so another endpoint may get it, even if it is a write. */
+/** An endpoint rejected a request without processing it, so even a write can be retried on another endpoint. */
 export class EndpointRefusal extends Error {
   override readonly name = 'EndpointRefusal';
 }
 
-/** The refusal in an answer from a learner, or from a port without a usable JSON gateway. */
+/** Returns an EndpointRefusal if the response is from a learner, or from a port without a JSON gateway. */
 export function refusalOf(text: string, statusCode: number): EndpointRefusal | undefined {
   if (statusCode < 400) return undefined;
   const { code, message } = errorOfText(text, statusCode);

@@ -476,7 +476,7 @@ export class Member<R> implements Consensus<R> {
     }
   }
 
-  /** Stops the member permanently after a fatal error, because its state can no longer be trusted. */
+  /** Stops the member permanently, after a fatal error or its removal from the cluster, and rejects all pending requests. */
   #failWith(error: unknown): void {
     if (this.#isStopped) return;
     assert(error !== undefined, 'a failure must have a cause');

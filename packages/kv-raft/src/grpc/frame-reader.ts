@@ -15,17 +15,17 @@ export class FrameReader {
   #needed = HEAD_BYTES;
   #headRead = false;
 
-  /** A message of more than `bytesMax` bytes is an error, told before it is read. */
+  /** `bytesMax` limits the message size. An oversized message is rejected by its header, before its body is buffered. */
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
   }
 
-  /** True between two messages. */
+  /** True unless a message is partially read. */
   get idle(): boolean {
     return this.#length === 0;
   }
 
-  /** @throws EtcdError for compressed and too large messages */
+  /** Yields the messages that `chunk` completes. @throws EtcdError for a compressed or oversized message */
   *push(chunk: Buffer): Generator<Buffer, void, undefined> {
     this.#parts.push(chunk);
     this.#length += chunk.length;
@@ -60,7 +60,7 @@ export class FrameReader {
   }
 }
 
-/** The head of a message that is the parts joined. */
+/** Builds the 5-byte gRPC frame header for a message that is the concatenation of `parts`. */
 export function messageHead(parts: readonly Uint8Array[]): Buffer {
   let length = 0;
   for (const part of parts) length += part.length;
