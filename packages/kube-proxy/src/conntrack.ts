@@ -6,7 +6,7 @@ import type { StaleFlows } from './plan/stale-flows.ts';
 const run = promisify(execFile);
 
 /** Makes the kernel forget flows, so that their next datagram goes where the rules now say. */
-export async function forgetFlows(flows: readonly StaleFlows[], logger: Logger): Promise<void> {
+export async function deleteConntrackEntries(flows: readonly StaleFlows[], logger: Logger): Promise<void> {
   for (const { address, port, endpoint } of flows) {
     const family = (address ?? endpoint ?? '').includes(':') ? 'ipv6' : 'ipv4';
     const args = ['-D', '-f', family, '-p', 'udp', '--orig-port-dst', String(port)];

@@ -1,6 +1,6 @@
 import { runMain } from '@naru/component';
 import { flags, toOptions } from './flags.ts';
-import { removeModes, start } from './server.ts';
+import { cleanUpAllModes, start } from './server.ts';
 
 void runMain({
   name: 'kube-proxy',
@@ -8,7 +8,7 @@ void runMain({
   flags,
   async start(values, environment) {
     if (values.cleanup) {
-      await removeModes();
+      await cleanUpAllModes();
       process.exit(0);
     }
     return await start(await toOptions(values, environment), environment);

@@ -43,7 +43,7 @@ async function nextHop(address: string): Promise<string> {
 export class NodeRoutes implements AsyncDisposable {
   readonly #options: NodeRoutesOptions;
   readonly #nodes: Informer<Node>;
-  readonly #made = new Map<string, string>();
+  readonly #installed = new Map<string, string>();
   #wanted: readonly Route[] = [];
   #running = false;
   #lastSync: Promise<void> | undefined;
@@ -92,16 +92,16 @@ export class NodeRoutes implements AsyncDisposable {
   /** What is to be done, by the newest state of the nodes. */
   #steps(): readonly (() => Promise<void>)[] {
     const wanted = new Map(this.#wanted.map(({ podCIDR, node }) => [podCIDR, node]));
-    const due = [...wanted].filter(([podCIDR, node]) => this.#made.get(podCIDR) !== node);
-    const gone = [...this.#made.keys()].filter((podCIDR) => !wanted.has(podCIDR));
+    const due = [...wanted].filter(([podCIDR, node]) => this.#installed.get(podCIDR) !== node);
+    const gone = [...this.#installed.keys()].filter((podCIDR) => !wanted.has(podCIDR));
     return [
       ...due.map(([podCIDR, node]) => async (): Promise<void> => {
         await setRoute({ cidr: podCIDR, via: await nextHop(node) });
-        this.#made.set(podCIDR, node);
+        this.#installed.set(podCIDR, node);
       }),
       ...gone.map((podCIDR) => async (): Promise<void> => {
         await removeRoutes(podCIDR);
-        this.#made.delete(podCIDR);
+        this.#installed.delete(podCIDR);
       }),
     ];
   }

@@ -96,7 +96,7 @@ export class Proxier {
     };
     this.#slices.addHandlers({ added: sliceChanged, updated: sliceChanged, deleted: sliceChanged });
     const nodeChanged = (node: Node, old?: Node): void => {
-      if (old !== undefined && nodeMatters(node) === nodeMatters(old)) return;
+      if (old !== undefined && nodeFingerprint(node) === nodeFingerprint(old)) return;
       for (const service of this.#services.list()) this.#mark(keyOf(service));
     };
     this.#nodes.addHandlers({
@@ -176,7 +176,7 @@ function internalIPs(node: Node | undefined): readonly string[] {
 }
 
 /** What of the own Node decides about listeners. */
-function nodeMatters(node: Node): string {
+function nodeFingerprint(node: Node): string {
   return JSON.stringify([node.metadata.labels?.[wellKnownLabels.zone], internalIPs(node)]);
 }
 

@@ -1,6 +1,6 @@
 import { backoffMs, type Clock, type Logger } from '@naru/component';
 import type { ProxyMetrics } from './metrics.ts';
-import { forgetFlows } from './conntrack.ts';
+import { deleteConntrackEntries } from './conntrack.ts';
 import type { StaleFlows } from './plan/stale-flows.ts';
 
 const RETRY = { baseMs: 250, maxMs: 30_000 } as const;
@@ -33,7 +33,7 @@ export class RuleWriter implements AsyncDisposable {
   }
 
   /** Flows that the kernel is to forget once the rules have changed: until then, clients would be led to the same place again. */
-  forget(flows: readonly StaleFlows[]): void {
+  queueStaleFlows(flows: readonly StaleFlows[]): void {
     this.#flows.push(...flows);
   }
 
@@ -61,7 +61,7 @@ export class RuleWriter implements AsyncDisposable {
       try {
         await write();
         this.#failures = 0;
-        await forgetFlows(flows, logger);
+        await deleteConntrackEntries(flows, logger);
       } catch (error) {
         metrics.syncFailures.inc();
         logger.warn({ err: error }, 'failed to sync rules, retrying with a full sync');

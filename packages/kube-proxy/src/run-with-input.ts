@@ -7,7 +7,7 @@ export async function runWithInput(program: string, args: readonly string[], inp
   const child = spawn(program, args, { stdio: ['pipe', 'ignore', 'pipe'] });
   child.stdin.on('error', () => undefined);
   child.stdin.end(input);
-  const [said, [code]] = await Promise.all([text(child.stderr), once(child, 'close')]);
-  if (code !== 0) throw new Error(`${program}: exit status ${String(code)}: ${said.trim()}`);
-  return said.trim();
+  const [stderr, [code]] = await Promise.all([text(child.stderr), once(child, 'close')]);
+  if (code !== 0) throw new Error(`${program}: exit status ${String(code)}: ${stderr.trim()}`);
+  return stderr.trim();
 }

@@ -18,7 +18,7 @@ import { ProxyMetrics } from './metrics.ts';
 import { detectMode, policyObstacle } from './mode-detection.ts';
 import type { NodePortAddresses } from './node-addresses.ts';
 import { PolicyEnforcer } from './network-policy/policy-enforcer.ts';
-import { noticePolicies } from './network-policy/policy-notices.ts';
+import { warnOfUnenforcedPolicies } from './network-policy/policy-warnings.ts';
 import { NftablesProxier, type NftablesProxierOptions } from './nftables/nftables-proxier.ts';
 import { Nft } from './nftables/nft.ts';
 import { NodeRoutes } from './node-routes.ts';
@@ -125,7 +125,7 @@ export async function start(options: ProxyOptions, environment: Environment): Pr
     cleanup.use(new NodeRoutes({ informers, nodeName, clock, logger })).attach(stop.signal);
   const { signal: stopped } = stop;
   const warnOfPolicies = (reason: string): void =>
-    noticePolicies({ informers, recorder, nodeName, reason, signal: stopped });
+    warnOfUnenforcedPolicies({ informers, recorder, nodeName, reason, signal: stopped });
   if (options.networkPolicies === 'enforce') {
     const reason = detected === undefined ? undefined : await policyObstacle(detected.kind);
     if (reason === undefined)
@@ -172,7 +172,7 @@ async function removeOtherModes(kind: ModeOptions['kind'], iptables: Iptables): 
 }
 
 /** Removes all that any mode has left in the kernel, and what NetworkPolicies forbid. */
-export async function removeModes(): Promise<void> {
+export async function cleanUpAllModes(): Promise<void> {
   const iptables = new Iptables();
   const nft = new Nft();
   // Where root cannot use nftables, there are no such rules to remove. Other users get nft's error.

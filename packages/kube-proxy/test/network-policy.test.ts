@@ -1,6 +1,6 @@
 import t from 'tap';
 import type { NetworkPolicy, Pod, Stored } from '@naru/api';
-import { planNetworkPolicies, type PolicyWorld } from '../src/plan/network-policy.ts';
+import { planNetworkPolicies, type PolicyInput } from '../src/plan/network-policy.ts';
 
 const pod = (name: string, ip: string, spec: Partial<NonNullable<Pod['spec']>> = {}, phase = 'Running'): Pod => ({
   apiVersion: 'v1',
@@ -17,7 +17,7 @@ const policy = (spec: object): Stored<NetworkPolicy> => ({
   spec: { podSelector: { matchLabels: { app: 'a' } }, policyTypes: ['Ingress'], ...spec },
 });
 
-const world = (policies: readonly Stored<NetworkPolicy>[], more: Partial<PolicyWorld> = {}): PolicyWorld => ({
+const world = (policies: readonly Stored<NetworkPolicy>[], more: Partial<PolicyInput> = {}): PolicyInput => ({
   nodeName: 'n1',
   policies,
   pods: [
@@ -32,7 +32,7 @@ const world = (policies: readonly Stored<NetworkPolicy>[], more: Partial<PolicyW
 });
 
 /** The chains of policies, and which pods have some. */
-const rules = (all: PolicyWorld, family: 'IPv4' | 'IPv6' = 'IPv4'): readonly string[] =>
+const rules = (all: PolicyInput, family: 'IPv4' | 'IPv6' = 'IPv4'): readonly string[] =>
   planNetworkPolicies(all, family).flatMap((command) => {
     const [, rule] = /^add rule \S+ \S+ (policy-.*?)(?: comment .*)?$/u.exec(command) ?? [];
     const [, pods] = /^add map \S+ \S+ (.*) \{.*elements = \{ (?:.*) \}/u.exec(command) ?? [];

@@ -53,7 +53,7 @@ export class IptablesProxier implements ProxyMode, AsyncDisposable {
     nodePortAddresses: readonly string[],
   ): Promise<void> {
     for (const [service, ports] of changes) {
-      this.#writer.forget(staleFlows(this.#ports.get(service) ?? [], ports));
+      this.#writer.queueStaleFlows(staleFlows(this.#ports.get(service) ?? [], ports));
       if (ports.length === 0) this.#ports.delete(service);
       else this.#ports.set(service, ports);
       for (const family of families)

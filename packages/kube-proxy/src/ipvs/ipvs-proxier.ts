@@ -71,7 +71,7 @@ export class IpvsProxier implements ProxyMode, AsyncDisposable {
     const portsOf = (service: string): readonly ServicePortPlan[] =>
       (this.#services.get(service) ?? []).map(({ port }) => port);
     for (const [service, ports] of changes) {
-      this.#writer.forget(staleFlows(portsOf(service), ports));
+      this.#writer.queueStaleFlows(staleFlows(portsOf(service), ports));
       if (ports.length === 0) this.#services.delete(service);
       else this.#services.set(service, this.#plan(ports, nodeAddresses));
     }

@@ -52,12 +52,12 @@ export class Ipvs {
     ] as const)
       await run(program, [version]).catch((error: unknown) => {
         const { code, stderr = '' } = error as { readonly code?: unknown; readonly stderr?: string };
-        const [said = ''] = stderr.trim().split('\n').slice(-1);
+        const [message = ''] = stderr.trim().split('\n').slice(-1);
         const lacks =
           code === 'ENOENT'
             ? `${program}, which is not installed or not in PATH`
             : 'root and a kernel with IPVS support';
-        throw new UsageError(`--proxy-mode=ipvs requires ${lacks}${said === '' ? '' : ` (${said})`}`);
+        throw new UsageError(`--proxy-mode=ipvs requires ${lacks}${message === '' ? '' : ` (${message})`}`);
       });
     await this.#addInterface();
     for (const [name, value] of Object.entries({ ...sysctls, ...(settings.strictARP ? strictARP : {}) }))
@@ -94,8 +94,8 @@ export class Ipvs {
   async restoreServers(lines: readonly string[]): Promise<void> {
     if (lines.length === 0) return;
     // It ends with 0 whatever happens.
-    const said = await runWithInput('ipvsadm', ['--restore'], textOf(lines));
-    if (said !== '') throw new Error(`ipvsadm: ${said}`);
+    const message = await runWithInput('ipvsadm', ['--restore'], textOf(lines));
+    if (message !== '') throw new Error(`ipvsadm: ${message}`);
   }
 
   /** Makes these the addresses of Services that the node has. */
@@ -105,12 +105,12 @@ export class Ipvs {
     const [link] = JSON.parse(stdout) as readonly {
       readonly addr_info?: readonly { readonly local: string; readonly scope: string }[];
     }[];
-    const there = new Set((link?.addr_info ?? []).filter(({ scope }) => scope !== 'link').map(({ local }) => local));
+    const existing = new Set((link?.addr_info ?? []).filter(({ scope }) => scope !== 'link').map(({ local }) => local));
     const lineOf = (command: string, address: string): string =>
       `address ${command} ${address}/${address.includes(':') ? '128' : '32'} dev ${INTERFACE}`;
     const lines = [
-      ...[...wanted.difference(there)].map((each) => lineOf('add', each)),
-      ...[...there.difference(wanted)].map((each) => lineOf('delete', each)),
+      ...[...wanted.difference(existing)].map((each) => lineOf('add', each)),
+      ...[...existing.difference(wanted)].map((each) => lineOf('delete', each)),
     ];
     if (lines.length > 0) await runWithInput('ip', ['-batch', '-'], textOf(lines));
   }
@@ -121,11 +121,11 @@ export class Ipvs {
     // A set cannot go while rules look into it.
     await iptables.removeAll();
     await run('ipvsadm', ['--clear']);
-    const there = new Set(await linesOf('ipset', 'list', '-name'));
+    const existing = new Set(await linesOf('ipset', 'list', '-name'));
     for (const family of ['IPv4', 'IPv6'] as const)
       for (const name of Object.keys(ipsets) as readonly IpsetName[]) {
         const set = ipsetOf(family, name);
-        if (there.has(set)) await run('ipset', ['destroy', set]);
+        if (existing.has(set)) await run('ipset', ['destroy', set]);
       }
     await run('ip', ['link', 'delete', INTERFACE]);
   }

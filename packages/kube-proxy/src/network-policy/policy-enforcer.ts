@@ -16,13 +16,13 @@ import type { Cancel, Clock, Logger } from '@naru/component';
 import type { ProxyMetrics } from '../metrics.ts';
 import type { Nft } from '../nftables/nft.ts';
 import type { IPFamily } from '../plan/endpoints.ts';
-import { planNetworkPolicies, removePolicyTable, type PolicyWorld } from '../plan/network-policy.ts';
+import { planNetworkPolicies, removePolicyTable, type PolicyInput } from '../plan/network-policy.ts';
 import { RuleWriter } from '../rule-writer.ts';
 
 const families = ['IPv4', 'IPv6'] as const satisfies readonly IPFamily[];
 /** Changes that come together are carried out together; planning takes at most a tenth of the time. */
-const PAUSE_MS = 50;
-const PAUSE_FACTOR = 10;
+const DEBOUNCE_MS = 50;
+const DEBOUNCE_FACTOR = 10;
 /** How often it is looked whether the rules are still there: others may have flushed all there is. */
 const CHECK_MS = 30_000;
 
@@ -44,11 +44,11 @@ export class PolicyEnforcer implements AsyncDisposable {
   readonly #slices: Informer<EndpointSlice>;
   readonly #writer: RuleWriter;
   /** What the kernel has; undefined: nobody knows. */
-  readonly #there = new Map<IPFamily, string>();
+  readonly #applied = new Map<IPFamily, string>();
   /** Set while a sync is scheduled. */
   #cancelSync: Cancel | undefined;
   #cancelCheck: Cancel | undefined;
-  #pauseMs = PAUSE_MS;
+  #debounceMs = DEBOUNCE_MS;
 
   constructor(options: PolicyEnforcerOptions) {
     this.#options = options;
@@ -60,7 +60,7 @@ export class PolicyEnforcer implements AsyncDisposable {
     this.#writer = new RuleWriter({
       ...options,
       write: async () => await this.#write(),
-      reset: () => this.#there.clear(),
+      reset: () => this.#applied.clear(),
     });
   }
 
@@ -71,7 +71,7 @@ export class PolicyEnforcer implements AsyncDisposable {
     const all = [this.#policies, this.#pods, this.#namespaces, this.#slices];
     const changed = (): void => {
       if (this.#cancelSync !== undefined || signal.aborted || !all.every(({ hasSynced }) => hasSynced)) return;
-      this.#cancelSync = clock.after(this.#pauseMs, () => void this.#sync());
+      this.#cancelSync = clock.after(this.#debounceMs, () => void this.#sync());
     };
     /** Only what a policy could be about: pods say much else, all the time. */
     const when = <T extends KubeObject>(facts: (object: T) => unknown): InformerHandlers<T> => ({
@@ -83,7 +83,12 @@ export class PolicyEnforcer implements AsyncDisposable {
     });
     this.#policies.addHandlers(when(({ spec }) => spec));
     this.#pods.addHandlers(
-      when(({ metadata, spec, status }) => [metadata.labels, spec?.nodeName, status?.podIPs, isOver(status?.phase)]),
+      when(({ metadata, spec, status }) => [
+        metadata.labels,
+        spec?.nodeName,
+        status?.podIPs,
+        isTerminal(status?.phase),
+      ]),
     );
     this.#namespaces.addHandlers(when(({ metadata }) => metadata.labels));
     this.#slices.addHandlers(when((slice) => dnsOf([slice])));
@@ -95,10 +100,10 @@ export class PolicyEnforcer implements AsyncDisposable {
     if (signal.aborted) return;
     this.#cancelCheck = clock.after(CHECK_MS, () => {
       void (async () => {
-        for (const [family, text] of this.#there)
+        for (const [family, text] of this.#applied)
           if (text !== '' && !(await nft.hasPolicies(family))) {
             logger.warn({ family }, 'network policy rules are missing, restoring them');
-            this.#there.delete(family);
+            this.#applied.delete(family);
           }
         if (signal.aborted) return;
         await this.#writer.commit();
@@ -119,11 +124,11 @@ export class PolicyEnforcer implements AsyncDisposable {
     const startMs = clock.monotonic();
     this.#cancelSync = undefined;
     await this.#writer.commit();
-    this.#pauseMs = Math.max(PAUSE_MS, (clock.monotonic() - startMs) * PAUSE_FACTOR);
+    this.#debounceMs = Math.max(DEBOUNCE_MS, (clock.monotonic() - startMs) * DEBOUNCE_FACTOR);
   }
 
   async #write(): Promise<void> {
-    const world: PolicyWorld = {
+    const input: PolicyInput = {
       nodeName: this.#options.nodeName,
       policies: this.#policies.list(),
       pods: this.#pods.list(),
@@ -131,21 +136,21 @@ export class PolicyEnforcer implements AsyncDisposable {
       dns: dnsOf(this.#slices.list()),
     };
     for (const family of families) {
-      const commands = planNetworkPolicies(world, family);
+      const commands = planNetworkPolicies(input, family);
       const text = commands.join('\n');
-      if (text === this.#there.get(family)) continue;
+      if (text === this.#applied.get(family)) continue;
       const made = this.#options.nft.run([...removePolicyTable(family), ...commands]);
       // A machine without IPv6 has no table to remove.
       await (text === '' ? made.catch(() => undefined) : made);
-      this.#there.set(family, text);
+      this.#applied.set(family, text);
     }
   }
 }
 
-const isOver = (phase: string | undefined): boolean => phase === 'Succeeded' || phase === 'Failed';
+const isTerminal = (phase: string | undefined): boolean => phase === 'Succeeded' || phase === 'Failed';
 
 /** Where the cluster's DNS is, as far as it is no pod. */
-function dnsOf(slices: readonly EndpointSlice[]): PolicyWorld['dns'] {
+function dnsOf(slices: readonly EndpointSlice[]): PolicyInput['dns'] {
   return slices
     .filter((slice) => serviceKeyOf(slice) === 'kube-system/kube-dns')
     .flatMap(({ endpoints = [], ports = [] }) =>

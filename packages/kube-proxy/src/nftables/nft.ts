@@ -6,7 +6,7 @@ import { promisify } from 'node:util';
 import { removeTree } from '@naru/node';
 import type { IPFamily } from '../plan/endpoints.ts';
 import { POLICY_TABLE, removePolicyTable } from '../plan/network-policy.ts';
-import { protocolWord } from '../plan/nftables-rules.ts';
+import { nftFamily } from '../plan/nftables-rules.ts';
 import type { AffinityClients } from '../plan/nftables-table.ts';
 
 const run = promisify(execFile);
@@ -45,19 +45,19 @@ export class Nft {
   async #submit(commands: readonly string[], flags: readonly string[]): Promise<void> {
     if (commands.length === 0) return;
     // By a file: nft opens its input by name, which a pipe of Node's has not.
-    const folder = await mkdtemp(join(tmpdir(), 'kube-proxy-'));
+    const dir = await mkdtemp(join(tmpdir(), 'kube-proxy-'));
     try {
-      const file = join(folder, 'rules.nft');
+      const file = join(dir, 'rules.nft');
       await writeFile(file, `${commands.join('\n')}\n`);
       await run('nft', [...flags, '-f', file]);
     } finally {
-      await removeTree(folder);
+      await removeTree(dir);
     }
   }
 
   /** The clients that session affinity remembers; none when there is no table. */
   async affinityClients(family: IPFamily): Promise<AffinityClients> {
-    const args = ['-j', 'list', 'sets', protocolWord(family)];
+    const args = ['-j', 'list', 'sets', nftFamily(family)];
     const { stdout } = await run('nft', args, { maxBuffer: OUTPUT_BYTES_MAX }).catch(() => ({ stdout: '{}' }));
     const { nftables = [] } = JSON.parse(stdout) as { readonly nftables?: readonly { readonly set?: ListedSet }[] };
     return new Map(
@@ -75,11 +75,11 @@ export class Nft {
   }
 
   async hasTable(family: IPFamily): Promise<boolean> {
-    return await this.#hasChain(protocolWord(family), 'kube-proxy', 'services');
+    return await this.#hasChain(nftFamily(family), 'kube-proxy', 'services');
   }
 
   async hasPolicies(family: IPFamily): Promise<boolean> {
-    return await this.#hasChain(protocolWord(family), POLICY_TABLE, 'ingress');
+    return await this.#hasChain(nftFamily(family), POLICY_TABLE, 'ingress');
   }
 
   async #hasChain(...chain: readonly string[]): Promise<boolean> {

@@ -58,7 +58,7 @@ export class NftablesProxier implements ProxyMode, AsyncDisposable {
     nodePortAddresses: readonly string[],
   ): Promise<void> {
     for (const [service, ports] of changes) {
-      this.#writer.forget(staleFlows(this.#ports.get(service) ?? [], ports));
+      this.#writer.queueStaleFlows(staleFlows(this.#ports.get(service) ?? [], ports));
       if (ports.length === 0) this.#ports.delete(service);
       else this.#ports.set(service, ports);
       for (const family of families) {
@@ -82,7 +82,7 @@ export class NftablesProxier implements ProxyMode, AsyncDisposable {
 
   async #commit(): Promise<void> {
     await this.#writer.commit();
-    this.#clearAwayLater();
+    this.#scheduleCleanup();
   }
 
   async #transaction(): Promise<readonly string[]> {
@@ -90,7 +90,7 @@ export class NftablesProxier implements ProxyMode, AsyncDisposable {
     // Machines without IPv6 need no rules for it.
     const needed = families.filter((family) => {
       const table = this.#tables[family];
-      return family === 'IPv4' || !table.isEmpty || table.isThere;
+      return family === 'IPv4' || !table.isEmpty || table.isApplied;
     });
     const clients = await Promise.all(
       needed.map(async (family) => (this.#tables[family].isUnknown ? await nft.affinityClients(family) : undefined)),
@@ -98,7 +98,7 @@ export class NftablesProxier implements ProxyMode, AsyncDisposable {
     return needed.flatMap((family, i) => this.#tables[family].transaction(clock.monotonic(), clients[i]));
   }
 
-  #clearAwayLater(): void {
+  #scheduleCleanup(): void {
     const { clock } = this.#options;
     const due = families.flatMap((family) => this.#tables[family].staleUntilMs ?? []);
     if (due.length === 0 || this.#writer.isStopped) return;
@@ -109,15 +109,15 @@ export class NftablesProxier implements ProxyMode, AsyncDisposable {
     const { clock, nft, logger } = this.#options;
     this.#cancelCheck = clock.after(CHECK_MS, () => {
       void (async () => {
-        const there = await Promise.all(
-          families.map(async (family) => !this.#tables[family].isThere || (await nft.hasTable(family))),
+        const applied = await Promise.all(
+          families.map(async (family) => !this.#tables[family].isApplied || (await nft.hasTable(family))),
         );
         for (const [i, family] of families.entries())
-          if (there[i] === false) {
+          if (applied[i] === false) {
             logger.warn({ family }, 'nftables table is missing, restoring it');
             this.#tables[family].reset();
           }
-        if (there.includes(false)) await this.#commit();
+        if (applied.includes(false)) await this.#commit();
         if (!this.#writer.isStopped) this.#checkLater();
       })();
     });

@@ -18,7 +18,7 @@ export interface Endpoint extends Backend {
   readonly terminating: boolean;
   readonly isLocal: boolean;
   /** Whether another node has it; one that nobody placed may be anywhere. */
-  readonly isElsewhere: boolean;
+  readonly isRemote: boolean;
   /** Zones that should use it; undefined: no hint. */
   readonly zones: readonly string[] | undefined;
   /** Nodes that should use it; undefined: no hint. */
@@ -72,7 +72,7 @@ function newEndpoint(
     serving: conditions?.serving ?? ready,
     terminating: conditions?.terminating ?? false,
     isLocal: nodeName === node.name,
-    isElsewhere: nodeName !== undefined && nodeName !== node.name,
+    isRemote: nodeName !== undefined && nodeName !== node.name,
     zones: hints?.forZones?.map(({ name }) => name),
     nodes: hints?.forNodes?.map(({ name }) => name),
   };

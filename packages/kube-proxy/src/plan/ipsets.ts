@@ -7,30 +7,30 @@ const names = Object.keys(ipsets) as readonly IpsetName[];
 export class Ipsets {
   readonly #family: IPFamily;
   /** Undefined: nobody knows. */
-  #there: ReadonlyMap<IpsetName, ReadonlySet<string>> | undefined;
+  #applied: ReadonlyMap<IpsetName, ReadonlySet<string>> | undefined;
 
   constructor(family: IPFamily) {
     this.#family = family;
   }
 
   get isUnknown(): boolean {
-    return this.#there === undefined;
+    return this.#applied === undefined;
   }
 
   reset(): void {
-    this.#there = undefined;
+    this.#applied = undefined;
   }
 
   /** A text is taken to have worked, unless `reset` says that nobody knows. */
   restore(wanted: ReadonlyMap<IpsetName, ReadonlySet<string>>): readonly string[] {
-    const there = this.#there;
-    this.#there = wanted;
+    const applied = this.#applied;
+    this.#applied = wanted;
     const none: ReadonlySet<string> = new Set();
     return names.flatMap((name) => {
       const set = ipsetOf(this.#family, name);
       const entries = wanted.get(name) ?? none;
-      if (there === undefined) return this.#replace(set, ipsets[name], entries);
-      const known = there.get(name) ?? none;
+      if (applied === undefined) return this.#replace(set, ipsets[name], entries);
+      const known = applied.get(name) ?? none;
       return [
         ...[...entries.difference(known)].map((entry) => `add ${set} ${entry}`),
         ...[...known.difference(entries)].map((entry) => `del ${set} ${entry}`),

@@ -25,7 +25,7 @@ export class IptablesTables {
   readonly #services = new Map<string, readonly PortRules[]>();
   #nodePortAddresses: readonly string[] = [];
   /** What the kernel has, by `TABLE CHAIN`; undefined: nobody knows. */
-  #there: Map<string, string> | undefined;
+  #applied: Map<string, string> | undefined;
 
   constructor(options: { readonly family: IPFamily; readonly masqueradeBit: number }) {
     this.#family = options.family;
@@ -38,7 +38,7 @@ export class IptablesTables {
   }
 
   get isUnknown(): boolean {
-    return this.#there === undefined;
+    return this.#applied === undefined;
   }
 
   set(service: string, ports: readonly PortRules[]): void {
@@ -52,18 +52,18 @@ export class IptablesTables {
   }
 
   reset(): void {
-    this.#there = undefined;
+    this.#applied = undefined;
   }
 
   /** What is due; undefined: nothing. `present`: chains that the kernel was found to have, where nobody knew. */
   restore(present: readonly string[] = []): string | undefined {
     const wanted = this.#wanted();
-    const there = this.#there ?? new Map(present.map((chain) => [chain, '?']));
+    const applied = this.#applied ?? new Map(present.map((chain) => [chain, '?']));
     const lines = { nat: [] as string[], filter: [] as string[] };
     const last = { nat: [] as string[], filter: [] as string[] };
     const partsOf = (key: string): [Table, string] => key.split(' ') as [Table, string];
-    const changed = [...wanted].filter(([key, rules]) => there.get(key) !== rules.join('\n'));
-    const gone = [...there.keys()].filter((key) => !wanted.has(key));
+    const changed = [...wanted].filter(([key, rules]) => applied.get(key) !== rules.join('\n'));
+    const gone = [...applied.keys()].filter((key) => !wanted.has(key));
     // A chain that is named is made, or emptied. All of them first: rules lead from one to the other.
     for (const key of [...changed.map(([each]) => each), ...gone]) {
       const [table, chain] = partsOf(key);
@@ -77,7 +77,7 @@ export class IptablesTables {
       const [table, chain] = partsOf(key);
       last[table].push(`-X ${chain}`);
     }
-    this.#there = new Map([...wanted].map(([key, rules]) => [key, rules.join('\n')]));
+    this.#applied = new Map([...wanted].map(([key, rules]) => [key, rules.join('\n')]));
     const text = (['nat', 'filter'] as const)
       .filter((table) => lines[table].length > 0)
       .map((table) => [`*${table}`, ...lines[table], ...last[table], 'COMMIT'].join('\n'));

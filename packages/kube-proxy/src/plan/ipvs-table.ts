@@ -15,45 +15,45 @@ const LIVE = /^(?:ESTABLISHED|SYN_SENT|SYN_RECV|SYNACK|FIN_WAIT|CLOSE_WAIT|LAST_
  * taken to have worked, unless `reset` says that nobody knows.
  */
 export class IpvsTable {
-  #there: Map<string, Known> | undefined;
+  #applied: Map<string, Known> | undefined;
 
   get isUnknown(): boolean {
-    return this.#there === undefined;
+    return this.#applied === undefined;
   }
 
   /** Whether real servers wait for their last connections to end. */
   get isDraining(): boolean {
-    return [...(this.#there?.values() ?? [])].some(({ weights }) => [...weights.values()].includes(0));
+    return [...(this.#applied?.values() ?? [])].some(({ weights }) => [...weights.values()].includes(0));
   }
 
   reset(): void {
-    this.#there = undefined;
+    this.#applied = undefined;
   }
 
   /** What the kernel was found to have, as `ipvsadm --save --numeric` says it. What is in `exclude` is somebody else's. */
   adopt(saved: readonly string[], exclude: readonly Cidr[]): void {
-    const there = new Map<string, Known>();
+    const applied = new Map<string, Known>();
     for (const line of saved) {
       const [, command, key = '', rest = ''] = /^-(A|a) (\S+ \S+) (.*?)\s*$/u.exec(line) ?? [];
       const address = parseIp(/ \[?(.*?)\]?:\d+$/u.exec(key)?.[1] ?? '');
       if (address === undefined || exclude.some((range) => cidrContains(range, address))) continue;
-      if (command === 'A') there.set(key, { options: rest, weights: new Map() });
+      if (command === 'A') applied.set(key, { options: rest, weights: new Map() });
       const [, realServer, weight] = /^-r (\S+) .*-w (\d+)/u.exec(rest) ?? [];
-      if (command === 'a' && realServer !== undefined) there.get(key)?.weights.set(realServer, Number(weight));
+      if (command === 'a' && realServer !== undefined) applied.get(key)?.weights.set(realServer, Number(weight));
     }
-    this.#there = there;
+    this.#applied = applied;
   }
 
   /** A virtual server that nobody wants any more goes with its connections; a real server's may end first. */
   restore(wanted: readonly VirtualServer[]): readonly string[] {
-    const there = (this.#there ??= new Map());
+    const applied = (this.#applied ??= new Map());
     const lines: string[] = [];
     for (const { key, options, realServers } of wanted) {
-      const known = there.get(key);
+      const known = applied.get(key);
       if (known === undefined && realServers.length === 0) continue;
       if (known?.options !== options) lines.push(`${known === undefined ? '-A' : '-E'} ${key} ${options}`);
       const weights = known?.weights ?? new Map<string, number>();
-      there.set(key, { options, weights });
+      applied.set(key, { options, weights });
       const setWeight = (realServer: string, weight: number): void => {
         const old = weights.get(realServer);
         if (old === weight) return;
@@ -64,10 +64,10 @@ export class IpvsTable {
       for (const each of weights.keys()) if (!realServers.includes(each)) setWeight(each, 0);
     }
     const keys = new Set(wanted.map(({ key }) => key));
-    for (const key of there.keys())
+    for (const key of applied.keys())
       if (!keys.has(key)) {
         lines.push(`-D ${key}`);
-        there.delete(key);
+        applied.delete(key);
       }
     return lines;
   }
@@ -84,7 +84,7 @@ export class IpvsTable {
       }),
     );
     const lines: string[] = [];
-    for (const [key, { weights }] of this.#there ?? []) {
+    for (const [key, { weights }] of this.#applied ?? []) {
       for (const [realServer, weight] of weights)
         if (weight === 0 && !live.has(`${key} ${realServer}`)) {
           lines.push(`-d ${key} -r ${realServer}`);
@@ -92,7 +92,7 @@ export class IpvsTable {
         }
       if (weights.size > 0) continue;
       lines.push(`-D ${key}`);
-      this.#there?.delete(key);
+      this.#applied?.delete(key);
     }
     return lines;
   }

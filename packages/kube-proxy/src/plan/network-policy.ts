@@ -11,9 +11,9 @@ import {
   type Stored,
 } from '@naru/api';
 import type { IPFamily } from './endpoints.ts';
-import { protocolWord } from './nftables-rules.ts';
+import { nftFamily } from './nftables-rules.ts';
 
-export interface PolicyWorld {
+export interface PolicyInput {
   readonly nodeName: string;
   readonly policies: readonly Stored<NetworkPolicy>[];
   readonly pods: readonly Pod[];
@@ -41,7 +41,7 @@ interface Rule {
 export const POLICY_TABLE = 'naru-network-policies';
 const COMMENT_LENGTH_MAX = 120;
 
-const tableOf = (family: IPFamily): string => `${protocolWord(family)} ${POLICY_TABLE}`;
+const tableOf = (family: IPFamily): string => `${nftFamily(family)} ${POLICY_TABLE}`;
 
 /** To delete what is not there would be an error. */
 export const removePolicyTable = (family: IPFamily): readonly string[] => [
@@ -50,14 +50,14 @@ export const removePolicyTable = (family: IPFamily): readonly string[] => [
 ];
 
 /** The commands that make the table; none where no pod of the node has a policy. */
-export function planNetworkPolicies(world: PolicyWorld, family: IPFamily): readonly string[] {
+export function planNetworkPolicies(input: PolicyInput, family: IPFamily): readonly string[] {
   const table = tableOf(family);
-  const writer = new PolicyWriter(world, family);
+  const writer = new PolicyWriter(input, family);
   const own = writer.local.filter(({ pod }) => writer.isolate(pod));
   if (own.length === 0) return [];
   const address = family === 'IPv4' ? 'ipv4_addr' : 'ipv6_addr';
-  const ip = protocolWord(family);
-  const dns = world.dns.filter((each) => familyOf(each.address) === family);
+  const ip = nftFamily(family);
+  const dns = input.dns.filter((each) => familyOf(each.address) === family);
   const set = (name: string, type: string, elements: readonly string[]): string =>
     `add set ${table} ${name} { type ${type};${elements.length === 0 ? '' : ` elements = { ${elements.join(', ')} };`} }`;
   const chains = (direction: Direction): string[] => {
@@ -129,16 +129,16 @@ class PolicyWriter {
   readonly #ofPod = new Map<string, string>();
   readonly #policyChains = new Map<string, string>();
 
-  constructor(world: PolicyWorld, family: IPFamily) {
-    this.#ip = protocolWord(family);
-    const addressed = world.pods.flatMap((pod) => {
+  constructor(input: PolicyInput, family: IPFamily) {
+    this.#ip = nftFamily(family);
+    const addressed = input.pods.flatMap((pod) => {
       const address = addressOf(pod, family);
       return address === undefined ? [] : [{ pod, address }];
     });
     this.#byNamespace = Map.groupBy(addressed, ({ pod }) => namespaceOf(pod));
-    this.#policies = Map.groupBy(world.policies, namespaceOf);
-    this.#namespaces = new Map(world.namespaces.map((each) => [each.metadata.name, each]));
-    this.local = addressed.filter(({ pod }) => pod.spec?.nodeName === world.nodeName);
+    this.#policies = Map.groupBy(input.policies, namespaceOf);
+    this.#namespaces = new Map(input.namespaces.map((each) => [each.metadata.name, each]));
+    this.local = addressed.filter(({ pod }) => pod.spec?.nodeName === input.nodeName);
   }
 
   /** Makes the pod's chains. Returns whether it has a policy at all. */

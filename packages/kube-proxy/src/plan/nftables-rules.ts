@@ -26,7 +26,7 @@ const NAME_LENGTH_MAX = 240;
 const SPREAD_BY_RULES_MAX = 16;
 const MASQUERADE = 'jump mark-for-masquerade';
 
-export const protocolWord = (family: IPFamily): 'ip' | 'ip6' => (family === 'IPv4' ? 'ip' : 'ip6');
+export const nftFamily = (family: IPFamily): 'ip' | 'ip6' => (family === 'IPv4' ? 'ip' : 'ip6');
 
 /** The rules of a Service's ports, all of one address family. */
 export function planRules(ports: readonly ServicePortPlan[], options: RuleOptions): ServiceRules {
@@ -43,7 +43,7 @@ interface Rules {
 
 function addPort({ chains, affinitySets, elements }: Rules, plan: ServicePortPlan, options: RuleOptions): void {
   const { family, clusterIP, port, nodePort, backends, internalPolicy, externalPolicy } = plan;
-  const ip = protocolWord(family);
+  const ip = nftFamily(family);
   const protocol = plan.protocol.toLowerCase();
   const base = `${plan.namespace}/${plan.service}/${protocol}/${plan.portName}`;
   const named = (text: string): string => {

@@ -1,5 +1,5 @@
 import type { IPFamily } from './endpoints.ts';
-import { protocolWord, type ServiceRules } from './nftables-rules.ts';
+import { nftFamily, type ServiceRules } from './nftables-rules.ts';
 
 export interface TableOptions {
   readonly family: IPFamily;
@@ -34,12 +34,12 @@ export class NftablesTable {
   #nodePortAddresses: readonly string[] = [];
 
   /** What the kernel has. */
-  readonly #chainsThere = new Set<string>();
-  readonly #affinitySetsThere = new Set<string>();
-  readonly #elementsThere = new Map<string, string | undefined>();
+  readonly #appliedChains = new Set<string>();
+  readonly #appliedAffinitySets = new Set<string>();
+  readonly #appliedElements = new Map<string, string | undefined>();
   /** Its chains that nothing leads to, by when that began. */
   readonly #stale = new Map<string, number>();
-  #isThere = false;
+  #isApplied = false;
   #isUnknown = true;
 
   readonly #changedChains = new Set<string>();
@@ -47,7 +47,7 @@ export class NftablesTable {
 
   constructor(options: TableOptions) {
     this.#options = options;
-    this.#name = `${protocolWord(options.family)} kube-proxy`;
+    this.#name = `${nftFamily(options.family)} kube-proxy`;
   }
 
   /** Makes these the rules of a Service; undefined when it is gone. */
@@ -87,8 +87,8 @@ export class NftablesTable {
   }
 
   /** Whether the kernel was given the table. */
-  get isThere(): boolean {
-    return this.#isThere;
+  get isApplied(): boolean {
+    return this.#isApplied;
   }
 
   /** Nobody knows what the kernel has. */
@@ -136,8 +136,9 @@ export class NftablesTable {
 
   #begin(): string[] {
     this.#isUnknown = false;
-    this.#isThere = true;
-    for (const there of [this.#chainsThere, this.#affinitySetsThere, this.#elementsThere, this.#stale]) there.clear();
+    this.#isApplied = true;
+    for (const applied of [this.#appliedChains, this.#appliedAffinitySets, this.#appliedElements, this.#stale])
+      applied.clear();
     this.#changedChains.clear();
     for (const chain of this.#chains.keys()) this.#changedChains.add(chain);
     this.#changedElements.clear();
@@ -149,23 +150,23 @@ export class NftablesTable {
   #addSets(commands: string[]): void {
     const type = this.#options.family === 'IPv4' ? 'ipv4_addr' : 'ipv6_addr';
     for (const set of this.#affinitySets)
-      if (!this.#affinitySetsThere.has(set)) {
+      if (!this.#appliedAffinitySets.has(set)) {
         commands.push(`add set ${this.#name} ${set} { type ${type}; flags dynamic,timeout; }`);
-        this.#affinitySetsThere.add(set);
+        this.#appliedAffinitySets.add(set);
       }
   }
 
   #changeChains(commands: string[], nowMs: number): void {
     // All of them first: rules lead from one to the other.
     for (const chain of this.#changedChains) {
-      const isThere = this.#chainsThere.has(chain);
-      if (isThere) commands.push(`flush chain ${this.#name} ${chain}`);
+      const isApplied = this.#appliedChains.has(chain);
+      if (isApplied) commands.push(`flush chain ${this.#name} ${chain}`);
       this.#stale.delete(chain);
       if (!this.#chains.has(chain)) {
-        if (isThere) this.#stale.set(chain, nowMs);
-      } else if (!isThere) {
+        if (isApplied) this.#stale.set(chain, nowMs);
+      } else if (!isApplied) {
         commands.push(`add chain ${this.#name} ${chain}`);
-        this.#chainsThere.add(chain);
+        this.#appliedChains.add(chain);
       }
     }
     for (const chain of this.#changedChains)
@@ -177,18 +178,18 @@ export class NftablesTable {
     const added: { readonly map: string; readonly text: string }[] = [];
     for (const element of this.#changedElements) {
       const [claim] = this.#claims.get(element) ?? [];
-      const isThere = this.#elementsThere.has(element);
-      const there = this.#elementsThere.get(element);
-      if (claim === undefined ? !isThere : isThere && there === claim.verdict) continue;
+      const isApplied = this.#appliedElements.has(element);
+      const applied = this.#appliedElements.get(element);
+      if (claim === undefined ? !isApplied : isApplied && applied === claim.verdict) continue;
       const [, map = '', key = ''] = /^(\S+) (.*)$/u.exec(element) ?? [];
       const textOf = (verdict: string | undefined): string => (verdict === undefined ? key : `${key} : ${verdict}`);
-      if (isThere) {
-        commands.push(`delete element ${this.#name} ${map} { ${textOf(there)} }`);
-        this.#elementsThere.delete(element);
+      if (isApplied) {
+        commands.push(`delete element ${this.#name} ${map} { ${textOf(applied)} }`);
+        this.#appliedElements.delete(element);
       }
       if (claim === undefined) continue;
       added.push({ map, text: textOf(claim.verdict) });
-      this.#elementsThere.set(element, claim.verdict);
+      this.#appliedElements.set(element, claim.verdict);
     }
     for (const [map, elements] of Map.groupBy(added, (each) => each.map))
       commands.push(`add element ${this.#name} ${map} { ${elements.map(({ text }) => text).join(', ')} }`);
@@ -196,23 +197,23 @@ export class NftablesTable {
   }
 
   #removeStale(commands: string[], nowMs: number): void {
-    for (const set of this.#affinitySetsThere)
+    for (const set of this.#appliedAffinitySets)
       if (!this.#affinitySets.has(set)) {
         commands.push(`delete set ${this.#name} ${set}`);
-        this.#affinitySetsThere.delete(set);
+        this.#appliedAffinitySets.delete(set);
       }
     for (const [chain, sinceMs] of this.#stale)
       if (sinceMs + STALE_MS <= nowMs) {
         commands.push(`delete chain ${this.#name} ${chain}`);
         this.#stale.delete(chain);
-        this.#chainsThere.delete(chain);
+        this.#appliedChains.delete(chain);
       }
   }
 }
 
 /** What the table has without any Service. */
 function baseTable(table: string, { family, masqueradeBit }: TableOptions): string[] {
-  const ip = protocolWord(family);
+  const ip = nftFamily(family);
   const address = family === 'IPv4' ? 'ipv4_addr' : 'ipv6_addr';
   const mark = `0x${(2 ** masqueradeBit).toString(16)}`;
   const byAddress = `${ip} daddr . meta l4proto . th dport vmap`;

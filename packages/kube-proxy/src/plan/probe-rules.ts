@@ -4,7 +4,7 @@
  */
 import { planPort } from './iptables-rules.ts';
 import { IptablesTables } from './iptables-tables.ts';
-import { planNetworkPolicies, removePolicyTable, type PolicyWorld } from './network-policy.ts';
+import { planNetworkPolicies, removePolicyTable, type PolicyInput } from './network-policy.ts';
 import { planRules } from './nftables-rules.ts';
 import { NftablesTable } from './nftables-table.ts';
 import type { ServicePortPlan } from './service-plan.ts';
@@ -50,7 +50,7 @@ export function nftablesProbe(): readonly string[] {
 /** Commands for `nft --check`: a pod that a NetworkPolicy isolates in both directions. */
 export function networkPolicyProbe(): readonly string[] {
   const metadata = { name: 'probe', namespace: 'probe', uid: 'probe' };
-  const world: PolicyWorld = {
+  const input: PolicyInput = {
     nodeName: 'probe',
     policies: [
       {
@@ -72,7 +72,7 @@ export function networkPolicyProbe(): readonly string[] {
     namespaces: [],
     dns: [],
   };
-  return [...removePolicyTable('IPv4'), ...planNetworkPolicies(world, 'IPv4')];
+  return [...removePolicyTable('IPv4'), ...planNetworkPolicies(input, 'IPv4')];
 }
 
 /**

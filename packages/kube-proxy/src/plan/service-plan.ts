@@ -82,8 +82,8 @@ export function planService({ service, slices, node }: PlanInput): readonly Serv
       const endpoints = endpointsOf(port, slices, { family, node });
       const nodePort = spec.type === 'ClusterIP' ? 0 : (port.nodePort ?? 0);
       // With the policy Local a pod of another node keeps its address here, too.
-      const mayComeBack = ({ isElsewhere }: Endpoint): boolean =>
-        !isElsewhere || (nodePort !== 0 && common.externalPolicy === 'Local');
+      const mayHairpin = ({ isRemote }: Endpoint): boolean =>
+        !isRemote || (nodePort !== 0 && common.externalPolicy === 'Local');
       const backends = (policy: TrafficPolicy): readonly Backend[] =>
         usableEndpoints(endpoints, policy, node).map(({ key, address, port: number }) => ({
           key,
@@ -97,7 +97,7 @@ export function planService({ service, slices, node }: PlanInput): readonly Serv
         port: port.port,
         nodePort,
         backends: { Cluster: backends('Cluster'), Local: backends('Local') },
-        hairpinAddresses: [...new Set(endpoints.filter(mayComeBack).map(({ address }) => address))],
+        hairpinAddresses: [...new Set(endpoints.filter(mayHairpin).map(({ address }) => address))],
       };
     });
   });

@@ -12,7 +12,7 @@ const DRAIN_POLL_MS = 20;
 /** Often at first: the proxy before this one may be about to let go of the port. */
 const RETRY = { baseMs: 50, factor: 1.25, maxMs: 30_000 } as const;
 /** Who has the port for longer than this many tries, about 3 s, keeps it. */
-const FAILURES_REPORTED = 12;
+const FAILURES_BEFORE_REPORT = 12;
 
 interface UserspaceProxierOptions {
   readonly clock: Clock;
@@ -128,7 +128,7 @@ export class UserspaceProxier implements ProxyMode, AsyncDisposable {
     const { plan, owner } = listener;
     listener.socket = undefined;
     const delayMs = backoffMs(listener.failures++, RETRY);
-    logger[listener.failures === FAILURES_REPORTED ? 'error' : 'debug'](
+    logger[listener.failures === FAILURES_BEFORE_REPORT ? 'error' : 'debug'](
       {
         err: error,
         servicePort: plan.servicePort,
@@ -137,7 +137,7 @@ export class UserspaceProxier implements ProxyMode, AsyncDisposable {
       },
       'failed to open port, retrying',
     );
-    if (listener.failures === FAILURES_REPORTED) onBindFailure(owner, plan, error);
+    if (listener.failures === FAILURES_BEFORE_REPORT) onBindFailure(owner, plan, error);
     listener.cancelRetry = clock.after(delayMs, () => {
       listener.cancelRetry = undefined;
       if (this.#listeners.get(plan.key) === listener && listener.plan.backends.length > 0) this.#open(listener);

@@ -2,7 +2,7 @@ import { networkPolicies, type NetworkPolicy } from '@naru/api';
 import type { EventRecorder, InformerFactory } from '@naru/client';
 
 /** Tells those who write NetworkPolicies that they have no effect on this node's pods. */
-export function noticePolicies(options: {
+export function warnOfUnenforcedPolicies(options: {
   readonly informers: InformerFactory;
   readonly recorder: EventRecorder;
   readonly nodeName: string;
@@ -11,10 +11,10 @@ export function noticePolicies(options: {
   readonly signal: AbortSignal;
 }): void {
   const { informers, recorder, nodeName, reason, signal } = options;
-  const tell = (policy: NetworkPolicy): void => {
+  const warn = (policy: NetworkPolicy): void => {
     if (signal.aborted) return;
     const message = `node ${nodeName} does not enforce network policies: ${reason}`;
     recorder.event(policy, { type: 'Warning', reason: 'NetworkPolicyNotEnforced', message });
   };
-  informers.informer(networkPolicies).addHandlers({ added: tell });
+  informers.informer(networkPolicies).addHandlers({ added: warn });
 }
