@@ -30,8 +30,8 @@ export class DnsServer implements AsyncDisposable {
   async listen({ host, port }: HostPort): Promise<number> {
     for (let tries = 1; ; tries++) {
       try {
-        const free = await this.#listenByUdp(host, port);
-        await this.#listenByTcp(host, free);
+        const free = await this.#listenUdp(host, port);
+        await this.#listenTcp(host, free);
         this.#options.logger.info({ host, port: free, purpose: 'dns' }, 'listening');
         return free;
       } catch (error) {
@@ -51,7 +51,7 @@ export class DnsServer implements AsyncDisposable {
     if (tcp !== undefined) await new Promise<void>((resolve) => tcp.close(() => resolve()));
   }
 
-  async #listenByUdp(host: string, port: number): Promise<number> {
+  async #listenUdp(host: string, port: number): Promise<number> {
     const socket = createSocket({
       type: host.includes(':') ? 'udp6' : 'udp4',
       // Addresses need no lookup, and Node's own takes a tick for each answer.
@@ -77,7 +77,7 @@ export class DnsServer implements AsyncDisposable {
     return socket.address().port;
   }
 
-  async #listenByTcp(host: string, port: number): Promise<void> {
+  async #listenTcp(host: string, port: number): Promise<void> {
     const server = createServer((socket) => this.#serve(socket));
     server.maxConnections = CONNECTIONS_MAX;
     await new Promise<void>((resolve, reject) => {

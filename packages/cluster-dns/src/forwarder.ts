@@ -23,17 +23,17 @@ export class Forwarder {
   }
 
   /** The answer to `message`, with its id. Rejects when no upstream resolver responded, or too many queries wait. */
-  async ask(message: Buffer, protocol: Protocol): Promise<Buffer> {
+  async forward(message: Buffer, protocol: Protocol): Promise<Buffer> {
     if (this.#waiting >= WAITING_MAX) throw new Error('too many pending upstream queries');
     this.#waiting++;
     try {
-      return await this.#ask(message, protocol);
+      return await this.#forward(message, protocol);
     } finally {
       this.#waiting--;
     }
   }
 
-  async #ask(message: Buffer, protocol: Protocol): Promise<Buffer> {
+  async #forward(message: Buffer, protocol: Protocol): Promise<Buffer> {
     const query = Buffer.from(message);
     let failure: unknown;
     for (let i = 0; i < TRIES_MAX; i++) {
@@ -43,7 +43,7 @@ export class Forwarder {
       // A number and a port that nobody can guess: an answer that another sends is not taken.
       query.writeUInt16BE(randomInt(0x1_0000), 0);
       try {
-        const answer = await (protocol === 'udp' ? askByUdp : askByTcp)(query, server);
+        const answer = await (protocol === 'udp' ? queryOverUdp : queryOverTcp)(query, server);
         this.#first = at;
         message.copy(answer, 0, 0, 2);
         return answer;
@@ -58,7 +58,7 @@ export class Forwarder {
 const isAnswerTo = (query: Buffer, answer: Buffer): boolean =>
   answer.length >= 12 && answer.readUInt16BE(0) === query.readUInt16BE(0) && (answer.readUInt8(2) & 0x80) !== 0;
 
-async function askByUdp(query: Buffer, { host, port }: HostPort): Promise<Buffer> {
+async function queryOverUdp(query: Buffer, { host, port }: HostPort): Promise<Buffer> {
   const socket = createSocket(host.includes(':') ? 'udp6' : 'udp4');
   const { promise, resolve, reject } = Promise.withResolvers<Buffer>();
   const timer = setTimeout(() => reject(new Error(`query to ${host} timed out`)), TRY_TIMEOUT_MS);
@@ -75,7 +75,7 @@ async function askByUdp(query: Buffer, { host, port }: HostPort): Promise<Buffer
   }
 }
 
-async function askByTcp(query: Buffer, { host, port }: HostPort): Promise<Buffer> {
+async function queryOverTcp(query: Buffer, { host, port }: HostPort): Promise<Buffer> {
   const socket = connect({ host, port });
   const { promise, resolve, reject } = Promise.withResolvers<Buffer>();
   socket.setTimeout(TRY_TIMEOUT_MS, () => reject(new Error(`query to ${host} timed out`)));

@@ -27,7 +27,7 @@ export class Resolver {
   readonly #options: ResolverOptions;
   readonly #datagrams: AnswerCache;
   /** Counts answers, so that each begins with another record: many clients take the first. */
-  #turn = 0;
+  #rotation = 0;
 
   constructor(options: ResolverOptions) {
     this.#options = options;
@@ -86,30 +86,30 @@ export class Resolver {
     const aliases: ResourceRecord[] = [];
     let { name } = query;
     for (;;) {
-      const finding = lookUp({ name, type: query.type }, view, zone);
-      switch (finding.kind) {
+      const result = lookUp({ name, type: query.type }, view, zone);
+      switch (result.kind) {
         case 'found': {
-          const answers = [...aliases, ...this.#rotate(finding.answers)];
-          const authorities = finding.answers.length === 0 ? [soaRecord(zone)] : [];
-          const { additionals = [] } = finding;
+          const answers = [...aliases, ...this.#rotate(result.answers)];
+          const authorities = result.answers.length === 0 ? [soaRecord(zone)] : [];
+          const { additionals = [] } = result;
           return { rcode: rcodes.noError, authoritative: true, answers, authorities, additionals };
         }
         case 'nxDomain':
           return { rcode: rcodes.nxDomain, authoritative: true, answers: aliases, authorities: [soaRecord(zone)] };
         case 'alias':
           if (aliases.length >= ALIASES_MAX) return failure(rcodes.servFail);
-          aliases.push(finding.record);
-          name = finding.target;
+          aliases.push(result.record);
+          name = result.target;
           break;
         case 'elsewhere': {
           const forwarder = this.#forwarderOf(name);
           if (aliases.length === 0)
-            return forwarder === undefined ? failure(rcodes.refused) : forwarder.ask(message, protocol);
+            return forwarder === undefined ? failure(rcodes.refused) : forwarder.forward(message, protocol);
           if (forwarder === undefined) return { rcode: rcodes.noError, authoritative: true, answers: aliases };
-          return this.#follow(aliases, { name, type: query.type }, forwarder);
+          return this.#resolveAliasTarget(aliases, { name, type: query.type }, forwarder);
         }
         default:
-          return finding satisfies never;
+          return result satisfies never;
       }
     }
   }
@@ -125,19 +125,19 @@ export class Resolver {
   }
 
   /** What other servers know of the name that the aliases lead to. */
-  async #follow(
+  async #resolveAliasTarget(
     aliases: readonly ResourceRecord[],
     question: { readonly name: Name; readonly type: number },
     forwarder: Forwarder,
   ): Promise<Answer> {
-    const { rcode, answers } = readAnswer(await forwarder.ask(writeQuery(question), 'udp'));
+    const { rcode, answers } = readAnswer(await forwarder.forward(writeQuery(question), 'udp'));
     const isKnown = rcode === rcodes.noError || rcode === rcodes.nxDomain;
     return isKnown ? { rcode, authoritative: true, answers: [...aliases, ...answers] } : failure(rcodes.servFail);
   }
 
   #rotate(records: readonly ResourceRecord[]): readonly ResourceRecord[] {
     if (records.length < 2) return records;
-    const at = this.#turn++ % records.length;
+    const at = this.#rotation++ % records.length;
     return [...records.slice(at), ...records.slice(0, at)];
   }
 }

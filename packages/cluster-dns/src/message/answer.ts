@@ -47,15 +47,15 @@ export function writeAnswer(query: Query, answer: Answer, { bytesMax, recursionA
   writer.question(query);
   const { answers = [], authorities = [], additionals = [] } = answer;
   const written = [writer.records(answers), writer.records(authorities)];
-  const isWhole = written[0] === answers.length && written[1] === authorities.length;
+  const isComplete = written[0] === answers.length && written[1] === authorities.length;
   // Half of the addresses of a name would be taken for all.
-  const extra = isWhole ? writer.records(additionals) : 0;
+  const extra = isComplete ? writer.records(additionals) : 0;
   const message = writer.end(query.edns === undefined ? 0 : OPT_BYTES);
   const flags =
     0x8000 |
     (query.opcode << 11) |
     (answer.authoritative ? 0x400 : 0) |
-    (isWhole ? 0 : 0x200) |
+    (isComplete ? 0 : 0x200) |
     (query.recursionDesired ? 0x100 : 0) |
     (recursionAvailable ? 0x80 : 0) |
     answer.rcode;

@@ -50,7 +50,7 @@ interface Question {
  * `found`: the name is there, with records of the type or without. `alias`: it stands for another name, which may be
  * anybody's. `elsewhere`: the name is not the cluster's.
  */
-type Finding =
+type LookupResult =
   | {
       readonly kind: 'found';
       readonly answers: readonly ResourceRecord[];
@@ -65,11 +65,11 @@ const SRV_WEIGHT = 100;
 /** The Service by which pods reach this server. */
 export const dnsService = { namespace: 'kube-system', name: 'kube-dns' } as const;
 
-const empty = { kind: 'found', answers: [] } as const satisfies Finding;
-const nxDomain = { kind: 'nxDomain' } as const satisfies Finding;
+const empty = { kind: 'found', answers: [] } as const satisfies LookupResult;
+const nxDomain = { kind: 'nxDomain' } as const satisfies LookupResult;
 
 /** Looks a name up in the cluster. */
-export function lookUp({ name, type }: Question, view: ClusterView, zone: ZoneOptions): Finding {
+export function lookUp({ name, type }: Question, view: ClusterView, zone: ZoneOptions): LookupResult {
   const labels = name.map((label) => label.toLowerCase());
   const own = within(labels, zone.domain);
   if (own !== undefined) return inZone(own, { name, type }, view, zone);
@@ -83,7 +83,7 @@ function within(labels: Name, domain: Name): Name | undefined {
   return at >= 0 && nameKey(labels.slice(at)) === nameKey(domain) ? labels.slice(0, at) : undefined;
 }
 
-function inZone(own: Name, question: Question, view: ClusterView, zone: ZoneOptions): Finding {
+function inZone(own: Name, question: Question, view: ClusterView, zone: ZoneOptions): LookupResult {
   const kind = own.at(-1);
   const rest = own.slice(0, -1);
   switch (kind) {
@@ -108,7 +108,7 @@ function inZone(own: Name, question: Question, view: ClusterView, zone: ZoneOpti
 }
 
 /** `[[hostname | _port._protocol].service.]namespace`. */
-function ofService(own: Name, question: Question, view: ClusterView, zone: ZoneOptions): Finding {
+function ofService(own: Name, question: Question, view: ClusterView, zone: ZoneOptions): LookupResult {
   const [namespace, name, ...rest] = own.toReversed();
   if (namespace === undefined) return empty;
   if (name === undefined) return view.hasNamespace(namespace) ? empty : nxDomain;
@@ -205,7 +205,7 @@ function ofHosts(
   { port, protocol }: PortFilter,
   question: Question,
   zone: ZoneOptions,
-): Finding {
+): LookupResult {
   const asked = ({ name, protocol: own }: Port): boolean =>
     (port === undefined || name === port) && (protocol === undefined || own === protocol);
   const matching =
@@ -230,7 +230,7 @@ function ofHosts(
 }
 
 /** `[address.]namespace`, the address with dashes: whoever asks knows it already, so no pod needs to have it. */
-function ofPod(own: Name, question: Question, view: ClusterView, zone: ZoneOptions): Finding {
+function ofPod(own: Name, question: Question, view: ClusterView, zone: ZoneOptions): LookupResult {
   const [namespace, dashed, tooMany] = own.toReversed();
   if (namespace === undefined) return empty;
   if (!view.hasNamespace(namespace) || tooMany !== undefined) return nxDomain;
@@ -253,7 +253,7 @@ export function canonicalIp(text = ''): string {
   return ip === undefined ? '' : formatIp(ip);
 }
 
-function reverse(address: string, question: Question, view: ClusterView, zone: ZoneOptions): Finding {
+function reverse(address: string, question: Question, view: ClusterView, zone: ZoneOptions): LookupResult {
   const services = view
     .servicesAt(address)
     .map((service) => [service.metadata.name, namespaceOf(service), 'svc', ...zone.domain]);
@@ -280,7 +280,7 @@ function reverse(address: string, question: Question, view: ClusterView, zone: Z
 }
 
 /** The records of the type that was asked for. */
-function found({ name, type }: Question, { ttl }: ZoneOptions, data: readonly RecordData[]): Finding {
+function found({ name, type }: Question, { ttl }: ZoneOptions, data: readonly RecordData[]): LookupResult {
   const wanted = data.filter((each) => type === recordTypes.ANY || recordTypes[each.type] === type);
   return { kind: 'found', answers: wanted.map((each) => ({ name, ttl, data: each })) };
 }
