@@ -18,7 +18,7 @@ import { tlsSecrets } from './certificates.ts';
 import type { GatewayRouting } from './gateway-routing.ts';
 import { endpointsOf, type Endpoints } from './plan/endpoints.ts';
 import { isOwn } from './plan/ingress-class.ts';
-import type { RequestFacts } from './plan/gateway/http-route-table.ts';
+import type { RequestAttributes } from './plan/gateway/http-route-table.ts';
 import { RouteTable, type Backend, type Route } from './plan/route-table.ts';
 import type { Routing } from './proxy/ingress-proxy.ts';
 
@@ -68,10 +68,10 @@ export class ClusterRouting implements Routing {
   }
 
   /** A host that Ingresses name is theirs; others are those of HTTPRoutes first. */
-  match(request: RequestFacts): Route | undefined {
+  match(request: RequestAttributes): Route | undefined {
     const ingressRoutes = this.#routes();
     const { host, path } = request;
-    const isOfIngress = ingressRoutes.names(host);
+    const isOfIngress = ingressRoutes.hasRulesFor(host);
     return (isOfIngress ? undefined : this.#gateways.match(request)) ?? ingressRoutes.match(host, path);
   }
 
@@ -89,7 +89,7 @@ export class ClusterRouting implements Routing {
   /** The secret with the certificate for a server name, if it is there. */
   secretFor(serverName: string): Secret | undefined {
     const ingressRoutes = this.#routes();
-    const ofGateways = ingressRoutes.names(serverName) ? undefined : this.#gateways.secretFor(serverName);
+    const ofGateways = ingressRoutes.hasRulesFor(serverName) ? undefined : this.#gateways.secretFor(serverName);
     const key = ofGateways ?? ingressRoutes.secretFor(serverName);
     return key === undefined ? undefined : this.#secrets.get(...(key.split('/') as [string, string]));
   }

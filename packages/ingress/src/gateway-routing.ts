@@ -10,10 +10,10 @@ import {
 } from '@naru/api';
 import { withoutManagedFields, type Informer, type InformerFactory } from '@naru/client';
 import { tlsSecrets, type SecretCertificates } from './certificates.ts';
-import { backendProblem, planGateways, type GatewayPlan, type GatewayWorld } from './plan/gateway/attachment.ts';
-import { hostPatterns, HttpRouteTable, type RequestFacts } from './plan/gateway/http-route-table.ts';
+import { backendProblem, planGateways, type GatewayPlan, type GatewayInput } from './plan/gateway/attachment.ts';
+import { hostPatterns, HttpRouteTable, type RequestAttributes } from './plan/gateway/http-route-table.ts';
 import { GATEWAY_GROUP, gatewayClasses, gateways, httpRoutes, referenceGrants } from './plan/gateway/objects.ts';
-import { normalHost } from './plan/normal-url.ts';
+import { normalizeHost } from './plan/normal-url.ts';
 import type { Route } from './plan/route-table.ts';
 
 const gatewayResources: readonly Resource[] = [gatewayClasses, gateways, httpRoutes, referenceGrants];
@@ -22,7 +22,7 @@ interface GatewayRoutingOptions {
   readonly informers: InformerFactory;
   /** For what is there only once users have installed its definitions. */
   readonly gatewayInformers: InformerFactory;
-  readonly ports: GatewayWorld['ports'];
+  readonly ports: GatewayInput['ports'];
   readonly certificates: SecretCertificates;
   readonly random: () => number;
 }
@@ -85,7 +85,7 @@ export class GatewayRouting {
     return this.#isStarted && this.hasSynced ? this.#compute().plan : undefined;
   }
 
-  match(request: RequestFacts): Route | undefined {
+  match(request: RequestAttributes): Route | undefined {
     return this.#isStarted ? this.#compute().table.match(request) : undefined;
   }
 
@@ -93,7 +93,7 @@ export class GatewayRouting {
   secretFor(serverName: string): string | undefined {
     if (!this.#isStarted) return undefined;
     const { secrets: known } = this.#compute();
-    const pattern = hostPatterns(normalHost(serverName)).find((each) => known.has(each));
+    const pattern = hostPatterns(normalizeHost(serverName)).find((each) => known.has(each));
     return pattern === undefined ? undefined : known.get(pattern);
   }
 
@@ -112,7 +112,7 @@ export class GatewayRouting {
   #compute(): Computed {
     if (this.#computed !== undefined) return this.#computed;
     const { gatewayInformers, informers, ports, certificates, random } = this.#options;
-    const world: GatewayWorld = {
+    const input: GatewayInput = {
       classes: gatewayInformers.informer(gatewayClasses).list(),
       gateways: gatewayInformers.informer(gateways).list(),
       routes: gatewayInformers.informer(httpRoutes).list(),
@@ -130,10 +130,10 @@ export class GatewayRouting {
           ?.spec?.ports?.some((each) => each.port === port) === true,
       ports,
     };
-    const plan = planGateways(world);
+    const plan = planGateways(input);
     const table = new HttpRouteTable(plan.attachments, {
       random,
-      isResolved: (route, backend) => backendProblem(route, backend, world) === undefined,
+      isResolved: (route, backend) => backendProblem(route, backend, input) === undefined,
     });
     const secretNames = new Map<string, string>();
     for (const { listener, secret, isServed } of plan.listeners)

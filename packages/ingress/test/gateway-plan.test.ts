@@ -1,9 +1,9 @@
 // Which request goes where by HTTPRoutes, as functions of objects.
 import type { Stored } from '@naru/api';
 import t from 'tap';
-import { changeUrl, locationOf } from '../src/plan/filters.ts';
+import { rewriteUrl, locationOf } from '../src/plan/filters.ts';
 import { commonHostname } from '../src/plan/gateway/attachment.ts';
-import { HttpRouteTable, type RequestFacts } from '../src/plan/gateway/http-route-table.ts';
+import { HttpRouteTable, type RequestAttributes } from '../src/plan/gateway/http-route-table.ts';
 import type { HTTPRoute, HTTPRouteMatch, HTTPRouteRule } from '../src/plan/gateway/objects.ts';
 
 function newRoute(
@@ -20,7 +20,7 @@ const rule = (service: string, match: HTTPRouteMatch): HTTPRouteRule => ({
   matches: [match],
   backendRefs: [to(service)],
 });
-const asked = (path: string, change: Partial<RequestFacts> = {}): RequestFacts => {
+const asked = (path: string, change: Partial<RequestAttributes> = {}): RequestAttributes => {
   const [before = '', query] = path.split('?');
   return {
     method: 'GET',
@@ -52,7 +52,7 @@ await t.test('the most telling match is right, then the older route, then the fi
   const young = newRoute('young', [rule('younger', prefix('/same'))]);
   const attachments = [young, old, route].map((each) => ({ route: each, isEncrypted: false, hostname: '' }));
   const table = new HttpRouteTable(attachments, { isResolved: () => true, random: () => 0 });
-  const service = (request: RequestFacts): string | undefined => table.match(request)?.backend?.service;
+  const service = (request: RequestAttributes): string | undefined => table.match(request)?.backend?.service;
   t.equal(service(asked('/x')), 'root');
   t.equal(service(asked('/a/bc')), 'short', 'whole segments');
   t.equal(service(asked('/a/b/c')), 'long');
@@ -103,7 +103,7 @@ await t.test('host names: a wildcard stands for any number of labels, the longes
 
 await t.test('paths are replaced, and clients sent elsewhere', async (t) => {
   const replaced = (url: string, prefix: string, replacePrefixMatch: string): string =>
-    changeUrl(url, { type: 'ReplacePrefixMatch', replacePrefixMatch }, prefix);
+    rewriteUrl(url, { type: 'ReplacePrefixMatch', replacePrefixMatch }, prefix);
   t.equal(replaced('/foo/bar', '/foo', '/xyz'), '/xyz/bar');
   t.equal(replaced('/foo/bar?q', '/foo/', '/xyz/'), '/xyz/bar?q');
   t.equal(replaced('/foo', '/foo', '/xyz'), '/xyz');
@@ -111,7 +111,7 @@ await t.test('paths are replaced, and clients sent elsewhere', async (t) => {
   t.equal(replaced('/foo/bar', '/foo', '/'), '/bar');
   t.equal(replaced('/foo', '/foo', '/'), '/');
   t.equal(replaced('/f%6fo/b%20r', '/foo', '/x'), '/x/b%20r');
-  t.equal(changeUrl('/a?b', { type: 'ReplaceFullPath', replaceFullPath: '/c' }, '/'), '/c?b');
+  t.equal(rewriteUrl('/a?b', { type: 'ReplaceFullPath', replaceFullPath: '/c' }, '/'), '/c?b');
   const request = { host: 'h.example:8080', url: '/a?b', isEncrypted: false };
   t.equal(locationOf({ hostname: 'new.example' }, request, '/'), 'http://new.example:8080/a?b');
   t.equal(locationOf({ scheme: 'https' }, request, '/'), 'https://h.example/a?b');

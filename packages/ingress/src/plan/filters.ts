@@ -1,4 +1,4 @@
-import { normalPath } from './normal-url.ts';
+import { normalizePath } from './normal-url.ts';
 /** What an HTTPRoute changes in requests and answers on their way. */
 
 interface Header {
@@ -39,7 +39,7 @@ export interface RouteFilters {
 }
 
 /** Name, value, name, value…: as the filters want them. */
-export function changeRequestHeaders(pairs: readonly string[], filters: RouteFilters): string[] {
+export function modifyRequestHeaders(pairs: readonly string[], filters: RouteFilters): string[] {
   let changed = [...pairs];
   const without = (names: readonly string[]): string[] => {
     const gone = new Set(names.map((each) => each.toLowerCase()));
@@ -53,7 +53,7 @@ export function changeRequestHeaders(pairs: readonly string[], filters: RouteFil
   return hostname === undefined ? changed : ['host', hostname, ...(changed = without(['host']))];
 }
 
-export function changeAnswerHeaders(
+export function modifyResponseHeaders(
   headers: Readonly<Record<string, string | string[]>>,
   filters: RouteFilters,
 ): Record<string, string | string[]> {
@@ -68,12 +68,12 @@ export function changeAnswerHeaders(
 }
 
 /** @param url path and query, as requested */
-export function changeUrl(url: string, path: PathModifier | undefined, prefix: string): string {
+export function rewriteUrl(url: string, path: PathModifier | undefined, prefix: string): string {
   if (path === undefined) return url;
   const end = url.indexOf('?');
   const [before, query] = end === -1 ? [url, ''] : [url.slice(0, end), url.slice(end)];
   if (path.type === 'ReplaceFullPath') return (path.replaceFullPath ?? '/') + query;
-  const plain = normalPath(before);
+  const plain = normalizePath(before);
   // What is written otherwise than it is meant has no beginning of its own that could be replaced.
   const whole = plain === before ? before : encodeURI(plain);
   const rest = whole.split('/').slice(prefix.split('/').filter((each) => each !== '').length + 1);
@@ -94,5 +94,5 @@ export function locationOf(
   // Another protocol has a port of its own; otherwise it is the one by which the client came.
   const wanted = port === undefined ? (scheme === undefined || scheme === own ? ownPort : '') : String(port);
   const suffix = wanted === '' || wanted === wellKnownPorts[protocol] ? '' : `:${wanted}`;
-  return `${protocol}://${hostname ?? name}${suffix}${changeUrl(request.url, path, prefix)}`;
+  return `${protocol}://${hostname ?? name}${suffix}${rewriteUrl(request.url, path, prefix)}`;
 }

@@ -1,11 +1,11 @@
 /** Without port and the dot of the root. */
-export function normalHost(host: string): string {
+export function normalizeHost(host: string): string {
   const name = host.startsWith('[') ? host.replace(/\]:\d+$/u, ']') : host.replace(/:\d*$/u, '');
   return name.replace(/\.$/u, '').toLowerCase();
 }
 
 /** What the path means to a server, so that no other way to write it leads around a rule. */
-export function normalPath(path: string): string {
+export function normalizePath(path: string): string {
   if (!/\/[./]|%/u.test(path)) return path;
   const url = URL.parse(path.replace(/^\/+/u, '/'), 'http://host');
   if (url === null) return path;

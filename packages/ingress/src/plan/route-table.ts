@@ -2,7 +2,7 @@
 import { namespaceOf, type Ingress, type Stored } from '@naru/api';
 import { byAge } from './by-age.ts';
 import type { RouteFilters } from './filters.ts';
-import { normalHost, normalPath } from './normal-url.ts';
+import { normalizeHost, normalizePath } from './normal-url.ts';
 
 export interface Backend {
   readonly namespace: string;
@@ -87,18 +87,18 @@ export class RouteTable {
    * @param path as in the request, without its query
    */
   match(host: string, path: string): Route | undefined {
-    return this.#hosts.find(normalHost(host))?.find(normalPath(path)) ?? this.#default;
+    return this.#hosts.find(normalizeHost(host))?.find(normalizePath(path)) ?? this.#default;
   }
 
   /** Whether a rule is for this host, rather than for any. */
-  names(host: string): boolean {
-    const own = this.#hosts.find(normalHost(host));
+  hasRulesFor(host: string): boolean {
+    const own = this.#hosts.find(normalizeHost(host));
     return own !== undefined && own !== this.#hosts.get('');
   }
 
   /** The secret with the certificate for a server name. */
   secretFor(serverName: string): SecretKey | undefined {
-    return this.#secrets.find(normalHost(serverName));
+    return this.#secrets.find(normalizeHost(serverName));
   }
 
   #add(object: Stored<Ingress>): void {

@@ -1,9 +1,9 @@
 /** One request to one pod. */
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Dispatcher } from 'undici';
-import { ProxyError, type ClientResponse } from './answer.ts';
+import { ProxyError, type ClientResponse } from './proxy-error.ts';
 import type { RouteFilters } from '../plan/filters.ts';
-import { answerHeaders, forwardedHeaders, forwardedUrl, hasBody, type ClientRequest } from './headers.ts';
+import { forwardedResponseHeaders, forwardedHeaders, forwardedUrl, hasBody, type ClientRequest } from './headers.ts';
 
 /** Methods that may be carried out twice. */
 const idempotent: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS', 'PUT', 'DELETE', 'TRACE']);
@@ -31,7 +31,7 @@ interface Exchange {
 export async function forward({ request, response, filters }: Exchange, pool: Dispatcher): Promise<void> {
   const { promise, resolve, reject } = Promise.withResolvers<void>();
   const withBody = hasBody(request);
-  const handler = new AnswerWriter({
+  const handler = new ResponseWriter({
     response,
     filters,
     resolve,
@@ -60,7 +60,7 @@ interface Outcome {
 }
 
 /** Writes what comes as it comes, as fast as the client takes it. */
-class AnswerWriter implements Dispatcher.DispatchHandler {
+class ResponseWriter implements Dispatcher.DispatchHandler {
   readonly #outcome: Outcome;
   #controller: Dispatcher.DispatchController | undefined;
   #isSent = false;
@@ -87,7 +87,10 @@ class AnswerWriter implements Dispatcher.DispatchHandler {
     if (status < 200) return;
     response.on('drain', () => controller.resume());
     if (statusMessage !== undefined && response.req.httpVersionMajor === 1) response.statusMessage = statusMessage;
-    (response.writeHead as (status: number, headers: object) => void)(status, answerHeaders(headers, filters));
+    (response.writeHead as (status: number, headers: object) => void)(
+      status,
+      forwardedResponseHeaders(headers, filters),
+    );
   }
 
   onResponseData(controller: Dispatcher.DispatchController, chunk: Buffer): void {
@@ -97,7 +100,7 @@ class AnswerWriter implements Dispatcher.DispatchHandler {
   onResponseEnd(_controller: Dispatcher.DispatchController, trailers: IncomingHttpHeaders): void {
     const { response, resolve } = this.#outcome;
     response.off('close', this.#onClose);
-    if (Object.keys(trailers).length > 0) response.addTrailers(answerHeaders(trailers));
+    if (Object.keys(trailers).length > 0) response.addTrailers(forwardedResponseHeaders(trailers));
     response.end();
     resolve();
   }

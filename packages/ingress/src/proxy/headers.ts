@@ -2,7 +2,7 @@
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import type { Http2ServerRequest } from 'node:http2';
 import { hopByHopHeaders } from '@naru/component';
-import { changeAnswerHeaders, changeRequestHeaders, changeUrl, type RouteFilters } from '../plan/filters.ts';
+import { modifyResponseHeaders, modifyRequestHeaders, rewriteUrl, type RouteFilters } from '../plan/filters.ts';
 
 export type ClientRequest = IncomingMessage | Http2ServerRequest;
 
@@ -63,16 +63,19 @@ export function forwardedHeaders(request: ClientRequest, filters?: RouteFilters)
     'x-forwarded-port',
     String(socket.localPort ?? ''),
   );
-  return filters === undefined ? forwarded : changeRequestHeaders(forwarded, filters);
+  return filters === undefined ? forwarded : modifyRequestHeaders(forwarded, filters);
 }
 
 /** Path and query as the pod gets them. */
 export function forwardedUrl({ url = '/' }: ClientRequest, filters?: RouteFilters): string {
-  return filters === undefined ? url : changeUrl(url, filters.urlRewrite?.path, filters.prefix);
+  return filters === undefined ? url : rewriteUrl(url, filters.urlRewrite?.path, filters.prefix);
 }
 
 /** Headers of an answer as the client gets them. */
-export function answerHeaders(headers: IncomingHttpHeaders, filters?: RouteFilters): Record<string, string | string[]> {
+export function forwardedResponseHeaders(
+  headers: IncomingHttpHeaders,
+  filters?: RouteFilters,
+): Record<string, string | string[]> {
   const own =
     headers.connection === undefined ? hopByHopHeaders : hopByHopHeaders.union(namedByConnection(headers.connection));
   const kept: Record<string, string | string[]> = {};
@@ -80,7 +83,7 @@ export function answerHeaders(headers: IncomingHttpHeaders, filters?: RouteFilte
     const value = headers[name];
     if (value !== undefined && !own.has(name) && !name.startsWith(':')) kept[name] = value;
   }
-  return filters === undefined ? kept : changeAnswerHeaders(kept, filters);
+  return filters === undefined ? kept : modifyResponseHeaders(kept, filters);
 }
 
 /** Whether the request has a body, whose length may not be known. */

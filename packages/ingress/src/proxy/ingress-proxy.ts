@@ -5,9 +5,9 @@ import { http, type Logger } from '@naru/component';
 import type { IngressMetrics } from '../metrics.ts';
 import type { Endpoints } from '../plan/endpoints.ts';
 import { locationOf } from '../plan/filters.ts';
-import type { RequestFacts } from '../plan/gateway/http-route-table.ts';
+import type { RequestAttributes } from '../plan/gateway/http-route-table.ts';
 import type { Backend, Route } from '../plan/route-table.ts';
-import { ProxyError, refuse, type ClientResponse } from './answer.ts';
+import { ProxyError, sendError, type ClientResponse } from './proxy-error.ts';
 import type { EndpointPools } from './endpoint-pools.ts';
 import { forward, RetriableError } from './forward.ts';
 import { clientAddress, hasTwoHosts, hostOf, type ClientRequest } from './headers.ts';
@@ -18,7 +18,7 @@ const TRIES_MAX = 3;
 
 /** Where requests may go, as the cluster is now. */
 export interface Routing {
-  match(request: RequestFacts): Route | undefined;
+  match(request: RequestAttributes): Route | undefined;
   endpoints(backend: Backend): Endpoints | undefined;
 }
 
@@ -62,17 +62,17 @@ export class IngressProxy {
       if (redirect(request, response, route)) return;
       const { pools } = this.#options;
       const { filters } = route;
-      await this.#eachPod(route, request, async ({ protocol, address }) => {
+      await this.#tryEndpoints(route, request, async ({ protocol, address }) => {
         await forward({ request, response, filters }, pools.get(protocol, address));
       });
     };
-    serve().catch((error: unknown) => refuse(response, toProxyError(error)));
+    serve().catch((error: unknown) => sendError(response, toProxyError(error)));
   };
 
   readonly upgrade = (request: IncomingMessage, socket: Duplex, head: Buffer): void => {
     const serve = async (): Promise<void> => {
       const route = this.#routeOf(request);
-      await this.#eachPod(route, request, async (endpoint) => {
+      await this.#tryEndpoints(route, request, async (endpoint) => {
         try {
           await tunnel({ request, filters: route.filters }, { socket, head }, endpoint);
         } catch (error) {
@@ -98,7 +98,7 @@ export class IngressProxy {
   }
 
   /** Tries one pod after the other while nothing has been sent. */
-  async #eachPod(
+  async #tryEndpoints(
     route: Route,
     request: ClientRequest,
     use: (endpoint: { readonly protocol: Endpoints['protocol']; readonly address: string }) => Promise<void>,
@@ -108,7 +108,7 @@ export class IngressProxy {
     if (found === undefined) throw new ProxyError(503, `Service or port not found: ${nameOf(route)}`);
     const { addresses, protocol, isSticky } = found;
     if (addresses.length === 0) throw new ProxyError(503, `no ready endpoints for Service ${nameOf(route)}`);
-    const ordered = isSticky ? byAffinity(addresses, clientAddress(request)) : this.#inTurn(route, addresses);
+    const ordered = isSticky ? byAffinity(addresses, clientAddress(request)) : this.#roundRobin(route, addresses);
     let failure: unknown;
     for (const address of ordered.slice(0, TRIES_MAX)) {
       try {
@@ -123,7 +123,7 @@ export class IngressProxy {
     throw new ProxyError(502, `failed to connect to an endpoint of Service ${nameOf(route)}`, { cause: failure });
   }
 
-  #inTurn(route: Route, addresses: readonly string[]): readonly string[] {
+  #roundRobin(route: Route, addresses: readonly string[]): readonly string[] {
     const turn = (this.#turns.get(route) ?? Math.floor(this.#options.random() * addresses.length)) % addresses.length;
     this.#turns.set(route, turn + 1);
     return turn === 0 ? addresses : [...addresses.slice(turn), ...addresses.slice(0, turn)];

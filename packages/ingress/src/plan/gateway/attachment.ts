@@ -16,7 +16,7 @@ import {
 } from './objects.ts';
 
 /** What the cluster has. */
-export interface GatewayWorld {
+export interface GatewayInput {
   readonly classes: readonly GatewayClass[];
   readonly gateways: readonly Gateway[];
   readonly routes: readonly Stored<HTTPRoute>[];
@@ -71,21 +71,21 @@ export interface GatewayPlan {
 const yes = (type: string, reason: string = type): Finding => ({ type, status: 'True', reason, message: '' });
 const no = (type: string, reason: string, message: string): Finding => ({ type, status: 'False', reason, message });
 
-export function planGateways(world: GatewayWorld): GatewayPlan {
-  const classes = world.classes.filter(({ spec }) => spec.controllerName === gatewayController);
+export function planGateways(input: GatewayInput): GatewayPlan {
+  const classes = input.classes.filter(({ spec }) => spec.controllerName === gatewayController);
   const names = new Set(classes.map(({ metadata }) => metadata.name));
-  const gateways = world.gateways.filter(({ spec }) => names.has(spec.gatewayClassName)).toSorted(byAge);
+  const gateways = input.gateways.filter(({ spec }) => names.has(spec.gatewayClassName)).toSorted(byAge);
   const listeners = gateways.flatMap((gateway) =>
-    gateway.spec.listeners.map((listener) => planListener(gateway, listener, world)),
+    gateway.spec.listeners.map((listener) => planListener(gateway, listener, input)),
   );
   const attachments: Attachment[] = [];
-  const parents = world.routes.flatMap((route) =>
+  const parents = input.routes.flatMap((route) =>
     (route.spec.parentRefs ?? []).flatMap((parentRef): ParentPlan[] => {
       const gateway = gateways.find((each) => isReferred(parentRef, each, route));
       if (gateway === undefined) return [];
       const own = listeners.filter((each) => each.gateway === gateway);
-      const attached = attach(route, parentRef, own, world);
-      const findings = [Array.isArray(attached) ? yes('Accepted') : attached, resolved(route, world)];
+      const attached = attach(route, parentRef, own, input);
+      const findings = [Array.isArray(attached) ? yes('Accepted') : attached, resolved(route, input)];
       if (Array.isArray(attached)) attachments.push(...attached);
       return [{ route, parentRef, findings }];
     }),
@@ -111,9 +111,9 @@ export function gatewayProblem({ spec }: Gateway): Finding | undefined {
   return no('Accepted', 'UnsupportedAddress', `address type ${type} is not supported; use IPAddress`);
 }
 
-function planListener(gateway: Gateway, listener: Listener, world: GatewayWorld): ListenerPlan {
-  const accepted = acceptListener(gateway, listener, world);
-  const certificate = listener.protocol === 'HTTPS' ? findCertificate(gateway, listener, world) : '';
+function planListener(gateway: Gateway, listener: Listener, input: GatewayInput): ListenerPlan {
+  const accepted = acceptListener(gateway, listener, input);
+  const certificate = listener.protocol === 'HTTPS' ? findCertificate(gateway, listener, input) : '';
   const others = (listener.allowedRoutes?.kinds ?? []).filter((each) => !isHttpRoute(each));
   const refs =
     typeof certificate !== 'string'
@@ -140,7 +140,7 @@ function planListener(gateway: Gateway, listener: Listener, world: GatewayWorld)
 const isHttpRoute = ({ group, kind }: { readonly group?: string; readonly kind: string }): boolean =>
   (group ?? GATEWAY_GROUP) === GATEWAY_GROUP && kind === 'HTTPRoute';
 
-function acceptListener(gateway: Gateway, { protocol, port, tls }: Listener, { ports }: GatewayWorld): Finding {
+function acceptListener(gateway: Gateway, { protocol, port, tls }: Listener, { ports }: GatewayInput): Finding {
   if (protocol !== 'HTTP' && protocol !== 'HTTPS')
     return no('Accepted', 'UnsupportedProtocol', `protocol ${protocol} is not supported; use HTTP or HTTPS`);
   if (protocol === 'HTTPS' && (tls?.mode ?? 'Terminate') !== 'Terminate')
@@ -158,7 +158,7 @@ function acceptListener(gateway: Gateway, { protocol, port, tls }: Listener, { p
 }
 
 /** The secret as NAMESPACE/NAME, or why there is none. */
-function findCertificate(gateway: Gateway, { tls }: Listener, world: GatewayWorld): string | Finding {
+function findCertificate(gateway: Gateway, { tls }: Listener, input: GatewayInput): string | Finding {
   const invalid = (message: string): Finding => no('ResolvedRefs', 'InvalidCertificateRef', message);
   const [ref, ...more] = tls?.certificateRefs ?? [];
   if (ref === undefined) return invalid('an HTTPS listener requires tls.certificateRefs');
@@ -166,13 +166,13 @@ function findCertificate(gateway: Gateway, { tls }: Listener, world: GatewayWorl
   const own = namespaceOf(gateway);
   const { group = '', kind = 'Secret', namespace = own, name } = ref;
   if (group !== '' || kind !== 'Secret') return invalid(`certificate kind ${kind} is not supported; use a core Secret`);
-  if (!isPermitted(ref, { kind: 'Gateway', namespace: own, target: 'Secret' }, world))
+  if (!isPermitted(ref, { kind: 'Gateway', namespace: own, target: 'Secret' }, input))
     return no(
       'ResolvedRefs',
       'RefNotPermitted',
       `no ReferenceGrant in namespace ${namespace} allows this Gateway to reference Secret ${name}`,
     );
-  return world.hasCertificate(namespace, name)
+  return input.hasCertificate(namespace, name)
     ? `${namespace}/${name}`
     : invalid(
         `Secret ${namespace}/${name} is missing, is not of type kubernetes.io/tls, or has an invalid certificate or key`,
@@ -183,7 +183,7 @@ function findCertificate(gateway: Gateway, { tls }: Listener, world: GatewayWorl
 function isPermitted(
   ref: ObjectReference,
   from: { readonly kind: string; readonly namespace: string; readonly target: string },
-  { grants }: GatewayWorld,
+  { grants }: GatewayInput,
 ): boolean {
   if (ref.namespace === undefined || ref.namespace === from.namespace) return true;
   return grants.some(
@@ -203,7 +203,7 @@ function attach(
   route: Stored<HTTPRoute>,
   parentRef: ParentReference,
   listeners: readonly ListenerPlan[],
-  world: GatewayWorld,
+  input: GatewayInput,
 ): Attachment[] | Finding {
   const refused = (reason: string, message: string): Finding => no('Accepted', reason, message);
   const unsupported = unsupportedField(route);
@@ -213,7 +213,7 @@ function attach(
   );
   if (meant.length === 0)
     return refused('NoMatchingParent', 'no listener of the Gateway matches the sectionName and port of the parentRef');
-  const allowing = meant.filter((each) => allows(each, route, world));
+  const allowing = meant.filter((each) => allows(each, route, input));
   if (allowing.length === 0)
     return refused('NotAllowedByListeners', "the listener's allowedRoutes do not allow this route");
   const named = allowing.flatMap((plan) => {
@@ -231,7 +231,7 @@ function attach(
     );
 }
 
-function allows({ gateway, listener }: ListenerPlan, route: HTTPRoute, { labelsOf }: GatewayWorld): boolean {
+function allows({ gateway, listener }: ListenerPlan, route: HTTPRoute, { labelsOf }: GatewayInput): boolean {
   const { kinds = [], namespaces: { from = 'Same', selector } = {} } = listener.allowedRoutes ?? {};
   if (kinds.length > 0 && !kinds.some(isHttpRoute)) return false;
   if (from === 'Selector') {
@@ -284,28 +284,28 @@ function unsupportedField({ spec: { rules = [] } }: HTTPRoute): string | undefin
   return undefined;
 }
 
-function resolved(route: HTTPRoute, world: GatewayWorld): Finding {
+function resolved(route: HTTPRoute, input: GatewayInput): Finding {
   for (const { backendRefs = [] } of route.spec.rules ?? [])
     for (const backend of backendRefs) {
-      const problem = backendProblem(route, backend, world);
+      const problem = backendProblem(route, backend, input);
       if (problem !== undefined) return problem;
     }
   return yes('ResolvedRefs');
 }
 
 /** Why requests cannot go to a backend; undefined: they can. */
-export function backendProblem(route: HTTPRoute, backend: HTTPBackendRef, world: GatewayWorld): Finding | undefined {
+export function backendProblem(route: HTTPRoute, backend: HTTPBackendRef, input: GatewayInput): Finding | undefined {
   const own = namespaceOf(route);
   const { group = '', kind = 'Service', namespace = own, name, port } = backend;
   if (group !== '' || kind !== 'Service')
     return no('ResolvedRefs', 'InvalidKind', `backend kind ${kind} is not supported; use a core Service`);
-  if (!isPermitted(backend, { kind: 'HTTPRoute', namespace: own, target: 'Service' }, world))
+  if (!isPermitted(backend, { kind: 'HTTPRoute', namespace: own, target: 'Service' }, input))
     return no(
       'ResolvedRefs',
       'RefNotPermitted',
       `no ReferenceGrant in namespace ${namespace} allows this route to reference Service ${name}`,
     );
-  if (port === undefined || !world.hasPort(namespace, name, port))
+  if (port === undefined || !input.hasPort(namespace, name, port))
     return no('ResolvedRefs', 'BackendNotFound', `Service ${namespace}/${name} does not exist or has no port ${port}`);
   return undefined;
 }

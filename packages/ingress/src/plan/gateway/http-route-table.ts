@@ -2,13 +2,13 @@
 import { namespaceOf, type Stored } from '@naru/api';
 import { byAge } from '../by-age.ts';
 import type { RouteFilters } from '../filters.ts';
-import { normalHost, normalPath } from '../normal-url.ts';
+import { normalizeHost, normalizePath } from '../normal-url.ts';
 import type { Route } from '../route-table.ts';
 import type { Attachment } from './attachment.ts';
 import type { HTTPBackendRef, HTTPRoute, HTTPRouteFilter, HTTPRouteMatch, HTTPRouteRule } from './objects.ts';
 
 /** What of a request decides about its way. */
-export interface RequestFacts {
+export interface RequestAttributes {
   readonly method: string;
   /** As the client names it, perhaps with a port. */
   readonly host: string;
@@ -48,9 +48,9 @@ export class HttpRouteTable {
     for (const list of this.#rules.values()) list.sort((a, b) => compare(a.match, b.match));
   }
 
-  match(request: RequestFacts): Route | undefined {
-    const rules = this.#find(normalHost(request.host), request.isEncrypted);
-    const path = normalPath(request.path);
+  match(request: RequestAttributes): Route | undefined {
+    const rules = this.#find(normalizeHost(request.host), request.isEncrypted);
+    const path = normalizePath(request.path);
     const rule = rules?.find(({ match }) => matches(match, request, path));
     return rule === undefined ? undefined : this.#pick(rule);
   }
@@ -121,7 +121,7 @@ function compare(a: HTTPRouteMatch, b: HTTPRouteMatch): number {
   return i === -1 ? 0 : (right[i] ?? 0) - (left[i] ?? 0);
 }
 
-function matches(match: HTTPRouteMatch, { method, headers, query }: RequestFacts, path: string): boolean {
+function matches(match: HTTPRouteMatch, { method, headers, query }: RequestAttributes, path: string): boolean {
   const { type = 'PathPrefix', value = '/' } = match.path ?? {};
   const prefix = value.replace(/\/+$/u, '');
   const isPath = type === 'Exact' ? path === value : path === prefix || path.startsWith(`${prefix}/`);

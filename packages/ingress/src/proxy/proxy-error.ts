@@ -15,7 +15,7 @@ export class ProxyError extends Error {
 }
 
 /** Answers with an error, or, if the answer has begun, breaks it off, so that nobody takes it for whole. */
-export function refuse(response: ClientResponse, { status, message }: ProxyError): void {
+export function sendError(response: ClientResponse, { status, message }: ProxyError): void {
   if (response.headersSent) {
     response.destroy();
     return;
