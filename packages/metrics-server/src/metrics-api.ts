@@ -48,7 +48,7 @@ export class MetricsApi {
   constructor(options: MetricsApiOptions) {
     this.#options = options;
     this.#nodes = options.informers.informer(nodes);
-    this.#pods = options.informers.informer(pods, { transform: onlyPlace });
+    this.#pods = options.informers.informer(pods, { transform: trimPod });
   }
 
   readonly handle = (request: IncomingMessage, response: ServerResponse): void => {
@@ -108,7 +108,7 @@ export class MetricsApi {
 }
 
 /** Of pods only what they are found by is kept. */
-function onlyPlace({ apiVersion: version, kind, metadata, spec }: Pod): Pod {
+function trimPod({ apiVersion: version, kind, metadata, spec }: Pod): Pod {
   const { name, namespace, uid, labels, resourceVersion } = metadata;
   const kept = Object.entries({ name, namespace, uid, labels, resourceVersion }).filter(
     ([, value]) => value !== undefined,

@@ -15,7 +15,7 @@ import { usageOf, type Usage } from './plan/usage.ts';
 /** Kubelets that are asked at once. */
 const CONCURRENCY = 32;
 /** Longest answer that is read: of some ten thousand containers. */
-const ANSWER_BYTES_MAX = 64 << 20;
+const RESPONSE_BYTES_MAX = 64 << 20;
 
 interface ScraperOptions {
   readonly informers: InformerFactory;
@@ -104,8 +104,8 @@ export class Scraper implements AsyncDisposable {
     const { logger, clock, resolutionMs } = this.#options;
     const { name } = node.metadata;
     try {
-      const text = await this.#ask(node, AbortSignal.any([signal, AbortSignal.timeout(resolutionMs)]));
-      this.#take(name, parseResourceMetrics(text, clock.now()));
+      const text = await this.#fetchMetrics(node, AbortSignal.any([signal, AbortSignal.timeout(resolutionMs)]));
+      this.#record(name, parseResourceMetrics(text, clock.now()));
     } catch (error) {
       if (signal.aborted) return;
       this.#forget(name);
@@ -113,7 +113,7 @@ export class Scraper implements AsyncDisposable {
     }
   }
 
-  async #ask({ status }: Node, signal: AbortSignal): Promise<string> {
+  async #fetchMetrics({ status }: Node, signal: AbortSignal): Promise<string> {
     const address = ['InternalIP', 'ExternalIP', 'Hostname']
       .map((type) => status?.addresses?.find((each) => each.type === type)?.address)
       .find((each) => each !== undefined);
@@ -125,7 +125,7 @@ export class Scraper implements AsyncDisposable {
     let bytes = 0;
     for await (const chunk of body as AsyncIterable<Buffer>) {
       bytes += chunk.length;
-      if (bytes > ANSWER_BYTES_MAX) throw new Error('the response is too large');
+      if (bytes > RESPONSE_BYTES_MAX) throw new Error('the response is too large');
       chunks.push(chunk);
     }
     const text = Buffer.concat(chunks).toString();
@@ -133,7 +133,7 @@ export class Scraper implements AsyncDisposable {
     return text;
   }
 
-  #take(name: string, { node, containers }: NodeSamples): void {
+  #record(name: string, { node, containers }: NodeSamples): void {
     const { resolutionMs } = this.#options;
     const last = this.#last.get(name);
     const samples = new Map<string, Sample>();

@@ -47,16 +47,16 @@ export function parseResourceMetrics(text: string, nowMs: number): NodeSamples {
     }
   }
   return {
-    node: isWhole(node) ? node : undefined,
+    node: isComplete(node) ? node : undefined,
     containers: [...containers].flatMap(([labels, sample]) => {
       const found = Object.fromEntries([...labels.matchAll(label)].map(([, name = '', text = '']) => [name, text]));
       const { namespace = '', pod = '', container = '' } = found;
-      return isWhole(sample) ? [{ ...sample, namespace, pod, container }] : [];
+      return isComplete(sample) ? [{ ...sample, namespace, pod, container }] : [];
     }),
   };
 }
 
-function isWhole(sample: Partial): sample is Partial & Sample {
+function isComplete(sample: Partial): sample is Partial & Sample {
   const { timestamp, cpuSeconds, memoryBytes } = sample;
   return [timestamp, cpuSeconds, memoryBytes].every((each) => each !== undefined && Number.isFinite(each));
 }

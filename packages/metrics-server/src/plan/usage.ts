@@ -18,12 +18,12 @@ export function usageOf(sample: Sample, before: Sample | undefined, resolutionMs
   const { startedAt, timestamp } = sample;
   const ageMs = startedAt === undefined ? Infinity : timestamp - startedAt;
   // A counter that went back is that of another life, and so is one that began after the sample before.
-  const isSameLife =
+  const isSameRun =
     before !== undefined &&
     before.cpuSeconds <= sample.cpuSeconds &&
     before.timestamp < timestamp &&
     (startedAt === undefined || startedAt < before.timestamp);
-  const from = isSameLife
+  const from = isSameRun
     ? before
     : startedAt !== undefined && ageMs >= FRESH_MS_MIN && ageMs < resolutionMs
       ? { timestamp: startedAt, cpuSeconds: 0 }
