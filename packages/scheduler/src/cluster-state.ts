@@ -123,7 +123,7 @@ export class ClusterState {
         queue.moveOnEvent({ kind: 'NodeAdd', node });
       },
       updated: (node, old) => {
-        if (matters(node) === matters(old)) return;
+        if (nodeFingerprint(node) === nodeFingerprint(old)) return;
         this.cache.setNode(node);
         queue.moveOnEvent({ kind: 'NodeUpdate', node, old });
       },
@@ -199,7 +199,7 @@ function isTerminal({ status }: Stored<Pod>): boolean {
 }
 
 /** What of a node decides about pods. */
-function matters({ metadata, spec, status }: Stored<Node>): string {
+function nodeFingerprint({ metadata, spec, status }: Stored<Node>): string {
   return JSON.stringify([metadata.labels, spec?.taints, spec?.unschedulable, status?.allocatable, status?.images]);
 }
 

@@ -21,7 +21,7 @@ const BINDINGS_MAX = 64;
 /** Pods that have a node and wait for their volumes; while so many do, no further pod is placed. */
 const VOLUME_BINDINGS_MAX = 1000;
 /** After this long the scheduler lets events in before it places the next pod. */
-const TURN_MS = 10;
+const TIME_SLICE_MS = 10;
 
 interface SchedulerOptions {
   readonly client: Client;
@@ -54,9 +54,9 @@ export class Scheduler implements AsyncDisposable {
   readonly #volumes: VolumeBinder;
   readonly #statuses: PodStatusWriter;
   #running = false;
-  #turnDue: NodeJS.Immediate | undefined;
+  #nextTimeSlice: NodeJS.Immediate | undefined;
   /** Extenders have been asked about a pod. */
-  #asking: Promise<void> | undefined;
+  #extenderAttempt: Promise<void> | undefined;
 
   constructor(options: SchedulerOptions) {
     this.#options = options;
@@ -64,7 +64,7 @@ export class Scheduler implements AsyncDisposable {
     this.#volumes = new VolumeBinder({
       ...options,
       cache: options.state.volumes,
-      isThere: (pod) => this.#running && this.#latest(pod) !== undefined,
+      podExists: (pod) => this.#running && this.#latest(pod) !== undefined,
     });
   }
 
@@ -81,18 +81,18 @@ export class Scheduler implements AsyncDisposable {
 
   /** There may be a pod to place. */
   wake(): void {
-    if (!this.#running || this.#turnDue !== undefined) return;
-    this.#turnDue = setImmediate(() => {
-      this.#turnDue = undefined;
-      this.#turn();
+    if (!this.#running || this.#nextTimeSlice !== undefined) return;
+    this.#nextTimeSlice = setImmediate(() => {
+      this.#nextTimeSlice = undefined;
+      this.#runTimeSlice();
     });
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#running = false;
-    if (this.#turnDue !== undefined) clearImmediate(this.#turnDue);
-    this.#turnDue = undefined;
-    await this.#asking;
+    if (this.#nextTimeSlice !== undefined) clearImmediate(this.#nextTimeSlice);
+    this.#nextTimeSlice = undefined;
+    await this.#extenderAttempt;
     await Promise.all([
       this.#bindings[Symbol.asyncDispose](),
       this.#volumeBindings[Symbol.asyncDispose](),
@@ -100,10 +100,15 @@ export class Scheduler implements AsyncDisposable {
     ]);
   }
 
-  #turn(): void {
+  #runTimeSlice(): void {
     const { queue, clock } = this.#options;
-    const endMs = clock.monotonic() + TURN_MS;
-    while (this.#running && this.#asking === undefined && this.#bindings.hasRoom && this.#volumeBindings.hasRoom) {
+    const endMs = clock.monotonic() + TIME_SLICE_MS;
+    while (
+      this.#running &&
+      this.#extenderAttempt === undefined &&
+      this.#bindings.hasRoom &&
+      this.#volumeBindings.hasRoom
+    ) {
       const queued = queue.pop();
       if (queued === undefined) return;
       this.#scheduleOne(queued);
@@ -128,8 +133,8 @@ export class Scheduler implements AsyncDisposable {
     const result = framework.schedule(info, state.cache);
     metrics.algorithmDuration.observe((clock.monotonic() - startMs) / 1000);
     if (extenders.areInterestedIn(info.pod))
-      this.#asking = this.#ask(queued, framework, result, startMs).finally(() => {
-        this.#asking = undefined;
+      this.#extenderAttempt = this.#scheduleWithExtenders(queued, framework, result, startMs).finally(() => {
+        this.#extenderAttempt = undefined;
         this.wake();
       });
     else if (result.kind === 'fits') this.#assume(queued, framework, result, startMs);
@@ -144,12 +149,17 @@ export class Scheduler implements AsyncDisposable {
   }
 
   /** The rest of the attempt where extenders have a say. They may take a while, so what has changed meanwhile counts. */
-  async #ask(queued: QueuedPod, framework: Framework, first: ScheduleResult, startMs: number): Promise<void> {
+  async #scheduleWithExtenders(
+    queued: QueuedPod,
+    framework: Framework,
+    first: ScheduleResult,
+    startMs: number,
+  ): Promise<void> {
     const { extenders, state } = this.#options;
     const { info } = queued;
     const isSettled = (): boolean => this.#latest(info) === undefined || state.cache.isPlaced(info.uid);
     try {
-      const result = first.kind === 'fits' ? await this.#judge(info, framework, first) : first;
+      const result = first.kind === 'fits' ? await this.#applyExtenders(info, framework, first) : first;
       if (isSettled()) return;
       if (result.kind === 'fits') {
         this.#assume(queued, framework, result, startMs);
@@ -159,19 +169,20 @@ export class Scheduler implements AsyncDisposable {
       let preemption: PreemptionResult | undefined;
       if (this.#mayPreempt(framework, diagnosis)) {
         const found = findCandidates(framework, info, diagnosis, state.cache, state.disruptionBudgets());
-        preemption = found.kind === 'none' ? found : chooseCandidate(await extenders.agree(info, found.candidates));
+        preemption =
+          found.kind === 'none' ? found : chooseCandidate(await extenders.processPreemption(info, found.candidates));
         if (isSettled()) return;
       }
       this.#rejected(queued, framework, diagnosis, preemption);
       this.#observe('unschedulable', framework, startMs);
     } catch (error) {
-      this.#tryLater(queued, framework, error, 'failed to call extenders');
+      this.#requeueAfterError(queued, framework, error, 'failed to call extenders');
       this.#observe('error', framework, startMs);
     }
   }
 
   /** @throws Error when an extender fails that may not */
-  async #judge(
+  async #applyExtenders(
     info: PodInfo,
     framework: Framework,
     first: ScheduleResult & { readonly kind: 'fits' },
@@ -179,7 +190,7 @@ export class Scheduler implements AsyncDisposable {
     const { extenders, state } = this.#options;
     const nodes = first.feasible.map(({ node }) => node).filter((node) => node !== undefined);
     const before = first.diagnose();
-    const { allowed, rejections } = await extenders.judge(info.pod, nodes);
+    const { allowed, rejections } = await extenders.filterAndScore(info.pod, nodes);
     const second = framework.schedule(info, state.cache, allowed);
     if (second.kind === 'fits') return second;
     const { diagnosis } = second;
@@ -262,11 +273,11 @@ export class Scheduler implements AsyncDisposable {
       queue.moveOnEvent({ kind: 'AssignedPodDelete', pod: info });
     }
     if (isNotFound(error)) logger.info({ pod: queued.key }, 'pod was deleted before it was bound');
-    else if (this.#running) this.#tryLater(queued, framework, error, 'binding rejected');
+    else if (this.#running) this.#requeueAfterError(queued, framework, error, 'binding rejected');
   }
 
   /** An attempt failed for a reason that has nothing to do with nodes. */
-  #tryLater(queued: QueuedPod, framework: Framework, error: unknown, what: string): void {
+  #requeueAfterError(queued: QueuedPod, framework: Framework, error: unknown, what: string): void {
     const { queue, logger } = this.#options;
     const latest = this.#latest(queued.info);
     if (latest === undefined) {

@@ -31,7 +31,7 @@ interface VolumeBinderOptions {
   readonly cache: VolumeCache;
   readonly clock: Clock;
   /** Whether the pod is still wanted. */
-  readonly isThere: (pod: PodInfo) => boolean;
+  readonly podExists: (pod: PodInfo) => boolean;
 }
 
 /**
@@ -97,9 +97,9 @@ export class VolumeBinder {
     { node, claimKeys }: AssumedVolumes,
     written: ReadonlyMap<string, PersistentVolumeClaim>,
   ): boolean {
-    const { cache, isThere } = this.#options;
+    const { cache, podExists } = this.#options;
     const fail = (why: string): Error => new Error(`binding volumes: ${why}`);
-    if (!isThere(pod)) throw fail('pod does not exist any more');
+    if (!podExists(pod)) throw fail('pod does not exist any more');
     let isBound = true;
     for (const key of claimKeys) {
       const name = key.slice(key.indexOf('/') + 1);

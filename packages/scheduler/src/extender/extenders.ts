@@ -11,7 +11,7 @@ export const EXTENDER = 'Extender';
 /** The best score that an extender gives. */
 const MAX_EXTENDER_SCORE = 10;
 
-interface Opinion {
+interface ExtenderResult {
   /** The nodes that are left, with what extenders add to their scores. */
   readonly allowed: ReadonlyMap<string, number>;
   readonly rejections: ReadonlyMap<string, Rejection>;
@@ -31,7 +31,7 @@ export class Extenders implements AsyncDisposable {
   }
 
   /** Which of the nodes fit, one extender after the other, and how good they are. @throws Error when one fails that may not. */
-  async judge(pod: Stored<Pod>, nodes: readonly Stored<Node>[]): Promise<Opinion> {
+  async filterAndScore(pod: Stored<Pod>, nodes: readonly Stored<Node>[]): Promise<ExtenderResult> {
     const interested = this.#extenders.filter((each) => each.isInterested(pod));
     const rejections = new Map<string, Rejection>();
     let left = nodes;
@@ -51,7 +51,7 @@ export class Extenders implements AsyncDisposable {
   }
 
   /** Of what preemption has found, what the extenders agree to. @throws Error when one fails that may not. */
-  async agree({ pod }: PodInfo, candidates: readonly Candidate[]): Promise<readonly Candidate[]> {
+  async processPreemption({ pod }: PodInfo, candidates: readonly Candidate[]): Promise<readonly Candidate[]> {
     let left = candidates;
     for (const extender of this.#extenders) {
       if (left.length === 0) break;

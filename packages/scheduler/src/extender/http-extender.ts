@@ -6,12 +6,12 @@ import { Agent, request } from 'undici';
 import type { ExtenderConfig } from './extender-config.ts';
 
 /** Longest answer that is read: the nodes of a large cluster. */
-const ANSWER_BYTES_MAX = 256 << 20;
+const RESPONSE_BYTES_MAX = 256 << 20;
 
 /** Why nodes do not fit, by their names. */
 type Failures = Readonly<Record<string, string>>;
 
-interface FilterAnswer {
+interface FilterResult {
   readonly nodeNames: readonly string[];
   readonly failed: Failures;
   /** The removal of pods from these nodes would not help. */
@@ -46,11 +46,11 @@ export class HttpExtender implements AsyncDisposable {
   }
 
   /** @throws Error when it fails, answers with an error, or names other nodes than those it was asked about. */
-  async filter(pod: Stored<Pod>, nodes: readonly Stored<Node>[]): Promise<FilterAnswer> {
+  async filter(pod: Stored<Pod>, nodes: readonly Stored<Node>[]): Promise<FilterResult> {
     const { filterVerb } = this.config;
     const asked = new Set(nodes.map(({ metadata }) => metadata.name));
     if (filterVerb === '') return { nodeNames: [...asked], failed: {}, unresolvable: {} };
-    const answer = await this.#send(filterVerb, this.#question(pod, nodes));
+    const answer = await this.#send(filterVerb, this.#requestBody(pod, nodes));
     const error = field(answer, 'Error');
     if (typeof error === 'string' && error !== '') throw new Error(error);
     const names = field(answer, 'NodeNames') as readonly string[] | null | undefined;
@@ -72,7 +72,7 @@ export class HttpExtender implements AsyncDisposable {
   async prioritize(pod: Stored<Pod>, nodes: readonly Stored<Node>[]): Promise<ReadonlyMap<string, number>> {
     const { prioritizeVerb } = this.config;
     if (prioritizeVerb === '') return new Map();
-    const answer = await this.#send(prioritizeVerb, this.#question(pod, nodes));
+    const answer = await this.#send(prioritizeVerb, this.#requestBody(pod, nodes));
     const scores = Array.isArray(answer) ? (answer as readonly object[]) : [];
     return new Map(scores.map((each) => [String(field(each, 'Host')), Number(field(each, 'Score') ?? 0)]));
   }
@@ -127,7 +127,7 @@ export class HttpExtender implements AsyncDisposable {
     await (await this.#agent)?.destroy();
   }
 
-  #question(pod: Stored<Pod>, nodes: readonly Stored<Node>[]): object {
+  #requestBody(pod: Stored<Pod>, nodes: readonly Stored<Node>[]): object {
     return this.config.nodeCacheCapable
       ? { Pod: pod, Nodes: null, NodeNames: nodes.map(({ metadata }) => metadata.name) }
       : { Pod: pod, Nodes: { metadata: {}, items: nodes }, NodeNames: null };
@@ -151,7 +151,7 @@ export class HttpExtender implements AsyncDisposable {
     let bytes = 0;
     for await (const chunk of body as AsyncIterable<Buffer>) {
       bytes += chunk.length;
-      if (bytes > ANSWER_BYTES_MAX) throw new Error(`the response from the extender at URL ${url} is too large`);
+      if (bytes > RESPONSE_BYTES_MAX) throw new Error(`the response from the extender at URL ${url} is too large`);
       chunks.push(chunk);
     }
     return JSON.parse(Buffer.concat(chunks).toString()) as object;

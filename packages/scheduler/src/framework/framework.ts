@@ -78,7 +78,7 @@ interface Search {
   readonly feasible: NodeInfo[];
   readonly rejected: (readonly [NodeInfo, Verdict])[];
   /** Outside a DomainLimit. */
-  readonly passedOver: NodeInfo[];
+  readonly skipped: NodeInfo[];
 }
 
 /** Whether the node at an index of `snapshot.nodes` is within all limits. */
@@ -156,11 +156,11 @@ export class Framework {
         },
       };
     const search = this.#findFeasible(pod, snapshot, narrowed(prepared, allowed));
-    const { feasible, rejected, passedOver } = search;
+    const { feasible, rejected, skipped } = search;
     const diagnose = (): Diagnosis => this.#diagnose(pod, numAllNodes, prepared, search);
     if (feasible.length === 0) return { kind: 'unschedulable', diagnosis: diagnose() };
     const best = feasible.length === 1 ? feasible[0] : this.#best(pod, feasible, snapshot, allowed);
-    const evaluatedNodes = feasible.length + rejected.length + passedOver.length;
+    const evaluatedNodes = feasible.length + rejected.length + skipped.length;
     return { kind: 'fits', nodeName: best?.name ?? '', evaluatedNodes, feasible, diagnose };
   }
 
@@ -212,7 +212,7 @@ export class Framework {
 
   #findFeasible(pod: PodInfo, snapshot: Snapshot, prepared: Prepared & { readonly kind: 'ready' }): Search {
     const { filters, nodeNames, limits } = prepared;
-    const search: Search = { feasible: [], rejected: [], passedOver: [] };
+    const search: Search = { feasible: [], rejected: [], skipped: [] };
     const evaluate = (node: NodeInfo): void => {
       const verdict = this.filterWithNominated(pod, node, filters);
       if (verdict === undefined) search.feasible.push(node);
@@ -239,7 +239,7 @@ export class Framework {
       const node = all[index];
       if (node === undefined) continue;
       if (mayFit(index)) evaluate(node);
-      else search.passedOver.push(node);
+      else search.skipped.push(node);
     }
     if (all.length > 0) this.#nextStartNodeIndex = (this.#nextStartNodeIndex + looked) % all.length;
     return search;
@@ -249,11 +249,11 @@ export class Framework {
     pod: PodInfo,
     numAllNodes: number,
     { filters, nodeNames, narrowedBy }: Prepared & { readonly kind: 'ready' },
-    { rejected, passedOver }: Search,
+    { rejected, skipped }: Search,
   ): Diagnosis {
     const rejections = new Map<string, Rejection>();
     const plugins = new Set(narrowedBy);
-    const late = passedOver.map((node) => [node, this.filterWithNominated(pod, node, filters)] as const);
+    const late = skipped.map((node) => [node, this.filterWithNominated(pod, node, filters)] as const);
     for (const [node, verdict] of [...rejected, ...late]) {
       if (verdict === undefined) continue;
       rejections.set(node.name, verdict.rejection);

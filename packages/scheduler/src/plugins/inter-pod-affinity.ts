@@ -171,7 +171,7 @@ function mentions(terms: readonly AffinityTerm[], other: PodInfo): boolean {
   );
 }
 
-const mayRelieve: QueueingHint = (pod, event) => {
+const mayBecomeSchedulable: QueueingHint = (pod, event) => {
   switch (event.kind) {
     case 'AssignedPodAdd':
       return mentions(pod.requiredAffinity, event.pod);
@@ -206,7 +206,7 @@ export function interPodAffinity(options = defaultOptions): Plugin<FilterState, 
         'NamespaceUpdate',
         'PodUpdate',
       ] as const
-    ).map((kind) => ({ kind, hint: mayRelieve })),
+    ).map((kind) => ({ kind, hint: mayBecomeSchedulable })),
     preFilter(pod, snapshot) {
       const state = filterState(pod, snapshot);
       const silent =

@@ -35,17 +35,17 @@ export const defaultFitOptions: NodeResourcesFitOptions = {
 interface Shortage {
   readonly reason: string;
   /** Even the empty node would be too small. */
-  readonly hopeless: boolean;
+  readonly isUnresolvable: boolean;
 }
 
 function findShortages(requests: Resources, node: NodeInfo, isIgnored: (name: string) => boolean): Shortage[] {
   const { allocatable, requested } = node;
   const shortages: Shortage[] = [];
   if (node.pods.size + 1 > allocatable.pods)
-    shortages.push({ reason: 'Too many pods', hopeless: allocatable.pods < 1 });
+    shortages.push({ reason: 'Too many pods', isUnresolvable: allocatable.pods < 1 });
   const check = (name: string, wanted: number, total: number, used: number): void => {
     if (wanted > 0 && wanted > total - used)
-      shortages.push({ reason: `Insufficient ${name}`, hopeless: wanted > total });
+      shortages.push({ reason: `Insufficient ${name}`, isUnresolvable: wanted > total });
   };
   check('cpu', requests.milliCpu, allocatable.milliCpu, requested.milliCpu);
   check('memory', requests.memory, allocatable.memory, requested.memory);
@@ -113,7 +113,7 @@ export function nodeResourcesFit(options: NodeResourcesFitOptions = defaultFitOp
       const shortages = findShortages(pod.requests, node, isIgnored);
       if (shortages.length === 0) return undefined;
       return {
-        code: shortages.some(({ hopeless }) => hopeless) ? 'UnschedulableAndUnresolvable' : 'Unschedulable',
+        code: shortages.some(({ isUnresolvable }) => isUnresolvable) ? 'UnschedulableAndUnresolvable' : 'Unschedulable',
         reasons: shortages.map(({ reason }) => reason),
       };
     },

@@ -252,7 +252,7 @@ function softConstraint(
   return { ...constraint, countByNode, countByDomain, weight: Math.log(countByDomain.size + 2) };
 }
 
-const mayRelieve: QueueingHint = (pod, event) => {
+const mayBecomeSchedulable: QueueingHint = (pod, event) => {
   const constraints = (pod.pod.spec?.topologySpreadConstraints ?? []).filter(
     ({ whenUnsatisfiable }) => whenUnsatisfiable === 'DoNotSchedule',
   );
@@ -322,7 +322,7 @@ export function podTopologySpread(
   ] as const;
   return {
     name: 'PodTopologySpread',
-    events: kinds.map((kind) => ({ kind, hint: mayRelieve })),
+    events: kinds.map((kind) => ({ kind, hint: mayBecomeSchedulable })),
     preFilter(pod, snapshot) {
       const constraints = constraintsOf(pod, 'DoNotSchedule', options, snapshot);
       if (constraints.length === 0) return { kind: 'skip' };

@@ -11,13 +11,13 @@ const topologyLabels: Readonly<Record<string, string>> = {
   [wellKnownLabels.region]: wellKnownLabels.region,
 };
 
-interface Place {
+interface VolumeTopology {
   readonly key: string;
   /** Several for a volume that is in several zones. */
   readonly values: readonly string[];
 }
 
-function placesOf({ metadata }: PersistentVolume): readonly Place[] {
+function topologiesOf({ metadata }: PersistentVolume): readonly VolumeTopology[] {
   return Object.keys(topologyLabels).flatMap((key) => {
     const value = metadata.labels?.[key];
     return value === undefined ? [] : [{ key, values: value.split('__') }];
@@ -25,7 +25,7 @@ function placesOf({ metadata }: PersistentVolume): readonly Place[] {
 }
 
 /** Volumes whose labels name a zone or region are for nodes there. */
-export const volumeZone: Plugin<readonly Place[]> = {
+export const volumeZone: Plugin<readonly VolumeTopology[]> = {
   name: 'VolumeZone',
   events: [
     { kind: 'PersistentVolumeClaimChange' },
@@ -36,18 +36,18 @@ export const volumeZone: Plugin<readonly Place[]> = {
   ],
   preFilter(pod, { volumes }) {
     // What else is wrong with a claim is VolumeBinding's to say.
-    const places = pod.claims.flatMap(({ claimName }) => {
+    const topologies = pod.claims.flatMap(({ claimName }) => {
       const volume = volumes.volume(volumes.claim(pod.namespace, claimName)?.spec?.volumeName ?? '');
-      return volume === undefined ? [] : placesOf(volume);
+      return volume === undefined ? [] : topologiesOf(volume);
     });
-    return places.length === 0 ? { kind: 'skip' } : { kind: 'filter', state: places };
+    return topologies.length === 0 ? { kind: 'skip' } : { kind: 'filter', state: topologies };
   },
-  filter(_pod, { labels }, places) {
+  filter(_pod, { labels }, topologies) {
     // A node that says nothing of zones is in a cluster without any.
     if (!Object.keys(topologyLabels).some((key) => labels[key] !== undefined)) return undefined;
-    const isThere = places.every(({ key, values }) =>
+    const matches = topologies.every(({ key, values }) =>
       values.includes(labels[key] ?? labels[topologyLabels[key] ?? ''] ?? ''),
     );
-    return isThere ? undefined : unresolvable(reason);
+    return matches ? undefined : unresolvable(reason);
   },
 };
