@@ -31,7 +31,7 @@ export interface EventRecorderOptions {
 /** Events that wait to be sent; more are dropped. */
 const QUEUE_LENGTH_MAX = 1000;
 /** Events that are remembered in order to count duplicates, and sources in order to limit them: upstream's LRU sizes. */
-const REMEMBERED_MAX = 4096;
+const LRU_ENTRIES_MAX = 4096;
 /** From this number of similar events within the interval on, they are combined into one: upstream's. */
 const SIMILAR_MAX = 10;
 const SIMILAR_INTERVAL_MS = 600_000;
@@ -165,7 +165,7 @@ export class EventRecorder implements AsyncDisposable {
     let similar = this.#similar.get(key);
     if (similar === undefined || nowMs - similar.startedMs > SIMILAR_INTERVAL_MS)
       similar = { messages: new Set(), startedMs: nowMs };
-    remember(this.#similar, key, similar);
+    setLru(this.#similar, key, similar);
     if (similar.messages.size < SIMILAR_MAX) similar.messages.add(event.message ?? '');
     if (similar.messages.size < SIMILAR_MAX) return event;
     return { ...event, message: `(combined from similar events): ${event.message}` };
@@ -181,7 +181,7 @@ export class EventRecorder implements AsyncDisposable {
       const patch = { count, lastTimestamp: event.lastTimestamp, message: event.message };
       try {
         await client.patch(events, known.name, 'strategic', patch, options);
-        remember(this.#recorded, key, { ...known, count });
+        setLru(this.#recorded, key, { ...known, count });
         return;
       } catch (error) {
         if (!isStatusError(error) || error.code !== 404) throw error;
@@ -189,7 +189,7 @@ export class EventRecorder implements AsyncDisposable {
       }
     }
     await client.create(events, event, options);
-    remember(this.#recorded, key, {
+    setLru(this.#recorded, key, {
       name: event.metadata.name,
       count: 1,
       firstTimestamp: String(event.firstTimestamp),
@@ -201,7 +201,7 @@ export class EventRecorder implements AsyncDisposable {
     const nowMs = this.#clock.monotonic();
     const bucket = this.#tokens.get(key) ?? { tokens: BURST, atMs: nowMs };
     const tokens = Math.min(BURST, bucket.tokens + (nowMs - bucket.atMs) / REFILL_MS);
-    remember(this.#tokens, key, { tokens: tokens >= 1 ? tokens - 1 : tokens, atMs: nowMs });
+    setLru(this.#tokens, key, { tokens: tokens >= 1 ? tokens - 1 : tokens, atMs: nowMs });
     return tokens >= 1;
   }
 }
@@ -220,10 +220,10 @@ function duplicateKey(event: CoreEvent): string {
 }
 
 /** Sets the key as the latest used, and forgets the longest unused beyond the bound. */
-function remember<V>(map: Map<string, V>, key: string, value: V): void {
+function setLru<V>(map: Map<string, V>, key: string, value: V): void {
   map.delete(key);
   map.set(key, value);
-  if (map.size <= REMEMBERED_MAX) return;
+  if (map.size <= LRU_ENTRIES_MAX) return;
   for (const oldest of map.keys()) {
     map.delete(oldest);
     return;

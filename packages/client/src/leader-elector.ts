@@ -53,7 +53,7 @@ export function newLeaderElectionClient(
 /** Candidates spread their tries by up to this share of the retry period: upstream's. */
 const JITTER = 1.2;
 /** Whose Lease it is was not answered, as while a cluster starts: asked again soon, and ever later up to the retry period. */
-const UNANSWERED = { baseMs: 100, factor: 1.5 };
+const UNANSWERED_BACKOFF = { baseMs: 100, factor: 1.5 };
 
 export function whyInvalidLeaseTimes({
   leaseDurationMs,
@@ -145,7 +145,9 @@ export class LeaderElector {
       if (result === 'held') return true;
       if (result === 'taken') failures = 0;
       const pauseMs =
-        result === 'taken' ? this.#retryPeriodMs : backoffMs(failures++, { ...UNANSWERED, maxMs: this.#retryPeriodMs });
+        result === 'taken'
+          ? this.#retryPeriodMs
+          : backoffMs(failures++, { ...UNANSWERED_BACKOFF, maxMs: this.#retryPeriodMs });
       await this.#clock.sleep(pauseMs * (1 + (JITTER - 1) * random()), { signal }).catch(() => {});
     }
     return false;
@@ -193,7 +195,7 @@ export class LeaderElector {
       leaseTransitions: 0,
     };
     const { isLeader } = this;
-    const ask = async (call: LeaseCall): Promise<Lease> => await (isLeader ? this.#insist(call, signal) : call(signal));
+    const ask = async (call: LeaseCall): Promise<Lease> => await (isLeader ? this.#hedge(call, signal) : call(signal));
     const update = async (lease: Lease): Promise<void> =>
       this.#observe(await ask(async (signal) => await client.update(leases, lease, { namespace, signal })));
     // The leader renews what it wrote last without reading first; the revision says whether that still stands.
@@ -237,7 +239,7 @@ export class LeaderElector {
    * Asks again and again until there is an answer, or the signal aborts: each time over another connection, which may lead to a server
    * that is well. By the revision at most one of these writes is carried out.
    */
-  async #insist(call: LeaseCall, signal: AbortSignal): Promise<Lease> {
+  async #hedge(call: LeaseCall, signal: AbortSignal): Promise<Lease> {
     signal.throwIfAborted();
     const answered = Promise.withResolvers<Lease>();
     const done = new AbortController();

@@ -133,7 +133,7 @@ export class SharedInformer<T extends KubeObject> implements Informer<T> {
       } catch (error) {
         if (signal.aborted) break;
         const gone = isGone(error);
-        if (!this.#hasSynced && isUnserved(error)) this.#beEmpty();
+        if (!this.#hasSynced && isUnserved(error)) this.#markSyncedEmpty();
         // What happened since is lost to the watch: the list's difference to the cache makes up for it. A list at the
         // expired revision could be refused again, so it asks for the newest.
         if (gone || (!listed && isTooLargeResourceVersion(error))) this.#resourceVersion = '';
@@ -168,7 +168,7 @@ export class SharedInformer<T extends KubeObject> implements Informer<T> {
   }
 
   /** A server of another version may lack a resource: there is none of it, and what needs others can go on. */
-  #beEmpty(): void {
+  #markSyncedEmpty(): void {
     const { resource, group, version } = this.resource;
     this.#dependencies.logger.warn({ resource, group, version }, 'the server does not serve this resource');
     this.#hasSynced = true;
