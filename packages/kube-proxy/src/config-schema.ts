@@ -2,7 +2,7 @@ import { jsonSchema } from '@naru/component/configuration';
 
 const { anything, boolean, duration, integer, named, object, string, strings } = jsonSchema;
 
-/** Upstream's fields that this kube-proxy ignores, by the object that has them. */
+/** Upstream configuration fields that this kube-proxy ignores, keyed by section ('' is the top level). */
 export const unused = {
   '': [
     'featureGates',
@@ -30,7 +30,7 @@ function ignored<const Name extends string>(names: readonly Name[]): Record<Name
   return Object.fromEntries(names.map((name) => [name, anything])) as Record<Name, typeof anything>;
 }
 
-/** Validated only in the section that the mode uses. */
+/** The masquerade fields are validated later, and only in the section that the proxy mode uses. */
 const masquerade = { masqueradeBit: anything, masqueradeAll: anything };
 
 export const masqueradeSchema = named(

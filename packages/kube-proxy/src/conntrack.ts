@@ -5,7 +5,7 @@ import type { StaleFlows } from './plan/stale-flows.ts';
 
 const run = promisify(execFile);
 
-/** Makes the kernel forget flows, so that their next datagram goes where the rules now say. */
+/** Deletes the conntrack entries of stale UDP flows, so that their next datagram follows the current rules. */
 export async function deleteConntrackEntries(flows: readonly StaleFlows[], logger: Logger): Promise<void> {
   for (const { address, port, endpoint } of flows) {
     const family = (address ?? endpoint ?? '').includes(':') ? 'ipv6' : 'ipv4';
@@ -15,7 +15,7 @@ export async function deleteConntrackEntries(flows: readonly StaleFlows[], logge
     try {
       await run('conntrack', args);
     } catch (error) {
-      // Its exit status is 1 when there was none.
+      // conntrack exits with status 1 when no entry matched.
       const { code, stderr = '' } = error as { readonly code?: unknown; readonly stderr?: string };
       if (code === 1 && /\b0 flow entries have been deleted/u.test(stderr)) continue;
       logger.warn(

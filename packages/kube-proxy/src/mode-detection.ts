@@ -26,7 +26,7 @@ async function probeIptables(iptables: Iptables): Promise<void> {
   try {
     await iptables.restore('IPv4', add);
   } finally {
-    // Also after a failure: each table is committed separately.
+    // Clean up after a failure too, because iptables-restore commits each table separately.
     await iptables.restore('IPv4', remove).catch(() => undefined);
   }
 }

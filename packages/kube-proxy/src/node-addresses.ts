@@ -7,7 +7,7 @@ export type NodePortAddresses =
   | { readonly kind: 'primary' }
   | { readonly kind: 'cidrs'; readonly cidrs: readonly Cidr[] };
 
-/** `--nodeport-addresses`: `primary`, or CIDRs. @throws UsageError */
+/** Parses `--nodeport-addresses`, which is `primary` or a list of CIDRs. @throws UsageError */
 export function parseNodePortAddresses(values: readonly string[]): NodePortAddresses {
   if (values.length === 0 || (values.length === 1 && values[0] === 'primary')) return { kind: 'primary' };
   return { kind: 'cidrs', cidrs: values.map(cidrOf) };
@@ -19,7 +19,7 @@ function cidrOf(text: string): Cidr {
   return cidr;
 }
 
-/** The addresses to serve NodePorts on: the node's own, or all of this machine's that are in the CIDRs. */
+/** The addresses that serve NodePorts: the node IPs for `primary`, otherwise all host addresses within the CIDRs. */
 export function selectNodePortAddresses(wanted: NodePortAddresses, nodeIPs: readonly string[]): readonly string[] {
   if (wanted.kind === 'primary') return nodeIPs;
   const local = Object.values(networkInterfaces()).flatMap((each) => (each ?? []).map(({ address }) => address));

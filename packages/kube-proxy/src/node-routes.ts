@@ -15,13 +15,13 @@ interface NodeRoutesOptions {
   readonly logger: Logger;
 }
 
-/** A range of pods and the address of the node that has it. */
+/** A pod CIDR and the InternalIP of the node that owns it. */
 interface Route {
   readonly podCIDR: string;
   readonly node: string;
 }
 
-/** The way to the pods of each other node that has a range and an address. */
+/** One route for each other node that has a pod CIDR and an InternalIP. */
 function routesToPods(all: readonly Node[], nodeName: string): readonly Route[] {
   return all.flatMap(({ metadata, spec, status }) => {
     const node = status?.addresses?.find(({ type }) => type === 'InternalIP')?.address;
@@ -30,15 +30,15 @@ function routesToPods(all: readonly Node[], nodeName: string): readonly Route[] 
   });
 }
 
-/** Where packets for the address go first: to itself, or to who leads to its network. */
+/** The next hop toward an address: its gateway, or the address itself if it is directly reachable. */
 async function nextHop(address: string): Promise<string> {
   const { stdout } = await run('ip', ['-o', 'route', 'get', address]);
   return / via (\S+)/u.exec(stdout)?.[1] ?? address;
 }
 
 /**
- * Routes to the pods of the other nodes by these nodes themselves, or by the machines that they are behind, for nodes that share a
- * network and have nobody else who does it. Routes of nodes that go are removed; those that are there when it stops stay, as pods run on.
+ * Maintains a host route to each other node's pod CIDR, via that node or its gateway, for networks where nothing else routes pod
+ * traffic. A deleted node's route is removed. Routes stay in place on shutdown, because the pods keep running.
  */
 export class NodeRoutes implements AsyncDisposable {
   readonly #options: NodeRoutesOptions;
@@ -54,7 +54,7 @@ export class NodeRoutes implements AsyncDisposable {
     this.#nodes = options.informers.informer(nodes);
   }
 
-  /** Follows the nodes until `signal` aborts. */
+  /** Keeps the routes in sync with the Node informer until `signal` aborts. */
   attach(signal: AbortSignal): void {
     const changed = (): void => {
       if (signal.aborted || !this.#nodes.hasSynced) return;
@@ -89,7 +89,7 @@ export class NodeRoutes implements AsyncDisposable {
     }
   }
 
-  /** What is to be done, by the newest state of the nodes. */
+  /** The route additions and removals needed to match the latest Node list. */
   #steps(): readonly (() => Promise<void>)[] {
     const wanted = new Map(this.#wanted.map(({ podCIDR, node }) => [podCIDR, node]));
     const due = [...wanted].filter(([podCIDR, node]) => this.#installed.get(podCIDR) !== node);

@@ -21,19 +21,19 @@ import type { PlanNode } from './plan/endpoints.ts';
 import type { ServiceHealth } from './service-health.ts';
 import { planService, type ServicePortPlan } from './plan/service-plan.ts';
 
-/** What others proxy, and what needs no proxy, is left out as upstream does. */
+/** Label selector that excludes headless Services and those handled by another proxy, as upstream does. */
 const NOT_PROXIED = `!${wellKnownLabels.headless},!service.kubernetes.io/service-proxy-name`;
 
-/** The Services that are ours to serve. */
+/** The informer for the Services that this kube-proxy handles. */
 export function proxiedServices(informers: InformerFactory): Informer<Service> {
   return informers.informer(services, { labelSelector: NOT_PROXIED });
 }
 
-/** A proxy mode: makes plans true on this machine. */
+/** A proxy mode, which applies Service plans to this host. */
 export interface ProxyMode {
   /**
-   * What is new, at once: the ports of each Service that changed, none for one that is gone; and which of this node's addresses
-   * serve NodePorts. What is gone comes first: another may want its addresses. Resolves when traffic goes that way.
+   * Applies a batch of changes. `changes` holds the ports of each changed Service, or an empty list for a deleted one. Deletions
+   * come first, because another Service may reuse their addresses. Resolves once the changes are in effect.
    */
   sync(changes: ReadonlyMap<string, readonly ServicePortPlan[]>, nodePortAddresses: readonly string[]): Promise<void>;
 }
@@ -50,14 +50,14 @@ interface ProxierOptions {
   readonly clock: Clock;
 }
 
-/** Follows Services, their EndpointSlices and the own Node; plans each Service anew that any of them changes. */
+/** Watches Services, EndpointSlices and this Node, and replans each Service that a change affects. */
 export class Proxier {
   readonly #options: ProxierOptions;
   readonly #services: Informer<Service>;
   readonly #slices: Informer<EndpointSlice>;
   readonly #nodes: Informer<Node>;
   readonly #dirty = new Set<string>();
-  /** Of the changes that are not carried out yet: when they were triggered. */
+  /** Trigger times of the pending EndpointSlice changes, for the network programming latency metric. */
   #triggeredMs: number[] = [];
   #due: NodeJS.Immediate | undefined;
   #stopped = false;
@@ -79,7 +79,10 @@ export class Proxier {
     return this.#services.hasSynced && this.#slices.hasSynced;
   }
 
-  /** Feeds on the informers until `signal` aborts. Nothing is done before all are in, so that no Service looks empty. */
+  /**
+   * Handles informer events until `signal` aborts. Syncing waits for the Service and EndpointSlice caches, so no Service looks
+   * empty.
+   */
   attach(signal: AbortSignal): void {
     signal.addEventListener('abort', () => this.#stop(), { once: true });
     const { metrics } = this.#options;
@@ -116,7 +119,7 @@ export class Proxier {
     this.#schedule();
   }
 
-  /** Changes that come together are carried out together. */
+  /** Schedules one sync for all changes that arrive in the same event loop turn. */
   #schedule(): void {
     if (this.#due !== undefined || this.#stopped || !this.hasSynced || this.#dirty.size === 0) return;
     this.#due = setImmediate(() => {
@@ -175,7 +178,7 @@ function internalIPs(node: Node | undefined): readonly string[] {
   return (node?.status?.addresses ?? []).filter(({ type }) => type === 'InternalIP').map(({ address }) => address);
 }
 
-/** What of the own Node decides about listeners. */
+/** A comparable summary of the Node fields that affect Service plans: the zone and the InternalIPs. */
 function nodeFingerprint(node: Node): string {
   return JSON.stringify([node.metadata.labels?.[wellKnownLabels.zone], internalIPs(node)]);
 }

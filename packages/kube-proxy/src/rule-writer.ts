@@ -6,16 +6,16 @@ import type { StaleFlows } from './plan/stale-flows.ts';
 const RETRY = { baseMs: 250, maxMs: 30_000 } as const;
 
 interface RuleWriterOptions {
-  /** Gives the kernel what is due, all of it or nothing. */
+  /** Applies the pending rule changes to the kernel. */
   readonly write: () => Promise<void>;
-  /** Called after a failure: nobody knows what the kernel has, so the next time it gets everything. */
+  /** Called after a failed write. The kernel's state is then unknown, so the next write must be a full sync. */
   readonly reset: () => void;
   readonly metrics: ProxyMetrics;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** Carries changes of rules out, one after the other and again until they have worked. */
+/** Serializes rule writes and retries them with backoff until they succeed. */
 export class RuleWriter implements AsyncDisposable {
   readonly #options: RuleWriterOptions;
   readonly #stop = new AbortController();
@@ -32,20 +32,20 @@ export class RuleWriter implements AsyncDisposable {
     return this.#stop.signal.aborted;
   }
 
-  /** Flows that the kernel is to forget once the rules have changed: until then, clients would be led to the same place again. */
+  /** Queues conntrack entries for deletion after the next write. If deleted earlier, the old rules would recreate them. */
   queueStaleFlows(flows: readonly StaleFlows[]): void {
     this.#flows.push(...flows);
   }
 
-  /** Resolves when the kernel has all that was wanted when it was called. */
+  /** Resolves once all changes made before the call have been applied, or the writer has stopped. */
   async commit(): Promise<void> {
     this.#isDue = true;
-    // What runs now may have begun before the change: it goes on with what is due.
+    // A write in progress may predate this change; its loop then runs once more.
     this.#running ??= this.#run();
     await this.#running;
   }
 
-  /** Leaves the rules as they are: traffic goes on while this process is replaced. */
+  /** Leaves the rules in place, so that traffic keeps flowing while kube-proxy restarts. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#stop.abort();
     await this.#running;

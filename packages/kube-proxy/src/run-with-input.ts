@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { text } from 'node:stream/consumers';
 
-/** Runs a program that reads what it is to do. Rejects with its words when it could not; else resolves with what it complained of. */
+/** Runs a program with `input` on stdin and resolves with its stderr. Rejects with the stderr text on a nonzero exit status. */
 export async function runWithInput(program: string, args: readonly string[], input: string): Promise<string> {
   const child = spawn(program, args, { stdio: ['pipe', 'ignore', 'pipe'] });
   child.stdin.on('error', () => undefined);

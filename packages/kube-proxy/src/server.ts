@@ -145,7 +145,7 @@ export async function start(options: ProxyOptions, environment: Environment): Pr
     };
     const server = new HealthServer({
       ...options.healthz,
-      // Another one may still be there, which this one takes over from.
+      // The kube-proxy that this one replaces may still hold the port.
       reusePort: true,
       logger,
       registry,
@@ -162,16 +162,19 @@ export async function start(options: ProxyOptions, environment: Environment): Pr
   };
 }
 
-/** What another mode has left in the kernel would still have its say. Where its program is missing it has left nothing. */
+/**
+ * Removes the kernel state of other proxy modes, which would still affect traffic. Errors, such as a missing program, are
+ * ignored.
+ */
 async function removeOtherModes(kind: ModeOptions['kind'], iptables: Iptables): Promise<void> {
   if (kind === 'userspace') return;
   if (kind !== 'nftables') await new Nft().removeTables().catch(() => undefined);
   if (kind !== 'ipvs') await new Ipvs().removeAll(iptables).catch(() => undefined);
-  // Both others write the same chains.
+  // The iptables and ipvs modes share their chains, so only the nftables mode removes them.
   if (kind === 'nftables') await removeIptablesRules(iptables).catch(() => undefined);
 }
 
-/** Removes all that any mode has left in the kernel, and what NetworkPolicies forbid. */
+/** `--cleanup`: removes the kernel state of every proxy mode, and the NetworkPolicy rules. */
 export async function cleanUpAllModes(): Promise<void> {
   const iptables = new Iptables();
   const nft = new Nft();
@@ -190,7 +193,7 @@ export async function cleanUpAllModes(): Promise<void> {
 
 async function removeIptablesRules(iptables: Iptables): Promise<void> {
   await iptables.removeAll();
-  // The legacy programs would create the tables by reading them; the kernel lists those that exist.
+  // Check /proc first, because the legacy programs create the tables just by reading them.
   const legacyTables = await readFile('/proc/net/ip_tables_names', 'utf8').catch(() => '');
   if (legacyTables.includes('nat')) await new Iptables('iptables-legacy').removeAll();
 }

@@ -9,12 +9,12 @@ interface Health {
 }
 
 /**
- * Health check node ports: by these a load balancer outside learns whether this node has endpoints of a Service whose
- * externalTrafficPolicy is Local.
+ * Serves the health check node ports. An external load balancer probes them to learn whether this node has endpoints for a
+ * Service with externalTrafficPolicy Local.
  */
 export class ServiceHealth implements AsyncDisposable {
   readonly #logger: Logger;
-  /** By Service: its port and what is said there. */
+  /** The health check port and the reported health of each Service. */
   readonly #checked = new Map<string, { readonly port: number; readonly health: Health }>();
   readonly #servers = new Map<string, Server>();
 
@@ -57,13 +57,13 @@ export class ServiceHealth implements AsyncDisposable {
       response.writeHead(localEndpoints > 0 ? 200 : 503, { 'content-type': 'application/json' });
       response.end(JSON.stringify(body));
     });
-    // It is tried again with the next change.
+    // After an error, the next sync tries to listen again.
     server.on('error', (error) => {
       this.#logger.warn({ err: error, host, port }, 'failed to listen on a health check node port');
       this.#servers.delete(key);
     });
     this.#servers.set(key, server);
-    // The proxy that this one takes over from may have it still.
+    // The kube-proxy that this one replaces may still hold the port.
     server.listen({ host, port, exclusive: true, reusePort: true }, () =>
       this.#logger.info({ host, port, purpose: 'health check node port' }, 'listening'),
     );

@@ -10,7 +10,7 @@ import type { ProxyMode } from '../proxier.ts';
 import { RuleWriter } from '../rule-writer.ts';
 import type { Iptables } from './iptables.ts';
 
-/** How often it is looked whether the rules are still there: others may have flushed all there is. */
+/** Interval between checks that the rules still exist; another program may have flushed them. */
 const CHECK_MS = 30_000;
 const families = ['IPv4', 'IPv6'] as const satisfies readonly IPFamily[];
 
@@ -22,7 +22,7 @@ interface IptablesProxierOptions extends Omit<IptablesOptions, 'hash'> {
   readonly logger: Logger;
 }
 
-/** The iptables mode: the kernel passes traffic on, by rules that this process keeps. Only chains that change are written. */
+/** The iptables proxy mode: maintains the rules by which the kernel forwards Service traffic. Only changed chains are written. */
 export class IptablesProxier implements ProxyMode, AsyncDisposable {
   readonly #options: IptablesProxierOptions;
   readonly #rules: IptablesOptions;
@@ -69,7 +69,7 @@ export class IptablesProxier implements ProxyMode, AsyncDisposable {
     await this.#writer.commit();
   }
 
-  /** Leaves the rules as they are: traffic goes on while this process is replaced. */
+  /** Leaves the rules in place, so that traffic keeps flowing while kube-proxy restarts. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#cancelCheck?.();
     await this.#writer[Symbol.asyncDispose]();
@@ -78,7 +78,7 @@ export class IptablesProxier implements ProxyMode, AsyncDisposable {
   async #write(family: IPFamily): Promise<void> {
     const { iptables } = this.#options;
     const tables = this.#tables[family];
-    // Machines without IPv6 need no rules for it.
+    // Skip IPv6 until a Service uses it, because the host may not support it.
     if (family === 'IPv6' && tables.isEmpty && tables.isUnknown) return;
     await iptables.write(family, tables);
   }
@@ -101,5 +101,5 @@ export class IptablesProxier implements ProxyMode, AsyncDisposable {
   }
 }
 
-/** As in the nftables mode, NodePorts are not served there. */
+/** NodePorts are not served on loopback addresses, as in the nftables mode. */
 const isLoopback = (address: string): boolean => address.startsWith('127.') || address === '::1';

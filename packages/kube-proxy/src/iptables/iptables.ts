@@ -7,11 +7,11 @@ import { runWithInput } from '../run-with-input.ts';
 
 const run = promisify(execFile);
 const tables = ['nat', 'filter'] as const satisfies readonly Table[];
-/** How long others may hold the lock of all rules. */
+/** Wait up to 5 seconds for the xtables lock. */
 const WAIT = ['-w', '5'] as const;
 const OUTPUT_BYTES_MAX = 256 << 20;
 
-/** The programs iptables and ip6tables, in this process's network namespace. */
+/** Runs iptables and ip6tables in this process's network namespace. */
 export class Iptables {
   readonly #program: string;
 
@@ -23,7 +23,7 @@ export class Iptables {
     return family === 'IPv4' ? this.#program : this.#program.replace('ip', 'ip6');
   }
 
-  /** Carries out what is due of the tables. */
+  /** Applies the pending chain changes. A full sync also adds the jumps from the built-in chains. */
   async write(family: IPFamily, due: IptablesTables): Promise<void> {
     const isNew = due.isUnknown;
     const rules = due.restore(isNew ? await this.chains(family) : []);
@@ -31,12 +31,14 @@ export class Iptables {
     if (isNew) await this.addJumps(family);
   }
 
-  /** Changes the chains that the text names, and no others: all of a table's, or none. Rejects with the program's words. */
+  /**
+   * Runs iptables-restore on the chains named in `rules` only, atomically per table. Rejects with the program's error message.
+   */
   async restore(family: IPFamily, rules: string): Promise<void> {
     await runWithInput(`${this.#programOf(family)}-restore`, [...WAIT, '--noflush', '--counters'], rules);
   }
 
-  /** The chains of kube-proxies that there are, as `TABLE CHAIN`. */
+  /** Lists the existing kube-proxy chains, as `TABLE CHAIN`. */
   async chains(family: IPFamily): Promise<readonly string[]> {
     const saved = await this.#save(family);
     const found = tables.flatMap((table) =>
@@ -52,11 +54,11 @@ export class Iptables {
     return { nat, filter };
   }
 
-  /** Leads traffic to the chains, where it does not go there yet. */
+  /** Inserts any missing jumps from the built-in chains to kube-proxy's chains. */
   async addJumps(family: IPFamily): Promise<void> {
     const saved = await this.#save(family);
     for (const [table, chain, rule] of jumps.toReversed()) {
-      // Asking for it, which takes long, is for versions that list it in other words.
+      // Fast path. The slow `-C` check below covers iptables versions that print the rule differently.
       if (saved[table].includes(`\n-A ${chain} ${rule}\n`)) continue;
       const place = [...WAIT, '-t', table];
       const words = rule.split(' ');
@@ -68,7 +70,7 @@ export class Iptables {
     }
   }
 
-  /** Removes all that a kube-proxy has made. */
+  /** Removes all of kube-proxy's chains and the jumps to them. */
   async removeAll(): Promise<void> {
     for (const family of ['IPv4', 'IPv6'] as const) {
       for (const [table, chain, rule] of jumps)
@@ -86,5 +88,5 @@ export class Iptables {
   }
 }
 
-/** Kubelets keep chains of their own there. */
+/** Excludes the `KUBE-` chains that this kube-proxy does not manage, such as the kubelet's. */
 const isOwn = (chain: string): boolean => !/ KUBE-(?:KUBELET-CANARY|FIREWALL|IPTABLES-HINT|PROXY-CANARY)$/u.test(chain);

@@ -17,14 +17,14 @@ import type { ProxyMode } from '../proxier.ts';
 import { RuleWriter } from '../rule-writer.ts';
 import type { Ipvs, IpvsSettings } from './ipvs.ts';
 
-/** How often all of it is written again: others may have changed it. By then removed endpoints may have ended their connections, too. */
+/** Interval between full syncs, which repair changes made by other programs and remove drained real servers. */
 const SYNC_PERIOD_MS = 30_000;
 const families = ['IPv4', 'IPv6'] as const satisfies readonly IPFamily[];
 
 export interface IpvsOptions extends IpvsSettings {
-  /** How IPVS chooses a real server, such as `rr`. */
+  /** The IPVS scheduling algorithm, such as `rr`. */
   readonly scheduler: string;
-  /** Where virtual servers are somebody else's. */
+  /** Virtual servers in these CIDRs belong to other software and are not removed. */
   readonly excludeCIDRs: readonly Cidr[];
 }
 
@@ -39,11 +39,13 @@ interface IpvsProxierOptions extends Omit<IptablesOptions, 'hash'>, Pick<IpvsOpt
 
 interface PlannedPort extends PortServers {
   readonly port: ServicePortPlan;
-  /** Who may use the load balancer's addresses. */
+  /** The iptables rules that enforce loadBalancerSourceRanges. */
   readonly firewall: PortRules;
 }
 
-/** The ipvs mode: the kernel's IPVS passes traffic on, and a few rules of iptables do what it cannot. Only differences are written. */
+/**
+ * The ipvs proxy mode: IPVS balances Service traffic, and iptables rules masquerade and filter it. Only differences are written.
+ */
 export class IpvsProxier implements ProxyMode, AsyncDisposable {
   readonly #options: IpvsProxierOptions;
   readonly #servers = new IpvsTable();
@@ -53,7 +55,7 @@ export class IpvsProxier implements ProxyMode, AsyncDisposable {
   readonly #writer: RuleWriter;
   #nodeAddresses: readonly string[] = [];
   #cancelSync: Cancel | undefined;
-  /** Whether the kernel is to be looked at before the next change. */
+  /** Whether the next write must be a full sync that rereads the kernel's state. */
   #isStale = false;
 
   constructor(options: IpvsProxierOptions) {
@@ -79,12 +81,12 @@ export class IpvsProxier implements ProxyMode, AsyncDisposable {
       for (const service of this.#services.keys())
         this.#services.set(service, this.#plan(portsOf(service), nodeAddresses));
     this.#nodeAddresses = nodeAddresses;
-    // Not before all Services are known.
+    // Start periodic syncs only after the first sync, when all Services are known.
     if (this.#cancelSync === undefined) this.#syncLater();
     await this.#writer.commit();
   }
 
-  /** Leaves all as it is: traffic goes on while this process is replaced. */
+  /** Leaves the kernel state in place, so that traffic keeps flowing while kube-proxy restarts. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#cancelSync?.();
     await this.#writer[Symbol.asyncDispose]();
@@ -112,12 +114,12 @@ export class IpvsProxier implements ProxyMode, AsyncDisposable {
     if (this.#isStale) this.#reset();
     this.#isStale = false;
     const ports = [...this.#services.values()].flat();
-    // Those that the node has of itself stay where they are.
+    // Addresses that the node already has on another interface are not added to the dummy interface.
     const own = new Set(
       Object.values(networkInterfaces()).flatMap((each) => (each ?? []).map(({ address }) => address)),
     );
     const addresses = new Set(ports.flatMap((each) => each.addresses)).difference(own);
-    // Machines without IPv6 need nothing for it.
+    // Skip IPv6 until a Service uses it, because the host may not support it.
     const needed = families.filter(
       (family) =>
         family === 'IPv4' || !this.#sets[family].isUnknown || ports.some(({ port }) => port.family === family),
@@ -127,7 +129,7 @@ export class IpvsProxier implements ProxyMode, AsyncDisposable {
     if (this.#servers.isUnknown) this.#servers.adopt(await ipvs.servers(), excludeCIDRs);
     await ipvs.restoreServers(this.#servers.restore(ports.flatMap(({ servers }) => servers)));
     await ipvs.setAddresses(addresses);
-    // Last: the rules of another mode lead to endpoints until then.
+    // Write iptables last: after a mode switch, the previous mode's rules carry the traffic until IPVS is ready.
     for (const family of needed) {
       const firewall = ports.filter(({ port }) => port.family === family).map((each) => each.firewall);
       this.#tables[family].set('', [ipvsRules(family, this.#options), ...firewall]);
@@ -146,7 +148,7 @@ export class IpvsProxier implements ProxyMode, AsyncDisposable {
   }
 }
 
-/** What is to be in the ipsets of a family. */
+/** The desired entries of each ipset of an IP family. */
 function entriesOf(
   ports: readonly PlannedPort[],
   addresses: ReadonlySet<string>,

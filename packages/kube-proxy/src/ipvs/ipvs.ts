@@ -9,24 +9,24 @@ import { runWithInput } from '../run-with-input.ts';
 
 const run = promisify(execFile);
 
-/** Holds the addresses of Services. It is never up: the kernel takes what is sent to them anyway, and tells no network of them. */
+/** Dummy interface for the Service IPs. It stays down: the kernel still accepts packets for them, but does not announce them. */
 const INTERFACE = 'kube-ipvs0';
 const OUTPUT_BYTES_MAX = 256 << 20;
 
 export interface IpvsSettings {
-  /** Whether other machines on the network are kept from asking for the addresses of Services. */
+  /** Whether to stop the node from answering ARP requests for Service IPs. */
   readonly strictARP: boolean;
-  /** How long silent connections are known; 0: as the kernel has it. */
+  /** Idle timeout of IPVS connection entries; 0 keeps the kernel's setting. */
   readonly tcpTimeoutMs: number;
   readonly tcpFinTimeoutMs: number;
   readonly udpTimeoutMs: number;
 }
 
-/** Settings of the kernel, by their place in /proc/sys/net/ipv4. */
+/** The sysctls that IPVS needs, by path under /proc/sys/net/ipv4. */
 const sysctls = {
-  // The rules of iptables count for what IPVS passes on.
+  // Keep conntrack entries for IPVS connections, so that stateful iptables rules apply to them.
   'vs/conntrack': 1,
-  // Connections of a real server that has gone look for another one; so do clients that it was remembered for.
+  // Expire the connections of a removed real server, and the session affinity to a draining one.
   'vs/expire_nodest_conn': 1,
   'vs/expire_quiescent_template': 1,
   ip_forward: 1,
@@ -40,9 +40,9 @@ async function linesOf(program: string, ...args: readonly string[]): Promise<rea
 
 const textOf = (lines: readonly string[]): string => lines.map((line) => `${line}\n`).join('');
 
-/** The programs ipvsadm, ipset and ip, in this process's network namespace. */
+/** Runs ipvsadm, ipset and ip in this process's network namespace. */
 export class Ipvs {
-  /** Makes the kernel ready. @throws UsageError that says what the machine lacks */
+  /** Creates the dummy interface and sets the sysctls and timeouts. @throws UsageError that names the missing prerequisite */
   async prepare(settings: IpvsSettings): Promise<void> {
     for (const [program, version] of [
       ['ipset', '--version'],
@@ -82,7 +82,7 @@ export class Ipvs {
     if (lines.length > 0) await runWithInput('ipset', ['restore', '-exist'], textOf(lines));
   }
 
-  /** The virtual servers and real servers that there are. */
+  /** Lists the current virtual servers and real servers. */
   async servers(): Promise<readonly string[]> {
     return await linesOf('ipvsadm', '--save', '--numeric');
   }
@@ -93,12 +93,12 @@ export class Ipvs {
 
   async restoreServers(lines: readonly string[]): Promise<void> {
     if (lines.length === 0) return;
-    // It ends with 0 whatever happens.
+    // `ipvsadm --restore` exits with 0 even on failure, so treat any output on stderr as an error.
     const message = await runWithInput('ipvsadm', ['--restore'], textOf(lines));
     if (message !== '') throw new Error(`ipvsadm: ${message}`);
   }
 
-  /** Makes these the addresses of Services that the node has. */
+  /** Adds and removes addresses so that the dummy interface has exactly the `wanted` Service IPs. */
   async setAddresses(wanted: ReadonlySet<string>): Promise<void> {
     await this.#addInterface();
     const { stdout } = await run('ip', ['-json', 'address', 'show', 'dev', INTERFACE], { maxBuffer: OUTPUT_BYTES_MAX });
@@ -115,10 +115,10 @@ export class Ipvs {
     if (lines.length > 0) await runWithInput('ip', ['-batch', '-'], textOf(lines));
   }
 
-  /** Removes all that a kube-proxy has made, if there was one in this mode. */
+  /** Removes the ipvs mode's rules, virtual servers, ipsets and dummy interface. Does nothing if the interface is absent. */
   async removeAll(iptables: Iptables): Promise<void> {
     if (!(await this.#hasInterface())) return;
-    // A set cannot go while rules look into it.
+    // An ipset cannot be destroyed while iptables rules reference it.
     await iptables.removeAll();
     await run('ipvsadm', ['--clear']);
     const existing = new Set(await linesOf('ipset', 'list', '-name'));

@@ -20,10 +20,13 @@ import { planNetworkPolicies, removePolicyTable, type PolicyInput } from '../pla
 import { RuleWriter } from '../rule-writer.ts';
 
 const families = ['IPv4', 'IPv6'] as const satisfies readonly IPFamily[];
-/** Changes that come together are carried out together; planning takes at most a tenth of the time. */
+/**
+ * Minimum delay that batches changes. It grows to DEBOUNCE_FACTOR times the last sync's duration, to limit the time spent
+ * syncing.
+ */
 const DEBOUNCE_MS = 50;
 const DEBOUNCE_FACTOR = 10;
-/** How often it is looked whether the rules are still there: others may have flushed all there is. */
+/** Interval between checks that the rules still exist; another program may have flushed them. */
 const CHECK_MS = 30_000;
 
 interface PolicyEnforcerOptions {
@@ -35,7 +38,7 @@ interface PolicyEnforcerOptions {
   readonly logger: Logger;
 }
 
-/** Keeps the rules of the kernel by which this node's pods have their NetworkPolicies. */
+/** Maintains the nftables rules that enforce NetworkPolicies for this node's pods. */
 export class PolicyEnforcer implements AsyncDisposable {
   readonly #options: PolicyEnforcerOptions;
   readonly #policies: Informer<NetworkPolicy>;
@@ -43,7 +46,7 @@ export class PolicyEnforcer implements AsyncDisposable {
   readonly #namespaces: Informer<Namespace>;
   readonly #slices: Informer<EndpointSlice>;
   readonly #writer: RuleWriter;
-  /** What the kernel has; undefined: nobody knows. */
+  /** The ruleset last applied for each IP family; a missing entry means that the kernel's state is unknown. */
   readonly #applied = new Map<IPFamily, string>();
   /** Set while a sync is scheduled. */
   #cancelSync: Cancel | undefined;
@@ -64,7 +67,7 @@ export class PolicyEnforcer implements AsyncDisposable {
     });
   }
 
-  /** Follows the policies until `signal` aborts. */
+  /** Keeps the rules in sync with the informers until `signal` aborts. */
   attach(signal: AbortSignal): void {
     this.#checkLater(signal);
     const { clock } = this.#options;
@@ -73,7 +76,7 @@ export class PolicyEnforcer implements AsyncDisposable {
       if (this.#cancelSync !== undefined || signal.aborted || !all.every(({ hasSynced }) => hasSynced)) return;
       this.#cancelSync = clock.after(this.#debounceMs, () => void this.#sync());
     };
-    /** Only what a policy could be about: pods say much else, all the time. */
+    /** Handlers that sync only when a policy-relevant field changes, because pods are updated often for other reasons. */
     const when = <T extends KubeObject>(facts: (object: T) => unknown): InformerHandlers<T> => ({
       added: changed,
       updated: (object, old) => {
@@ -112,7 +115,7 @@ export class PolicyEnforcer implements AsyncDisposable {
     });
   }
 
-  /** Leaves the rules as they are: policies hold while this process is replaced. */
+  /** Leaves the rules in place, so that policies stay enforced while kube-proxy restarts. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#cancelSync?.();
     this.#cancelCheck?.();
@@ -140,7 +143,7 @@ export class PolicyEnforcer implements AsyncDisposable {
       const text = commands.join('\n');
       if (text === this.#applied.get(family)) continue;
       const made = this.#options.nft.run([...removePolicyTable(family), ...commands]);
-      // A machine without IPv6 has no table to remove.
+      // Ignore a failure to remove the table, because the host may not support IPv6.
       await (text === '' ? made.catch(() => undefined) : made);
       this.#applied.set(family, text);
     }
@@ -149,7 +152,7 @@ export class PolicyEnforcer implements AsyncDisposable {
 
 const isTerminal = (phase: string | undefined): boolean => phase === 'Succeeded' || phase === 'Failed';
 
-/** Where the cluster's DNS is, as far as it is no pod. */
+/** The endpoints of the kube-dns Service that are not pods. */
 function dnsOf(slices: readonly EndpointSlice[]): PolicyInput['dns'] {
   return slices
     .filter((slice) => serviceKeyOf(slice) === 'kube-system/kube-dns')

@@ -1,12 +1,12 @@
 import { networkPolicies, type NetworkPolicy } from '@naru/api';
 import type { EventRecorder, InformerFactory } from '@naru/client';
 
-/** Tells those who write NetworkPolicies that they have no effect on this node's pods. */
+/** Records a warning event on each NetworkPolicy, saying that this node does not enforce it. */
 export function warnOfUnenforcedPolicies(options: {
   readonly informers: InformerFactory;
   readonly recorder: EventRecorder;
   readonly nodeName: string;
-  /** Why they are not enforced. */
+  /** Why policies are not enforced; included in the event message. */
   readonly reason: string;
   readonly signal: AbortSignal;
 }): void {

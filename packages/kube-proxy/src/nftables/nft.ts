@@ -11,12 +11,12 @@ import type { AffinityClients } from '../plan/nftables-table.ts';
 
 const run = promisify(execFile);
 
-/** What is listed beyond this is left out, and with it everything: clients are spread anew. */
+/** Limit on the listing of affinity sets. If it is exceeded, all session affinity is lost and clients are rebalanced. */
 const OUTPUT_BYTES_MAX = 64 * 1024 * 1024;
 
 interface ListedElement {
   readonly val: string;
-  /** Seconds, as `expires`. */
+  /** In seconds, as is `expires`. */
   readonly timeout?: number;
   readonly expires?: number;
 }
@@ -30,7 +30,7 @@ interface ListedSet {
 const elementText = ({ val, timeout = 0, expires = timeout }: ListedElement): string =>
   timeout === 0 ? val : `${val} timeout ${timeout}s expires ${expires}s`;
 
-/** The program nft, in this process's network namespace. */
+/** Runs nft in this process's network namespace. */
 export class Nft {
   /** Applies the commands atomically; rejects with nft's error message. */
   async run(commands: readonly string[]): Promise<void> {
@@ -44,7 +44,7 @@ export class Nft {
 
   async #submit(commands: readonly string[], flags: readonly string[]): Promise<void> {
     if (commands.length === 0) return;
-    // By a file: nft opens its input by name, which a pipe of Node's has not.
+    // Use a temporary file: nft opens its input by path, which fails for the pipes that Node creates.
     const dir = await mkdtemp(join(tmpdir(), 'kube-proxy-'));
     try {
       const file = join(dir, 'rules.nft');
@@ -55,7 +55,7 @@ export class Nft {
     }
   }
 
-  /** The clients that session affinity remembers; none when there is no table. */
+  /** Lists the clients in the session affinity sets; empty if the table does not exist. */
   async affinityClients(family: IPFamily): Promise<AffinityClients> {
     const args = ['-j', 'list', 'sets', nftFamily(family)];
     const { stdout } = await run('nft', args, { maxBuffer: OUTPUT_BYTES_MAX }).catch(() => ({ stdout: '{}' }));
@@ -89,13 +89,13 @@ export class Nft {
     );
   }
 
-  /** Removes what `run` has made, if it is there. */
+  /** Deletes the kube-proxy tables of both IP families, if they exist. */
   async removeTables(): Promise<void> {
     const tables = ['ip', 'ip6'].map((word) => `${word} kube-proxy`);
     await this.run(tables.flatMap((table) => [`add table ${table}`, `delete table ${table}`]));
   }
 
-  /** Lets go of what NetworkPolicies forbid. */
+  /** Deletes the NetworkPolicy tables, which ends enforcement. */
   async removePolicies(): Promise<void> {
     await this.run([...removePolicyTable('IPv4'), ...removePolicyTable('IPv6')]);
   }

@@ -10,7 +10,7 @@ import type { ProxyMode } from '../proxier.ts';
 import { RuleWriter } from '../rule-writer.ts';
 import type { Nft } from './nft.ts';
 
-/** How often it is looked whether the table is still there: others may have flushed all there is. */
+/** Interval between checks that the table still exists; another program may have flushed the ruleset. */
 const CHECK_MS = 30_000;
 const families = ['IPv4', 'IPv6'] as const satisfies readonly IPFamily[];
 
@@ -23,8 +23,8 @@ export interface NftablesProxierOptions extends Omit<RuleOptions, 'hash'> {
 }
 
 /**
- * The nftables mode: the kernel passes traffic on, by rules that this process keeps. One change is one transaction. When one
- * fails, or the table has gone, all of it is made anew, which the traffic does not notice.
+ * The nftables proxy mode: maintains the rules by which the kernel forwards Service traffic. Each sync is one transaction. If it
+ * fails or the table disappears, the table is rebuilt atomically, without disrupting traffic.
  */
 export class NftablesProxier implements ProxyMode, AsyncDisposable {
   readonly #options: NftablesProxierOptions;
@@ -73,7 +73,7 @@ export class NftablesProxier implements ProxyMode, AsyncDisposable {
     await this.#commit();
   }
 
-  /** Leaves the rules as they are: traffic goes on while this process is replaced. */
+  /** Leaves the rules in place, so that traffic keeps flowing while kube-proxy restarts. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#cancelLater?.();
     this.#cancelCheck?.();
@@ -87,7 +87,7 @@ export class NftablesProxier implements ProxyMode, AsyncDisposable {
 
   async #transaction(): Promise<readonly string[]> {
     const { clock, nft } = this.#options;
-    // Machines without IPv6 need no rules for it.
+    // Skip IPv6 until a Service uses it, because the host may not support it.
     const needed = families.filter((family) => {
       const table = this.#tables[family];
       return family === 'IPv4' || !table.isEmpty || table.isApplied;
@@ -124,5 +124,5 @@ export class NftablesProxier implements ProxyMode, AsyncDisposable {
   }
 }
 
-/** As in upstream's nftables mode, NodePorts are not served there: answers could not find their way back. */
+/** As in upstream's nftables mode, NodePorts are not served on loopback addresses, because replies could not be routed back. */
 const isLoopback = (address: string): boolean => address.startsWith('127.') || address === '::1';

@@ -3,7 +3,7 @@ import { formatHostPort } from '@naru/component';
 
 export type IPFamily = 'IPv4' | 'IPv6';
 
-/** Where traffic for a Service can go: one usable endpoint's port. */
+/** The address and port of an endpoint that can receive a Service's traffic. */
 export interface Backend {
   /** `address:port`. */
   readonly key: string;
@@ -17,15 +17,15 @@ export interface Endpoint extends Backend {
   readonly serving: boolean;
   readonly terminating: boolean;
   readonly isLocal: boolean;
-  /** Whether another node has it; one that nobody placed may be anywhere. */
+  /** Whether the endpoint is known to be on another node. False if it has no nodeName. */
   readonly isRemote: boolean;
-  /** Zones that should use it; undefined: no hint. */
+  /** Topology hint: the zones that should use this endpoint; undefined without a hint. */
   readonly zones: readonly string[] | undefined;
-  /** Nodes that should use it; undefined: no hint. */
+  /** Topology hint: the nodes that should use this endpoint; undefined without a hint. */
   readonly nodes: readonly string[] | undefined;
 }
 
-/** The node that a plan is for. */
+/** The node for which rules are planned. */
 export interface PlanNode {
   readonly name: string;
   readonly zone: string | undefined;
@@ -50,7 +50,7 @@ export function endpointsOf(
         if (address === undefined) continue;
         const found = newEndpoint(endpoint, { address, port: number }, options.node);
         const known = endpoints.get(found.key);
-        // While an endpoint moves from one slice to another it is in both: what says ready is newer, or as good.
+        // An endpoint that is moving between slices appears in both; prefer the ready copy.
         if (known === undefined || (!known.ready && found.ready)) endpoints.set(found.key, found);
       }
     }
@@ -79,9 +79,9 @@ function newEndpoint(
 }
 
 /**
- * The endpoints that get traffic under a policy: ready ones, else those that still serve while they terminate (KEP-1669).
- * `Local`: only of this node. `Cluster`: those hinted for the node, else for its zone, if all have such hints and any is for it
- * (KEP-2433, KEP-3015).
+ * Selects the endpoints for a traffic policy: ready ones, or else serving terminating ones (KEP-1669). `Local` uses only this
+ * node's endpoints. `Cluster` follows node hints, then zone hints, provided that every ready endpoint has such a hint and at
+ * least one matches (KEP-2433, KEP-3015).
  */
 export function usableEndpoints(
   endpoints: readonly Endpoint[],
@@ -95,7 +95,7 @@ export function usableEndpoints(
   return hintedFor(ready, 'nodes', node.name) ?? hintedFor(ready, 'zones', node.zone) ?? ready;
 }
 
-/** Undefined: not all have a hint, or none is for this place. */
+/** The endpoints hinted for this node or zone; undefined if any endpoint lacks a hint or none matches. */
 function hintedFor(
   endpoints: readonly Endpoint[],
   hint: 'nodes' | 'zones',

@@ -3,10 +3,10 @@ import { ipsetOf, ipsets, type IpsetName } from './ipvs-rules.ts';
 
 const names = Object.keys(ipsets) as readonly IpsetName[];
 
-/** The ipsets of one address family: what the kernel has, and the lines for `ipset restore` that lead to what is wanted. */
+/** Tracks the ipsets of one IP family and computes the `ipset restore` input that updates them. */
 export class Ipsets {
   readonly #family: IPFamily;
-  /** Undefined: nobody knows. */
+  /** The entries last applied; undefined if the kernel's state is unknown. */
   #applied: ReadonlyMap<IpsetName, ReadonlySet<string>> | undefined;
 
   constructor(family: IPFamily) {
@@ -21,7 +21,7 @@ export class Ipsets {
     this.#applied = undefined;
   }
 
-  /** A text is taken to have worked, unless `reset` says that nobody knows. */
+  /** Returns the commands that bring the sets to `wanted`, and assumes that they succeed. Call `reset` if they fail. */
   restore(wanted: ReadonlyMap<IpsetName, ReadonlySet<string>>): readonly string[] {
     const applied = this.#applied;
     this.#applied = wanted;
@@ -38,7 +38,7 @@ export class Ipsets {
     });
   }
 
-  /** In one step, since rules look into it. */
+  /** Replaces a set's contents with an atomic swap, because live rules match against it. */
   #replace(set: string, type: string, entries: ReadonlySet<string>): readonly string[] {
     const family = this.#family === 'IPv4' ? 'inet' : 'inet6';
     const next = `${set}-NEW`;

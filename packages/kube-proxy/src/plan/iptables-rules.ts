@@ -1,6 +1,6 @@
 /**
- * What a Service's port adds to the tables of iptables: chains of its own, and rules in chains that all share. Names and structure are
- * those of upstream's iptables mode.
+ * Plans the iptables rules of one Service port: its own chains, and its rules in the shared chains. Names and structure follow
+ * upstream's iptables mode.
  */
 import { formatHostPort } from '@naru/component';
 import type { Backend, IPFamily } from './endpoints.ts';
@@ -9,18 +9,18 @@ import { servicePortName, type ServicePortPlan, type TrafficPolicy } from './ser
 export type Table = 'nat' | 'filter';
 
 export interface PortRules {
-  /** By `TABLE CHAIN`. */
+  /** The port's own chains with their rules, keyed by `TABLE CHAIN`. */
   readonly chains: ReadonlyMap<string, readonly string[]>;
-  /** The same, of chains that others add to as well. */
+  /** The port's rules in chains that all Services share, keyed by `TABLE CHAIN`. */
   readonly shared: ReadonlyMap<string, readonly string[]>;
 }
 
 export interface IptablesOptions {
-  /** The pods' addresses, by which traffic of pods is told from others'; undefined: not at all. */
+  /** The pod CIDR of each IP family, used to recognize traffic from pods. Without one, pods are treated like other clients. */
   readonly clusterCIDR: Readonly<Partial<Record<IPFamily, string>>>;
-  /** Whether all traffic for ClusterIPs gets the node's address. */
+  /** Whether to masquerade all traffic to ClusterIPs. */
   readonly masqueradeAll: boolean;
-  /** Sixteen letters that stand for a long name. */
+  /** Hashes a long name to 16 characters for use in chain names. */
   readonly hash: (text: string) => string;
 }
 
@@ -39,20 +39,20 @@ export function planPort(plan: ServicePortPlan, options: IptablesOptions): PortR
   const ofPort = `-p ${protocol} --dport ${port}`;
   const at = (address: string): string => `-d ${address}${only} ${ofPort}`;
 
-  /** The chain that leads to one endpoint, and remembers who went there. */
+  /** Adds the chain that DNATs to one endpoint and records the client for session affinity. */
   const endpointChain = ({ address, port: number }: Backend): string => {
     const target = formatHostPort({ host: address, port: number });
     const chain = `KUBE-SEP-${options.hash(`${name}${target}`)}`;
     const remember = plan.affinitySeconds === undefined ? '' : ` -m recent --name ${chain} --set`;
     chains.set(`nat ${chain}`, [
-      // A pod that reaches itself would not take the answer otherwise.
+      // Masquerade hairpin traffic: a pod that reaches itself would otherwise not accept the reply.
       `-s ${address}${only} ${MARK}`,
       `-p ${protocol}${remember} -m ${protocol} -j DNAT --to-destination ${target}`,
     ]);
     return chain;
   };
 
-  /** The chain that spreads traffic over the endpoints of a policy, which must have some. */
+  /** Adds the chain that load-balances over a traffic policy's endpoints, of which there must be at least one. */
   const policyChain = (policy: TrafficPolicy): string => {
     const chain = `KUBE-${policy === 'Cluster' ? 'SVC' : 'SVL'}-${id}`;
     if (chains.has(`nat ${chain}`)) return chain;
@@ -69,7 +69,7 @@ export function planPort(plan: ServicePortPlan, options: IptablesOptions): PortR
   };
 
   const hasEndpoints = backends.Cluster.length > 0;
-  /** Of what finds no endpoint: with some elsewhere the policy forbids them, and nobody says so. */
+  /** Verdict without a usable endpoint: drop if the Local policy excludes all endpoints, reject if the Service has none. */
   const refusal = hasEndpoints ? '-j DROP' : protocol === 'tcp' ? '-j REJECT --reject-with tcp-reset' : '-j REJECT';
   if (backends[internalPolicy].length > 0)
     share('nat KUBE-SERVICES', `${at(clusterIP)} -j ${policyChain(internalPolicy)}`);
@@ -83,7 +83,7 @@ export function planPort(plan: ServicePortPlan, options: IptablesOptions): PortR
     const rules: string[] = [];
     if (externalPolicy === 'Cluster') rules.push(MARK);
     else {
-      // Pods and the node itself are inside: the policy is for who comes from outside.
+      // externalTrafficPolicy applies to external clients only; pods and the node itself reach all endpoints.
       const inside = policyChain('Cluster');
       if (podCIDR !== undefined) rules.push(`-s ${podCIDR} -j ${inside}`);
       rules.push(`-m addrtype --src-type LOCAL ${MARK}`, `-m addrtype --src-type LOCAL -j ${inside}`);
@@ -103,13 +103,13 @@ export function planPort(plan: ServicePortPlan, options: IptablesOptions): PortR
   return { chains, shared };
 }
 
-/** Who may use the load balancer's addresses. */
+/** Plans the rules that enforce loadBalancerSourceRanges. */
 export function planSourceRanges(plan: ServicePortPlan, { hash }: Pick<IptablesOptions, 'hash'>): PortRules {
   const { sourceRanges, loadBalancerIPs, port } = plan;
   if (sourceRanges.length === 0 || loadBalancerIPs.length === 0) return { chains: new Map(), shared: new Map() };
   const protocol = plan.protocol.toLowerCase();
   const chain = `KUBE-FW-${hash(`${servicePortName(plan)}${protocol}`)}`;
-  // By then the packet is on its way to a pod.
+  // The filter table sees the packet after DNAT, so match its original destination through conntrack.
   const rules = loadBalancerIPs.map(
     (address) => `-p ${protocol} -m conntrack --ctorigdst ${address} --ctorigdstport ${port} -j ${chain}`,
   );
@@ -119,6 +119,6 @@ export function planSourceRanges(plan: ServicePortPlan, { hash }: Pick<IptablesO
   };
 }
 
-/** The condition that holds once in `count` times. */
+/** A match that succeeds with probability 1/`count`. */
 const oneOf = (count: number): string =>
   count === 1 ? '' : `-m statistic --mode random --probability ${(1 / count).toFixed(10)} `;

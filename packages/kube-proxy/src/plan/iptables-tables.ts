@@ -1,7 +1,7 @@
 import type { IPFamily } from './endpoints.ts';
 import type { PortRules, Table } from './iptables-rules.ts';
 
-/** Kernel's own chains from which ours are reached: each rule stands first there. */
+/** The jumps from the built-in chains to kube-proxy's chains. They are inserted at the top, in this order. */
 export const jumps: readonly (readonly [table: Table, chain: string, rule: string])[] = [
   ['nat', 'PREROUTING', '-j KUBE-SERVICES'],
   ['nat', 'OUTPUT', '-j KUBE-SERVICES'],
@@ -11,20 +11,20 @@ export const jumps: readonly (readonly [table: Table, chain: string, rule: strin
       (to) => ['filter', chain, `-m conntrack --ctstate NEW -j ${to}`] as const,
     ),
   ),
-  // Last: it lets pass what is masqueraded.
+  // KUBE-FORWARD comes last because it accepts packets that are marked for masquerading.
   ['filter', 'FORWARD', '-j KUBE-FORWARD'],
 ];
 
 /**
- * The chains of one address family: what they should hold, what the kernel has, and the text for iptables-restore that leads from one
- * to the other. It runs nothing. A text is taken to have worked, unless `reset` says that nobody knows.
+ * Tracks the desired and applied chains of one IP family and computes the iptables-restore input for the difference. It does no
+ * I/O and assumes that each restore succeeds; call `reset` after a failure.
  */
 export class IptablesTables {
   readonly #family: IPFamily;
   readonly #mark: string;
   readonly #services = new Map<string, readonly PortRules[]>();
   #nodePortAddresses: readonly string[] = [];
-  /** What the kernel has, by `TABLE CHAIN`; undefined: nobody knows. */
+  /** The rules last applied, keyed by `TABLE CHAIN`; undefined if the kernel's state is unknown. */
   #applied: Map<string, string> | undefined;
 
   constructor(options: { readonly family: IPFamily; readonly masqueradeBit: number }) {
@@ -32,7 +32,7 @@ export class IptablesTables {
     this.#mark = `0x${(2 ** options.masqueradeBit).toString(16)}`;
   }
 
-  /** Whether no Service has anything here. */
+  /** Whether no Service has rules in this IP family. */
   get isEmpty(): boolean {
     return this.#services.size === 0;
   }
@@ -55,7 +55,9 @@ export class IptablesTables {
     this.#applied = undefined;
   }
 
-  /** What is due; undefined: nothing. `present`: chains that the kernel was found to have, where nobody knew. */
+  /**
+   * Returns the iptables-restore input, or undefined if nothing changed. For a full sync, `present` lists the existing chains.
+   */
   restore(present: readonly string[] = []): string | undefined {
     const wanted = this.#wanted();
     const applied = this.#applied ?? new Map(present.map((chain) => [chain, '?']));
@@ -64,7 +66,7 @@ export class IptablesTables {
     const partsOf = (key: string): [Table, string] => key.split(' ') as [Table, string];
     const changed = [...wanted].filter(([key, rules]) => applied.get(key) !== rules.join('\n'));
     const gone = [...applied.keys()].filter((key) => !wanted.has(key));
-    // A chain that is named is made, or emptied. All of them first: rules lead from one to the other.
+    // Declaring a chain creates or flushes it. Declare all chains first, because rules jump between them.
     for (const key of [...changed.map(([each]) => each), ...gone]) {
       const [table, chain] = partsOf(key);
       lines[table].push(`:${chain} - [0:0]`);
@@ -110,7 +112,7 @@ export class IptablesTables {
       }
     chains.get('nat KUBE-POSTROUTING')?.push(
       `-m mark ! --mark ${mark}/${mark} -j RETURN`,
-      // Once only, whatever becomes of the packet.
+      // Clear the mark, so that a packet that traverses the stack again is not masqueraded twice.
       `-j MARK --xor-mark ${mark}`,
       '-j MASQUERADE --random-fully',
     );

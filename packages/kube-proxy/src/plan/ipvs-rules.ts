@@ -1,21 +1,21 @@
 /**
- * What IPVS leaves to iptables: whose traffic gets the node's address, and what is refused or dropped. The rules are always the same,
- * and look into ipsets, whose names are upstream's where it has such a set.
+ * The iptables rules of the ipvs mode, which masquerade, reject and drop traffic. The rules are static and match against ipsets.
+ * Set names follow upstream where it has an equivalent.
  */
 import type { IPFamily } from './endpoints.ts';
 import type { IptablesOptions, PortRules } from './iptables-rules.ts';
 
-/** What is in each set. `CLUSTER-IP` and both `EXTERNAL-IP`s hold all that is served; NodePorts are external too. */
+/** The type of each ipset. `CLUSTER-IP` and the two `EXTERNAL-IP` sets hold all served addresses; NodePorts count as external. */
 export const ipsets = {
   'CLUSTER-IP': 'hash:ip,port',
   'EXTERNAL-IP': 'hash:ip,port',
-  /** With the external traffic policy `Local`. */
+  /** External addresses of Services with externalTrafficPolicy `Local`. */
   'EXTERNAL-IP-LOCAL': 'hash:ip,port',
-  /** Where the policy `Local` leaves no endpoint. */
+  /** Service addresses whose `Local` traffic policy finds no endpoint on this node. */
   'NO-LOCAL-ENDPOINT': 'hash:ip,port',
-  /** Endpoints that may come to themselves by the Service. */
+  /** Endpoints that may reach themselves through their Service (hairpin traffic). */
   'LOOP-BACK': 'hash:ip,port,ip',
-  /** The addresses that the node has because of Services. */
+  /** The Service IPs that are assigned to the dummy interface. */
   'IPVS-IPS': 'hash:ip',
 } as const;
 
@@ -32,7 +32,7 @@ export function ipvsRules(
   const to = (name: IpsetName): string => match(name, 'dst,dst');
   const isElse = (name: IpsetName): string => `-m set ! --match-set ${ipsetOf(family, name)} dst,dst`;
   const masquerade = '-j KUBE-MARK-MASQ';
-  /** It has the addresses of Services, and would begin connections with them. */
+  /** Matches traffic from the node, which needs masquerading because it would use the Service IP as its source address. */
   const ofNode = '-m addrtype --src-type LOCAL';
   const fromPods = podCIDR === undefined ? '' : `! -s ${podCIDR} `;
   const unserved = `${match('IPVS-IPS', 'dst')} ${isElse('CLUSTER-IP')} ${isElse('EXTERNAL-IP')} ${isElse('EXTERNAL-IP-LOCAL')}`;
@@ -52,14 +52,14 @@ export function ipvsRules(
           `${ofNode} ${to('EXTERNAL-IP-LOCAL')} ${masquerade}`,
         ],
       ],
-      // A pod that reaches itself would not take the answer otherwise.
+      // Masquerade hairpin traffic: a pod that reaches itself would otherwise not accept the reply.
       ['nat KUBE-POSTROUTING', [`${match('LOOP-BACK', 'dst,dst,src')} -j MASQUERADE --random-fully`]],
       [
         'filter KUBE-SERVICES',
         [
           `${to('NO-LOCAL-ENDPOINT')} ${to('CLUSTER-IP')} -j DROP`,
           `${fromPods}-m addrtype ! --src-type LOCAL ${to('NO-LOCAL-ENDPOINT')} -j DROP`,
-          // Else it would reach whatever the node itself has at that port.
+          // Reject unserved ports of a Service IP, which would otherwise reach the node's own listeners.
           `-p tcp ${unserved} -j REJECT --reject-with tcp-reset`,
           `-p udp ${unserved} -j REJECT`,
           `-p sctp ${unserved} -j REJECT`,

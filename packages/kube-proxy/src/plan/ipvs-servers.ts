@@ -1,37 +1,37 @@
-/** What of a Service's port IPVS serves: virtual servers, and what rules must know of them. */
+/** Plans the IPVS virtual servers and the ipset entries of one Service port. */
 import { cidrContains, formatIp, parseCidr, parseIp } from '@naru/api';
 import { formatHostPort } from '@naru/component';
 import type { Backend } from './endpoints.ts';
 import type { IpsetName } from './ipvs-rules.ts';
 import { familyOf, type ServicePortPlan, type TrafficPolicy } from './service-plan.ts';
 
-/** An address and port at which IPVS spreads connections, in the words of ipvsadm. */
+/** An IPVS virtual server, with its fields in ipvsadm syntax. */
 export interface VirtualServer {
-  /** `-t 10.96.0.7:80`. */
+  /** Protocol flag and address, such as `-t 10.96.0.7:80`. */
   readonly key: string;
-  /** Its scheduler, and how long it remembers clients. */
+  /** The scheduler and persistence (session affinity) options. */
   readonly options: string;
-  /** `10.244.1.2:8080`; none: nothing new comes here, but what there is may end. */
+  /** Endpoints such as `10.244.1.2:8080`. If empty, existing connections drain and no new ones are accepted. */
   readonly realServers: readonly string[];
 }
 
 export interface PortServers {
   readonly servers: readonly VirtualServer[];
-  /** Addresses that the node must have, to get what is sent there. */
+  /** The Service IPs that the node must own in order to receive their traffic. */
   readonly addresses: readonly string[];
   readonly entries: readonly (readonly [IpsetName, string])[];
 }
 
 export interface ServerOptions {
-  /** One of IPVS's, such as `rr`. */
+  /** The IPVS scheduling algorithm, such as `rr`. */
   readonly scheduler: string;
-  /** Where this node serves NodePorts. */
+  /** The node addresses that serve NodePorts. */
   readonly nodeAddresses: readonly string[];
 }
 
 const serviceFlags = { TCP: '-t', UDP: '-u', SCTP: '--sctp-service' } as const;
 
-/** As the kernel's programs write it, so that what they list can be compared. An IPv4 address has one form only. */
+/** Formats an IPv6 address canonically, so that it compares equal to the output of ipvsadm and ip. IPv4 is unchanged. */
 function canonical(address: string): string {
   const ip = address.includes(':') ? parseIp(address) : undefined;
   return ip === undefined ? address : formatIp(ip);
@@ -50,7 +50,10 @@ export function planServers(plan: ServicePortPlan, { scheduler, nodeAddresses }:
       realServers: targets.map((each) => formatHostPort({ host: canonical(each.address), port: each.port })),
     });
   };
-  /** Without endpoints it is in no set, and refused. With some that only the policy forbids it is dropped. */
+  /**
+   * Adds the ipset entries. Without endpoints there are none, so traffic is rejected; if the policy excludes them all, it is
+   * dropped.
+   */
   const enter = (set: IpsetName, entry: string, policy: TrafficPolicy): void => {
     if (backends.Cluster.length === 0) return;
     entries.push([set, entry]);
@@ -65,7 +68,7 @@ export function planServers(plan: ServicePortPlan, { scheduler, nodeAddresses }:
     (each) => each !== clusterIP,
   );
   const onNode = nodePort === 0 ? [] : nodeAddresses.map(canonical).filter((each) => familyOf(each) === plan.family);
-  // Pods and the node itself are inside: where the policy leaves nothing for others, they still reach all endpoints.
+  // Without local endpoints, fall back to all endpoints for pods and the node itself; iptables drops external traffic.
   const targets = backends[externalPolicy].length > 0 ? backends[externalPolicy] : backends.Cluster;
   const set = externalPolicy === 'Local' ? 'EXTERNAL-IP-LOCAL' : 'EXTERNAL-IP';
   for (const [address, number] of [
@@ -84,13 +87,13 @@ export function planServers(plan: ServicePortPlan, { scheduler, nodeAddresses }:
 
 function optionsOf(scheduler: string, affinitySeconds: number | undefined): string {
   const persistence = affinitySeconds === undefined ? '' : ` -p ${affinitySeconds}`;
-  // By its client's address alone a connection would always go the same way.
+  // Include the source port in the hash; otherwise all connections from one client would reach the same endpoint.
   return `-s ${scheduler}${persistence}${scheduler === 'mh' ? ' -b mh-port' : ''}`;
 }
 
 /**
- * The same plan, for the rules of source ranges. What the node itself sends to a load balancer's address comes from that address, since
- * the node has it: it may come when the node's own address may.
+ * Adds the load balancer IPs to the source ranges if those allow a node address. The node owns the load balancer IPs in the ipvs
+ * mode, so its own traffic to one of them has that IP as its source.
  */
 export function withNodeAsSource(plan: ServicePortPlan, nodeAddresses: readonly string[]): ServicePortPlan {
   const ranges = plan.sourceRanges.map(parseCidr).filter((each) => each !== undefined);

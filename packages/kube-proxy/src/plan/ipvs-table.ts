@@ -3,16 +3,16 @@ import type { VirtualServer } from './ipvs-servers.ts';
 
 interface Known {
   readonly options: string;
-  /** By real server. 0: it gets nothing new, and goes when its connections have ended. */
+  /** The weight of each real server. Weight 0 means draining: the server is removed once its connections have closed. */
   readonly weights: Map<string, number>;
 }
 
-/** States of connections that still pass something on. */
+/** TCP states in which a connection can still carry data. */
 const LIVE = /^(?:ESTABLISHED|SYN_SENT|SYN_RECV|SYNACK|FIN_WAIT|CLOSE_WAIT|LAST_ACK)$/u;
 
 /**
- * The virtual servers of the kernel, and the lines for `ipvsadm --restore` that make them what is wanted. It runs nothing. Lines are
- * taken to have worked, unless `reset` says that nobody knows.
+ * Tracks the kernel's virtual servers and computes the `ipvsadm --restore` input that updates them. It does no I/O and assumes
+ * that each restore succeeds; call `reset` after a failure.
  */
 export class IpvsTable {
   #applied: Map<string, Known> | undefined;
@@ -21,7 +21,7 @@ export class IpvsTable {
     return this.#applied === undefined;
   }
 
-  /** Whether real servers wait for their last connections to end. */
+  /** Whether any real server is draining. */
   get isDraining(): boolean {
     return [...(this.#applied?.values() ?? [])].some(({ weights }) => [...weights.values()].includes(0));
   }
@@ -30,7 +30,7 @@ export class IpvsTable {
     this.#applied = undefined;
   }
 
-  /** What the kernel was found to have, as `ipvsadm --save --numeric` says it. What is in `exclude` is somebody else's. */
+  /** Loads the kernel's state from the output of `ipvsadm --save --numeric`, ignoring virtual servers within `exclude`. */
   adopt(saved: readonly string[], exclude: readonly Cidr[]): void {
     const applied = new Map<string, Known>();
     for (const line of saved) {
@@ -44,7 +44,10 @@ export class IpvsTable {
     this.#applied = applied;
   }
 
-  /** A virtual server that nobody wants any more goes with its connections; a real server's may end first. */
+  /**
+   * Returns the commands that reach `wanted`. Unwanted virtual servers are deleted immediately; unwanted real servers drain
+   * first.
+   */
   restore(wanted: readonly VirtualServer[]): readonly string[] {
     const applied = (this.#applied ??= new Map());
     const lines: string[] = [];
@@ -73,8 +76,8 @@ export class IpvsTable {
   }
 
   /**
-   * Removes the real servers that wait for nothing: only TCP knows an end. `connections`: as `ipvsadm --list --connection --numeric` says
-   * them.
+   * Removes the draining real servers that have no live TCP connection; other protocols are not waited for. `connections` is the
+   * output of `ipvsadm --list --connection --numeric`.
    */
   removeDrained(connections: readonly string[]): readonly string[] {
     const live = new Set(

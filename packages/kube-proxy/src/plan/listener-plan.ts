@@ -3,21 +3,21 @@ import { formatHostPort } from '@naru/component';
 import type { Backend } from './endpoints.ts';
 import { familyOf, servicePortName, type ServicePortPlan } from './service-plan.ts';
 
-/** One address and port that a Service is to be reached at, and the backends behind it: a socket of the userspace mode. */
+/** One listening socket of the userspace mode: a Service address and port, with its backends. */
 export interface ListenerPlan {
-  /** `TCP/127.11.0.1:80`. */
+  /** Protocol and address, such as `TCP/127.11.0.1:80`. */
   readonly key: string;
   readonly kind: 'clusterIP' | 'nodePort' | 'externalIP' | 'loadBalancer';
   readonly protocol: 'TCP' | 'UDP';
   readonly address: string;
   readonly port: number;
-  /** `namespace/name:port` as logs and events name it. */
+  /** `namespace/name:port`, for logs and events. */
   readonly servicePort: string;
-  /** None: connections are refused. */
+  /** If there are no backends, connections are refused. */
   readonly backends: readonly Backend[];
-  /** How long a client keeps its backend; undefined: not at all. */
+  /** Session affinity timeout; undefined disables affinity. */
   readonly affinityMs: number | undefined;
-  /** Who may come; undefined: everybody. */
+  /** Allowed client CIDRs; undefined allows all clients. */
   readonly sources: readonly Cidr[] | undefined;
 }
 
@@ -28,7 +28,7 @@ export function admits({ sources }: Pick<ListenerPlan, 'sources'>, address: stri
   return ip !== undefined && sources.some((cidr) => cidrContains(cidr, ip));
 }
 
-/** The sockets of a Service's ports; `nodePortAddresses` are this node's that serve NodePorts. */
+/** Plans the listeners of a Service's ports. `nodePortAddresses` are the node addresses that serve NodePorts. */
 export function planListeners(
   ports: readonly ServicePortPlan[],
   nodePortAddresses: readonly string[],
@@ -45,7 +45,7 @@ export function planListeners(
       address,
       port: number,
       servicePort: servicePortName(plan),
-      // The policy for who comes from outside keeps clients' addresses, which do not pass this process anyway.
+      // Ignore externalTrafficPolicy: its purpose is to preserve the client IP, which a userspace proxy cannot do.
       backends: backends[kind === 'clusterIP' ? internalPolicy : 'Cluster'],
       sources: kind === 'loadBalancer' ? sources : undefined,
       affinityMs: affinitySeconds === undefined ? undefined : affinitySeconds * 1000,

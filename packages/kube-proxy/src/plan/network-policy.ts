@@ -1,4 +1,4 @@
-/** NetworkPolicies as rules of one node: what may reach its pods, and whom they may reach. */
+/** Translates NetworkPolicies into nftables ingress and egress rules for the pods of one node. */
 import {
   labelSelectorFrom,
   longRunningContainers,
@@ -18,7 +18,7 @@ export interface PolicyInput {
   readonly policies: readonly Stored<NetworkPolicy>[];
   readonly pods: readonly Pod[];
   readonly namespaces: readonly Stored<Namespace>[];
-  /** Where the cluster's DNS is when it is no pod, which no policy could allow by its labels. */
+  /** Cluster DNS endpoints that are not pods. Egress to them is always allowed, because no pod selector could match them. */
   readonly dns: readonly { readonly address: string; readonly protocol: string; readonly port: number }[];
 }
 
@@ -27,7 +27,7 @@ type Spec = NonNullable<NetworkPolicy['spec']>;
 type EgressRule = NonNullable<Spec['egress']>[number];
 type Peer = NonNullable<EgressRule['to']>[number];
 type Port = NonNullable<EgressRule['ports']>[number];
-/** The API's own field, which its generated type calls `_from`. */
+/** An ingress rule with the field name `from` as on the wire; the generated type calls it `_from`. */
 interface IngressRule {
   readonly from?: readonly Peer[];
   readonly ports?: readonly Port[];
@@ -43,13 +43,13 @@ const COMMENT_LENGTH_MAX = 120;
 
 const tableOf = (family: IPFamily): string => `${nftFamily(family)} ${POLICY_TABLE}`;
 
-/** To delete what is not there would be an error. */
+/** Commands that delete the policy table. They add it first, because deleting a missing table is an error. */
 export const removePolicyTable = (family: IPFamily): readonly string[] => [
   `add table ${tableOf(family)}`,
   `delete table ${tableOf(family)}`,
 ];
 
-/** The commands that make the table; none where no pod of the node has a policy. */
+/** The commands that create the policy table; empty if no policy selects a pod on this node. */
 export function planNetworkPolicies(input: PolicyInput, family: IPFamily): readonly string[] {
   const table = tableOf(family);
   const writer = new PolicyWriter(input, family);
@@ -64,9 +64,9 @@ export function planNetworkPolicies(input: PolicyInput, family: IPFamily): reado
     const name = direction.toLowerCase();
     const side = direction === 'Ingress' ? 'daddr' : 'saddr';
     const rules = [
-      // Policies are about who begins.
+      // Policies apply only to the first packet of a connection.
       'ct state established,related accept',
-      // A pod may always reach itself, as it does by its Service.
+      // A pod may always reach itself, including through its Service.
       `${ip} saddr . ${ip} daddr @own accept`,
       ...(direction === 'Egress' ? [`${ip} daddr . meta l4proto . th dport @dns accept`] : []),
       `${ip} ${side} vmap @${name}-pods`,
@@ -74,7 +74,7 @@ export function planNetworkPolicies(input: PolicyInput, family: IPFamily): reado
     return [
       `add chain ${table} ${name} { type filter hook forward priority 0; }`,
       ...rules.map((rule) => `add rule ${table} ${name} ${rule}`),
-      // What IPVS passes on leaves as if the node had sent it.
+      // Traffic that IPVS forwards passes the output hook instead of the forward hook.
       `add chain ${table} ${name}-ipvs { type filter hook output priority 0; }`,
       ...['fib saddr type local accept', ...rules].map((rule) => `add rule ${table} ${name}-ipvs ${rule}`),
     ];
@@ -115,11 +115,11 @@ interface Addressed {
   readonly address: string;
 }
 
-/** Gathers the sets and chains that the policies of the node's pods need. */
+/** Builds the nftables sets and chains for the policies that select this node's pods. */
 class PolicyWriter {
   readonly sets = new Map<string, readonly string[]>();
   readonly chains = new Map<string, readonly string[]>();
-  /** Pods of the node that have an address of the family. */
+  /** This node's pods that have an address in the IP family. */
   readonly local: readonly Addressed[];
   readonly #ip: 'ip' | 'ip6';
   readonly #byNamespace: ReadonlyMap<string, readonly Addressed[]>;
@@ -141,7 +141,7 @@ class PolicyWriter {
     this.local = addressed.filter(({ pod }) => pod.spec?.nodeName === input.nodeName);
   }
 
-  /** Makes the pod's chains. Returns whether it has a policy at all. */
+  /** Builds the pod's ingress and egress chains. Returns whether any policy selects the pod. */
   isolate(pod: Pod): boolean {
     const selecting = (this.#policies.get(namespaceOf(pod)) ?? []).filter(({ spec }) =>
       labelSelectorFrom(spec?.podSelector ?? {}).matches(pod.metadata.labels ?? {}),
@@ -157,7 +157,7 @@ class PolicyWriter {
     return this.#ofPod.get(`${pod.metadata.uid} ${direction}`);
   }
 
-  /** Pods with the same policies share a chain: whatever none of them allows is dropped. */
+  /** Returns the chain that drops traffic unless one of the policies accepts it. Pods with the same policies share a chain. */
   #podChain(policies: readonly Stored<NetworkPolicy>[], direction: Direction): string {
     const names = policies.map((policy) => this.#policyChain(policy, direction));
     const key = names.join();
@@ -186,7 +186,7 @@ class PolicyWriter {
     return name;
   }
 
-  /** What a rule lets through: an expression for each of its peers and ports. */
+  /** The match expressions for the traffic that a rule allows, one per combination of peer and port. */
   #allowed(policy: NetworkPolicy, { peers, ports }: Rule, direction: Direction): readonly string[] {
     const from = direction === 'Ingress' ? 'saddr' : 'daddr';
     const isNamed = (port: Port): boolean => typeof port.port === 'string' && !/^\d+$/u.test(port.port);
@@ -207,7 +207,7 @@ class PolicyWriter {
     return matches.flatMap(({ match, pods }) => [
       ...numbers.map((port) => `${match} ${port}`.trim()),
       ...named.flatMap((port) => {
-        // A name means what the pod that is reached calls so.
+        // A named port is resolved against the destination pod's container ports.
         const reached = direction === 'Egress' ? pods : this.#selected(policy);
         const destination = this.#namedPort(reached, port);
         if (destination === undefined) return [];
@@ -257,7 +257,7 @@ class PolicyWriter {
   }
 }
 
-/** The address by which others know a pod. Pods of the node's own network have none of their own, and no policies. */
+/** The pod's IP in this family; undefined for terminated and hostNetwork pods, to which policies do not apply. */
 function addressOf({ spec, status }: Pod, family: IPFamily): string | undefined {
   if (spec?.hostNetwork === true || status?.phase === 'Succeeded' || status?.phase === 'Failed') return undefined;
   const addresses = status?.podIPs?.map(({ ip }) => ip) ?? [status?.podIP ?? ''];

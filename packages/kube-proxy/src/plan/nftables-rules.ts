@@ -4,8 +4,8 @@ import type { Backend, IPFamily } from './endpoints.ts';
 import type { ServicePortPlan, TrafficPolicy } from './service-plan.ts';
 
 /**
- * What nftables has of a Service: its chains, rule by rule; sets of clients that keep their endpoint; and elements of the table's
- * maps and sets, as `MAP KEY`, with the verdict that a map leads to. Names and structure are those of upstream's nftables mode.
+ * The nftables objects of one Service: chains with their rules, session affinity sets, and elements of the shared maps and sets.
+ * Elements are keyed by `MAP KEY`; a map element's value is its verdict. Names and structure follow upstream's nftables mode.
  */
 export interface ServiceRules {
   readonly chains: ReadonlyMap<string, readonly string[]>;
@@ -14,11 +14,11 @@ export interface ServiceRules {
 }
 
 export interface RuleOptions {
-  /** The pods' addresses, by which traffic of pods is told from others'; undefined: not at all. */
+  /** The pod CIDR of each IP family, used to recognize traffic from pods. Without one, pods are treated like other clients. */
   readonly clusterCIDR: Readonly<Partial<Record<IPFamily, string>>>;
-  /** Whether all traffic for ClusterIPs gets the node's address. */
+  /** Whether to masquerade all traffic to ClusterIPs. */
   readonly masqueradeAll: boolean;
-  /** Eight letters that tell long names apart. */
+  /** Hashes a name to 8 characters, which keep truncated chain names unique. */
   readonly hash: (text: string) => string;
 }
 
@@ -55,7 +55,7 @@ function addPort({ chains, affinitySets, elements }: Rules, plan: ServicePortPla
   const endpointName = ({ address, port: number }: Backend): string =>
     named(`${base}__${address.replaceAll(':', '.')}/${number}`);
 
-  /** The chain that leads to one endpoint, and remembers who went there. */
+  /** Adds the chain that DNATs to one endpoint and records the client for session affinity. */
   const endpointChain = (backend: Backend): string => {
     const name = endpointName(backend);
     const chain = `endpoint-${name}`;
@@ -67,7 +67,7 @@ function addPort({ chains, affinitySets, elements }: Rules, plan: ServicePortPla
     return chain;
   };
 
-  /** The chain that spreads traffic over the endpoints of a policy, which must have some. */
+  /** Adds the chain that load-balances over a traffic policy's endpoints, of which there must be at least one. */
   const policyChain = (policy: TrafficPolicy): string => {
     const chain = `${policy === 'Cluster' ? 'service' : 'local'}-${named(base)}`;
     if (chains.has(chain)) return chain;
@@ -76,7 +76,7 @@ function addPort({ chains, affinitySets, elements }: Rules, plan: ServicePortPla
     if (policy === internalPolicy && options.masqueradeAll)
       rules.push(`${ip} daddr ${clusterIP} ${protocol} dport ${port} ${MASQUERADE}`);
     else if (policy === internalPolicy && podCIDR !== undefined)
-      // Whoever is outside may come by any node: the answer must, too.
+      // Masquerade traffic from outside the pod CIDR, so that replies return through this node.
       rules.push(`${ip} daddr ${clusterIP} ${protocol} dport ${port} ${ip} saddr != ${podCIDR} ${MASQUERADE}`);
     if (plan.affinitySeconds === undefined) rules.push(...spread(backends[policy], { ip, protocol }));
     else {
@@ -88,7 +88,7 @@ function addPort({ chains, affinitySets, elements }: Rules, plan: ServicePortPla
   };
 
   const hasEndpoints = backends.Cluster.length > 0;
-  /** Of what finds no endpoint: with some elsewhere the policy forbids them, and nobody says so. */
+  /** Verdict without a usable endpoint: drop if the Local policy excludes all endpoints, reject if the Service has none. */
   const refusal = hasEndpoints ? 'drop' : 'goto reject-chain';
   const at = (address: string): string => `${address} . ${protocol} . ${port}`;
   const atNode = `${protocol} . ${nodePort}`;
@@ -111,7 +111,7 @@ function addPort({ chains, affinitySets, elements }: Rules, plan: ServicePortPla
     chains.set(chain, rules);
     if (externalPolicy === 'Cluster') rules.push(MASQUERADE);
     else {
-      // Pods and the node itself are inside: the policy is for who comes from outside.
+      // externalTrafficPolicy applies to external clients only; pods and the node itself reach all endpoints.
       if (podCIDR !== undefined) rules.push(`${ip} saddr ${podCIDR} goto ${policyChain('Cluster')}`);
       rules.push(`fib saddr type local ${MASQUERADE}`, `fib saddr type local goto ${policyChain('Cluster')}`);
     }
@@ -130,12 +130,12 @@ function addPort({ chains, affinitySets, elements }: Rules, plan: ServicePortPla
   }
 }
 
-/** The condition that holds once in `count` times. */
+/** A match that succeeds with probability 1/`count`. */
 const oneOf = (count: number): string => (count === 1 ? '' : `numgen random mod ${count} 0 `);
 
 /**
- * Rules that lead to one of the endpoints, each as likely as the others. One rule with a map of all would do, but the kernel takes
- * longer for each further rule that has a map of its own: so only the few Services with many endpoints have one.
+ * Rules that DNAT to a uniformly random endpoint. A single rule with an anonymous map would suffice, but each such map makes the
+ * kernel slower to add the next. Only Services with many endpoints therefore use one.
  */
 function spread(
   backends: readonly Backend[],
@@ -151,7 +151,7 @@ function spread(
   return [`meta l4proto ${protocol} dnat ${ip} to numgen random mod ${length} map { ${choices.join(', ')} }`];
 }
 
-/** The ranges without those that are within others, which a set does not take. */
+/** Drops the CIDRs that are contained in others, because an nftables set rejects overlapping intervals. */
 function disjoint(ranges: readonly string[]): readonly string[] {
   const cidrs = new Map(
     ranges.flatMap((range) => {

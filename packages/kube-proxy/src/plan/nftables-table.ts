@@ -3,14 +3,14 @@ import { nftFamily, type ServiceRules } from './nftables-rules.ts';
 
 export interface TableOptions {
   readonly family: IPFamily;
-  /** The bit of a packet's mark that says: masquerade it. */
+  /** The fwmark bit that marks a packet for masquerading. */
   readonly masqueradeBit: number;
 }
 
-/** Kernels before 6.2 know only after a while that nothing leads to a chain any more, and keep it until then. */
+/** Delay before an unreferenced chain is deleted. Kernels before 6.2 release the references to a chain asynchronously. */
 const STALE_MS = 1000;
 
-/** Clients that keep their endpoints, by their sets: elements as nft takes them. */
+/** The session affinity entries in nft element syntax, keyed by set name. */
 export type AffinityClients = ReadonlyMap<string, readonly string[]>;
 
 interface Claim {
@@ -19,9 +19,8 @@ interface Claim {
 }
 
 /**
- * The table of one address family: what it should have, what the kernel has, and the commands that lead from one to the other.
- * It runs nothing. A transaction is taken to have worked, unless `reset` says that nobody knows: then the next one makes the
- * whole table anew.
+ * Tracks the desired and applied nftables table of one IP family and computes the commands for the difference. It does no I/O and
+ * assumes that each transaction succeeds. After `reset`, the next transaction rebuilds the whole table.
  */
 export class NftablesTable {
   readonly #options: TableOptions;
@@ -29,15 +28,15 @@ export class NftablesTable {
   readonly #services = new Map<string, ServiceRules>();
   readonly #chains = new Map<string, readonly string[]>();
   readonly #affinitySets = new Set<string>();
-  /** Who wants an element of a map. Two Services may want the same address: the first keeps it. */
+  /** The Services that claim each map element. If two claim the same address, the first one wins. */
   readonly #claims = new Map<string, readonly Claim[]>();
   #nodePortAddresses: readonly string[] = [];
 
-  /** What the kernel has. */
+  /** The chains, affinity sets and elements that were last applied to the kernel. */
   readonly #appliedChains = new Set<string>();
   readonly #appliedAffinitySets = new Set<string>();
   readonly #appliedElements = new Map<string, string | undefined>();
-  /** Its chains that nothing leads to, by when that began. */
+  /** Unreferenced chains that await deletion, with the time at which each became stale. */
   readonly #stale = new Map<string, number>();
   #isApplied = false;
   #isUnknown = true;
@@ -50,7 +49,7 @@ export class NftablesTable {
     this.#name = `${nftFamily(options.family)} kube-proxy`;
   }
 
-  /** Makes these the rules of a Service; undefined when it is gone. */
+  /** Replaces a Service's rules; undefined removes them. */
   set(service: string, rules: ServiceRules | undefined): void {
     const old = this.#services.get(service);
     if (rules === undefined) this.#services.delete(service);
@@ -81,35 +80,35 @@ export class NftablesTable {
     this.#nodePortAddresses = addresses;
   }
 
-  /** Whether no Service has anything here. */
+  /** Whether no Service has rules in this IP family. */
   get isEmpty(): boolean {
     return this.#services.size === 0;
   }
 
-  /** Whether the kernel was given the table. */
+  /** Whether a transaction has created the table. */
   get isApplied(): boolean {
     return this.#isApplied;
   }
 
-  /** Nobody knows what the kernel has. */
+  /** Marks the kernel's state as unknown, which forces a full sync. */
   reset(): void {
     this.#isUnknown = true;
   }
 
-  /** When chains can be removed that nothing leads to; undefined: there are none. */
+  /** The earliest time at which a stale chain can be deleted; undefined if there is none. */
   get staleUntilMs(): number | undefined {
     const [since] = this.#stale.values();
     return since === undefined ? undefined : since + STALE_MS;
   }
 
-  /** Whether the next transaction makes the whole table anew. */
+  /** Whether the next transaction rebuilds the whole table. */
   get isUnknown(): boolean {
     return this.#isUnknown;
   }
 
   /**
-   * The commands that are due, of which the kernel must take all or none. A table that is made anew gets those `clients` back
-   * whose endpoints there still are.
+   * Returns the pending commands, which must be applied atomically. A rebuild restores the session affinity entries in `clients`
+   * whose endpoints still exist.
    */
   transaction(nowMs: number, clients: AffinityClients = new Map()): readonly string[] {
     const isNew = this.#isUnknown;
@@ -143,7 +142,7 @@ export class NftablesTable {
     for (const chain of this.#chains.keys()) this.#changedChains.add(chain);
     this.#changedElements.clear();
     for (const element of this.#claims.keys()) this.#changedElements.add(element);
-    // To delete what is not there would be an error.
+    // Add the table first, because deleting a missing table is an error.
     return [`add table ${this.#name}`, `delete table ${this.#name}`, ...baseTable(this.#name, this.#options)];
   }
 
@@ -157,7 +156,7 @@ export class NftablesTable {
   }
 
   #changeChains(commands: string[], nowMs: number): void {
-    // All of them first: rules lead from one to the other.
+    // Create all chains before adding rules, because rules jump between them.
     for (const chain of this.#changedChains) {
       const isApplied = this.#appliedChains.has(chain);
       if (isApplied) commands.push(`flush chain ${this.#name} ${chain}`);
@@ -211,7 +210,7 @@ export class NftablesTable {
   }
 }
 
-/** What the table has without any Service. */
+/** The commands that create the table's Service-independent maps, sets and chains. */
 function baseTable(table: string, { family, masqueradeBit }: TableOptions): string[] {
   const ip = nftFamily(family);
   const address = family === 'IPv4' ? 'ipv4_addr' : 'ipv6_addr';
@@ -222,7 +221,7 @@ function baseTable(table: string, { family, masqueradeBit }: TableOptions): stri
   const portMap = 'type inet_proto . inet_service : verdict;';
   const hook = (type: string, where: string, priority: string | number): string =>
     `{ type ${type} hook ${where} priority ${priority}; }`;
-  // Filters that judge by a Service's address come before it is replaced (priority -100), those for what has kept it after.
+  // Filters that match a Service address run before DNAT (priority -100); those for untranslated packets run after it.
   const baseChains = {
     'filter-prerouting-pre-dnat': hook('filter', 'prerouting', -110),
     'filter-output-pre-dnat': hook('filter', 'output', -110),
@@ -234,7 +233,8 @@ function baseTable(table: string, { family, masqueradeBit }: TableOptions): stri
     'nat-postrouting': hook('nat', 'postrouting', 100),
   };
   const chains = {
-    // On the node itself an ICMP message finds the connecting socket locked, and counts only with the next try, a second later.
+    // Reject TCP with a reset. A local socket is locked when the ICMP error arrives, and would only fail on its retry a second
+    // later.
     'reject-chain': ['meta l4proto tcp reject with tcp reset', 'reject'],
     'firewall-check': [`${byAddress} @firewall-ips`],
     'endpoints-check': [`${byAddress} @no-endpoint-services`, `${byNodePort} @no-endpoint-nodeports`],
@@ -242,7 +242,7 @@ function baseTable(table: string, { family, masqueradeBit }: TableOptions): stri
     services: [`${byAddress} @service-ips`, `${byNodePort} @service-nodeports`],
     'mark-for-masquerade': [`meta mark set meta mark or ${mark}`],
     masquerading: [
-      // Who comes back to himself would see his own address, and not take the answer.
+      // Masquerade hairpin traffic: a pod that reaches itself would otherwise see its own address and not accept the reply.
       `${ip} saddr . ${ip} daddr @hairpins masquerade fully-random`,
       `meta mark and ${mark} == 0 return`,
       `meta mark set meta mark xor ${mark}`,

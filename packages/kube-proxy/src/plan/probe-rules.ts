@@ -1,6 +1,6 @@
 /**
- * Sample rules with which the kernel is probed. The planners of the real rules make them, so a probe needs the same kernel features as
- * the mode itself. Addresses are from the documentation ranges (RFC 5737).
+ * Sample rules for probing kernel support. The real planners generate them, so a probe needs the same kernel features as the
+ * proxy mode itself. Addresses are from the documentation ranges (RFC 5737).
  */
 import { planPort } from './iptables-rules.ts';
 import { IptablesTables } from './iptables-tables.ts';
@@ -40,7 +40,7 @@ const ports = [served, rejected];
 const ruleOptions = { clusterCIDR: { IPv4: '192.0.2.0/24' }, masqueradeAll: false, hash: () => 'PROBE' };
 const tableOptions = { family: 'IPv4', masqueradeBit: 14 } as const;
 
-/** Commands for `nft --check`. */
+/** Commands for `nft --check` that probe support for the nftables mode. */
 export function nftablesProbe(): readonly string[] {
   const table = new NftablesTable(tableOptions);
   table.set('probe/probe', planRules(ports, ruleOptions));
@@ -76,8 +76,8 @@ export function networkPolicyProbe(): readonly string[] {
 }
 
 /**
- * Inputs of iptables-restore, which has no dry run that reaches the kernel. The chains have names of their own and no built-in chain
- * jumps to them, so they see no traffic.
+ * Inputs for iptables-restore that add and remove the probe rules, because it has no dry run that reaches the kernel. The chains
+ * have their own names and no built-in chain jumps to them, so they see no traffic.
  */
 export function iptablesProbe(): { readonly add: string; readonly remove: string } {
   const tables = new IptablesTables(tableOptions);

@@ -14,42 +14,42 @@ const AFFINITY_TIMEOUT_SECONDS = 10_800;
 export type Protocol = 'TCP' | 'UDP' | 'SCTP';
 export type TrafficPolicy = 'Cluster' | 'Local';
 
-/** One port of a Service in one address family, as this node is to serve it: what a proxy mode makes true. */
+/** The desired state of one Service port in one IP family on this node. Every proxy mode takes these plans as input. */
 export interface ServicePortPlan {
   readonly namespace: string;
   readonly service: string;
-  /** Empty where the Service's only port has no name. */
+  /** Empty if the Service's only port is unnamed. */
   readonly portName: string;
   readonly family: IPFamily;
   readonly protocol: Protocol;
   readonly port: number;
   readonly clusterIP: string;
-  /** 0: none. */
+  /** 0 if the port has no NodePort. */
   readonly nodePort: number;
-  /** Where load balancers ask whether this node has endpoints; 0: nowhere. */
+  /** The port on which load balancers check whether this node has endpoints; 0 if there is none. */
   readonly healthCheckNodePort: number;
   readonly externalIPs: readonly string[];
   readonly loadBalancerIPs: readonly string[];
-  /** Who may use the load balancer's addresses, as CIDRs; none: everybody. */
+  /** The CIDRs that may reach the load balancer IPs; empty allows all clients. */
   readonly sourceRanges: readonly string[];
   readonly internalPolicy: TrafficPolicy;
   readonly externalPolicy: TrafficPolicy;
-  /** How long a client keeps its backend; undefined: not at all. */
+  /** Session affinity timeout; undefined disables affinity. */
   readonly affinitySeconds: number | undefined;
-  /** What traffic is spread over under each policy. Without any under `Cluster` the Service has none at all. */
+  /** The usable endpoints under each traffic policy. If `Cluster` is empty, the Service has no usable endpoints at all. */
   readonly backends: Readonly<Record<TrafficPolicy, readonly Backend[]>>;
-  /** Addresses of endpoints that may come to themselves over this node. */
+  /** Addresses of the endpoints that may reach themselves through this node (hairpin traffic). */
   readonly hairpinAddresses: readonly string[];
 }
 
 export interface PlanInput {
   readonly service: Stored<Service>;
-  /** The Service's own. */
+  /** The EndpointSlices of this Service. */
   readonly slices: readonly EndpointSlice[];
   readonly node: PlanNode;
 }
 
-/** What of a Service must be served on this node. Headless and ExternalName Services need nothing. */
+/** Plans each port of a Service in each IP family. Headless and ExternalName Services yield no plans. */
 export function planService({ service, slices, node }: PlanInput): readonly ServicePortPlan[] {
   const { spec, metadata, status } = service;
   if (spec === undefined || spec.type === 'ExternalName') return [];
@@ -69,7 +69,7 @@ export function planService({ service, slices, node }: PlanInput): readonly Serv
       clusterIP,
       healthCheckNodePort: spec.type === 'LoadBalancer' ? (spec.healthCheckNodePort ?? 0) : 0,
       externalIPs: ofFamily(spec.externalIPs ?? []),
-      // What a load balancer passes on as a proxy comes to the node's own address.
+      // A load balancer with ipMode Proxy sends traffic to the node's address, so its own IP needs no rules.
       loadBalancerIPs: ofFamily(
         balancers.flatMap(({ ip, ipMode }) => (ip === undefined || ipMode === 'Proxy' ? [] : [ip])),
       ),
@@ -81,7 +81,7 @@ export function planService({ service, slices, node }: PlanInput): readonly Serv
     return (spec.ports ?? []).map((port) => {
       const endpoints = endpointsOf(port, slices, { family, node });
       const nodePort = spec.type === 'ClusterIP' ? 0 : (port.nodePort ?? 0);
-      // With the policy Local a pod of another node keeps its address here, too.
+      // With externalTrafficPolicy Local, a remote pod's traffic to the NodePort is not masqueraded, so it can hairpin too.
       const mayHairpin = ({ isRemote }: Endpoint): boolean =>
         !isRemote || (nodePort !== 0 && common.externalPolicy === 'Local');
       const backends = (policy: TrafficPolicy): readonly Backend[] =>

@@ -1,18 +1,18 @@
 import type { ServicePortPlan } from './service-plan.ts';
 
 /**
- * UDP flows that the kernel goes on to treat as it began to, though the Service has changed: to an endpoint that is gone, or past a
- * Service that had none. TCP finds out by itself.
+ * Selects UDP conntrack entries that a Service change made stale: they point to a removed endpoint, or were created while the
+ * Service had no endpoints. TCP recovers by itself.
  */
 export interface StaleFlows {
-  /** Where the client sends to; undefined: any of the node's addresses. */
+  /** The original destination IP; undefined matches any address (for NodePorts). */
   readonly address: string | undefined;
   readonly port: number;
-  /** The endpoint that it was passed on to; undefined: whatever became of it. */
+  /** The endpoint IP after DNAT; undefined matches any entry, translated or not. */
   readonly endpoint: string | undefined;
 }
 
-/** The flows of a Service that are to be forgotten when its ports change from `old` to `now`. */
+/** The conntrack entries to delete when a Service's ports change from `old` to `now`. */
 export function staleFlows(old: readonly ServicePortPlan[], now: readonly ServicePortPlan[]): readonly StaleFlows[] {
   const flows = new Map<string, StaleFlows>();
   const add = (plan: ServicePortPlan, endpoint: string | undefined): void => {

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import type { Backend } from '../plan/endpoints.ts';
 
-/** Clients whose backend is remembered; the one seen longest ago is forgotten first. */
+/** Maximum number of session affinity entries; the least recently used one is evicted. */
 const AFFINITIES_MAX = 10_000;
 
 interface Affinity {
@@ -10,8 +10,8 @@ interface Affinity {
 }
 
 /**
- * Picks backends: in turn, or for each client its own as long as it keeps coming. Which one a new client gets follows from its
- * address: other proxies on this machine, which the kernel spreads its connections over, come to the same.
+ * Picks backends round-robin, or by client IP with session affinity. Affinity hashes the client IP, so that all proxies that
+ * share a port on this host pick the same backend.
  */
 export class Balancer {
   #backends: readonly Backend[] = [];
@@ -24,7 +24,7 @@ export class Balancer {
   }
 
   update(backends: readonly Backend[], affinityMs: number | undefined): void {
-    // The turn goes on with the backend that it would have come to, or with the one after it if that is gone.
+    // Resume the round-robin at the backend that was next, or at its successor if it was removed.
     const upcoming = this.#backends[this.#next % Math.max(1, this.#backends.length)];
     const at = upcoming === undefined ? -1 : backends.findIndex(({ key }) => key >= upcoming.key);
     this.#next = Math.max(0, at);
@@ -39,7 +39,7 @@ export class Balancer {
     return this.#backends.some(({ key }) => key === backend.key);
   }
 
-  /** A backend for the client, but none of `tried`; undefined when there is none left. */
+  /** Picks a backend for the client, skipping those in `tried`; undefined if none remains. */
   pick(clientAddress: string, nowMs: number, tried: ReadonlySet<string> = new Set()): Backend | undefined {
     const known = this.#affinities.get(clientAddress);
     if (known !== undefined && nowMs - known.usedMs < (this.#affinityMs ?? 0) && !tried.has(known.backend.key)) {
@@ -72,7 +72,7 @@ export class Balancer {
   }
 }
 
-/** The backend that has the greatest weight for the client (rendezvous hashing): it changes only when that one comes or goes. */
+/** Picks the client's backend by rendezvous hashing, so that changes to the backends move as few clients as possible. */
 function preferred(client: string, backends: readonly Backend[]): Backend | undefined {
   let best: { readonly backend: Backend; readonly weight: string } | undefined;
   for (const backend of backends) {

@@ -3,19 +3,19 @@ import type { ListenerPlan } from '../plan/listener-plan.ts';
 export interface SocketAddress {
   readonly address: string;
   readonly port: number;
-  /** Several processes may have the address; the kernel spreads connections over them. */
+  /** SO_REUSEPORT: several processes may bind the address, and the kernel balances connections among them. */
   readonly reusePort: boolean;
 }
 
-/** One address of a Service, of whatever protocol. Opened once. */
+/** A TCP or UDP listener for one Service address. It can be opened only once. */
 export interface ServiceSocket {
   readonly connections: number;
-  /** At once: what is new goes to these only. */
+  /** Replaces the backends, affinity and allowed sources; takes effect immediately for new connections. */
   update(plan: Pick<ListenerPlan, 'backends' | 'affinityMs' | 'sources'>): void;
-  /** Resolves with the port; rejects when the address cannot be had. */
+  /** Resolves with the bound port; rejects if the address cannot be bound. */
   listen(address: SocketAddress): Promise<number>;
-  /** Stops to listen, at once; what is under way goes on. */
+  /** Stops listening immediately; established TCP connections continue. */
   close(): void;
-  /** Ends what is under way, too. */
+  /** Stops listening and aborts established connections. */
   destroy(): void;
 }

@@ -4,14 +4,14 @@ import { admits, type ListenerPlan } from '../plan/listener-plan.ts';
 import { Balancer } from './balancer.ts';
 import type { ServiceSocket, SocketAddress } from './service-socket.ts';
 
-/** Connections of one listener, unless told; further ones are dropped. */
+/** Default connection limit per listener; further connections are dropped. */
 const CONNECTIONS_MAX = 10_000;
 const BACKLOG = 1024;
-/** How long the dial of an endpoint may take, by the number of those that failed before it. */
+/** Connect timeout for an endpoint, indexed by the number of earlier failed attempts. */
 const DIAL_TIMEOUTS_MS = [1000, 2000, 4000] as const;
 const KEEP_ALIVE_MS = 60_000;
 
-/** One TCP address of a Service: accepts, dials a backend, passes bytes both ways. */
+/** Proxies one TCP address of a Service: accepts connections, dials a backend and copies bytes in both directions. */
 export class TcpService implements ServiceSocket {
   readonly #clock: Clock;
   readonly #logger: Logger;
@@ -33,7 +33,7 @@ export class TcpService implements ServiceSocket {
     this.#logger = options.logger;
   }
 
-  /** Clients that are served. */
+  /** The number of open client connections. */
   get connections(): number {
     return this.#clients.size;
   }
@@ -73,7 +73,7 @@ export class TcpService implements ServiceSocket {
     return typeof bound === 'object' && bound !== null ? bound.port : port;
   }
 
-  /** New connections are refused from now on; those under way go on until they end. */
+  /** Refuses new connections and lets established ones drain. */
   close(): void {
     this.#server?.close();
     this.#server = undefined;
@@ -97,7 +97,7 @@ export class TcpService implements ServiceSocket {
     this.#dial(client, new Set());
   }
 
-  /** Dials backends until one answers; each is tried once. */
+  /** Dials backends until one accepts the connection; each is tried once. */
   #dial(client: Socket, tried: Set<string>): void {
     const backend = client.destroyed
       ? undefined
@@ -118,7 +118,7 @@ export class TcpService implements ServiceSocket {
       keepAliveInitialDelay: KEEP_ALIVE_MS,
     });
     const timeoutMs = DIAL_TIMEOUTS_MS[Math.min(tried.size, DIAL_TIMEOUTS_MS.length) - 1] ?? 4000;
-    // When this process itself was held up, the answer may be there already: it is looked at first.
+    // If the event loop was blocked, the connection may already be established, so process pending I/O before timing out.
     const cancelTimeout = this.#clock.after(timeoutMs, () =>
       setImmediate(() => {
         if (upstream.connecting) upstream.destroy(new Error('dial timed out'));
@@ -147,12 +147,12 @@ export class TcpService implements ServiceSocket {
   }
 }
 
-/** Passes bytes and ends both ways, each end by itself; whatever breaks one side breaks the other. */
+/** Pipes two sockets together. Each direction half-closes independently, and an error on one side closes the other. */
 function join(client: Socket, upstream: Socket): void {
   const link = (from: Socket, to: Socket): void => {
     from.pipe(to);
     from.once('error', () => {
-      // After its end all of its bytes are on their way and must still arrive.
+      // After a FIN, flush the data already received before closing the other side.
       if (from.readableEnded) to.destroySoon();
       else to.resetAndDestroy();
     });

@@ -5,11 +5,11 @@ import type { Backend } from '../plan/endpoints.ts';
 import { Balancer } from './balancer.ts';
 import type { ServiceSocket, SocketAddress } from './service-socket.ts';
 
-/** A client that is silent for so long is forgotten, with its socket. */
+/** Idle time after which a client's session and its socket are closed. */
 const IDLE_TIMEOUT_MS = 10_000;
-/** Clients of one listener; the one silent longest makes room for the next. */
+/** Maximum number of sessions per listener; the least recently active one is evicted. */
 const CLIENTS_MAX = 4096;
-/** Datagrams of a client that wait until its socket is connected; further ones are dropped, as UDP may. */
+/** Maximum number of datagrams buffered while a session's socket connects; further ones are dropped. */
 const WAITING_MAX = 64;
 
 interface Session {
@@ -20,7 +20,7 @@ interface Session {
   cancelIdle: Cancel;
 }
 
-/** One UDP address of a Service: a socket of its own for each client, so that answers find their way. */
+/** Proxies one UDP address of a Service. Each client gets its own backend socket, so that replies can be routed back. */
 export class UdpService implements ServiceSocket {
   readonly #clock: Clock;
   readonly #logger: Logger;
@@ -41,7 +41,9 @@ export class UdpService implements ServiceSocket {
     return this.#sessions.size;
   }
 
-  /** A datagram says nothing of a flow, so clients of a backend that is gone change over with their next one. */
+  /**
+   * Closes the sessions of removed backends. UDP is connectionless, so their clients get a new backend with the next datagram.
+   */
   update(plan: Parameters<ServiceSocket['update']>[0]): void {
     this.#admission = plan;
     this.#balancer.update(plan.backends, plan.affinityMs);
@@ -100,7 +102,7 @@ export class UdpService implements ServiceSocket {
       this.#touch(key, session);
       server.send(answer, client.port, client.address);
     });
-    // Refused: the next datagram of the client tries another backend.
+    // On an error such as ECONNREFUSED, drop the session so that the client's next datagram picks a backend again.
     socket.on('error', (error) => {
       this.#logger.debug(
         { err: error, servicePort: this.#servicePort, endpoint: backend.key },

@@ -9,15 +9,15 @@ import { UdpService } from './udp-service.ts';
 
 const DRAIN_TIMEOUT_MS = 5000;
 const DRAIN_POLL_MS = 20;
-/** Often at first: the proxy before this one may be about to let go of the port. */
+/** Bind retries start fast, because the previous kube-proxy may be about to release the port. */
 const RETRY = { baseMs: 50, factor: 1.25, maxMs: 30_000 } as const;
-/** Who has the port for longer than this many tries, about 3 s, keeps it. */
+/** Consecutive bind failures (about 3 s) after which the failure is reported. */
 const FAILURES_BEFORE_REPORT = 12;
 
 interface UserspaceProxierOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** An address is not to be had; it is tried again later. Called once per run of failures. */
+  /** Called once per series of failures when an address cannot be bound. The proxier keeps retrying. */
   readonly onBindFailure: (owner: string, plan: ListenerPlan, error: Error) => void;
 }
 
@@ -30,14 +30,14 @@ interface Listener {
 }
 
 /**
- * The userspace mode: a socket of this process for each address of each Service, open while there are backends, so that
- * the kernel refuses connections where there are none.
+ * The userspace proxy mode: listens on each address of each Service. A socket is open only while it has backends, so the kernel
+ * refuses connections to a Service without any.
  */
 export class UserspaceProxier implements ProxyMode, AsyncDisposable {
   readonly #options: UserspaceProxierOptions;
   readonly #listeners = new Map<string, Listener>();
   readonly #keysByOwner = new Map<string, ReadonlySet<string>>();
-  /** Closed for new clients, with old ones still served. */
+  /** Sockets that have stopped listening but still serve established connections. */
   readonly #draining = new Set<ServiceSocket>();
   #stopped = false;
 
@@ -45,7 +45,7 @@ export class UserspaceProxier implements ProxyMode, AsyncDisposable {
     this.#options = options;
   }
 
-  /** Addresses that are open. */
+  /** The number of open listeners. */
   get openCount(): number {
     return this.#listeners.values().reduce((sum, { socket }) => sum + (socket === undefined ? 0 : 1), 0);
   }
@@ -55,13 +55,13 @@ export class UserspaceProxier implements ProxyMode, AsyncDisposable {
     return Promise.resolve();
   }
 
-  /** Makes these the listeners of the owner, a Service; none when it is gone. Backends count at once. */
+  /** Replaces the listeners of the Service `owner`; an empty list removes them. Backend changes take effect immediately. */
   apply(owner: string, plans: readonly ListenerPlan[]): void {
     if (this.#stopped) return;
     const keys = new Set(plans.map(({ key }) => key));
     for (const key of this.#keysByOwner.get(owner) ?? []) {
       const listener = this.#listeners.get(key);
-      // Another Service may have the address by now.
+      // Another Service may have taken over the address.
       if (keys.has(key) || listener?.owner !== owner) continue;
       this.#close(listener);
       this.#listeners.delete(key);
@@ -71,7 +71,7 @@ export class UserspaceProxier implements ProxyMode, AsyncDisposable {
     for (const plan of plans) this.#set(owner, plan);
   }
 
-  /** Closes all addresses, and waits for the clients to end, but not for long. */
+  /** Closes all listeners and drains their connections for up to DRAIN_TIMEOUT_MS. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#stopped = true;
     for (const listener of this.#listeners.values()) this.#close(listener);
@@ -109,7 +109,7 @@ export class UserspaceProxier implements ProxyMode, AsyncDisposable {
     socket.listen({ address, port, reusePort: plan.kind !== 'nodePort' }).then(
       () => {
         listener.failures = 0;
-        // Closed while it was being opened: the address came after the close.
+        // The listener was closed while the bind was in progress, so release the address.
         if (listener.socket !== socket) socket.close();
         else
           this.#options.logger.info(
