@@ -1,18 +1,18 @@
 const ENTRIES_MAX = 10_000;
-/** Of a query with its answer. */
+/** Size limit of a query plus its response; larger ones are not cached. */
 const ENTRY_BYTES_MAX = 1024;
 const ID_BYTES = 2;
 
 interface Entry {
-  /** Of the records that were asked for. */
+  /** The record type of the query. */
   readonly type: number;
-  /** As latin-1: a Buffer would keep the pool that it was cut from. */
+  /** The response as a latin1 string, because a Buffer would retain the whole pool that it was sliced from. */
   readonly bytes: string;
 }
 
 const keyOf = (query: Buffer): string => query.toString('latin1', ID_BYTES);
 
-/** Written answers by the bytes of their queries, until the cluster changes: none is ever stale. */
+/** Caches encoded responses by query bytes. Any cluster change clears the cache, so entries are never stale. */
 export class AnswerCache {
   readonly #entries = new Map<string, Entry>();
   readonly #cluster: { readonly changes: number };
@@ -22,7 +22,7 @@ export class AnswerCache {
     this.#cluster = cluster;
   }
 
-  /** The answer has the id of this query. */
+  /** Returns the cached response with its message ID set to the query's. */
   get(query: Buffer): { readonly type: number; readonly answer: Buffer } | undefined {
     if (this.#changes !== this.#cluster.changes) this.#entries.clear();
     this.#changes = this.#cluster.changes;

@@ -12,7 +12,7 @@ import {
 import type { Informer, InformerFactory } from '@naru/client';
 import { canonicalIp, type ClusterView } from './plan/cluster-names.ts';
 
-/** The cluster as informers last saw it: answers go on while no API server is there. */
+/** A ClusterView backed by informer caches, so that DNS keeps working while the API server is unreachable. */
 export class ClusterCache implements ClusterView {
   readonly #namespaces: Informer<Namespace>;
   readonly #services: Informer<Service>;
@@ -37,7 +37,7 @@ export class ClusterCache implements ClusterView {
       informer.addHandlers({ added: count, updated: count, deleted: count });
   }
 
-  /** How often it has changed. */
+  /** The number of informer events so far, used to invalidate cached responses. */
   get changes(): number {
     return this.#changes;
   }

@@ -4,10 +4,10 @@ import type { HostPort, Logger } from '@naru/component';
 import type { Protocol } from './forwarder.ts';
 import { readFrames, writeFrame } from './frames.ts';
 
-/** Connections at a time; further ones are closed at once. */
+/** Maximum number of concurrent TCP connections; further ones are closed immediately. */
 const CONNECTIONS_MAX = 1000;
 const IDLE_TIMEOUT_MS = 10_000;
-/** Tries to find a port that is free for both protocols. */
+/** Maximum attempts to find a port that is free for both UDP and TCP. */
 const PORT_TRIES_MAX = 10;
 
 interface DnsServerOptions {
@@ -15,7 +15,7 @@ interface DnsServerOptions {
   readonly logger: Logger;
 }
 
-/** One address, by UDP and TCP on the same port. */
+/** Serves DNS on one address, over UDP and TCP on the same port. */
 export class DnsServer implements AsyncDisposable {
   readonly #options: DnsServerOptions;
   readonly #connections = new Set<Socket>();
@@ -26,7 +26,7 @@ export class DnsServer implements AsyncDisposable {
     this.#options = options;
   }
 
-  /** Resolves with the port; port 0 takes a free one. */
+  /** Resolves with the bound port; port 0 picks a free one. */
   async listen({ host, port }: HostPort): Promise<number> {
     for (let tries = 1; ; tries++) {
       try {
@@ -54,7 +54,7 @@ export class DnsServer implements AsyncDisposable {
   async #listenUdp(host: string, port: number): Promise<number> {
     const socket = createSocket({
       type: host.includes(':') ? 'udp6' : 'udp4',
-      // Addresses need no lookup, and Node's own takes a tick for each answer.
+      // Destinations are always IP addresses, and Node's default lookup would delay each response by a tick.
       lookup: (address, _options, done) => done(null, address, 0),
     });
     await new Promise<void>((resolve, reject) => {
@@ -69,8 +69,7 @@ export class DnsServer implements AsyncDisposable {
     socket.on('error', (error) => logger.warn({ err: error }, 'socket error'));
     socket.on('message', (message, client) =>
       resolve(message, 'udp', (answer) => {
-        // Closed since, or the client cannot be reached: it asks again, or not.
-        // A datagram may name no port to answer to.
+        // Drop the response if the socket has been closed, or if the query's source port is 0, which cannot be replied to.
         if (this.#udp === socket && client.port !== 0) socket.send(answer, client.port, client.address);
       }),
     );
@@ -95,7 +94,7 @@ export class DnsServer implements AsyncDisposable {
     readFrames(socket, (message) =>
       this.#options.resolve(message, 'tcp', (answer) => {
         if (!socket.writable || writeFrame(socket, answer)) return;
-        // Who asks without reading the answers waits for his next ones.
+        // Backpressure: stop reading queries until the client has read its responses.
         socket.pause();
         socket.once('drain', () => socket.resume());
       }),

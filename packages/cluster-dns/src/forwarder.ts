@@ -6,15 +6,15 @@ import { readFrames, writeFrame } from './frames.ts';
 
 export type Protocol = 'udp' | 'tcp';
 
-/** Queries that wait for other servers; more fail at once. */
+/** Maximum number of pending upstream queries; further ones fail immediately. */
 const WAITING_MAX = 1000;
 const TRY_TIMEOUT_MS = 2000;
 const TRIES_MAX = 3;
 
-/** Asks other servers for names that are not the cluster's. */
+/** Forwards queries for names outside the cluster to upstream resolvers. */
 export class Forwarder {
   readonly #servers: readonly HostPort[];
-  /** The one that answered last is asked first. */
+  /** Index of the resolver that responded last, which is tried first. */
   #first = 0;
   #waiting = 0;
 
@@ -22,7 +22,10 @@ export class Forwarder {
     this.#servers = servers;
   }
 
-  /** The answer to `message`, with its id. Rejects when no upstream resolver responded, or too many queries wait. */
+  /**
+   * Resolves with the upstream response, carrying the ID of `message`. Rejects if no resolver responds or too many queries are
+   * pending.
+   */
   async forward(message: Buffer, protocol: Protocol): Promise<Buffer> {
     if (this.#waiting >= WAITING_MAX) throw new Error('too many pending upstream queries');
     this.#waiting++;
@@ -40,7 +43,7 @@ export class Forwarder {
       const at = (this.#first + i) % this.#servers.length;
       const server = this.#servers[at];
       if (server === undefined) break;
-      // A number and a port that nobody can guess: an answer that another sends is not taken.
+      // A random ID and a fresh source port protect against spoofed responses.
       query.writeUInt16BE(randomInt(0x1_0000), 0);
       try {
         const answer = await (protocol === 'udp' ? queryOverUdp : queryOverTcp)(query, server);

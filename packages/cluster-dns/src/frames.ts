@@ -1,7 +1,8 @@
 import type { Socket } from 'node:net';
 
 /**
- * Messages in a TCP stream, each after its length in two bytes (RFC 1035, section 4.2.2). None comes while the socket is paused.
+ * Reads DNS messages from a TCP stream, each prefixed with a two-byte length (RFC 1035, section 4.2.2). No messages are delivered
+ * while the socket is paused.
  */
 export function readFrames(socket: Socket, onMessage: (message: Buffer) => void): void {
   let received: Buffer = Buffer.alloc(0);
@@ -21,7 +22,7 @@ export function readFrames(socket: Socket, onMessage: (message: Buffer) => void)
   socket.on('resume', read);
 }
 
-/** @returns whether the other side keeps up */
+/** Writes a length-prefixed DNS message. @returns false if the caller should wait for `drain` */
 export function writeFrame(socket: Socket, message: Buffer): boolean {
   const frame = Buffer.allocUnsafe(2 + message.length);
   frame.writeUInt16BE(message.length, 0);

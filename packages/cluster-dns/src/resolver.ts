@@ -7,26 +7,26 @@ import { CLASS_IN, nameKey, rcodes, type Name, type ResourceRecord } from './mes
 import type { DnsMetrics } from './metrics.ts';
 import { lookUp, soaRecord, type ClusterView, type ZoneOptions } from './plan/cluster-names.ts';
 
-/** Names that stand for names that stand for names. */
+/** Maximum length of a CNAME chain. */
 const ALIASES_MAX = 8;
 
 interface ResolverOptions {
   readonly view: ClusterView & { readonly hasSynced: boolean; readonly changes: number };
   readonly zone: ZoneOptions;
-  /** Undefined: other names are refused. */
+  /** Forwards queries for external names; if undefined, they are refused. */
   readonly forwarder: Forwarder | undefined;
-  /** Asked in its place for names in these domains, by `nameKey`. */
+  /** Forwarders that replace `forwarder` for specific domains, keyed by `nameKey`. */
   readonly stubDomains?: ReadonlyMap<string, Forwarder>;
   readonly metrics: DnsMetrics;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** Answers queries: the cluster's names by itself, at once; others by other servers. */
+/** Answers queries for cluster names synchronously from the cache, and forwards the others upstream. */
 export class Resolver {
   readonly #options: ResolverOptions;
   readonly #datagrams: AnswerCache;
-  /** Counts answers, so that each begins with another record: many clients take the first. */
+  /** Counter that rotates the order of records, because many clients use only the first. */
   #rotation = 0;
 
   constructor(options: ResolverOptions) {
@@ -34,7 +34,7 @@ export class Resolver {
     this.#datagrams = new AnswerCache(options.view);
   }
 
-  /** Calls `reply` with the answer; never for what is no query. */
+  /** Calls `reply` with the response. Messages that are not queries get no reply. */
   resolve(message: Buffer, protocol: Protocol, reply: (answer: Buffer) => void): void {
     const { clock, metrics, logger } = this.#options;
     const startMs = clock.monotonic();
@@ -60,7 +60,7 @@ export class Resolver {
     const answer = this.#answer(query, protocol, message);
     if (!(answer instanceof Promise)) {
       const written = write(answer);
-      // Several records take turns at being the first.
+      // Responses with several records are not cached, because their order rotates.
       if (answer.authoritative && (answer.answers?.length ?? 0) < 2) cache?.set(message, query.type, written);
       send(written);
       return;
@@ -77,11 +77,11 @@ export class Resolver {
   #answer(query: Query, protocol: Protocol, message: Buffer): Answer | Promise<Answer | Buffer> {
     if (query.isMalformed) return failure(rcodes.formErr);
     if (query.opcode !== 0) return failure(rcodes.notImp);
-    // The answer's OPT record says which version there is.
+    // Unsupported EDNS version: `writeAnswer` reports BADVERS in the OPT record.
     if ((query.edns?.version ?? 0) > 0) return { rcode: rcodes.noError, authoritative: false };
     if (query.class !== CLASS_IN) return failure(rcodes.refused);
     const { view, zone } = this.#options;
-    // An empty cluster would have no names.
+    // Fail until the caches have synced; otherwise existing names would get NXDOMAIN.
     if (!view.hasSynced) return failure(rcodes.servFail);
     const aliases: ResourceRecord[] = [];
     let { name } = query;
@@ -114,7 +114,7 @@ export class Resolver {
     }
   }
 
-  /** The longest stub domain that holds the name wins. */
+  /** The forwarder of the longest matching stub domain, or else the default forwarder. */
   #forwarderOf(name: Name): Forwarder | undefined {
     const { stubDomains, forwarder } = this.#options;
     for (let i = 0; i < name.length; i++) {
@@ -124,7 +124,7 @@ export class Resolver {
     return forwarder;
   }
 
-  /** What other servers know of the name that the aliases lead to. */
+  /** Resolves the external target of a CNAME chain upstream, and appends its records to the chain. */
   async #resolveAliasTarget(
     aliases: readonly ResourceRecord[],
     question: { readonly name: Name; readonly type: number },

@@ -13,7 +13,7 @@ interface ServicePublisherOptions {
   readonly clock: Clock;
 }
 
-/** Keeps the Service by which pods reach this server, unless somebody else serves it. */
+/** Maintains the kube-dns Service and the EndpointSlice that points to this server, unless the Service has a selector. */
 export class ServicePublisher implements AsyncDisposable {
   readonly #options: ServicePublisherOptions;
   readonly #controller: Controller;

@@ -13,42 +13,42 @@ import {
 
 export interface Answer {
   readonly rcode: Rcode;
-  /** Whether we are who knows best. */
+  /** Whether the answer is authoritative (the AA flag). */
   readonly authoritative: boolean;
   readonly answers?: readonly ResourceRecord[];
   readonly authorities?: readonly ResourceRecord[];
-  /** Left out when there is no room. */
+  /** Additional records; those that do not fit are omitted without setting the TC flag. */
   readonly additionals?: readonly ResourceRecord[];
 }
 
 interface WriteOptions {
-  /** What does not fit is left out, and the answer says so: the client asks again by TCP. */
+  /** Size limit of the response. If answer or authority records do not fit, the TC flag makes the client retry over TCP. */
   readonly bytesMax: number;
-  /** Whether we find other names, too. */
+  /** Whether this server forwards queries for external names (the RA flag). */
   readonly recursionAvailable: boolean;
 }
 
-/** What a client without EDNS takes by UDP. */
+/** The UDP response size limit for clients without EDNS. */
 const UDP_BYTES = 512;
 export const TCP_BYTES = 65_535;
 const OPT_BYTES = 11;
-/** Offsets of a compressed name have 14 bits. */
+/** A name compression pointer has a 14-bit offset. */
 const OFFSET_MAX = 0x3fff;
 const BAD_VERSION = 1;
 
-/** How large an answer by UDP may be. */
+/** The size limit of a UDP response to this query. */
 export function udpBytesMax({ edns }: Query): number {
   return edns === undefined ? UDP_BYTES : Math.min(EDNS_UDP_BYTES, Math.max(UDP_BYTES, edns.udpSize));
 }
 
-/** The answer's bytes. The question is repeated as it was asked, and names are compressed. */
+/** Encodes a response. The question is echoed verbatim, and names are compressed. */
 export function writeAnswer(query: Query, answer: Answer, { bytesMax, recursionAvailable }: WriteOptions): Buffer {
   const writer = new Writer(bytesMax - (query.edns === undefined ? 0 : OPT_BYTES));
   writer.question(query);
   const { answers = [], authorities = [], additionals = [] } = answer;
   const written = [writer.records(answers), writer.records(authorities)];
   const isComplete = written[0] === answers.length && written[1] === authorities.length;
-  // Half of the addresses of a name would be taken for all.
+  // Omit the additional section from a truncated response: a client could mistake a partial address list for a complete one.
   const extra = isComplete ? writer.records(additionals) : 0;
   const message = writer.end(query.edns === undefined ? 0 : OPT_BYTES);
   const flags =
@@ -78,12 +78,12 @@ class Writer {
   readonly #buffer: Buffer;
   #at = HEADER_BYTES;
   readonly #max: number;
-  /** Where names and their ends are. */
+  /** The offset of each name and name suffix written so far, for compression. */
   readonly #offsets = new Map<string, number>();
 
   constructor(max: number) {
     this.#max = max;
-    // One record may be written over the end, and is taken back then.
+    // Leave room for one record to overflow the limit before it is rolled back.
     this.#buffer = Buffer.allocUnsafe(max + RECORD_BYTES_MAX);
   }
 
@@ -98,7 +98,7 @@ class Writer {
     this.#at += question.length;
   }
 
-  /** @returns how many found room */
+  /** Appends records until the size limit is reached. @returns the number of records written */
   records(records: readonly ResourceRecord[]): number {
     for (const [i, record] of records.entries()) {
       const start = this.#at;
@@ -111,7 +111,7 @@ class Writer {
     return records.length;
   }
 
-  /** @returns the message, with `extra` bytes at its end that are not written yet */
+  /** @returns the message, followed by `extra` uninitialized bytes for the caller to fill */
   end(extra: number): Buffer {
     return this.#buffer.subarray(0, this.#at + extra);
   }
@@ -144,7 +144,7 @@ class Writer {
         break;
       case 'SRV':
         for (const value of [data.priority, data.weight, data.port]) this.#uint16(value);
-        // RFC 2782: no compression here, which old clients would not understand.
+        // RFC 2782 forbids compressing the target of an SRV record.
         this.#name(data.target, { compress: false });
         break;
       case 'SOA':
@@ -189,10 +189,10 @@ class Writer {
   }
 }
 
-/** A SOA has three names of 255 bytes. */
+/** Upper bound on an encoded record. The largest is an SOA, with three names of up to 255 bytes. */
 const RECORD_BYTES_MAX = 1024;
 
-/** Addresses and aliases that another server's answer has for a question. @throws MessageError */
+/** Decodes the response code and the A, AAAA and CNAME answers of an upstream response. @throws MessageError */
 export function readAnswer(message: Buffer): { readonly rcode: number; readonly answers: readonly ResourceRecord[] } {
   if (message.length < HEADER_BYTES) throw new MessageError('truncated header');
   let at = HEADER_BYTES;

@@ -1,7 +1,7 @@
 import { CLASS_IN, recordTypes, type Name } from './resource-record.ts';
 
 /**
- * Queries as RFC 1035, section 4.1 has them:
+ * A DNS query (RFC 1035, section 4.1):
  *
  *     message  = id:16 flags:16 qdcount:16 ancount:16 nscount:16 arcount:16 question* record*
  *     flags    = qr:1 opcode:4 aa:1 tc:1 rd:1 ra:1 z:3 rcode:4
@@ -9,15 +9,15 @@ import { CLASS_IN, recordTypes, type Name } from './resource-record.ts';
  *     record   = name type:16 class:16 ttl:32 rdlength:16 rdata
  *     name     = (length:8 byte{length})* (0:8 | 11:2 offset:14)
  *
- * An OPT record (RFC 6891) says in its class how large an answer may be, and in its ttl `rcode:8 version:8 do:1 z:15`.
+ * In an OPT record (RFC 6891), class is the maximum UDP payload size and ttl is `rcode:8 version:8 do:1 z:15`.
  */
 export interface Query {
-  /** Whether all but the id is a guess. */
+  /** Whether the message could not be parsed beyond its header; the question fields are then empty. */
   readonly isMalformed: boolean;
   readonly id: number;
   readonly opcode: number;
   readonly recursionDesired: boolean;
-  /** As it was asked, type and class included: it is repeated in the answer. */
+  /** The raw question section, including type and class, which the response echoes. */
   readonly question: Buffer;
   readonly name: Name;
   readonly type: number;
@@ -26,18 +26,18 @@ export interface Query {
 }
 
 export const HEADER_BYTES = 12;
-/** The largest datagram that any path takes in one piece, as servers agreed on in 2020. */
+/** The EDNS buffer size that avoids IP fragmentation, as recommended by DNS Flag Day 2020. */
 export const EDNS_UDP_BYTES = 1232;
 const LABEL_BYTES_MAX = 63;
 const NAME_BYTES_MAX = 255;
-/** Each pointer leads further back, so that a name ends. */
+/** The tag of a name compression pointer. Pointers must point backward, which rules out endless loops. */
 const POINTER = 0xc0;
 
 export class MessageError extends Error {
   override readonly name = 'MessageError';
 }
 
-/** The name at `offset`, and where what follows it begins. @throws MessageError */
+/** Decodes the name at `offset`; `end` is the offset just after it. @throws MessageError */
 export function readName(message: Buffer, offset: number): { readonly name: Name; readonly end: number } {
   const labels: string[] = [];
   let at = offset;
@@ -65,11 +65,11 @@ export function readName(message: Buffer, offset: number): { readonly name: Name
   }
 }
 
-/** What is asked. Undefined for what is no query at all, and gets no answer. */
+/** Decodes a query. Returns undefined for a response or a truncated header, which must not be answered. */
 export function readQuery(message: Buffer): Query | undefined {
   if (message.length < HEADER_BYTES) return undefined;
   const flags = message.readUInt16BE(2);
-  // An answer: whoever answered these could be made to talk to himself.
+  // Ignore responses (QR flag set); replying to them could create a packet loop.
   if ((flags & 0x8000) !== 0) return undefined;
   const header = {
     isMalformed: false,
@@ -117,7 +117,7 @@ function readEdns(message: Buffer, start: number, records: number): Query['edns'
   return undefined;
 }
 
-/** A query of our own, for the records of one type of a name. Its id is 0. */
+/** Encodes a recursive query with EDNS and message ID 0. */
 export function writeQuery({ name, type }: { readonly name: Name; readonly type: number }): Buffer {
   const labels = name.flatMap((label) => [Buffer.from([label.length]), Buffer.from(label, 'latin1')]);
   const header = Buffer.alloc(HEADER_BYTES);

@@ -1,4 +1,4 @@
-/** A name's labels from the left; the root has none. Letters are compared without regard to case. */
+/** A domain name as its labels, left to right; the root is empty. Names compare case-insensitively. */
 export type Name = readonly string[];
 
 export const recordTypes = {
@@ -36,18 +36,18 @@ export type RecordData =
       readonly refresh: number;
       readonly retry: number;
       readonly expire: number;
-      /** Seconds for which the absence of a name may be remembered. */
+      /** The negative caching TTL, in seconds. */
       readonly minimum: number;
     };
 
 export interface ResourceRecord {
   readonly name: Name;
-  /** Seconds. */
+  /** In seconds. */
   readonly ttl: number;
   readonly data: RecordData;
 }
 
-/** The key under which a name is the same in any case. */
+/** A case-insensitive map key for a name. */
 export const nameKey = (name: Name): string => name.join('.').toLowerCase();
 
 export const parseName = (text: string): Name => text.split('.').filter((label) => label !== '');

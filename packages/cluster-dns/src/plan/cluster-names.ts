@@ -1,6 +1,6 @@
 /**
- * Which records the cluster's names have: Kubernetes' DNS-based service discovery, version 1.1 of its schema, and the names of
- * pods by address that it keeps of older versions.
+ * Computes the records of cluster names according to Kubernetes DNS-Based Service Discovery, schema version 1.1, including the
+ * legacy IP-based pod names.
  */
 import {
   clusterIPsOf,
@@ -22,22 +22,22 @@ import {
   type ResourceRecord,
 } from '../message/resource-record.ts';
 
-/** What is known of the cluster. */
+/** Read access to the cluster objects from which records are computed. */
 export interface ClusterView {
   hasNamespace(name: string): boolean;
   service(namespace: string, name: string): Service | undefined;
-  /** Of a Service. */
+  /** The EndpointSlices of a Service. */
   endpointSlices(namespace: string, service: string): readonly EndpointSlice[];
-  /** Services that have the address, as `canonicalIp` writes it, as a ClusterIP. */
+  /** The Services with this ClusterIP, given in `canonicalIp` form. */
   servicesAt(address: string): readonly Stored<Service>[];
-  /** Slices with an endpoint at the address. */
+  /** The EndpointSlices that contain an endpoint with this address. */
   endpointSlicesAt(address: string): readonly EndpointSlice[];
 }
 
 export interface ZoneOptions {
-  /** Such as cluster.local. */
+  /** The cluster domain, such as cluster.local. */
   readonly domain: Name;
-  /** Seconds for which answers may be remembered. */
+  /** The TTL of records and of negative answers, in seconds. */
   readonly ttl: number;
 }
 
@@ -47,8 +47,8 @@ interface Question {
 }
 
 /**
- * `found`: the name is there, with records of the type or without. `alias`: it stands for another name, which may be
- * anybody's. `elsewhere`: the name is not the cluster's.
+ * `found`: the name exists, with or without records of the requested type. `alias`: the name is a CNAME, whose target may be
+ * outside the cluster. `elsewhere`: this server is not authoritative for the name.
  */
 type LookupResult =
   | {
@@ -62,7 +62,7 @@ type LookupResult =
 
 const SCHEMA_VERSION = '1.1.0';
 const SRV_WEIGHT = 100;
-/** The Service by which pods reach this server. */
+/** The Service through which pods reach this DNS server. */
 export const dnsService = { namespace: 'kube-system', name: 'kube-dns' } as const;
 
 const empty = { kind: 'found', answers: [] } as const satisfies LookupResult;
@@ -77,7 +77,7 @@ export function lookUp({ name, type }: Question, view: ClusterView, zone: ZoneOp
   return address === undefined ? { kind: 'elsewhere' } : reverse(address, { name, type }, view, zone);
 }
 
-/** The labels before the domain's; undefined: the name is not in it. */
+/** Strips `domain` from the end of a name; undefined if the name is not in that domain. */
 function within(labels: Name, domain: Name): Name | undefined {
   const at = labels.length - domain.length;
   return at >= 0 && nameKey(labels.slice(at)) === nameKey(domain) ? labels.slice(0, at) : undefined;
@@ -107,7 +107,7 @@ function inZone(own: Name, question: Question, view: ClusterView, zone: ZoneOpti
   }
 }
 
-/** `[[hostname | _port._protocol].service.]namespace`. */
+/** Looks up a name under `svc`, of the form `[[hostname | _port._protocol].service.]namespace`. */
 function ofService(own: Name, question: Question, view: ClusterView, zone: ZoneOptions): LookupResult {
   const [namespace, name, ...rest] = own.toReversed();
   if (namespace === undefined) return empty;
@@ -153,7 +153,7 @@ interface Port {
   readonly port: number;
 }
 
-/** What has a name of its own, addresses and ports: a Service, or one endpoint. */
+/** A Service or a single endpoint, with its DNS name, addresses and ports. */
 interface Host {
   readonly hostname: string;
   readonly name: Name;
@@ -172,7 +172,7 @@ function serviceHost(service: Service, name: Name): Host {
   return { hostname: '', name, addresses: clusterIPsOf(service.spec), ports };
 }
 
-/** The ready endpoints; one that is in several slices, of both address families or of different ports, is one. */
+/** The ready endpoints, merged by name across slices of different IP families or ports. */
 function endpointHosts(slices: readonly EndpointSlice[], base: Name): readonly Host[] {
   const hosts = new Map<string, Host>();
   for (const { endpoints = [], ports } of slices)
@@ -196,7 +196,7 @@ const uniquePorts = (ports: readonly Port[]): readonly Port[] => [
   ...new Map(ports.map((port) => [`${port.name}/${port.protocol}/${port.port}`, port])).values(),
 ];
 
-/** An endpoint without a hostname is called by its address. */
+/** An endpoint's DNS label: its hostname, or else its address with dashes. */
 const endpointName = (address: string, hostname: string | undefined): string =>
   hostname === undefined || hostname === '' ? address.replaceAll(/[.:]/gu, '-').toLowerCase() : hostname.toLowerCase();
 
@@ -212,7 +212,7 @@ function ofHosts(
     port === undefined && protocol === undefined ? hosts : hosts.filter(({ ports }) => ports.some(asked));
   if (matching.length === 0) return nxDomain;
   if (question.type !== recordTypes.SRV)
-    // A port's name has no addresses.
+    // A `_port._protocol` name has only SRV records.
     return protocol === undefined
       ? found(question, zone, [...new Set(matching.flatMap(({ addresses }) => addresses))].map(addressData))
       : empty;
@@ -229,7 +229,7 @@ function ofHosts(
   return { kind: 'found', answers, additionals };
 }
 
-/** `[address.]namespace`, the address with dashes: whoever asks knows it already, so no pod needs to have it. */
+/** Looks up `[dashed-ip.]namespace` under `pod`. The name already contains the IP, so no pod with that IP needs to exist. */
 function ofPod(own: Name, question: Question, view: ClusterView, zone: ZoneOptions): LookupResult {
   const [namespace, dashed, tooMany] = own.toReversed();
   if (namespace === undefined) return empty;
@@ -239,7 +239,7 @@ function ofPod(own: Name, question: Question, view: ClusterView, zone: ZoneOptio
   return address === undefined ? nxDomain : found(question, zone, [addressData(formatIp(address))]);
 }
 
-/** The address that a name of the zones in-addr.arpa and ip6.arpa stands for. */
+/** The IP address encoded in an in-addr.arpa or ip6.arpa name; undefined for other names. */
 function reversedAddress(labels: Name): string | undefined {
   const parts = (within(labels, ['in-addr', 'arpa']) ?? within(labels, ['ip6', 'arpa']) ?? []).toReversed();
   const text = labels.at(-2) === 'ip6' ? (parts.join('').match(/.{4}/gu) ?? []).join(':') : parts.join('.');
@@ -247,7 +247,7 @@ function reversedAddress(labels: Name): string | undefined {
   return address === undefined ? undefined : formatIp(address);
 }
 
-/** One text for each address: IPv6 has many. */
+/** The canonical form of an IP address, because IPv6 has several notations; '' if it is invalid. */
 export function canonicalIp(text = ''): string {
   const ip = parseIp(text);
   return ip === undefined ? '' : formatIp(ip);
@@ -279,7 +279,7 @@ function reverse(address: string, question: Question, view: ClusterView, zone: Z
   );
 }
 
-/** The records of the type that was asked for. */
+/** A `found` result with the records that match the query type. */
 function found({ name, type }: Question, { ttl }: ZoneOptions, data: readonly RecordData[]): LookupResult {
   const wanted = data.filter((each) => type === recordTypes.ANY || recordTypes[each.type] === type);
   return { kind: 'found', answers: wanted.map((each) => ({ name, ttl, data: each })) };
@@ -302,7 +302,7 @@ function soaData(zone: ZoneOptions): RecordData {
   };
 }
 
-/** Goes with an answer that has no records, and says for how long that may be remembered. */
+/** The SOA record that accompanies a negative answer and sets its caching TTL. */
 export function soaRecord(zone: ZoneOptions): ResourceRecord {
   return { name: zone.domain, ttl: zone.ttl, data: soaData(zone) };
 }

@@ -1,7 +1,7 @@
 import { wellKnownLabels, type EndpointSlice, type Service } from '@naru/api';
 import { dnsService } from './cluster-names.ts';
 
-/** Where this server is, and where pods look for it. */
+/** The ClusterIP of the kube-dns Service, and the endpoint address and port of this server. */
 export interface Publication {
   readonly clusterIP: string;
   readonly address: string;
@@ -18,10 +18,12 @@ const ports = [
   { name: 'dns', protocol: 'UDP' },
   { name: 'dns-tcp', protocol: 'TCP' },
 ] as const;
-/** Of slices that no controller of the cluster may touch. */
+/** The managed-by label value that keeps the cluster's EndpointSlice controllers away from this slice. */
 const MANAGED_BY = 'cluster-dns.naru.dev';
 
-/** The next step towards a Service that leads here. One with a selector has other servers behind it: it is left to them. */
+/**
+ * The next action that points the kube-dns Service at this server. A Service with a selector is left to the pods that it selects.
+ */
 export function planPublication(
   { service, slice }: { readonly service: Service | undefined; readonly slice: EndpointSlice | undefined },
   publication: Publication,
@@ -37,7 +39,7 @@ export function planPublication(
     slice.ports?.length === ports.length &&
     slice.ports.every(({ port }) => port === publication.port);
   if (isSame) return { kind: 'none' };
-  // An address of the other family needs another slice.
+  // addressType is immutable, so a change of IP family requires recreating the slice.
   if (slice.addressType !== wanted.addressType) return { kind: 'deleteSlice' };
   return { kind: 'updateSlice', slice: { ...wanted, metadata: { ...slice.metadata, ...wanted.metadata } } };
 }
@@ -50,7 +52,7 @@ function newService(clusterIP: string): Service {
     kind: 'Service',
     metadata: {
       ...dnsService,
-      // As upstream's manifests have it: tools find the cluster's DNS by these.
+      // Tools discover the cluster DNS by these labels, which match upstream's manifests.
       labels: { ...labels, 'kubernetes.io/cluster-service': 'true', 'kubernetes.io/name': 'CoreDNS' },
     },
     spec: { clusterIP, ports: ports.map((port) => ({ ...port, port: DNS_PORT })) },
