@@ -2,20 +2,20 @@ import { createSecureContext, type SecureContext } from 'node:tls';
 import type { Secret } from '@naru/api';
 import type { Logger } from '@naru/component';
 
-/** Of the secrets only these are read. */
+/** Informer options that select only TLS Secrets. */
 export const tlsSecrets = { fieldSelector: 'type=kubernetes.io/tls' };
 
-/** The certificates that Secrets hold. */
+/** Parses and caches the serving certificates in TLS Secrets. */
 export class SecretCertificates {
   readonly #logger: Logger;
-  /** Undefined: the secret holds none. */
+  /** The parsed certificate of each Secret; undefined if it is invalid. */
   readonly #contexts = new WeakMap<Secret, SecureContext | undefined>();
 
   constructor(logger: Logger) {
     this.#logger = logger;
   }
 
-  /** Undefined where there is no good one. */
+  /** The Secret's TLS context; undefined if the Secret is missing or its certificate or key is invalid. */
   of(secret: Secret | undefined): SecureContext | undefined {
     if (secret === undefined || this.#contexts.has(secret)) return secret && this.#contexts.get(secret);
     const decode = (key: string): string => Buffer.from(secret.data?.[key] ?? '', 'base64').toString();

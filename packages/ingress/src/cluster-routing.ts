@@ -22,16 +22,16 @@ import type { RequestAttributes } from './plan/gateway/http-route-table.ts';
 import { RouteTable, type Backend, type Route } from './plan/route-table.ts';
 import type { Routing } from './proxy/ingress-proxy.ts';
 
-/** Routes and endpoints as informers last saw the cluster: requests are served while no API server is there. */
+/** Routes and endpoints from informer caches, so that requests are still served while the API server is unreachable. */
 export class ClusterRouting implements Routing {
   readonly #ingresses: Informer<Ingress>;
   readonly #classes: Informer<IngressClass>;
   readonly #services: Informer<Service>;
   readonly #slices: Informer<EndpointSlice>;
   readonly #secrets: Informer<Secret>;
-  /** Undefined: something has changed. */
+  /** The Ingress route table, built lazily and cleared when an Ingress or IngressClass changes. */
   #table: RouteTable | undefined;
-  /** What was found for the ports of Services, by their names, until these or their pods change. */
+  /** Cached endpoints by Service key and port, cleared when the Service or its EndpointSlices change. */
   readonly #endpoints = new Map<string, Map<number | string, Endpoints | undefined>>();
 
   readonly #gateways: GatewayRouting;
@@ -61,13 +61,13 @@ export class ClusterRouting implements Routing {
     );
   }
 
-  /** The Ingresses that are served here. */
+  /** The Ingresses whose class belongs to this controller. */
   own(): readonly Stored<Ingress>[] {
     const classes = this.#classes.list();
     return this.#ingresses.list().filter((each) => isOwn(each, classes));
   }
 
-  /** A host that Ingresses name is theirs; others are those of HTTPRoutes first. */
+  /** A host named in an Ingress rule is routed by Ingresses only. For other hosts, HTTPRoutes take precedence. */
   match(request: RequestAttributes): Route | undefined {
     const ingressRoutes = this.#routes();
     const { host, path } = request;
@@ -86,7 +86,7 @@ export class ClusterRouting implements Routing {
     return ports.get(port);
   }
 
-  /** The secret with the certificate for a server name, if it is there. */
+  /** The TLS Secret for an SNI server name, if it exists. */
   secretFor(serverName: string): Secret | undefined {
     const ingressRoutes = this.#routes();
     const ofGateways = ingressRoutes.hasRulesFor(serverName) ? undefined : this.#gateways.secretFor(serverName);

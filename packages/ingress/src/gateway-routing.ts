@@ -20,7 +20,7 @@ const gatewayResources: readonly Resource[] = [gatewayClasses, gateways, httpRou
 
 interface GatewayRoutingOptions {
   readonly informers: InformerFactory;
-  /** For what is there only once users have installed its definitions. */
+  /** A separate factory for the Gateway API informers, which can start only once the CRDs are installed. */
   readonly gatewayInformers: InformerFactory;
   readonly ports: GatewayInput['ports'];
   readonly certificates: SecretCertificates;
@@ -30,17 +30,17 @@ interface GatewayRoutingOptions {
 interface Computed {
   readonly plan: GatewayPlan;
   readonly table: HttpRouteTable;
-  /** By host name of the listener. */
+  /** TLS Secret keys by listener hostname. */
   readonly secrets: ReadonlyMap<string, string>;
 }
 
-/** Where requests go by Gateways and HTTPRoutes, from the day on which the cluster knows these. */
+/** Routes requests by Gateways and HTTPRoutes, once the Gateway API CRDs are installed. */
 export class GatewayRouting {
   readonly #options: GatewayRoutingOptions;
   readonly #definitions: Informer<CustomResourceDefinition>;
   readonly #listeners: (() => void)[] = [];
   #isStarted = false;
-  /** Undefined: something has changed. */
+  /** The plan and its lookup tables, computed lazily and cleared on every change. */
   #computed: Computed | undefined;
 
   constructor(options: GatewayRoutingOptions) {
@@ -60,7 +60,7 @@ export class GatewayRouting {
     for (const listener of this.#listeners) listener();
   };
 
-  /** Begins to look for the definitions; returns at once. */
+  /** Starts the Gateway API informers as soon as their CRDs are established. Returns immediately. */
   start(signal: AbortSignal): void {
     const look = (): void => {
       if (this.#isStarted || !gatewayResources.every((each) => this.#isDefined(each))) return;
@@ -71,7 +71,7 @@ export class GatewayRouting {
     this.#definitions.addHandlers({ added: look, updated: look });
   }
 
-  /** Tells of anything that may change the plan. */
+  /** Registers a listener for every event that may change the plan. */
   onChange(listener: () => void): void {
     this.#listeners.push(listener);
   }
@@ -80,7 +80,7 @@ export class GatewayRouting {
     return !this.#isStarted || this.#informers().every(({ hasSynced }) => hasSynced);
   }
 
-  /** Undefined while the cluster has no such objects. */
+  /** The current plan; undefined until the CRDs are installed and the informers have synced. */
   get plan(): GatewayPlan | undefined {
     return this.#isStarted && this.hasSynced ? this.#compute().plan : undefined;
   }
@@ -89,7 +89,7 @@ export class GatewayRouting {
     return this.#isStarted ? this.#compute().table.match(request) : undefined;
   }
 
-  /** The secret with the certificate for a server name, as NAMESPACE/NAME. */
+  /** The TLS Secret for an SNI server name, as NAMESPACE/NAME. */
   secretFor(serverName: string): string | undefined {
     if (!this.#isStarted) return undefined;
     const { secrets: known } = this.#compute();
@@ -143,7 +143,7 @@ export class GatewayRouting {
   }
 }
 
-/** Of definitions, which may be large, only what they define is of interest. */
+/** Drops a CRD's schemas before it is cached, because they can be large and are not needed. */
 function withoutSchemas(definition: CustomResourceDefinition): CustomResourceDefinition {
   const { spec } = definition;
   const versions = spec.versions.map(({ name, served, storage }) => ({ name, served, storage }));

@@ -25,15 +25,15 @@ import {
 interface GatewayStatusWriterOptions {
   readonly client: Client;
   readonly routing: GatewayRouting;
-  /** Where clients reach this proxy. */
+  /** The IP address of this proxy, published in Gateway status. */
   readonly address: string;
-  /** The GatewayClass that is made if it is missing; undefined: none. */
+  /** Name of the GatewayClass to create if this controller has none; undefined creates none. */
   readonly gatewayClass: string | undefined;
   readonly logger: Logger;
   readonly clock: Clock;
 }
 
-/** Says of Gateways and HTTPRoutes what has become of them. */
+/** Writes the status of GatewayClasses, Gateways and HTTPRoutes. */
 export class GatewayStatusWriter implements AsyncDisposable {
   readonly #options: GatewayStatusWriterOptions;
   readonly #controller: Controller;
@@ -99,7 +99,7 @@ export class GatewayStatusWriter implements AsyncDisposable {
     };
   }
 
-  /** What other controllers say stays. */
+  /** Computes a route's status, preserving the parent entries written by other controllers. */
   #statusOfRoute(route: HTTPRoute, { parents }: GatewayPlan): NonNullable<HTTPRoute['status']> {
     const before = route.status?.parents ?? [];
     const own = parents.filter((each) => each.route === route);

@@ -1,6 +1,5 @@
 import { Counter, Histogram, type Registry } from 'prom-client';
 
-/** The proxy's metrics. */
 export class IngressMetrics {
   readonly #requests: Counter;
   readonly #duration: Histogram;

@@ -25,9 +25,9 @@ import { EndpointPools } from './proxy/endpoint-pools.ts';
 import { IngressProxy } from './proxy/ingress-proxy.ts';
 import { StatusWriter } from './status-writer.ts';
 
-/** How long a client has for the head of a request. */
+/** Time limit for a client to send its request headers. */
 const HEAD_TIMEOUT_MS = 60_000;
-/** How long its connection is kept without requests, as nginx does. */
+/** Idle timeout of client keep-alive connections; the same as nginx's default. */
 const KEEP_ALIVE_MS = 75_000;
 
 export interface IngressOptions {
@@ -65,7 +65,7 @@ export async function start(options: IngressOptions, environment: Environment): 
   const registry = new Registry();
   collectProcessMetrics(registry);
   const certificates = new SecretCertificates(logger);
-  // Their definitions may come and go with the users' wishes.
+  // The Gateway API informers start separately, because users may install the CRDs at any time.
   const gatewayInformers = cleanup.use(
     new SharedInformerFactory({ client, clock, random, logger, transform: withoutManagedFields }),
   );
@@ -126,7 +126,7 @@ export async function start(options: IngressOptions, environment: Environment): 
   };
 }
 
-/** Gateways name the usual port wherever the proxy listens, as Ingresses take it for granted; or the real one. */
+/** The ports that a Gateway listener may specify: the standard port, which Ingresses also imply, or the configured one. */
 const portsOf = (usual: number, bound: HostPort | undefined): readonly number[] =>
   bound === undefined ? [] : [...new Set([usual, bound.port])];
 
@@ -152,7 +152,7 @@ async function tlsServer(
 ): Promise<Closable> {
   const names = { commonName: 'naru ingress', dnsNames: ['ingress.local'] };
   const own = await newSelfSignedCertificate({ ...names, nowMs: options.clock.now() });
-  // For names that no secret is for, so that clients that do not care get their answer.
+  // Serve a self-signed certificate for names without a TLS Secret, so that clients that skip verification still connect.
   const fallback = createSecureContext(own);
   const server = createSecureServer({
     ...own,

@@ -14,14 +14,14 @@ import type { ClusterRouting } from './cluster-routing.ts';
 import { newIngressClass } from './plan/ingress-class.ts';
 
 /**
- * A status is written once its Ingress has been left alone for this long. A client that creates and then updates one meets no conflict,
- * and two controllers that disagree do not overwrite each other as fast as they can.
+ * Status is written only after the Ingress has been unchanged for this long. A client that creates and then updates an Ingress
+ * thus gets no conflict, and two controllers that disagree do not overwrite each other in a hot loop.
  */
 const QUIET_MS = 2000;
-/** One that never rests gets its status after this long. */
+/** Maximum status delay for an Ingress that keeps changing. */
 const DELAY_MS_MAX = 20_000;
 
-/** An Ingress whose status is to be written. */
+/** The debounce state of an Ingress whose status is out of date. */
 interface Outdated {
   readonly resourceVersion: string | undefined;
   readonly sinceMs: number;
@@ -32,19 +32,19 @@ interface StatusWriterOptions {
   readonly client: Client;
   readonly informers: InformerFactory;
   readonly routing: ClusterRouting;
-  /** Where clients reach this proxy. */
+  /** The IP address of this proxy, published in Ingress status. */
   readonly address: string;
-  /** The IngressClass that is made if it is missing; undefined: that is somebody else's business. */
+  /** Name of the IngressClass to create if it is missing; undefined creates none. */
   readonly ingressClass: string | undefined;
   readonly logger: Logger;
   readonly clock: Clock;
 }
 
-/** Says of each Ingress that is served where it is reached. */
+/** Publishes this proxy's address in the status of each Ingress that it serves. */
 export class StatusWriter implements AsyncDisposable {
   readonly #options: StatusWriterOptions;
   readonly #controller: Controller;
-  /** By uid. */
+  /** Pending status writes, by Ingress UID. */
   #outdated = new Map<string, Outdated>();
 
   constructor(options: StatusWriterOptions) {
@@ -56,7 +56,7 @@ export class StatusWriter implements AsyncDisposable {
       logger,
       reconcile: async (_key, { signal }) => await this.#reconcile(signal),
     });
-    // All at once: which Ingresses are served depends on the classes.
+    // Use one queue key for all Ingresses, because an IngressClass change can affect any of them.
     const changed = (): void => this.#controller.queue.add('all');
     const handlers = { added: changed, updated: changed, deleted: changed };
     informers.informer(ingresses).addHandlers(handlers);
@@ -77,7 +77,7 @@ export class StatusWriter implements AsyncDisposable {
     await this.#controller[Symbol.asyncDispose]();
   }
 
-  /** Those whose time has come; for the others the controller is woken again. */
+  /** Returns the Ingresses whose debounce delay has elapsed, and schedules a requeue for the others. */
   #due(outdated: readonly Stored<Ingress>[]): readonly Stored<Ingress>[] {
     const now = this.#options.clock.monotonic();
     const before = this.#outdated;

@@ -1,14 +1,14 @@
-/** Where the requests for a backend go: the pods behind its Service. */
+/** Resolves a backend to the endpoints of its Service. */
 import type { EndpointSlice, Service } from '@naru/api';
 
-/** How a backend is spoken to. */
+/** The protocol used to connect to a backend, derived from the Service port's appProtocol. */
 export type BackendProtocol = 'http' | 'https' | 'h2c';
 
 export interface Endpoints {
   readonly protocol: BackendProtocol;
-  /** HOST:PORT of each. */
+  /** The endpoints, as HOST:PORT. */
   readonly addresses: readonly string[];
-  /** The same client comes to the same pod. */
+  /** Whether the Service has ClientIP session affinity. */
   readonly isSticky: boolean;
 }
 
@@ -18,7 +18,7 @@ const protocols: Readonly<Record<string, BackendProtocol>> = {
   grpc: 'h2c',
 };
 
-/** Undefined: the Service has no such port, or no pods at all (ExternalName). */
+/** The endpoints of a Service port; undefined if the Service or port does not exist, or the Service is an ExternalName. */
 export function endpointsOf(
   service: Service | undefined,
   slices: readonly EndpointSlice[],
@@ -40,7 +40,7 @@ export function endpointsOf(
   const ready = found(({ ready: isReady }) => isReady !== false);
   return {
     protocol: protocols[servicePort.appProtocol ?? ''] ?? 'http',
-    // Where all pods are on their way out, those that still serve do, as with kube-proxy.
+    // Without ready endpoints, fall back to terminating ones that are still serving, as kube-proxy does.
     addresses: [...new Set(ready.length > 0 ? ready : found(({ serving }) => serving === true))].sort(),
     isSticky: spec.sessionAffinity === 'ClientIP',
   };

@@ -1,5 +1,5 @@
 import { normalizePath } from './normal-url.ts';
-/** What an HTTPRoute changes in requests and answers on their way. */
+/** HTTPRoute filters: header modifiers, URL rewrites and redirects. */
 
 interface Header {
   readonly name: string;
@@ -34,11 +34,11 @@ export interface RouteFilters {
   readonly responseHeaders: readonly HeaderFilter[];
   readonly urlRewrite?: UrlRewrite | undefined;
   readonly redirect?: Redirect | undefined;
-  /** The beginning of the path by which the request came here. */
+  /** The matched path prefix, which ReplacePrefixMatch replaces. */
   readonly prefix: string;
 }
 
-/** Name, value, name, value…: as the filters want them. */
+/** Applies the request header modifiers and the hostname rewrite to a flat list of alternating names and values. */
 export function modifyRequestHeaders(pairs: readonly string[], filters: RouteFilters): string[] {
   let changed = [...pairs];
   const without = (names: readonly string[]): string[] => {
@@ -67,14 +67,14 @@ export function modifyResponseHeaders(
   return Object.fromEntries(changed);
 }
 
-/** @param url path and query, as requested */
+/** Applies a path modifier to a request URL. @param url the path and query, as requested */
 export function rewriteUrl(url: string, path: PathModifier | undefined, prefix: string): string {
   if (path === undefined) return url;
   const end = url.indexOf('?');
   const [before, query] = end === -1 ? [url, ''] : [url.slice(0, end), url.slice(end)];
   if (path.type === 'ReplaceFullPath') return (path.replaceFullPath ?? '/') + query;
   const plain = normalizePath(before);
-  // What is written otherwise than it is meant has no beginning of its own that could be replaced.
+  // The prefix matched the normalized path, so replace it in that form if the raw path differs.
   const whole = plain === before ? before : encodeURI(plain);
   const rest = whole.split('/').slice(prefix.split('/').filter((each) => each !== '').length + 1);
   const replacement = (path.replacePrefixMatch ?? '/').replace(/\/+$/u, '');
@@ -91,7 +91,7 @@ export function locationOf(
   const own = request.isEncrypted ? 'https' : 'http';
   const protocol = scheme ?? own;
   const [, name = request.host, ownPort = ''] = /^(.*?)(?::(\d+))?$/u.exec(request.host) ?? [];
-  // Another protocol has a port of its own; otherwise it is the one by which the client came.
+  // Without an explicit port, a change of scheme uses the new scheme's default port; otherwise the request's port is kept.
   const wanted = port === undefined ? (scheme === undefined || scheme === own ? ownPort : '') : String(port);
   const suffix = wanted === '' || wanted === wellKnownPorts[protocol] ? '' : `:${wanted}`;
   return `${protocol}://${hostname ?? name}${suffix}${rewriteUrl(request.url, path, prefix)}`;

@@ -1,10 +1,10 @@
-/** Whose business an Ingress is. */
+/** Decides by IngressClass which Ingresses this controller serves. */
 import { wellKnownAnnotations, type Ingress, type IngressClass } from '@naru/api';
 
-/** What `spec.controller` of an IngressClass says where this controller is meant. */
+/** The `spec.controller` of the IngressClasses that this controller implements. */
 const controllerName = 'naru.dev/ingress';
 
-/** Whether an Ingress is this controller's. Of those without a class, if the default class is. */
+/** Whether this controller serves an Ingress. An Ingress without a class is served if this controller has a default class. */
 export function isOwn({ metadata, spec }: Ingress, classes: readonly IngressClass[]): boolean {
   const own = classes.filter((each) => each.spec?.controller === controllerName);
   const name = spec?.ingressClassName ?? metadata.annotations?.[wellKnownAnnotations.ingressClass];
@@ -13,7 +13,7 @@ export function isOwn({ metadata, spec }: Ingress, classes: readonly IngressClas
   return own.some((each) => each.metadata.name === name);
 }
 
-/** The class that a cluster has unless it has others. */
+/** An IngressClass for this controller, marked as the cluster's default. */
 export function newIngressClass(name: string): IngressClass {
   return {
     apiVersion: 'networking.k8s.io/v1',

@@ -1,10 +1,10 @@
-/** Without port and the dot of the root. */
+/** Lowercases a host and strips its port and trailing dot. */
 export function normalizeHost(host: string): string {
   const name = host.startsWith('[') ? host.replace(/\]:\d+$/u, ']') : host.replace(/:\d*$/u, '');
   return name.replace(/\.$/u, '').toLowerCase();
 }
 
-/** What the path means to a server, so that no other way to write it leads around a rule. */
+/** Resolves dot segments, percent-encoding and repeated slashes, so that another spelling of a path cannot bypass a rule. */
 export function normalizePath(path: string): string {
   if (!/\/[./]|%/u.test(path)) return path;
   const url = URL.parse(path.replace(/^\/+/u, '/'), 'http://host');
@@ -13,7 +13,7 @@ export function normalizePath(path: string): string {
   try {
     plain = decodeURI(plain);
   } catch {
-    // It stays as it is written.
+    // Invalid percent-encoding is left undecoded.
   }
   return plain.replaceAll(/\/{2,}/gu, '/');
 }

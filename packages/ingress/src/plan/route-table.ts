@@ -1,4 +1,4 @@
-/** Which request goes where: the rules of all Ingresses as one table. */
+/** Merges the rules of all Ingresses into one routing table. */
 import { namespaceOf, type Ingress, type Stored } from '@naru/api';
 import { byAge } from './by-age.ts';
 import type { RouteFilters } from './filters.ts';
@@ -7,37 +7,37 @@ import { normalizeHost, normalizePath } from './normal-url.ts';
 export interface Backend {
   readonly namespace: string;
   readonly service: string;
-  /** By number or by name. */
+  /** The Service port's number or name. */
   readonly port: number | string;
 }
 
 export interface Route {
-  /** The Ingress that it is of, as NAMESPACE/NAME, or `HTTPRoute NAMESPACE/NAME`. */
+  /** The source of the route: an Ingress as NAMESPACE/NAME, or `HTTPRoute NAMESPACE/NAME`. */
   readonly ingress: string;
-  /** Undefined: the HTTPRoute names none that may be used and is there. */
+  /** Undefined if the HTTPRoute's backendRef is missing, not permitted or unresolved. */
   readonly backend: Backend | undefined;
-  /** Of HTTPRoutes. */
+  /** Set only for HTTPRoutes. */
   readonly filters?: RouteFilters;
 }
 
-/** The secret that holds the certificate for some host names, as NAMESPACE/NAME. */
+/** The key of a TLS Secret, as NAMESPACE/NAME. */
 type SecretKey = string;
 
 type IngressBackend = NonNullable<NonNullable<Ingress['spec']>['defaultBackend']>;
 
-/** The paths of one host. */
+/** The path rules of one host. */
 class Paths {
   readonly #exact = new Map<string, Route>();
-  /** Without the slash at their end, which makes no difference. */
+  /** Prefix routes, keyed without a trailing slash, which does not affect matching. */
   readonly #prefixes = new Map<string, Route>();
 
-  /** What was there first stays. */
+  /** Adds a path rule unless an equivalent one exists; the first one wins. */
   add(path: string, pathType: string, route: Route): void {
     const [routes, key] = pathType === 'Exact' ? [this.#exact, path] : [this.#prefixes, path.replace(/\/+$/u, '')];
     if (!routes.has(key)) routes.set(key, route);
   }
 
-  /** The same path before its beginnings, and of these the longest. */
+  /** Returns the exact match, or else the longest prefix match. */
   find(path: string): Route | undefined {
     const exact = this.#exact.get(path);
     if (exact !== undefined) return exact;
@@ -50,7 +50,7 @@ class Paths {
   }
 }
 
-/** By host name: itself, a wildcard for its first label, or any. */
+/** A map by hostname. Lookup tries the exact name, then a wildcard for its first label, then '' (any host). */
 class Hosts<T> {
   readonly #byName = new Map<string, T>();
 
@@ -77,26 +77,26 @@ export class RouteTable {
   readonly #secrets = new Hosts<SecretKey>();
   #default: Route | undefined;
 
-  /** Where two Ingresses say something of the same, the older one is right. */
+  /** When two Ingresses conflict, the older one wins. */
   constructor(ingresses: readonly Stored<Ingress>[]) {
     for (const ingress of ingresses.toSorted(byAge)) this.#add(ingress);
   }
 
   /**
-   * Where a request to `host` goes. A host that rules name is served by these alone; what they leave is for the default backend.
-   * @param path as in the request, without its query
+   * Finds the route for a request. Only the rules of the best-matching host apply; unmatched paths go to the default backend.
+   * @param path the request path, without the query
    */
   match(host: string, path: string): Route | undefined {
     return this.#hosts.find(normalizeHost(host))?.find(normalizePath(path)) ?? this.#default;
   }
 
-  /** Whether a rule is for this host, rather than for any. */
+  /** Whether a rule names this host, exactly or by wildcard. Rules without a host do not count. */
   hasRulesFor(host: string): boolean {
     const own = this.#hosts.find(normalizeHost(host));
     return own !== undefined && own !== this.#hosts.get('');
   }
 
-  /** The secret with the certificate for a server name. */
+  /** The key of the TLS Secret for an SNI server name. */
   secretFor(serverName: string): SecretKey | undefined {
     return this.#secrets.find(normalizeHost(serverName));
   }
@@ -122,7 +122,7 @@ export class RouteTable {
     }
     for (const { hosts, secretName = '' } of spec?.tls ?? []) {
       if (secretName === '') continue;
-      // Without hosts it is for all that the rules name.
+      // A TLS entry without hosts applies to all hosts in the Ingress's rules.
       const named = (hosts ?? []).length > 0 ? (hosts ?? []) : (spec?.rules ?? []).map(({ host = '' }) => host);
       for (const host of named.length > 0 ? named : [''])
         if (this.#secrets.get(host) === undefined) this.#secrets.set(host, `${namespace}/${secretName}`);

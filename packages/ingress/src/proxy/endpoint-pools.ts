@@ -3,18 +3,18 @@ import { H2CClient, Pool, type Dispatcher } from 'undici';
 import type { BackendProtocol } from '../plan/endpoints.ts';
 
 const CONNECT_TIMEOUT_MS = 5000;
-/** How long a connection without requests is kept; servers that close earlier say so. */
+/** Idle timeout of backend connections, unless the backend's Keep-Alive header specifies one. */
 const KEEP_ALIVE_MS = 4000;
-/** Requests at once on one HTTP/2 connection. */
+/** Maximum number of concurrent streams per HTTP/2 connection. */
 const STREAMS_MAX = 100;
-/** Endpoints that nobody asks for are forgotten. */
+/** A pool that stays unused for a whole interval is closed. */
 const SWEEP_INTERVAL_MS = 60_000;
 
-/** Connections to pods. */
+/** Keeps one connection pool per backend endpoint. */
 export class EndpointPools implements AsyncDisposable {
   readonly #clock: Clock;
   readonly #timeoutMs: number;
-  /** By protocol and address. */
+  /** Pools keyed by `protocol://address`. */
   readonly #pools = new Map<string, { readonly pool: Pool | H2CClient; used: boolean }>();
   #cancel: Cancel;
 
@@ -41,7 +41,7 @@ export class EndpointPools implements AsyncDisposable {
         pipelining: STREAMS_MAX,
         connect: { timeout: CONNECT_TIMEOUT_MS },
       });
-    // Whom a pod's certificate names is nobody's business here.
+    // Backend certificates are not verified.
     const connect = { timeout: CONNECT_TIMEOUT_MS, rejectUnauthorized: false };
     return new Pool(`${protocol}://${address}`, { ...options, connect, pipelining: 1 });
   }

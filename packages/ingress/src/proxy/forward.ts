@@ -1,13 +1,13 @@
-/** One request to one pod. */
+/** Forwards one request to one endpoint. */
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Dispatcher } from 'undici';
 import { ProxyError, type ClientResponse } from './proxy-error.ts';
 import type { RouteFilters } from '../plan/filters.ts';
 import { forwardedResponseHeaders, forwardedHeaders, forwardedUrl, hasBody, type ClientRequest } from './headers.ts';
 
-/** Methods that may be carried out twice. */
+/** Idempotent methods, which are safe to retry. */
 const idempotent: ReadonlySet<string> = new Set(['GET', 'HEAD', 'OPTIONS', 'PUT', 'DELETE', 'TRACE']);
-/** The connection was never there. */
+/** Error codes that mean no connection was established. */
 const unconnected: ReadonlySet<string> = new Set([
   'ECONNREFUSED',
   'EHOSTUNREACH',
@@ -16,7 +16,7 @@ const unconnected: ReadonlySet<string> = new Set([
   'UND_ERR_CONNECT_TIMEOUT',
 ]);
 
-/** The pod got nothing of the request, or may get it again: another one can answer it. */
+/** The request was never sent or is safe to repeat, so it can be retried on another endpoint. */
 export class RetriableError extends Error {
   override readonly name = 'RetriableError';
 }
@@ -27,7 +27,7 @@ interface Exchange {
   readonly filters: RouteFilters | undefined;
 }
 
-/** Passes the request on and the answer back. @throws RetriableError, ProxyError. */
+/** Sends the request to the backend and streams the response back. @throws RetriableError, ProxyError. */
 export async function forward({ request, response, filters }: Exchange, pool: Dispatcher): Promise<void> {
   const { promise, resolve, reject } = Promise.withResolvers<void>();
   const withBody = hasBody(request);
@@ -55,11 +55,11 @@ interface Outcome {
   readonly filters: RouteFilters | undefined;
   readonly resolve: () => void;
   readonly reject: (error: Error) => void;
-  /** The request has no body and can be sent again. */
+  /** Whether the request is idempotent and has no body, so that it can be resent. */
   readonly isRepeatable: boolean;
 }
 
-/** Writes what comes as it comes, as fast as the client takes it. */
+/** Streams the backend's response to the client, with backpressure. */
 class ResponseWriter implements Dispatcher.DispatchHandler {
   readonly #outcome: Outcome;
   #controller: Dispatcher.DispatchController | undefined;
@@ -110,7 +110,7 @@ class ResponseWriter implements Dispatcher.DispatchHandler {
     response.off('close', this.#onClose);
     const { code = '' } = error as NodeJS.ErrnoException;
     const isUnsent = unconnected.has(code) || !this.#isSent;
-    // A server may close a connection that was idle just when it is used again.
+    // A backend may close an idle keep-alive connection just as it is reused.
     const isClosed = code === 'UND_ERR_SOCKET' || code === 'ECONNRESET' || code === 'EPIPE';
     if (!response.headersSent && !response.destroyed && (isUnsent || (isRepeatable && isClosed)))
       reject(new RetriableError(error.message, { cause: error }));

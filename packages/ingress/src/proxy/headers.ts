@@ -1,4 +1,4 @@
-/** What of a request's and an answer's headers goes through the proxy. */
+/** Decides which request and response headers the proxy forwards. */
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import type { Http2ServerRequest } from 'node:http2';
 import { hopByHopHeaders } from '@naru/component';
@@ -6,7 +6,7 @@ import { modifyResponseHeaders, modifyRequestHeaders, rewriteUrl, type RouteFilt
 
 export type ClientRequest = IncomingMessage | Http2ServerRequest;
 
-/** What this proxy says itself; nobody else is believed. `expect` it has answered. */
+/** Client headers that are dropped: the proxy sets its own or does not trust them, and it has already handled `expect`. */
 const replaced: ReadonlySet<string> = new Set([
   'host',
   'expect',
@@ -23,7 +23,7 @@ export function hostOf({ headers }: ClientRequest): string {
   return authority ?? host ?? '';
 }
 
-/** Whether it names its host more than once, so that two readers might take it for two hosts (RFC 9112, 3.2). */
+/** Whether the request has several Host headers, which the proxy and the backend could interpret differently (RFC 9112, 3.2). */
 export function hasTwoHosts({ rawHeaders }: ClientRequest): boolean {
   let count = 0;
   for (let i = 0; i < rawHeaders.length; i += 2)
@@ -39,7 +39,7 @@ function namedByConnection(value: string | undefined): ReadonlySet<string> {
   return new Set((value ?? '').split(',').map((each) => each.trim().toLowerCase()));
 }
 
-/** Name, value, name, value…: of the request as it is passed on. */
+/** The request headers to send to the backend, as a flat list of alternating names and values. */
 export function forwardedHeaders(request: ClientRequest, filters?: RouteFilters): string[] {
   const { rawHeaders, headers, socket } = request;
   const own =
@@ -52,7 +52,7 @@ export function forwardedHeaders(request: ClientRequest, filters?: RouteFilters)
     if (lower.startsWith(':') || own.has(lower) || replaced.has(lower)) continue;
     forwarded.push(name, rawHeaders[i + 1] ?? '');
   }
-  // gRPC asks whether trailers come through.
+  // Keep `te: trailers`, which gRPC requires, although TE is a hop-by-hop header.
   if (/\btrailers\b/u.test(String(headers.te ?? ''))) forwarded.push('te', 'trailers');
   const isEncrypted = 'encrypted' in socket;
   const client = clientAddress(request);
@@ -66,12 +66,12 @@ export function forwardedHeaders(request: ClientRequest, filters?: RouteFilters)
   return filters === undefined ? forwarded : modifyRequestHeaders(forwarded, filters);
 }
 
-/** Path and query as the pod gets them. */
+/** The path and query to send to the backend, after any URL rewrite. */
 export function forwardedUrl({ url = '/' }: ClientRequest, filters?: RouteFilters): string {
   return filters === undefined ? url : rewriteUrl(url, filters.urlRewrite?.path, filters.prefix);
 }
 
-/** Headers of an answer as the client gets them. */
+/** The response headers to send to the client: hop-by-hop headers are removed and the route's filters applied. */
 export function forwardedResponseHeaders(
   headers: IncomingHttpHeaders,
   filters?: RouteFilters,

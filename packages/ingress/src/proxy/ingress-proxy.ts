@@ -1,4 +1,4 @@
-/** Takes requests from clients and finds the pod for each. */
+/** The reverse proxy: routes each client request and picks an endpoint for it. */
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { http, type Logger } from '@naru/component';
@@ -13,10 +13,10 @@ import { forward, RetriableError } from './forward.ts';
 import { clientAddress, hasTwoHosts, hostOf, type ClientRequest } from './headers.ts';
 import { tunnel } from './upgrade.ts';
 
-/** How many pods are tried for one request. */
+/** Maximum number of endpoints tried for one request. */
 const TRIES_MAX = 3;
 
-/** Where requests may go, as the cluster is now. */
+/** Looks up routes and endpoints in the current cluster state. */
 export interface Routing {
   match(request: RequestAttributes): Route | undefined;
   endpoints(backend: Backend): Endpoints | undefined;
@@ -28,7 +28,7 @@ interface IngressProxyOptions {
   readonly metrics: IngressMetrics;
   readonly random: () => number;
   readonly logger: Logger;
-  /** Whether each request gets a line in the log. */
+  /** Whether to log each request. */
   readonly accessLog: boolean;
 }
 
@@ -42,7 +42,7 @@ interface Served {
 
 export class IngressProxy {
   readonly #options: IngressProxyOptions;
-  /** Where the next request of a route begins: its pods take turns. */
+  /** The round-robin position of each route. */
   readonly #turns = new WeakMap<Route, number>();
 
   constructor(options: IngressProxyOptions) {
@@ -51,7 +51,7 @@ export class IngressProxy {
 
   readonly request = (request: ClientRequest, response: ClientResponse): void => {
     const startMs = performance.now();
-    // Known no longer when the connection has ended.
+    // Read the client address early; it is unavailable after the connection closes.
     const client = clientAddress(request);
     let route: Route | undefined;
     response.once('close', () => {
@@ -97,7 +97,7 @@ export class IngressProxy {
     return route;
   }
 
-  /** Tries one pod after the other while nothing has been sent. */
+  /** Calls `use` with successive endpoints, up to TRIES_MAX, while it fails with a RetriableError. */
   async #tryEndpoints(
     route: Route,
     request: ClientRequest,
@@ -152,7 +152,7 @@ export class IngressProxy {
   }
 }
 
-/** Whether the client was told to go elsewhere. */
+/** Sends a redirect if the route has a RequestRedirect filter. Returns whether it did. */
 function redirect(request: ClientRequest, response: ClientResponse, { filters }: Route): boolean {
   if (filters?.redirect === undefined) return false;
   const facts = { host: hostOf(request), url: request.url ?? '/', isEncrypted: 'encrypted' in request.socket };
@@ -170,13 +170,13 @@ function toProxyError(error: unknown): ProxyError {
   return error instanceof ProxyError ? error : new ProxyError(500, 'internal proxy error', { cause: error });
 }
 
-/** The order in which a client's requests try the pods: the same for as long as they are there (rendezvous hashing). */
+/** Orders endpoints by rendezvous hashing on the client IP, so that a client keeps its endpoint. */
 function byAffinity(addresses: readonly string[], client: string): readonly string[] {
   const weights = new Map(addresses.map((address) => [address, hash(`${client} ${address}`)]));
   return addresses.toSorted((a, b) => (weights.get(b) ?? 0) - (weights.get(a) ?? 0));
 }
 
-/** FNV-1a with a last mix. */
+/** FNV-1a with a final mixing step. */
 function hash(text: string): number {
   let value = 0x811c9dc5;
   for (let i = 0; i < text.length; i++) value = Math.imul(value ^ text.charCodeAt(i), 0x01000193);

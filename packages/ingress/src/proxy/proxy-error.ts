@@ -3,7 +3,7 @@ import type { Http2ServerResponse } from 'node:http2';
 
 export type ClientResponse = ServerResponse | Http2ServerResponse;
 
-/** A request that ends here, and why. */
+/** An error that the proxy returns to the client, with its HTTP status code. */
 export class ProxyError extends Error {
   override readonly name = 'ProxyError';
   readonly status: number;
@@ -14,7 +14,7 @@ export class ProxyError extends Error {
   }
 }
 
-/** Answers with an error, or, if the answer has begun, breaks it off, so that nobody takes it for whole. */
+/** Sends an error response. If headers were already sent, aborts the response so that the client sees it as incomplete. */
 export function sendError(response: ClientResponse, { status, message }: ProxyError): void {
   if (response.headersSent) {
     response.destroy();

@@ -1,4 +1,4 @@
-/** WebSockets and whatever else a client and a pod agree to speak on a connection that begins as HTTP/1.1. */
+/** Tunnels HTTP/1.1 Upgrade requests, such as WebSockets, to a backend. */
 import type { IncomingMessage } from 'node:http';
 import { connect, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
@@ -14,7 +14,7 @@ interface UpgradeRequest {
   readonly filters: RouteFilters | undefined;
 }
 
-/** The first bytes to the pod: the request with its wish to change the protocol. */
+/** The request line and headers to send to the backend, including the Upgrade headers. */
 function requestHead({ request, filters }: UpgradeRequest): string {
   const headers = forwardedHeaders(request, filters);
   const lines = [`${request.method ?? 'GET'} ${forwardedUrl(request, filters)} HTTP/1.1`];
@@ -29,7 +29,7 @@ function open(protocol: BackendProtocol, address: string): Socket {
   return protocol === 'https' ? connectTls({ ...target, rejectUnauthorized: false }) : connect(target);
 }
 
-/** Joins the client's connection to one of the pod. @returns when the pod has it. @throws Error when it cannot be reached. */
+/** Pipes the client's connection to an endpoint. Resolves once connected. @throws Error if the endpoint is unreachable. */
 export async function tunnel(
   request: UpgradeRequest,
   client: { readonly socket: Duplex; readonly head: Buffer },
@@ -46,7 +46,7 @@ export async function tunnel(
   pod.write(requestHead(request));
   if (client.head.length > 0) pod.write(client.head);
   const { socket } = client;
-  // The end of one is the end of the other, however it comes.
+  // When either socket closes or fails, destroy the other.
   pod.on('error', () => socket.destroy());
   socket.on('error', () => pod.destroy());
   pod.on('close', () => socket.destroy());

@@ -1,4 +1,4 @@
-/** Which HTTPRoutes are served by which listeners, and what the objects' statuses say of it. */
+/** Attaches HTTPRoutes to Gateway listeners and computes the resulting status conditions. */
 import { labelSelectorFrom, namespaceOf, type Labels, type Stored } from '@naru/api';
 import { byAge } from '../by-age.ts';
 import {
@@ -15,28 +15,28 @@ import {
   type ReferenceGrant,
 } from './objects.ts';
 
-/** What the cluster has. */
+/** The cluster state from which Gateways are planned. */
 export interface GatewayInput {
   readonly classes: readonly GatewayClass[];
   readonly gateways: readonly Gateway[];
   readonly routes: readonly Stored<HTTPRoute>[];
   readonly grants: readonly ReferenceGrant[];
-  /** Undefined: there is no such namespace. */
+  /** The labels of a namespace; undefined if it does not exist. */
   readonly labelsOf: (namespace: string) => Labels | undefined;
   readonly hasCertificate: (namespace: string, secret: string) => boolean;
   readonly hasPort: (namespace: string, service: string, port: number) => boolean;
-  /** On which this proxy is reached, or is said to be. */
+  /** The ports that listeners may use: the standard port and the port that this proxy binds. */
   readonly ports: { readonly HTTP: readonly number[]; readonly HTTPS: readonly number[] };
 }
 
-/** A route is served under a host name; '' is any. */
+/** A route attached to a listener under one hostname; '' matches any host. */
 export interface Attachment {
   readonly route: Stored<HTTPRoute>;
   readonly isEncrypted: boolean;
   readonly hostname: string;
 }
 
-/** A condition, without what depends on time and the object. */
+/** A status condition without its lastTransitionTime and observedGeneration. */
 export interface Finding {
   readonly type: string;
   readonly status: 'True' | 'False';
@@ -49,7 +49,7 @@ export interface ListenerPlan {
   readonly listener: Listener;
   readonly findings: readonly Finding[];
   readonly isServed: boolean;
-  /** The certificate's, as NAMESPACE/NAME. */
+  /** The listener's TLS Secret, as NAMESPACE/NAME. */
   readonly secret: string | undefined;
   attachedRoutes: number;
 }
@@ -102,7 +102,7 @@ function isReferred({ group, kind, namespace, name }: ParentReference, gateway: 
   );
 }
 
-/** Why a Gateway is not served at all. */
+/** The Accepted=False condition of a Gateway with unsupported settings; undefined if it has none. */
 export function gatewayProblem({ spec }: Gateway): Finding | undefined {
   if (spec.infrastructure?.parametersRef !== undefined)
     return no('Accepted', 'InvalidParameters', 'spec.infrastructure.parametersRef is not supported');
@@ -145,7 +145,7 @@ function acceptListener(gateway: Gateway, { protocol, port, tls }: Listener, { p
     return no('Accepted', 'UnsupportedProtocol', `protocol ${protocol} is not supported; use HTTP or HTTPS`);
   if (protocol === 'HTTPS' && (tls?.mode ?? 'Terminate') !== 'Terminate')
     return no('Accepted', 'UnsupportedProtocol', `TLS mode ${tls?.mode} is not supported; use Terminate`);
-  // To serve without it would let everybody in.
+  // Reject the listener, because ignoring client certificate validation would admit unauthenticated clients.
   if (protocol === 'HTTPS' && (tls?.frontendValidation !== undefined || gateway.spec.tls !== undefined))
     return no(
       'Accepted',
@@ -157,7 +157,7 @@ function acceptListener(gateway: Gateway, { protocol, port, tls }: Listener, { p
   return yes('Accepted');
 }
 
-/** The secret as NAMESPACE/NAME, or why there is none. */
+/** Returns the listener's TLS Secret as NAMESPACE/NAME, or a ResolvedRefs=False condition. */
 function findCertificate(gateway: Gateway, { tls }: Listener, input: GatewayInput): string | Finding {
   const invalid = (message: string): Finding => no('ResolvedRefs', 'InvalidCertificateRef', message);
   const [ref, ...more] = tls?.certificateRefs ?? [];
@@ -179,7 +179,7 @@ function findCertificate(gateway: Gateway, { tls }: Listener, input: GatewayInpu
       );
 }
 
-/** Objects of one's own namespace, and what a grant of the other one says. */
+/** Whether a reference stays in its own namespace or is allowed by a ReferenceGrant in the target namespace. */
 function isPermitted(
   ref: ObjectReference,
   from: { readonly kind: string; readonly namespace: string; readonly target: string },
@@ -198,7 +198,7 @@ function isPermitted(
   );
 }
 
-/** Where the route is served, or why it is not. */
+/** Returns the route's attachments for one parentRef, or an Accepted=False condition. */
 function attach(
   route: Stored<HTTPRoute>,
   parentRef: ParentReference,
@@ -238,14 +238,14 @@ function allows({ gateway, listener }: ListenerPlan, route: HTTPRoute, { labelsO
     try {
       return labelSelectorFrom(selector).matches(labelsOf(namespaceOf(route)) ?? {});
     } catch {
-      // What is no selector selects nothing.
+      // An invalid selector matches no namespace.
       return false;
     }
   }
   return from === 'All' || (from === 'Same' && route.metadata.namespace === gateway.metadata.namespace);
 }
 
-/** What two host names, of which either may be a wildcard or '', stand for both. */
+/** The intersection of two hostnames, either of which may be a wildcard or '' (any); undefined if they are disjoint. */
 export function commonHostname(a: string, b: string): string | undefined {
   const covers = (wide: string, narrow: string): boolean =>
     wide === '' || wide === narrow || (wide.startsWith('*.') && narrow.endsWith(wide.slice(1)));
@@ -260,7 +260,7 @@ const supportedFilters: ReadonlySet<string> = new Set([
   'URLRewrite',
 ]);
 
-/** What this proxy would have to ignore: such a route is not served at all. */
+/** The first field of the route that this proxy does not support. Such a route is rejected rather than served in part. */
 function unsupportedField({ spec: { rules = [] } }: HTTPRoute): string | undefined {
   const filter = (path: string, filters: readonly HTTPRouteFilter[] = []): string | undefined => {
     const found = filters.find(({ type }) => !supportedFilters.has(type));
@@ -271,7 +271,7 @@ function unsupportedField({ spec: { rules = [] } }: HTTPRoute): string | undefin
     for (const field of ['timeouts', 'retry', 'sessionPersistence'] as const)
       if (rule[field] !== undefined) return `${path}.${field}`;
     const isRegular = ({ type }: { readonly type?: string }): boolean => type === 'RegularExpression';
-    // A pattern may take a backtracking matcher for ever.
+    // Regular expressions are unsupported because of the risk of catastrophic backtracking.
     for (const { path: wanted = {}, headers = [], queryParams = [] } of rule.matches ?? [])
       if ([wanted, ...headers, ...queryParams].some(isRegular)) return `${path}.matches of type RegularExpression`;
     const found =
@@ -293,7 +293,7 @@ function resolved(route: HTTPRoute, input: GatewayInput): Finding {
   return yes('ResolvedRefs');
 }
 
-/** Why requests cannot go to a backend; undefined: they can. */
+/** The ResolvedRefs=False condition of an invalid backendRef; undefined if it is valid. */
 export function backendProblem(route: HTTPRoute, backend: HTTPBackendRef, input: GatewayInput): Finding | undefined {
   const own = namespaceOf(route);
   const { group = '', kind = 'Service', namespace = own, name, port } = backend;

@@ -1,4 +1,4 @@
-/** Which request goes where by HTTPRoutes. */
+/** Matches requests against HTTPRoute rules. */
 import { namespaceOf, type Stored } from '@naru/api';
 import { byAge } from '../by-age.ts';
 import type { RouteFilters } from '../filters.ts';
@@ -7,14 +7,14 @@ import type { Route } from '../route-table.ts';
 import type { Attachment } from './attachment.ts';
 import type { HTTPBackendRef, HTTPRoute, HTTPRouteFilter, HTTPRouteMatch, HTTPRouteRule } from './objects.ts';
 
-/** What of a request decides about its way. */
+/** The parts of a request that routing depends on. */
 export interface RequestAttributes {
   readonly method: string;
-  /** As the client names it, perhaps with a port. */
+  /** The Host header or `:authority`, possibly with a port. */
   readonly host: string;
   readonly path: string;
   readonly query: string;
-  /** By names in lower case. */
+  /** Keyed by lowercase header name. */
   readonly headers: Readonly<Record<string, string | readonly string[] | undefined>>;
   readonly isEncrypted: boolean;
 }
@@ -25,14 +25,14 @@ interface Rule {
 }
 
 interface TableOptions {
-  /** Whether a backend may be used and is there. */
+  /** Whether a backendRef is permitted and its Service port exists. */
   readonly isResolved: (route: HTTPRoute, backend: HTTPBackendRef) => boolean;
-  /** From 0 to below 1, for weights. */
+  /** Returns a number in [0, 1), for weighted backend selection. */
   readonly random: () => number;
 }
 
 export class HttpRouteTable {
-  /** By protocol and host name; the first that matches is right. */
+  /** Rules by scheme and hostname, sorted by precedence so that the first match wins. */
   readonly #rules = new Map<string, Rule[]>();
   readonly #options: TableOptions;
 
@@ -55,7 +55,7 @@ export class HttpRouteTable {
     return rule === undefined ? undefined : this.#pick(rule);
   }
 
-  /** By the longest name that stands for the host: it is served by the rules of that alone. */
+  /** The rules of the most specific hostname that matches the host. Less specific hostnames are not consulted. */
   #find(host: string, isEncrypted: boolean): readonly Rule[] | undefined {
     const key = hostPatterns(host)
       .map((pattern) => keyOf(isEncrypted, pattern))
@@ -89,7 +89,7 @@ export class HttpRouteTable {
   }
 }
 
-/** What may stand for a host, the most telling first: itself, wildcards for any number of its labels, any. */
+/** The hostnames that can match a host, most specific first: the host itself, each wildcard suffix, and '' (any). */
 export function hostPatterns(host: string): readonly string[] {
   const labels = host.split('.');
   return [host, ...labels.slice(1).map((_, i) => `*.${labels.slice(i + 1).join('.')}`), ''];
@@ -107,7 +107,7 @@ function filtersOf(filters: readonly HTTPRouteFilter[], prefix: string): RouteFi
   };
 }
 
-/** The API's order: the same path, the longest beginning, a method, most headers, most parameters. */
+/** Gateway API match precedence: exact path, longest prefix, method match, most headers, most query parameters. */
 function compare(a: HTTPRouteMatch, b: HTTPRouteMatch): number {
   const ranks = ({ path, method, headers = [], queryParams = [] }: HTTPRouteMatch): readonly number[] => [
     path?.type === 'Exact' ? 1 : 0,

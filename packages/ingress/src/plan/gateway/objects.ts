@@ -1,13 +1,13 @@
-/** The Gateway API's objects, as far as this proxy reads and writes them. Users install their definitions. */
+/** The subset of the Gateway API types that this proxy reads and writes. Users install the CRDs themselves. */
 import { defineResource, statusSubresource, type ConditionLike, type KubeObject, type LabelSelector } from '@naru/api';
 import type { HeaderFilter, Redirect, UrlRewrite } from '../filters.ts';
 
 export const GATEWAY_GROUP = 'gateway.networking.k8s.io';
 
-/** What `spec.controllerName` of a GatewayClass says where this controller is meant. */
+/** The `spec.controllerName` of the GatewayClasses that this controller implements. */
 export const gatewayController = 'naru.dev/gateway';
 
-/** A reference to an object, perhaps of another namespace. */
+/** A reference to an object, possibly in another namespace. */
 export interface ObjectReference {
   readonly group?: string;
   readonly kind?: string;
@@ -114,7 +114,7 @@ export interface HTTPRoute extends KubeObject {
   status?: { parents: readonly RouteParentStatus[] };
 }
 
-/** Lets objects of other namespaces refer to those of its own. */
+/** Allows objects in other namespaces to reference objects in the grant's namespace. */
 export interface ReferenceGrant extends KubeObject {
   spec: {
     from: readonly { readonly group: string; readonly kind: string; readonly namespace: string }[];
