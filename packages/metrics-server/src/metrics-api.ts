@@ -1,4 +1,4 @@
-/** metrics.k8s.io/v1beta1 over HTTP, for the API server that passes requests on. */
+/** Serves metrics.k8s.io/v1beta1 to the API server's aggregation layer. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import {
   namespaceOf,
@@ -94,7 +94,7 @@ export class MetricsApi {
     return { kind: isNode ? 'NodeMetricsList' : 'PodMetricsList', apiVersion, metadata: {}, items };
   }
 
-  /** Undefined: nothing is known yet. */
+  /** The NodeMetrics or PodMetrics of an object; undefined if no usage is available yet. */
   #metricsOf(object: Stored<Node> | Stored<Pod>, isNode: boolean): KubeObject | undefined {
     const { scraper, clock } = this.#options;
     const { name } = object.metadata;
@@ -107,7 +107,7 @@ export class MetricsApi {
   }
 }
 
-/** Of pods only what they are found by is kept. */
+/** Trims a pod to its identity, labels and nodeName before it is cached. */
 function trimPod({ apiVersion: version, kind, metadata, spec }: Pod): Pod {
   const { name, namespace, uid, labels, resourceVersion } = metadata;
   const kept = Object.entries({ name, namespace, uid, labels, resourceVersion }).filter(

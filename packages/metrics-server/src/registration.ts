@@ -10,7 +10,7 @@ const apiServiceName = `${version}.${group}`;
 interface RegistrationOptions {
   readonly client: Client;
   readonly informers: InformerFactory;
-  /** Where API servers find this one, and what vouches for its certificate. */
+  /** The address at which API servers reach this server; `caBundle` verifies its serving certificate. */
   readonly address: HostPort;
   readonly caBundle: string;
   readonly clock: Clock;
@@ -18,8 +18,8 @@ interface RegistrationOptions {
 }
 
 /**
- * Makes API servers pass the group on to this server. A Service with a selector has other servers behind it, upstream's
- * metrics-server as its manifest has it: all is left to them.
+ * Registers this server with the aggregation layer through a Service and an APIService. If the Service has a selector, as in
+ * upstream's metrics-server manifest, another server provides the API and both objects are left alone.
  */
 export class Registration implements AsyncDisposable {
   readonly #options: RegistrationOptions;
@@ -64,7 +64,7 @@ export class Registration implements AsyncDisposable {
     try {
       await this.#register(signal);
     } catch (error) {
-      // It is there, but not yet in the cache: its event brings it back here.
+      // The object exists but is not cached yet; its informer event triggers another reconcile.
       if (!isAlreadyExists(error)) throw error;
     }
   }

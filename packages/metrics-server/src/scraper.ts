@@ -12,14 +12,14 @@ import { Agent, request } from 'undici';
 import { parseResourceMetrics, type NodeSamples, type Sample } from './plan/resource-metrics.ts';
 import { usageOf, type Usage } from './plan/usage.ts';
 
-/** Kubelets that are asked at once. */
+/** Maximum number of concurrent kubelet scrapes. */
 const CONCURRENCY = 32;
-/** Longest answer that is read: of some ten thousand containers. */
+/** Response size limit, enough for tens of thousands of containers. */
 const RESPONSE_BYTES_MAX = 64 << 20;
 
 interface ScraperOptions {
   readonly informers: InformerFactory;
-  /** By which kubelets know this server, and it them. */
+  /** The client certificate and CA for connections to kubelets. */
   readonly tls: DynamicTls;
   readonly insecure: boolean;
   readonly resolutionMs: number;
@@ -32,15 +32,15 @@ interface ContainerUsage {
   readonly usage: Usage;
 }
 
-/** Asks every kubelet in turn what its node and containers have used, and remembers the last two answers. */
+/** Periodically scrapes every kubelet and computes node and container usage from the last two samples. */
 export class Scraper implements AsyncDisposable {
   readonly #options: ScraperOptions;
   readonly #nodes: Informer<Node>;
   readonly #connections: RenewedConnections<Agent>;
-  /** By node: the sample of a container by its key, the node's own by ''. */
+  /** The latest samples by node, then by NAMESPACE/POD/CONTAINER; the node's own sample has the key ''. */
   readonly #last = new Map<string, ReadonlyMap<string, Sample>>();
   readonly #nodeUsage = new Map<string, Usage>();
-  /** By node, then by NAMESPACE/POD. */
+  /** Container usage by node, then by NAMESPACE/POD. */
   readonly #podUsage = new Map<string, ReadonlyMap<string, readonly ContainerUsage[]>>();
   #running: Promise<void> | undefined;
 
@@ -56,7 +56,7 @@ export class Scraper implements AsyncDisposable {
     );
   }
 
-  /** Whether kubelets have been asked. */
+  /** Whether at least one kubelet has been scraped, or the cluster has no nodes. */
   get hasScraped(): boolean {
     return this.#nodes.hasSynced && (this.#nodes.list().length === 0 || this.#last.size > 0);
   }
@@ -138,7 +138,7 @@ export class Scraper implements AsyncDisposable {
     const last = this.#last.get(name);
     const samples = new Map<string, Sample>();
     const pods = new Map<string, ContainerUsage[]>();
-    /** Pods with a container of which nothing is known yet: what the others use is not what the pod uses. */
+    /** Pods with a container that has no usage yet. They are omitted, because a partial sum would understate their usage. */
     const unknown = new Set<string>();
     if (node !== undefined) {
       samples.set('', node);

@@ -17,7 +17,7 @@ import { MetricsApi } from './metrics-api.ts';
 import { Registration, serviceName } from './registration.ts';
 import { Scraper } from './scraper.ts';
 
-/** Where API servers say who signs the certificate by which they ask other servers. */
+/** The ConfigMap in which API servers publish the CA of their front-proxy client certificate. */
 const authentication = { namespace: 'kube-system', name: 'extension-apiserver-authentication' } as const;
 const CA_KEY = 'requestheader-client-ca-file';
 
@@ -58,7 +58,7 @@ export async function start(options: MetricsServerOptions, environment: Environm
 
   const host = `${serviceName.name}.${serviceName.namespace}.svc`;
   const own = await newSelfSignedCertificate({ commonName: host, dnsNames: [host], nowMs: clock.now() });
-  // Only API servers are answered: they have checked who may read what. Until it is known who they are, nobody is.
+  // Accept only API servers, which have already authorized the request. Until their CA is known, every client is rejected.
   const context = (ca: string | undefined): SecureContextOptions => ({ ...own, ca: ca ?? own.cert });
   const server = https.createServer({ ...context(undefined), requestCert: true, rejectUnauthorized: true }, handle);
   const follow = ({ data }: { readonly data?: Readonly<Record<string, string>> }): void => {

@@ -1,11 +1,11 @@
-/** What a kubelet says at /metrics/resource. */
+/** Parses the kubelet's /metrics/resource response. */
 
 export interface Sample {
-  /** In milliseconds. */
+  /** Time of the CPU sample, in milliseconds since the epoch. */
   readonly timestamp: number;
   readonly cpuSeconds: number;
   readonly memoryBytes: number;
-  /** Undefined where it is not told. */
+  /** Start time in milliseconds since the epoch; undefined if the kubelet does not report it. */
   readonly startedAt?: number | undefined;
 }
 
@@ -26,7 +26,7 @@ const label = /(\w+)="((?:[^"\\]|\\.)*)"/gu;
 
 type Partial = { -readonly [K in keyof ContainerSample]?: ContainerSample[K] };
 
-/** Reads Prometheus' text format as far as it concerns this. Samples without a time are of `nowMs`. */
+/** Extracts CPU and memory samples from Prometheus text format. Samples without a timestamp get `nowMs`. */
 export function parseResourceMetrics(text: string, nowMs: number): NodeSamples {
   const node: Partial = {};
   const containers = new Map<string, Partial>();

@@ -1,23 +1,23 @@
-/** From two samples to what is used in between, and the objects of metrics.k8s.io. */
+/** Computes resource usage from consecutive samples and builds the metrics.k8s.io objects. */
 import { formatTime, newQuantity, type KubeObject } from '@naru/api';
 import type { Sample } from './resource-metrics.ts';
 
 export interface Usage {
-  /** The end of the time that it is an average of. */
+  /** The end of the window over which CPU usage is averaged. */
   readonly timestamp: number;
   readonly windowMs: number;
   readonly cores: number;
   readonly memoryBytes: number;
 }
 
-/** A container that started since the sample before is measured from its start on, once it has run for this long. */
+/** Minimum age at which a container without a previous sample is measured from its start time. */
 const FRESH_MS_MIN = 10_000;
 
-/** Undefined: not known yet. `resolutionMs`: how far apart samples are. */
+/** Computes usage between two samples; undefined if there is not enough data yet. `resolutionMs` is the scrape interval. */
 export function usageOf(sample: Sample, before: Sample | undefined, resolutionMs: number): Usage | undefined {
   const { startedAt, timestamp } = sample;
   const ageMs = startedAt === undefined ? Infinity : timestamp - startedAt;
-  // A counter that went back is that of another life, and so is one that began after the sample before.
+  // A CPU counter that decreased, or a start time after the previous sample, indicates a restart.
   const isSameRun =
     before !== undefined &&
     before.cpuSeconds <= sample.cpuSeconds &&
@@ -81,7 +81,7 @@ export function newNodeMetrics(node: KubeObject, usage: Usage, nowMs: number): N
   };
 }
 
-/** Undefined for a pod of which nothing is known. */
+/** Builds a PodMetrics object; undefined if there is no container usage. */
 export function newPodMetrics(
   pod: KubeObject,
   containers: readonly { readonly name: string; readonly usage: Usage }[],
