@@ -32,12 +32,12 @@ import {
 import type { Nominator } from './nominator.ts';
 import type { SchedulingQueue } from './queue/scheduling-queue.ts';
 
-/** Terminal pods take no room; upstream's informer leaves them out too. */
+/** Field selector that excludes terminal pods, which use no resources. Upstream's informer does the same. */
 const LIVE_PODS = 'status.phase!=Succeeded,status.phase!=Failed';
 
 type WithSelector = KubeObject & { readonly spec?: { readonly selector?: LabelSelector | Labels } };
 
-/** Keeps cache and queue in step with the API server. */
+/** Keeps the scheduler's cache and queue in sync with the API server. */
 export class ClusterState {
   readonly cache: SchedulerCache;
   readonly volumes: VolumeCache;
@@ -46,7 +46,7 @@ export class ClusterState {
   readonly #nominator: Nominator;
   readonly #owners: ReadonlyMap<string, Lister<WithSelector>>;
   readonly #services: Lister<WithSelector>;
-  /** Compiled selectors of Services and owners, as long as the objects stay the same. */
+  /** Compiled selectors of Services and pod owners, cached per object version. */
   readonly #compiled = new WeakMap<object, LabelMatcher>();
 
   constructor(informers: InformerFactory, nominator: Nominator) {
@@ -68,7 +68,7 @@ export class ClusterState {
     });
   }
 
-  /** The budgets that preemption respects. */
+  /** The PodDisruptionBudgets that preemption takes into account. */
   disruptionBudgets(): readonly DisruptionBudget[] {
     return this.#informers
       .informer(podDisruptionBudgets)
@@ -84,7 +84,10 @@ export class ClusterState {
       });
   }
 
-  /** Feeds events into cache and queue from now on. `responsible`: whether a pod without a node is ours to place. */
+  /**
+   * Registers the handlers that update the cache and queue. `responsible` selects the unassigned pods that this scheduler
+   * handles.
+   */
   attach(queue: SchedulingQueue, responsible: (pod: Stored<Pod>) => boolean): void {
     this.#informers.informer(podDisruptionBudgets);
     this.#attachNodes(queue);
@@ -149,7 +152,7 @@ export class ClusterState {
   }
 
   #assignedPodUpdated(pod: Stored<Pod>, old: Stored<Pod>, queue: SchedulingQueue): void {
-    // Most updates are the kubelet's, of the status, and change nothing that pods are placed by.
+    // Most updates are status updates from the kubelet, which do not affect scheduling.
     if (!placementChanged(pod, old)) return;
     const info = newPodInfo(pod);
     this.cache.setPod(info, pod.spec?.nodeName ?? '');
@@ -198,7 +201,7 @@ function isTerminal({ status }: Stored<Pod>): boolean {
   return status?.phase === 'Succeeded' || status?.phase === 'Failed';
 }
 
-/** What of a node decides about pods. */
+/** A comparable summary of the Node fields that affect scheduling. */
 function nodeFingerprint({ metadata, spec, status }: Stored<Node>): string {
   return JSON.stringify([metadata.labels, spec?.taints, spec?.unschedulable, status?.allocatable, status?.images]);
 }
@@ -216,7 +219,7 @@ function withoutManagedFields<T extends KubeObject>(object: T): T {
   return { ...object, metadata };
 }
 
-/** Of Services, ReplicaSets and so on only the selector is of interest. */
+/** Trims a Service or workload to its identity and selector before it is cached. */
 function onlySelector<T extends KubeObject & { spec?: unknown }>(object: T): T {
   const { name, namespace, uid, resourceVersion } = object.metadata;
   const selector = (object.spec as { selector?: unknown } | undefined)?.selector;

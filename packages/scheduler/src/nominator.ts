@@ -1,18 +1,18 @@
 import type { Nominations } from './framework/framework.ts';
 import type { PodInfo } from './framework/pod-info.ts';
 
-/** Pods for which room is being made, by the node on which it is made. */
+/** Tracks the pods that preemption has nominated to each node. */
 export class Nominator implements Nominations {
   readonly #nodeOf = new Map<string, string>();
   readonly #byNode = new Map<string, Map<string, PodInfo>>();
 
   podsFor(nodeName: string): readonly PodInfo[] {
-    // Asked for each node that is filtered: most of the time the name need not even be read.
+    // Hot path, called for every filtered node: skip the lookup in the usual case of no nominations.
     const pods = this.#byNode.size === 0 ? undefined : this.#byNode.get(nodeName);
     return pods === undefined ? none : [...pods.values()];
   }
 
-  /** An empty name takes the nomination back. */
+  /** Nominates the pod to a node; an empty name clears its nomination. */
   set(pod: PodInfo, nodeName: string): void {
     this.delete(pod.uid);
     if (nodeName === '') return;

@@ -5,7 +5,7 @@ import { podKey, type PodInfo } from './framework/pod-info.ts';
 import { TaskPool } from './task-pool.ts';
 
 const WRITES_MAX = 16;
-/** Pods whose status waits to be written; further ones keep their old status until their next try. */
+/** Maximum number of queued writes. Further status updates are dropped until the pod's next scheduling attempt. */
 const WRITES_WAITING_MAX = 10_000;
 
 interface PodStatusWriterOptions {
@@ -15,18 +15,18 @@ interface PodStatusWriterOptions {
   readonly logger: Logger;
 }
 
-/** Writes in the background what pods are told while they wait, and evicts those that make room. */
+/** Updates the status of pending pods and evicts preemption victims, in the background. */
 export class PodStatusWriter implements AsyncDisposable {
   readonly #options: PodStatusWriterOptions;
   readonly #writes = new TaskPool({ concurrency: WRITES_MAX, waitingMax: WRITES_WAITING_MAX });
-  /** The newest status of each pod that is not written yet. */
+  /** The unsent status patch of each pod; later updates are merged into it. */
   readonly #pending = new Map<string, { readonly pod: Stored<Pod>; readonly status: Record<string, unknown> }>();
 
   constructor(options: PodStatusWriterOptions) {
     this.#options = options;
   }
 
-  /** Condition PodScheduled=False with the reason; nothing is written when the pod says so already. */
+  /** Sets the PodScheduled=False condition and the nominated node, unless the pod's status already matches. */
   setUnscheduled(
     pod: Stored<Pod>,
     outcome: { readonly reason: string; readonly message: string; readonly nominatedNodeName?: string | undefined },
@@ -53,7 +53,7 @@ export class PodStatusWriter implements AsyncDisposable {
     this.#write(pod, { nominatedNodeName: nominatedNodeName === '' ? null : nominatedNodeName });
   }
 
-  /** Deletes the victims, each with the condition that says why. */
+  /** Adds the DisruptionTarget condition to each victim and deletes it. */
   evict(victims: readonly PodInfo[], preemptor: PodInfo, nodeName: string): void {
     for (const victim of victims.filter(({ terminating }) => !terminating))
       this.#writes.run(async () => await this.#evict(victim, preemptor, nodeName));

@@ -16,11 +16,11 @@ import { VOLUME_BINDING } from './plugins/volume-binding.ts';
 import { TaskPool } from './task-pool.ts';
 import { VolumeBinder, type AssumedVolumes } from './volume-binder.ts';
 
-/** Bindings on their way to the API server at once; while so many are, no further pod is placed. */
+/** Maximum number of bindings in flight; scheduling pauses at the limit. */
 const BINDINGS_MAX = 64;
-/** Pods that have a node and wait for their volumes; while so many do, no further pod is placed. */
+/** Maximum number of assumed pods that wait for volume binding; scheduling pauses at the limit. */
 const VOLUME_BINDINGS_MAX = 1000;
-/** After this long the scheduler lets events in before it places the next pod. */
+/** After scheduling for this long, the scheduler yields to the event loop. */
 const TIME_SLICE_MS = 10;
 
 interface SchedulerOptions {
@@ -29,7 +29,7 @@ interface SchedulerOptions {
   readonly state: ClusterState;
   readonly queue: SchedulingQueue;
   readonly nominator: Nominator;
-  /** By the name that pods ask for. */
+  /** The framework of each profile, by schedulerName. */
   readonly frameworks: ReadonlyMap<string, Framework>;
   readonly extenders: Extenders;
   readonly metrics: SchedulerMetrics;
@@ -38,14 +38,14 @@ interface SchedulerOptions {
 }
 
 /**
- * Takes pods from the queue one after the other and places each in one synchronous step; binds them in the background. While
- * extenders are asked about a pod, the others wait.
- * Invariant: a pod is in the queue, or placed in the cache, or neither, but never both.
+ * Pops pods from the queue, schedules each in one synchronous step, and binds them in the background. Scheduling pauses while
+ * extenders are being called for a pod.
+ * Invariant: a pod is never both in the queue and in the cache.
  */
 export class Scheduler implements AsyncDisposable {
   readonly #options: SchedulerOptions;
   readonly #bindings = new TaskPool({ concurrency: BINDINGS_MAX, waitingMax: 0, onFree: () => this.wake() });
-  /** Volumes take as long as their provisioners do: other pods need not wait. */
+  /** A separate pool for pods that wait for volumes, so that slow provisioning does not block other bindings. */
   readonly #volumeBindings = new TaskPool({
     concurrency: VOLUME_BINDINGS_MAX,
     waitingMax: 0,
@@ -55,7 +55,7 @@ export class Scheduler implements AsyncDisposable {
   readonly #statuses: PodStatusWriter;
   #running = false;
   #nextTimeSlice: NodeJS.Immediate | undefined;
-  /** Extenders have been asked about a pod. */
+  /** The scheduling attempt that is waiting for extenders, if any. */
   #extenderAttempt: Promise<void> | undefined;
 
   constructor(options: SchedulerOptions) {
@@ -68,7 +68,7 @@ export class Scheduler implements AsyncDisposable {
     });
   }
 
-  /** Places pods until `signal` aborts; resolves when the bindings under way are done. */
+  /** Schedules pods until `signal` aborts; resolves once the bindings in flight have finished. */
   async run(signal: AbortSignal): Promise<void> {
     signal.throwIfAborted();
     const { promise: aborted, resolve } = Promise.withResolvers<void>();
@@ -79,7 +79,7 @@ export class Scheduler implements AsyncDisposable {
     await this[Symbol.asyncDispose]();
   }
 
-  /** There may be a pod to place. */
+  /** Resumes the scheduling loop, because a pod may be ready or a binding slot free. */
   wake(): void {
     if (!this.#running || this.#nextTimeSlice !== undefined) return;
     this.#nextTimeSlice = setImmediate(() => {
@@ -148,7 +148,9 @@ export class Scheduler implements AsyncDisposable {
     }
   }
 
-  /** The rest of the attempt where extenders have a say. They may take a while, so what has changed meanwhile counts. */
+  /**
+   * Finishes a scheduling attempt that involves extenders. The cluster may change during their calls, so the pod is rechecked.
+   */
   async #scheduleWithExtenders(
     queued: QueuedPod,
     framework: Framework,
@@ -181,7 +183,10 @@ export class Scheduler implements AsyncDisposable {
     }
   }
 
-  /** @throws Error when an extender fails that may not */
+  /**
+   * Calls the extenders on the feasible nodes, then schedules among those left.
+   * @throws Error if a non-ignorable extender fails
+   */
   async #applyExtenders(
     info: PodInfo,
     framework: Framework,
@@ -264,7 +269,7 @@ export class Scheduler implements AsyncDisposable {
     recorder.event(info.pod, { type: 'Normal', reason: 'Scheduled', message });
   }
 
-  /** The assumption is taken back, and what it kept from others is free again. */
+  /** Forgets the assumed pod, requeues the pods that its resources may help, and retries it unless it was deleted. */
   #bindFailed(queued: QueuedPod, framework: Framework, error: unknown): void {
     const { state, queue, logger } = this.#options;
     const { info } = queued;
@@ -276,7 +281,7 @@ export class Scheduler implements AsyncDisposable {
     else if (this.#running) this.#requeueAfterError(queued, framework, error, 'binding rejected');
   }
 
-  /** An attempt failed for a reason that has nothing to do with nodes. */
+  /** Requeues a pod with backoff and reports a SchedulerError, unless the pod has been deleted or bound. */
   #requeueAfterError(queued: QueuedPod, framework: Framework, error: unknown, what: string): void {
     const { queue, logger } = this.#options;
     const latest = this.#latest(queued.info);
@@ -344,7 +349,7 @@ export class Scheduler implements AsyncDisposable {
     this.#statuses.setUnscheduled(this.#latest(info) ?? info.pod, outcome);
   }
 
-  /** The pod as it is now, unless another took its name. */
+  /** The informer's current version of the pod; undefined if it was deleted or replaced by one with another UID. */
   #latest(info: PodInfo): Stored<Pod> | undefined {
     const latest = this.#options.state.pods.get(info.namespace, info.name);
     return latest?.metadata.uid === info.pod.metadata.uid ? latest : undefined;

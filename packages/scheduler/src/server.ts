@@ -29,7 +29,7 @@ import { Nominator } from './nominator.ts';
 import { SchedulingQueue } from './queue/scheduling-queue.ts';
 import { Scheduler } from './scheduler.ts';
 
-/** Connections to the API server: room for all bindings and status writes at once. */
+/** Size of the API server connection pool, which bindings and status writes share. */
 const CONNECTIONS = 64;
 
 export interface SchedulerOptions {
@@ -90,17 +90,17 @@ export async function start(options: SchedulerOptions, environment: Environment)
 
 interface CandidacyParts extends Omit<Parts, 'informers'> {
   readonly leaseClient: RestClient;
-  /** The same in each candidacy: a process need not wait for a Lease that still names it. */
+  /** The leader election identity. It is reused across candidacies, so the process can reacquire its own Lease immediately. */
   readonly identity: string;
 }
 
 interface Candidacy {
   readonly hasSynced: () => boolean;
-  /** When all that belongs to it is disposed of. */
+  /** Settles after the candidacy has ended and its resources are disposed of. */
   readonly ended: Promise<'lost' | 'stopped'>;
 }
 
-/** Follows the cluster, and places pods from when this process is elected until it leads no more. */
+/** Starts the informers and runs for election. Pods are scheduled from the election until leadership ends. */
 function startCandidacy(parts: CandidacyParts, signal: AbortSignal): Candidacy {
   const { config, client, identity, registry, clock, random, logger } = parts;
   const cleanup = new AsyncDisposableStack();
@@ -137,7 +137,7 @@ interface Parts {
   readonly logger: Logger;
 }
 
-/** Builds the scheduler around its cache and queue, and lets events flow into them. */
+/** Builds the scheduler with its cache and queue, and registers the informer handlers. */
 function assemble(parts: Parts, cleanup: AsyncDisposableStack): { scheduler: Scheduler; state: ClusterState } {
   const { config, informers, registry, clock } = parts;
   const nominator = new Nominator();
@@ -154,7 +154,7 @@ function assemble(parts: Parts, cleanup: AsyncDisposableStack): { scheduler: Sch
       clock,
       initialBackoffMs: config.podInitialBackoffMs,
       maxBackoffMs: config.podMaxBackoffMs,
-      // Extenders cannot say what would help.
+      // Extenders provide no queueing hints, so every event requeues the pods that they rejected.
       plugins: [...plugins.values(), { name: EXTENDER, events: eventKinds.map((kind) => ({ kind })) }],
       onReady: () => scheduler.wake(),
       onIncoming: (queue, event) => metrics.queueIncomingPods.inc({ queue, event }),
@@ -194,7 +194,7 @@ async function runElected(
   return await new LeaderElector({ ...parts, ...durations, namespace, name }).run(lead, signal);
 }
 
-/** Rejects when the scheduler cannot go on. */
+/** Rejects if the scheduler fails before shutdown; otherwise never settles. */
 async function failureOf(running: Promise<void>, stopping: AbortSignal): Promise<never> {
   try {
     await running;

@@ -1,6 +1,6 @@
 /**
- * Runs tasks beside each other, at most `concurrency` at once; further ones wait in line, at most `waitingMax`. A task
- * handles its own failures: one that rejects ends the process as an unhandled rejection.
+ * Runs up to `concurrency` tasks concurrently and queues up to `waitingMax` more. Tasks must handle their own errors: a rejection
+ * is unhandled and terminates the process.
  */
 export class TaskPool implements AsyncDisposable {
   readonly #concurrency: number;
@@ -24,7 +24,7 @@ export class TaskPool implements AsyncDisposable {
     return this.#running.size < this.#concurrency || this.#waiting.length < this.#waitingMax;
   }
 
-  /** Returns false, and does nothing, when the line is full. */
+  /** Starts or queues the task. Returns false, without running it, if the queue is full. */
   run(task: () => Promise<void>): boolean {
     if (!this.hasRoom) return false;
     if (this.#running.size < this.#concurrency) this.#start(task);
@@ -32,7 +32,7 @@ export class TaskPool implements AsyncDisposable {
     return true;
   }
 
-  /** Forgets what waits, and waits for what runs. */
+  /** Discards the queued tasks and waits for the running ones. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#waiting.length = 0;
     while (this.#running.size > 0) await Promise.allSettled(this.#running);

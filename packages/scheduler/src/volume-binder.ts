@@ -17,12 +17,12 @@ import { isLater, type VolumeCache } from './cache/volume-cache.ts';
 import type { PodInfo } from './framework/pod-info.ts';
 import { podVolumesAt } from './plugins/volume-binding.ts';
 
-/** What a pod's volumes wait for, as the scheduler has decided it; written or not. */
+/** The PersistentVolume and claim updates that the scheduler has assumed for a pod, whether or not they are written yet. */
 export interface AssumedVolumes {
   readonly node: Stored<Node>;
   readonly volumes: readonly PersistentVolume[];
   readonly claims: readonly PersistentVolumeClaim[];
-  /** Keys of the claims that must be bound in the end. */
+  /** Keys of the claims that must become bound before the pod is bound. */
   readonly claimKeys: readonly string[];
 }
 
@@ -30,13 +30,13 @@ interface VolumeBinderOptions {
   readonly client: Client;
   readonly cache: VolumeCache;
   readonly clock: Clock;
-  /** Whether the pod is still wanted. */
+  /** Whether the pod still exists and the scheduler is still running. */
   readonly podExists: (pod: PodInfo) => boolean;
 }
 
 /**
- * Gets pods their volumes before they are bound: reserves volumes for their claims, asks provisioners for others, and waits until the
- * controllers have bound them.
+ * Binds a pod's volumes before the pod itself is bound. It pre-binds matching PersistentVolumes, triggers provisioning for the
+ * other claims, and waits until the controllers have bound them all.
  */
 export class VolumeBinder {
   readonly #options: VolumeBinderOptions;
@@ -51,7 +51,7 @@ export class VolumeBinder {
     options.cache.volumes.addHandlers({ added: wake, updated: wake });
   }
 
-  /** Takes what the pod needs on its node for given from now on; undefined: it has all its volumes. */
+  /** Records the pod's volume bindings on this node in the assume cache; undefined if there is nothing to bind. */
   assume(pod: PodInfo, node: Stored<Node>): AssumedVolumes | undefined {
     const { cache } = this.#options;
     const found = podVolumesAt(pod, node, cache);
@@ -73,7 +73,7 @@ export class VolumeBinder {
     for (const claim of claims) assumedClaims.forget(claim);
   }
 
-  /** Writes what was assumed, and waits until it is so. @throws Error when it cannot be, or takes too long */
+  /** Writes the assumed updates and waits until all claims are bound. @throws Error on failure or timeout */
   async bind(pod: PodInfo, assumed: AssumedVolumes, options: { readonly timeoutMs: number }): Promise<void> {
     const { client, cache, clock } = this.#options;
     const written = new Map<string, PersistentVolumeClaim>();
@@ -91,7 +91,7 @@ export class VolumeBinder {
     }
   }
 
-  /** @throws Error when there is nothing to wait for any more */
+  /** Whether all claims are bound. @throws Error if binding can no longer succeed */
   #isBound(
     pod: PodInfo,
     { node, claimKeys }: AssumedVolumes,
@@ -111,7 +111,7 @@ export class VolumeBinder {
         asked !== undefined &&
         claim.metadata.annotations?.[volumeAnnotations.selectedNode] !== node.metadata.name
       )
-        // By taking the annotation away a provisioner says that it cannot.
+        // A provisioner signals failure by removing the selected-node annotation.
         throw fail(`provisioning failed for PVC "${name}"`);
       else if (isClaimBound(claim)) {
         const volume = cache.volumes.get('', claim.spec?.volumeName ?? '');
@@ -124,7 +124,7 @@ export class VolumeBinder {
 
   async #change(timeoutMs: number): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
-    // A pod's end is no change of a volume: it is looked for each second, as upstream.
+    // Also poll every second, as upstream does, because deleting the pod triggers no volume event.
     const cancel = this.#options.clock.after(Math.min(timeoutMs, POLL_MS), resolve);
     this.#waiting.add(resolve);
     await promise;

@@ -1,39 +1,39 @@
 import type { PodInfo } from '../framework/pod-info.ts';
 import type { PodQuery } from '../framework/plugin.ts';
 
-/** So many different questions are kept; the one asked longest ago makes room. */
+/** Maximum number of cached queries; the least recently used one is evicted. */
 const COUNTERS_MAX = 512;
 
 interface Counter {
   readonly query: PodQuery;
   readonly podsByNode: Map<string, number>;
-  /** By topology key: the same pods by the value of that label of their nodes. Made when first asked for. */
+  /** Matching pods per topology domain, by topology key. Computed on first use. */
   readonly byTopology: Map<string, Map<string, number>>;
 }
 
-/** The value of a label of a node; undefined when the node is not known or has none. */
+/** Looks up a node label; undefined if the node is unknown or lacks the label. */
 type NodeLabel = (nodeName: string, key: string) => string | undefined;
 
 /**
- * How many pods match a query on each node, kept up to date with every pod that comes and goes, so that no pod makes the
- * scheduler walk over all others. Invariant: a counter equals what a walk over all pods on nodes would give.
+ * Counts the pods that match a query on each node. Counts are updated incrementally, so scheduling a pod does not scan all other
+ * pods. Invariant: each counter equals the result of a full scan of the assigned pods.
  */
 export class PodCounterIndex {
   readonly #nodeLabel: NodeLabel;
   readonly #counters = new Map<string, Counter>();
-  /** The same counters by the one namespace they ask about; those of several are under ''. */
+  /** Counters by the namespace that their query is limited to; queries that span namespaces are under ''. */
   readonly #byNamespace = new Map<string, Set<Counter>>();
 
   constructor(nodeLabel: NodeLabel) {
     this.#nodeLabel = nodeLabel;
   }
 
-  /** Starts to count, from `pods`, when the query is new. */
+  /** The number of matching pods per node. A new query is initialized by scanning `pods`. */
   counts(query: PodQuery, pods: () => Iterable<readonly [PodInfo, string]>): ReadonlyMap<string, number> {
     return this.#counter(query, pods).podsByNode;
   }
 
-  /** The same by the value of a label of the nodes. */
+  /** The number of matching pods per topology domain. */
   domainCounts(
     query: PodQuery,
     topologyKey: string,
@@ -56,12 +56,12 @@ export class PodCounterIndex {
     this.#count(pod, nodeName, -1);
   }
 
-  /** Forgets the counters that a change of a namespace's labels makes wrong. */
+  /** Drops the counters that depend on namespace labels. */
   namespaceLabelsChanged(): void {
     for (const counter of this.#counters.values()) if (counter.query.usesNamespaceLabels === true) this.#drop(counter);
   }
 
-  /** Forgets what is known of domains: a node came, went or has other labels. */
+  /** Drops the per-domain counts after a node was added, removed or relabeled. */
   nodeLabelsChanged(): void {
     for (const { byTopology } of this.#counters.values()) byTopology.clear();
   }
@@ -104,7 +104,7 @@ export class PodCounterIndex {
   }
 }
 
-/** Keys with 0 are left out. */
+/** Adds `by` to a count, and deletes the entry when it reaches 0. */
 function increase(counts: Map<string, number>, key: string | undefined, by: number): void {
   if (key === undefined) return;
   const now = (counts.get(key) ?? 0) + by;

@@ -10,7 +10,7 @@ import { TopologyIndex } from './topology-index.ts';
 const ZONE_LABELS = [wellKnownLabels.zone, wellKnownLabels.betaZone] as const;
 const REGION_LABELS = [wellKnownLabels.region, wellKnownLabels.betaRegion] as const;
 
-/** What the cache is told of by others. */
+/** Snapshot data that comes from informers outside the cache. */
 export interface CacheSources {
   namespaceLabels(namespace: string): Labels | undefined;
   defaultSelector(pod: PodInfo): LabelMatcher | undefined;
@@ -20,18 +20,18 @@ export interface CacheSources {
 interface PlacedPod {
   readonly info: PodInfo;
   readonly nodeName: string;
-  /** Placed by the scheduler, and not yet seen on its node. */
+  /** Whether the scheduler has assumed the pod but not yet observed its binding. */
   readonly assumed: boolean;
 }
 
 /**
- * Nodes and the pods on them, with sums and counters kept up to date per event. A pod is scheduled in one synchronous call,
- * so the cache itself is the snapshot: nothing changes it meanwhile, and nothing is copied.
+ * Nodes and their pods, with aggregates that are updated on each event. A pod is scheduled in one synchronous call, during which
+ * the cache cannot change, so the cache serves as the snapshot without being copied.
  */
 export class SchedulerCache implements Snapshot {
   readonly #sources: CacheSources;
   readonly #generation: GenerationCounter = { value: 0 };
-  /** With those that only have pods so far. */
+  /** Includes placeholders for nodes that have pods but no Node object. */
   readonly #nodes = new Map<string, NodeInfo>();
   readonly #pods = new Map<string, PlacedPod>();
   readonly #counters = new PodCounterIndex((name, key) => this.#nodes.get(name)?.labels[key]);
@@ -48,7 +48,7 @@ export class SchedulerCache implements Snapshot {
     return this.#sources.volumes;
   }
 
-  /** Grows with every change of a node or of its pods. */
+  /** Increases whenever a node or its pods change. */
   get generation(): number {
     return this.#generation.value;
   }
@@ -97,7 +97,7 @@ export class SchedulerCache implements Snapshot {
     return this.#images.get(image) ?? 0;
   }
 
-  /** Adds the node or takes over its new state. */
+  /** Adds or updates a node. */
   setNode(node: Stored<Node>): void {
     const info = this.#nodeInfo(node.metadata.name);
     const moved = info.node === undefined || zoneOf(info.labels) !== zoneOf(node.metadata.labels ?? {});
@@ -108,7 +108,7 @@ export class SchedulerCache implements Snapshot {
     if (moved) this.#ordered = undefined;
   }
 
-  /** Pods of the node stay known until they are deleted themselves. */
+  /** Removes a node. Its pods stay in the cache until they are deleted. */
   removeNode(name: string): void {
     const info = this.#nodes.get(name);
     if (info === undefined) return;
@@ -119,7 +119,7 @@ export class SchedulerCache implements Snapshot {
     this.#dropIfEmpty(info);
   }
 
-  /** A pod that is on a node, as the API server says; replaces what was known or assumed of it. */
+  /** Adds or updates a pod that the API server reports as bound, replacing any assumed copy. */
   setPod(info: PodInfo, nodeName: string): void {
     this.#take(info.uid);
     this.#place({ info, nodeName, assumed: false });
@@ -129,13 +129,13 @@ export class SchedulerCache implements Snapshot {
     this.#take(uid);
   }
 
-  /** The pod counts on the node from now on, before the API server knows. Invariant: it is not placed yet. */
+  /** Accounts for the pod on the node before its binding is written. Invariant: the pod is not in the cache yet. */
   assumePod(info: PodInfo, nodeName: string): void {
     this.#take(info.uid);
     this.#place({ info, nodeName, assumed: true });
   }
 
-  /** Takes back an assumption; nothing happens if the pod is on its node by now. */
+  /** Removes an assumed pod; does nothing if its binding has been observed. */
   forgetPod(uid: string): void {
     if (this.#pods.get(uid)?.assumed === true) this.#take(uid);
   }
@@ -206,7 +206,7 @@ function zoneOf(labels: Labels): string {
   return `${first(REGION_LABELS)}:${first(ZONE_LABELS)}`;
 }
 
-/** One node of each zone in turn, so that the nodes that are looked at first are of all zones. */
+/** Interleaves the nodes by zone, so that a search that stops early still covers all zones. */
 function inZoneOrder(nodes: readonly NodeInfo[]): readonly NodeInfo[] {
   const zones = [...Map.groupBy(nodes, ({ labels }) => zoneOf(labels)).values()];
   const longest = zones.reduce((length, zone) => Math.max(length, zone.length), 0);

@@ -12,7 +12,7 @@ interface MutableUsage extends TermUsage {
   readonly podsByNode: Map<string, number>;
 }
 
-/** The distinct affinity terms of all pods on nodes; the pods of one ReplicaSet share theirs. */
+/** Indexes the distinct affinity terms of all assigned pods. Identical terms, as in one ReplicaSet, share an entry. */
 export class TermIndex {
   readonly #usages: Readonly<Record<TermKind, Map<string, MutableUsage>>> = {
     requiredAffinity: new Map(),

@@ -1,10 +1,10 @@
 import type { NodeInfo } from '../framework/node-info.ts';
 import type { Topology } from '../framework/plugin.ts';
 
-/** Pods choose the keys. Beyond this many, the index starts anew. */
+/** Maximum number of cached topology keys, which pod specs control. The index is cleared when it is full. */
 const KEYS_MAX = 32;
 
-/** How a list of nodes falls into domains, by each topology key that was asked for. Valid until a node or its labels change. */
+/** Caches the domain of each node, per topology key. Valid until a node is added, removed or relabeled. */
 export class TopologyIndex {
   readonly #nodes: readonly NodeInfo[];
   readonly #byKey = new Map<string, Topology>();
@@ -16,7 +16,7 @@ export class TopologyIndex {
   of(topologyKey: string): Topology {
     const known = this.#byKey.get(topologyKey);
     if (known !== undefined) return known;
-    // The nodes of a domain share one string, so a walk over all nodes stays in the processor's cache.
+    // Intern the domain strings, so that a scan over all nodes stays in the CPU cache.
     const domains = new Map<string, string>();
     const domainAt = this.#nodes.map(({ labels }) => {
       const domain = labels[topologyKey];

@@ -20,13 +20,13 @@ import type { Informer, InformerFactory } from '@naru/client';
 import type { VolumeSnapshot } from '../framework/plugin.ts';
 import type { SchedulingQueue } from '../queue/scheduling-queue.ts';
 
-/** Volumes by the claim that they name. */
+/** Index of PersistentVolumes by their claimRef. */
 const BY_CLAIM_REF = 'claimRef';
-/** Volumes that name no claim, by their class. */
+/** Index of the PersistentVolumes without a claimRef, by storage class. */
 const AVAILABLE = 'available';
 const BY_CLASS = 'class';
 
-/** Objects as the scheduler will have written them, until the API server tells of a later version. */
+/** An assume cache: holds the scheduler's own changes to objects until the informer delivers a newer version. */
 class Assumed<T extends KubeObject> {
   readonly #objects = new Map<string, T>();
 
@@ -38,7 +38,7 @@ class Assumed<T extends KubeObject> {
     this.#objects.delete(keyOf(object));
   }
 
-  /** The later one of what is assumed and what the informer has. */
+  /** Returns the assumed object, unless the informer's copy is newer or has another UID. */
   latest(cached: T): T {
     const assumed = this.#objects.get(keyOf(cached));
     if (assumed === undefined) return cached;
@@ -54,7 +54,7 @@ export function isLater(a: KubeObject, b: KubeObject): boolean {
   return BigInt(a.metadata.resourceVersion ?? 0) > BigInt(b.metadata.resourceVersion ?? 0);
 }
 
-/** Claims, volumes and what decides about them, with what the scheduler has just decided itself. */
+/** Informer caches of the storage objects, overlaid with the volume bindings that the scheduler has assumed. */
 export class VolumeCache implements VolumeSnapshot {
   readonly claims: Informer<PersistentVolumeClaim>;
   readonly volumes: Informer<PersistentVolume>;
@@ -115,7 +115,7 @@ export class VolumeCache implements VolumeSnapshot {
     return this.#capacities.byIndex(BY_CLASS, storageClassName);
   }
 
-  /** Tells the queue what may let waiting pods fit. */
+  /** Forwards storage events to the queue, because they may make pending pods schedulable. */
   attach(queue: Pick<SchedulingQueue, 'moveOnEvent'>): void {
     const claimChanged = (claim: PersistentVolumeClaim): void =>
       queue.moveOnEvent({ kind: 'PersistentVolumeClaimChange', claim });

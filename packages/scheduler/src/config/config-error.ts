@@ -1,5 +1,5 @@
 import type { UsageError } from '@naru/component';
 import { fieldError } from '@naru/component/configuration';
 
-/** The error of a field of the configuration. */
+/** A usage error for one field of the `--config` file. */
 export const configError = (path: string, why: string): UsageError => fieldError('--config', path, why);

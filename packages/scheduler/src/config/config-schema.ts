@@ -1,4 +1,4 @@
-/** KubeSchedulerConfiguration, and the arguments of each plugin that takes some. */
+/** Schemas of KubeSchedulerConfiguration and of the plugins' arguments. */
 import { jsonSchema } from '@naru/component/configuration';
 
 const { anything, array, boolean, duration, enumOf, integer, named, nonEmptyString, number, object, string, strings } =
@@ -43,7 +43,7 @@ export const extender = object({
     certFile: string,
     keyFile: string,
     caFile: string,
-    // PEM in base64.
+    // The three data fields hold base64-encoded PEM.
     certData: string,
     keyData: string,
     caData: string,

@@ -12,7 +12,7 @@ import { readPluginConfig } from './plugin-config.ts';
 export const DEFAULT_SCHEDULER_NAME = 'default-scheduler';
 const DEFAULT_PREEMPTION = 'DefaultPreemption';
 
-/** KubeSchedulerConfiguration (kubescheduler.config.k8s.io/v1) with its defaults, as far as it has a meaning here. */
+/** The supported fields of KubeSchedulerConfiguration (kubescheduler.config.k8s.io/v1), with defaults applied. */
 export interface SchedulerConfig {
   readonly kubeconfig: string | undefined;
   readonly leaderElection: LeaderElectionConfig;
@@ -26,7 +26,7 @@ type Config = ValueOf<typeof configSchema>;
 type ProfileConfig = ValueOf<typeof profileSchema>;
 type PluginSetConfig = ValueOf<typeof pluginSet>;
 
-/** @throws UsageError that names the field */
+/** Parses a KubeSchedulerConfiguration. @throws UsageError that names the field */
 export function parseConfig(text: string): SchedulerConfig {
   const config = parseConfiguration(text, configSchema, { flag: 'config' });
   if (config.apiVersion !== 'kubescheduler.config.k8s.io/v1')
@@ -73,9 +73,9 @@ function configOf(config: Config): SchedulerConfig {
   };
 }
 
-/** Upstream's plugins beyond those here: they can be disabled, as they are, but not enabled. */
+/** Upstream plugins that are not implemented. A configuration may disable them but not enable them. */
 const absentPlugins: ReadonlySet<string> = new Set(['AzureDiskLimits', 'DynamicResources', 'EBSLimits', 'GCEPDLimits']);
-/** Parts of the scheduler that upstream makes plugins. Only DefaultPreemption can be switched off. */
+/** Upstream plugins that are built into this scheduler. Only DefaultPreemption can be disabled. */
 const builtIn: ReadonlySet<string> = new Set([DEFAULT_PREEMPTION, 'DefaultBinder', 'PrioritySort', 'SchedulingGates']);
 
 function checkPluginNames(plugins: ProfileConfig['plugins'], known: ReadonlySet<string>, path: string): void {
@@ -88,7 +88,7 @@ function checkPluginNames(plugins: ProfileConfig['plugins'], known: ReadonlySet<
   }
 }
 
-/** Whether a plugin works at an extension point: what is said of the point counts more than what is said of all. */
+/** Whether a plugin is enabled at an extension point. The point's own settings take precedence over multiPoint. */
 function isEnabled(name: string, point: PluginSetConfig | undefined, multiPoint: PluginSetConfig | undefined): boolean {
   const lists = (entries: PluginSetConfig['enabled'], wildcard: boolean): boolean =>
     (entries ?? []).some((entry) => entry.name === name || (wildcard && entry.name === '*'));

@@ -22,7 +22,7 @@ function reader<T>(schema: NamedSchema<T>, read: (args: T, path: string) => Plug
   return (args, path) => read(validate(schema, args, { source: '--config', at: path }), path);
 }
 
-/** By plugin: its arguments. */
+/** The parser of each plugin's arguments, by plugin name. */
 const readers: Readonly<Record<string, ArgsReader>> = {
   NodeResourcesFit: reader(nodeResourcesFitArgs, (args, path) => {
     const { scoringStrategy = {}, ignoredResources = [], ignoredResourceGroups = [] } = args;
@@ -96,7 +96,7 @@ function checkUtilizationShape(shape: readonly UtilizationShapePoint[], path: st
   }
 }
 
-/** @throws UsageError that names the field */
+/** Converts a profile's pluginConfig to plugin options. @throws UsageError that names the field */
 export function readPluginConfig(configs: readonly ValueOf<typeof pluginConfig>[], path: string): PluginOptions {
   let options: PluginOptions = {};
   for (const [i, { name, args = {} }] of configs.entries()) {

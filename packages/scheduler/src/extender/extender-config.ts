@@ -1,4 +1,4 @@
-/** `extenders` of KubeSchedulerConfiguration: services that have a say in where pods go. */
+/** Parses the `extenders` of KubeSchedulerConfiguration: HTTP services that take part in scheduling decisions. */
 import { isExtendedResource } from '@naru/api';
 import { parseDuration } from '@naru/component';
 import type { ValueOf } from '@naru/component/configuration';
@@ -7,13 +7,13 @@ import type { extender } from '../config/config-schema.ts';
 
 const TIMEOUT_MS = 5000;
 
-/** An entry as it stands in the file. */
+/** An extender entry as written in the configuration file. */
 type ExtenderEntry = ValueOf<typeof extender>;
 type ExtenderTls = NonNullable<ExtenderEntry['tlsConfig']>;
 
 export interface ExtenderConfig {
   readonly urlPrefix: string;
-  /** Empty: it has no say in this. */
+  /** An empty verb means that the extender does not implement that call. */
   readonly filterVerb: string;
   readonly preemptVerb: string;
   readonly prioritizeVerb: string;
@@ -21,15 +21,15 @@ export interface ExtenderConfig {
   readonly weight: number;
   readonly tls: ExtenderTls;
   readonly timeoutMs: number;
-  /** It knows the nodes itself and is told their names only. */
+  /** Whether the extender caches nodes, so that only their names are sent. */
   readonly nodeCacheCapable: boolean;
-  /** It is asked about pods that want one of these; empty: about all. */
+  /** The extender is called only for pods that request one of these resources; if empty, for all pods. */
   readonly managedResources: ReadonlySet<string>;
-  /** Pods are placed without it when it fails. */
+  /** Whether scheduling continues without the extender when it fails. */
   readonly ignorable: boolean;
 }
 
-/** In the order in which they are asked: those that may fail come last. @throws UsageError that names the field */
+/** Returns the extenders in call order, with the ignorable ones last. @throws UsageError that names the field */
 export function readExtenders(entries: readonly ExtenderEntry[]): readonly ExtenderConfig[] {
   const names = new Set<string>();
   for (const [i, entry] of entries.entries()) check(entry, `extenders[${i}]`, names);
@@ -43,7 +43,7 @@ export function readExtenders(entries: readonly ExtenderEntry[]): readonly Exten
   return [...configs.filter(({ ignorable }) => !ignorable), ...configs.filter(({ ignorable }) => ignorable)];
 }
 
-/** Resources that the scheduler leaves to extenders. */
+/** The managed resources marked ignoredByScheduler, which NodeResourcesFit must skip. */
 export function resourcesOfExtenders(entries: readonly ExtenderEntry[]): readonly string[] {
   return entries
     .flatMap(({ managedResources = [] }) => managedResources)

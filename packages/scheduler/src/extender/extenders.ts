@@ -1,4 +1,4 @@
-/** All extenders together, as upstream's scheduler asks them. */
+/** Calls the configured extenders in the same way as upstream's scheduler. */
 import type { Binding, Node, Pod, Stored } from '@naru/api';
 import type { Logger } from '@naru/component';
 import { MAX_NODE_SCORE, unresolvable, unschedulable, type Rejection } from '../framework/plugin.ts';
@@ -6,13 +6,13 @@ import type { PodInfo } from '../framework/pod-info.ts';
 import type { Candidate } from '../framework/preemption.ts';
 import type { HttpExtender } from './http-extender.ts';
 
-/** By this name pods that an extender keeps from nodes wait for events: any may help. */
+/** Pseudo plugin name for rejections by an extender. Any cluster event requeues such pods. */
 export const EXTENDER = 'Extender';
-/** The best score that an extender gives. */
+/** The maximum score in the extender protocol. */
 const MAX_EXTENDER_SCORE = 10;
 
 interface ExtenderResult {
-  /** The nodes that are left, with what extenders add to their scores. */
+  /** The nodes that passed all extender filters, with their weighted extender scores. */
   readonly allowed: ReadonlyMap<string, number>;
   readonly rejections: ReadonlyMap<string, Rejection>;
 }
@@ -30,7 +30,10 @@ export class Extenders implements AsyncDisposable {
     return this.#extenders.some((each) => each.isInterested(pod));
   }
 
-  /** Which of the nodes fit, one extender after the other, and how good they are. @throws Error when one fails that may not. */
+  /**
+   * Filters the nodes through each extender in order, then scores the rest.
+   * @throws Error if a non-ignorable filter call fails.
+   */
   async filterAndScore(pod: Stored<Pod>, nodes: readonly Stored<Node>[]): Promise<ExtenderResult> {
     const interested = this.#extenders.filter((each) => each.isInterested(pod));
     const rejections = new Map<string, Rejection>();
@@ -50,7 +53,7 @@ export class Extenders implements AsyncDisposable {
     return { allowed, rejections };
   }
 
-  /** Of what preemption has found, what the extenders agree to. @throws Error when one fails that may not. */
+  /** Lets the extenders narrow the preemption candidates and their victims. @throws Error if a non-ignorable extender fails. */
   async processPreemption({ pod }: PodInfo, candidates: readonly Candidate[]): Promise<readonly Candidate[]> {
     let left = candidates;
     for (const extender of this.#extenders) {
@@ -79,7 +82,10 @@ export class Extenders implements AsyncDisposable {
     return left;
   }
 
-  /** Lets an extender bind the pod. Returns false when none does. @throws Error when it fails. */
+  /**
+   * Binds the pod through an extender. Returns false if no extender bound it.
+   * @throws Error if a non-ignorable extender fails.
+   */
   async bind(pod: Stored<Pod>, binding: Binding): Promise<boolean> {
     for (const extender of this.#extenders) {
       if (extender.config.bindVerb === '' || !extender.isInterested(pod)) continue;
@@ -96,7 +102,7 @@ export class Extenders implements AsyncDisposable {
     await Promise.all(this.#extenders.map(async (each) => await each[Symbol.asyncDispose]()));
   }
 
-  /** Without the scores of one that fails, the others decide. */
+  /** Adds one extender's weighted scores to `totals`. A failure is logged and otherwise ignored. */
   async #addScores(
     extender: HttpExtender,
     pod: Stored<Pod>,
@@ -114,7 +120,7 @@ export class Extenders implements AsyncDisposable {
     }
   }
 
-  /** Undefined when it fails and may. */
+  /** Runs an extender call. Returns undefined if an ignorable extender fails, and rethrows other failures. */
   async #unlessIgnorable<T>(extender: HttpExtender, ask: () => Promise<T>): Promise<T | undefined> {
     try {
       return await ask();

@@ -1,20 +1,20 @@
-/** One extender, asked over HTTP in the words of upstream's extender/v1. */
+/** The HTTP client for one extender, using upstream's extender/v1 protocol. */
 import { readFile } from 'node:fs/promises';
 import { trustedAuthorities } from '@naru/component';
 import { initAndRegularContainers, type Binding, type Node, type Pod, type Stored } from '@naru/api';
 import { Agent, request } from 'undici';
 import type { ExtenderConfig } from './extender-config.ts';
 
-/** Longest answer that is read: the nodes of a large cluster. */
+/** Response size limit, enough for the node list of a large cluster. */
 const RESPONSE_BYTES_MAX = 256 << 20;
 
-/** Why nodes do not fit, by their names. */
+/** Failure reasons by node name. */
 type Failures = Readonly<Record<string, string>>;
 
 interface FilterResult {
   readonly nodeNames: readonly string[];
   readonly failed: Failures;
-  /** The removal of pods from these nodes would not help. */
+  /** Nodes on which preemption would not help. */
   readonly unresolvable: Failures;
 }
 
@@ -45,7 +45,7 @@ export class HttpExtender implements AsyncDisposable {
     );
   }
 
-  /** @throws Error when it fails, answers with an error, or names other nodes than those it was asked about. */
+  /** Calls the filter verb. @throws Error if the call fails, reports an error, or returns a node that was not in the request. */
   async filter(pod: Stored<Pod>, nodes: readonly Stored<Node>[]): Promise<FilterResult> {
     const { filterVerb } = this.config;
     const asked = new Set(nodes.map(({ metadata }) => metadata.name));
@@ -77,7 +77,7 @@ export class HttpExtender implements AsyncDisposable {
     return new Map(scores.map((each) => [String(field(each, 'Host')), Number(field(each, 'Score') ?? 0)]));
   }
 
-  /** Which pods are to make room on which nodes, of those that the scheduler has found. @throws Error when it fails. */
+  /** Calls the preempt verb, which selects among the proposed nodes and victims. @throws Error if the call fails. */
   async preempt(pod: Stored<Pod>, victims: ReadonlyMap<string, Victims>): Promise<ReadonlyMap<string, Victims>> {
     const { preemptVerb, nodeCacheCapable } = this.config;
     const told = (of: (pod: Stored<Pod>) => unknown): object =>
@@ -111,7 +111,7 @@ export class HttpExtender implements AsyncDisposable {
     );
   }
 
-  /** The extender binds the pod at the API server itself. @throws Error when it fails. */
+  /** Calls the bind verb; the extender creates the Binding itself. @throws Error if the call fails. */
   async bind({ metadata, target }: Binding): Promise<void> {
     const answer = await this.#send(this.config.bindVerb, {
       PodName: metadata.name,
@@ -158,7 +158,7 @@ export class HttpExtender implements AsyncDisposable {
   }
 }
 
-/** A field of an answer; Go's programs write `NodeNames`, and read it in any case, which others rely on. */
+/** Reads a response field case-insensitively, as Go's JSON decoder does; extenders rely on that. */
 function field(answer: object, name: string): unknown {
   const key = Object.keys(answer).find((each) => each.toLowerCase() === name.toLowerCase());
   return key === undefined ? undefined : (answer as Readonly<Record<string, unknown>>)[key];

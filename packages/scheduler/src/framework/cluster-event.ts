@@ -1,7 +1,7 @@
 import type { Namespace, Node, PersistentVolumeClaim, Stored } from '@naru/api';
 import type { PodInfo } from './pod-info.ts';
 
-/** Something that happened in the cluster and that may let waiting pods fit. */
+/** A cluster change that may make unschedulable pods schedulable. */
 export type ClusterEvent =
   | { readonly kind: 'AssignedPodAdd'; readonly pod: PodInfo }
   | { readonly kind: 'AssignedPodUpdate'; readonly pod: PodInfo; readonly old: PodInfo }
@@ -9,10 +9,10 @@ export type ClusterEvent =
   | { readonly kind: 'NodeAdd'; readonly node: Stored<Node> }
   | { readonly kind: 'NodeUpdate'; readonly node: Stored<Node>; readonly old: Stored<Node> }
   | { readonly kind: 'NodeDelete'; readonly node: Stored<Node> }
-  /** A pod that waits was changed itself. */
+  /** The pending pod itself was updated. */
   | { readonly kind: 'PodUpdate'; readonly pod: PodInfo; readonly old: PodInfo }
   | { readonly kind: 'NamespaceUpdate'; readonly namespace: Namespace }
-  /** Made or changed, as the following. */
+  /** The `…Change` events cover both creation and update. */
   | { readonly kind: 'PersistentVolumeClaimChange'; readonly claim: PersistentVolumeClaim }
   | {
       readonly kind: 'PersistentVolumeChange' | 'StorageClassChange' | 'CSINodeChange' | 'CSIStorageCapacityChange';

@@ -1,18 +1,18 @@
 import type { Rejection } from './plugin.ts';
 
-/** Why a pod fits nowhere. */
+/** Explains why a pod fits on no node. */
 export interface Diagnosis {
   readonly numAllNodes: number;
-  /** A plugin refused the pod before any node was looked at. */
+  /** Set if a PreFilter plugin rejected the pod before any node was evaluated. */
   readonly preFilterMessage?: string;
   readonly rejections: ReadonlyMap<string, Rejection>;
-  /** Reason for the nodes that have no rejection of their own. */
+  /** The reason reported for nodes that are missing from `rejections`. */
   readonly absentReason?: string;
-  /** The plugins that rejected the pod somewhere. */
+  /** The plugins that rejected the pod on at least one node. */
   readonly plugins: ReadonlySet<string>;
 }
 
-/** `0/3 nodes are available: 1 Insufficient cpu, 2 node(s) were unschedulable. preemption: …` */
+/** Formats upstream's FitError message, such as `0/3 nodes are available: 3 Insufficient cpu. preemption: …`. */
 export function fitErrorMessage(diagnosis: Diagnosis, postFilterMessage = ''): string {
   const { numAllNodes, preFilterMessage, rejections, absentReason } = diagnosis;
   if (numAllNodes === 0) return 'no nodes available to schedule pods';

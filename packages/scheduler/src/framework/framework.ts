@@ -3,7 +3,7 @@ import type { NodeInfo } from './node-info.ts';
 import type { PodInfo } from './pod-info.ts';
 import { unresolvable, type DomainLimit, type Plugin, type Rejection, type Snapshot } from './plugin.ts';
 
-/** Below this many nodes all of them are looked at. */
+/** The search looks for at least this many feasible nodes, so smaller clusters are searched completely. */
 const MIN_FEASIBLE_NODES_TO_FIND = 100;
 const MIN_FEASIBLE_NODES_PERCENTAGE = 5;
 
@@ -12,7 +12,7 @@ interface ScorePlugin {
   readonly weight: number;
 }
 
-/** Of how many nodes preemption looks for victims: this share of all, and at least so many. */
+/** How many candidate nodes preemption looks for: a percentage of all nodes, with an absolute minimum. */
 export interface PreemptionOptions {
   readonly minCandidateNodesPercentage: number;
   readonly minCandidateNodesAbsolute: number;
@@ -25,18 +25,18 @@ export const defaultPreemptionOptions: PreemptionOptions = {
 
 export interface Profile {
   readonly schedulerName: string;
-  /** Share of the nodes after which the search for those that fit may end; 0: by the size of the cluster. */
+  /** The search stops once this percentage of all nodes is found feasible; 0 adapts it to the cluster size. */
   readonly percentageOfNodesToScore: number;
-  /** Whether less important pods make room for more important ones. */
+  /** Whether preemption of lower-priority pods is enabled. */
   readonly preempts: boolean;
   readonly preemption: PreemptionOptions;
-  /** How long a pod waits for its volumes once it has a node. */
+  /** Timeout for binding a pod's volumes after its node is chosen. */
   readonly bindTimeoutMs: number;
   readonly filters: readonly Plugin[];
   readonly scorers: readonly ScorePlugin[];
 }
 
-/** Pods that are to come onto a node once their victims are gone. */
+/** The pods that are nominated to each node while they wait for their preemption victims to terminate. */
 export interface Nominations {
   podsFor(nodeName: string): readonly PodInfo[];
 }
@@ -46,9 +46,9 @@ export type ScheduleResult =
       readonly kind: 'fits';
       readonly nodeName: string;
       readonly evaluatedNodes: number;
-      /** All that were found. */
+      /** All feasible nodes that the search found. */
       readonly feasible: readonly NodeInfo[];
-      /** Why the other evaluated nodes do not fit; to be called before the snapshot changes. */
+      /** Explains why the other evaluated nodes were rejected. Call it before the snapshot changes. */
       diagnose(): Diagnosis;
     }
   | { readonly kind: 'unschedulable'; readonly diagnosis: Diagnosis };
@@ -73,15 +73,15 @@ interface Verdict {
   readonly plugin: string;
 }
 
-/** What became of the nodes that a search came by. */
+/** The nodes that a search visited, by outcome. */
 interface Search {
   readonly feasible: NodeInfo[];
   readonly rejected: (readonly [NodeInfo, Verdict])[];
-  /** Outside a DomainLimit. */
+  /** Nodes skipped without running filters because they are outside a DomainLimit. */
   readonly skipped: NodeInfo[];
 }
 
-/** Whether the node at an index of `snapshot.nodes` is within all limits. */
+/** Returns a predicate that tests whether the node at an index of `snapshot.nodes` satisfies all domain limits. */
 function withinLimits(limits: readonly DomainLimit[], snapshot: Snapshot): (index: number) => boolean {
   const columns = limits.map((limit) => ({ limit, domainAt: snapshot.topology(limit.topologyKey).domainAt }));
   return (index) => {
@@ -93,7 +93,7 @@ function withinLimits(limits: readonly DomainLimit[], snapshot: Snapshot): (inde
   };
 }
 
-/** How many nodes that fit are enough; the more nodes there are, the smaller the share. */
+/** The number of feasible nodes at which the search stops. The default percentage shrinks as the cluster grows. */
 function numFeasibleNodesToFind(numAllNodes: number, percentageOfNodesToScore: number): number {
   if (numAllNodes < MIN_FEASIBLE_NODES_TO_FIND) return numAllNodes;
   const percentage =
@@ -103,7 +103,7 @@ function numFeasibleNodesToFind(numAllNodes: number, percentageOfNodesToScore: n
   return Math.max(MIN_FEASIBLE_NODES_TO_FIND, Math.trunc((numAllNodes * percentage) / 100));
 }
 
-/** Puts another pod onto the node or takes it away, for the length of a question about `pod`; whoever asks takes it back. */
+/** Temporarily adds a pod to a node or removes it, and updates the filter states of `pod`. The caller must undo the change. */
 export function changePod(
   pod: PodInfo,
   change: { readonly other: PodInfo; readonly by: 1 | -1 },
@@ -115,7 +115,7 @@ export function changePod(
   for (const { plugin, state } of filters) plugin.podChanged?.(pod, change, node, state);
 }
 
-/** The same with fewer nodes to look at. */
+/** Restricts the candidate nodes of a PreFilter result to `allowed`. */
 function narrowed(
   prepared: Prepared & { readonly kind: 'ready' },
   allowed: ReadonlyMap<string, number> | undefined,
@@ -125,7 +125,7 @@ function narrowed(
   return { ...prepared, nodeNames: prepared.nodeNames?.intersection(names) ?? names };
 }
 
-/** Runs the plugins of one profile. Its only state is where the next search starts. */
+/** Runs the plugins of one profile. Its only state is the node index at which the next search starts. */
 export class Framework {
   readonly profile: Profile;
   readonly #random: () => number;
@@ -139,8 +139,8 @@ export class Framework {
   }
 
   /**
-   * Picks the node for a pod; synchronous, so that the snapshot stays as it is. With `allowed` it is one of these, whose scores are
-   * added to those of the plugins.
+   * Selects a node for the pod. It is synchronous, so the snapshot cannot change. `allowed` restricts the choice to its nodes and
+   * adds its scores to the plugins' scores.
    */
   schedule(pod: PodInfo, snapshot: Snapshot, allowed?: ReadonlyMap<string, number>): ScheduleResult {
     const numAllNodes = snapshot.nodes.length;
@@ -184,7 +184,7 @@ export class Framework {
     return { kind: 'ready', filters, narrowedBy, limits, ...(nodeNames === undefined ? {} : { nodeNames }) };
   }
 
-  /** The first rejection of the node, with the plugin that spoke it; undefined when the pod fits. */
+  /** Runs the filters on a node. Returns the first rejection with its plugin, or undefined if the pod fits. */
   filter(pod: PodInfo, node: NodeInfo, filters: readonly ActiveFilter[]): Verdict | undefined {
     for (const { plugin, state } of filters) {
       const rejection = plugin.filter?.(pod, node, state);
@@ -194,8 +194,8 @@ export class Framework {
   }
 
   /**
-   * As `filter`, and with the pods nominated for the node there as well, if they are no less important: the pod must fit
-   * both with them and, as they may never come, without them.
+   * Runs the filters both with and without the node's nominated pods of equal or higher priority. The pod must fit in both cases,
+   * because the nominated pods may never be scheduled there.
    */
   filterWithNominated(pod: PodInfo, node: NodeInfo, filters: readonly ActiveFilter[]): Verdict | undefined {
     const waiting = this.#nominations.podsFor(node.name);
@@ -218,7 +218,7 @@ export class Framework {
       if (verdict === undefined) search.feasible.push(node);
       else search.rejected.push([node, verdict]);
     };
-    // The node whose pods were evicted for this one comes first.
+    // Try the nominated node first, because preemption made room there for this pod.
     const nominatedNode = snapshot.node(pod.pod.status?.nominatedNodeName ?? '');
     if (nominatedNode?.node !== undefined && (nodeNames?.has(nominatedNode.name) ?? true)) evaluate(nominatedNode);
     if (search.feasible.length > 0) return search;
@@ -300,5 +300,5 @@ export class Framework {
   }
 }
 
-/** The rejection of a node about which preemption has nothing to offer. */
+/** The rejection reported for nodes on which preemption cannot help. */
 export const notHelpful: Rejection = unresolvable('Preemption is not helpful for scheduling');

@@ -3,14 +3,16 @@ import type { HostPort, PodInfo } from './pod-info.ts';
 import { addResources, newResources, resourcesOf, type MutableResources, type Resources } from './resources.ts';
 import type { Labels } from './selector.ts';
 
-/** Counts changes of all nodes, so that a generation names one state of one node. */
+/** A counter shared by all nodes, so that each generation identifies one state of one node. */
 export interface GenerationCounter {
   value: number;
 }
 
 const SHARED_MAX = 256;
 
-/** The nodes of a pool are alike. With one copy of what they have in common, a walk over thousands misses the processor's cache less. */
+/**
+ * Interns values by their JSON. Nodes in a pool are alike, and sharing their data reduces CPU cache misses when scanning them.
+ */
 function shared<T>(make: (json: string) => T): (json: string) => T {
   const known = new Map<string, T>();
   return (json) => {
@@ -24,13 +26,13 @@ function shared<T>(make: (json: string) => T): (json: string) => T {
 const sharedTaints = shared((json) => JSON.parse(json) as readonly Taint[]);
 const sharedResources = shared((json) => resourcesOf(JSON.parse(json) as Record<string, string>));
 
-/** A node, the pods on it (assumed ones too), and their sums. */
+/** A node with its pods, including assumed ones, and their total resource requests. */
 export class NodeInfo {
   readonly name: string;
   readonly pods = new Map<string, PodInfo>();
   readonly requested: MutableResources = newResources();
   readonly nonZeroRequested: MutableResources = newResources();
-  /** Changes with every change of the node or of its pods. */
+  /** Increases whenever the node or its pods change. */
   generation = 0;
   readonly #usedPorts = new Map<string, number>();
   readonly #counter: GenerationCounter;
@@ -47,7 +49,7 @@ export class NodeInfo {
     this.#touch();
   }
 
-  /** The Node object; there is none while only pods of the node are known. */
+  /** The Node object; undefined while only the node's pods are known. */
   get node(): Stored<Node> | undefined {
     return this.#node;
   }
@@ -68,7 +70,7 @@ export class NodeInfo {
     return this.#unschedulable;
   }
 
-  /** Bytes of each image on the node, by each of its names. */
+  /** The size in bytes of each image on the node, keyed by each of the image's names. */
   get images(): ReadonlyMap<string, number> {
     return this.#images;
   }
@@ -92,7 +94,7 @@ export class NodeInfo {
     this.#account(pod, 1);
   }
 
-  /** Returns whether the pod was here. */
+  /** Removes the pod and returns whether it was on the node. */
   removePod(pod: PodInfo): boolean {
     const present = this.pods.get(pod.uid);
     if (present === undefined) return false;
@@ -101,7 +103,7 @@ export class NodeInfo {
     return true;
   }
 
-  /** Whether a pod on the node already has this port; 0.0.0.0 collides with every address. */
+  /** Whether a pod on the node already uses this host port; 0.0.0.0 conflicts with every address. */
   portTaken({ hostIP, protocol, hostPort }: HostPort): boolean {
     if (this.#usedPorts.size === 0) return false;
     const suffix = `${protocol}/${hostPort}`;

@@ -26,17 +26,17 @@ export const unresolvable = (...reasons: readonly string[]): Rejection => ({
   reasons,
 });
 
-/** Which pods a counter counts. Pods that are being deleted count only with `terminating`. */
+/** Selects the pods to count. Queries with the same `key` share a counter, so they must match the same pods. */
 export interface PodQuery {
   readonly key: string;
-  /** The only namespace whose pods can match, if there is just one. */
+  /** Set if only pods in this one namespace can match. */
   readonly namespace?: string;
-  /** The answer depends on the labels of namespaces. */
+  /** Whether the result depends on namespace labels. */
   readonly usesNamespaceLabels?: boolean;
   matches(pod: PodInfo): boolean;
 }
 
-/** A term that pods on nodes have, and on which nodes how many of them do. */
+/** An affinity term, with the number of assigned pods on each node that have it. */
 export interface TermUsage {
   readonly term: AffinityTerm;
   readonly weight: number;
@@ -45,60 +45,60 @@ export interface TermUsage {
 
 export type TermKind = 'requiredAffinity' | 'requiredAntiAffinity' | 'preferredAffinity' | 'preferredAntiAffinity';
 
-/** Claims, volumes and what decides about them. */
+/** Read access to the storage objects that the volume plugins need. */
 export interface VolumeSnapshot {
   claim(namespace: string, name: string): PersistentVolumeClaim | undefined;
   volume(name: string): PersistentVolume | undefined;
-  /** Volumes that the claim may get: those that name it, and those of its class that name nobody. */
+  /** The volumes that the claim could bind to: those pre-bound to it, and the unbound ones of its storage class. */
   candidates(claim: PersistentVolumeClaim): readonly PersistentVolume[];
   storageClass(name: string): Stored<StorageClass> | undefined;
   csiNode(name: string): CSINode | undefined;
   csiDriver(name: string): CSIDriver | undefined;
-  /** How much room there is for volumes of a class. */
+  /** The CSIStorageCapacity objects of a storage class. */
   capacities(storageClassName: string): readonly CSIStorageCapacity[];
 }
 
-/** The values of one label of the nodes. */
+/** The domains of one topology key, that is, the values of that node label. */
 export interface Topology {
-  /** In the order of `Snapshot.nodes`; undefined for a node without the label. */
+  /** Each node's domain, in the order of `Snapshot.nodes`; undefined for a node without the label. */
   readonly domainAt: readonly (string | undefined)[];
   readonly domainCount: number;
   readonly coversAllNodes: boolean;
 }
 
 /**
- * A plugin's promise that its filter rejects every node outside the admitted domains. The search passes over these nodes, and runs
- * filters on them only to say why a pod fits nowhere.
+ * A plugin's guarantee that its filter rejects every node outside the admitted domains. The search skips those nodes, and runs
+ * filters on them only to diagnose an unschedulable pod.
  */
 export interface DomainLimit {
   readonly topologyKey: string;
   admits(domain: string): boolean;
 }
 
-/** What plugins see of the cluster: one state, that does not change while a pod is scheduled. */
+/** The plugins' view of the cluster. It does not change during a scheduling cycle. */
 export interface Snapshot {
-  /** Nodes that exist, taken from the zones in turn. */
+  /** All existing nodes, interleaved by zone. */
   readonly nodes: readonly NodeInfo[];
   node(name: string): NodeInfo | undefined;
   topology(topologyKey: string): Topology;
-  /** How many matching pods each node has; nodes without any are left out. Kept up to date per pod event. */
+  /** The number of matching pods per node, updated incrementally. Nodes without a match are omitted. */
   podCounts(query: PodQuery): ReadonlyMap<string, number>;
-  /** The same by the value of a label of the nodes; nodes without the label are left out. */
+  /** The number of matching pods per topology domain. Nodes without the label are omitted. */
   podCountsByDomain(query: PodQuery, topologyKey: string): ReadonlyMap<string, number>;
-  /** The distinct terms of this kind of all pods on nodes. */
+  /** The distinct affinity terms of this kind among all assigned pods. */
   termUsages(kind: TermKind): Iterable<TermUsage>;
   namespaceLabels(namespace: string): Labels | undefined;
-  /** Selects the pods of the Services, ReplicaSets and so on that the pod belongs to; undefined if it belongs to none. */
+  /** The combined selector of the pod's Services and owning controller, for default spreading; undefined if it has none. */
   defaultSelector(pod: PodInfo): LabelMatcher | undefined;
   readonly volumes: VolumeSnapshot;
-  /** On how many nodes the image is. */
+  /** The number of nodes that have the image. */
   nodesWithImage(image: string): number;
 }
 
 type PreFilterResult<S> =
-  /** The plugin has nothing to say about this pod: its filter is not called. */
+  /** The plugin does not apply to this pod, so its filter is skipped. */
   | { readonly kind: 'skip' }
-  /** `nodeNames`: only these can fit. */
+  /** Run the filter with `state`. If `nodeNames` is set, only those nodes are considered. */
   | {
       readonly kind: 'filter';
       readonly state: S;
@@ -107,36 +107,36 @@ type PreFilterResult<S> =
     }
   | { readonly kind: 'rejected'; readonly rejection: Rejection };
 
-/** Whether an event could make a pod fit that the plugin rejected. */
+/** Whether an event could make a pod schedulable after this plugin rejected it. */
 export type QueueingHint = (pod: PodInfo, event: ClusterEvent) => boolean;
 
 export interface EventRegistration {
   readonly kind: EventKind;
-  /** Without a hint every such event counts. */
+  /** Without a hint, every event of this kind requeues the pod. */
   readonly hint?: QueueingHint;
 }
 
 /**
- * A scheduling plugin: pure functions of the pod, the snapshot and the state that it computed for this pod. Filters run in
- * the order of the plugins, and the first that rejects a node decides.
+ * A scheduling plugin: pure functions of the pod, the snapshot and the plugin's per-pod state. Filters run in plugin order and
+ * stop at the first rejection.
  */
 export interface Plugin<S = unknown, T = unknown> {
   readonly name: string;
-  /** Which events could make a pod fit that this plugin rejected. */
+  /** The events that could make a pod schedulable after this plugin rejected it. */
   readonly events: readonly EventRegistration[];
-  /** Once per pod. A plugin with a filter but without this method always filters, with an undefined state. */
+  /** Runs once per scheduling cycle. Without this method, the filter always runs, with an undefined state. */
   preFilter?(pod: PodInfo, snapshot: Snapshot): PreFilterResult<S>;
   /**
-   * Another pod has come onto the node (1) or left it (-1), for the length of a question: the state is to be as if it had been so
-   * when it was made. Every change is taken back.
+   * Updates `state` as if another pod had been added to the node (1) or removed from it (-1), like upstream's AddPod and
+   * RemovePod. The caller undoes every change.
    */
   podChanged?(pod: PodInfo, change: { readonly other: PodInfo; readonly by: 1 | -1 }, node: NodeInfo, state: S): void;
-  /** Undefined: fits. */
+  /** Returns undefined if the pod fits on the node. */
   filter?(pod: PodInfo, node: NodeInfo, state: S): Rejection | undefined;
-  /** Once per pod, with the nodes that fit; undefined: the plugin does not score this pod. */
+  /** Runs once per scheduling cycle with the feasible nodes. Returning undefined skips this plugin's scoring. */
   preScore?(pod: PodInfo, nodes: readonly NodeInfo[], snapshot: Snapshot): T | undefined;
   score?(pod: PodInfo, node: NodeInfo, state: T): number;
-  /** Brings the scores into 0..MAX_NODE_SCORE, in place. */
+  /** Scales the scores to 0..MAX_NODE_SCORE, in place. */
   normalizeScores?(scores: number[], nodes: readonly NodeInfo[], state: T): void;
 }
 

@@ -23,9 +23,9 @@ export interface HostPort {
   readonly hostPort: number;
 }
 
-/** A term of pod affinity or anti-affinity, compiled. */
+/** A compiled pod affinity or anti-affinity term. */
 export interface AffinityTerm {
-  /** The same for terms that say the same, topology key left aside. */
+  /** Equal for terms that select the same pods, regardless of their topology key. */
   readonly key: string;
   readonly topologyKey: string;
   readonly namespaces: ReadonlySet<string>;
@@ -37,7 +37,7 @@ interface WeightedAffinityTerm extends AffinityTerm {
   readonly weight: number;
 }
 
-/** A pod with what scheduling asks of it again and again, computed once. Never changed. */
+/** An immutable pod with its scheduling data precomputed. */
 export interface PodInfo {
   readonly pod: Stored<Pod>;
   readonly uid: string;
@@ -47,7 +47,7 @@ export interface PodInfo {
   readonly priority: number;
   readonly terminating: boolean;
   readonly requests: Resources;
-  /** Requests for scoring, where containers that ask for nothing count with defaults. */
+  /** Requests for scoring, with defaults for containers that request no CPU or memory. */
   readonly nonZeroRequests: Resources;
   readonly hostPorts: readonly HostPort[];
   readonly claims: readonly ClaimReference[];
@@ -57,12 +57,12 @@ export interface PodInfo {
   readonly preferredAntiAffinity: readonly WeightedAffinityTerm[];
 }
 
-/** `namespace/name`. */
+/** The pod's key, `namespace/name`. */
 export function podKey(pod: Stored<Pod>): string {
   return `${namespaceOf(pod)}/${pod.metadata.name}`;
 }
 
-/** The pod's uid; its name where there is none. */
+/** The pod's UID, or its key if it has none. */
 export function podUid(pod: Stored<Pod>): string {
   return pod.metadata.uid ?? podKey(pod);
 }
@@ -145,7 +145,7 @@ export function newPodInfo(pod: Stored<Pod>): PodInfo {
   };
 }
 
-/** Whether `pod` is one that `term` speaks of. */
+/** Whether `pod` matches the term's namespaces and label selector. */
 export function termMatches(
   term: AffinityTerm,
   pod: PodInfo,

@@ -5,17 +5,17 @@ import type { NodeInfo } from './node-info.ts';
 import type { PodInfo } from './pod-info.ts';
 import { unresolvable, type Rejection, type Snapshot } from './plugin.ts';
 
-/** A PodDisruptionBudget as preemption needs it. */
+/** The parts of a PodDisruptionBudget that preemption needs. */
 export interface DisruptionBudget {
   readonly namespace: string;
   readonly disruptionsAllowed: number;
   matches(pod: PodInfo): boolean;
 }
 
-/** A node on which the pod has room once these are gone. */
+/** A node on which the pod fits once the victims are evicted. */
 export interface Candidate {
   readonly node: NodeInfo;
-  /** The most important first. */
+  /** The pods to evict, highest priority first. */
   readonly victims: readonly PodInfo[];
   readonly budgetViolations: number;
 }
@@ -23,7 +23,7 @@ export interface Candidate {
 interface NoPreemption {
   readonly kind: 'none';
   readonly message: string;
-  /** An earlier nomination of the pod has become pointless. */
+  /** Whether the pod's nominatedNodeName should be cleared. */
   readonly clearsNomination: boolean;
 }
 
@@ -36,8 +36,8 @@ function none(message: string, clearsNomination = false): NoPreemption {
 }
 
 /**
- * Looks for nodes where evicting less important pods makes room for `pod` (upstream's DefaultPreemption). Nothing is changed;
- * the caller evicts.
+ * Finds nodes on which evicting lower-priority pods makes room for `pod` (upstream's DefaultPreemption). This is a dry run; the
+ * caller evicts the victims.
  */
 export function findCandidates(
   framework: Framework,
@@ -70,13 +70,13 @@ export function findCandidates(
   return none(fitErrorMessage({ numAllNodes, rejections, absentReason, plugins: new Set() }), true);
 }
 
-/** The node where the least is evicted. */
+/** Finds the preemption candidates and picks the least disruptive one. */
 export function preempt(...question: Parameters<typeof findCandidates>): PreemptionResult {
   const found = findCandidates(...question);
   return found.kind === 'none' ? found : chooseCandidate(found.candidates);
 }
 
-/** The candidate that costs the least. */
+/** Picks the least disruptive candidate, as ranked by `costsLess`. */
 export function chooseCandidate(candidates: readonly Candidate[]): PreemptionResult {
   const best = candidates.reduce<Candidate | undefined>(
     (least, each) => (least === undefined || costsLess(each, least) ? each : least),
@@ -86,7 +86,7 @@ export function chooseCandidate(candidates: readonly Candidate[]): PreemptionRes
   return { kind: 'nominated', nodeName: best.node.name, victims: best.victims };
 }
 
-/** Victims of an earlier round are still on their way out, so evicting more would be too much. */
+/** Whether lower-priority pods are still terminating on the nominated node, in which case the pod must not preempt again. */
 function waitsForVictims(pod: PodInfo, diagnosis: Diagnosis, snapshot: Snapshot): boolean {
   const nominated = pod.pod.status?.nominatedNodeName;
   if (nominated === undefined || nominated === '') return false;
@@ -99,7 +99,7 @@ function startTimeMs({ pod }: PodInfo): number {
   return Date.parse(pod.status?.startTime ?? pod.metadata.creationTimestamp ?? '') || 0;
 }
 
-/** The more important pod first, and among equals the one that has run longer. */
+/** Orders pods by descending priority, then by earliest start time. */
 function byImportance(a: PodInfo, b: PodInfo): number {
   return b.priority - a.priority || startTimeMs(a) - startTimeMs(b);
 }
@@ -119,7 +119,7 @@ function selectVictims(
   try {
     const rejected = framework.filterWithNominated(pod, node, filters);
     if (rejected !== undefined) return rejected.rejection;
-    // Spare as many as possible: first those whose budget would be broken, then the most important.
+    // Reprieve as many victims as possible: first those that would violate a PodDisruptionBudget, then the rest by priority.
     const violating = findViolating(lower, budgets);
     for (const each of [...violating, ...lower.filter((other) => !violating.includes(other))]) {
       change(each, 1);
@@ -138,7 +138,7 @@ function selectVictims(
   }
 }
 
-/** The pods whose eviction breaks a budget, when all of them go in this order. */
+/** The pods whose eviction would violate a PodDisruptionBudget if all pods were evicted in this order. */
 function findViolating(pods: readonly PodInfo[], budgets: readonly DisruptionBudget[]): readonly PodInfo[] {
   const left = budgets.map(({ disruptionsAllowed }) => disruptionsAllowed);
   return pods.filter((pod) => {
@@ -152,10 +152,13 @@ function findViolating(pods: readonly PodInfo[], budgets: readonly DisruptionBud
   });
 }
 
-/** Fewer broken budgets, a less important first victim, a smaller sum of priorities, fewer victims, a younger first victim. */
+/**
+ * Ranks candidates by fewest budget violations, lowest top victim priority, lowest priority sum, fewest victims, and latest start
+ * of the top-priority victims.
+ */
 function costsLess(a: Candidate, b: Candidate): boolean {
   const first = (each: Candidate): number => each.victims[0]?.priority ?? 0;
-  // Priorities may be negative, so they are lifted above 0 before they are summed.
+  // Priorities may be negative, so offset them by 2^31 before summing.
   const sum = ({ victims }: Candidate): number =>
     victims.reduce((total, { priority }) => total + priority + 2 ** 31, 0);
   const started = ({ victims: [top, ...rest] }: Candidate): number =>

@@ -21,7 +21,7 @@ export interface Resources {
 
 export type MutableResources = { -readonly [K in keyof Resources]: Resources[K] } & { scalars: Map<string, number> };
 
-/** What a container that asks for nothing is taken to need when nodes are scored, so that such pods spread too. */
+/** Default requests for scoring containers that specify none, so that such pods are spread too. */
 export const DEFAULT_MILLI_CPU_REQUEST = 100;
 export const DEFAULT_MEMORY_REQUEST_BYTES = 200 * 1024 * 1024;
 
@@ -54,7 +54,7 @@ function setResource(resources: MutableResources, name: string, quantity: Quanti
   }
 }
 
-/** The amount of one resource by its name in the API. */
+/** The amount of a resource, looked up by its API name. */
 export function amountOf(resources: Resources, name: string): number {
   switch (name) {
     case 'cpu':
@@ -78,7 +78,7 @@ export function addResources(total: MutableResources, delta: Resources, sign: 1 
   for (const [name, amount] of delta.scalars) total.scalars.set(name, (total.scalars.get(name) ?? 0) + sign * amount);
 }
 
-/** What a pod needs of its node. With `defaults`, containers without a cpu or memory request count with those. */
+/** A pod's effective resource requests. `defaults` applies to containers without a CPU or memory request. */
 export function podRequests(
   spec: PodSpec | undefined,
   options: { readonly defaults?: { readonly milliCpu: number; readonly memory: number } } = {},

@@ -2,16 +2,16 @@ import { isStatusError, labelSelectorFrom, selectorFromSet, type LabelSelector, 
 
 export type { Labels };
 
-/** A label selector made ready to be asked often. */
+/** A label selector compiled for repeated matching. */
 export interface LabelMatcher {
-  /** The same for selectors that say the same; fit as a key. */
+  /** A cache key that is equal for identical selectors. */
   readonly key: string;
   matches(labels: Labels | undefined): boolean;
 }
 
 const nothing: LabelMatcher = { key: '!', matches: () => false };
 
-/** Compiles metav1.LabelSelector; undefined, or one that the API would not admit, selects nothing, an empty one everything. */
+/** Compiles a metav1.LabelSelector. An undefined or invalid selector matches nothing; an empty one matches everything. */
 export function compileLabelSelector(selector: LabelSelector | undefined): LabelMatcher {
   if (selector === undefined) return nothing;
   try {
@@ -23,13 +23,13 @@ export function compileLabelSelector(selector: LabelSelector | undefined): Label
   }
 }
 
-/** Compiles a map of labels that must all be there, such as a Service's selector. */
+/** Compiles an equality-based selector, such as a Service's. */
 export function compileLabelSet(labels: Labels): LabelMatcher {
   const compiled = selectorFromSet(labels);
   return { key: compiled.toString(), matches: (others) => compiled.matches(others) };
 }
 
-/** All of them must match. */
+/** Combines matchers with a logical AND. */
 export function matchAll(matchers: readonly LabelMatcher[]): LabelMatcher {
   const [only] = matchers;
   if (matchers.length === 1 && only !== undefined) return only;

@@ -22,7 +22,7 @@ export interface PluginOptions {
   readonly nodeResourcesFit?: NodeResourcesFitOptions;
   readonly podTopologySpread?: PodTopologySpreadOptions;
   readonly interPodAffinity?: InterPodAffinityOptions;
-  /** Resources whose use is to be balanced. */
+  /** The resources that NodeResourcesBalancedAllocation balances. */
   readonly balancedResources?: readonly string[];
 }
 
@@ -48,7 +48,7 @@ export function defaultPlugins(options: PluginOptions = {}): readonly Plugin[] {
   ];
 }
 
-/** How much each plugin's score counts by default. */
+/** The default weight of each score plugin. */
 export const defaultScoreWeights: Readonly<Record<string, number>> = {
   TaintToleration: 3,
   NodeAffinity: 2,

@@ -2,14 +2,14 @@ import { initAndRegularContainers } from '@naru/api';
 import { MAX_NODE_SCORE, type Plugin } from '../framework/plugin.ts';
 
 const MIB = 1024 * 1024;
-/** Images up to this size are fetched too fast to matter. */
+/** A total image size up to this threshold scores 0, because such images pull quickly. */
 const MIN_THRESHOLD_BYTES = 23 * MIB;
-/** What one container's image may count for at most. */
+/** The image size per container at which the score reaches its maximum. */
 const MAX_CONTAINER_THRESHOLD_BYTES = 1000 * MIB;
 
 interface WantedImages {
   readonly containers: number;
-  /** By normalized name: the share of all nodes that have the image. */
+  /** The fraction of nodes that have each image, by normalized image name. */
   readonly spread: ReadonlyMap<string, number>;
   readonly images: readonly string[];
 }
@@ -19,7 +19,7 @@ function normalizeImageName(name: string): string {
   return name.lastIndexOf(':') <= name.lastIndexOf('/') ? `${name}:latest` : name;
 }
 
-/** Prefers nodes that have the pod's images; an image that few nodes have counts less, so as not to heat those up. */
+/** Prefers nodes that already have the pod's images. Images on few nodes count less, to avoid concentrating pods there. */
 export const imageLocality: Plugin<undefined, WantedImages> = {
   name: 'ImageLocality',
   events: [],

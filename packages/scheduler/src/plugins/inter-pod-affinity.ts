@@ -18,15 +18,15 @@ const reasonAntiAffinity = "node(s) didn't match pod anti-affinity rules";
 const reasonExistingAntiAffinity = "node(s) didn't satisfy existing pods anti-affinity rules";
 
 export interface InterPodAffinityOptions {
-  /** How much a required affinity term of a pod on a node draws the pods that it speaks of. */
+  /** The score weight of an existing pod's required affinity term that matches the incoming pod. */
   readonly hardPodAffinityWeight: number;
-  /** Pods without preferences of their own are not drawn by those of others. */
+  /** Whether to ignore existing pods' terms when scoring a pod that has no preferred terms of its own. */
   readonly ignorePreferredTermsOfExistingPods: boolean;
 }
 
 const defaultOptions: InterPodAffinityOptions = { hardPodAffinityWeight: 1, ignorePreferredTermsOfExistingPods: false };
 
-/** Numbers by topology key and value. */
+/** Counts or scores per topology key and domain. */
 class TopologyCounts {
   readonly #byKey = new Map<string, Map<string, number>>();
 
@@ -50,13 +50,13 @@ class TopologyCounts {
     return value === undefined ? 0 : (this.#byKey.get(topologyKey)?.get(value) ?? 0);
   }
 
-  /** Admits the domains with a count. */
+  /** A DomainLimit that admits only the domains with a nonzero count. */
   limit(topologyKey: string): DomainLimit {
     const values = this.#byKey.get(topologyKey);
     return { topologyKey, admits: (domain) => values?.has(domain) ?? false };
   }
 
-  /** Of all keys that the node has. */
+  /** Sums the counts of the node's domains over all topology keys. */
   sum(node: NodeInfo): number {
     let sum = 0;
     for (const [key, values] of this.#byKey) sum += values.get(node.labels[key] ?? '') ?? 0;
@@ -71,12 +71,12 @@ class TopologyCounts {
 }
 
 interface FilterState {
-  /** Pods that match all of the pod's affinity terms, by each term's topology. */
+  /** Existing pods that match all of the incoming pod's required affinity terms, per domain. */
   readonly affinity: TopologyCounts;
   readonly antiAffinity: TopologyCounts;
-  /** Pods that refuse to be with this one. */
+  /** Existing pods whose required anti-affinity matches the incoming pod, per domain. */
   readonly existingAntiAffinity: TopologyCounts;
-  /** The pod is one of those that its own affinity terms ask for. */
+  /** Whether the incoming pod matches all of its own required affinity terms. */
   readonly matchesSelf: boolean;
   readonly namespaceLabels: (namespace: string) => Labels | undefined;
 }
@@ -132,7 +132,7 @@ function filterState(pod: PodInfo, snapshot: Snapshot): FilterState {
   };
 }
 
-/** The first of pods that want to be together has nobody to join, and may go anywhere. */
+/** Whether the pod is the first of a group with affinity to itself. No pod matches yet, so it may go to any domain. */
 function isFirst({ affinity, matchesSelf }: FilterState): boolean {
   return affinity.size === 0 && matchesSelf;
 }
@@ -163,7 +163,7 @@ function scoreState(pod: PodInfo, snapshot: Snapshot, options: InterPodAffinityO
 }
 
 function mentions(terms: readonly AffinityTerm[], other: PodInfo): boolean {
-  // Namespaces that are chosen by label are taken to match: a hint may be wrong on this side only.
+  // Assume that a namespaceSelector matches: a queueing hint may have false positives but no false negatives.
   return terms.some(
     (term) =>
       (term.namespaceSelector !== undefined || term.namespaces.has(other.namespace)) &&
@@ -192,7 +192,7 @@ const mayBecomeSchedulable: QueueingHint = (pod, event) => {
   }
 };
 
-/** Affinity and anti-affinity to other pods, required and preferred, in both directions. */
+/** Filters and scores nodes by inter-pod affinity and anti-affinity, of both the incoming pod and the existing pods. */
 export function interPodAffinity(options = defaultOptions): Plugin<FilterState, TopologyCounts> {
   return {
     name: 'InterPodAffinity',

@@ -11,12 +11,12 @@ import type { PodInfo } from '../framework/pod-info.ts';
 
 const reason = "node(s) didn't match Pod's node affinity/selector";
 
-/** Whether the node has what the pod's nodeSelector and required node affinity ask for. */
+/** Whether the node satisfies the pod's nodeSelector and required node affinity. */
 export function matchesNodeAffinity(pod: PodInfo, node: Stored<Node>): boolean {
   return specMatchesNode(pod.pod.spec, node);
 }
 
-/** The nodes that the terms name by metadata.name; undefined when a term names none, so that any node may match. */
+/** The nodes that the required terms select by metadata.name; undefined if any term is not restricted by name. */
 function namedNodes(pod: PodInfo): ReadonlySet<string> | undefined {
   const required = pod.pod.spec?.affinity?.nodeAffinity?.requiredDuringSchedulingIgnoredDuringExecution;
   if (required === undefined || required.nodeSelectorTerms.length === 0) return undefined;
@@ -44,7 +44,9 @@ type PreferredTerms = NonNullable<NodeAffinity['preferredDuringSchedulingIgnored
 
 const reasonEnforced = "node(s) didn't match scheduler-enforced node affinity";
 
-/** nodeSelector and node affinity; preferred terms as a score. `added`: holds for every pod of the profile, beside its own. */
+/**
+ * Filters by nodeSelector and required node affinity, and scores by preferred terms. `added` applies to every pod of the profile.
+ */
 export function nodeAffinity(added: NodeAffinity = {}): Plugin<undefined, PreferredTerms> {
   const enforces = added.requiredDuringSchedulingIgnoredDuringExecution !== undefined;
   const enforced = { affinity: { nodeAffinity: added } };

@@ -1,6 +1,6 @@
 import { unresolvable, type Plugin } from '../framework/plugin.ts';
 
-/** Holds a pod that names its node to that node. */
+/** Restricts a pod with spec.nodeName to that node. */
 export const nodeName: Plugin = {
   name: 'NodeName',
   events: [

@@ -1,6 +1,6 @@
 import { unschedulable, type Plugin } from '../framework/plugin.ts';
 
-/** Keeps pods off nodes where another pod has one of their host ports. */
+/** Rejects nodes on which one of the pod's host ports is already in use. */
 export const nodePorts: Plugin = {
   name: 'NodePorts',
   events: [

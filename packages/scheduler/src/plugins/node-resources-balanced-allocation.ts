@@ -1,7 +1,7 @@
 import { MAX_NODE_SCORE, type Plugin } from '../framework/plugin.ts';
 import { amountOf } from '../framework/resources.ts';
 
-/** Prefers nodes whose resources would be used to like degrees with the pod on them. */
+/** Prefers nodes whose resources would be most evenly utilized after adding the pod. */
 export function nodeResourcesBalancedAllocation(names: readonly string[] = ['cpu', 'memory']): Plugin<undefined, true> {
   return {
     name: 'NodeResourcesBalancedAllocation',

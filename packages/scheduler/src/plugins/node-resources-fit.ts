@@ -8,7 +8,7 @@ interface ResourceWeight {
   readonly weight: number;
 }
 
-/** A point of a line: how good it is (0 to 10) that so much (0 to 100 percent) of a resource is used. */
+/** A point of the scoring function, which maps utilization (0 to 100 percent) to a score (0 to 10). */
 export interface UtilizationShapePoint {
   readonly utilization: number;
   readonly score: number;
@@ -17,9 +17,9 @@ export interface UtilizationShapePoint {
 export interface NodeResourcesFitOptions {
   readonly strategy: 'LeastAllocated' | 'MostAllocated' | 'RequestedToCapacityRatio';
   readonly resources: readonly ResourceWeight[];
-  /** Of RequestedToCapacityRatio. */
+  /** The scoring function of the RequestedToCapacityRatio strategy. */
   readonly shape?: readonly UtilizationShapePoint[];
-  /** Extended resources that somebody else sees to, by name or by what is before their slash. */
+  /** Extended resources that the filter skips, by name or by group (the prefix before the slash). */
   readonly ignoredResources?: readonly string[];
   readonly ignoredResourceGroups?: readonly string[];
 }
@@ -34,7 +34,7 @@ export const defaultFitOptions: NodeResourcesFitOptions = {
 
 interface Shortage {
   readonly reason: string;
-  /** Even the empty node would be too small. */
+  /** Whether the request exceeds the node's allocatable, so that preemption cannot help. */
   readonly isUnresolvable: boolean;
 }
 
@@ -56,7 +56,7 @@ function findShortages(requests: Resources, node: NodeInfo, isIgnored: (name: st
   return shortages;
 }
 
-/** Whether the node, taken as empty, has room for the pod, and has more of something than before. */
+/** Requeues a pod when a node is added or its allocatable grows, provided that the pod would fit on the empty node. */
 const growsEnough: QueueingHint = (pod, event) => {
   if (event.kind === 'NodeAdd') return fitsEmpty(pod, resourcesOf(event.node.status?.allocatable));
   if (event.kind !== 'NodeUpdate') return false;
@@ -71,10 +71,10 @@ function fitsEmpty({ requests }: PodInfo, allocatable: Resources): boolean {
   return allocatable.pods >= 1 && names.every((name) => amountOf(requests, name) <= amountOf(allocatable, name));
 }
 
-/** Shape points score up to 10. */
+/** Scales shape scores from 0..10 to 0..MAX_NODE_SCORE. */
 const SHAPE_SCORE_FACTOR = MAX_NODE_SCORE / 10;
 
-/** Where the line through the points is at `utilization`; level before the first and after the last. */
+/** Interpolates the shape linearly at `utilization`. The score is constant before the first point and after the last. */
 function scoreOnLine(shape: readonly UtilizationShapePoint[], utilization: number): number {
   const next = shape.findIndex((point) => utilization <= point.utilization);
   const point = shape.at(next);
@@ -86,7 +86,7 @@ function scoreOnLine(shape: readonly UtilizationShapePoint[], utilization: numbe
   return before.score * SHAPE_SCORE_FACTOR + Math.trunc(rise * share);
 }
 
-/** Share of the resource that is used with the pod on the node, as a score. */
+/** Scores one resource by the configured strategy. `used` includes the incoming pod's request. */
 function scoreOf({ strategy, shape = [] }: NodeResourcesFitOptions, used: number, total: number): number {
   if (strategy === 'RequestedToCapacityRatio')
     return scoreOnLine(shape, used > total ? 100 : Math.trunc((used * 100) / total));
@@ -94,7 +94,7 @@ function scoreOf({ strategy, shape = [] }: NodeResourcesFitOptions, used: number
   return Math.trunc((Math.min(used, total) * MAX_NODE_SCORE) / total);
 }
 
-/** Keeps pods off nodes without room for their requests; prefers emptier nodes, or fuller ones. */
+/** Rejects nodes without room for the pod's requests, and scores the others by utilization. */
 export function nodeResourcesFit(options: NodeResourcesFitOptions = defaultFitOptions): Plugin<undefined, true> {
   const { ignoredResources = [], ignoredResourceGroups = [] } = options;
   const isShaped = options.strategy === 'RequestedToCapacityRatio';
@@ -129,7 +129,7 @@ export function nodeResourcesFit(options: NodeResourcesFitOptions = defaultFitOp
         if (!byDefault && wanted === 0) continue;
         const used = amountOf(byDefault ? node.nonZeroRequested : node.requested, name) + wanted;
         const score = scoreOf(options, used, total);
-        // As upstream: with this strategy, resources that score nothing do not weigh either.
+        // As upstream, RequestedToCapacityRatio leaves resources that score 0 out of the weighted average.
         if (isShaped && score === 0) continue;
         sum += score * weight;
         weights += weight;

@@ -3,7 +3,7 @@ import { unresolvable, type Plugin } from '../framework/plugin.ts';
 
 const taintOfCordon = { key: wellKnownTaints.unschedulable, effect: 'NoSchedule' };
 
-/** Keeps pods off cordoned nodes, unless they tolerate that. */
+/** Rejects cordoned nodes, unless the pod tolerates the unschedulable taint. */
 export const nodeUnschedulable: Plugin = {
   name: 'NodeUnschedulable',
   events: [

@@ -5,12 +5,12 @@ import type { PodInfo } from '../framework/pod-info.ts';
 const reason = 'node(s) exceed max volume count';
 
 interface CsiVolumes {
-  /** Drivers of the pod's volumes, by each volume's handle. */
+  /** The CSI driver of each of the pod's volumes, keyed by a unique volume ID. */
   readonly ofPod: ReadonlyMap<string, string>;
   readonly volumes: VolumeSnapshot;
 }
 
-/** The CSI volumes of a pod: driver by handle. One that is yet to be made counts as the claim's. */
+/** Maps each CSI volume of a pod to its driver. A volume that is not provisioned yet is identified by its claim. */
 function csiVolumesOf({ namespace, claims }: PodInfo, volumes: VolumeSnapshot): ReadonlyMap<string, string> {
   const found = new Map<string, string>();
   for (const { claimName } of claims) {
@@ -26,7 +26,7 @@ function csiVolumesOf({ namespace, claims }: PodInfo, volumes: VolumeSnapshot): 
   return found;
 }
 
-/** How many volumes of each CSI driver a node can have at once, as its CSINode says. */
+/** Enforces each CSI driver's volume limit per node, as reported in the CSINode. */
 export const nodeVolumeLimits: Plugin<CsiVolumes> = {
   name: 'NodeVolumeLimits',
   events: [{ kind: 'CSINodeChange' }, { kind: 'AssignedPodDelete' }, { kind: 'PersistentVolumeClaimChange' }],

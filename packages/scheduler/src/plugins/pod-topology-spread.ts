@@ -24,22 +24,22 @@ interface Constraint {
   readonly topologyKey: string;
   readonly selector: LabelMatcher;
   readonly minDomains: number;
-  /** Only nodes that the pod's nodeSelector and node affinity choose count; false when it chooses none. */
+  /** Whether only nodes that match the pod's nodeSelector and node affinity count. False if the pod has neither. */
   readonly honorsAffinity: boolean;
   readonly honorsTaints: boolean;
 }
 
-/** Matching pods by value of a topology key, and the fewest in any domain. */
+/** The number of matching pods in each domain of a topology key, and the minimum over all domains. */
 class DomainCounts {
-  /** Of domains. */
+  /** The number of domains. */
   readonly size: number;
   readonly #counts: ReadonlyMap<string, number>;
   readonly #changes = new Map<string, number>();
-  /** How many domains have so many pods. */
+  /** Histogram from pod count to number of domains, used to maintain the minimum. */
   readonly #domainsByCount = new Map<number, number>();
   #min = Infinity;
 
-  /** `counts` may leave out domains without pods. */
+  /** `size` is the total number of domains; `counts` may omit those without pods. */
   constructor(counts: ReadonlyMap<string, number>, size = counts.size) {
     this.size = size;
     this.#counts = counts;
@@ -67,7 +67,7 @@ class DomainCounts {
     const left = (this.#domainsByCount.get(before) ?? 0) - 1;
     this.#domainsByCount.set(before, left);
     this.#domainsByCount.set(before + by, (this.#domainsByCount.get(before + by) ?? 0) + 1);
-    // Counts change by one: the next smallest can only be where this domain is now.
+    // Counts change by one, so a new minimum can only be this domain's new count.
     if (before + by < this.#min || (before === this.#min && left === 0)) this.#min = before + by;
   }
 }
@@ -75,13 +75,13 @@ class DomainCounts {
 interface HardConstraint extends Constraint {
   readonly domains: DomainCounts;
   readonly matchesSelf: boolean;
-  /** Whether a pod on this node counts. */
+  /** Whether pods on this node count toward the constraint. */
   counts(node: NodeInfo): boolean;
   readonly query: PodQuery;
 }
 
 interface SoftConstraint extends Constraint {
-  /** Only the domains of nodes that fit; per node for the hostname. */
+  /** Matching pods in each domain of the feasible nodes. The hostname key uses `countByNode` instead. */
   readonly countByDomain: ReadonlyMap<string, number>;
   readonly countByNode: ReadonlyMap<string, number>;
   readonly weight: number;
@@ -92,7 +92,7 @@ interface ScoreState {
   readonly ignoredNodes: ReadonlySet<string>;
 }
 
-/** A constraint that holds for pods of Services, ReplicaSets and so on that have none of their own. */
+/** A default constraint for pods that have none of their own and belong to a Service or workload. */
 export interface DefaultConstraint {
   readonly maxSkew: number;
   readonly topologyKey: string;
@@ -100,7 +100,7 @@ export interface DefaultConstraint {
 }
 
 export interface PodTopologySpreadOptions {
-  /** `System`: upstream's own defaults; nodes without a zone still count. */
+  /** `System` uses upstream's built-in constraints, and also scores nodes that lack the zone label. */
   readonly defaultingType: 'System' | 'List';
   readonly defaultConstraints: readonly DefaultConstraint[];
 }
@@ -151,7 +151,7 @@ function constraintsOf(
   }));
 }
 
-/** Whether the pod has a nodeSelector or required node affinity at all. */
+/** Whether the pod has a nodeSelector or required node affinity. */
 function choosesNodes({ pod: { spec } }: PodInfo): boolean {
   const required = spec?.affinity?.nodeAffinity?.requiredDuringSchedulingIgnoredDuringExecution;
   return required !== undefined || Object.keys(spec?.nodeSelector ?? {}).length > 0;
@@ -162,13 +162,13 @@ function hasAllKeys(node: NodeInfo, constraints: readonly Constraint[]): boolean
   return true;
 }
 
-/** Whether the node's pods count for the constraint. */
+/** Whether the node is eligible under the constraint's nodeAffinityPolicy and nodeTaintsPolicy. */
 function nodeCounts(constraint: Constraint, pod: PodInfo, node: NodeInfo): boolean {
   if (constraint.honorsAffinity && (node.node === undefined || !matchesNodeAffinity(pod, node.node))) return false;
   return !constraint.honorsTaints || findUntoleratedTaint(node.taints, pod.pod.spec?.tolerations) === undefined;
 }
 
-/** Matching pods of the pod's own namespace; pods on their way out do not count. */
+/** The query for matching pods in the pod's own namespace, excluding terminating pods. */
 function queryOf(selector: LabelMatcher, { namespace }: PodInfo): PodQuery {
   return {
     key: `spread|${namespace}|${selector.key}`,
@@ -177,7 +177,7 @@ function queryOf(selector: LabelMatcher, { namespace }: PodInfo): PodQuery {
   };
 }
 
-/** Mostly every node of a domain counts, and the snapshot has the domains' sums already. */
+/** Whether every node is eligible for the constraint. In this common case, the snapshot's per-domain counts can be reused. */
 function everyNodeCounts(constraint: Constraint, requiredKeys: readonly Constraint[], snapshot: Snapshot): boolean {
   return (
     !constraint.honorsAffinity &&
@@ -289,7 +289,7 @@ const mayBecomeSchedulable: QueueingHint = (pod, event) => {
   }
 };
 
-/** The fewer matching pods a node's domains have, the higher its score. */
+/** Normalizes scores so that nodes whose domains have fewer matching pods score higher. */
 function invertScores(scores: number[], nodes: readonly NodeInfo[], { ignoredNodes }: ScoreState): void {
   let min = Infinity;
   let max = -Infinity;

@@ -11,7 +11,7 @@ const nowTolerated: QueueingHint = (pod, event) => {
   );
 };
 
-/** Keeps pods off nodes with taints that they do not tolerate; PreferNoSchedule as a score. */
+/** Rejects nodes with untolerated taints, and scores nodes lower for untolerated PreferNoSchedule taints. */
 export const taintToleration: Plugin<undefined, readonly Toleration[]> = {
   name: 'TaintToleration',
   events: [
@@ -27,7 +27,7 @@ export const taintToleration: Plugin<undefined, readonly Toleration[]> = {
   filter(pod, node) {
     if (node.taints.length === 0) return undefined;
     const taint = findUntoleratedTaint(node.taints, pod.pod.spec?.tolerations);
-    // Which taint is not told, so that nodes count as one reason whatever theirs are.
+    // The reason omits the taint, so that all such nodes are counted together in the failure message.
     return taint === undefined ? undefined : unresolvable('node(s) had untolerated taint(s)');
   },
   preScore(pod) {

@@ -26,20 +26,20 @@ const reasons = {
   gone: 'node(s) unavailable due to one or more pvc(s) bound to non-existent pv(s)',
 } as const;
 
-/** A pod's claims: those that have a volume, and those whose volume depends on the pod's node. */
+/** A pod's claims, split into bound ones and unbound WaitForFirstConsumer ones. */
 interface PodClaims {
   readonly bound: readonly PersistentVolumeClaim[];
   readonly toBind: readonly PersistentVolumeClaim[];
   readonly volumes: VolumeSnapshot;
 }
 
-/** What is to be done for a pod to have its volumes on a node. */
+/** The static bindings and the dynamic provisioning that a pod needs on a given node. */
 interface PodVolumes {
   readonly bindings: readonly { readonly claim: PersistentVolumeClaim; readonly volume: PersistentVolume }[];
   readonly provisions: readonly PersistentVolumeClaim[];
 }
 
-/** Why the pod cannot be placed at all yet, in upstream's words; or its claims. */
+/** Classifies the pod's claims, or returns upstream's message if a claim makes the pod unschedulable on every node. */
 function claimsOf(pod: PodInfo, volumes: VolumeSnapshot): PodClaims | string {
   const bound: PersistentVolumeClaim[] = [];
   const toBind: PersistentVolumeClaim[] = [];
@@ -67,7 +67,7 @@ function claimsOf(pod: PodInfo, volumes: VolumeSnapshot): PodClaims | string {
 const classOf = (claim: PersistentVolumeClaim, volumes: VolumeSnapshot): Stored<StorageClass> | undefined =>
   volumes.storageClass(storageClassNameOf(claim) ?? '');
 
-/** How the pod gets its volumes on this node, or why it cannot. */
+/** Plans the pod's volume bindings on this node, or returns the reasons why the node does not fit. */
 function findPodVolumes({ bound, toBind, volumes }: PodClaims, node: Stored<Node>): PodVolumes | readonly string[] {
   for (const claim of bound) {
     const volume = volumes.volume(claim.spec?.volumeName ?? '');
@@ -77,7 +77,7 @@ function findPodVolumes({ bound, toBind, volumes }: PodClaims, node: Stored<Node
   const bindings: { claim: PersistentVolumeClaim; volume: PersistentVolume }[] = [];
   const provisions: PersistentVolumeClaim[] = [];
   const taken = new Set<PersistentVolume>();
-  // The smallest first, so that it does not take what a larger one needs.
+  // Match the smallest claim first, as upstream does.
   for (const claim of toBind.toSorted((a, b) => requestOf(a).compare(requestOf(b)))) {
     const selected = claim.metadata.annotations?.[volumeAnnotations.selectedNode];
     if (selected !== undefined && selected !== node.metadata.name) return [reasons.noVolume];
@@ -97,7 +97,7 @@ function findPodVolumes({ bound, toBind, volumes }: PodClaims, node: Stored<Node
 
 const requestOf = ({ spec }: PersistentVolumeClaim) => storageOf(spec?.resources?.requests);
 
-/** Why no volume can be made for the claim that this node reaches. */
+/** The reason why the claim cannot be provisioned for this node; undefined if it can. */
 function provisionProblem(
   claim: PersistentVolumeClaim,
   node: Stored<Node>,
@@ -114,7 +114,7 @@ function provisionProblem(
   return hasCapacity(claim, storageClass, node, volumes) ? undefined : reasons.noSpace;
 }
 
-/** Only CSI drivers that say how much room there is are asked. */
+/** Whether the node has enough storage capacity for the claim. True if the CSI driver does not publish capacity. */
 function hasCapacity(
   claim: PersistentVolumeClaim,
   { metadata, provisioner }: Stored<StorageClass>,
@@ -133,7 +133,7 @@ function hasCapacity(
     );
 }
 
-/** The same for a pod that was placed; undefined: all its volumes are there. */
+/** Plans the pod's volume bindings on its chosen node; undefined if there is nothing to bind or no plan is possible. */
 export function podVolumesAt(pod: PodInfo, node: Stored<Node>, volumes: VolumeSnapshot): PodVolumes | undefined {
   if (pod.claims.length === 0) return undefined;
   const claims = claimsOf(pod, volumes);
@@ -147,7 +147,7 @@ const usesClaim: QueueingHint = ({ namespace, claims }, event) =>
   event.claim.metadata.namespace === namespace &&
   claims.some(({ claimName }) => claimName === event.claim.metadata.name);
 
-/** Claims: that they are bound to volumes that the node reaches, or can be. */
+/** Requires each of the pod's claims to be bound, or bindable, to a volume that the node can access. */
 export const volumeBinding: Plugin<PodClaims> = {
   name: VOLUME_BINDING,
   events: [

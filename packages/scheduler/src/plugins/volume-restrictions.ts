@@ -6,18 +6,18 @@ const diskReason = 'node(s) had no available disk';
 const claimReason = 'node has pod using PersistentVolumeClaim with the same name and ReadWriteOncePod access mode';
 
 interface Restrictions {
-  /** Names of claims that one pod alone may use. */
+  /** The names of the pod's ReadWriteOncePod claims. */
   readonly exclusive: ReadonlySet<string>;
-  /** Disks that a pod names itself, by which others may be kept out. */
+  /** The pod's inline disk volumes, which may conflict with those of other pods. */
   readonly disks: readonly Volume[];
-  /** How many other pods use those claims. */
+  /** How many other pods use the ReadWriteOncePod claims. */
   users: number;
 }
 
 const usersIn = (pod: PodInfo, exclusive: ReadonlySet<string>): number =>
   pod.claims.filter(({ claimName }) => exclusive.has(claimName)).length;
 
-/** Whether two pods may not have these on one node: the same disk, unless both only read. */
+/** Whether two volumes cannot share a node: they are the same disk and not both read-only. EBS volumes conflict even then. */
 function conflicts(a: Volume, b: Volume): boolean {
   if (a.gcePersistentDisk !== undefined && b.gcePersistentDisk !== undefined)
     return (
@@ -43,7 +43,7 @@ function conflicts(a: Volume, b: Volume): boolean {
 const isDisk = ({ gcePersistentDisk, awsElasticBlockStore, iscsi, rbd }: Volume): boolean =>
   [gcePersistentDisk, awsElasticBlockStore, iscsi, rbd].some((each) => each !== undefined);
 
-/** Volumes that pods cannot share. */
+/** Rejects nodes with a conflicting disk volume, and all nodes while another pod uses a ReadWriteOncePod claim. */
 export const volumeRestrictions: Plugin<Restrictions> = {
   name: 'VolumeRestrictions',
   events: [{ kind: 'AssignedPodDelete' }, { kind: 'PersistentVolumeClaimChange' }],

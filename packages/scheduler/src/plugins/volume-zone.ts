@@ -3,7 +3,7 @@ import { unresolvable, type Plugin } from '../framework/plugin.ts';
 
 const reason = 'node(s) had no available volume zone';
 
-/** Labels that tell where a volume is, with the one by which a node may say the same. */
+/** Maps each zone or region label of a volume to the equivalent GA label, which a node may have instead. */
 const topologyLabels: Readonly<Record<string, string>> = {
   [wellKnownLabels.betaZone]: wellKnownLabels.zone,
   [wellKnownLabels.betaRegion]: wellKnownLabels.region,
@@ -13,7 +13,7 @@ const topologyLabels: Readonly<Record<string, string>> = {
 
 interface VolumeTopology {
   readonly key: string;
-  /** Several for a volume that is in several zones. */
+  /** The allowed zones or regions; a multi-zone volume has several. */
   readonly values: readonly string[];
 }
 
@@ -24,7 +24,7 @@ function topologiesOf({ metadata }: PersistentVolume): readonly VolumeTopology[]
   });
 }
 
-/** Volumes whose labels name a zone or region are for nodes there. */
+/** Restricts a pod to the zones and regions in the labels of its volumes. */
 export const volumeZone: Plugin<readonly VolumeTopology[]> = {
   name: 'VolumeZone',
   events: [
@@ -35,7 +35,7 @@ export const volumeZone: Plugin<readonly VolumeTopology[]> = {
     { kind: 'NodeUpdate' },
   ],
   preFilter(pod, { volumes }) {
-    // What else is wrong with a claim is VolumeBinding's to say.
+    // Missing and unbound claims are skipped here; VolumeBinding reports them.
     const topologies = pod.claims.flatMap(({ claimName }) => {
       const volume = volumes.volume(volumes.claim(pod.namespace, claimName)?.spec?.volumeName ?? '');
       return volume === undefined ? [] : topologiesOf(volume);
@@ -43,7 +43,7 @@ export const volumeZone: Plugin<readonly VolumeTopology[]> = {
     return topologies.length === 0 ? { kind: 'skip' } : { kind: 'filter', state: topologies };
   },
   filter(_pod, { labels }, topologies) {
-    // A node that says nothing of zones is in a cluster without any.
+    // A node without zone or region labels passes, because the cluster is assumed to have a single zone.
     if (!Object.keys(topologyLabels).some((key) => labels[key] !== undefined)) return undefined;
     const matches = topologies.every(({ key, values }) =>
       values.includes(labels[key] ?? labels[topologyLabels[key] ?? ''] ?? ''),

@@ -25,7 +25,7 @@ export class Heap<T> {
     return this.#items[0];
   }
 
-  /** Adds the item, or puts it in place of the one with its key. */
+  /** Adds the item, or replaces the one with the same key. */
   set(item: T): void {
     const key = this.#keyOf(item);
     const at = this.#index.get(key) ?? this.#items.length;

@@ -4,26 +4,26 @@ import type { EventRegistration, QueueingHint } from '../framework/plugin.ts';
 import { podKey, type PodInfo } from '../framework/pod-info.ts';
 import { Heap } from './heap.ts';
 
-/** After this long a pod is tried again even if no event spoke for it. */
+/** An unschedulable pod is retried after this long even if no event requeued it. */
 const UNSCHEDULABLE_TIMEOUT_MS = 5 * 60_000;
 const UNSCHEDULABLE_FLUSH_INTERVAL_MS = 30_000;
 
-/** A pod that waits for a node. */
+/** A pending pod with its queueing state. */
 export interface QueuedPod {
   readonly key: string;
   info: PodInfo;
-  /** Tries so far. */
+  /** The number of scheduling attempts so far. */
   attempts: number;
-  /** When it came into the queue it is in, on the monotonic clock. */
+  /** When the pod entered its current queue, on the monotonic clock. */
   timestampMs: number;
-  /** When it came to the scheduler first. */
+  /** When the pod was first queued, on the monotonic clock. */
   readonly firstSeenMs: number;
-  /** Breaks ties between pods of one millisecond. */
+  /** Breaks ties between pods with the same timestamp. */
   sequence: number;
-  /** Plugins that rejected it at the last try; empty: any event may help. */
+  /** The plugins that rejected the pod in its last attempt. If empty, any event requeues it. */
   rejectedBy: ReadonlySet<string>;
   gated: boolean;
-  /** How many events there had been when it was popped. */
+  /** The queue's event count when the pod was popped, used to detect events during the attempt. */
   events: number;
 }
 
@@ -31,18 +31,18 @@ interface SchedulingQueueOptions {
   readonly clock: Clock;
   readonly initialBackoffMs: number;
   readonly maxBackoffMs: number;
-  /** Which events the plugins that reject pods want to hear of. */
+  /** The events that each filter plugin registers for. */
   readonly plugins: readonly { readonly name: string; readonly events: readonly EventRegistration[] }[];
-  /** Called when there is a pod to pop after there was none. */
+  /** Called when the active queue becomes non-empty. */
   readonly onReady: () => void;
-  /** Called for each pod that comes into a queue, with what brought it there. */
+  /** Called whenever a pod enters a queue, with the event that caused the move. */
   readonly onIncoming?: (queue: 'active' | 'backoff' | 'unschedulable', event: string) => void;
 }
 
 /**
- * Pods on their way to a node. Active: to be tried now, the most important first and among those the oldest. Backing off:
- * tried not long ago. Unschedulable: nothing has happened yet that could make them fit; each waits for the events that the
- * plugins which rejected it have asked for. A pod is in one of them, or popped and in nobody's.
+ * Upstream's three queues of pending pods. The active queue holds pods that are ready, ordered by priority and then by age. The
+ * backoff queue holds pods that failed recently. Unschedulable pods wait for an event that one of the rejecting plugins
+ * registered for. A pod is in exactly one queue, or in none while it is being scheduled.
  */
 export class SchedulingQueue implements Disposable {
   readonly #options: SchedulingQueueOptions;
@@ -61,7 +61,7 @@ export class SchedulingQueue implements Disposable {
     less: (a, b) => this.#backoffEndsMs(a) < this.#backoffEndsMs(b),
   });
   readonly #unschedulable = new Map<string, QueuedPod>();
-  /** The unschedulable pods by a plugin that rejected them; '' holds those that any event may help. */
+  /** Unschedulable pods by rejecting plugin; '' holds the pods that any event requeues. */
   readonly #byPlugin = new Map<string, Set<QueuedPod>>();
   readonly #hints = new Map<EventKind, Map<string, QueueingHint | undefined>>();
   #sequence = 0;
@@ -96,7 +96,7 @@ export class SchedulingQueue implements Disposable {
     };
   }
 
-  /** Takes in a pod without a node; one that is known already is updated. */
+  /** Adds an unassigned pod, or updates it if it is already queued. */
   add(info: PodInfo): void {
     const key = podKey(info.pod);
     if (this.#find(key) !== undefined) {
@@ -120,7 +120,7 @@ export class SchedulingQueue implements Disposable {
     );
   }
 
-  /** A waiting pod was changed; it is tried anew if that could help. */
+  /** Updates a queued pod. An unschedulable pod is requeued if the change may make it schedulable. */
   update(info: PodInfo): void {
     const queued = this.#find(podKey(info.pod));
     if (queued === undefined) {
@@ -151,7 +151,7 @@ export class SchedulingQueue implements Disposable {
     return this.#find(podKey(info.pod)) !== undefined;
   }
 
-  /** The next pod to try; undefined when none is due. */
+  /** Removes and returns the next pod to schedule; undefined if the active queue is empty. */
   pop(): QueuedPod | undefined {
     const queued = this.#active.pop();
     if (queued === undefined) return undefined;
@@ -160,7 +160,10 @@ export class SchedulingQueue implements Disposable {
     return queued;
   }
 
-  /** A popped pod fits nowhere: it waits for an event that one of these plugins asked for, unless there were events meanwhile. */
+  /**
+   * Returns a popped pod to the unschedulable queue. If any event occurred during its attempt, it goes to the backoff queue
+   * instead.
+   */
   addUnschedulable(queued: QueuedPod, rejectedBy: ReadonlySet<string>): void {
     if (this.#find(queued.key) !== undefined) return;
     queued.rejectedBy = rejectedBy;
@@ -169,7 +172,7 @@ export class SchedulingQueue implements Disposable {
     else this.#putBackoff(queued, 'ScheduleAttemptFailure');
   }
 
-  /** A popped pod failed for a reason that has nothing to do with its fit: it is tried again after its backoff. */
+  /** Returns a popped pod to the backoff queue after an error that is unrelated to whether it fits. */
   addBackoff(queued: QueuedPod): void {
     if (this.#find(queued.key) !== undefined) return;
     queued.rejectedBy = new Set();
@@ -177,7 +180,7 @@ export class SchedulingQueue implements Disposable {
     this.#putBackoff(queued, 'ScheduleAttemptFailure');
   }
 
-  /** Something happened: pods that it may help are tried again, after their backoff. */
+  /** Requeues the unschedulable pods that the event may help, respecting their backoff. */
   moveOnEvent(event: ClusterEvent): void {
     this.#events++;
     const candidates = new Set<QueuedPod>(this.#byPlugin.get('') ?? []);
@@ -217,7 +220,7 @@ export class SchedulingQueue implements Disposable {
     }
   }
 
-  /** To the active pods, unless a gate holds the pod. */
+  /** Adds the pod to the active queue, or to the unschedulable queue if it has scheduling gates. */
   #enqueue(queued: QueuedPod, event: string): void {
     queued.gated = isGated(queued.info);
     if (queued.gated) {
