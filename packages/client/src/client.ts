@@ -14,9 +14,9 @@ export interface SubresourceOptions extends NamespaceOptions {
 }
 
 export interface PatchOptions extends SubresourceOptions {
-  /** Who applies; required for the patch type `apply`. */
+  /** The field manager's name; required for the patch type `apply`. */
   readonly fieldManager?: string;
-  /** For `apply`: takes fields over from other managers. */
+  /** For `apply`: takes ownership of conflicting fields from other managers. */
   readonly force?: boolean;
 }
 
@@ -26,7 +26,7 @@ export interface ListOptions extends NamespaceOptions {
   readonly limit?: number;
   readonly continue?: string;
   readonly resourceVersion?: string;
-  /** Asks for type meta and metadata only. A server may still send whole objects. */
+  /** Requests PartialObjectMetadata only. The server may still send whole objects. */
   readonly metadataOnly?: boolean;
 }
 
@@ -41,7 +41,7 @@ export interface WatchEvent<T extends KubeObject> {
   readonly object: Stored<T>;
 }
 
-/** How a patch body is read; the value is its content type. */
+/** The content type of each patch type. */
 export const patchTypes = {
   json: 'application/json-patch+json',
   merge: 'application/merge-patch+json',
@@ -52,16 +52,16 @@ export const patchTypes = {
 export type PatchType = keyof typeof patchTypes;
 
 /**
- * Calls to an API server. Every method rejects with a StatusError when the server answers with a failure (ask with
- * isNotFound, isConflict…), and with another Error when it cannot be reached. Nothing is retried here.
+ * A Kubernetes API client. Every method rejects with a StatusError if the server returns a failure (test it with isNotFound,
+ * isConflict and so on), and with another Error if the server is unreachable. Requests are not retried.
  */
 export interface Client {
   get<T extends KubeObject>(resource: Resource<T>, name: string, options?: SubresourceOptions): Promise<Stored<T>>;
   list<T extends KubeObject>(resource: Resource<T>, options?: ListOptions): Promise<KubeList<Stored<T>>>;
-  /** One watch request: ends when the server ends it. An ERROR event is thrown as a StatusError (410: list again). */
+  /** Runs one watch request until the server closes it. An ERROR event is thrown as a StatusError; after a 410, relist. */
   watch<T extends KubeObject>(resource: Resource<T>, options?: WatchOptions): AsyncIterable<WatchEvent<T>>;
   create<T extends KubeObject>(resource: Resource<T>, object: T, options?: NamespaceOptions): Promise<Stored<T>>;
-  /** POST to a subresource such as `binding` or `eviction`; the body is of another kind. */
+  /** POSTs to a subresource such as `binding` or `eviction`, whose body has its own kind. */
   createSubresource<T extends KubeObject>(
     resource: Resource<T>,
     name: string,
@@ -69,7 +69,7 @@ export interface Client {
     body: KubeObject,
     options?: NamespaceOptions,
   ): Promise<KubeObject>;
-  /** PUT; the object's resourceVersion, when set, must be the stored one. */
+  /** Replaces the object with a PUT. Its resourceVersion, if set, must match the stored one. */
   update<T extends KubeObject>(resource: Resource<T>, object: T, options?: SubresourceOptions): Promise<Stored<T>>;
   patch<T extends KubeObject>(
     resource: Resource<T>,
@@ -87,6 +87,9 @@ export interface Client {
     resource: Resource<T>,
     options?: ListOptions & { readonly body?: DeleteOptions },
   ): Promise<void>;
-  /** Any path, for discovery, logs and the like; resolves with the parsed JSON body, or the text if it is not JSON. */
+  /**
+   * Requests an arbitrary path, such as discovery or logs. Resolves with the parsed JSON body, or with the text if it is not
+   * JSON.
+   */
   raw(method: string, path: string, options?: CallOptions & { readonly body?: unknown }): Promise<unknown>;
 }

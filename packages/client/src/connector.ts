@@ -3,15 +3,17 @@ import { PassThrough } from 'node:stream';
 import { createSecureContext, type SecureContextOptions } from 'node:tls';
 import { buildConnector, errors } from 'undici';
 
-/** How long an attempt may take until another is made beside it. */
+/** Delay before a slow connection attempt is hedged with a parallel one. */
 const ATTEMPT_DELAY_MS = 1000;
 const ATTEMPTS_MAX = 5;
-/** How long a connection may take altogether: upstream's limit for a TLS handshake. */
+/** Total time limit for establishing a connection; equal to upstream's TLS handshake timeout. */
 const CONNECT_TIMEOUT_MS = 10_000;
-/** Connections that are being made at once. Upstream needs no such limit: all of a client's requests share one of HTTP/2. */
+/**
+ * Maximum number of concurrent dials. Upstream needs no limit, because it multiplexes all requests over one HTTP/2 connection.
+ */
 const DIALS_MAX = 4;
 
-/** One connection that is asked for. */
+/** A request for one connection, with its parallel attempts. */
 interface Dial {
   readonly target: buildConnector.Options;
   readonly attempts: Socket[];
@@ -20,21 +22,22 @@ interface Dial {
 }
 
 /**
- * Behind an address there may be several servers. If one hangs, the system still takes connections for it, and another attempt may lead
- * to another server. If one has stopped, all its watches come to the rest at once, and more attempts would keep Leases and heartbeats
- * waiting behind them. The order tells the two apart: a slow server answers in turn, a hung one is overtaken.
+ * Limits and hedges connection attempts to an address that may front several servers. If one server hangs, its kernel still
+ * accepts connections, so a second attempt may reach a healthy one. If one server stops, all its watches reconnect to the others,
+ * and extra attempts would delay Lease renewals and heartbeats. Completion order distinguishes the cases: a slow server completes
+ * dials in order, while a dial to a hung server is overtaken by later ones.
  */
 class Dialer {
   readonly #connect: buildConnector.connector;
   readonly #waiting = new Set<Dial>();
-  /** Begun and not overtaken, the oldest first. */
+  /** Dials in progress that no later attempt has overtaken, oldest first. */
   readonly #active = new Set<Dial>();
 
   constructor(connect: buildConnector.connector) {
     this.#connect = connect;
   }
 
-  /** @returns a stream that undici destroys when no request waits for the connection any more */
+  /** @returns a placeholder stream, which undici destroys to cancel the dial when no request needs the connection */
   dial(target: buildConnector.Options, callback: buildConnector.Callback): PassThrough {
     let settled = false;
     const settle: buildConnector.Callback = (...result) => {
@@ -66,7 +69,7 @@ class Dialer {
     }
   }
 
-  /** While nothing is answered, one dial tries for all. */
+  /** Starts another attempt. Among the dials that were not overtaken, only the oldest with attempts left may do so. */
   #attemptAgain(dial: Dial): void {
     const mayTry = ({ attempts }: Dial): boolean => attempts.length < ATTEMPTS_MAX;
     if (this.#active.has(dial) ? this.#active.values().find(mayTry) === dial : mayTry(dial)) this.#attempt(dial);
@@ -79,7 +82,7 @@ class Dialer {
         if (result[0] === null) for (const overtaken of earlier) this.#active.delete(overtaken);
         dial.settle(...result);
       });
-      // undici gives the socket back; its types do not tell.
+      // undici's connector returns the socket, although its types do not declare that.
       dial.attempts.push(socket as unknown as Socket);
     } catch (error) {
       queueMicrotask(() => dial.settle(error as Error, null));
@@ -87,9 +90,9 @@ class Dialer {
   }
 }
 
-/** Connects as undici does, but a few connections at a time, and without relying on one attempt. */
+/** An undici connector that limits concurrent dials and hedges slow ones. */
 export function newConnector(options: buildConnector.BuildOptions & SecureContextOptions): buildConnector.connector {
-  // Made once: certificates and keys are not parsed again for each connection.
+  // Create the TLS context once, so that certificates and keys are not parsed for each connection.
   const secureContext = createSecureContext(options);
   const dialer = new Dialer(buildConnector({ ...options, secureContext, timeout: 0, allowH2: false }));
   return (target, callback) => dialer.dial(target, callback);

@@ -1,18 +1,18 @@
 import { isConflict } from '@naru/api';
 import { systemClock, WorkQueue, type Clock, type Logger } from '@naru/component';
 
-/** What a reconcile may ask for: to be called again after a while, as time alone may change what is to be done. */
+/** The result of a reconcile. `requeueAfterMs` schedules another one, for work that depends on time. */
 export interface ReconcileResult {
   readonly requeueAfterMs?: number | undefined;
 }
 
 export interface ControllerOptions {
   readonly name: string;
-  /** How many keys are worked on at a time; default 1. */
+  /** The number of keys reconciled concurrently; default 1. */
   readonly workers?: number;
   /**
-   * Brings the world closer to what the key's object wants. It reads the present state itself: why it is called is not
-   * told. When it rejects it is called again, with a delay that doubles each time.
+   * Moves the actual state toward the desired state of the key's object. It is level-based: it reads the current state and is not
+   * given the triggering event. If it rejects, the key is requeued with exponential backoff.
    */
   reconcile(key: string, context: { readonly signal: AbortSignal }): Promise<ReconcileResult | void>;
   readonly logger: Logger;
@@ -35,7 +35,7 @@ export class Controller implements AsyncDisposable {
     return this.#options.name;
   }
 
-  /** Starts the workers; returns at once. They end with the signal or on disposal. */
+  /** Starts the workers and returns immediately. They stop when the signal aborts or on disposal. */
   start(signal: AbortSignal): void {
     const stop = AbortSignal.any([signal, this.#stop.signal]);
     const { workers = 1, logger } = this.#options;
@@ -55,7 +55,7 @@ export class Controller implements AsyncDisposable {
     );
   }
 
-  /** Stops and waits for the reconciles that are under way. */
+  /** Stops the workers and waits for the reconciles in progress. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#stop.abort(new Error(`${this.name} is disposed`));
     this.queue.shutDown();

@@ -10,32 +10,32 @@ import {
 import { systemClock, type Clock, type Logger } from '@naru/component';
 import type { Client } from './client.ts';
 
-/** What happened to an object. */
+/** The type, reason and message of an Event. */
 export interface EventNote {
   readonly type: 'Normal' | 'Warning';
-  /** Why, in one UpperCamelCase word. */
+  /** A machine-readable reason in UpperCamelCase. */
   readonly reason: string;
   readonly message: string;
 }
 
 export interface EventRecorderOptions {
   readonly client: Client;
-  /** Who reports: `kubelet`, `deployment-controller`. */
+  /** The reporting component, such as `kubelet` or `deployment-controller`. */
   readonly component: string;
-  /** The node's name, for reporters that run on one. */
+  /** The node name, for components that run on a node. */
   readonly host?: string;
   readonly logger: Logger;
   readonly clock?: Clock;
 }
 
-/** Events that wait to be sent; more are dropped. */
+/** Maximum number of queued events; further ones are dropped. */
 const QUEUE_LENGTH_MAX = 1000;
-/** Events that are remembered in order to count duplicates, and sources in order to limit them: upstream's LRU sizes. */
+/** Size of the LRU caches for deduplication, aggregation and rate limiting, as upstream. */
 const LRU_ENTRIES_MAX = 4096;
-/** From this number of similar events within the interval on, they are combined into one: upstream's. */
+/** Similar events are aggregated once they have this many distinct messages within the interval, as upstream. */
 const SIMILAR_MAX = 10;
 const SIMILAR_INTERVAL_MS = 600_000;
-/** Events of one source about one object: a burst, then one in five minutes: upstream's. */
+/** Rate limit per source and object, as upstream: a burst of 25, then one event every five minutes. */
 const BURST = 25;
 const REFILL_MS = 300_000;
 const TRIES_MAX = 3;
@@ -53,8 +53,8 @@ interface Similar {
 }
 
 /**
- * Reports core/v1 Events. `event` never waits and never fails: events are sent one after the other in the background;
- * what is over the bounds is dropped. Duplicates only raise the count of the first.
+ * Records core/v1 Events. `event` never blocks or throws: events are sent sequentially in the background, and dropped if they
+ * exceed the queue or rate limit. A duplicate increments the count of the existing Event.
  */
 export class EventRecorder implements AsyncDisposable {
   readonly #options: EventRecorderOptions;
@@ -73,12 +73,12 @@ export class EventRecorder implements AsyncDisposable {
     this.#clock = options.clock ?? systemClock;
   }
 
-  /** How many events were dropped, as the queue was full or the source too loud. */
+  /** The number of events dropped because the queue was full or the rate limit was exceeded. */
   get dropped(): number {
     return this.#dropped;
   }
 
-  /** Notes an event about `object`. `fieldPath` names a part of it, such as `spec.containers{web}`. */
+  /** Queues an event about `object`. `fieldPath` names a part of the object, such as `spec.containers{web}`. */
   event(object: KubeObject, note: EventNote, options: { readonly fieldPath?: string } = {}): void {
     if (this.#stop.signal.aborted) return;
     const event = this.#build(object, note, options.fieldPath);
@@ -92,7 +92,7 @@ export class EventRecorder implements AsyncDisposable {
     });
   }
 
-  /** Resolves when all events noted so far are sent or given up. */
+  /** Resolves once every queued event has been sent or dropped. */
   async flushed(): Promise<void> {
     await this.#sending;
   }
@@ -136,7 +136,7 @@ export class EventRecorder implements AsyncDisposable {
   }
 
   async #send(): Promise<void> {
-    // The first event of a burst must not be sent within the caller's turn.
+    // Yield first, so that sending never starts synchronously inside `event`.
     await Promise.resolve();
     for (let event = this.#queue.shift(); event !== undefined; event = this.#queue.shift()) {
       if (this.#stop.signal.aborted) return;
@@ -147,7 +147,7 @@ export class EventRecorder implements AsyncDisposable {
           break;
         } catch (error) {
           if (this.#stop.signal.aborted) return;
-          // What the server refuses it will refuse again: the namespace is being deleted, the event is not valid.
+          // Do not retry an error response, such as for a terminating namespace or an invalid event; it would recur.
           if (isStatusError(error) || tries === TRIES_MAX) {
             this.#options.logger.debug({ err: error, reason: event.reason }, 'failed to record an event');
             break;
@@ -158,7 +158,7 @@ export class EventRecorder implements AsyncDisposable {
     }
   }
 
-  /** One event for many that differ in their message only. */
+  /** Aggregates events that differ only in their message, once there are SIMILAR_MAX of them. */
   #combine(event: Named<CoreEvent>): Named<CoreEvent> {
     const key = similarKey(event);
     const nowMs = this.#clock.monotonic();
@@ -185,7 +185,7 @@ export class EventRecorder implements AsyncDisposable {
         return;
       } catch (error) {
         if (!isStatusError(error) || error.code !== 404) throw error;
-        // It has expired: begin again.
+        // The Event has expired, so create a new one.
       }
     }
     await client.create(events, event, options);
@@ -219,7 +219,7 @@ function duplicateKey(event: CoreEvent): string {
   return `${similarKey(event)}${JSON.stringify([event.involvedObject.fieldPath, message])}`;
 }
 
-/** Sets the key as the latest used, and forgets the longest unused beyond the bound. */
+/** Sets a key as the most recently used, and evicts the least recently used key if the map is over its limit. */
 function setLru<V>(map: Map<string, V>, key: string, value: V): void {
   map.delete(key);
   map.set(key, value);

@@ -4,11 +4,11 @@ export type IndexFunction<T> = (object: T) => readonly string[];
 
 const NAMESPACE = 'namespace';
 
-/** Objects by key, and by the values of any number of indexes. */
+/** An in-memory object store with lookup by key and by secondary indexes. */
 export class Indexer<T extends KubeObject> {
   readonly #objects = new Map<string, T>();
   readonly #functions = new Map<string, IndexFunction<T>>();
-  /** By index, then by value, the objects by key. Invariant: no empty inner maps. */
+  /** Maps index name to indexed value to object key to object. Invariant: no indexed value has an empty map. */
   readonly #indexes = new Map<string, Map<string, Map<string, T>>>();
 
   constructor(indexers: Readonly<Record<string, IndexFunction<T>>> = {}) {
@@ -20,7 +20,7 @@ export class Indexer<T extends KubeObject> {
     return this.#objects.size;
   }
 
-  /** Adds an index and fills it; an index of that name that is there already stays as it is. */
+  /** Adds and populates an index; does nothing if one with that name exists. */
   addIndex(name: string, values: IndexFunction<T>): void {
     if (this.#functions.has(name)) return;
     this.#functions.set(name, values);
@@ -53,7 +53,7 @@ export class Indexer<T extends KubeObject> {
     return this.#objects.keys();
   }
 
-  /** Puts `object` in the place of the one of its key, and returns that one. */
+  /** Adds or replaces an object, and returns the previous object with the same key. */
   set(object: T): T | undefined {
     const key = keyOf(object);
     const old = this.delete(key);

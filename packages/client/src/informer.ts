@@ -10,7 +10,7 @@ export interface InformerOptions<T extends KubeObject> {
   readonly namespace?: string;
   readonly labelSelector?: string;
   readonly fieldSelector?: string;
-  /** Asks the server for type meta and metadata only. */
+  /** Requests only the type meta and metadata of each object. */
   readonly metadataOnly?: boolean;
   /** Secondary indexes: each maps an object to the keys under which `byIndex` finds it. */
   readonly indexers?: Readonly<Record<string, (object: Stored<T>) => readonly string[]>>;
@@ -18,7 +18,7 @@ export interface InformerOptions<T extends KubeObject> {
   readonly transform?: (object: Stored<T>) => T;
 }
 
-/** Read access to an informer's cache. Objects are shared: never change one. All answers are in memory and synchronous. */
+/** Synchronous read access to an informer's cache. The returned objects are shared and must not be mutated. */
 export interface Lister<T extends KubeObject> {
   get(namespace: string, name: string): Stored<T> | undefined;
   list(namespace?: string): readonly Stored<T>[];
@@ -26,26 +26,26 @@ export interface Lister<T extends KubeObject> {
 }
 
 /**
- * Keeps a cache of a resource in step with the API server: list, then watch from there, resumed after every end, listed
- * anew after 410, with backoff after errors. Handlers run synchronously, after the cache has changed, in the order of events.
+ * Keeps a cache of one resource in sync with the API server by list and watch. It resumes closed watches, relists after a 410 and
+ * backs off after errors. Handlers run synchronously and in event order, after the cache is updated.
  */
 export interface Informer<T extends KubeObject> extends Lister<T>, AsyncDisposable {
   readonly resource: Resource<T>;
   /** Handlers added after the first list are called with `added` for each cached object. */
   addHandlers(handlers: InformerHandlers<T>): void;
-  /** Starts the loop; returns at once. It ends with the signal or on disposal. */
+  /** Starts the list and watch loop and returns immediately. The loop stops when the signal aborts or on disposal. */
   start(signal: AbortSignal): void;
   readonly hasSynced: boolean;
   /** Resolves when the first list is in the cache; rejects with the signal's reason. */
   synced(options?: { readonly signal?: AbortSignal }): Promise<void>;
 }
 
-/** One informer per resource and selector, shared by all who ask. */
+/** Provides one shared informer per resource and selector. */
 export interface InformerFactory extends AsyncDisposable {
   informer<T extends KubeObject>(resource: Resource<T>, options?: InformerOptions<T>): Informer<T>;
-  /** The informer that somebody has asked for already, of all objects of the resource. */
+  /** Returns the existing informer for all objects of the resource, without creating one. */
   find<T extends KubeObject>(resource: Resource<T>): Informer<T> | undefined;
-  /** Starts all informers asked for so far. */
+  /** Starts all informers created so far. */
   start(signal: AbortSignal): void;
   synced(options?: { readonly signal?: AbortSignal }): Promise<void>;
 }

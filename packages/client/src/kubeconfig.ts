@@ -13,12 +13,12 @@ import {
 } from '@naru/component';
 import type { RestClientOptions } from './rest-client.ts';
 
-/** A kubeconfig that cannot be used; the message names the file. A component that is given one was called wrongly. */
+/** An unusable kubeconfig; the message names the file. Components treat it as a usage error. */
 export class KubeconfigError extends UsageError {}
 
 /**
- * The server and credentials of a kubeconfig's context (the current one unless named). Files that it names are read;
- * relative paths are relative to the kubeconfig. Exec and auth-provider plugins are refused.
+ * Loads the server and credentials of a kubeconfig context (by default, the current one). Referenced files are read, with
+ * relative paths resolved against the kubeconfig's directory. Exec and auth-provider plugins are rejected.
  * @throws KubeconfigError
  */
 export async function loadKubeconfig(
@@ -56,14 +56,14 @@ export async function loadKubeconfig(
   };
 }
 
-/** As `loadKubeconfig`; its certificates are read again as they are renewed, until the signal aborts. @throws KubeconfigError */
+/** Like `loadKubeconfig`, but reloads rotated certificates until the signal aborts. @throws KubeconfigError */
 export async function followKubeconfig(
   path: string,
   context: {
     readonly clock: Clock;
     readonly logger: Logger;
     readonly signal: AbortSignal;
-    /** A client certificate that comes before the kubeconfig's, where there is one. */
+    /** Reads a client certificate and key that, if present, take precedence over the kubeconfig's. */
     readonly readPair?: () => Promise<Required<Pick<TlsMaterial, 'cert' | 'key'>> | undefined>;
   },
 ): Promise<RestClientOptions & { readonly tls: DynamicTls }> {

@@ -12,7 +12,7 @@ export function defaultLeaderElection(component: string): LeaderElectionConfig {
   return { leaderElect: true, ...defaultLeaseTimes, resourceName: component, resourceNamespace: 'kube-system' };
 }
 
-/** They have no defaults of their own, so that a configuration file counts where a flag is not given. */
+/** The leader election flags have no defaults, so that the configuration file applies when a flag is omitted. */
 export const leaderElectionFlags = {
   'leader-elect': {
     type: 'boolean',
@@ -40,7 +40,7 @@ export const leaderElectionFlags = {
   'leader-elect-resource-namespace': { type: 'string', description: 'Namespace of the Lease (default kube-system).' },
 } as const satisfies FlagTable;
 
-/** `base`, overridden by the flags that were given. @throws UsageError if an election cannot work with its times */
+/** Overrides `base` with the flags that were set. @throws UsageError if the resulting durations are inconsistent */
 export function leaderElectionOf(
   values: FlagValues<typeof leaderElectionFlags>,
   base: LeaderElectionConfig,

@@ -4,17 +4,17 @@ import type { Client } from './client.ts';
 import { RestClient, type RestClientOptions } from './rest-client.ts';
 
 export interface LeaderElectorOptions {
-  /** One of its own: `newLeaderElectionClient`. */
+  /** A dedicated client, created with `newLeaderElectionClient`. */
   readonly client: Client;
   readonly namespace: string;
   readonly name: string;
-  /** Who this candidate is: unique among all candidates. */
+  /** This candidate's holder identity, which must be unique among all candidates. */
   readonly identity: string;
-  /** How long others wait after the last renewal that they saw; default 15 s. */
+  /** How long candidates wait after the last observed renewal before they take over; default 15 s. */
   readonly leaseDurationMs?: number;
-  /** How long the leader tries to renew before it gives up; less than the lease's duration; default 10 s. */
+  /** How long the leader retries renewing before it steps down. Must be less than the lease duration; default 10 s. */
   readonly renewDeadlineMs?: number;
-  /** Time between two tries; default 2 s. */
+  /** Interval between attempts to acquire or renew the Lease; default 2 s. */
   readonly retryPeriodMs?: number;
   readonly logger: Logger;
   readonly clock?: Clock;
@@ -23,17 +23,17 @@ export interface LeaderElectorOptions {
 
 export type LeaseTimes = Required<Pick<LeaderElectorOptions, 'leaseDurationMs' | 'renewDeadlineMs' | 'retryPeriodMs'>>;
 
-/** Upstream's defaults. */
+/** Upstream's default leader election durations. */
 export const defaultLeaseTimes: LeaseTimes = { leaseDurationMs: 15_000, renewDeadlineMs: 10_000, retryPeriodMs: 2000 };
 const TIMEOUT_MS_MIN = 1000;
-/** Where one of two servers has lost its store, each try is the toss of a coin. */
+/** Hedged requests per renew deadline. Many are needed: if one of two API servers has lost its store, half of them fail. */
 const TRIES_PER_DEADLINE = 20;
 
 type LeaseCall = (signal: AbortSignal) => Promise<Lease>;
 
 /**
- * A client for the election alone: renewals do not wait behind other calls, and one that is not answered ends in time for
- * another try, over a new connection, within the renew deadline.
+ * Creates a dedicated client for leader election, so that renewals do not queue behind other requests. Its timeout leaves time to
+ * retry over a new connection within the renew deadline.
  */
 export function newLeaderElectionClient(
   options: RestClientOptions,
@@ -43,16 +43,17 @@ export function newLeaderElectionClient(
   return new RestClient({
     ...options,
     userAgent,
-    // The first try takes a kept connection: a new one would wait behind those of all clients when a server has stopped.
+    // Keep connections alive until a server fails: after a server stops, a new connection would queue behind all reconnecting
+    // clients.
     leavesFailingServer: true,
     connections: TRIES_PER_DEADLINE,
     timeoutMs: Math.max(TIMEOUT_MS_MIN, renewDeadlineMs / 2),
   });
 }
 
-/** Candidates spread their tries by up to this share of the retry period: upstream's. */
+/** Maximum factor by which jitter stretches the retry period; the value is upstream's JitterFactor. */
 const JITTER = 1.2;
-/** Whose Lease it is was not answered, as while a cluster starts: asked again soon, and ever later up to the retry period. */
+/** Backoff after a failed Lease request, as during cluster startup. It grows up to the retry period. */
 const UNANSWERED_BACKOFF = { baseMs: 100, factor: 1.5 };
 
 export function whyInvalidLeaseTimes({
@@ -67,8 +68,8 @@ export function whyInvalidLeaseTimes({
 }
 
 /**
- * Leader election by a Lease, as client-go's: who holds the Lease leads as long as it renews. Clocks need not agree: a
- * candidate counts the lease's duration from when it saw the Lease change, on its own monotonic clock.
+ * Lease-based leader election, as in client-go: the holder leads for as long as it renews the Lease. Clock skew is tolerated,
+ * because a candidate measures the lease duration on its own monotonic clock from when it saw the Lease change.
  */
 export class LeaderElector {
   readonly #options: LeaderElectorOptions;
@@ -93,7 +94,7 @@ export class LeaderElector {
     if (invalid !== undefined) throw new RangeError(invalid);
   }
 
-  /** Who held the Lease when it was last seen; '' when nobody is known to. */
+  /** The last observed holder of the Lease; '' if none is known. */
   get leader(): string {
     return this.#observed?.spec?.holderIdentity ?? '';
   }
@@ -103,9 +104,9 @@ export class LeaderElector {
   }
 
   /**
-   * Waits to become the leader, then runs `lead`; its signal aborts when leadership is lost or `signal` aborts.
-   * Resolves when it is over: with 'lost' when another may lead by now (`lead` has returned, and it can be run again), with
-   * 'stopped' after `signal` aborted and `lead` has returned; the Lease is then given back.
+   * Waits to become the leader, then runs `lead` with a signal that aborts when leadership is lost or `signal` aborts. Resolves
+   * after `lead` has returned: with 'lost' if another candidate may be leading (`run` can then be called again), or otherwise
+   * with 'stopped', after releasing the Lease.
    */
   async run(lead: (signal: AbortSignal) => Promise<void>, signal: AbortSignal): Promise<'lost' | 'stopped'> {
     const { logger, identity, name } = this.#options;
@@ -113,7 +114,7 @@ export class LeaderElector {
     logger.info({ identity, lease: name }, 'became leader');
     const term = new AbortController();
     const leading = lead(AbortSignal.any([signal, term.signal]));
-    // The term ends when it is lost, when it is to stop, or when what it leads fails.
+    // The term ends when the Lease is lost, `signal` aborts, or `lead` returns or fails.
     const renewing = this.#renew(AbortSignal.any([signal, term.signal]));
     const ended = await Promise.race([
       renewing,
@@ -153,12 +154,12 @@ export class LeaderElector {
     return false;
   }
 
-  /** Renews until it cannot ('lost') or need not ('stopped'). */
+  /** Renews the Lease until leadership is lost ('lost') or the signal aborts ('stopped'). */
   async #renew(signal: AbortSignal): Promise<'lost' | 'stopped'> {
     let renewedMs = this.#clock.monotonic();
     let startedMs = renewedMs;
     for (;;) {
-      // From one try's start to the next: one that took long is followed at once.
+      // The retry period runs from the start of the previous attempt, so a slow attempt is followed immediately.
       const pauseMs = Math.max(0, startedMs + this.#retryPeriodMs - this.#clock.monotonic());
       await this.#clock.sleep(pauseMs, { signal }).catch(() => {});
       if (signal.aborted) return 'stopped';
@@ -198,7 +199,7 @@ export class LeaderElector {
     const ask = async (call: LeaseCall): Promise<Lease> => await (isLeader ? this.#hedge(call, signal) : call(signal));
     const update = async (lease: Lease): Promise<void> =>
       this.#observe(await ask(async (signal) => await client.update(leases, lease, { namespace, signal })));
-    // The leader renews what it wrote last without reading first; the revision says whether that still stands.
+    // Fast path: the leader updates its cached Lease without a GET. The resourceVersion check detects other writers.
     if (isLeader && this.#observed?.spec !== undefined) {
       const { acquireTime, leaseTransitions } = this.#observed.spec;
       const renewed = { ...this.#observed, spec: { ...spec, ...defined({ acquireTime, leaseTransitions }) } };
@@ -206,7 +207,7 @@ export class LeaderElector {
         await update(renewed);
         return true;
       } catch {
-        // Someone else wrote it, or a try whose answer was lost: read it, then decide.
+        // Another candidate, or an earlier attempt whose response was lost, may have updated the Lease. Read it again.
       }
     }
     let stored: Lease;
@@ -236,8 +237,8 @@ export class LeaderElector {
   }
 
   /**
-   * Asks again and again until there is an answer, or the signal aborts: each time over another connection, which may lead to a server
-   * that is well. By the revision at most one of these writes is carried out.
+   * Hedges a request: repeats it at intervals until one succeeds, fails with a 4xx status, or the signal aborts. Each attempt
+   * uses another connection, which may reach a healthy server. The resourceVersion check lets at most one write succeed.
    */
   async #hedge(call: LeaseCall, signal: AbortSignal): Promise<Lease> {
     signal.throwIfAborted();
@@ -260,7 +261,7 @@ export class LeaderElector {
     }
   }
 
-  /** Gives the Lease back, so that another need not wait for its end. */
+  /** Releases the Lease, so that another candidate need not wait for it to expire. */
   async #release(): Promise<void> {
     const { client, namespace, name, identity, logger } = this.#options;
     if (!this.isLeader) return;
@@ -274,7 +275,7 @@ export class LeaderElector {
     const deadline = new AbortController();
     const cancel = this.#clock.after(this.#renewDeadlineMs, () => deadline.abort(new Error('deadline exceeded')));
     try {
-      // A renewal may have been stored whose answer nobody waited for.
+      // Read the Lease first, because an aborted renewal may still have been stored.
       const options = { namespace, signal: deadline.signal };
       const stored = await client.get(leases, name, options);
       if (stored.spec?.holderIdentity !== identity) return;
@@ -292,7 +293,7 @@ export class LeaderElector {
     this.#observedMs = this.#clock.monotonic();
   }
 
-  /** Whether the holder has not renewed for as long as it promised to; a foreign holder's promise counts. */
+  /** Whether the observed Lease has expired. Its own leaseDurationSeconds takes precedence over this candidate's setting. */
   #isExpired(): boolean {
     const seconds = this.#observed?.spec?.leaseDurationSeconds;
     const durationMs = seconds === undefined ? this.#leaseDurationMs : seconds * 1000;
@@ -300,7 +301,7 @@ export class LeaderElector {
   }
 }
 
-/** Without the fields that are undefined. */
+/** Returns a copy without the undefined fields. */
 function defined<T extends object>(fields: T): { [K in keyof T]?: Exclude<T[K], undefined> } {
   return Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined)) as {
     [K in keyof T]?: Exclude<T[K], undefined>;

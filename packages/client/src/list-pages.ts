@@ -1,12 +1,12 @@
 import { isGone, type KubeList, type KubeObject, type Resource, type Stored } from '@naru/api';
 import type { Client, ListOptions } from './client.ts';
 
-/** Objects per page: upstream's. */
+/** Objects per page; the same as upstream's default. */
 export const PAGE_SIZE = 500;
 
 /**
- * A list page by page. When the pages' revision expires before the last page, the whole list is asked for at once and
- * yielded as one page with `restarted`: what came before must be dropped.
+ * Lists a resource in pages. If the continue token expires, it falls back to an unpaginated list and yields that as one page with
+ * `restarted` set. The caller must then discard the earlier pages.
  */
 export async function* listPages<T extends KubeObject>(
   client: Client,
@@ -24,7 +24,7 @@ export async function* listPages<T extends KubeObject>(
     const token = page.metadata.continue;
     if (token === undefined || token === '') return;
     try {
-      // A continue token carries its revision: asking for another one beside it is an error.
+      // Omit resourceVersion: the continue token already carries one, and sending both is an error.
       page = await client.list(resource, { ...selection, limit, continue: token });
     } catch (error) {
       if (!isGone(error)) throw error;
@@ -34,7 +34,7 @@ export async function* listPages<T extends KubeObject>(
   }
 }
 
-/** All objects of a list, in memory at once, with the revision that they are of. */
+/** Collects all pages of a list in memory, and returns the items with the list's resourceVersion. */
 export async function listAll<T extends KubeObject>(
   client: Client,
   resource: Resource<T>,

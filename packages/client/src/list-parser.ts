@@ -1,6 +1,6 @@
 /** Parses a list response of any size. One that is too large to hold as a single string is parsed an item at a time. */
 
-/** A body up to this size is parsed at once, which is faster. */
+/** A body up to this size is parsed with a single JSON.parse, which is faster. */
 const WHOLE_BYTES_MAX = 32 * 1024 * 1024;
 
 const QUOTE = 0x22;
@@ -9,10 +9,10 @@ const OPEN_BRACE = 0x7b;
 const CLOSE_BRACE = 0x7d;
 const OPEN_BRACKET = 0x5b;
 const CLOSE_BRACKET = 0x5d;
-/** Depth inside the list and its only array, `items`. */
+/** The JSON nesting depth inside `items`, the list's only top-level array. */
 const ITEMS_DEPTH = 2;
 
-/** @throws SyntaxError for a body that is not JSON, or is cut short. */
+/** Parses a JSON list response. @throws SyntaxError if the body is invalid or truncated. */
 export async function parseList(body: AsyncIterable<Buffer>, wholeBytesMax = WHOLE_BYTES_MAX): Promise<unknown> {
   const chunks: Buffer[] = [];
   let bytes = 0;

@@ -39,46 +39,46 @@ import { parseList } from './list-parser.ts';
 import { splitLines } from './split-lines.ts';
 
 export interface RestClientOptions {
-  /** `https://127.0.0.1:6443`, with a path prefix if the API has one. */
+  /** The API server's URL, such as `https://127.0.0.1:6443`, optionally with a path prefix. */
   readonly server: string;
-  /** The cluster's CA, and the client's certificate where that is its identity. */
+  /** The cluster CA and, for certificate authentication, the client certificate and key. */
   readonly tls?: TlsMaterial | DynamicTls;
   readonly bearerToken?: string;
-  /** Path of a token that is read again as time goes by; comes before `bearerToken`. */
+  /** Path of a token file that is reread periodically; takes precedence over `bearerToken`. */
   readonly bearerTokenFile?: string;
   /** Schedules the rereading of `bearerTokenFile`. Request deadlines always use real time. Default: the system clock. */
   readonly clock?: Clock;
-  /** Name that the server's certificate must have, where it is not the URL's host. */
+  /** The name to verify in the server's certificate, if it differs from the URL's host. */
   readonly tlsServerName?: string;
   readonly insecureSkipTlsVerify?: boolean;
   readonly userAgent?: string;
-  /** Connections for calls; watches have one each beyond these. Further calls wait. Default 32. */
+  /** Connection pool size; further requests queue. Each watch has its own connection outside the pool. Default 32. */
   readonly connections?: number;
-  /** Whether an answer of 500 or more ends the connections: new ones may reach another server behind the address. Default false. */
+  /** Whether a 5xx response replaces the pooled connections, so that new ones may reach another server. Default false. */
   readonly leavesFailingServer?: boolean;
-  /** How long a call may take altogether, with its way there. Watches are not limited. Default: as long as it is not silent. */
+  /** Total timeout of a request, including queueing and connecting. Does not apply to watches. Default: none. */
   readonly timeoutMs?: number;
-  /** How long a call may wait for its answer to begin, and between two parts of it. Default 60 s, of reads 30 s. */
+  /** Timeout for the response headers, and between body chunks. Default: 30 s for GET requests, otherwise 60 s. */
   readonly requestTimeoutMs?: number;
-  /** How much longer than its `timeoutSeconds` a watch may be silent until it is dropped. Default 30 s. */
+  /** How long past its `timeoutSeconds` a watch may stay idle before it is aborted. Default 30 s. */
   readonly watchGraceMs?: number;
-  /** How long a watch with bookmarks may be silent until it ends. Default 45 s. */
+  /** Idle timeout of a watch with bookmarks, after which it ends without an error. Default 45 s. */
   readonly bookmarkTimeoutMs?: number;
 }
 
-/** The server's own limit. */
+/** Matches the API server's request timeout. */
 const REQUEST_TIMEOUT_MS = 60_000;
-/** Reads are answered soon, or their connection is dead: asking again over another does no harm. */
+/** Reads get a shorter timeout: a stalled read suggests a dead connection, and retrying it is safe. */
 const READ_TIMEOUT_MS = 30_000;
 /**
- * When upstream's client gives up a connection that does not answer its pings. HTTP/1.1 has none: bookmarks, which come more
- * often than that, show that the server lives. Where they come less often the watch is asked for again, which costs little.
+ * Matches the time after which upstream's client drops a connection that fails HTTP/2 pings. HTTP/1.1 has no pings, so bookmarks
+ * serve as the liveness signal. If a server sends them less often, the watch is restarted, which is cheap.
  */
 const BOOKMARK_TIMEOUT_MS = 45_000;
 
-/** A watch line longer than this ends the watch: objects are at most 3 MiB, and events carry one. */
+/** A longer watch line fails the watch. Each line is one event, and its object is at most 3 MiB. */
 const WATCH_LINE_BYTES_MAX = 16 * 1024 * 1024;
-/** What a watch without `timeoutSeconds` may be silent for: upstream's longest default timeout. */
+/** The timeout assumed for a watch without `timeoutSeconds`: upstream's longest default. */
 const WATCH_TIMEOUT_SECONDS_MAX = 3600;
 
 const metadataAccept = (kind: string): string => `application/json;as=${kind};g=meta.k8s.io;v=v1,application/json`;
@@ -160,7 +160,7 @@ export class RestClient implements Client, AsyncDisposable {
       ...listQuery(options),
       allowWatchBookmarks: options.allowWatchBookmarks,
       sendInitialEvents: options.sendInitialEvents,
-      // Bookmarks that end the initial events are only sent to those who ask for both.
+      // The server requires resourceVersionMatch=NotOlderThan together with sendInitialEvents.
       resourceVersionMatch: options.sendInitialEvents === true ? 'NotOlderThan' : undefined,
       timeoutSeconds: options.timeoutSeconds,
     });
@@ -188,7 +188,7 @@ export class RestClient implements Client, AsyncDisposable {
     } catch (error) {
       if (!isKeptAlive || !(error instanceof errors.BodyTimeoutError)) throw error;
     } finally {
-      // Whoever stops reading early ends the request; its connection is not kept.
+      // If the consumer stops early, abort the request and close its connection.
       body.on('error', () => {}).destroy();
     }
   }
@@ -286,7 +286,7 @@ export class RestClient implements Client, AsyncDisposable {
         method,
         headers,
         body: options.body === undefined ? null : JSON.stringify(options.body),
-        // Otherwise the connection ends with each DELETE that has options.
+        // Without this, undici closes the connection after each DELETE that has a body.
         reset: false,
         headersTimeout: silentMs,
         bodyTimeout: silentMs,
@@ -300,14 +300,14 @@ export class RestClient implements Client, AsyncDisposable {
       if (!succeeded) throw statusErrorOf(statusCode, text, answer.headers['retry-after']);
       return String(answer.headers['content-type'] ?? '').startsWith('application/json') ? JSON.parse(text) : text;
     } catch (error) {
-      // The other connections may lead to the same server, which hangs, and each call would have to find out for itself.
+      // After a timeout, replace all pooled connections, because they may lead to the same hung server.
       if (deadline?.aborted === true || error instanceof errors.HeadersTimeoutError) this.#calls.renew(agent);
       throw error;
     }
   }
 }
 
-/** Items of typed lists come without type meta, and metadata comes with its own; callers count on the resource's. */
+/** Sets the resource's apiVersion and kind on list items, which lack them, and on PartialObjectMetadata objects. */
 function setTypeMeta(object: KubeObject, resource: Resource): void {
   if (object.kind === 'PartialObjectMetadata' && resource.kind !== object.kind)
     Object.assign(object, { apiVersion: apiVersionOf(resource), kind: resource.kind });
@@ -319,13 +319,13 @@ async function discard(body: AsyncIterable<Buffer>): Promise<void> {
   for await (const _chunk of body);
 }
 
-/** The failure that a body tells, or one made of the code where it tells none. */
+/** Converts an error response to a StatusError, using the body if it is a Status and otherwise the HTTP status code. */
 function statusErrorOf(code: number, text: string, retryAfter?: string | string[]): StatusError {
   try {
     const status = JSON.parse(text) as Partial<Status> | null;
     if (status?.kind === 'Status') return new StatusError({ code, ...(status as Status) });
   } catch {
-    // Not JSON: a proxy's page, or a body cut short.
+    // The body is not JSON, such as a proxy's error page or a truncated response.
   }
   const reasons = Object.entries(statusReasons) as [StatusReason, number][];
   const reason = reasons.find(([, each]) => each === code)?.[0] ?? (code < 500 ? 'BadRequest' : 'InternalError');
@@ -350,7 +350,7 @@ function listQuery(options: ListOptions): Query {
   };
 }
 
-/** `?a=1&b=2` of what is set, or nothing. */
+/** Builds a query string such as `?a=1&b=2` from the non-empty values; '' if there are none. */
 function queryOf(query: Query): string {
   const parameters = new URLSearchParams();
   for (const [name, value] of Object.entries(query))

@@ -3,8 +3,8 @@ import type { Informer, InformerFactory, InformerOptions } from './informer.ts';
 import { SharedInformer, type SharedInformerDependencies } from './shared-informer.ts';
 
 /**
- * Shares one informer among all who ask for the same resource, namespace and selectors. Indexes that a later caller
- * names are added; `transform` is the first caller's.
+ * Shares one informer among all callers with the same resource, namespace and selectors. Later callers can add indexes, but only
+ * the first caller's `transform` is used.
  */
 export class SharedInformerFactory implements InformerFactory {
   readonly #dependencies: SharedInformerDependencies;

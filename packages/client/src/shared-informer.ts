@@ -9,39 +9,39 @@ export interface SharedInformerDependencies {
   readonly client: Client;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Default Math.random: for jitter. */
+  /** The random source for jitter; default Math.random. */
   readonly random?: () => number;
-  /** Reduces every object as it comes in, before an informer's own `transform`. */
+  /** Applied to every received object, before an informer's own `transform`. */
   readonly transform?: <T extends KubeObject>(object: T) => T;
 }
 
-/** A watch asks for an end after this long, plus up to as much again, so that not all end at once. */
+/** Minimum watch timeout. Each watch picks a random value up to twice this, so that watches do not all restart together. */
 const WATCH_TIMEOUT_SECONDS_MIN = 150;
 /** A watch that ended sooner than this, without an event, counts as a failure. */
 const WATCH_SHORT_MS = 1000;
 const backoff = { baseMs: 100, factor: 1.5, maxMs: 15_000, jitter: 0.5 };
 
-/** How soon to ask again for a resource that the server does not know. */
+/** Retry interval for a resource that the server does not serve. */
 const UNSERVED_RETRY_MS = 30_000;
 
-/** A 404 of a whole collection. */
+/** Whether the error is a 404 for the resource itself rather than for one object. */
 function isUnserved(error: unknown): boolean {
   return isNotFound(error) && isStatusError(error) && (error.status.details?.name ?? '') === '';
 }
 
-/** The watch cannot pass an unreadable object; only a list shows what became of it. */
+/** A watch cannot advance past an unreadable object, so this error requires a relist. */
 function isStorageReadError(error: unknown): boolean {
   return isStatusError(error) && error.reason === 'StorageReadError';
 }
 
-/** The server has not reached the revision asked for, as after a restore of its store. */
+/** Whether the server is behind the requested resourceVersion, as after a restore of its store. */
 function isTooLargeResourceVersion(error: unknown): boolean {
   return isStatusError(error) && (error.status.details?.causes ?? []).some(isTooLargeCause);
 }
 
 const isTooLargeCause = ({ reason }: { readonly reason?: string }): boolean => reason === 'ResourceVersionTooLarge';
 
-/** The Informer over a Client: a reflector's loop and an indexed cache. */
+/** Implements Informer with a reflector loop and an indexed cache. */
 export class SharedInformer<T extends KubeObject> implements Informer<T> {
   readonly resource: Resource<T>;
   readonly #options: InformerOptions<T>;
@@ -52,7 +52,7 @@ export class SharedInformer<T extends KubeObject> implements Informer<T> {
   readonly #synced = Promise.withResolvers<void>();
   #hasSynced = false;
   #running: Promise<void> | undefined;
-  /** Revision up to which the cache is known to be complete; '' before the first list and after 410. */
+  /** The resourceVersion up to which the cache is complete; '' before the first list and after a 410. */
   #resourceVersion = '';
   #failures = 0;
 
@@ -61,7 +61,7 @@ export class SharedInformer<T extends KubeObject> implements Informer<T> {
     this.#options = options;
     this.#dependencies = dependencies;
     this.#indexer = new Indexer(options.indexers);
-    // Whoever waits gets the rejection; when nobody does it must not end the process.
+    // Callers of `synced` still see the rejection; this only prevents an unhandled rejection when there are none.
     this.#synced.promise.catch(() => {});
   }
 
@@ -69,7 +69,7 @@ export class SharedInformer<T extends KubeObject> implements Informer<T> {
     return this.#hasSynced;
   }
 
-  /** The revision that the cache has reached. */
+  /** The last resourceVersion observed in a list or watch event. */
   get lastSyncResourceVersion(): string {
     return this.#resourceVersion;
   }
@@ -134,8 +134,8 @@ export class SharedInformer<T extends KubeObject> implements Informer<T> {
         if (signal.aborted) break;
         const gone = isGone(error);
         if (!this.#hasSynced && isUnserved(error)) this.#markSyncedEmpty();
-        // What happened since is lost to the watch: the list's difference to the cache makes up for it. A list at the
-        // expired revision could be refused again, so it asks for the newest.
+        // The watch has missed events, so relist and diff against the cache. Request the latest resourceVersion, because a list
+        // at the old one could be rejected again.
         if (gone || (!listed && isTooLargeResourceVersion(error))) this.#resourceVersion = '';
         if (gone || isStorageReadError(error) || (isStatusError(error) && error.code < 500 && error.code !== 429))
           listed = false;
@@ -144,7 +144,7 @@ export class SharedInformer<T extends KubeObject> implements Informer<T> {
           isUnserved(error) ? UNSERVED_RETRY_MS : 0,
           isStatusError(error) ? (error.status.details?.retryAfterSeconds ?? 0) * 1000 : 0,
         );
-        // An expired watch is usual after the server's restart or compaction.
+        // An expired watch is routine after a server restart or compaction, so it is not a warning.
         logger[this.#failures > 3 && !gone ? 'warn' : 'debug'](
           { resource: this.resource.resource, err: error, delayMs },
           'list or watch failed, retrying',
@@ -156,7 +156,7 @@ export class SharedInformer<T extends KubeObject> implements Informer<T> {
   }
 
   async #list(signal: AbortSignal): Promise<void> {
-    // '0' takes what the server has in memory; later lists must not be older than what is known already.
+    // The first list uses '0', which the watch cache can serve. Later lists must not be older than this cache.
     const resourceVersion = this.#hasSynced ? this.#resourceVersion : '0';
     const { items, resourceVersion: listedVersion } = await listAll(this.#dependencies.client, this.resource, {
       ...this.#selection(),
@@ -167,7 +167,7 @@ export class SharedInformer<T extends KubeObject> implements Informer<T> {
     this.#replace(items, listedVersion);
   }
 
-  /** A server of another version may lack a resource: there is none of it, and what needs others can go on. */
+  /** Marks the informer as synced and empty. A server of another version may lack the resource, which must not block startup. */
   #markSyncedEmpty(): void {
     const { resource, group, version } = this.resource;
     this.#dependencies.logger.warn({ resource, group, version }, 'the server does not serve this resource');
@@ -243,7 +243,7 @@ export class SharedInformer<T extends KubeObject> implements Informer<T> {
       for (const { added } of this.#handlers) this.#call(() => added?.(object));
       return;
     }
-    // A list after a watch brings mostly what is known: the same revision of the same object.
+    // A relist mostly returns unchanged objects; skip those with the same UID and resourceVersion.
     if (old.metadata.resourceVersion === object.metadata.resourceVersion && old.metadata.uid === object.metadata.uid)
       return;
     this.#indexer.set(object);
@@ -257,7 +257,7 @@ export class SharedInformer<T extends KubeObject> implements Informer<T> {
     for (const { deleted } of this.#handlers) this.#call(() => deleted?.(last));
   }
 
-  /** A handler that throws is a programmer's error: it must end the process, not look like a failed watch. */
+  /** Runs a handler. An exception is a programmer error, so it is rethrown as uncaught rather than treated as a watch failure. */
   #call(handler: () => void): void {
     try {
       handler();
@@ -269,7 +269,7 @@ export class SharedInformer<T extends KubeObject> implements Informer<T> {
   }
 }
 
-/** A transform for components that read no managedFields, which are often half of an object. Changes the object. */
+/** A transform for components that do not read managedFields, which are often half of an object. Mutates the object. */
 export function withoutManagedFields<T extends KubeObject>(object: T): T {
   delete object.metadata.managedFields;
   return object;

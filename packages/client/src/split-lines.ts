@@ -1,8 +1,8 @@
 const NEWLINE = 0x0a;
 
 /**
- * Lines of a byte stream, as text without their newline; empty lines are left out, and so is a last line that has no
- * newline, as it was cut off. A long line is put together once, whatever the number of chunks that it came in.
+ * Splits a byte stream into lines without their newlines. Empty lines and a truncated final line are dropped. A long line is
+ * concatenated only once, however many chunks it spans.
  * @throws Error when a line is longer than `lineBytesMax`.
  */
 export async function* splitLines(chunks: AsyncIterable<Buffer>, lineBytesMax: number): AsyncGenerator<string> {
