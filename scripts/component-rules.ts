@@ -40,7 +40,7 @@ const systemUsers: Readonly<Record<string, readonly string[]>> = {
     'client/connector.ts',
     'cluster-dns/forwarder.ts',
     'component/http/name-lookup.ts',
-    'etcd-client/silence-watch.ts',
+    'etcd-client/hang-detector.ts',
     'etcd-client/watch-stream.ts',
     'kube-proxy/userspace/userspace-proxier.ts',
     'kubelet/grpc/grpc-client.ts',

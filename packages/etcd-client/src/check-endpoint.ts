@@ -2,12 +2,12 @@ import { Client } from 'undici';
 import { DynamicTls } from '@naru/component';
 import { encodeRangeRequest, type EtcdErrorCode } from '@naru/etcd';
 import { untrustedServerCodes, type EtcdTls } from './endpoints.ts';
-import { errorOfText, isHttp2Answer } from './wire-error.ts';
+import { errorOfText, isHttp2Response } from './wire-error.ts';
 
 /** Timeout for checking one endpoint. */
 const CHECK_TIMEOUT_MS = 5000;
 /** Maximum response size. The expected response is an empty range or an error. */
-const ANSWER_BYTES_MAX = 64 * 1024;
+const RESPONSE_BYTES_MAX = 64 * 1024;
 
 /** The reason a client cannot use an endpoint. */
 export interface EndpointProblem {
@@ -52,7 +52,7 @@ export async function checkEndpoint(url: string, options: CheckOptions = {}): Pr
   let problem: EndpointProblem | undefined;
   try {
     const connect = { ...DynamicTls.of(tls).current, signal: stop };
-    client = new Client(new URL(url).origin, { connect, maxResponseSize: ANSWER_BYTES_MAX });
+    client = new Client(new URL(url).origin, { connect, maxResponseSize: RESPONSE_BYTES_MAX });
     const { statusCode, body } = await client.request({
       method: 'POST',
       path: '/v3/kv/range',
@@ -60,7 +60,7 @@ export async function checkEndpoint(url: string, options: CheckOptions = {}): Pr
       body: encodeRangeRequest({ key: Buffer.from(`${prefix.replace(/\/$/u, '')}/health`) }),
       signal: stop,
     });
-    problem = problemOfAnswer(statusCode, await body.text(), prefix);
+    problem = problemOfResponse(statusCode, await body.text(), prefix);
   } catch (error) {
     signal?.throwIfAborted();
     problem = problemOfFailure(timeout.aborted ? new Error('timed out') : (error as Error), url);
@@ -70,7 +70,7 @@ export async function checkEndpoint(url: string, options: CheckOptions = {}): Pr
   return problem === undefined ? undefined : { ...problem, message: `etcd endpoint ${url}: ${problem.message}` };
 }
 
-function problemOfAnswer(statusCode: number, text: string, prefix: string): EndpointProblem | undefined {
+function problemOfResponse(statusCode: number, text: string, prefix: string): EndpointProblem | undefined {
   if (statusCode === 200 && /^\{\s*"header":/u.test(text)) return undefined;
   if (statusCode === 415) return grpcOnly;
   if (text.startsWith('CommonName of client'))
@@ -106,7 +106,7 @@ function problemOfAnswer(statusCode: number, text: string, prefix: string): Endp
 
 function problemOfFailure(error: NodeJS.ErrnoException, url: string): EndpointProblem {
   const { code = '' } = error;
-  if (isHttp2Answer(error)) return grpcOnly;
+  if (isHttp2Response(error)) return grpcOnly;
   if (untrustedServerCodes.has(code))
     return {
       cause: 'tls',

@@ -98,13 +98,13 @@ export class EtcdClient implements AsyncDisposable {
   async range(request: RangeRequest, options: CallOptions = {}): Promise<RangeResponse> {
     const { responseBytesMax = request.rangeEnd === undefined ? undefined : RANGE_RESPONSE_BYTES_MAX } = options;
     const body = etcd.encodeRangeRequest(request);
-    const answer = await this.#call('/v3/kv/range', body, 'read', { ...options, responseBytesMax });
-    return etcd.decodeRangeResponse(answer);
+    const response = await this.#call('/v3/kv/range', body, 'read', { ...options, responseBytesMax });
+    return etcd.decodeRangeResponse(response);
   }
 
   async put(request: PutRequest, options: CallOptions = {}): Promise<PutResponse> {
-    const answer = await this.#call('/v3/kv/put', etcd.encodePutRequest(request), 'write', options);
-    return etcd.decodePutResponse(answer);
+    const response = await this.#call('/v3/kv/put', etcd.encodePutRequest(request), 'write', options);
+    return etcd.decodePutResponse(response);
   }
 
   async deleteRange(request: DeleteRangeRequest, options: CallOptions = {}): Promise<DeleteRangeResponse> {
@@ -113,8 +113,8 @@ export class EtcdClient implements AsyncDisposable {
   }
 
   async txn(request: TxnRequest, options: CallOptions = {}): Promise<TxnResponse> {
-    const answer = await this.#call('/v3/kv/txn', etcd.encodeTxnRequest(request), 'write', options);
-    return etcd.decodeTxnResponse(answer);
+    const response = await this.#call('/v3/kv/txn', etcd.encodeTxnRequest(request), 'write', options);
+    return etcd.decodeTxnResponse(response);
   }
 
   async compact(request: CompactionRequest, options: CallOptions = {}): Promise<CompactionResponse> {
@@ -148,8 +148,8 @@ export class EtcdClient implements AsyncDisposable {
 
   /** Renews the lease once. A `ttl` of 0 in the response means that the lease does not exist. */
   async leaseKeepAlive(id: bigint, options: CallOptions = {}): Promise<LeaseKeepAliveResponse> {
-    const answer = await this.#call('/v3/lease/keepalive', etcd.encodeLeaseRequest({ id }), 'read', options);
-    return etcd.decodeLeaseKeepAliveResponse(answer);
+    const response = await this.#call('/v3/lease/keepalive', etcd.encodeLeaseRequest({ id }), 'read', options);
+    return etcd.decodeLeaseKeepAliveResponse(response);
   }
 
   async leaseTimeToLive(
@@ -176,7 +176,7 @@ export class EtcdClient implements AsyncDisposable {
   /** Probes all members, each over a new connection; never rejects. */
   async countMembers(): Promise<MemberCount> {
     const states = await this.#endpoints.states();
-    const down = states.filter((each) => each === 'silent').length;
+    const down = states.filter((each) => each === 'unreachable').length;
     return { members: states.length, down, hasLeader: states.includes('serving') };
   }
 
@@ -219,15 +219,15 @@ export class EtcdClient implements AsyncDisposable {
   async #send(index: number, path: string, body: string, options: CallOptions): Promise<unknown> {
     const pool = this.#endpoints.pool(index);
     const { responseBytesMax } = options;
-    const answer = await post(responseBytesMax === undefined ? pool : withResponseLimit(pool, responseBytesMax), {
+    const response = await post(responseBytesMax === undefined ? pool : withResponseLimit(pool, responseBytesMax), {
       path,
       body,
       signal: options.signal,
       timeoutMs: this.#requestTimeoutMs,
-      silence: this.#endpoints.silence(index),
+      hangDetector: this.#endpoints.hangDetector(index),
     });
     await this.#barrier.wait();
-    return parseAnswer(answer.text, answer.statusCode);
+    return parseResponse(response.text, response.statusCode);
   }
 }
 
@@ -240,7 +240,7 @@ function unknownFateMessage(reason: string): string {
 }
 
 /** Parses a gateway response body, and unwraps the `result` of a streaming method. @throws EtcdError for an error response */
-function parseAnswer(text: string, statusCode: number): unknown {
+function parseResponse(text: string, statusCode: number): unknown {
   let value: unknown;
   try {
     value = JSON.parse(text);

@@ -1,8 +1,8 @@
 import { Client, Pool, type Dispatcher } from 'undici';
 import { DynamicTls, RenewedConnections, cachedLookup, type TlsMaterial } from '@naru/component';
 import { EtcdError } from '@naru/etcd';
-import { SilenceWatch } from './silence-watch.ts';
-import { EndpointRefusal, isHttp2Answer } from './wire-error.ts';
+import { HangDetector } from './hang-detector.ts';
+import { EndpointRefusal, isHttp2Response } from './wire-error.ts';
 
 /** The client's TLS settings. `cert` and `key` are the client certificate, for mutual TLS. */
 export type EtcdTls = TlsMaterial | DynamicTls;
@@ -10,7 +10,7 @@ export type EtcdTls = TlsMaterial | DynamicTls;
 /** How long a TCP and TLS handshake may take before the next endpoint is tried. */
 const CONNECT_TIMEOUT_MS = 2000;
 /** Timeout for the status probe that checks whether a member is responsive. */
-const HUNG_MS = 3000;
+const PROBE_TIMEOUT_MS = 3000;
 
 /** Errors of a TLS handshake in which the server's certificate was rejected. */
 export const untrustedServerCodes: ReadonlySet<string> = new Set([
@@ -36,11 +36,11 @@ const notConnected: ReadonlySet<string> = new Set([
 
 /** True if the store never processed the request: no connection was established, or the endpoint refuses all requests. */
 export function isNotConnected(error: unknown): boolean {
-  if (error instanceof EndpointRefusal || isHttp2Answer(error)) return true;
+  if (error instanceof EndpointRefusal || isHttp2Response(error)) return true;
   return error instanceof Error && notConnected.has(String((error as NodeJS.ErrnoException).code));
 }
 
-type MemberState = 'serving' | 'leaderless' | 'silent';
+type MemberState = 'serving' | 'leaderless' | 'unreachable';
 
 interface EndpointsOptions {
   readonly urls: readonly string[];
@@ -58,7 +58,7 @@ export class Endpoints implements AsyncDisposable {
   readonly #tls: DynamicTls;
   readonly #lookup = cachedLookup();
   readonly #pools: readonly RenewedConnections<Pool>[];
-  readonly #silences: readonly SilenceWatch[];
+  readonly #hangDetectors: readonly HangDetector[];
   #current: number;
 
   constructor(options: EndpointsOptions, random: () => number) {
@@ -71,7 +71,7 @@ export class Endpoints implements AsyncDisposable {
       (url) =>
         new RenewedConnections(this.#tls, () => new Pool(url, { connections, pipelining: 1, connect: this.connect })),
     );
-    this.#silences = this.urls.map((url) => new SilenceWatch(async () => await this.#isThere(url)));
+    this.#hangDetectors = this.urls.map((url) => new HangDetector(async () => await this.#isResponsive(url)));
     this.#current = Math.floor(random() * this.urls.length);
   }
 
@@ -84,7 +84,7 @@ export class Endpoints implements AsyncDisposable {
    * Whether to keep waiting for a member. A leaderless member may just be in an election, but it is partitioned if another member
    * has a leader.
    */
-  async #isThere(url: string): Promise<boolean> {
+  async #isResponsive(url: string): Promise<boolean> {
     const state = await this.#stateOf(url);
     if (state !== 'leaderless') return state === 'serving';
     const others = this.urls.filter((each) => each !== url).map(async (each) => await this.#stateOf(each));
@@ -103,7 +103,7 @@ export class Endpoints implements AsyncDisposable {
   async #stateOf(url: string): Promise<MemberState> {
     const client = new Client(url, { connect: this.connect });
     try {
-      const signal = AbortSignal.timeout(HUNG_MS);
+      const signal = AbortSignal.timeout(PROBE_TIMEOUT_MS);
       const { statusCode, body } = await client.request({
         method: 'POST',
         path: '/v3/maintenance/status',
@@ -114,7 +114,7 @@ export class Endpoints implements AsyncDisposable {
       const { leader = '0' } = (await body.json()) as { readonly leader?: string };
       return leader === '0' ? 'leaderless' : 'serving';
     } catch {
-      return 'silent';
+      return 'unreachable';
     } finally {
       await client.destroy();
     }
@@ -132,10 +132,10 @@ export class Endpoints implements AsyncDisposable {
     return pool.current;
   }
 
-  silence(index: number): SilenceWatch {
-    const silence = this.#silences[index];
-    if (silence === undefined) throw new RangeError('no such endpoint');
-    return silence;
+  hangDetector(index: number): HangDetector {
+    const hangDetector = this.#hangDetectors[index];
+    if (hangDetector === undefined) throw new RangeError('no such endpoint');
+    return hangDetector;
   }
 
   /** Fails over from this endpoint to the next, unless another call already has. */

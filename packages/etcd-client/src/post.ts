@@ -1,5 +1,5 @@
 import type { Dispatcher } from 'undici';
-import type { SilenceWatch } from './silence-watch.ts';
+import type { HangDetector } from './hang-detector.ts';
 import { refusalOf } from './wire-error.ts';
 
 interface Post {
@@ -9,10 +9,10 @@ interface Post {
   /** Timeout for the response headers, and then for each chunk of the body. */
   readonly timeoutMs: number;
   /** Tracks the pending request, and cancels it if the member is unresponsive. */
-  readonly silence: SilenceWatch;
+  readonly hangDetector: HangDetector;
 }
 
-interface Answer {
+interface PostResponse {
   readonly statusCode: number;
   readonly text: string;
 }
@@ -24,7 +24,10 @@ const headers = ['content-type', 'application/json'];
  * and takes twice the CPU.
  * @throws the dispatcher's error, an EndpointRefusal, or the signal's reason
  */
-export async function post(dispatcher: Dispatcher, { path, body, signal, timeoutMs, silence }: Post): Promise<Answer> {
+export async function post(
+  dispatcher: Dispatcher,
+  { path, body, signal, timeoutMs, hangDetector }: Post,
+): Promise<PostResponse> {
   const options = {
     method: 'POST',
     path,
@@ -33,7 +36,7 @@ export async function post(dispatcher: Dispatcher, { path, body, signal, timeout
     headersTimeout: timeoutMs,
     bodyTimeout: timeoutMs,
   } as const;
-  return await new Promise<Answer>((resolve, reject) => {
+  return await new Promise<PostResponse>((resolve, reject) => {
     let statusCode = 0;
     let started: Dispatcher.DispatchController | undefined;
     const chunks: Buffer[] = [];
@@ -44,11 +47,11 @@ export async function post(dispatcher: Dispatcher, { path, body, signal, timeout
     };
     const abort = (): void => cancel(signal?.reason as Error);
     const settle = (): void => {
-      silence.end(cancel);
+      hangDetector.end(cancel);
       signal?.removeEventListener('abort', abort);
     };
     signal?.addEventListener('abort', abort, { once: true });
-    silence.begin(cancel);
+    hangDetector.begin(cancel);
     dispatcher.dispatch(options, {
       onRequestStart: (controller) => {
         started = controller;

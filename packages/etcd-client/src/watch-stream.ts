@@ -81,12 +81,12 @@ export class WatchStream implements AsyncIterable<WatchResponse>, Disposable {
     try {
       if (this.#abort.signal.aborted) return;
       const opened = await this.#open();
-      const { answer } = opened;
+      const { response } = opened;
       ({ client, index: endpoint } = opened);
       keepAlive = this.#startKeepAlive(client);
-      for await (const line of linesOf(answer.body, (reading) => this.#onReading(reading))) {
+      for await (const line of linesOf(response.body, (reading) => this.#onReading(reading))) {
         const message = JSON.parse(line.toString()) as { readonly result?: unknown };
-        if (message.result === undefined) throw errorOf(message, answer.statusCode);
+        if (message.result === undefined) throw errorOf(message, response.statusCode);
         yield decodeWatchResponse(message.result);
       }
       if (!this.#abort.signal.aborted) throw new Error('the server closed the stream');
@@ -117,7 +117,7 @@ export class WatchStream implements AsyncIterable<WatchResponse>, Disposable {
 
   async #open(): Promise<{
     readonly client: Client;
-    readonly answer: Dispatcher.ResponseData;
+    readonly response: Dispatcher.ResponseData;
     readonly index: number;
   }> {
     let last: unknown;
@@ -132,7 +132,7 @@ export class WatchStream implements AsyncIterable<WatchResponse>, Disposable {
         2 * this.#keepAliveMs,
       );
       try {
-        const answer = await client.request({
+        const response = await client.request({
           method: 'POST',
           path: '/v3/watch',
           // Require a leader, so that a partitioned member closes the stream and the caller can fail over.
@@ -142,12 +142,12 @@ export class WatchStream implements AsyncIterable<WatchResponse>, Disposable {
           reset: true,
           signal: this.#abort.signal,
         });
-        if (answer.statusCode !== 200) {
-          const text = await answer.body.text();
-          throw refusalOf(text, answer.statusCode) ?? errorOfText(text, answer.statusCode);
+        if (response.statusCode !== 200) {
+          const text = await response.body.text();
+          throw refusalOf(text, response.statusCode) ?? errorOfText(text, response.statusCode);
         }
         this.#unsent = undefined;
-        return { client, answer, index };
+        return { client, response, index };
       } catch (error) {
         await client.destroy();
         this.#endpoints.markFailed(index);

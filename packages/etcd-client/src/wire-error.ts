@@ -35,7 +35,7 @@ export function refusalOf(text: string, statusCode: number): EndpointRefusal | u
 }
 
 /** Whether an HTTP/1.1 request failed because the server opened with an HTTP/2 frame, as a gRPC-only port does. */
-export function isHttp2Answer(error: unknown): boolean {
+export function isHttp2Response(error: unknown): boolean {
   if (!(error instanceof Error) || error.name !== 'HTTPParserError') return false;
   return (error as { readonly data?: string }).data?.startsWith('\0') === true;
 }
