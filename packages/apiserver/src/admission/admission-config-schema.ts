@@ -11,7 +11,7 @@ export const admissionConfigSchema = named(
   }),
 );
 
-/** `path` is read only without an inline `configuration`. */
+/** A plugin's `path`, which is validated only if the plugin has no inline `configuration`. */
 export const pluginPathSchema = named(
   'admission-plugin-path',
   object({ path: nonEmptyString }, { required: ['path'] }),

@@ -1,4 +1,4 @@
-/** `--admission-control-config-file`: an AdmissionConfiguration, with what plugins are told in it or in files of their own. */
+/** Reads `--admission-control-config-file`: an AdmissionConfiguration whose plugin settings are inline or in separate files. */
 import { dirname, resolve } from 'node:path';
 import { fieldError, loadConfigurationFile, parseConfiguration, validate } from '@naru/component/configuration';
 import { admissionConfigSchema, pluginPathSchema } from './admission-config-schema.ts';
@@ -12,7 +12,7 @@ export interface AdmissionConfig {
   readonly podSecurity?: PodSecurityConfig;
 }
 
-/** @throws UsageError with the place of what is wrong, and for plugins that take no configuration here. */
+/** @throws UsageError that names the invalid field, or a plugin whose configuration is not supported. */
 export async function readAdmissionConfig(path: string): Promise<AdmissionConfig> {
   return await loadConfigurationFile(
     ADMISSION_CONFIG,
@@ -21,7 +21,7 @@ export async function readAdmissionConfig(path: string): Promise<AdmissionConfig
   );
 }
 
-/** Paths of plugins' files are relative to `folder`. */
+/** Paths of plugin configuration files are relative to the directory of the AdmissionConfiguration file. */
 async function parseAdmissionConfig(text: string, folder: string): Promise<AdmissionConfig> {
   const { plugins = [] } = parseConfiguration(text, admissionConfigSchema, {
     flag: ADMISSION_CONFIG,

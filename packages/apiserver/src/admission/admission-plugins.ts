@@ -25,15 +25,15 @@ import { validatingWebhooks } from './webhooks/validating-webhooks.ts';
 import type { WebhookClient } from '../webhook/webhook-client.ts';
 
 interface AdmissionOptions {
-  /** `--enable-admission-plugins`: beside those that are on by default. */
+  /** `--enable-admission-plugins`: plugins to enable in addition to the defaults. */
   readonly enable?: readonly string[];
   /** `--disable-admission-plugins`. */
   readonly disable?: readonly string[];
-  /** What plugins are told. */
+  /** Plugin settings from `--admission-control-config-file`. */
   readonly config?: AdmissionConfig | undefined;
   /** Whether pods get their ServiceAccount's token mounted; needs a signing key. Default true. */
   readonly mountServiceAccountTokens?: boolean;
-  /** Checks that nobody grants what they do not have; without it nobody is checked. */
+  /** Used for the plugins' authorization checks. Without it, RBAC privilege escalation is not checked. */
   readonly authorizer?: ObservingAuthorizer;
   readonly webhooks: WebhookClient;
   readonly clock: Clock;
@@ -45,7 +45,7 @@ interface Entry<Plugin = AdmissionPlugin> {
   readonly isDefault: boolean;
 }
 
-/** Upstream's other plugins: what can be named in `--disable-admission-plugins` without harm. */
+/** Upstream plugins that are not implemented here. `--disable-admission-plugins` accepts and ignores their names. */
 const otherPlugins: ReadonlySet<string> = new Set([
   'AlwaysAdmit',
   'AlwaysDeny',
@@ -81,7 +81,7 @@ function allPlugins(options: AdmissionOptions): {
       { plugin: validatingPolicies({ authorizer }), isDefault: true },
       { plugin: validatingWebhooks({ client, authorizer }), isDefault: true },
       { plugin: processRuntimeWarnings(), isDefault: true },
-      // Last, so that what others refuse is never charged.
+      // Runs last, so that requests rejected by other plugins are never charged to a quota.
       { plugin: resourceQuotaPlugin(clock), isDefault: true },
     ],
   };
@@ -110,8 +110,8 @@ function inTreePlugins(options: AdmissionOptions): readonly Entry[] {
 }
 
 /**
- * The plugins that are on, in the order in which they run.
- * @throws UsageError for a name that is unknown, or that is to be on but is not there.
+ * Returns the enabled plugins in execution order.
+ * @throws UsageError for an unknown plugin name, or for enabling a plugin that is not implemented.
  */
 export function createAdmissionPlugins(options: AdmissionOptions): readonly AdmissionPlugin[] {
   const { enable = [], disable = [] } = options;

@@ -1,4 +1,6 @@
-/** CertificateApproval, CertificateSigning and CertificateSubjectRestriction: who may say what of a signing request. */
+/**
+ * Admission plugins for CertificateSigningRequests: CertificateApproval, CertificateSigning and CertificateSubjectRestriction.
+ */
 import { equalJson, signerNames, type CertificateSigningRequest } from '@naru/api';
 import { parseCertificateRequest } from '@naru/component';
 import type { UserInfo } from '../authentication/authenticator.ts';
@@ -30,7 +32,7 @@ async function maySign(authorizer: Authorizer, user: UserInfo, verb: string, sig
   return false;
 }
 
-/** Who approves must be allowed to for the signer. */
+/** Requires the `approve` verb on the request's signer to update the approval subresource. */
 export function certificateApproval(authorizer: Authorizer | undefined): AdmissionPlugin {
   return {
     name: 'CertificateApproval',
@@ -44,7 +46,7 @@ export function certificateApproval(authorizer: Authorizer | undefined): Admissi
   };
 }
 
-/** Who issues the certificate must be allowed to for the signer. */
+/** Requires the `sign` verb on the request's signer to change `status.certificate` or the Failed condition. */
 export function certificateSigning(authorizer: Authorizer | undefined): AdmissionPlugin {
   return {
     name: 'CertificateSigning',
@@ -64,7 +66,7 @@ export function certificateSigning(authorizer: Authorizer | undefined): Admissio
   };
 }
 
-/** Nobody becomes an administrator by a signing request. */
+/** Rejects requests to the kube-apiserver-client signer for a certificate in the `system:masters` group. */
 export const certificateSubjectRestriction: AdmissionPlugin = {
   name: 'CertificateSubjectRestriction',
   handles: (operation, resource, subresource) =>

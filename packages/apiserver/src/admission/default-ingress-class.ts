@@ -2,7 +2,7 @@ import { ingressClasses, wellKnownAnnotations, type Ingress } from '@naru/api';
 import type { AdmissionPlugin } from '../registry/admission.ts';
 import { isResource } from './refusal.ts';
 
-/** Ingresses that say nothing of a class get the default one: the newest, and of as new ones the first by name. */
+/** Assigns the default IngressClass to Ingresses without a class. Of several defaults the newest wins, then the first by name. */
 export const defaultIngressClass: AdmissionPlugin = {
   name: 'DefaultIngressClass',
   handles: (operation, resource, subresource) =>

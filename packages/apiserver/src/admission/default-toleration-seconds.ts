@@ -5,7 +5,7 @@ import { isResource } from './refusal.ts';
 const DEFAULT_TOLERATION_SECONDS = 300;
 const taints = [wellKnownTaints.notReady, wellKnownTaints.unreachable];
 
-/** Pods stay for five minutes on a node that is gone, unless they say otherwise. */
+/** Adds five-minute tolerations for the not-ready and unreachable taints to pods that do not tolerate them already. */
 export const defaultTolerationSeconds: AdmissionPlugin = {
   name: 'DefaultTolerationSeconds',
   handles: (operation, resource, subresource) =>

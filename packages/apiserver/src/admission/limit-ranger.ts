@@ -16,7 +16,7 @@ import { isResource, refuse } from './refusal.ts';
 type Limit = NonNullable<LimitRange['spec']>['limits'][number];
 type Resources = Readonly<Record<string, string>>;
 
-/** Containers, pods and claims keep to the LimitRanges of their namespace, and get their defaults from them. */
+/** Applies the defaults of a namespace's LimitRanges to containers, and enforces their bounds on containers, pods and PVCs. */
 export const limitRanger: AdmissionPlugin = {
   name: 'LimitRanger',
   handles(operation, resource, subresource) {
@@ -54,12 +54,12 @@ export const limitRanger: AdmissionPlugin = {
   },
 };
 
-/** Returns what was set, for the annotation that tells. */
+/** Applies default requests and limits. Returns descriptions of them for the `kubernetes.io/limit-ranger` annotation. */
 function setDefaults(container: Container, limits: Resources, requests: Resources, role: string): string[] {
   container.resources ??= {};
   const given = { request: container.resources.requests ?? {}, limit: container.resources.limits ?? {} };
   const { resources } = container;
-  // A request that the limit alone gives is the limit, not the default request.
+  // If the container sets a limit but no request, the request defaults to that limit rather than to `defaultRequest`.
   const implied = { ...requests, ...resources.limits };
   if (Object.keys(limits).length > 0) resources.limits = { ...limits, ...resources.limits };
   if (Object.keys(implied).length > 0) {

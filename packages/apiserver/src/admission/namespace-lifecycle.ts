@@ -7,7 +7,7 @@ const immortalNamespaces = ['default', 'kube-system', 'kube-public'];
 /** Resources that may be created in any namespace, existing or not. */
 const accessReviews = ['localsubjectaccessreviews'];
 
-/** Nothing is created in a namespace that is missing or being deleted; some namespaces cannot be deleted. */
+/** Rejects creates in a missing or terminating namespace, and protects system namespaces from deletion. */
 export const namespaceLifecycle: AdmissionPlugin = {
   name: 'NamespaceLifecycle',
   handles: (operation) => operation === 'CREATE' || operation === 'UPDATE' || operation === 'DELETE',

@@ -1,4 +1,4 @@
-/** What authorization cannot see: a kubelet changes its own node, its own pods and nothing else of them. */
+/** NodeRestriction limits a kubelet to its own Node and pods. It checks object contents, which authorization cannot see. */
 import {
   claimNameOf,
   csiDrivers,
@@ -31,13 +31,13 @@ import { refuse } from './refusal.ts';
 
 interface Restriction {
   readonly attributes: AdmissionAttributes;
-  /** Who asks. */
+  /** Name of the requesting node. */
   readonly node: string;
   readonly store: StoredObjects;
   readonly authorizer: Authorizer | undefined;
 }
 
-/** By resource, with its group behind a dot. */
+/** Keyed by `resource.group`, or by the resource alone for the core group. */
 const restrictions: Readonly<Record<string, ((request: Restriction) => void | Promise<void>) | undefined>> = {
   pods: restrictPods,
   nodes: restrictNodes,
@@ -49,7 +49,7 @@ const restrictions: Readonly<Record<string, ((request: Restriction) => void | Pr
   'certificatesigningrequests.certificates.k8s.io': restrictSigningRequests,
 };
 
-/** `authorizer` is asked for tokens of audiences that a pod does not name; without it nobody gets them. */
+/** `authorizer` decides on token audiences that the pod does not reference. Without it, such token requests are rejected. */
 export function nodeRestriction(authorizer: Authorizer | undefined): AdmissionPlugin {
   const restrictionOf = ({ group, resource }: AdmissionAttributes['resource']): (typeof restrictions)[string] =>
     restrictions[group === '' ? resource : `${resource}.${group}`];
@@ -104,7 +104,10 @@ function restrictPods(request: Restriction): void {
   }
 }
 
-/** A pod by which the node would get at objects that it may not read, or that outlives the node, is none of its own. */
+/**
+ * A node may create only mirror pods that are bound to it and owned by it, so that they cannot outlive it. They must not
+ * reference other API objects, because that would give the node read access to those objects.
+ */
 function restrictMirrorPod({ attributes, node, store }: Restriction): void {
   const pod = attributes.object as Pod;
   const quoted = JSON.stringify(node);
@@ -194,7 +197,7 @@ function restrictNodes({ attributes, node }: Restriction): void {
   if (forbidden !== '') throw refuse(attributes, `is not allowed to modify labels: ${forbidden}`);
 }
 
-/** What a kubelet says of a claim that it has resized. */
+/** PVC status fields that a kubelet may update after resizing a volume. */
 const ownClaimStatus = ['capacity', 'conditions', 'allocatedResources', 'allocatedResourceStatuses'];
 
 function restrictClaims({ attributes, node }: Restriction): void {
@@ -243,7 +246,7 @@ async function restrictTokens(request: Restriction): Promise<void> {
   await restrictAudience(request, pod, spec.audiences ?? []);
 }
 
-/** A node gets tokens for those whom its pods speak to, and for whom RBAC lets it have more. */
+/** A node may request a token only for an audience that the pod's volumes reference or that the authorizer allows. */
 async function restrictAudience(
   { attributes, store, authorizer }: Restriction,
   pod: Pod,

@@ -3,7 +3,7 @@ import type { StoredObjects } from '../cache/stored-objects.ts';
 import type { AdmissionAttributes, AdmissionPlugin } from '../registry/admission.ts';
 import { isResource, refuse } from './refusal.ts';
 
-/** Pods get the number of their PriorityClass. */
+/** Sets a pod's priority and preemption policy from its PriorityClass, and allows only one global default class. */
 export const priority: AdmissionPlugin = {
   name: 'Priority',
   handles: (operation, resource, subresource) =>
@@ -21,7 +21,7 @@ export const priority: AdmissionPlugin = {
   },
 };
 
-/** Clients that do not know the computed fields leave them out. */
+/** Preserves the computed fields on update, because clients that do not know them omit them. */
 function keepPriority({ object, oldObject }: AdmissionAttributes): void {
   const spec = (object as Pod | undefined)?.spec;
   const old = (oldObject as Pod | undefined)?.spec;
@@ -59,7 +59,7 @@ async function setPriority(attributes: AdmissionAttributes, store: StoredObjects
   spec.preemptionPolicy = policy;
 }
 
-/** Of several default classes the one with the lowest value counts. */
+/** If several classes are marked as the global default, the one with the lowest value wins. */
 function defaultClass(classes: readonly Stored<PriorityClass>[]): Stored<PriorityClass> | undefined {
   return classes.filter((each) => each.globalDefault === true).toSorted((a, b) => (a.value ?? 0) - (b.value ?? 0))[0];
 }

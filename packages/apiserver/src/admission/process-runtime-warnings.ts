@@ -29,7 +29,7 @@ export function processRuntimeWarnings(): AdmissionPlugin {
         : subresource === '' && hasPodTemplate(resource)),
     validate(attributes, store) {
       const { resource, object, oldObject } = attributes;
-      // Only a controller would see the warning; the author of the owner has had it.
+      // Skip objects created by a controller: no user would see the warning, and the owner's author was already warned.
       if (oldObject === undefined && object?.metadata.ownerReferences?.some(({ controller }) => controller === true))
         return;
       const spec = podTemplateOf(resource, object)?.spec;

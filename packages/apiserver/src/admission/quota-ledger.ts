@@ -1,7 +1,7 @@
 import { resourceQuotas, type ResourceQuota, type Stored } from '@naru/api';
 import type { StoredObjects } from '../cache/stored-objects.ts';
 
-/** What one request does to a quota's status; throws when the quota does not allow it. */
+/** Adds one request's usage to a quota's status. Throws if the quota does not allow the request. */
 type Charge = (quota: Stored<ResourceQuota>) => Stored<ResourceQuota>;
 
 interface Entry {
@@ -9,17 +9,20 @@ interface Entry {
   readonly done: PromiseWithResolvers<boolean>;
 }
 
-/** Requests that one write of a quota may answer. */
+/** Maximum number of charges batched into one quota update. */
 const BATCH_MAX = 256;
 
 /**
- * Charges quotas: each is written by one write at a time, which carries all requests that came while the one before was on
- * its way. Other servers' writes are met by the store's comparison.
+ * Batches quota charges. Each quota has at most one update in flight, and charges that arrive meanwhile go into the next one.
+ * Concurrent updates by other API servers are detected by the store's compare-and-swap.
  */
 export class QuotaLedger {
   readonly #pending = new Map<string, Entry[]>();
 
-  /** Resolves when the charge is stored: false if the quota is gone. Rejects with what the charge throws. */
+  /**
+   * Resolves to true once the charge is stored, or to false if the quota was deleted. Rejects with the error that `charge`
+   * throws.
+   */
   async charge(store: StoredObjects, namespace: string, name: string, charge: Charge): Promise<boolean> {
     const key = `${namespace}/${name}`;
     const entry: Entry = { charge, done: Promise.withResolvers() };
@@ -53,7 +56,7 @@ export class QuotaLedger {
               refusals.set(entry, error);
             }
           }
-          // Who is refused wants to be sure that it is not by the cache's age.
+          // Throwing makes guaranteedUpdate retry with a fresh read, in case the rejections came from a stale cache.
           if (refusals.size > 0 && next === quota) throw new AllRefused();
           return next;
         });

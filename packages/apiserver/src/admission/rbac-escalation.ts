@@ -19,8 +19,8 @@ interface RoleRef {
 }
 
 /**
- * Nobody grants what they do not have: a role's rules, or the rules of a role that is bound, must be covered by the rules
- * of who writes it, unless they may `escalate` or `bind`. Upstream has this in the storage of RBAC; it cannot be turned off.
+ * Prevents privilege escalation. A user must already hold every permission in a role that they write or bind, unless they have
+ * the `escalate` or `bind` verb. Upstream implements this in the RBAC storage layer, and it cannot be disabled.
  */
 export function rbacEscalation(authorizer: ObservingAuthorizer): AdmissionPlugin {
   return {

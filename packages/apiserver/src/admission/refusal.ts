@@ -1,7 +1,7 @@
 import { newForbidden, type Resource, type StatusError } from '@naru/api';
 import type { AdmissionAttributes } from '../registry/admission.ts';
 
-/** The 403 of a plugin: it names the object, by the name it will be generated from if it has none yet. */
+/** Builds a plugin's 403 Forbidden error. An object without a name is identified by its `generateName`. */
 export function refuse(attributes: AdmissionAttributes, why: string): StatusError {
   const { name, object, resource } = attributes;
   const shown = name === '' ? (object?.metadata.name ?? object?.metadata.generateName ?? 'Unknown') : name;

@@ -1,23 +1,23 @@
-/** The second round of mutations: what one makes of an object may be what another would have changed. */
+/** Reinvocation: mutating plugins run a second time, because a later plugin's change may affect an earlier plugin's result. */
 import type { StoredObjects } from '../cache/stored-objects.ts';
 import type { AdmissionAttributes, AdmissionPlugin } from '../registry/admission.ts';
 
-/** A plugin of mutations that users configure. */
+/** A plugin that runs user-configured mutations: mutating webhooks or mutating policies. */
 export interface DynamicMutation extends Pick<AdmissionPlugin, 'name' | 'handles'> {
-  /** Runs all that apply to the request. */
+  /** Runs the first round of all mutations that match the request. */
   begin(attributes: AdmissionAttributes, store: StoredObjects): Promise<FirstRound>;
 }
 
 interface FirstRound {
-  /** Whether the object is another than before. */
+  /** Whether the first round changed the object. */
   readonly changed: boolean;
-  /** Runs those once more whose `reinvocationPolicy` is IfNeeded and after whom the object was changed. */
+  /** Reinvokes the mutations with `reinvocationPolicy: IfNeeded` if the object has changed since they ran. */
   again(): Promise<void>;
 }
 
 /**
- * Runs dynamic mutations in their order. Where they change something, the plugins before them (`inTree`) run again, as what
- * they set may have to be set for what is new, and then the mutations that want to.
+ * Runs the dynamic mutations in order. If any of them changes the object, the `inTree` plugins run again so that added fields get
+ * their defaults too, followed by the mutations that request reinvocation.
  */
 export function reinvoking(
   inTree: readonly AdmissionPlugin[],
@@ -39,5 +39,5 @@ export function reinvoking(
   };
 }
 
-/** A mutation's view of the object as it left it, to tell whether it was changed since. */
+/** Serializes the request's object, to detect later whether another mutation has changed it. */
 export const imageOf = ({ object }: AdmissionAttributes): string => JSON.stringify(object ?? null);

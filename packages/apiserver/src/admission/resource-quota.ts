@@ -19,8 +19,8 @@ import { refuse } from './refusal.ts';
 const ignored: ReadonlySet<string> = new Set(['events.', 'events.events.k8s.io']);
 
 /**
- * Keeps a namespace to its ResourceQuotas: what a write would use is added to the quotas' status before it happens, or it is
- * refused. What is deleted is given back by the controller, which counts anew.
+ * Enforces a namespace's ResourceQuotas. A write's usage is added to each quota's status before the write, or the write is
+ * rejected. Deletions are not handled here: the resource quota controller recalculates usage.
  */
 export function resourceQuotaPlugin(clock: Clock): AdmissionPlugin {
   const ledger = new QuotaLedger();
@@ -37,7 +37,7 @@ export function resourceQuotaPlugin(clock: Clock): AdmissionPlugin {
       const quotas = store.list(resourceQuotas, namespace).filter((quota) => quotaMatches(quota, evaluator, object));
       if (quotas.length === 0) return;
       const delta = deltaOf(attributes, evaluator, clock.now());
-      // All are asked before any is charged.
+      // Check all quotas before charging any.
       for (const quota of quotas) checkQuota(quota, { attributes, evaluator, delta });
       if (delta.size === 0 || attributes.dryRun) return;
       for (const { metadata } of quotas)
@@ -48,7 +48,7 @@ export function resourceQuotaPlugin(clock: Clock): AdmissionPlugin {
   };
 }
 
-/** What the write adds to what is used; an update may take away. Without zeros. */
+/** The change in usage that the write causes, omitting zero amounts. An update can yield negative amounts. */
 function deltaOf(attributes: AdmissionAttributes, evaluator: QuotaEvaluator, nowMs: number): Amounts {
   const { operation, object, oldObject } = attributes;
   if (object === undefined) return new Map();
@@ -65,7 +65,7 @@ interface Request {
   readonly delta: Amounts;
 }
 
-/** The quota with what the request uses. @throws StatusError Forbidden. */
+/** Returns the quota with the request's usage added. @throws StatusError Forbidden. */
 function checkQuota(quota: Stored<ResourceQuota>, { attributes, evaluator, delta }: Request): Stored<ResourceQuota> {
   const name = quota.metadata.name;
   const hard = amountsOf(quota.status?.hard ?? {});

@@ -17,10 +17,10 @@ import { isResource, refuse } from './refusal.ts';
 
 const TOKEN_MOUNT_PATH = '/var/run/secrets/kubernetes.io/serviceaccount';
 const TOKEN_VOLUME_PREFIX = 'kube-api-access-';
-/** The odd seven seconds mark tokens that the plugin asked for. */
+/** The extra seven seconds identify token requests for volumes that this plugin injected. */
 const TOKEN_EXPIRATION_SECONDS = 3607;
 const MODE = 0o644;
-/** The default ServiceAccount of a new namespace is made by a controller a moment after the namespace. */
+/** A controller creates the default ServiceAccount shortly after its namespace, so the lookup is retried. */
 const DEFAULT_ACCOUNT_TRIES = 10;
 const DEFAULT_ACCOUNT_RETRY_MS = 100;
 
@@ -31,7 +31,7 @@ interface ServiceAccountPluginOptions {
   readonly random: () => number;
 }
 
-/** Every pod runs as a ServiceAccount that exists, and has its token mounted unless it says no. */
+/** Ensures that a pod's ServiceAccount exists, and mounts its token unless automounting is disabled. */
 export function serviceAccountPlugin(options: ServiceAccountPluginOptions): AdmissionPlugin {
   return {
     name: 'ServiceAccount',
@@ -97,7 +97,7 @@ function mountToken(spec: PodSpec, random: () => number): void {
   if (isMounted && known === undefined) spec.volumes = [...(spec.volumes ?? []), tokenVolume(volumeName)];
 }
 
-/** False when something is mounted there already. */
+/** Returns false if the container already has a mount at the token path. */
 function mountInto(container: Container, volumeName: string): boolean {
   if ((container.volumeMounts ?? []).some(({ mountPath }) => mountPath === TOKEN_MOUNT_PATH)) return false;
   container.volumeMounts = [
@@ -107,7 +107,7 @@ function mountInto(container: Container, volumeName: string): boolean {
   return true;
 }
 
-/** Token, CA certificate and namespace: what a client in a pod needs to reach the API server. */
+/** A projected volume with the token, CA certificate and namespace that in-cluster clients need. */
 function tokenVolume(name: string): Volume {
   return {
     name,

@@ -10,7 +10,7 @@ import {
 import type { AdmissionPlugin } from '../registry/admission.ts';
 import { isResource, refuse } from './refusal.ts';
 
-/** Claims that say nothing of a class get the default one. */
+/** Assigns the default StorageClass to PVCs that do not specify a class. */
 export const defaultStorageClass: AdmissionPlugin = {
   name: 'DefaultStorageClass',
   handles: (operation, resource, subresource) =>
@@ -28,7 +28,7 @@ const protectionFinalizers: Readonly<Record<string, string>> = {
   persistentvolumes: wellKnownFinalizers.pvProtection,
 };
 
-/** Claims and volumes get the finalizer that their protection controllers take off when nobody uses them. */
+/** Adds the protection finalizer to new PVCs and PVs. The protection controllers remove it once the object is unused. */
 export const storageObjectInUseProtection: AdmissionPlugin = {
   name: 'StorageObjectInUseProtection',
   handles: (operation, { group, resource }, subresource) =>
@@ -42,7 +42,7 @@ export const storageObjectInUseProtection: AdmissionPlugin = {
   },
 };
 
-/** Claims grow only where their class allows it. */
+/** Allows a PVC to be expanded only if it is bound and its StorageClass sets `allowVolumeExpansion`. */
 export const persistentVolumeClaimResize: AdmissionPlugin = {
   name: 'PersistentVolumeClaimResize',
   handles: (operation, resource, subresource) =>

@@ -4,7 +4,7 @@ import { isResource } from './refusal.ts';
 
 const notReady = { key: wellKnownTaints.notReady, effect: 'NoSchedule' };
 
-/** A new node takes no pods until the node lifecycle controller has seen it ready. */
+/** Adds the not-ready taint to new nodes. The node lifecycle controller removes it once the node is ready. */
 export const taintNodesByCondition: AdmissionPlugin = {
   name: 'TaintNodesByCondition',
   handles: (operation, resource, subresource) =>

@@ -15,16 +15,18 @@ import type { WebhookClient } from '../webhook/webhook-client.ts';
 import { validateAnnotations, validateLabels } from '../registry/object-meta.ts';
 import type { ConvertObjects } from './version-conversion.ts';
 
-/** As upstream's clients of webhooks. */
+/** The timeout of upstream's webhook clients. */
 const TIMEOUT_MS = 30_000;
-/** Objects of one review. */
+/** Maximum number of objects in one ConversionReview. */
 const REVIEW_OBJECTS_MAX = 500;
-/** Bytes of objects in one review, but for one object that is larger by itself: what webhooks' servers surely take. */
+/**
+ * Maximum total size of the objects in one ConversionReview, to stay within webhook servers' limits. A larger object goes alone.
+ */
 const REVIEW_BYTES_MAX = 1024 * 1024;
 
 interface ConversionWebhookOptions {
   readonly client: WebhookClient;
-  /** Where the webhook's Service is looked up. */
+  /** Used to look up the webhook's Service. */
   readonly store: StoredObjects;
 }
 
@@ -34,7 +36,7 @@ interface ConversionResponse {
   readonly convertedObjects?: readonly unknown[];
 }
 
-/** The conversion of a definition by its webhook; undefined: it has none. It rejects with upstream's messages. */
+/** Returns a converter that calls the CRD's webhook, or undefined if the CRD has none. Its errors use upstream's messages. */
 export function conversionWebhook(
   { spec }: CustomResourceDefinition,
   options: ConversionWebhookOptions,
@@ -100,7 +102,7 @@ function* batchesOf(objects: readonly UnstructuredObject[]): Generator<readonly 
   if (batch.length > 0) yield batch;
 }
 
-/** @throws Error with upstream's words. */
+/** Validates a ConversionReview response and returns its objects. @throws Error with upstream's message. */
 function convertedObjects(
   answer: unknown,
   expected: { readonly uid: string; readonly isV1: boolean; readonly apiVersion: string },
@@ -120,7 +122,9 @@ function convertedObjects(
   return response.convertedObjects ?? [];
 }
 
-/** The converted object with the metadata of the original, of which only labels and annotations may change. */
+/**
+ * Validates a converted object and restores the original metadata, of which the webhook may change only labels and annotations.
+ */
 function checkConverted(
   original: UnstructuredObject,
   answered: unknown,
@@ -155,7 +159,7 @@ function checkConverted(
   return answered as unknown as UnstructuredObject;
 }
 
-/** @throws Error with upstream's words. */
+/** The original metadata with the converted object's labels and annotations. @throws Error with upstream's message. */
 function restoredMetadata(original: UnstructuredObject, metadata: unknown): JsonObject {
   if (metadata === undefined) throw new Error('missing metadata in converted object');
   if (!isJsonObject(metadata)) throw new Error(`invalid metadata of type ${goType(metadata)} in converted object`);
@@ -184,7 +188,7 @@ function restoredMetadata(original: UnstructuredObject, metadata: unknown): Json
   return restored;
 }
 
-/** How Go calls the type of a JSON value. */
+/** The Go type name of a JSON value, for error messages. */
 function goType(value: unknown): string {
   if (Array.isArray(value)) return '[]interface {}';
   switch (typeof value) {

@@ -1,7 +1,7 @@
 /**
- * Serves the kinds that CustomResourceDefinitions define. Every server follows the definitions by its watch cache and does
- * the same: it accepts names, serves what is established, and deletes the objects of definitions that go. All of it is
- * level-based and idempotent, so that any number of servers can do it at once.
+ * Serves the resources that CustomResourceDefinitions (CRDs) define. Every API server reconciles the CRDs in its watch cache: it
+ * accepts names, serves established CRDs, and deletes the objects of terminating ones. Reconciliation is level-based and
+ * idempotent, so any number of servers can run it concurrently.
  */
 import {
   builtInResources,
@@ -32,7 +32,7 @@ import { conversionWebhook } from './conversion-webhook.ts';
 import { customVersionsOf, selectablePathsOf, type CustomVersion } from './custom-version.ts';
 import { VersionConversion } from './version-conversion.ts';
 
-/** How long a request for an unknown resource waits for the definitions to be worked on. */
+/** Maximum time that a request for an unknown resource waits for pending CRDs to be reconciled. */
 const SETTLE_MS = 3000;
 const RETRY = { baseMs: 100, maxMs: 5000 } as const;
 
@@ -56,21 +56,21 @@ interface ServedVersionOptions {
 interface ServedDefinition {
   readonly cache: WatchCache;
   readonly versions: readonly ServedResource[];
-  /** Of the version that is stored, which need not be served. */
+  /** Registry of the storage version, which need not be served. */
   readonly storage: GenericRegistry;
-  /** What the served resources are made of. */
+  /** The CRD fields that the served resources were built from, used to detect changes. */
   readonly source: unknown;
 }
 
 export class CustomResources {
   readonly #options: CustomResourcesOptions;
   readonly #dirty = new Set<string>();
-  /** By name of the definition. */
+  /** Keyed by CRD name. */
   readonly #served = new Map<string, ServedDefinition>();
-  /** Uids of the definitions whose objects are being deleted. */
+  /** Running deletions of a CRD's objects, keyed by CRD UID. */
   readonly #finalizing = new Map<string, Promise<void>>();
   #wake = Promise.withResolvers<void>();
-  /** Resolved while nothing is to be done. */
+  /** Resolved while no CRD is waiting to be reconciled. */
   #settled = Promise.withResolvers<void>();
   #isSettled = true;
 
@@ -89,7 +89,7 @@ export class CustomResources {
     this.#wake.resolve();
   }
 
-  /** Resolves when all that is known of the definitions is served, or it takes too long. */
+  /** Resolves when all observed CRD changes have been reconciled, or after `SETTLE_MS`. */
   async settled(): Promise<void> {
     if (this.#isSettled) return;
     const late = Promise.withResolvers<void>();
@@ -97,16 +97,16 @@ export class CustomResources {
     await Promise.race([this.#settled.promise, late.promise]).finally(cancel);
   }
 
-  /** For requests to what is not served: resolves when a definition that was there before the request is. */
+  /** Called for a request to an unknown resource. If its CRD was created before the request, waits for it to be reconciled. */
   async untilServed(group: string, resource: string): Promise<void> {
-    // Groups without a dot are nobody's.
+    // A CRD's group must contain a dot.
     if (!group.includes('.')) return;
     const { stack } = this.#options;
     await stack.feed.waitFor(await stack.store.currentRevision());
     if (this.#definition(`${resource}.${group}`) !== undefined) await this.settled();
   }
 
-  /** Works until the signal aborts. */
+  /** Reconciles changed CRDs until the signal aborts. */
   async run(signal: AbortSignal): Promise<void> {
     signal.addEventListener('abort', () => this.#wake.resolve(), { once: true });
     for (let failures = 0; !signal.aborted;) {
@@ -115,9 +115,9 @@ export class CustomResources {
       if (signal.aborted) break;
       for (const name of this.#dirty) {
         try {
-          // Names are accepted by comparison with all other definitions.
+          // Accepting names requires comparing them with all other CRDs, so the cache must be synced.
           await this.#options.stack.feed.untilSynced(signal);
-          // What changes from here on marks it again.
+          // Cleared before reconciling, so that a concurrent change marks the CRD dirty again.
           this.#dirty.delete(name);
           await this.#reconcile(name, signal);
           failures = 0;
@@ -144,20 +144,20 @@ export class CustomResources {
     const definition = this.#definition(name);
     if (definition === undefined) {
       this.#unserve(name);
-      // Names may be free for others now.
+      // The deleted CRD's names may resolve naming conflicts of other CRDs in its group.
       const group = name.slice(name.indexOf('.') + 1);
       for (const other of this.#options.stack.caches.list(customResourceDefinitions))
         if (other.spec.group === group && !isConditionTrue(other.status?.conditions, 'NamesAccepted'))
           this.#markDirty(other.metadata.name);
       return;
     }
-    // With the status that it should have, the cache tells of it again.
+    // A status update triggers another reconcile through the watch cache.
     if (await this.#updateStatus(definition)) return;
     if (isConditionTrue(definition.status?.conditions, 'Established')) await this.#serve(name, definition, signal);
     if (definition.metadata.deletionTimestamp !== undefined) this.#finalize(definition, signal);
   }
 
-  /** True: it was not as it should be, and is written; then the cache has the new one. */
+  /** Updates the CRD's status if it is out of date, and waits for the cache to catch up. Returns whether it was out of date. */
   async #updateStatus(definition: Stored<CustomResourceDefinition>): Promise<boolean> {
     const { stack, clock } = this.#options;
     const statusOf = (each: CustomResourceDefinition): CustomResourceDefinition['status'] =>
@@ -202,7 +202,7 @@ export class CustomResources {
     const stored = versions.find((each) => each.storage);
     if (stored === undefined) return this.#unserve(name);
     const cache = isSame ? before.cache : this.#newCache(resourcePrefix(stored.resource, etcdPrefix), definition);
-    // Watches of what was served so far end when the new cache takes over.
+    // Open watches on the previous cache are closed when the new cache replaces it.
     if (!isSame) await stack.feed.fill(cache, signal);
     const served = versions
       .filter((each) => each.served)
@@ -260,7 +260,7 @@ export class CustomResources {
     logger.info({ name }, 'no longer serving');
   }
 
-  /** Deletes the objects beside the other definitions' work, for it may take long; then lets the definition go. */
+  /** Deletes the CRD's objects in the background, because that can take long, and then removes the cleanup finalizer. */
   #finalize(definition: Stored<CustomResourceDefinition>, signal: AbortSignal): void {
     const { name, uid, finalizers = [] } = definition.metadata;
     if (!finalizers.includes(cleanupFinalizer) || this.#finalizing.has(uid)) return;
@@ -290,7 +290,7 @@ export class CustomResources {
     }
   }
 
-  /** True: nothing is left. */
+  /** Makes one deletion pass over the CRD's objects. Returns true if none remain. */
   async #deleteOnce(name: string): Promise<boolean> {
     const { stack, clock } = this.#options;
     const registry = this.#served.get(name)?.storage;

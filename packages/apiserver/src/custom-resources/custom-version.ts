@@ -1,4 +1,4 @@
-/** One served version of a custom resource, made out of its definition. */
+/** Builds the resource, strategy and table for each version of a CustomResourceDefinition. */
 import {
   apiVersionOf,
   defineResource,
@@ -31,16 +31,16 @@ export interface CustomVersion {
   readonly scale: ObjectScale | undefined;
   /** Fields that field selectors may name in this version. */
   readonly selectable: ReadonlySet<string>;
-  /** The warning of a deprecated version. */
+  /** The deprecation warning, if the version is deprecated. */
   readonly deprecation: string | undefined;
 }
 
-/** JSON paths by which any version selects: the cache knows the values of all of them. */
+/** The JSON paths of the selectable fields of all versions. The shared watch cache extracts the values of all of them. */
 export function selectablePathsOf({ spec }: CustomResourceDefinition): string[] {
   return [...new Set(spec.versions.flatMap((each) => (each.selectableFields ?? []).map(({ jsonPath }) => jsonPath)))];
 }
 
-/** The versions that are served, and the one that is stored; none while the definition has no storage version. */
+/** The served versions and the storage version. Empty if the CRD has no storage version. */
 export function customVersionsOf(definition: CustomResourceDefinition, conversion: VersionConversion): CustomVersion[] {
   const { spec } = definition;
   const storage = spec.versions.find((each) => each.storage);
@@ -56,7 +56,7 @@ function schemaOf(version: Version): JsonSchema {
   return version.schema?.openAPIV3Schema ?? {};
 }
 
-/** Upstream's order of them. */
+/** The verbs of a custom resource, in upstream's order. */
 const customVerbs: readonly Verb[] = [
   'delete',
   'deletecollection',
@@ -129,7 +129,7 @@ function deprecationOf({ deprecated, deprecationWarning }: Version, resource: Re
   return deprecationWarning ?? `${apiVersionOf(resource)} ${resource.kind} is deprecated`;
 }
 
-/** How stored objects are read in a version. */
+/** Chooses how stored objects are converted for reads: by a synchronous view, or by a converter that calls the webhook. */
 function readersOf(
   resource: Resource,
   stored: Resource,

@@ -1,6 +1,6 @@
 /**
- * Objects of a custom resource in another version (k8s.io/apiextensions-apiserver/pkg/apiserver): those that are stored get
- * the defaults of the version that they are stored in, are converted, and lose what the new version does not know.
+ * Converts custom resources between versions (k8s.io/apiextensions-apiserver/pkg/apiserver). A stored object is defaulted with
+ * the schema of its stored version, converted, and then pruned with the schema of the target version.
  */
 import {
   apiVersionOf,
@@ -21,7 +21,7 @@ import type { StorageVersion } from '../registry/storage-version.ts';
 import type { KindVersions } from '../registry/kind-versions.ts';
 import type { ReadView } from '../server/negotiation/version-view.ts';
 
-/** Converts objects to an API version; those that are of it already are not given to it. It may change its arguments. */
+/** Converts objects to an API version. It is never passed objects already in that version, and may mutate its arguments. */
 export type ConvertObjects = (
   objects: readonly UnstructuredObject[],
   apiVersion: string,
@@ -29,7 +29,7 @@ export type ConvertObjects = (
 
 interface VersionConversionOptions {
   readonly definition: CustomResourceDefinition;
-  /** Undefined: versions differ in nothing but their names. */
+  /** Undefined for the `None` strategy, in which conversion only changes `apiVersion`. */
   readonly convert: ConvertObjects | undefined;
 }
 
@@ -50,24 +50,24 @@ export class VersionConversion implements KindVersions {
     );
   }
 
-  /** Whether stored objects may differ from what is served in the version. */
+  /** Whether a stored object may need conversion or defaulting before it is served in this version. */
   #mayDiffer(served: Resource, stored: Resource): boolean {
     const isOnlyStored = (this.#definition.status?.storedVersions ?? []).every((each) => each === served.version);
     return this.asks || served.version !== stored.version || !isOnlyStored || hasDefaults(served.schema ?? {});
   }
 
-  /** Whether somebody must be asked for other versions. */
+  /** Whether converting between versions requires calling the webhook. */
   get asks(): boolean {
     return this.#convert !== undefined && this.#schemas.size > 1;
   }
 
-  /** How a version is read where nobody must be asked; undefined: the stored bytes are what is served. */
+  /** The view for reading a version without a webhook. Undefined if the stored bytes can be served unchanged. */
   readView(served: Resource, stored: Resource): ReadView | undefined {
     if (!this.#mayDiffer(served, stored)) return undefined;
     return { served, fromStored: (object) => this.#renamed(this.#defaulted(object), apiVersionOf(served)) };
   }
 
-  /** How a version is written; undefined: as it is. */
+  /** Conversion between a served version and the storage version. Undefined if objects are stored unchanged. */
   storageVersion(served: Resource, stored: Resource): StorageVersion | undefined {
     if (!this.#mayDiffer(served, stored)) return undefined;
     return {
@@ -76,19 +76,19 @@ export class VersionConversion implements KindVersions {
     };
   }
 
-  /** All versions of the definition: fields may be owned in those that are not served any more. */
+  /** Covers all versions of the CRD, because managedFields entries may refer to versions that are not served. */
   modelOf(apiVersion: string): KindModel | undefined {
     const schema = this.#schemas.get(apiVersion);
     return schema === undefined ? undefined : { model: this.#definition.spec.names.kind, schema };
   }
 
-  /** The served versions as admission sees them; undefined where there is one. */
+  /** The served versions, for admission's `matchPolicy: Equivalent`. Undefined if fewer than two are served. */
   equivalents(resources: readonly Resource[]): EquivalentResources | undefined {
     if (resources.length < 2) return undefined;
     return { resources, convert: async (object, to) => await this.convert(object, apiVersionOf(to)) };
   }
 
-  /** The argument is not changed. */
+  /** Converts a copy of the object. */
   async convert(object: UnstructuredObject, apiVersion: string): Promise<UnstructuredObject> {
     return await this.#one(cloneJson(object), apiVersion);
   }
@@ -98,7 +98,7 @@ export class VersionConversion implements KindVersions {
     return converted;
   }
 
-  /** Stored objects in a version. */
+  /** Defaults stored objects and converts them to `apiVersion`. */
   async read(
     objects: readonly Stored<UnstructuredObject>[],
     apiVersion: string,
@@ -108,7 +108,7 @@ export class VersionConversion implements KindVersions {
     return (await this.convertAll(defaulted, apiVersion)) as readonly Stored<UnstructuredObject>[];
   }
 
-  /** Objects in a version; those that have another may be changed. */
+  /** Converts objects to `apiVersion`. May mutate those that are in another version. */
   async convertAll(objects: readonly UnstructuredObject[], apiVersion: string): Promise<readonly UnstructuredObject[]> {
     if (this.#convert === undefined) return objects.map((object) => this.#renamed(object, apiVersion));
     const others = objects.filter((object) => object.apiVersion !== apiVersion);
@@ -131,7 +131,7 @@ export class VersionConversion implements KindVersions {
     return object;
   }
 
-  /** A stored object as the version that it is stored in has it today. */
+  /** A copy of a stored object with the current schema of its stored version applied. */
   #defaulted(object: UnstructuredObject): UnstructuredObject {
     const read = cloneJson(object);
     const schema = this.#schemas.get(read.apiVersion);

@@ -4,19 +4,19 @@ import type { StoredObjects } from '../cache/stored-objects.ts';
 
 type AdmissionOperation = 'CREATE' | 'UPDATE' | 'DELETE' | 'CONNECT';
 
-/** The versions in which a resource is served, and how its objects come from one to another. */
+/** The served versions of a resource, and the conversion between them. */
 export interface EquivalentResources {
   readonly resources: readonly Resource[];
-  /** The argument is not changed. @throws StatusError. */
+  /** Converts without mutating the argument. @throws StatusError. */
   convert(object: UnstructuredObject, to: Resource): Promise<UnstructuredObject>;
 }
 
 export interface AdmissionAttributes {
   readonly operation: AdmissionOperation;
   readonly resource: Resource;
-  /** As the client names the resource, where the objects are in another version. */
+  /** The resource that the client requested. Set if the objects were converted to another version. */
   readonly requestResource?: Resource;
-  /** Undefined: there is one version. */
+  /** Undefined if the resource has only one version. */
   readonly equivalents?: EquivalentResources | undefined;
   readonly subresource: string;
   readonly namespace: string;
@@ -34,7 +34,9 @@ export interface AdmissionAttributes {
   annotate?(key: string, value: string): void;
 }
 
-/** Mutating plugins have `admit`, validating ones `validate`; all admits run before all validates. They refuse with a StatusError. */
+/**
+ * Mutating plugins implement `admit`, validating ones `validate`. All `admit` calls run first. Both reject with a StatusError.
+ */
 export interface AdmissionPlugin {
   readonly name: string;
   handles(operation: AdmissionOperation, resource: Resource, subresource: string): boolean;

@@ -33,8 +33,8 @@ function priorityClass({ name, ...rest }: (typeof priorityClasses)[number]): Kub
 }
 
 /**
- * What every cluster starts with besides the `kubernetes` Service: each start of an API server creates those that are
- * missing, in this order, and leaves the others as they are.
+ * The objects that every cluster has, besides the `kubernetes` Service. At startup, an API server creates the missing ones in
+ * this order and leaves existing ones unchanged.
  */
 export function bootstrapObjects(): readonly KubeObject[] {
   return [...systemNamespaces.map(namespace), ...priorityClasses.map(priorityClass), ...bootstrapPolicy()];

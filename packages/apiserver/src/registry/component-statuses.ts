@@ -1,6 +1,6 @@
 /**
- * ComponentStatuses: whether the parts of the control plane are well. Upstream asks fixed ports of its own machine; here
- * the others may be anywhere, so that of controller-manager and scheduler the Leases tell: somebody leads.
+ * ComponentStatuses report the health of the control plane. Upstream probes fixed ports on localhost. Here the components may run
+ * on any host, so the controller manager and scheduler count as healthy while their leader election Lease is held.
  */
 import { componentStatuses, leases, type UnstructuredObject } from '@naru/api';
 import type { Clock } from '@naru/component';
@@ -9,7 +9,7 @@ import { EtcdClient } from '@naru/etcd-client';
 import type { StoredObjects } from '../cache/stored-objects.ts';
 import type { VirtualResource } from './virtual-resource.ts';
 
-/** How long a member of the store may take to answer. */
+/** Timeout of the status request to an etcd member. */
 const CHECK_MS = 2000;
 
 interface ComponentStatusesOptions {

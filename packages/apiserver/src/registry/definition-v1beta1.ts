@@ -2,7 +2,7 @@ import type { UnstructuredObject } from '@naru/api';
 
 type Json = Readonly<Record<string, unknown>>;
 
-/** What v1beta1 says once for all versions when they agree, and v1 says in each. */
+/** Fields that v1beta1 sets at the top level if all versions agree, and that v1 sets per version. */
 interface VersionFields {
   readonly subresources?: Json;
   readonly additionalPrinterColumns?: readonly Json[];

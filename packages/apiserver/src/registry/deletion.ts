@@ -1,6 +1,6 @@
 /**
- * Deletion: grace periods, finalizers and what becomes of dependents
- * (k8s.io/apiserver/pkg/registry/rest/delete.go, generic/registry/store.go).
+ * Deletion: grace periods, finalizers and propagation policies (k8s.io/apiserver/pkg/registry/rest/delete.go,
+ * generic/registry/store.go).
  */
 import {
   cloneJson,
@@ -58,7 +58,7 @@ export function validateDeleteOptions(options: DeleteOptions): void {
     throw newBadRequest('gracePeriodSeconds must be an integer');
 }
 
-/** Deletes an object, or marks it as being deleted when something must happen first. */
+/** Deletes an object, or sets its deletionTimestamp if finalizers or a grace period delay the removal. */
 export async function deleteObject(
   registry: GenericRegistry,
   name: string,
@@ -76,20 +76,20 @@ export async function deleteObject(
     const remove = isNamespace(registry.resource)
       ? markNamespace(object, options, registry, context)
       : markObject(object, options, registry, context);
-    // An object that goes is reported as it was, but that its grace was cut.
+    // A removed object is returned unchanged, unless it was terminating or has a grace period that this request updates.
     const isMarked = old.metadata.deletionTimestamp !== undefined || registry.strategy.gracePeriodSeconds !== undefined;
     return { object: remove && !isMarked ? old : object, remove };
   };
   return await registry.guaranteedUpdate(context.namespace, name, context, step);
 }
 
-/** @throws StatusError Conflict when the object is not the one, or not the version, that is to be deleted. */
+/** @throws StatusError Conflict if the UID or resourceVersion precondition does not match. */
 function checkDeletion(resource: Resource, { metadata }: Stored, { preconditions = {} }: DeleteOptions): void {
   const { name, uid, resourceVersion = '' } = metadata;
   const { uid: ofUid = '', resourceVersion: ofVersion = '' } = preconditions;
   const isOther = ofUid !== '' && ofUid !== uid;
   if (!isOther && (ofVersion === '' || ofVersion === resourceVersion)) return;
-  // A namespace's deletion looks for itself, and has words of its own.
+  // Upstream checks a namespace's preconditions separately, with different messages.
   if (isNamespace(resource))
     throw newConflict(
       resource,
@@ -107,7 +107,7 @@ function checkDeletion(resource: Resource, { metadata }: Stored, { preconditions
   );
 }
 
-/** Changes the object to what a deletion makes of it; true: nothing is left to wait for. */
+/** Sets the object's deletion metadata and finalizers. Returns true if the object can be removed immediately. */
 function markObject(
   object: UnstructuredObject,
   options: DeleteOptions,
@@ -133,17 +133,17 @@ function gracePeriodOf(
   registry: GenericRegistry,
 ): number | undefined {
   const requested = options.gracePeriodSeconds;
-  // Upstream takes a negative period for one second.
+  // As upstream, a negative grace period is treated as one second.
   const seconds = requested !== undefined && requested < 0 ? 1 : requested;
   const grace = registry.strategy.gracePeriodSeconds?.(object, seconds);
   const { deletionTimestamp, deletionGracePeriodSeconds } = object.metadata;
   if (grace === undefined || deletionTimestamp === undefined) return grace;
   const pending = deletionGracePeriodSeconds ?? 0;
-  // A deletion under way can only be hurried.
+  // The grace period of a pending deletion can only be shortened.
   return seconds === undefined ? pending : Math.min(pending, grace);
 }
 
-/** Sets deletionTimestamp, or brings it forward. */
+/** Sets deletionTimestamp, or moves it earlier if the grace period is shortened. */
 function mark(metadata: ObjectMeta, graceSeconds: number, nowMs: number): void {
   const { deletionTimestamp, deletionGracePeriodSeconds: before } = metadata;
   if (deletionTimestamp === undefined) {
@@ -156,7 +156,10 @@ function mark(metadata: ObjectMeta, graceSeconds: number, nowMs: number): void {
   metadata.deletionGracePeriodSeconds = Math.min(before ?? graceSeconds, graceSeconds);
 }
 
-/** The finalizers with those of garbage collection as the options, or else the object itself, want them. */
+/**
+ * The object's finalizers, with `orphan` or `foregroundDeletion` set according to the propagation policy. The options take
+ * precedence over existing finalizers, and those over the kind's default.
+ */
 function finalizersFor(
   metadata: ObjectMeta,
   options: DeleteOptions,
@@ -187,7 +190,7 @@ function setFinalizers(metadata: ObjectMeta, finalizers: string[]): void {
   else metadata.finalizers = finalizers;
 }
 
-/** A namespace terminates: it goes when its finalizers are gone, which the namespace controller sees to. */
+/** Marks a namespace as Terminating. Returns true if it has no finalizers; otherwise the namespace controller finalizes it. */
 function markNamespace(
   object: UnstructuredObject,
   options: DeleteOptions,
@@ -202,7 +205,7 @@ function markNamespace(
   return (spec?.finalizers ?? []).length === 0 && (metadata.finalizers ?? []).length === 0;
 }
 
-/** Kinds whose deletion answers with the object that went; the others answer with a Status. */
+/** Resources whose DELETE response is the deleted object. The others respond with a Status. */
 const returnsDeletedObject: ReadonlySet<string> = new Set([
   'csidrivers.storage.k8s.io',
   'csinodes.storage.k8s.io',
@@ -222,7 +225,7 @@ const returnsDeletedObject: ReadonlySet<string> = new Set([
   'volumeattributesclasses.storage.k8s.io',
 ]);
 
-/** Whether DELETE answers with the object. */
+/** Whether the DELETE response is the object rather than a Status. */
 export function answersWithObject({ group, resource }: Resource, result: UpdatedObject): boolean {
   return result.effect !== 'removed' || returnsDeletedObject.has(`${resource}.${group}`);
 }

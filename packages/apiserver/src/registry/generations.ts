@@ -1,4 +1,4 @@
-/** Which kinds count the generations of their objects. */
+/** Determines which kinds maintain `metadata.generation`. */
 import type { Resource } from '@naru/api';
 
 const generationGroups: ReadonlySet<string> = new Set([
@@ -20,7 +20,7 @@ const generationResources: ReadonlySet<string> = new Set([
   'resourceslices',
 ]);
 
-/** In groups whose others have it. */
+/** Resources without a generation, although their group is in `generationGroups`. */
 const withoutGeneration: ReadonlySet<string> = new Set(['controllerrevisions', 'ipaddresses', 'servicecidrs']);
 
 /** Whether the kind's objects have metadata.generation. */

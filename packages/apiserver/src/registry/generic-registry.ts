@@ -1,4 +1,4 @@
-/** The generic registry: what create, get, update and patch mean for any kind (k8s.io/apiserver/pkg/registry/generic). */
+/** The generic registry implements create, get, update and patch for every kind (k8s.io/apiserver/pkg/registry/generic). */
 import {
   cloneJson,
   equalJson,
@@ -42,15 +42,15 @@ import type { StorageVersion } from './storage-version.ts';
 import type { ResourceRegistration, Strategy, StrategyContext } from './strategy.ts';
 import { trackFields } from './track-fields.ts';
 
-/** Tries of a create whose name is generated and taken. */
+/** Maximum attempts to create an object whose generated name collides with an existing one. */
 const GENERATE_NAME_TRIES_MAX = 8;
-/** Tries of an update that others' writes get in the way of; upstream tries for as long as the request lasts. */
+/** Maximum attempts of an update that conflicts with concurrent writes. Upstream retries until the request times out. */
 const UPDATE_TRIES_MAX = 64;
 
 /** An object as it was stored, or would have been in a dry run. */
 export interface WrittenObject {
   readonly object: UnstructuredObject;
-  /** JSON with the resourceVersion. */
+  /** The object's JSON, including its resourceVersion. */
   readonly bytes: Buffer;
 }
 
@@ -59,8 +59,8 @@ export interface UpdatedObject extends WrittenObject {
 }
 
 /**
- * What an update turns the stored object into; it may run again on a newer one, and must not change the old one. `remove`
- * takes it out of the store.
+ * Computes the new object from the stored one, which it must not mutate. It is called again after a conflict. If the result sets
+ * `remove`, the object is deleted.
  */
 export type UpdateStep = (
   old: Stored<UnstructuredObject>,
@@ -70,11 +70,11 @@ export type UpdateStep = (
 export interface GenericRegistryOptions {
   readonly registration: ResourceRegistration;
   readonly hooks?: StorageHooks | undefined;
-  /** For objects that may be stored otherwise than the registry has them. */
+  /** Set if objects need conversion between the served version and the storage version. */
   readonly storageVersion?: StorageVersion | undefined;
-  /** Versions in which fields are owned; by default, those of a built-in kind. */
+  /** The versions that managedFields entries can refer to. Defaults to the versions of the built-in kind. */
   readonly versions?: KindVersions | undefined;
-  /** Other versions of the resource, which admission may be about. */
+  /** Equivalent versions of the resource, which webhooks and policies can match. */
   readonly equivalents?: AdmissionAttributes['equivalents'];
   readonly cache: WatchCache;
   readonly store: ObjectStore;
@@ -82,7 +82,7 @@ export interface GenericRegistryOptions {
   readonly admissionStore: StoredObjects;
   readonly random: () => number;
   readonly uuid: () => string;
-  /** Lease of the kind's objects, for kinds that expire. */
+  /** Returns the etcd lease to attach to objects of kinds with a TTL. */
   readonly lease?: (() => Promise<bigint>) | undefined;
 }
 
@@ -113,7 +113,10 @@ export class GenericRegistry {
     return objectKey(this.cache.prefix, namespace, name);
   }
 
-  /** From the cache; the caller has waited for the revision that it wants. @throws StatusError NotFound, CorruptObjectError. */
+  /**
+   * Reads from the watch cache. The caller must first wait for the revision that it needs.
+   * @throws StatusError NotFound, CorruptObjectError.
+   */
   get(namespace: string, name: string): CachedObject {
     const key = this.keyOf(namespace, name);
     const error = this.cache.readError(key);
@@ -123,7 +126,7 @@ export class GenericRegistry {
     return object;
   }
 
-  /** Stores a new object; `object` is the registry's from here on. */
+  /** Stores a new object. Takes ownership of `object` and mutates it. */
   async create(object: UnstructuredObject, context: RequestContext): Promise<WrittenObject> {
     ensureNamespace(object, this.resource, context.namespace);
     const { metadata } = object;
@@ -149,7 +152,7 @@ export class GenericRegistry {
     mayRetry = false,
   ): Promise<WrittenObject | undefined> {
     const { strategy, resource } = this;
-    // A dry run ends before the storage, which is where upstream checks this.
+    // Upstream checks this in the storage layer, which a dry run does not reach.
     if ((object.metadata.resourceVersion ?? '') !== '' && !context.dryRun)
       throw newUnknownError('resourceVersion should not be set on objects to be created');
     strategy.applyDefaults?.(object);
@@ -183,7 +186,7 @@ export class GenericRegistry {
     return await this.#written(object, value, result.revision);
   }
 
-  /** As the object is to be stored. What a hook began ends where it cannot be. */
+  /** Converts the object to the storage version. Rolls back the hook's transition if the conversion fails. */
   async #toStored(object: UnstructuredObject, transition: Transition | undefined): Promise<UnstructuredObject> {
     const { storageVersion } = this.#options;
     if (storageVersion === undefined) return object;
@@ -195,19 +198,19 @@ export class GenericRegistry {
     }
   }
 
-  /** A stored object as the registry has it. */
+  /** Converts a stored object to the version that this registry serves. */
   async #fromStored(object: Stored<UnstructuredObject>): Promise<Stored<UnstructuredObject>> {
     return (await this.#options.storageVersion?.fromStored(object)) ?? object;
   }
 
-  /** What clients are told of a write: what a read would say. */
+  /** Builds the response to a write, which must equal the result of reading the object back. */
   async #written(object: UnstructuredObject, value: Buffer, revision: number): Promise<WrittenObject> {
     if (this.#options.storageVersion === undefined) return written(object, value, revision);
     const stored = await this.#fromStored(decodeObject(value, revision));
     return { object: stored, bytes: Buffer.from(JSON.stringify(stored)) };
   }
 
-  /** The same of a write in a dry run; `revision` is that of the object as it is, undefined if there is none. */
+  /** Builds the response to a dry run. `revision` is that of the existing object, or undefined for a create. */
   async #dryWritten(object: UnstructuredObject, value: Buffer, revision: number | undefined): Promise<WrittenObject> {
     const { storageVersion } = this.#options;
     if (storageVersion === undefined)
@@ -217,7 +220,10 @@ export class GenericRegistry {
     return { object: stored, bytes: Buffer.from(JSON.stringify(stored)) };
   }
 
-  /** Ends what a hook began by what became of the write. A write of unknown fate keeps what it may have used. */
+  /**
+   * Runs the write, then commits or rolls back the hook's transition. If the write throws, its outcome is unknown, so the hook's
+   * allocations are kept.
+   */
   async #write(transition: Transition | undefined, write: () => Promise<WriteResult>): Promise<WriteResult> {
     const result = await write();
     if (result.succeeded) await transition?.commit();
@@ -226,8 +232,8 @@ export class GenericRegistry {
   }
 
   /**
-   * Changes one object by `step`, on the newest version: first tried on the cached one, which may be stale, then on what the
-   * store says. Writes nothing when nothing changes, which also is true of the newest version only.
+   * Applies `step` to the latest version of an object. The first attempt uses the cached object, which may be stale; retries use
+   * the store's. A no-op update writes nothing, and is confirmed against the store before it returns.
    */
   async guaranteedUpdate(
     namespace: string,
@@ -237,7 +243,7 @@ export class GenericRegistry {
   ): Promise<UpdatedObject> {
     const key = this.keyOf(namespace, name);
     const cached = this.cache.get(key);
-    // A dry run has no write in which the store would find the cached one to be old.
+    // A dry run reads from the store, because it has no compare-and-swap that would detect a stale cache.
     let isFresh = cached === undefined || context.dryRun;
     let current: StoredValue | undefined =
       cached === undefined || isFresh
@@ -259,7 +265,7 @@ export class GenericRegistry {
         isFresh = true;
       } catch (error) {
         if (isFresh) throw error;
-        // What it refuses may be the cache's age. Ask the store before the client is told.
+        // The error may be due to a stale cache, so check the store before returning it to the client.
         current = await this.store.get(key);
         isFresh = true;
         if (current?.modRevision === stored.modRevision) throw error;
@@ -277,9 +283,9 @@ export class GenericRegistry {
   ): Promise<UpdatedObject | { readonly current: StoredValue | undefined }> {
     const { object, transition, remove = false } = await step(old, stored);
     ignoreTimestamps(object, old);
-    // What goes is not stored any more.
+    // An object that is being removed needs no conversion to the storage version.
     const toStore = remove ? object : await this.#toStored(object, transition);
-    // What is as it was may still be stored in another version than it should be.
+    // Compare the stored forms, because an unchanged object must be rewritten if it is stored in an outdated version.
     const before = toStore === object ? old : decodeObject(stored.value, stored.modRevision);
     if (!remove && equalJson(before, toStore) && !(await this.store.isStale(key))) {
       await transition?.rollback();
@@ -303,8 +309,8 @@ export class GenericRegistry {
   }
 
   /**
-   * PUT and PATCH: `make` builds the new object from the stored one, and may run again on a newer one. '' is the object
-   * itself, `status` its status; others are the strategy's.
+   * Implements PUT and PATCH. `make` builds the new object from the stored one, and is called again after a conflict.
+   * `subresource` is '' for the main resource, `status`, or one that the strategy defines.
    */
   async update(
     name: string,
@@ -363,14 +369,14 @@ export class GenericRegistry {
       ]);
     }
     await this.validateAdmission(attributes);
-    // Who only writes about an object, such as its controller, need not hear of what others have written.
+    // Skip warnings if the generation is unchanged, so that controllers are not warned about a spec that they did not write.
     const { generation } = object.metadata;
     if (subresource === '' && (generation === undefined || generation !== old.metadata.generation))
       for (const warning of strategy.warnings?.(object) ?? []) context.warn(warning);
     return subresource === '' ? await this.hooks.beforeUpdate?.(object, old, context) : undefined;
   }
 
-  /** What was stored before there was a rule may go on breaking it. Custom resources see to this by themselves. */
+  /** Validation ratcheting: drops errors that the stored object already had. Custom resources ratchet in their own validation. */
   #newErrors(errors: readonly FieldError[], old: UnstructuredObject): readonly FieldError[] {
     if (errors.length === 0 || this.resource.schema !== undefined) return errors;
     const before = new Set((this.strategy.validate?.(old) ?? []).map(formatFieldError));
@@ -404,7 +410,7 @@ export class GenericRegistry {
     await trackFields(object, { old, versions, resetFields }, context);
   }
 
-  /** @throws StatusError Invalid with all of them, if there are any. */
+  /** @throws StatusError Invalid that lists all `errors`, unless there are none. */
   check(object: UnstructuredObject, errors: readonly FieldError[]): void {
     if (errors.length > 0) throw newInvalid(this.resource, object.metadata.name ?? '', errors);
   }
@@ -476,7 +482,7 @@ export function uidMismatch(expected: string, actual: string): string {
   return `Precondition failed: UID in precondition: ${expected}, UID in object meta: ${actual}`;
 }
 
-/** @throws StatusError Conflict when the object is not the one, or not the version, that the client means. */
+/** @throws StatusError Conflict if a given UID or resourceVersion does not match the object's. */
 export function checkPreconditions(
   resource: Resource,
   object: Stored,
@@ -490,14 +496,14 @@ export function checkPreconditions(
     throw newModifiedConflict(resource, name);
 }
 
-/** True when the last finalizer of an object that is being deleted went with this update. */
+/** Whether this update removes the last finalizer of a terminating object with no grace period, so that it must be deleted. */
 function isReadyToGo(object: UnstructuredObject, old: UnstructuredObject): boolean {
   return (
     old.metadata.deletionTimestamp !== undefined &&
     (old.metadata.finalizers ?? []).length > 0 &&
     (object.metadata.finalizers ?? []).length === 0 &&
     (old.metadata.deletionGracePeriodSeconds ?? 0) === 0 &&
-    // A namespace goes only when it is finalized, too.
+    // A namespace's `spec.finalizers` must be empty too.
     (object.kind !== 'Namespace' ||
       ((object['spec'] as { finalizers?: string[] } | undefined)?.finalizers ?? []).length === 0)
   );

@@ -1,4 +1,4 @@
-/** The versions of a kind, in which the fields of its objects are owned. */
+/** The API versions of a kind and the conversion between them, as managedFields tracking needs them. */
 import {
   apiVersionOf,
   builtInResources,
@@ -10,13 +10,13 @@ import {
 } from '@naru/api';
 
 export interface KindVersions {
-  /** Undefined: there is no such version. */
+  /** The schema of a version, or undefined if the version does not exist. */
   modelOf(apiVersion: string): KindModel | undefined;
-  /** The argument is not changed. @throws StatusError that the client gets. */
+  /** Converts without mutating the argument. @throws StatusError to be returned to the client. */
   convert(object: UnstructuredObject, apiVersion: string): UnstructuredObject | Promise<UnstructuredObject>;
 }
 
-/** The versions of a built-in kind: the one that is stored, and those that are views of it. */
+/** The versions of a built-in kind: the storage version and those that are converted from it. */
 export function builtInVersions(stored: Resource): KindVersions {
   const views = builtInResources.filter((each) => conversionOf(each)?.hub === stored);
   const versions = new Map([stored, ...views].map((each) => [apiVersionOf(each), each]));
@@ -30,7 +30,7 @@ export function builtInVersions(stored: Resource): KindVersions {
   };
 }
 
-/** Does work that asks for objects in other versions. */
+/** Runs a generator to completion, performing each version conversion that it yields. */
 export async function withVersions<T>(work: Versioned<T>, versions: KindVersions): Promise<T> {
   let step = work.next();
   while (step.done !== true) step = work.next(await versions.convert(step.value.object, step.value.apiVersion));

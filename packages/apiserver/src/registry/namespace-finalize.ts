@@ -1,4 +1,4 @@
-/** namespaces/finalize: the namespace controller takes its finalizer away, and the namespace goes. */
+/** The namespaces/finalize subresource updates `spec.finalizers`, and deletes a terminating namespace once none are left. */
 import { cloneJson, type UnstructuredObject } from '@naru/api';
 import { checkPreconditions, type GenericRegistry, type WrittenObject } from './generic-registry.ts';
 import type { RequestContext } from '../request/request-context.ts';

@@ -1,4 +1,4 @@
-/** From a value to an object of the resource's kind: type meta, schema, field validation. */
+/** Decodes a parsed request body into an object of the resource's kind, checking its TypeMeta, schema and unknown fields. */
 import {
   apiVersionOf,
   builtInResources,
@@ -19,10 +19,10 @@ export interface DecodeOptions {
   readonly warn: (message: string) => void;
 }
 
-/** The kind that a body must be of. */
+/** The expected kind of a request body. */
 export type BodyKind = Pick<Resource, 'group' | 'version' | 'kind' | 'model' | 'schema'>;
 
-/** Makes sure that a value is an object of the kind, in place; its type meta may be left out. */
+/** Validates and decodes a value in place as an object of the kind. Fills in a missing `kind` and `apiVersion`. */
 export function checkObject(
   value: Record<string, unknown>,
   kind: BodyKind,
@@ -49,14 +49,14 @@ export function checkObject(
   return object;
 }
 
-/** Where upstream's types of a group are registered, as it tells clients of those that are not. */
+/** Source locations of upstream's schemes by group, which its "no kind is registered" error quotes. */
 const schemes: Readonly<Record<string, string>> = {
   'apiextensions.k8s.io': 'pkg/apiserver/apiserver.go:55',
   'apiregistration.k8s.io': 'pkg/apiserver/scheme/scheme.go:28',
 };
 const coreScheme = 'pkg/api/legacyscheme/scheme.go:30';
 
-/** The refusal of a body that is of another kind, or of another version of the kind, than the path. */
+/** The error for a body whose kind or version does not match the request path. */
 function newOtherKind(value: Record<string, unknown>, given: TypeMeta, expected: BodyKind): StatusError {
   const { group, version } = parseApiVersion(given.apiVersion);
   const isSameKind = given.kind === expected.kind;
@@ -99,11 +99,11 @@ function typeMetaOf(value: Record<string, unknown>): TypeMeta {
   return { kind: (kind ?? '') as string, apiVersion: (apiVersion ?? '') as string };
 }
 
-/** A strict error as the warnings that it becomes where it is no reason to refuse: YAML's has a line for each key. */
+/** Converts a strict decoding error to warnings, for `fieldValidation=Warn`. A YAML error yields one warning per key. */
 export function warningsOf(strictError: string): readonly string[] {
   const [first, ...lines] = strictError.split('\n');
   return first === YAML_ERRORS ? lines.map((line) => line.trim()) : [strictError];
 }
 
-/** How the one strict error about a YAML body begins. */
+/** First line of the combined strict decoding error for a YAML body. */
 export const YAML_ERRORS = 'yaml: unmarshal errors:';

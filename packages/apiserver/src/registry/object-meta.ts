@@ -1,6 +1,6 @@
 /**
- * What the generic registry does with ObjectMeta before a write, and its validation; rules and messages are upstream's
- * (k8s.io/apimachinery/pkg/api/validation, k8s.io/apiserver/pkg/registry/rest).
+ * Prepares and validates ObjectMeta before a write, with upstream's rules and messages (k8s.io/apimachinery/pkg/api/validation,
+ * k8s.io/apiserver/pkg/registry/rest).
  */
 import {
   fieldForbidden,
@@ -25,11 +25,11 @@ const ANNOTATIONS_BYTES_MAX = 256 * 1024;
 
 type NameRule = 'dns-subdomain' | 'dns-label' | 'dns-1035-label' | 'path-segment';
 
-/** Resources whose names obey another rule than the DNS subdomain's. */
+/** Name rules of the resources whose names are not validated as DNS subdomains. */
 const nameRules: Readonly<Record<string, NameRule>> = {
   'namespaces.': 'dns-label',
   'services.': 'dns-1035-label',
-  // An APIService is called VERSION.GROUP, and the core group has no name.
+  // An APIService is named VERSION.GROUP, and the core group's name is empty.
   'apiservices.apiregistration.k8s.io': 'path-segment',
   'statefulsets.apps': 'dns-label',
   'certificatesigningrequests.certificates.k8s.io': 'path-segment',
@@ -53,7 +53,7 @@ const nameProblemsByRule: Readonly<Record<NameRule, (name: string) => readonly s
   'path-segment': isValidPathSegmentName,
 };
 
-/** What is wrong with a name; empty when nothing is. */
+/** Validation messages for a name; empty if it is valid. */
 export function nameProblems(name: string, rule: NameRule): readonly string[] {
   return nameProblemsByRule[rule](name);
 }
@@ -109,7 +109,7 @@ function validateOwnerReferences(references: readonly OwnerReference[] | undefin
   return errors;
 }
 
-/** Groups whose kinds take finalizers without a prefix, as all custom resources do. */
+/** Groups whose kinds accept finalizers without a domain prefix, as custom resources do. */
 const extensionGroups: ReadonlySet<string> = new Set([
   'admissionregistration.k8s.io',
   'apiextensions.k8s.io',
@@ -141,7 +141,7 @@ function validateFinalizers(finalizers: readonly string[] | undefined, { group, 
   return errors;
 }
 
-/** ObjectMeta of an object about to be stored. The name of one that is there obeyed the rule of its time. */
+/** Validates ObjectMeta before a write. Updates pass a lenient `rule`, because an existing name may predate the current rule. */
 export function validateObjectMeta(
   meta: ObjectMeta,
   resource: Resource,
@@ -177,7 +177,7 @@ export function validateObjectMeta(
   return errors;
 }
 
-/** Of the name of a field manager. */
+/** Maximum length of a field manager's name. */
 export const FIELD_MANAGER_BYTES_MAX = 128;
 
 function validateManagers(entries: ObjectMeta['managedFields'] = []): FieldError[] {
@@ -190,7 +190,7 @@ function validateManagers(entries: ObjectMeta['managedFields'] = []): FieldError
 
 const immutable = (field: string, value: unknown): FieldError => fieldInvalid(field, value, 'field is immutable');
 
-/** What an update may not change in ObjectMeta. */
+/** Rejects changes to immutable ObjectMeta fields, and new finalizers on a terminating object. */
 export function validateObjectMetaUpdate(meta: ObjectMeta, old: ObjectMeta): FieldError[] {
   const errors: FieldError[] = [];
   for (const field of ['name', 'namespace', 'uid', 'creationTimestamp'] as const)
@@ -210,7 +210,7 @@ export function validateObjectMetaUpdate(meta: ObjectMeta, old: ObjectMeta): Fie
   return errors;
 }
 
-/** Makes the object's namespace the request's. @throws StatusError BadRequest when it names another. */
+/** Defaults the object's namespace to the request's. @throws StatusError BadRequest if the two differ. */
 export function ensureNamespace(object: UnstructuredObject, resource: Resource, namespace: string): void {
   const { metadata } = object;
   if (!resource.namespaced) {
@@ -222,7 +222,7 @@ export function ensureNamespace(object: UnstructuredObject, resource: Resource, 
     throw newBadRequest('the namespace of the provided object does not match the namespace sent on the request');
 }
 
-/** The server's part of a new object's ObjectMeta. */
+/** Sets the server-managed ObjectMeta fields of a new object. */
 export function fillObjectMeta(meta: ObjectMeta, filled: { readonly uid: string; readonly now: string }): void {
   delete meta.deletionTimestamp;
   delete meta.deletionGracePeriodSeconds;
@@ -232,7 +232,7 @@ export function fillObjectMeta(meta: ObjectMeta, filled: { readonly uid: string;
   meta.creationTimestamp = filled.now;
 }
 
-/** What an update takes over from the stored object, where the client may leave it out or not set it. */
+/** Copies server-managed ObjectMeta fields from the stored object on update. `uid` and `namespace` are copied only if omitted. */
 export function keepObjectMeta(meta: ObjectMeta, old: ObjectMeta): void {
   delete meta.selfLink;
   if (meta.uid === undefined || meta.uid === '') copy(meta, old, 'uid');

@@ -20,19 +20,19 @@ import { builtInVersions } from './kind-versions.ts';
 import { ownFieldManager } from '../request/request-context.ts';
 import { trackFields } from './track-fields.ts';
 
-/** Tries of a change that others' writes get in the way of. */
+/** Maximum attempts of an update that conflicts with concurrent writes. */
 const UPDATE_TRIES_MAX = 64;
-/** Objects that one list from the store reads. */
+/** Maximum number of objects that `listConsistent` returns. */
 const LIST_MAX = 500;
 
-/** Kinds that restrict requests: to overlook one of their objects would admit what it forbids. */
+/** Whether the resource restricts requests, so that omitting one of its objects from a list could admit a forbidden request. */
 function isPolicy(resource: Resource): boolean {
   return resource.group === 'admissionregistration.k8s.io' || resource === limitRanges || resource === resourceQuotas;
 }
 
 /**
- * The caches as admission and authorization read them: typed objects, parsed once. An object that has become unreadable is
- * read in its last readable version. If there is none, `get` throws, and `list` throws for policies and omits other kinds.
+ * Gives admission and authorization typed objects from the watch caches, parsed once. For an object that has become unreadable,
+ * the last readable version is returned. If there is none, `get` throws, and `list` throws for policies and omits other kinds.
  */
 export class ParsedCaches implements StoredObjects {
   readonly #caches: ReadonlyMap<string, WatchCache>;
@@ -41,7 +41,7 @@ export class ParsedCaches implements StoredObjects {
   readonly #etcdPrefix: string;
   readonly #clock: Clock;
 
-  /** `caches` by key prefix. */
+  /** `caches` is keyed by etcd key prefix. */
   constructor(
     caches: ReadonlyMap<string, WatchCache>,
     options: { readonly store: ObjectStore; readonly etcdPrefix: string; readonly clock: Clock },
@@ -117,7 +117,7 @@ export class ParsedCaches implements StoredObjects {
         changed = change(object);
       } catch (error) {
         if (isFresh) throw error;
-        // What it refuses may be the cache's age.
+        // The error may be due to a stale cache, so retry with a read from the store.
         current = undefined;
         continue;
       }
@@ -133,7 +133,7 @@ export class ParsedCaches implements StoredObjects {
     throw newModifiedConflict(resource, name);
   }
 
-  /** What admission writes of a status is the server's. */
+  /** Records the API server as the field manager of the status fields that admission changed. */
   async #own(resource: Resource, object: UnstructuredObject, old: UnstructuredObject): Promise<void> {
     const write = { fieldManager: ownFieldManager('status'), nowMs: this.#clock.now() };
     await trackFields(object, { old, versions: builtInVersions(resource), resetFields: ['spec'] }, write);

@@ -1,4 +1,4 @@
-/** pods/binding: gives a pod its node, once. */
+/** The pods/binding subresource assigns an unbound pod to a node. */
 import {
   cloneJson,
   fieldRequired,
@@ -19,7 +19,7 @@ interface Binding {
   target?: { kind?: string; name?: string };
 }
 
-/** Conflicts are told of the subresource. */
+/** Conflict errors name the subresource rather than the pod resource. */
 const bindings = { group: '', resource: 'pods/binding' };
 
 interface BoundPod {
@@ -27,7 +27,7 @@ interface BoundPod {
   status?: { conditions?: readonly ConditionLike[]; nominatedNodeName?: string };
 }
 
-/** @throws StatusError Conflict when the pod is bound or being deleted, 500 for a binding that makes no sense. */
+/** @throws StatusError Conflict if the pod is already bound, gated or terminating; 500 if the binding is invalid. */
 export async function bindPod(
   pods: GenericRegistry,
   name: string,
@@ -40,7 +40,7 @@ export async function bindPod(
   const kind = target?.kind ?? '';
   if (kind !== '' && kind !== 'Node') errors.push(fieldNotSupported('target.kind', kind, ['Node', '<empty>']));
   if (node === '') errors.push(fieldRequired('target.name'));
-  // Upstream takes a binding that makes no sense for an error of the server.
+  // Upstream reports an invalid binding as an internal server error.
   const texts = errors.map(formatFieldError);
   if (texts.length > 0) throw newUnknownError(texts.length === 1 ? (texts[0] ?? '') : `[${texts.join(', ')}]`);
   return await pods.guaranteedUpdate(context.namespace, name, context, async (old) => {
@@ -62,14 +62,14 @@ export async function bindPod(
     if (labels !== undefined) object.metadata.labels = { ...object.metadata.labels, ...labels };
     const scheduled = { type: 'PodScheduled', status: 'True' };
     const now = formatTime(context.nowMs);
-    // The nomination has done its work, or was for another node.
+    // Binding clears `nominatedNodeName`, whichever node it named.
     const { nominatedNodeName: _nominatedNodeName, ...status } = pod.status ?? {};
     pod.status = { ...status, conditions: setCondition(withoutReason(pod.status?.conditions), scheduled, now) };
     return { object };
   });
 }
 
-/** A pod that could not be scheduled before has a reason for that; it goes. */
+/** Clears the PodScheduled condition's reason and message, which an earlier scheduling failure may have set. */
 function withoutReason(conditions: readonly ConditionLike[] | undefined): readonly ConditionLike[] {
   return (conditions ?? []).map((each) => {
     if (each.type !== 'PodScheduled') return each;

@@ -1,4 +1,4 @@
-/** pods/eviction: a deletion that asks the pod's PodDisruptionBudget first (k8s.io/kubernetes/pkg/registry/core/pod). */
+/** The pods/eviction subresource deletes a pod if its PodDisruptionBudget allows it (k8s.io/kubernetes/pkg/registry/core/pod). */
 import { namespaceOf, type StatusError, type Stored } from '@naru/api';
 import {
   cloneJson,
@@ -22,7 +22,7 @@ import { ownFieldManager, type RequestContext } from '../request/request-context
 import { trackFields } from './track-fields.ts';
 import { refuseUnsafeDelete } from './unsafe-deletion.ts';
 
-/** Evictions that the disruption controller has not confirmed; more are refused until it has. */
+/** Maximum number of evictions awaiting confirmation by the disruption controller. Further evictions are rejected. */
 const DISRUPTED_PODS_MAX = 2000;
 const RETRY_SECONDS = 10;
 
@@ -31,7 +31,7 @@ interface PodEvictionOptions {
   readonly budgets: GenericRegistry;
 }
 
-/** @throws StatusError TooManyRequests while the budget does not allow it, or whatever a deletion throws. */
+/** @throws StatusError TooManyRequests if the budget does not allow the eviction, or any error of the deletion. */
 export async function evictPod(
   { pods, budgets }: PodEvictionOptions,
   name: string,
@@ -49,7 +49,7 @@ export async function evictPod(
   let deletion = options;
   if (budget !== undefined) {
     if (isDisruptedAlready(pod, budget)) {
-      // Such a pod costs no budget, as long as it is what was decided about.
+      // Evicting an unready pod uses no budget. The preconditions ensure that the pod has not changed since this check.
       const { uid, resourceVersion } = pod.metadata;
       deletion = { ...options, preconditions: { uid, resourceVersion, ...options.preconditions } as object };
     } else await takeFromBudget(budgets, budget.metadata.name, name, context);
@@ -58,7 +58,7 @@ export async function evictPod(
   await deleteObject(pods, name, marked, context);
 }
 
-/** Pods that nobody counts on, or that go anyway. */
+/** Whether the pod can be evicted regardless of budgets, because it is pending, finished or already terminating. */
 function isBeyondBudgets({ metadata, status }: Pod): boolean {
   const phase = status?.phase ?? '';
   return phase === 'Succeeded' || phase === 'Failed' || phase === 'Pending' || metadata.deletionTimestamp !== undefined;
@@ -81,7 +81,7 @@ function budgetOf(pod: Pod, budgets: GenericRegistry): Stored<PodDisruptionBudge
   return found[0];
 }
 
-/** A pod that is not ready does not count for the budget; whether it may go is the budget's policy. */
+/** Whether the pod is unready and the budget's `unhealthyPodEvictionPolicy` allows evicting it without using a disruption. */
 function isDisruptedAlready({ status }: Pod, { spec, status: counts }: Stored<PodDisruptionBudget>): boolean {
   if (isConditionTrue(status?.conditions, 'Ready')) return false;
   if (spec?.unhealthyPodEvictionPolicy === 'AlwaysAllow') return true;
@@ -89,7 +89,7 @@ function isDisruptedAlready({ status }: Pod, { spec, status: counts }: Stored<Po
   return currentHealthy >= desiredHealthy && desiredHealthy > 0;
 }
 
-/** Takes one disruption from the budget, so that evictions at the same time cannot both have the last one. */
+/** Atomically decrements `disruptionsAllowed`, so that concurrent evictions cannot both use the last disruption. */
 async function takeFromBudget(
   budgets: GenericRegistry,
   budgetName: string,
@@ -123,7 +123,7 @@ async function takeFromBudget(
 
 type BudgetStatus = NonNullable<PodDisruptionBudget['status']>;
 
-/** The status, if one more pod may go. @throws StatusError TooManyRequests or Forbidden. */
+/** Returns the budget's status if it allows one more disruption. @throws StatusError TooManyRequests or Forbidden. */
 function checkBudget({ metadata, status }: Stored<PodDisruptionBudget>): BudgetStatus {
   const { name, generation = 0 } = metadata;
   if (status === undefined || (status.observedGeneration ?? 0) < generation)
@@ -151,7 +151,7 @@ function newBudgetRefusal(message: string, retryAfterSeconds: number | undefined
   });
 }
 
-/** The pod says why it goes. Returns the deletion's options, whose resourceVersion has moved on with that. */
+/** Adds the DisruptionTarget condition to the pod. Returns the options with any resourceVersion precondition updated to match. */
 async function markDisrupted(
   pods: GenericRegistry,
   name: string,

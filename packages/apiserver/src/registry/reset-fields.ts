@@ -1,9 +1,9 @@
-/** What a write of an object, or by one of its subresources, cannot set. PURE. */
+/** Reset fields: the fields that a write to a resource or subresource cannot change. PURE. */
 import type { ObjectMeta, Resource, UnstructuredObject } from '@naru/api';
 import { keepFields } from './strategies/keep-fields.ts';
 import type { Strategy } from './strategy.ts';
 
-/** Fields that keep their values whatever is written: nobody owns them by it. */
+/** The fields that a write through `subresource` ignores. The writer does not become their field manager. */
 export function resetFieldsOf(
   { subresources = [] }: Partial<Pick<Resource, 'subresources'>>,
   strategy: Strategy,
@@ -17,7 +17,7 @@ export function resetFieldsOf(
 
 const ofStatus: ReadonlySet<string> = new Set(['metadata', 'status']);
 
-/** In an update of the status: all that is not the status, and of metadata what such an update resets. */
+/** For a status update, restores all fields except `status` and `metadata`, plus the metadata listed in `resetFields`. */
 export function keepAllButStatus(object: UnstructuredObject, old: UnstructuredObject, strategy: Strategy): void {
   keepFields(object, old, ...Object.keys({ ...object, ...old }).filter((field) => !ofStatus.has(field)));
   for (const path of strategy.resetFields?.['status'] ?? [])
@@ -25,12 +25,15 @@ export function keepAllButStatus(object: UnstructuredObject, old: UnstructuredOb
     else if (path.startsWith('metadata.')) keepMeta(object.metadata, old.metadata, path.slice('metadata.'.length));
 }
 
-/** The same of all metadata, for kinds whose writer of a status owns what it says of them nevertheless. */
+/**
+ * Like `keepAllButStatus`, but also restores all metadata except managedFields. For kinds whose status writer still becomes the
+ * field manager of the metadata that it sends.
+ */
 export function keepAllButStatusItself(object: UnstructuredObject, old: UnstructuredObject): void {
   keepAllButStatus(object, old, { resetFields: { status: ['metadata'] } });
 }
 
-/** Who owns what has been noted already. */
+/** The old metadata with the new managedFields, which already record this write. */
 function withEntriesOf({ managedFields }: ObjectMeta, { managedFields: _old, ...metadata }: ObjectMeta): ObjectMeta {
   return managedFields === undefined ? metadata : { ...metadata, managedFields };
 }

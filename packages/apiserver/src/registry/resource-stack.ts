@@ -1,4 +1,4 @@
-/** Everything below HTTP: the store, the caches that follow it, and a registry for every kind. */
+/** The layers below HTTP: the store, the watch caches, and a registry for each resource. */
 import { events, eventsEvents, type KubeObject, type Resource } from '@naru/api';
 import type { Clock, Logger } from '@naru/component';
 import type { EtcdClient } from '@naru/etcd-client';
@@ -31,7 +31,7 @@ interface ResourceStackOptions {
   readonly observers: readonly ObjectObserver[];
 }
 
-/** Fields by which many clients watch one value each: each kubelet its pods. */
+/** Fields on which watchers are indexed, because many clients each watch a single value, as kubelets do with `spec.nodeName`. */
 const triggerFieldsByResource: Readonly<Record<string, readonly string[]>> = { pods: ['spec.nodeName'] };
 
 export function triggerFieldsOf({ group, resource }: Resource): readonly string[] {
@@ -84,7 +84,7 @@ export class ResourceStack {
     yield* this.#custom;
   }
 
-  /** A registry of a kind on a cache that others may share. */
+  /** Creates a registry on a watch cache that other registries may share. */
   newRegistry(
     registration: ResourceRegistration,
     cache: WatchCache,
@@ -104,13 +104,13 @@ export class ResourceStack {
     });
   }
 
-  /** Registries of custom resources come and go. */
+  /** Replaces the registries of a custom resource after its CRD has changed. */
   replaceCustom(before: readonly GenericRegistry[], now: readonly GenericRegistry[]): void {
     for (const registry of before) this.#custom.delete(registry);
     for (const registry of now) this.#custom.add(registry);
   }
 
-  /** Ends when the signal aborts. */
+  /** Keeps the watch caches up to date until the signal aborts. */
   async run(signal: AbortSignal): Promise<void> {
     await this.feed.run(signal);
   }
@@ -129,7 +129,7 @@ function observersOf(
   };
 }
 
-/** Strategy and table of a resource: its own where it has some, else the generic ones. */
+/** The strategy and table of a resource, falling back to the generic ones. */
 export function registrationFor<T extends KubeObject>(resource: Resource<T>): ResourceRegistration<T> {
   return { resource, strategy: strategyFor(resource), table: tableFor(resource) };
 }

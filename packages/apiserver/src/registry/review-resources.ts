@@ -41,7 +41,7 @@ interface ReviewSpec {
 
 type ResourceAttribute = 'namespace' | 'verb' | 'group' | 'version' | 'resource' | 'subresource' | 'name';
 
-/** The access, rules, token and subject reviews: questions to the server about who may do what. */
+/** The virtual resources for authentication and authorization reviews, such as TokenReview and SubjectAccessReview. */
 export function createReviewResources(options: ReviewOptions): readonly VirtualResource[] {
   return [
     selfSubjectReview(),
@@ -144,7 +144,7 @@ function selfSubjectRulesReview({ authorizer }: ReviewOptions): VirtualResource 
       ...(isNode ? { evaluationError: 'node authorizer does not support user rule resolution' } : {}),
     };
   });
-  // It is answered with a new object, which does not say what was asked.
+  // The response is a new object that does not echo the request's metadata or spec.
   return { resource, create: async (...asked) => ({ ...(await create(...asked)), metadata: {}, spec: {} }) };
 }
 
@@ -174,7 +174,7 @@ function validateAttributes({ resourceAttributes, nonResourceAttributes }: Revie
   );
 }
 
-/** Operators that are unknown here are left to newer servers, so they are no error. */
+/** Unknown operators are not an error, because newer servers may support them. */
 function validateSelector(path: string, selector: ReviewedSelector | undefined): FieldError[] {
   if (selector === undefined) return [];
   const { rawSelector = '', requirements = [] } = selector;
@@ -187,7 +187,7 @@ function validateSelector(path: string, selector: ReviewedSelector | undefined):
   return [];
 }
 
-/** A local review is about what is in its namespace. */
+/** A LocalSubjectAccessReview may refer only to resources in its own namespace. */
 function validateLocal({ resourceAttributes, nonResourceAttributes }: ReviewSpec, namespace: string): FieldError[] {
   const errors: FieldError[] = [];
   const asked = resourceAttributes?.namespace ?? '';
@@ -200,7 +200,7 @@ function validateLocal({ resourceAttributes, nonResourceAttributes }: ReviewSpec
   return errors;
 }
 
-/** Upstream forgets the kind of a review by the time it refuses one. */
+/** Upstream's Invalid error for a review has an empty kind. */
 function refuseInvalid({ group }: Resource, errors: readonly FieldError[]): void {
   if (errors.length > 0) throw newInvalid({ group, kind: '' }, '', errors);
 }

@@ -1,23 +1,25 @@
 import type { UnstructuredObject } from '@naru/api';
 
-/** What a hook has begun; exactly one of the two is called, once the write is done or has failed. */
+/**
+ * A hook's pending side effects. They are committed if the write succeeds and rolled back if it is known not to have happened.
+ */
 export interface Transition {
   commit(): Promise<void>;
   rollback(): Promise<void>;
 }
 
 export interface HookContext {
-  /** Nothing may be kept: the write will not happen. */
+  /** If true, the write will not happen and the hook must not persist anything. */
   readonly dryRun: boolean;
 }
 
 /**
- * Steps of a kind's writes that need the store beyond the object itself, such as the allocation of a Service's addresses.
- * They run after admission and validation and may set fields of the object. They refuse with a StatusError.
+ * Per-kind write steps that touch store keys other than the object's, such as allocating a Service's ClusterIP. They run after
+ * admission and validation, may set fields of the object, and reject the request by throwing a StatusError.
  */
 export interface StorageHooks {
   beforeCreate?(object: UnstructuredObject, context: HookContext): Promise<Transition>;
   beforeUpdate?(object: UnstructuredObject, old: UnstructuredObject, context: HookContext): Promise<Transition>;
-  /** After the object is gone from the store. */
+  /** Called after the object has been deleted from the store. */
   afterDelete?(object: UnstructuredObject): Promise<void>;
 }

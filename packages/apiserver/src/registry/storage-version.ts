@@ -2,8 +2,8 @@ import { createHash } from 'node:crypto';
 import type { Resource, Stored, UnstructuredObject } from '@naru/api';
 
 /**
- * Between objects as a registry has them and as the store does, where the two differ. Neither method changes what it is
- * given. They reject with the StatusError that the client gets.
+ * Converts objects between the served version and the storage version. Neither method mutates its argument. Both reject with a
+ * StatusError to be returned to the client.
  */
 export interface StorageVersion {
   toStored(object: UnstructuredObject): Promise<UnstructuredObject>;
@@ -12,7 +12,7 @@ export interface StorageVersion {
 
 const HASH_BYTES = 8;
 
-/** As discovery tells which version a kind's objects are stored in: upstream's hash, by which clients migrate them. */
+/** Upstream's `storageVersionHash` for discovery. Clients use it to detect that stored objects need migration. */
 export function storageVersionHashOf({ group, version, kind }: Pick<Resource, 'group' | 'version' | 'kind'>): string {
   const hash = createHash('sha256').update(`${group}/${version}/${kind}`).digest();
   return hash.subarray(0, HASH_BYTES).toString('base64');

@@ -1,6 +1,6 @@
 /**
- * Turns what kube-apiserver stores into the JSON that this server stores. kube-apiserver writes built-in kinds as protobuf, ends
- * JSON with a newline, and keeps a few kinds in an older version than it serves.
+ * Converts values written by kube-apiserver to the JSON that this server stores. kube-apiserver writes built-in kinds as
+ * protobuf, ends JSON with a newline, and keeps a few kinds in an older version than it serves.
  */
 import type { StatefulSet, UnstructuredObject } from '@naru/api';
 import { isProtobuf, protobufCodec } from '../protobuf/protobuf-codec.ts';

@@ -1,65 +1,67 @@
 import type { FieldError, KubeObject, Resource, UnstructuredObject } from '@naru/api';
 import type { UserInfo } from '../authentication/authenticator.ts';
 
-/** What a strategy may know of the request. Everything else it decides from the objects alone. */
+/** The request details available to a strategy. Otherwise a strategy depends only on the objects. */
 export interface StrategyContext {
-  /** Time of the request, RFC 3339 with seconds. */
+  /** Time of the request in RFC 3339 format, with second precision. */
   readonly now: string;
-  /** Who asks, for kinds that record it. */
+  /** The requesting user, for kinds that record it. */
   readonly user?: UserInfo;
 }
 
-/** An update of a part of an object by a path of its own, such as `pods/resize`. */
+/** The strategy of a subresource that updates part of an object, such as `pods/resize`. */
 export interface SubresourceStrategy {
-  /** Keeps what this path may not change. */
+  /** Restores from `old` the fields that this subresource may not change. */
   prepareForUpdate(object: UnstructuredObject, old: UnstructuredObject): void;
   validateUpdate(object: UnstructuredObject, old: UnstructuredObject): readonly FieldError[];
 }
 
 /**
- * What makes a kind different from the others: defaults, validation, what an update may change. PURE: no I/O, no clock.
- * The generic registry has already checked the body against the schema (types, required and unknown fields) and takes
- * care of ObjectMeta (name, generateName, uid, timestamps, resourceVersion, generation, finalizers, owner references).
- * Objects passed to `default*` and `prepare*` are the strategy's to change; objects to be validated are not.
+ * The per-kind logic: defaulting, validation and update rules. PURE: no I/O, no clock.
+ * The generic registry has already checked the body against the schema (types, required and unknown fields), and handles
+ * ObjectMeta (name, generateName, uid, timestamps, resourceVersion, generation, finalizers, owner references).
+ * `applyDefaults` and `prepare*` may mutate the new object; `validate*` must not.
  */
 export interface Strategy {
-  /** Sets defaults. Runs on every object that comes in, after patches too; must be idempotent. */
+  /** Sets defaults. Runs on every incoming object, including the result of a patch, and must be idempotent. */
   applyDefaults?(object: UnstructuredObject): void;
-  /** Drops what a client may not set on create, such as status. Default: drops `status` if there is a status subresource. */
+  /** Drops fields that a client may not set on create. Default: drops `status` if there is a status subresource. */
   prepareForCreate?(object: UnstructuredObject, context: StrategyContext): void;
-  /** The status of a new object, where upstream's has fields that are always said. */
+  /** The initial status of a new object, for kinds whose upstream status has fields that are always serialized. */
   readonly emptyStatus?: Readonly<Record<string, unknown>>;
   validate?(object: UnstructuredObject): readonly FieldError[];
-  /** Keeps what this path may not change. Default: keeps the old `status` if there is a status subresource. */
+  /** Restores fields that an update may not change. Default: keeps the old `status` if there is a status subresource. */
   prepareForUpdate?(object: UnstructuredObject, old: UnstructuredObject, context: StrategyContext): void;
   validateUpdate?(object: UnstructuredObject, old: UnstructuredObject): readonly FieldError[];
-  /** For the status subresource. Default: everything but `status` and metadata's managed fields stays the old. */
+  /**
+   * Prepares an update of the status subresource. Default: restores all but `status` and `metadata`, then applies `resetFields`.
+   */
   prepareForStatusUpdate?(object: UnstructuredObject, old: UnstructuredObject, context: StrategyContext): void;
   validateStatusUpdate?(object: UnstructuredObject, old: UnstructuredObject): readonly FieldError[];
   /**
-   * Fields that a write of the object ('') or by a subresource cannot set, such as `spec` or `metadata.labels`. Default:
-   * `status` if there is a status subresource, and `spec` of that.
+   * Fields that a write cannot change, such as `spec` or `metadata.labels`, keyed by subresource ('' for the main resource).
+   * Default: `spec` for the status subresource; otherwise `status`, if there is a status subresource.
    */
   readonly resetFields?: Readonly<Record<string, readonly string[]>>;
-  /** Of subresources other than status that hold a part of the object. */
+  /** Strategies of the subresources, other than status, that update part of the object. */
   readonly subresources?: Readonly<Record<string, SubresourceStrategy>>;
-  /** Whether generation counts up: default, when anything but metadata and status differs. */
+  /** Whether an update increments `metadata.generation`. Default: if anything but metadata and status differs. */
   specChanged?(object: UnstructuredObject, old: UnstructuredObject): boolean;
   /** Warnings for the client (Warning headers). */
   warnings?(object: UnstructuredObject): readonly string[];
-  /** Changes an object whose deletion begins, such as by a finalizer of the server's own. */
+  /** Mutates an object when its deletion begins, for example to add a finalizer. */
   prepareForDelete?(object: UnstructuredObject, context: StrategyContext): void;
-  /** Seconds a deletion waits for the object's owner to confirm it (pods: 30); undefined deletes at once. */
+  /** The deletion grace period in seconds (pods: 30 by default). Undefined deletes the object immediately. */
   gracePeriodSeconds?(object: UnstructuredObject, requested: number | undefined): number | undefined;
-  /** Field selectors beyond metadata.name and metadata.namespace, with the object's value for each. */
+  /** Fields usable in field selectors besides metadata.name and metadata.namespace, each with a function that gets its value. */
   readonly selectableFields?: Readonly<Record<string, (object: UnstructuredObject) => string>>;
-  /** What a deletion does with dependents when the request does not say; default Background. */
+  /** The propagation policy of a DELETE that does not specify one. Default: Background. */
   readonly defaultPropagation?: 'Background' | 'Orphan';
-  /** The warning of a deletion that does not say. */
+  /** The warning for a DELETE that does not specify a propagation policy. */
   readonly orphanWarning?: string;
-  /** Whether PUT to a name that is not there creates it, as upstream allows for some kinds; default false. */
+  /** Whether a PUT creates a missing object, as upstream allows for some kinds. Default: false. */
   readonly allowCreateOnUpdate?: boolean;
-  /** Whether an update need not say which version it changes; default true. */
+  /** Whether an update may omit `resourceVersion`. Default: true. */
   readonly allowUnconditionalUpdate?: boolean;
 }
 
@@ -73,14 +75,14 @@ export interface TableColumn {
   readonly priority?: number;
 }
 
-/** Columns of a kind and the cells of one object, in the columns' order. `nowMs` is for ages. */
+/** Converts objects of one kind to the Table that `kubectl get` prints. */
 export interface TableConvertor {
   readonly columns: readonly TableColumn[];
-  /** One a column. A cell that tells how long ago something was is an `Elapsed`, so that the others can be kept. */
+  /** One cell per column, in column order. Relative times are `Elapsed` values, so that the other cells can be cached. */
   cells(object: UnstructuredObject): unknown[];
 }
 
-/** Everything the server knows of a kind. */
+/** A resource together with its strategy and table. */
 export interface ResourceRegistration<T extends KubeObject = KubeObject> {
   readonly resource: Resource<T>;
   readonly strategy: Strategy;

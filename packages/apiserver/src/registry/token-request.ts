@@ -36,15 +36,15 @@ interface TokenRequestSpec {
 const DEFAULT_EXPIRATION_SECONDS = 3600;
 const EXPIRATION_SECONDS_MIN = 600;
 const EXPIRATION_SECONDS_MAX = 2 ** 32;
-/** The expiration by which the ServiceAccount plugin's own volumes are known. */
+/** The expiration that identifies token volumes injected by the ServiceAccount admission plugin. */
 const WARN_ONLY_EXPIRATION_SECONDS = 3607;
-/** How long such a token really lives, for clients that never read it again. */
+/** The actual lifetime of injected tokens, extended for clients that never reload them. */
 const EXTENDED_EXPIRATION_SECONDS = 365 * 24 * 3600;
 
 const kind = { group: 'authentication.k8s.io', kind: 'TokenRequest' };
 const bindable: Readonly<Record<string, Resource>> = { Pod: pods, Node: nodes, Secret: secrets };
 
-/** `serviceaccounts/token`: a signed token of the ServiceAccount, bound to an object if asked for. */
+/** The `serviceaccounts/token` subresource issues a signed ServiceAccount token, optionally bound to an object. */
 export function createTokenRequest(options: TokenRequestOptions): VirtualSubresource {
   return {
     parent: serviceAccounts,

@@ -1,23 +1,23 @@
-/** managedFields of what is written by anything but apply. */
+/** Updates managedFields for writes other than server-side apply. */
 import { formatTime, isStatusError, trackUpdate, type UnstructuredObject } from '@naru/api';
 import { withVersions, type KindVersions } from './kind-versions.ts';
 import type { RequestContext } from '../request/request-context.ts';
 
 interface TrackedWrite {
-  /** Undefined: the object is new. */
+  /** Undefined for a create. */
   readonly old: UnstructuredObject | undefined;
   readonly versions: KindVersions;
   /** Fields that the write cannot set. */
   readonly resetFields: readonly string[];
 }
 
-/** What a client changes is its own from here on; what admission and strategies change is nobody's. */
+/** Makes the client the manager of the fields that it changed. Later changes by admission or strategies have no manager. */
 export async function trackFields(
   object: UnstructuredObject,
   { old, versions, resetFields }: TrackedWrite,
   { fieldManager, nowMs }: Pick<RequestContext, 'fieldManager' | 'nowMs'>,
 ): Promise<void> {
-  // Who makes the object may have left it the old one's metadata.
+  // Copy the metadata, because the new object may share it with the old one.
   object.metadata = { ...object.metadata };
   if (fieldManager === undefined) {
     if (old?.metadata.managedFields === undefined) delete object.metadata.managedFields;
@@ -30,7 +30,7 @@ export async function trackFields(
       await withVersions(trackUpdate(object, old, owner), versions);
     } catch (error) {
       if (!isStatusError(error)) throw error;
-      // An update needs no other version but for this: where there is none, nobody owns anything.
+      // Only field tracking needs the conversion that failed, so drop managedFields rather than fail the update.
       delete object.metadata.managedFields;
     }
   }

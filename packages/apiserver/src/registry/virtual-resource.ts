@@ -3,7 +3,7 @@ import type { UserInfo } from '../authentication/authenticator.ts';
 
 export interface VirtualRequest {
   readonly user: UserInfo;
-  /** '' for what is not namespaced. */
+  /** Empty for cluster-scoped resources. */
   readonly namespace: string;
   readonly dryRun: boolean;
   readonly signal?: AbortSignal;
@@ -12,13 +12,13 @@ export interface VirtualRequest {
 /** A resource that is computed and never stored. */
 export interface VirtualResource {
   readonly resource: Resource;
-  /** Of SubjectAccessReview and its like; answered with 201. */
+  /** Implemented by review resources such as SubjectAccessReview. The response has status 201. */
   create?(object: UnstructuredObject, request: VirtualRequest): Promise<UnstructuredObject>;
-  /** Of what can be read. */
+  /** Implemented by readable resources such as ComponentStatus. */
   list?(): Promise<readonly UnstructuredObject[]>;
 }
 
-/** A create-only subresource that is computed and never stored, such as `serviceaccounts/token`. Answered with 201. */
+/** A create-only subresource that is computed and never stored, such as `serviceaccounts/token`. The response has status 201. */
 export interface VirtualSubresource {
   readonly parent: Resource;
   readonly subresource: string;

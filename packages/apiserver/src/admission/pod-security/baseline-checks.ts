@@ -2,7 +2,7 @@
 import { allContainers } from '@naru/api';
 import { isInUserNamespace, named, namesOf, quoted, type PodSpec, type Violation } from './containers.ts';
 
-/** `minor`: of the version of Kubernetes whose checks are meant; Infinity: the latest. */
+/** A Pod Security check. `minor` is the Kubernetes minor version of the policy, or Infinity for `latest`. */
 export type Check = (
   spec: PodSpec,
   annotations: Readonly<Record<string, string>>,
@@ -25,7 +25,7 @@ const defaultCapabilities: ReadonlySet<string> = new Set([
   'SYS_CHROOT',
 ]);
 
-/** By the minor version since which they are safe. */
+/** Allowed sysctls, each with the first minor version that allows it. */
 const safeSysctls: Readonly<Record<string, number>> = {
   'kernel.shm_rmid_forced': 0,
   'net.ipv4.ip_local_port_range': 0,
@@ -103,7 +103,7 @@ function baselineCapabilities(spec: PodSpec): Violation | undefined {
   };
 }
 
-/** What a kubelet would ask in the pod's name is its own affair: probes and hooks of others' addresses reach anything. */
+/** Forbids `host` in probes and lifecycle hooks, which would let a pod make the kubelet send requests to any address. */
 function hostProbesAndHostLifecycle(spec: PodSpec, _: object, minor: number): Violation | undefined {
   if (minor < 34) return undefined;
   const hosts = new Set<string>();
@@ -205,7 +205,7 @@ function windowsHostProcess(spec: PodSpec): Violation | undefined {
   };
 }
 
-/** In upstream's order. Those of the same name are replaced by the restricted level's. */
+/** In upstream's order. At the restricted level, a restricted check replaces the baseline check of the same name. */
 export const baselineChecks: Readonly<Record<string, Check>> = {
   appArmorProfile,
   capabilities: baselineCapabilities,

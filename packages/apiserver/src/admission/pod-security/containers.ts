@@ -3,18 +3,18 @@ import { allContainers, type Container, type Pod } from '@naru/api';
 export type PodSpec = NonNullable<Pod['spec']>;
 export type SecurityContext = NonNullable<Container['securityContext']>;
 
-/** A check's verdict on a pod: what is forbidden, and where. */
+/** A failed check: a short reason, and details that name the offending containers or fields. */
 export interface Violation {
   readonly reason: string;
   readonly detail: string;
 }
 
-/** Whether root in the pod is nobody on its node, which the policies count since 1.35. */
+/** Whether the pod runs in a user namespace and the policy version (1.35 or later) relaxes checks for such pods. */
 export const isInUserNamespace = (spec: PodSpec, minor: number): boolean => spec.hostUsers === false && minor >= 35;
 
 export const quoted = (names: readonly string[]): string => names.map((name) => JSON.stringify(name)).join(', ');
 
-/** `container "a"`, `containers "a", "b"`. */
+/** Formats names for a message: `container "a"` or `containers "a", "b"`. */
 export function named(kind: string, names: readonly string[]): string {
   return `${kind}${names.length === 1 ? '' : 's'} ${quoted(names)}`;
 }

@@ -1,10 +1,10 @@
-/** PodSecurityConfiguration: what holds where namespaces say nothing, and for whom nothing holds. */
+/** PodSecurityConfiguration: default policies for unlabeled namespaces, and exemptions. */
 
 export const levels = ['privileged', 'baseline', 'restricted'] as const;
 export type Level = (typeof levels)[number];
 export type Mode = 'enforce' | 'audit' | 'warn';
 
-/** `latest`, or the version of Kubernetes whose checks are meant. */
+/** Matches a policy version: `latest` or `v1.MINOR`. */
 export const policyVersion = /^(?:latest|v1\.(?:0|[1-9]\d*))$/u;
 
 export interface Policy {
@@ -28,7 +28,7 @@ export const defaultPodSecurityConfig: PodSecurityConfig = {
   exemptions: { usernames: [], runtimeClasses: [], namespaces: [] },
 };
 
-/** A validated file with its defaults. */
+/** Fills in the defaults of a validated configuration file. */
 export function podSecurityConfigOf(file: {
   readonly defaults?: Readonly<Partial<Record<Mode, Level> & Record<`${Mode}-version`, string>>>;
   readonly exemptions?: Partial<PodSecurityConfig['exemptions']>;

@@ -1,4 +1,4 @@
-/** PodSecurity: the labels of a namespace say which pods it takes (k8s.io/pod-security-admission). */
+/** PodSecurity enforces the Pod Security Standards that a namespace's labels select (k8s.io/pod-security-admission). */
 import { equalJson, fieldInvalid, namespaces, newInvalid, pods, type Labels, type Pod } from '@naru/api';
 import type { StoredObjects } from '../../cache/stored-objects.ts';
 import type { AdmissionAttributes, AdmissionPlugin } from '../../registry/admission.ts';
@@ -19,7 +19,7 @@ import { restrictedChecks, restrictedSince } from './restricted-checks.ts';
 
 const PREFIX = 'pod-security.kubernetes.io/';
 
-/** Pods of a namespace that are looked at when its level changes. */
+/** Maximum number of existing pods checked when a namespace's enforce level changes. */
 const EXISTING_PODS_MAX = 3000;
 
 type PolicyOf = (mode: Mode) => Policy;
@@ -54,7 +54,7 @@ export function podSecurity(config = defaultPodSecurityConfig): AdmissionPlugin 
   };
 }
 
-/** Why nothing is checked; undefined: it is. */
+/** The kind of exemption that applies to the request, or undefined if it is not exempt. */
 function exemptionOf(
   { namespace, user }: AdmissionAttributes,
   spec: PodSpec | undefined,
@@ -72,14 +72,14 @@ function policiesOf(labels: Labels | undefined, { defaults }: PodSecurityConfig)
   });
 }
 
-/** What is wrong with a pod, as one text; undefined: nothing. */
+/** The pod's policy violations as one message, or undefined if there are none. */
 function violations(
   { level, version }: Policy,
   spec: PodSpec,
   annotations: Readonly<Record<string, string>> = {},
 ): string | undefined {
   if (level === 'privileged') return undefined;
-  // Versions that are not known yet are as the latest.
+  // A version newer than any known one behaves like `latest`.
   const minor = version === 'latest' ? Infinity : Number(version.slice('v1.'.length));
   const found = checksOf(level, minor)
     .map((check) => check(spec, annotations, minor))
@@ -113,7 +113,7 @@ function checkTemplate(attributes: AdmissionAttributes, policyOf: PolicyOf): voi
   if (template?.spec !== undefined) tell(attributes, policyOf, template.spec, template.metadata?.annotations);
 }
 
-/** Warns and annotates, where the labels want it. */
+/** Reports violations of the `warn` policy as warnings, and of the `audit` policy as audit annotations. */
 function tell(
   attributes: AdmissionAttributes,
   policyOf: PolicyOf,
@@ -130,7 +130,7 @@ function tell(
   }
 }
 
-/** Whether an update can make a pod worse: all else of its security is immutable. */
+/** Whether an update changes images or ephemeral containers. The pod's other security-relevant fields are immutable. */
 function isSignificant(pod: Pod, old: Pod): boolean {
   const relevant = ({ spec }: Pod): unknown => [
     spec?.containers.map(({ image }) => image),
@@ -153,7 +153,7 @@ function checkNamespace(attributes: AdmissionAttributes, store: StoredObjects, c
         : [fieldInvalid(field, value, `must be one of ${levels.join(', ')}`)];
     return policyVersion.test(value) ? [] : [fieldInvalid(field, value, 'must be "latest" or "v1.x"')];
   });
-  // What was wrong before may stay.
+  // Invalid labels are tolerated if the update does not change the labels.
   if (errors.length > 0 && !equalJson(labels, oldObject?.metadata.labels))
     throw newInvalid({ group: resource.group, kind: resource.kind }, object?.metadata.name ?? '', errors);
   if (oldObject === undefined || config.exemptions.namespaces.includes(object?.metadata.name ?? '')) return;
@@ -175,7 +175,7 @@ function warnOfPods(
     if (pod.spec === undefined || exemptions.runtimeClasses.includes(pod.spec.runtimeClassName ?? '')) continue;
     const problem = violations(policy, pod.spec, pod.metadata.annotations);
     if (problem === undefined) continue;
-    // The details differ from pod to pod; the reasons tell what it is about.
+    // Group pods by reason only, because the details differ from pod to pod.
     const reasons = problem.replaceAll(/ \([^()]*\)/gu, '');
     byProblem.set(reasons, [...(byProblem.get(reasons) ?? []), pod.metadata.name]);
   }

@@ -1,4 +1,4 @@
-/** What the restricted level adds to the baseline. */
+/** The checks that the restricted level adds to the baseline level. */
 import { unmaskedProcMount, type Check } from './baseline-checks.ts';
 import {
   isInUserNamespace,
@@ -22,7 +22,7 @@ const volumeTypes: ReadonlySet<string> = new Set([
   'secret',
 ]);
 
-/** What pods of Windows cannot say was asked of them, too, before 1.25. */
+/** From policy version 1.25, Windows pods are exempt from checks of Linux-only fields. */
 const isWindows = (spec: PodSpec, minor: number): boolean => spec.os?.name === 'windows' && minor >= 25;
 
 function restrictedVolumes(spec: PodSpec): Violation | undefined {
@@ -68,7 +68,7 @@ function capabilities(spec: PodSpec, _: object, minor: number): Violation | unde
   return parts.length === 0 ? undefined : { reason: 'unrestricted capabilities', detail: parts.join('; ') };
 }
 
-/** A setting that the pod can make for the containers that do not. */
+/** Evaluates a securityContext field that containers inherit from the pod unless they set it themselves. */
 function inherited<T>(
   spec: PodSpec,
   read: (context: SecurityContext | NonNullable<PodSpec['securityContext']>) => T | undefined,
@@ -139,7 +139,7 @@ export const restrictedChecks: Readonly<Record<string, Check>> = {
   seccompProfile,
 };
 
-/** The minor version since which a check is made; the others always were. */
+/** The first minor version in which each check applies. Unlisted checks apply in all versions. */
 export const restrictedSince: Readonly<Record<string, number>> = {
   allowPrivilegeEscalation: 8,
   capabilities: 22,

@@ -30,7 +30,7 @@ interface MutatingPolicySpec extends PolicySpec {
   readonly mutations?: readonly Mutation[];
 }
 
-/** Changes objects as MutatingAdmissionPolicies say. */
+/** Admission plugin that applies MutatingAdmissionPolicies. */
 export function mutatingPolicies({ authorizer }: PolicyOptions): DynamicMutation {
   const source = new PolicySource<MutatingPolicySpec>(
     mutatingAdmissionPolicies,
@@ -55,12 +55,12 @@ export function mutatingPolicies({ authorizer }: PolicyOptions): DynamicMutation
   };
 }
 
-/** What one policy does to one request. */
+/** Applies one policy to one request, and tracks the state needed for reinvocation. */
 class PolicyRound {
   readonly #policy: CompiledPolicy<MutatingPolicySpec>;
   readonly #attributes: AdmissionAttributes;
   readonly #options: PolicyOptions & { readonly store: StoredObjects };
-  /** The object as each application of the policy left it. */
+  /** Snapshot of the object after each application of the policy, by application key. */
   readonly #left = new Map<string, string>();
 
   constructor(
@@ -73,7 +73,9 @@ class PolicyRound {
     this.#options = options;
   }
 
-  /** Whether it changed the object. @throws StatusError where it cannot, and its failurePolicy says so. */
+  /**
+   * Returns whether the policy changed the object. @throws StatusError if the policy fails, unless its failurePolicy is Ignore.
+   */
   async run(isDue: (key: string) => boolean): Promise<boolean> {
     let changed = false;
     for await (const application of applications(this.#policy, this.#attributes, this.#options)) {
@@ -110,7 +112,7 @@ class PolicyRound {
     const before = imageOf(this.#attributes);
     for (const mutation of this.#policy.spec.mutations ?? []) {
       const expression = mutation.applyConfiguration?.expression ?? mutation.jsonPatch?.expression ?? '';
-      // Earlier mutations are seen by later ones.
+      // Each mutation sees the result of the previous ones.
       const current = { ...variables, object: currentObject(versioned) };
       mutate(versioned, mutation, fromCel(this.#evaluate(expression, { variables: current, budget })));
     }
@@ -121,7 +123,7 @@ class PolicyRound {
   }
 }
 
-/** A 403 that says Invalid, as upstream has it. */
+/** Builds a 403 with reason Invalid, as upstream does. */
 function refusal(attributes: AdmissionAttributes, message: string): StatusError {
   const { status } = refuse(attributes, message);
   return new StatusError({

@@ -1,4 +1,4 @@
-/** The parameters of a policy's binding: objects of a kind that the policy names. */
+/** Resolves the `paramRef` of a policy binding to objects of the policy's `paramKind`. */
 import {
   builtInResources,
   customResourceDefinitions,
@@ -24,7 +24,7 @@ export interface ParamRef {
   readonly parameterNotFoundAction?: string;
 }
 
-/** The resource of a kind, built in or custom. */
+/** Finds the built-in or custom resource of a kind. */
 function resourceOfKind({ apiVersion = '', kind = '' }: ParamKind, store: StoredObjects): Resource | undefined {
   const { group, version } = parseApiVersion(apiVersion);
   const builtIn = builtInResources.find(
@@ -48,8 +48,8 @@ function resourceOfKind({ apiVersion = '', kind = '' }: ParamKind, store: Stored
 }
 
 /**
- * What `params` is, one for each evaluation: a policy with several parameters must allow by each.
- * @throws CelError where there are none and there should be.
+ * Returns the values of the `params` variable. The policy is evaluated once per value, and every evaluation must pass.
+ * @throws CelError if the reference cannot be resolved, or matches nothing and parameterNotFoundAction is not Allow.
  */
 export async function paramsOf(
   paramKind: ParamKind | undefined,

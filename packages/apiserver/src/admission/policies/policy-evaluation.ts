@@ -16,29 +16,29 @@ export interface PolicyOptions {
 /** One application of a policy to a request: a binding and one of its parameters. */
 export interface Application {
   readonly binding: CompiledBinding;
-  /** Tells the applications of a policy to a request apart. */
+  /** Identifies this binding and parameter among the policy's applications to the request. */
   readonly key: string;
-  /** The request in the version that the policy names. */
+  /** The request, converted to the API version that the policy matches. */
   readonly versioned: AdmissionAttributes;
   /** The variables of the policy's expressions. */
   readonly variables: Readonly<Record<string, unknown>>;
-  /** What its expressions may cost together, those of its variables included. */
+  /** CEL cost budget shared by all expressions of this application, including the policy's variables. */
   readonly budget: CostBudget;
 }
 
-/** Why a policy could not be applied; its failurePolicy says what that means. */
+/** An error that prevented a policy from being applied. The policy's failurePolicy decides the outcome. */
 interface ApplicationFailure {
   readonly binding: CompiledBinding;
   readonly failure: CelError;
 }
 
-/** Value of a program. @throws CelError. */
+/** Evaluates a compiled expression. @throws CelError if compilation or evaluation failed. */
 export function evaluate(program: Program, { variables, budget }: Pick<Application, 'variables' | 'budget'>): unknown {
   if (program instanceof CelError) throw program;
   return program.evaluate(variables, budget);
 }
 
-/** How a policy is to be applied to a request: once for each binding that matches and each of its parameters. */
+/** Yields one application of the policy for each matching binding and each of that binding's parameters. */
 export async function* applications<Spec extends PolicySpec>(
   policy: CompiledPolicy<Spec>,
   attributes: AdmissionAttributes,
@@ -75,7 +75,7 @@ export async function* applications<Spec extends PolicySpec>(
   }
 }
 
-/** Adds `variables`, whose values are computed when they are first asked for. */
+/** Adds the policy's `variables`, which are evaluated lazily and memoized. */
 function withVariables<Spec extends PolicySpec>(
   policy: CompiledPolicy<Spec>,
   base: Readonly<Record<string, unknown>>,

@@ -1,4 +1,4 @@
-/** Policies with their bindings, compiled anew when one of them changes. */
+/** Caches compiled policies with their bindings, and recompiles them when any policy or binding changes. */
 import type { KubeObject, LabelSelector, Resource, Stored } from '@naru/api';
 import { celEnvironment, CelError, type CelProgram, compileCel } from '@naru/cel';
 import type { StoredObjects } from '../../cache/stored-objects.ts';
@@ -19,7 +19,7 @@ interface MatchResources {
   readonly matchPolicy?: string;
 }
 
-/** What validating and mutating policies have in common. */
+/** Fields common to validating and mutating policies. */
 export interface PolicySpec {
   readonly paramKind?: ParamKind;
   readonly matchConstraints?: MatchResources;
@@ -35,7 +35,7 @@ interface BindingSpec {
   readonly validationActions?: readonly string[];
 }
 
-/** An expression, or what is wrong with it. */
+/** A compiled expression, or its compilation error. */
 export type Program = CelProgram | CelError;
 
 export interface CompiledPolicy<Spec extends PolicySpec> {
@@ -45,14 +45,14 @@ export interface CompiledPolicy<Spec extends PolicySpec> {
   readonly conditions: readonly CompiledCondition[];
   readonly variables: ReadonlyMap<string, Program>;
   readonly bindings: readonly CompiledBinding[];
-  /** By expression. */
+  /** Compiles an expression, caching the result by its source text. */
   program(expression: string): Program;
 }
 
 export interface CompiledBinding {
   readonly name: string;
   readonly spec: BindingSpec;
-  /** Undefined: all that the policy is about. */
+  /** Undefined if the binding matches every request that the policy matches. */
   readonly criteria: MatchCriteria | undefined;
 }
 
@@ -66,7 +66,7 @@ function criteriaOf(match: MatchResources | undefined): MatchCriteria {
   };
 }
 
-/** A binding without rules is about all that its policy is about, as far as its selectors match. */
+/** Default rule for a binding without resourceRules, so that only its selectors and exclusions narrow the policy's match. */
 const everything: Rule = { apiGroups: ['*'], apiVersions: ['*'], operations: ['*'], resources: ['*/*'], scope: '*' };
 
 function bindingCriteria(match: MatchResources | undefined): MatchCriteria | undefined {
@@ -84,7 +84,7 @@ export class PolicySource<Spec extends PolicySpec> {
   #revisions = '';
   #compiled: readonly CompiledPolicy<Spec>[] = [];
 
-  /** `rewrite` makes an expression of the policy's main part one that can be evaluated. */
+  /** `rewrite` preprocesses each expression, except match conditions, before it is compiled. */
   constructor(policies: Resource, bindings: Resource, rewrite: (expression: string) => string = (each) => each) {
     this.#policies = policies;
     this.#bindings = bindings;

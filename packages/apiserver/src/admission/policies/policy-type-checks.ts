@@ -1,6 +1,6 @@
 /**
- * Writes the type warnings of ValidatingAdmissionPolicies into their status, once for each generation. Every server does it for
- * all of them; who comes second finds it done.
+ * Type-checks each ValidatingAdmissionPolicy once per generation and writes the warnings to its status. Every API server runs
+ * this for all policies, and skips those whose `observedGeneration` is current.
  */
 import {
   builtInResources,
@@ -50,7 +50,7 @@ export class PolicyTypeChecks {
     this.#queue.add(object.metadata.name);
   }
 
-  /** Works until the signal aborts. */
+  /** Processes the work queue until the signal aborts. */
   async run(signal: AbortSignal): Promise<void> {
     await this.#queue.run(
       {

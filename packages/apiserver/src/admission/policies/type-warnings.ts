@@ -1,12 +1,12 @@
 /**
- * Warnings about a ValidatingAdmissionPolicy: what its expressions do wrong with the kinds that it is about
- * (k8s.io/apiserver/pkg/admission/plugin/policy/validating/typechecking.go). They change nothing of what the policy does.
+ * Type-checks the expressions of a ValidatingAdmissionPolicy against the kinds that it matches
+ * (k8s.io/apiserver/pkg/admission/plugin/policy/validating/typechecking.go). The warnings do not affect enforcement.
  */
 import { celEnvironment, checkTypes, DeclaredTypes, type Environment, type KindSchema } from '@naru/cel';
 import type { ParamKind } from './params.ts';
 import type { ValidatingPolicySpec } from './validating-policies.ts';
 
-/** A kind that can be looked into. */
+/** A kind whose schema is known. */
 export interface KnownKind {
   readonly group: string;
   readonly version: string;
@@ -24,7 +24,7 @@ interface ExpressionWarning {
   readonly warning: string;
 }
 
-/** A policy is checked with so many of its kinds; upstream counts them for each rule. */
+/** Maximum number of kinds that a policy is checked against. Upstream applies this limit per rule. */
 const KINDS_MAX = 10;
 
 export function typeWarnings(spec: ValidatingPolicySpec, finder: KindFinder): ExpressionWarning[] {
@@ -45,7 +45,7 @@ export function typeWarnings(spec: ValidatingPolicySpec, finder: KindFinder): Ex
   ]);
 }
 
-/** Tells what is wrong with an expression about objects of a kind. */
+/** Returns a function that reports the type error, if any, of an expression evaluated on objects of `kind`. */
 function checkerOf(
   { variables = [] }: ValidatingPolicySpec,
   kind: KnownKind,
@@ -59,7 +59,7 @@ function checkerOf(
     'params',
     params === undefined ? 'dyn' : types.ofKind(params.schema, `Params.${params.kind}`),
   );
-  // Variables see those before them.
+  // A variable can refer only to variables declared before it.
   const fields: Record<string, string> = {};
   const withVariables = (): Environment => {
     const inner = environment.clone();
@@ -77,9 +77,9 @@ function checkerOf(
   };
 }
 
-/** The type as it can be registered; that of some expressions cannot. */
+/** Converts an inferred type to a name that a variable can be registered with, falling back to `dyn`. */
 function namedType(environment: Environment, type: string): string {
-  // Lists and maps of anything have a short name when they are told of.
+  // The type checker abbreviates `list<dyn>` and `map<dyn, dyn>` to `list` and `map`.
   const name = type === 'list' ? 'list<dyn>' : type === 'map' ? 'map<dyn, dyn>' : type;
   try {
     environment.clone().registerVariable('probe', name);
@@ -89,7 +89,7 @@ function namedType(environment: Environment, type: string): string {
   }
 }
 
-/** The kinds that the policy names: none of a rule with a wildcard for groups or versions. */
+/** The kinds that the policy's rules name explicitly. Rules with a wildcard group or version are skipped. */
 function kindsOf({ matchConstraints }: ValidatingPolicySpec, finder: KindFinder): readonly KnownKind[] {
   const found = new Map<string, KnownKind>();
   for (const { apiGroups = [], apiVersions = [], resources = [] } of matchConstraints?.resourceRules ?? []) {

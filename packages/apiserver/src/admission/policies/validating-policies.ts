@@ -30,11 +30,11 @@ interface Failure {
   readonly binding: CompiledBinding;
   readonly message: string;
   readonly reason: string;
-  /** Place in the policy's validations. */
+  /** Index in the policy's `validations`. */
   readonly index: number;
 }
 
-/** Holds requests to ValidatingAdmissionPolicies. */
+/** Admission plugin that enforces ValidatingAdmissionPolicies. */
 export function validatingPolicies({ authorizer }: PolicyOptions): AdmissionPlugin {
   const source = new PolicySource<ValidatingPolicySpec>(validatingAdmissionPolicies, validatingAdmissionPolicyBindings);
   return {
@@ -78,7 +78,7 @@ async function failuresOf(
       failures.push(...failuresByValidation(policy, application));
       auditAnnotations(policy, application, attributes);
     } catch (error) {
-      // Then nothing else is known of the policy.
+      // An exhausted cost budget fails the whole application and discards the results of its validations.
       if (!(error instanceof CelBudgetError)) throw error;
       fail(error.message);
     }
@@ -96,7 +96,7 @@ function failuresByValidation(policy: CompiledPolicy<ValidatingPolicySpec>, appl
   });
 }
 
-/** What is to be said of a validation that does not hold. @throws CelBudgetError */
+/** The failure message of a validation, or undefined if it passes. @throws CelBudgetError */
 function problemOf(
   policy: CompiledPolicy<ValidatingPolicySpec>,
   { expression, message, messageExpression }: Validation,
@@ -115,7 +115,7 @@ function problemOf(
   return `failed expression: ${expression.trim()}`;
 }
 
-/** Longest message that an expression may make. */
+/** Maximum length of a `messageExpression` result. */
 const MESSAGE_CHARACTERS_MAX = 5 * 1024;
 
 /** @throws CelBudgetError */

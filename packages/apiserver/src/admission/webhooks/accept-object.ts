@@ -3,7 +3,7 @@ import { strategyFor } from '../../registry/strategies/strategies.ts';
 import { checkObject } from '../../registry/object-decoder.ts';
 import type { AdmissionAttributes } from '../../registry/admission.ts';
 
-/** Makes the request's object what a mutation made of it: decoded and with defaults, as if it had come in so. @throws StatusError. */
+/** Replaces the request's object with a mutation's result, decoded and defaulted like a request body. @throws StatusError. */
 export function acceptObject({ object, resource, subresource }: AdmissionAttributes, value: JsonObject): void {
   if (object === undefined) return;
   const isMain = subresource === '' || subresource === 'status';
@@ -18,7 +18,7 @@ export function acceptObject({ object, resource, subresource }: AdmissionAttribu
   replaceObject(object, value as unknown as UnstructuredObject);
 }
 
-/** Makes one object the same as another, in place; its type stays. */
+/** Overwrites `object` in place with the contents of `other`, keeping its `kind` and `apiVersion`. */
 function replaceObject(object: UnstructuredObject, other: UnstructuredObject): void {
   const { kind, apiVersion } = object;
   for (const field of Object.keys(object)) if (!(field in other)) delete object[field];

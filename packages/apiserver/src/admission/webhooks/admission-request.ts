@@ -1,4 +1,4 @@
-/** The request of an AdmissionReview, as webhooks get it and expressions see it. */
+/** Builds the AdmissionRequest that is sent to webhooks and exposed to CEL expressions. */
 import { apiVersionOf, type Resource, type UnstructuredObject } from '@naru/api';
 import { objectNameOf, type AdmissionAttributes } from '../../registry/admission.ts';
 

@@ -1,4 +1,7 @@
-/** Which requests a webhook or a policy is about: rules, scope and selectors (k8s.io/apiserver/pkg/admission/plugin/webhook/predicates). */
+/**
+ * Matches requests against the rules, scope and selectors of a webhook or policy
+ * (k8s.io/apiserver/pkg/admission/plugin/webhook/predicates).
+ */
 import { labelSelectorFrom, namespaces, type Labels, type LabelSelector, type Resource } from '@naru/api';
 import type { StoredObjects } from '../../cache/stored-objects.ts';
 import { isNamespace, objectNameOf, type AdmissionAttributes } from '../../registry/admission.ts';
@@ -20,7 +23,7 @@ export interface MatchCriteria {
   readonly objectSelector?: LabelSelector | undefined;
 }
 
-/** Kinds that change what admission does: nothing that they configure may be asked about them. */
+/** Resources that configure admission. Webhooks and policies never run on them. */
 const exempt: ReadonlySet<string> = new Set([
   'mutatingwebhookconfigurations',
   'validatingwebhookconfigurations',
@@ -34,7 +37,7 @@ export function isExempt({ group, resource }: Resource): boolean {
   return group === 'admissionregistration.k8s.io' && exempt.has(resource);
 }
 
-/** The resource in the version in which the criteria name it; undefined: they are not about this request. */
+/** The request's resource in the version that the criteria match, or undefined if they do not match the request. */
 export function matchedResource(
   criteria: MatchCriteria,
   attributes: AdmissionAttributes,
@@ -77,7 +80,7 @@ function matchesRule(rule: Rule, attributes: AdmissionAttributes, version: strin
   );
 }
 
-/** `pods`, `pods/log`, `*` and both halves with a star. */
+/** Matches a pattern such as `pods`, `pods/log` or `*`. Both the resource and the subresource may be a wildcard. */
 function matchesResource(pattern: string, resource: string, subresource: string): boolean {
   const [wanted = '', wantedSub = ''] = pattern.split('/');
   if (wanted !== '*' && wanted !== resource) return false;

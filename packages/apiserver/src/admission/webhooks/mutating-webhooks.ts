@@ -9,8 +9,8 @@ import { callWebhook, webhookAttributes, type CompiledWebhook, type WebhookCallO
 import { WebhookSource } from './webhook-source.ts';
 
 /**
- * Asks the webhooks of MutatingWebhookConfigurations, one after another. Those that want it are asked again when the object
- * was changed after they saw it.
+ * Calls the webhooks of MutatingWebhookConfigurations sequentially. A webhook with `reinvocationPolicy: IfNeeded` is called again
+ * if the object changed after its first call.
  */
 export function mutatingWebhooks(options: WebhookCallOptions): DynamicMutation {
   const source = new WebhookSource(mutatingWebhookConfigurations);
@@ -35,7 +35,7 @@ export function mutatingWebhooks(options: WebhookCallOptions): DynamicMutation {
     },
   };
 
-  /** Whether the webhook changed the object. */
+  /** Calls the webhook if it matches the request. Returns whether it changed the object. */
   async function ask(
     webhook: CompiledWebhook,
     attributes: AdmissionAttributes,

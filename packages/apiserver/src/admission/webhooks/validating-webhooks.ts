@@ -4,7 +4,7 @@ import { isExempt } from './match-resources.ts';
 import { callWebhook, webhookAttributes, type CompiledWebhook, type WebhookCallOptions } from './webhook-call.ts';
 import { WebhookSource } from './webhook-source.ts';
 
-/** Asks the webhooks of ValidatingWebhookConfigurations, all at once; each can refuse. */
+/** Calls the webhooks of ValidatingWebhookConfigurations in parallel. Any of them can reject the request. */
 export function validatingWebhooks(options: WebhookCallOptions): AdmissionPlugin {
   const source = new WebhookSource(validatingWebhookConfigurations);
   return {
@@ -13,7 +13,7 @@ export function validatingWebhooks(options: WebhookCallOptions): AdmissionPlugin
     async validate(attributes, store) {
       const webhooks = source.list(store);
       if (webhooks.length === 0) return;
-      // Whether each is to be asked, before any is.
+      // Evaluate the match criteria of all webhooks before calling any.
       const asked: { webhook: CompiledWebhook; versioned: AdmissionAttributes }[] = [];
       for (const webhook of webhooks) {
         const versioned = await webhookAttributes(webhook, attributes, { ...options, store });

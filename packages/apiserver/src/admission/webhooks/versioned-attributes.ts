@@ -1,9 +1,9 @@
-/** Requests as webhooks and policies see them that name another version of the resource. */
+/** Converts requests for webhooks and policies that match another version of the resource (`matchPolicy: Equivalent`). */
 import type { Resource, UnstructuredObject } from '@naru/api';
 import type { AdmissionAttributes } from '../../registry/admission.ts';
 import { acceptObject } from './accept-object.ts';
 
-/** The request with its objects in the version of `resource`, which is the request's own or one of its equivalents. */
+/** Converts the request's objects to the version of `resource`, which is the requested resource or an equivalent one. */
 export async function inVersion(attributes: AdmissionAttributes, resource: Resource): Promise<AdmissionAttributes> {
   const { equivalents, object, oldObject } = attributes;
   if (resource === attributes.resource || equivalents === undefined) return attributes;
@@ -18,7 +18,7 @@ export async function inVersion(attributes: AdmissionAttributes, resource: Resou
   };
 }
 
-/** Makes the request's object what `versioned` has become. */
+/** Converts the mutated object in `versioned` back to the request's version, and replaces the request's object with it. */
 export async function acceptVersioned(attributes: AdmissionAttributes, versioned: AdmissionAttributes): Promise<void> {
   const { equivalents, resource } = attributes;
   if (versioned === attributes || versioned.object === undefined || equivalents === undefined) return;

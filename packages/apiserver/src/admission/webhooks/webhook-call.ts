@@ -1,4 +1,4 @@
-/** One webhook: is it to be asked, what does it say, what does that mean. */
+/** Matches one admission webhook against a request, calls it and interprets its response. */
 import {
   namespaces,
   newBadRequest,
@@ -41,7 +41,7 @@ export interface Webhook {
 
 export interface CompiledWebhook {
   readonly webhook: Webhook;
-  /** Name of the configuration that it is of. */
+  /** Name of the webhook configuration that contains the webhook. */
   readonly configuration: string;
   readonly conditions: readonly CompiledCondition[];
 }
@@ -66,10 +66,10 @@ export interface WebhookCallOptions {
 }
 
 const DEFAULT_TIMEOUT_SECONDS = 10;
-/** As upstream, longer warnings are cut. */
+/** Longer warnings are truncated, as upstream does. */
 const WARNING_CHARACTERS_MAX = 256;
 
-/** What expressions of webhooks and policies can see of a request. */
+/** The CEL variables that describe a request to the expressions of webhooks and policies. */
 export function requestVariables(
   attributes: AdmissionAttributes,
   { authorizer, store }: { readonly authorizer: Authorizer | undefined; readonly store: StoredObjects },
@@ -90,7 +90,7 @@ export function requestVariables(
   };
 }
 
-/** The request as the webhook is to be asked about it; undefined: it is not to be asked. @throws StatusError. */
+/** The request in the version that the webhook matches, or undefined if the webhook is to be skipped. @throws StatusError. */
 export async function webhookAttributes(
   { webhook, conditions }: CompiledWebhook,
   attributes: AdmissionAttributes,
@@ -109,7 +109,10 @@ export async function webhookAttributes(
   }
 }
 
-/** The response of a webhook that allows the request; undefined: it failed and that is to be ignored. @throws StatusError. */
+/**
+ * Returns the response if the webhook allows the request, or undefined if the call failed and failurePolicy is Ignore.
+ * @throws StatusError if the webhook denies the request or cannot be called.
+ */
 export async function callWebhook(
   { webhook }: CompiledWebhook,
   attributes: AdmissionAttributes,

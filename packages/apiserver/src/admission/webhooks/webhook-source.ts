@@ -4,7 +4,9 @@ import { compileWebhook, type CompiledWebhook, type Webhook } from './webhook-ca
 
 type Configuration = KubeObject & { readonly webhooks?: readonly unknown[] };
 
-/** The webhooks of all configurations of a kind, in upstream's order, made anew when a configuration changes. */
+/**
+ * Caches the compiled webhooks of all configurations of one kind, in upstream's order. Recompiles when a configuration changes.
+ */
 export class WebhookSource<T extends Configuration> {
   readonly #resource: Resource<T>;
   #revision = -1;

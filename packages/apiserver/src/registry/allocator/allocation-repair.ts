@@ -20,19 +20,19 @@ const REPAIR_INTERVAL_MS = 180_000;
 const servicePrefix = '/registry/services/specs/';
 
 /**
- * Undoes what a crash between an allocation and the write of its Service leaves behind: allocations that no Service uses are
- * released when two passes in a row have seen them, and those that a Service uses but nobody holds are taken.
+ * Repairs the effects of a crash between an allocation and the write of its Service. Allocations that no Service uses are
+ * released after two consecutive passes have seen them. Addresses and ports that are in use but unallocated are allocated.
  */
 export class AllocationRepair {
   readonly #options: AllocationRepairOptions;
-  /** Leaks of the last pass: key -> modRevision. */
+  /** Allocations that appeared leaked in the previous pass: key -> modRevision. */
   #suspects = new Map<string, number>();
 
   constructor(options: AllocationRepairOptions) {
     this.#options = options;
   }
 
-  /** Repairs now and then, until the signal aborts. */
+  /** Runs a repair pass periodically until the signal aborts. */
   async run(signal: AbortSignal): Promise<void> {
     const { clock, logger } = this.#options;
     while (!signal.aborted) {
@@ -49,10 +49,10 @@ export class AllocationRepair {
     }
   }
 
-  /** One pass. */
+  /** Runs one repair pass. */
   async repair(): Promise<void> {
     const { addresses, ports, store, logger } = this.#options;
-    // Allocations first: one that is newer than this list of Services is then not among them.
+    // List allocations before Services, so that an allocation newer than the Service list is not mistaken for a leak.
     const held = [...(await addresses.list()), ...(await ports.list())];
     const used = new Set<string>();
     const unreadable = new Set<string>();
@@ -62,7 +62,7 @@ export class AllocationRepair {
         try {
           service = readObject(item.key, item);
         } catch {
-          // The watch cache reports it. Its allocations may still be in use.
+          // The watch cache reports the unreadable Service. Its allocations may still be in use.
           unreadable.add(item.key);
           continue;
         }
@@ -79,7 +79,7 @@ export class AllocationRepair {
     this.#suspects = suspects;
   }
 
-  /** Allocates what the Service uses, unless it is taken, and adds it to `used`. */
+  /** Allocates the Service's addresses and node ports if they are free, and adds them to `used`. */
   async #claim(service: Stored<Service>, used: Set<string>): Promise<void> {
     const { metadata, spec = {} } = service;
     const { addresses, ports } = this.#options;

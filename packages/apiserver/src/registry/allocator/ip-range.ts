@@ -1,10 +1,10 @@
 import { cidrSize, formatCidr, formatIp, maskedCidr, parseCidr, parseIp, type Cidr } from '@naru/api';
 import { UsageError } from '@naru/component';
 
-/** The addresses of a range that Services may have: all but the network's and the broadcast address. */
+/** The addresses of a CIDR that Services can use: all except the network and broadcast addresses. */
 export interface IpRange {
   readonly cidr: string;
-  /** The network's address as a number. */
+  /** The network address as a number. */
   readonly base: number;
   /** Offsets 1 to `size` are usable. */
   readonly size: number;
@@ -26,7 +26,7 @@ export function ipRangeOf(cidr: Cidr): IpRange {
   return { cidr: formatCidr(masked), base: Number(masked.number), size: Number(cidrSize(cidr)) - 2 };
 }
 
-/** The number of an IPv4 address, or undefined if it is none. */
+/** Converts an IPv4 address to a number. Returns undefined for any other text. */
 export function ipToNumber(text: string): number | undefined {
   const ip = parseIp(text);
   return ip?.family === 4 ? Number(ip.number) : undefined;

@@ -7,23 +7,23 @@ export interface NumberRange {
   readonly size: number;
 }
 
-/** Ranges of numbers, each of which at most one owner has: a key in the store per number, created if absent. */
+/** Describes ranges of numbers that have at most one owner each. Every allocated number is one key in the store. */
 interface NumberAllocatorOptions {
   readonly store: AllocationStore;
-  /** As they are now; numbers are taken from the first that has any left. */
+  /** The current ranges. Numbers are allocated from the first range that is not full. */
   ranges(): readonly NumberRange[];
   /** Part of a range that is used up before any other number is allocated. */
   readonly preferred?: NumberRange | undefined;
   readonly prefix: string;
-  /** The last part of a number's key. */
+  /** The store key of a number, without `prefix`. */
   keyOf(number: number): string;
-  /** What the key holds; `ownerOf` reads the owner back. */
+  /** The value stored for an allocation. `ownerOf` decodes the owner from it. */
   encode(number: number, owner: Owner): Buffer;
   ownerOf(value: Buffer): Owner | undefined;
   readonly random: () => number;
 }
 
-/** The Service that has an allocation. */
+/** The Service that owns an allocation. */
 export interface Owner {
   readonly namespace: string;
   readonly name: string;
@@ -36,13 +36,13 @@ interface Allocation {
   readonly owner: Owner | undefined;
 }
 
-/** Random numbers to try before the store is asked for all that are taken. */
+/** Random candidates to try before listing all allocations to find a free number. */
 const RANDOM_TRIES_MAX = 16;
 const RESERVED_MIN = 16;
 const RESERVED_MAX = 256;
 const RESERVED_STEP = 16;
 
-/** How many numbers at the start are for those who choose one; others get them only when the rest is taken. */
+/** Size of the static band at the start of a range. Dynamic allocation uses it only when the rest of the range is full. */
 function reservedOf({ size }: NumberRange): number {
   if (size < RESERVED_MIN) return 0;
   return Math.min(Math.max(RESERVED_MIN, Math.floor(size / RESERVED_STEP)), RESERVED_MAX);
@@ -53,7 +53,7 @@ function* reservedLast(range: NumberRange): Generator<number> {
   for (let i = 0; i < range.size; i++) yield range.first + ((reserved + i) % range.size);
 }
 
-/** Allocates by create-if-absent, so that API servers need not know of each other. */
+/** Allocates with create-if-absent transactions, so that API servers need no other coordination. */
 export class NumberAllocator {
   readonly #options: NumberAllocatorOptions;
 
@@ -65,7 +65,7 @@ export class NumberAllocator {
     return this.#options.ranges().some(({ first, size }) => number >= first && number < first + size);
   }
 
-  /** Takes a number that must be in a range; false when somebody has it. */
+  /** Allocates a specific number, which must be in range. Returns false if it is already allocated. */
   async allocate(number: number, owner: Owner, { dryRun }: { readonly dryRun: boolean }): Promise<boolean> {
     const key = this.#key(number);
     const { store } = this.#options;
@@ -73,7 +73,7 @@ export class NumberAllocator {
     return (await store.create(key, this.#options.encode(number, owner))).succeeded;
   }
 
-  /** Takes any free number; undefined when there is none. `except` are not to be used. */
+  /** Allocates any free number that is not in `except`. Returns undefined if there is none. */
   async allocateNext(
     owner: Owner,
     options: { readonly dryRun: boolean; readonly except?: ReadonlySet<number> },
@@ -88,7 +88,7 @@ export class NumberAllocator {
     return undefined;
   }
 
-  /** Highest first: as in the whole range, the low numbers stay free longest for owners that request a specific one. */
+  /** Allocates from the top of the preferred range, so that low numbers stay free longest for static allocation. */
   async #allocatePreferred(
     owner: Owner,
     options: { readonly dryRun: boolean; readonly except: ReadonlySet<number> },
@@ -126,7 +126,7 @@ export class NumberAllocator {
     return undefined;
   }
 
-  /** Gives a number back, if the owner has it. */
+  /** Releases a number if `owner` owns it. */
   async release(number: number, owner: Owner): Promise<void> {
     const { store } = this.#options;
     const stored = await store.get(this.#key(number));
@@ -136,7 +136,6 @@ export class NumberAllocator {
     await store.delete(this.#key(number), stored.modRevision);
   }
 
-  /** All allocations. */
   async list(): Promise<readonly Allocation[]> {
     const { store, prefix } = this.#options;
     const allocations: Allocation[] = [];

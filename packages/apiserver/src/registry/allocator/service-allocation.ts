@@ -11,7 +11,7 @@ interface ServiceAllocationOptions {
   readonly store: AllocationStore;
   /** `--service-cluster-ip-range`. */
   readonly clusterIpRange: string;
-  /** Those of ServiceCIDR objects that are ready: addresses are also taken from there. */
+  /** CIDRs of the ready ServiceCIDR objects, from which addresses are also allocated. */
   readonly serviceCidrs?: () => readonly string[];
   /** `--service-node-port-range`. */
   readonly nodePortRange: string;
@@ -24,7 +24,7 @@ interface ServiceAllocationOptions {
 }
 
 export interface ServiceAllocation {
-  /** For the registry of Services. */
+  /** Storage hooks for the Service registry. */
   readonly hooks: ServiceHooks;
   /** To be run in the background by every API server. */
   readonly repair: AllocationRepair;
@@ -34,7 +34,7 @@ export interface ServiceAllocation {
   readonly kubernetesServiceAddress: string;
 }
 
-/** Everything about the addresses and node ports of Services. @throws UsageError for a bad range. */
+/** Sets up the allocation of ClusterIPs and node ports. @throws UsageError for an invalid range. */
 export function createServiceAllocation(options: ServiceAllocationOptions): ServiceAllocation {
   const { store, random, uuid, clock, logger } = options;
   const ipRange = parseIpRange(options.clusterIpRange, 'service-cluster-ip-range');
@@ -51,7 +51,7 @@ export function createServiceAllocation(options: ServiceAllocationOptions): Serv
   };
 }
 
-/** Services have IPv4 addresses only. */
+/** The ServiceCIDR ranges other than `first`. IPv6 ranges are skipped, because Services have only IPv4 addresses. */
 function furtherRanges(cidrs: readonly string[], first: IpRange): readonly IpRange[] {
   return cidrs
     .map(parseCidr)

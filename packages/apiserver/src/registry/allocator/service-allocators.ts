@@ -29,8 +29,8 @@ export function parsePreferredPortRange(text: string | undefined, valid: PortRan
 }
 
 /**
- * ClusterIPs. The allocation of an address is upstream's IPAddress object of that name, so that `kubectl get ipaddresses`
- * shows who has what.
+ * The ClusterIP allocator. As upstream, each allocation is stored as an IPAddress object, so `kubectl get ipaddresses` shows the
+ * owner of each address.
  */
 export function newIpAllocator(options: {
   readonly store: AllocationStore;
@@ -73,7 +73,7 @@ function newIpAddress(address: string, owner: Owner, uid: string, nowMs: number)
   };
 }
 
-/** Node ports: a key per port that names its Service. */
+/** The node port allocator. Each allocated port has a key whose value names the owning Service. */
 export function newPortAllocator(options: {
   readonly store: AllocationStore;
   readonly range: PortRange;

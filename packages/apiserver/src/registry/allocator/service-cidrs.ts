@@ -1,8 +1,8 @@
-/** ServiceCIDR objects, as far as the allocation of addresses is concerned. */
+/** The ServiceCIDR objects that define the ranges for ClusterIP allocation. */
 import { findCondition, serviceCIDRs, type KubeObject } from '@naru/api';
 import type { StoredObjects } from '../../cache/stored-objects.ts';
 
-/** Ranges to take addresses from. One that nobody has judged yet counts as ready, so that no controller is needed. */
+/** The CIDRs to allocate from. A ServiceCIDR without a Ready condition counts as ready, so that no controller is needed. */
 export function readyServiceCidrs(store: StoredObjects): readonly string[] {
   return store
     .list(serviceCIDRs)
@@ -14,7 +14,7 @@ export function readyServiceCidrs(store: StoredObjects): readonly string[] {
     .flatMap(({ spec }) => spec?.cidrs ?? []);
 }
 
-/** The object for the server's own range. */
+/** The default ServiceCIDR object, which represents `--service-cluster-ip-range`. */
 export function defaultServiceCidr(clusterIpRange: string): KubeObject {
   const object = {
     apiVersion: 'networking.k8s.io/v1',

@@ -25,20 +25,20 @@ interface ServiceHooksOptions {
 const serviceKind = { group: '', kind: 'Service' };
 const specOf = (object: UnstructuredObject): ServiceSpec => (object as unknown as Service).spec ?? {};
 
-/** The addresses that a Service has from the range: none for headless and ExternalName ones. */
+/** A Service's ClusterIPs. Headless and ExternalName Services have none. */
 export function addressesOf(spec: ServiceSpec): string[] {
   if (!needsClusterIp(spec)) return [];
   return (spec.clusterIPs ?? []).filter((each) => each !== 'None' && each !== '');
 }
 
-/** Its node ports, each once: two protocols of one port share it. */
+/** A Service's distinct node ports, including the health check port. Two protocols can share one node port. */
 export function nodePortsOf(spec: ServiceSpec): number[] {
   const ports = (spec.ports ?? []).map(({ nodePort }) => nodePort ?? 0);
   if ((spec.healthCheckNodePort ?? 0) !== 0) ports.push(spec.healthCheckNodePort ?? 0);
   return [...new Set(ports.filter((each) => each !== 0))];
 }
 
-/** Gives Services their ClusterIPs and node ports before they are stored, and takes them back after. */
+/** Allocates ClusterIPs and node ports before a Service is written, and releases unused ones after an update or delete. */
 export class ServiceHooks implements StorageHooks {
   readonly #options: ServiceHooksOptions;
 
@@ -89,7 +89,7 @@ function without<T>(list: readonly T[], others: readonly T[]): T[] {
   return list.filter((each) => !others.includes(each));
 }
 
-/** What one write has taken, so that it can be undone. */
+/** Tracks the allocations of one write, so that they can be rolled back. */
 class Allocation {
   readonly #options: ServiceHooksOptions;
   readonly #owner: Owner;
@@ -148,7 +148,7 @@ class Allocation {
     }
     const hasHealthCheck = needsHealthCheckNodePort(spec);
     const requested = spec.healthCheckNodePort ?? 0;
-    // Requested ports first, so that none of them is picked for another field.
+    // Allocate explicitly requested ports first, so that dynamic allocation cannot pick one of them.
     if (hasHealthCheck && requested !== 0 && requested !== old?.healthCheckNodePort)
       await this.#takePort(requested, held, (why) =>
         newInternalError(`failed to allocate requested HealthCheck NodePort ${requested}: ${why}`),

@@ -14,13 +14,13 @@ import type { Strategy } from '../strategy.ts';
 
 interface CustomStrategyOptions {
   readonly schema: JsonSchema;
-  /** The version has the status subresource. */
+  /** Whether the version has the status subresource. */
   readonly hasStatus: boolean;
   /** JSON paths of `selectableFields`. */
   readonly selectablePaths: readonly string[];
 }
 
-/** What is wrong with an object in these ways keeps its rules from being evaluated. */
+/** Schema errors of these types prevent the CEL validation rules from being evaluated. */
 const blocking: ReadonlySet<FieldErrorType> = new Set<FieldErrorType>([
   'FieldValueNotSupported',
   'FieldValueRequired',
@@ -36,16 +36,16 @@ const unchecked: FieldError = {
     'some validation rules were not checked because the object was invalid; correct the existing errors to complete validation',
 };
 
-/** The strategy of one version of a custom resource; decoding has pruned and defaulted its objects already. */
+/** The strategy of one version of a custom resource. Objects are already pruned and defaulted during decoding. */
 export function customResourceStrategy({ schema, hasStatus, selectablePaths }: CustomStrategyOptions): Strategy {
   const rules = compileSchemaRules(schema);
   const validate = (object: UnstructuredObject, old?: UnstructuredObject): FieldError[] => {
     const errors = validateValue(object, schema, '', old);
-    // As with values, an object that was wrong in this before may be so still.
+    // Validation ratcheting: list uniqueness is not enforced if the old object already violated it.
     if (old === undefined || listUniquenessErrors(old, schema).length === 0)
       errors.push(...listUniquenessErrors(object, schema));
     if (rules === undefined) return errors;
-    // Rules may take for granted that what they look at is there, and of its type and size.
+    // CEL rules assume that required fields are present and have the declared type and size.
     if (errors.some(({ type }) => blocking.has(type))) return [...errors, unchecked];
     return [...errors, ...rules(object, old)];
   };
@@ -66,7 +66,7 @@ function differsBeyondMetadata(object: UnstructuredObject, old: UnstructuredObje
   return !equalJson(rest, oldRest);
 }
 
-/** `.spec.color` is selected by as `spec.color`. */
+/** Maps JSON paths to field selector getters. The path `.spec.color` becomes the field `spec.color`. */
 export function selectableFieldsOf(
   paths: readonly string[],
 ): Readonly<Record<string, (object: UnstructuredObject) => string>> {

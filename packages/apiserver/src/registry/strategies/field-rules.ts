@@ -1,4 +1,4 @@
-/** Rules that many kinds share. Each returns upstream's errors for the field at `path`; none when it holds. */
+/** Field validators shared by many kinds. Each returns upstream's errors for the field at `path`, or none if it is valid. */
 import {
   fieldInvalid,
   fieldNotSupported,
@@ -19,7 +19,7 @@ import {
 
 export const immutableMessage = 'field is immutable';
 
-/** One Invalid per message. */
+/** Builds one Invalid error per message. */
 export function invalidAll(path: string, value: unknown, messages: readonly string[]): FieldError[] {
   return messages.map((message) => fieldInvalid(path, value, message));
 }
@@ -27,10 +27,10 @@ export function invalidAll(path: string, value: unknown, messages: readonly stri
 export const dnsLabel = (path: string, value: string): FieldError[] => invalidAll(path, value, isDns1123Label(value));
 export const dnsSubdomain = (path: string, value: string): FieldError[] =>
   invalidAll(path, value, isDns1123Subdomain(value));
-// As in Go, a text that is not there is an empty one.
+// A missing value is treated as the empty string, as in Go.
 export const labelName = (path: string, value = ''): FieldError[] => invalidAll(path, value, isQualifiedName(value));
 
-/** Required when empty, else a DNS label. */
+/** Requires a non-empty DNS label. */
 export function requiredDnsLabel(path: string, value: string | undefined): FieldError[] {
   return value === undefined || value === '' ? [fieldRequired(path)] : dnsLabel(path, value);
 }
@@ -47,7 +47,7 @@ export function positive(path: string, value: number | undefined): FieldError[] 
   return value !== undefined && value <= 0 ? [fieldInvalid(path, value, 'must be greater than 0')] : [];
 }
 
-/** Required when empty, else one of the values. */
+/** Requires a non-empty value that is one of `values`. */
 export function oneOf(path: string, value: string | undefined, values: readonly string[]): FieldError[] {
   if (value === undefined || value === '') return [fieldRequired(path)];
   return optionalOneOf(path, value, values);
@@ -72,7 +72,7 @@ export function labelsOf(path: string, labels: Readonly<Record<string, string>> 
   ]);
 }
 
-/** A whole number that is not negative, or a percentage. */
+/** Requires a non-negative integer or a percentage. */
 export function intOrPercent(path: string, value: IntOrString): FieldError[] {
   return typeof value === 'number' ? nonNegative(path, value) : invalidAll(path, value, isValidPercent(value));
 }
@@ -82,7 +82,7 @@ export function notOver100Percent(path: string, value: IntOrString): FieldError[
   return [fieldInvalid(path, value, 'must not be greater than 100%')];
 }
 
-/** Keys of a ConfigMap or Secret. */
+/** Validates a data key of a ConfigMap or Secret. */
 export function dataKey(path: string, key: string): FieldError[] {
   return invalidAll(path, key, isConfigMapKey(key));
 }
@@ -91,7 +91,7 @@ export function immutable(path: string, value: unknown, old: unknown): FieldErro
   return semanticDeepEqual(value, old) ? [] : [fieldInvalid(path, value ?? null, immutableMessage)];
 }
 
-/** More items than a list may have. */
+/** The error for a list with more than `max` items. */
 export function tooMany(field: string, count: number, max: number): FieldError {
   return { type: 'FieldValueTooMany', field, value: count, detail: `must have at most ${max} items` };
 }

@@ -1,4 +1,4 @@
-/** Rules for fields that hold addresses and ranges. */
+/** Validators for IP address and CIDR fields. */
 import { cidrCovers, fieldInvalid, parseCidr, parseIp, type FieldError } from '@naru/api';
 
 const ipMessage = 'must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)';
@@ -13,7 +13,7 @@ export function cidr(path: string, text: string): FieldError[] {
     : [];
 }
 
-/** Whether a network lies in another and is smaller; undefined when one of them is no network. */
+/** Whether `inner` is a strict subnet of `outer`. Undefined if either is not a valid CIDR. */
 export function isStrictSubset(inner: string, outer: string): boolean | undefined {
   const [a, b] = [parseCidr(inner), parseCidr(outer)];
   if (a === undefined || b === undefined) return undefined;

@@ -1,6 +1,8 @@
 import type { UnstructuredObject } from '@naru/api';
 
-/** Takes fields from the stored object, whatever the client sent: absent stays absent, so that equal objects are equal. */
+/**
+ * Overwrites `fields` with the stored object's values. A field absent from `old` is deleted, so that no-op updates compare equal.
+ */
 export function keepFields(object: UnstructuredObject, old: UnstructuredObject, ...fields: readonly string[]): void {
   for (const field of fields)
     if (old[field] === undefined) delete object[field];

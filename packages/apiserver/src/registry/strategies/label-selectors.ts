@@ -9,7 +9,7 @@ import {
 } from '@naru/api';
 import { invalidAll, labelName, labelsOf } from './field-rules.ts';
 
-/** metav1.LabelSelector. */
+/** Validates a metav1.LabelSelector. */
 export function validateLabelSelector(path: string, selector: LabelSelector | undefined): FieldError[] {
   if (selector === undefined) return [];
   return [

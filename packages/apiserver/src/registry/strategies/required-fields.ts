@@ -1,11 +1,11 @@
 import { fieldRequired, schemaOf, type FieldError, type FieldType } from '@naru/api';
 
-/** What the server writes, and what other rules look after. */
+/** Top-level fields that the server sets or that are validated elsewhere. */
 const skippedFields: ReadonlySet<string> = new Set(['status', 'metadata', 'apiVersion', 'kind']);
 
 /**
- * The fields of a model that its schema marks as required and that are missing: texts, and parts of the object. Numbers,
- * booleans and lists are not among them, as their absence is the zero value, which is a good one for most.
+ * Reports missing string and object fields that the model's schema marks as required. Numbers, booleans and lists are not
+ * checked, because an absent one means the zero value, which is usually valid.
  */
 export function requiredFieldErrors(model: string, object: unknown): FieldError[] {
   const errors: FieldError[] = [];

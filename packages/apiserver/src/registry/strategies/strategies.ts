@@ -38,7 +38,7 @@ import { podTemplateStrategy } from './core/pod-template.ts';
 import { hasUnusedFields, unusedFieldWarnings } from './unused-fields.ts';
 import * as workloads from './apps/workloads.ts';
 
-/** By plural name and group, as error messages name resources. */
+/** Keyed by `resource.group`, or by the resource alone for the core group. */
 const strategies: Readonly<Record<string, Strategy>> = {
   configmaps: configMapStrategy,
   endpoints: endpointsStrategy,
@@ -99,12 +99,12 @@ const strategies: Readonly<Record<string, Strategy>> = {
   'volumeattachments.storage.k8s.io': csi.volumeAttachmentStrategy,
 };
 
-/** Whether a resource has rules of its own, beyond its schema. */
+/** Whether a resource has a dedicated strategy rather than only schema validation. */
 export function hasOwnStrategy({ group, resource }: Pick<Resource, 'group' | 'resource'>): boolean {
   return Object.hasOwn(strategies, group === '' ? resource : `${resource}.${group}`);
 }
 
-/** The strategy of a resource; one without rules of its own only has the fields that its schema requires. */
+/** The strategy of a resource. The fallback strategy checks only the fields that the schema requires. */
 export function strategyFor({ group, resource, model }: Pick<Resource, 'group' | 'resource' | 'model'>): Strategy {
   const key = group === '' ? resource : `${resource}.${group}`;
   const strategy: Strategy = strategies[key] ?? { validate: (object) => requiredFieldErrors(model, object) };

@@ -1,11 +1,11 @@
 /**
- * Fields that are stored and served but that no component of this cluster acts on: who writes one is told. What a component
- * learns to do goes from here.
+ * Warnings for fields that are stored and served, but that no component implements. Remove a field from this file when it is
+ * implemented.
  */
 import { isJsonObject, type UnstructuredObject } from '@naru/api';
 
 interface UnusedField {
-  /** `a[].b`: of each element of a list. */
+  /** Dotted field path. `a[].b` means field `b` of each element of list `a`. */
   readonly path: string;
   readonly why: string;
 }
@@ -28,7 +28,7 @@ const below = (prefix: string, fields: readonly UnusedField[]): readonly UnusedF
   fields.map((field) => ({ ...field, path: `${prefix}.${field.path}` }));
 const ofTemplates = below('spec.template.spec', ofPods);
 
-/** By resource and group, as strategies are. */
+/** Keyed by `resource.group`, or by the resource alone for the core group. */
 const unusedFields: Readonly<Record<string, readonly UnusedField[]>> = {
   pods: below('spec', ofPods),
   podtemplates: below('template.spec', ofPods),
@@ -43,14 +43,14 @@ const unusedFields: Readonly<Record<string, readonly UnusedField[]>> = {
 
 export const hasUnusedFields = (resource: string): boolean => Object.hasOwn(unusedFields, resource);
 
-/** `spec.schedulingGroup: has no effect: …` for each such field that the object has. */
+/** One warning, such as `spec.schedulingGroup: has no effect: …`, for each unimplemented field that the object sets. */
 export function unusedFieldWarnings(resource: string, object: UnstructuredObject): string[] {
   return (unusedFields[resource] ?? []).flatMap(({ path, why }) =>
     placesOf(object, path.split('.'), '').map((place) => `${place}: has no effect: ${why}`),
   );
 }
 
-/** Where the object has something at that path. */
+/** Expands a path pattern to the concrete field paths at which the object has a non-empty value. */
 function placesOf(value: unknown, [step, ...rest]: readonly string[], at: string): readonly string[] {
   if (step === undefined) return isGiven(value) ? [at] : [];
   if (!isJsonObject(value)) return [];
@@ -61,6 +61,6 @@ function placesOf(value: unknown, [step, ...rest]: readonly string[], at: string
   return Array.isArray(found) ? found.flatMap((each, i) => placesOf(each, rest, `${path}[${i}]`)) : [];
 }
 
-/** Empty values ask for nothing. */
+/** Empty values count as unset. */
 const isGiven = (value: unknown): boolean =>
   value !== undefined && value !== null && value !== '' && (typeof value !== 'object' || Object.keys(value).length > 0);

@@ -1,13 +1,13 @@
-/** Texts that several kinds' cells are made of. */
+/** Cell formatters shared by the tables of several kinds. */
 import type { PodSpec } from '@naru/api';
 
-/** Of a long list, so many are named. */
+/** Maximum number of list items shown in a cell. */
 export const SHOWN_MAX = 3;
 
 export const orNone = (text: string | undefined): string => (text === undefined || text === '' ? '<none>' : text);
 export const orUnset = (text: string | undefined): string => (text === undefined || text === '' ? '<unset>' : text);
 
-/** `a=1,b=2`, or `<none>`. */
+/** Formats labels as `a=1,b=2`, or `<none>` if there are none. */
 export function formatLabels(labels: Readonly<Record<string, string>> | undefined): string {
   return orNone(
     Object.entries(labels ?? {})
@@ -22,7 +22,7 @@ export const containerNames = (spec: PodSpec | undefined): string =>
 export const containerImages = (spec: PodSpec | undefined): string =>
   (spec?.containers ?? []).map(({ image }) => image ?? '').join(',');
 
-/** The first `max` of a list, and how many more there are. */
+/** Joins the first `max` items and appends the number of omitted ones. Returns `none` for an empty list. */
 export function firstOf(list: readonly string[], max: number, none: string): string {
   if (list.length === 0) return none;
   const shown = list.slice(0, max).join(',');

@@ -2,10 +2,10 @@ import type { Stored, UnstructuredObject } from '@naru/api';
 import type { TableColumn, TableConvertor } from '../strategy.ts';
 import { ageOf } from './duration.ts';
 
-/** A cell's argument: tables show stored objects. */
+/** The object that a row is built from. It is always a stored object. */
 type Row<T> = T & Pick<Stored, 'metadata'>;
 
-/** A column together with how its cell comes about. */
+/** A column definition with the function that computes its cell. */
 export interface ColumnOf<T> extends TableColumn {
   cell(object: Row<T>): unknown;
 }
@@ -35,7 +35,7 @@ export function ageColumn<T extends { readonly metadata: { creationTimestamp?: s
   return column<T>('Age', (object) => ageOf(object.metadata.creationTimestamp));
 }
 
-/** Makes a table of columns; the objects are of the kind `T` by registration. */
+/** Builds a TableConvertor from columns. The table must be registered only for resources of type `T`. */
 export function tableOf<T>(columns: readonly ColumnOf<T>[]): TableConvertor {
   return {
     columns: columns.map(({ name, type, format = '', description = '', priority = 0 }) => ({

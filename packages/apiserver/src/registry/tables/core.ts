@@ -14,7 +14,7 @@ import { SHOWN_MAX, firstOf, formatLabels, orNone } from './cells.ts';
 import { ageColumn, column, nameColumn, tableOf, wide } from './column.ts';
 import { ageOf, type Elapsed } from './duration.ts';
 
-/** An event in the form of the core group, or of events.k8s.io. */
+/** An Event of either the core group or events.k8s.io. */
 type AnyEvent = Partial<Omit<CoreEvent, 'metadata'>> &
   Pick<CoreEvent, 'metadata'> & {
     regarding?: CoreEvent['involvedObject'];

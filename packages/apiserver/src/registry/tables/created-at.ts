@@ -13,5 +13,5 @@ export interface Meta {
 const createdAt = <T extends Meta>(): ColumnOf<T> =>
   column<T>('Created At', ({ metadata }) => metadata.creationTimestamp ?? '', { type: 'date' });
 
-/** Kinds that upstream shows by name and time of creation. */
+/** The default table, with the name and creation time, as upstream shows for kinds without their own columns. */
 export const createdAtTable: TableConvertor = tableOf<Meta>([nameColumn(), createdAt()]);

@@ -37,7 +37,7 @@ function customColumn(definition: PrinterColumn): ColumnOf<UnstructuredObject> {
   });
 }
 
-/** A path that cannot be read has no values: the definition was accepted by another version of this server. */
+/** An unparsable path, which another version of this server may have accepted, is replaced by one that matches nothing. */
 function pathOf(text: string): JsonPath {
   try {
     return parseJsonPath(text);
@@ -47,7 +47,7 @@ function pathOf(text: string): JsonPath {
   }
 }
 
-/** Null where there is no value, or one of another type. */
+/** The cell for the values found at a path. Null if there is no value, or if its type does not match the column's. */
 function cellOf(found: readonly unknown[], type: string): unknown {
   const [value] = found;
   if (value === undefined || value === null) return null;

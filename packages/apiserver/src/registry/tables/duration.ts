@@ -1,4 +1,4 @@
-/** `5m30s`, `3h`, `12d`: a duration as kubectl shows ages (k8s.io/apimachinery/pkg/util/duration, HumanDuration). */
+/** Formats a duration as kubectl shows ages: `5m30s`, `3h`, `12d` (k8s.io/apimachinery/pkg/util/duration, HumanDuration). */
 export function humanDuration(ms: number): string {
   const seconds = Math.trunc(ms / 1000);
   if (seconds < -1) return '<invalid>';
@@ -23,7 +23,7 @@ function withRest(amount: number, unit: string, rest: number, restUnit: string):
   return rest === 0 ? `${amount}${unit}` : `${amount}${unit}${rest}${restUnit}`;
 }
 
-/** A cell that changes with time: how long ago something was, within other words. */
+/** A cell that shows the time elapsed since an instant, with an optional prefix and suffix. */
 export class Elapsed {
   readonly #sinceMs: number;
   readonly #before: string;
@@ -43,7 +43,7 @@ export class Elapsed {
   }
 }
 
-/** Age of a timestamp as a cell: `<unknown>` without one. */
+/** The age cell for a timestamp, or `<unknown>` if it is missing or invalid. */
 export function ageOf(timestamp: string | undefined): Elapsed | string {
   const ms = timestamp === undefined ? NaN : Date.parse(timestamp);
   return Number.isNaN(ms) ? '<unknown>' : new Elapsed(ms);

@@ -103,7 +103,7 @@ function mainReason(pod: Pod, initial: string, tally: Tally): { readonly reason:
       ready++;
     }
   }
-  // A pod with a completed container and one that still runs is not completed.
+  // A pod is not Completed while any of its containers is still running.
   if (reason === 'Completed' && hasRunning) {
     const isReady = (pod.status?.conditions ?? []).some(({ type, status }) => type === 'Ready' && status === 'True');
     reason = isReady ? 'Running' : 'NotReady';

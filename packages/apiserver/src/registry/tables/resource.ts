@@ -2,7 +2,7 @@ import type { TableConvertor } from '../strategy.ts';
 import { ageColumn, column, nameColumn, tableOf } from './column.ts';
 import type { Meta } from './created-at.ts';
 
-/** DeviceClass and ResourceClaimTemplate. */
+/** The table of DeviceClass and ResourceClaimTemplate. */
 export const nameAndAgeTable: TableConvertor = tableOf<Meta>([nameColumn(), ageColumn()]);
 
 interface ResourceClaim extends Meta {

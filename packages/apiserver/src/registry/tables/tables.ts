@@ -51,7 +51,7 @@ import {
 } from './apps.ts';
 import { cronJobTable, jobTable } from './batch.ts';
 
-/** By plural name and group, as error messages name resources. Others show name and time of creation. */
+/** Keyed by `resource.group`, or by the resource alone for the core group. Unlisted resources use `createdAtTable`. */
 const tables: Readonly<Record<string, TableConvertor>> = {
   componentstatuses: componentStatusTable,
   configmaps: configMapTable,

@@ -89,7 +89,7 @@ function policyStrategy(isMutating: boolean): Strategy {
   };
 }
 
-/** `composed`: the expression may use the policy's variables. */
+/** Compiles an expression and returns its errors. If `composed` is set, the expression may use the policy's `variables`. */
 function expressionErrors(
   path: string,
   expression: string | undefined,
@@ -107,7 +107,7 @@ function expressionErrors(
   }
 }
 
-/** Variables that an expression uses and that are not declared before it. */
+/** Errors for references to variables that are not declared before the expression. */
 function undeclared(path: string, expression: string | undefined, known: readonly NamedExpression[]): FieldError[] {
   const code = (expression ?? '').replaceAll(/"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'/gu, '""');
   const names = new Set(known.map(({ name }) => name));
@@ -170,7 +170,7 @@ function validationErrors({ validations = [], auditAnnotations = [] }: PolicySpe
 
 const scalars: ReadonlySet<string> = new Set(['bool', 'bytes', 'double', 'int', 'string', 'uint']);
 
-/** An expression that makes a patch, and surely nothing that is none. */
+/** Compiles a patch expression, and rejects it if its type is known to be a scalar. */
 function patchErrors(path: string, expression: string | undefined, wanted: string): FieldError[] {
   const errors = expressionErrors(path, expression, { composed: true });
   if (errors.length > 0 || expression === undefined) return errors;

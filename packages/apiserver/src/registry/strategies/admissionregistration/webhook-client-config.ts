@@ -1,4 +1,4 @@
-/** Where a webhook is (k8s.io/apiserver/pkg/util/webhook/validation.go). */
+/** Validates a webhook's `clientConfig` (k8s.io/apiserver/pkg/util/webhook/validation.go). */
 import { fieldInvalid, fieldRequired, isDns1123Subdomain, type FieldError } from '@naru/api';
 
 export interface ClientConfig {
@@ -49,7 +49,7 @@ function urlPathErrors(path: string, urlPath: string): FieldError[] {
   if (urlPath === '/' || urlPath === '') return [];
   if (!urlPath.startsWith('/')) return [fieldInvalid(path, urlPath, "must start with a '/'")];
   const steps = urlPath.slice(1).split('/');
-  // One slash at the end is fine.
+  // A single trailing slash is allowed.
   if (steps.length > 1 && steps.at(-1) === '') steps.pop();
   return steps.flatMap((step, i) =>
     step === ''

@@ -1,4 +1,4 @@
-/** Which requests a webhook is asked about, and in which versions (pkg/apis/admissionregistration/validation). */
+/** Validates a webhook's rules and review versions (pkg/apis/admissionregistration/validation). */
 import { fieldInvalid, fieldNotSupported, fieldRequired, isDns1035Label, type FieldError } from '@naru/api';
 import { invalidAll, optionalOneOf } from '../field-rules.ts';
 
@@ -41,7 +41,7 @@ export function webhookRuleErrors(path: string, rule: WebhookRule): FieldError[]
   ];
 }
 
-/** A list that must not be empty, and where `*` leaves nothing for others to say. */
+/** Requires a non-empty list in which `*`, if present, is the only entry. */
 function wildcardAlone(path: string, values: readonly string[] = [], what: string): FieldError[] {
   if (values.length === 0) return [fieldRequired(path)];
   return values.length > 1 && values.includes('*')
@@ -49,7 +49,7 @@ function wildcardAlone(path: string, values: readonly string[] = [], what: strin
     : [];
 }
 
-// Such as `pods`, `pods/log`, `*`, `pods/*`, `*/scale` and `*/*`: none may be covered by one before it.
+// Validates patterns such as `pods`, `pods/log`, `*`, `pods/*`, `*/scale` and `*/*`. None may be covered by an earlier one.
 function resourceErrors(path: string, resources: readonly string[]): FieldError[] {
   if (resources.length === 0) return [fieldRequired(path)];
   const errors: FieldError[] = [];

@@ -1,4 +1,7 @@
-/** The community's groups: whoever defines resources in them says where that was approved (k8s.io/apiextensions-apiserver/pkg/controller/apiapproval). */
+/**
+ * CRDs in the protected k8s.io and kubernetes.io groups need an API approval annotation
+ * (k8s.io/apiextensions-apiserver/pkg/controller/apiapproval).
+ */
 import { fieldInvalid, fieldRequired, type CustomResourceDefinition, type FieldError } from '@naru/api';
 
 const annotation = 'api-approved.kubernetes.io';
@@ -20,7 +23,7 @@ function isUrl(text: string): boolean {
   }
 }
 
-/** Undefined: the group is not protected. */
+/** The CRD's API approval condition, or undefined if its group is not protected. */
 export function approvalCondition({ metadata, spec }: CustomResourceDefinition): ApprovalCondition | undefined {
   if (!isProtected(spec.group)) return undefined;
   const value = metadata.annotations?.[annotation] ?? '';
@@ -44,7 +47,7 @@ export function approvalCondition({ metadata, spec }: CustomResourceDefinition):
   };
 }
 
-/** What is wrong with the annotation; one that an update leaves alone may be so. */
+/** Validates the approval annotation, unless an update leaves it unchanged. */
 export function approvalErrors(definition: CustomResourceDefinition, old?: CustomResourceDefinition): FieldError[] {
   const { group = '' } = (definition.spec ?? {}) as Partial<CustomResourceDefinition['spec']>;
   const value = definition.metadata.annotations?.[annotation] ?? '';

@@ -1,4 +1,7 @@
-/** `spec.conversion` (k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/validation). Paths are those of upstream's internal type. */
+/**
+ * Validates a CRD's `spec.conversion` (k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/validation). Errors use the field
+ * paths of upstream's internal type.
+ */
 import {
   fieldForbidden,
   fieldNotSupported,

@@ -81,7 +81,7 @@ export const customResourceDefinitionStrategy: Strategy = {
   validateStatusUpdate: (object) => storedVersionErrors(typed(object)),
 };
 
-/** The spec, of which a client may have left out anything. */
+/** The spec before validation, in which any field may be missing. */
 function specOf(object: object): Partial<Spec> {
   return (object as { readonly spec?: Partial<Spec> }).spec ?? {};
 }
@@ -97,7 +97,7 @@ function nameErrors({ metadata, spec }: CustomResourceDefinition): FieldError[] 
     : [fieldInvalid('metadata.name', metadata.name, 'must be spec.names.plural+"."+spec.group')];
 }
 
-/** `before`: the versions that the definition had. */
+/** On update, `before` holds the versions of the old CRD. */
 function specErrors(spec: Spec | undefined, before: readonly Version[] = []): FieldError[] {
   if (spec === undefined) return [fieldRequired('spec')];
   const { group, scope, versions, conversion } = spec;
@@ -136,7 +136,7 @@ function namesErrors(names: Spec['names'] | undefined): FieldError[] {
   for (const [field, value] of Object.entries({ plural, singular, kind, listKind })) {
     if (value === undefined || value === '') errors.push(fieldRequired(`${path}.${field}`));
     else {
-      // Kinds are labels but for their capitals.
+      // Kinds must be DNS labels, except that they may contain uppercase letters.
       const messages = isDns1035Label(field.toLowerCase().endsWith('kind') ? value.toLowerCase() : value);
       const prefix = field.toLowerCase().endsWith('kind') ? 'may have mixed case, but should otherwise match: ' : '';
       errors.push(...messages.map((message) => fieldInvalid(`${path}.${field}`, value, prefix + message)));
@@ -192,7 +192,7 @@ function versionErrors(version: Version, path: string, old: Version | undefined)
 
 const SELECTABLE_FIELDS_MAX = 8;
 
-/** Fields that field selectors may name: texts, whole numbers and booleans of the schema. */
+/** Validates `selectableFields`: each must point to a string, integer or boolean field of the schema. */
 function selectableErrors(
   fields: NonNullable<Version['selectableFields']>,
   path: string,
@@ -263,7 +263,7 @@ function immutableErrors(definition: CustomResourceDefinition, old: CustomResour
     ['spec.group', now.group, before.group],
     ['spec.names.plural', now.names?.plural, before.names?.plural],
   ];
-  // Objects are stored by then.
+  // Once the CRD is established, objects may be stored with this scope and kind.
   if (isConditionTrue(old.status?.conditions, 'Established'))
     pairs.push(['spec.scope', now.scope, before.scope], ['spec.names.kind', now.names?.kind, before.names?.kind]);
   return pairs

@@ -1,4 +1,4 @@
-/** The status of a CustomResourceDefinition: which names it got (k8s.io/apiextensions-apiserver/pkg/controller/status). */
+/** Computes a CRD's accepted names and conditions (k8s.io/apiextensions-apiserver/pkg/controller/status). */
 import { findCondition, isConditionTrue, setCondition, type CustomResourceDefinition, type Resource } from '@naru/api';
 import { approvalCondition } from './api-approval.ts';
 
@@ -6,15 +6,15 @@ type Status = NonNullable<CustomResourceDefinition['status']>;
 type Names = CustomResourceDefinition['spec']['names'];
 type Condition = NonNullable<Status['conditions']>[number];
 
-/** What names are taken by others of the group. */
+/** Names already used by other resources in the group. */
 interface TakenNames {
   readonly resources: ReadonlySet<string>;
   readonly kinds: ReadonlySet<string>;
 }
 
 /**
- * The status that the definition should have: names that nobody else of its group has are accepted, and with all of them it
- * is established, once and for all. The argument's own status where that is right already.
+ * Computes the desired status of a CRD. Names that no other resource in the group uses are accepted. Once all names are accepted,
+ * the CRD is Established and stays so. The result equals the current status if that is up to date.
  */
 export function definitionStatus(
   definition: CustomResourceDefinition,
@@ -85,7 +85,9 @@ interface Conflict {
   readonly message: string;
 }
 
-/** Each name is accepted by itself; one that is taken stays what it was. The last conflict is the one that is told. */
+/**
+ * Accepts each name independently. A conflicting name keeps its previously accepted value. Only the last conflict is reported.
+ */
 function acceptNames(
   wanted: Names,
   before: Names | undefined,

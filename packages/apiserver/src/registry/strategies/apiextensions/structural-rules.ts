@@ -1,4 +1,6 @@
-/** What makes a schema structural (k8s.io/apiextensions-apiserver/pkg/apiserver/schema, apis/apiextensions/validation). */
+/**
+ * Validates that a CRD schema is structural (k8s.io/apiextensions-apiserver/pkg/apiserver/schema, apis/apiextensions/validation).
+ */
 import {
   isPattern,
   fieldForbidden,
@@ -12,7 +14,7 @@ import {
 
 const types = ['array', 'boolean', 'integer', 'number', 'object', 'string'];
 const unsupported = ['$ref', '$schema', 'id', 'additionalItems', 'definitions', 'dependencies', 'patternProperties'];
-/** Keywords that belong to the structure: they may not stand below allOf, anyOf, oneOf and not. */
+/** Structural keywords, which are forbidden inside allOf, anyOf, oneOf and not. */
 const structural = [
   'title',
   'description',
@@ -25,7 +27,7 @@ const structural = [
   'x-kubernetes-int-or-string',
 ] as const;
 
-/** Errors of the schema of a whole resource. */
+/** Validates the root schema of a custom resource. */
 export function structuralErrors(schema: JsonSchema, path: string): FieldError[] {
   if (schema.type === undefined || schema.type === '')
     return [fieldRequired(`${path}.type`, 'must not be empty at the root'), ...keywordErrors(schema, path)];
@@ -111,7 +113,7 @@ function extensionErrors(schema: JsonSchema, path: string): FieldError[] {
   return errors;
 }
 
-/** Schemas below allOf, anyOf, oneOf and not only narrow what the structure outside of them names. */
+/** Schemas inside allOf, anyOf, oneOf and not may only constrain fields that are also declared outside of them. */
 function junctorErrors(schema: JsonSchema, path: string): FieldError[] {
   const errors: FieldError[] = [];
   for (const name of ['allOf', 'anyOf', 'oneOf'] as const)

@@ -1,4 +1,4 @@
-/** Defaults of the kinds that make pods; upstream's pkg/apis/{apps,batch,autoscaling}/v1/defaults.go. */
+/** Defaults of the workload kinds; upstream's pkg/apis/{apps,batch,autoscaling}/v1/defaults.go. */
 import {
   setPodSpecDefaults,
   type CronJob,
@@ -25,14 +25,14 @@ interface Workload {
   spec?: { template?: PodTemplateSpec };
 }
 
-/** The spec of a workload, whose spec and template are there where they are not said, as Go's structs are. */
+/** Returns a workload's spec with its template defaulted. A missing spec or template is created empty, like a Go zero value. */
 function specWithTemplate<T extends Workload>(object: T): NonNullable<T['spec']> {
   const spec = (object.spec ??= {});
   setTemplateDefaults((spec.template ??= {} as PodTemplateSpec));
   return spec;
 }
 
-/** A replica template whose labels make up for absent labels and selector, as only v1 ReplicationController still does. */
+/** Only ReplicationController defaults both its labels and its selector to the labels of its pod template. */
 export function setReplicationControllerDefaults(object: UnstructuredObject): void {
   const spec = (object['spec'] ??= {}) as {
     replicas?: number;

@@ -1,4 +1,4 @@
-/** What Deployment, ReplicaSet, StatefulSet, DaemonSet and ReplicationController have in common. */
+/** Validation shared by Deployment, ReplicaSet, StatefulSet, DaemonSet and ReplicationController. */
 import {
   fieldForbidden,
   fieldInvalid,
@@ -11,7 +11,7 @@ import {
 import { isEmptySelector, selectorExcludes, validateLabelSelector } from '../label-selectors.ts';
 import { validatePodTemplate } from '../core/pod-spec.ts';
 
-/** The selector must be there, select something, and select the template's pods. */
+/** Requires a non-empty selector that matches the template's labels, and validates the template. */
 export function validateSelectorAndTemplate(
   spec: { readonly selector?: LabelSelector; readonly template?: PodTemplateSpec } | undefined,
   kind: string,
@@ -19,7 +19,7 @@ export function validateSelectorAndTemplate(
   const path = 'spec';
   const { selector, template } = spec ?? {};
   const errors: FieldError[] = [];
-  // A DaemonSet without a selector is told only that it selects nothing.
+  // A DaemonSet without a selector gets only the error that the selector does not match the template.
   if (selector === undefined) {
     if (kind !== 'daemonset') errors.push(fieldRequired(`${path}.selector`));
   } else {
@@ -38,7 +38,7 @@ export function validateSelectorAndTemplate(
   return errors;
 }
 
-/** Pods of controllers that replace them always restart. */
+/** Pods of long-running workloads must have `restartPolicy: Always` and no `activeDeadlineSeconds`. */
 export function validateLongRunning(template: PodTemplateSpec | undefined, kind: string): FieldError[] {
   const errors: FieldError[] = [];
   const policy = template?.spec?.restartPolicy;

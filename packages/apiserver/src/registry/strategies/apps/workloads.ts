@@ -144,7 +144,7 @@ function validateStatefulSet(object: UnstructuredObject): FieldError[] {
   ];
 }
 
-/** Also what no update can change, and so is looked at only once. */
+/** Validation on create also covers the immutable fields, which updates do not revalidate. */
 function validateNewStatefulSet(object: UnstructuredObject): FieldError[] {
   const { serviceName = '', volumeClaimTemplates = [] } = (object as unknown as StatefulSet).spec ?? {};
   return [
@@ -154,7 +154,7 @@ function validateNewStatefulSet(object: UnstructuredObject): FieldError[] {
   ];
 }
 
-/** The template as the controller completes it: with a volume for each claim, which wins over the template's own of that name. */
+/** The pod template as the controller completes it. Each claim template adds a volume, replacing any volume of the same name. */
 function templateOfPods({ template, volumeClaimTemplates = [] }: NonNullable<StatefulSet['spec']>): PodTemplateSpec {
   if (template?.spec === undefined) return template;
   const claimed = volumeClaimTemplates.map(({ metadata }): Volume => {
@@ -163,7 +163,7 @@ function templateOfPods({ template, volumeClaimTemplates = [] }: NonNullable<Sta
   });
   const names = new Set(claimed.map(({ name }) => name));
   const own = (template.spec.volumes ?? []).filter(({ name }) => !names.has(name));
-  // The controller names the pod's host itself.
+  // The controller overwrites `hostname` and `subdomain`.
   const { hostname: _hostname, subdomain: _subdomain, ...rest } = template.spec;
   return { ...template, spec: { ...rest, volumes: [...claimed, ...own] } };
 }
@@ -230,7 +230,7 @@ function validateDaemonSetStrategy(
   return errors;
 }
 
-/** A workload whose selector stays what it was. */
+/** Rejects changes to `spec.selector`. */
 function fixedSelector(object: UnstructuredObject, old: UnstructuredObject): FieldError[] {
   const selectorOf = ({ spec }: UnstructuredObject): unknown => (spec as { selector?: unknown } | undefined)?.selector;
   return immutable('spec.selector', selectorOf(object), selectorOf(old));
@@ -273,7 +273,9 @@ export const statefulSetStrategy = workload(setStatefulSetDefaults, validateNewS
 });
 const templateGeneration = 'deprecated.daemonset.template.generation';
 
-/** Counts the templates of a DaemonSet, which clients cannot: by an annotation, as the field for it has gone. */
+/**
+ * Maintains a DaemonSet's template generation, which clients cannot update. It is an annotation, as apps/v1 has no such field.
+ */
 function countTemplate(object: UnstructuredObject, old?: UnstructuredObject): void {
   const { metadata } = object;
   let count = Math.max(1, Number((old ?? object).metadata.annotations?.[templateGeneration] ?? 0) || 0);

@@ -30,7 +30,7 @@ function requiredPathSegment(path: string, value: string | undefined): FieldErro
     : invalidAll(path, value, isValidPathSegmentName(value));
 }
 
-/** The version of what is scaled, which has a group: nothing of the core group but a ReplicationController has a scale. */
+/** The target's apiVersion must include a group, because ReplicationController is the only scalable kind in the core group. */
 function validateTargetVersion({ kind, apiVersion = '' }: HpaSpec['scaleTargetRef']): FieldError[] {
   const path = 'spec.scaleTargetRef.apiVersion';
   if (apiVersion.split('/').length > 2)
@@ -73,7 +73,7 @@ export const hpaStrategy: Strategy = {
   ],
   validateUpdate(object, old) {
     const [now, before] = [object, old].map((each) => specOf<HpaSpec>(each).scaleTargetRef ?? {});
-    // What was stored before there was this rule can be updated.
+    // Validation ratcheting: the target's apiVersion is not revalidated if its kind and apiVersion are unchanged.
     const isSame = now?.kind === before?.kind && now?.apiVersion === before?.apiVersion;
     return [...validateSpec(object), ...(isSame ? [] : validateTargetVersion(now ?? {}))];
   },

@@ -1,4 +1,4 @@
-/** What a HorizontalPodAutoscaler looks at, and how fast it scales. */
+/** Defaulting and validation of a HorizontalPodAutoscaler's `metrics` and `behavior`. */
 import {
   fieldForbidden,
   fieldInvalid,
@@ -22,7 +22,7 @@ interface MetricSource {
   target?: MetricTarget;
 }
 
-/** `resource` of the type Resource, and so on. */
+/** The metric source is in the field named after `type`, such as `resource` for the type Resource. */
 export type MetricSpec = { type?: string } & Readonly<Record<string, unknown>>;
 
 interface ScalingRules {
@@ -40,7 +40,7 @@ const WINDOW_SECONDS_MAX = 3600;
 const PERIOD_SECONDS_MAX = 1800;
 const metricTypes = ['ContainerResource', 'External', 'Object', 'Pods', 'Resource'];
 
-/** What is not said of a behavior, where there is one. */
+/** Fills in the unset fields of `behavior`. An absent `behavior` stays absent. */
 export function setBehaviorDefaults(behavior: Behavior | undefined): void {
   if (behavior === undefined) return;
   const all = { type: 'Percent', value: 100, periodSeconds: 15 };

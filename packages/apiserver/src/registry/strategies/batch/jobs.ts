@@ -28,7 +28,7 @@ function generatedLabels({ name = '', uid = '' }: Job['metadata']): Record<strin
   return { 'controller-uid': uid, 'job-name': name, [uidLabel]: uid, [nameLabel]: name };
 }
 
-/** A Job selects its own pods by its uid, unless it asks to do so itself. */
+/** Generates the Job's selector and pod labels from its UID, unless `manualSelector` is set. */
 function generateSelector(object: UnstructuredObject): void {
   const { spec, metadata } = object as unknown as Job;
   if (spec?.template === undefined || spec.manualSelector === true) return;
@@ -116,7 +116,7 @@ function validateJobUpdate(object: UnstructuredObject, oldObject: UnstructuredOb
     ...immutable('spec.podFailurePolicy', spec?.podFailurePolicy, old?.podFailurePolicy),
     ...immutable('spec.backoffLimitPerIndex', spec?.backoffLimitPerIndex, old?.backoffLimitPerIndex),
   ];
-  // Queueing systems set where a suspended Job's pods go before it starts.
+  // Queueing systems may change the scheduling directives of a suspended Job that has never started.
   const now = isUnstarted ? withoutScheduling(spec?.template) : spec?.template;
   const before = isUnstarted ? withoutScheduling(old?.template) : old?.template;
   if (!semanticDeepEqual(now, before)) errors.push(...immutable('spec.template', spec?.template, old?.template));
@@ -134,12 +134,12 @@ export const jobStrategy: Strategy = {
   prepareForCreate(object) {
     object['status'] = {};
     generateSelector(object);
-    // What the labels default to has more by now: upstream defaults again when it reads what it stored.
+    // Default again, so that the Job's labels can inherit the generated ones. Upstream does so when it reads the stored Job.
     setJobDefaults(object);
   },
   validate: validateJob,
   validateUpdate: validateJobUpdate,
-  // As batch/v1 has always done; kubectl says which policy it wants.
+  // The batch/v1 default, kept for compatibility. kubectl always sends an explicit policy.
   defaultPropagation: 'Orphan',
   orphanWarning:
     'child pods are preserved by default when jobs are deleted; set propagationPolicy=Background to remove them or set propagationPolicy=Orphan to suppress this warning',

@@ -53,7 +53,7 @@ const resetFields = {
   approval: ['spec', 'status.certificate'],
 };
 
-/** Conditions tell since when they are so, and when they were written last, whether their writer says it or not. */
+/** Fills in `lastUpdateTime` and `lastTransitionTime` on conditions that omit them. */
 function setTimes(object: UnstructuredObject, old: UnstructuredObject, now: string): void {
   const conditionsOf = ({ status }: CertificateSigningRequest): NonNullable<typeof status>['conditions'] =>
     status?.conditions;

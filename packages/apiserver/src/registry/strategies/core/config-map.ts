@@ -43,7 +43,7 @@ function validateConfigMap(object: UnstructuredObject): FieldError[] {
 
 const immutableSet = 'field is immutable when `immutable` is set';
 
-/** What an immutable ConfigMap or Secret may not change. */
+/** Rejects changes to `fields`, and to `immutable` itself, if the ConfigMap or Secret is immutable. */
 function validateKept(object: UnstructuredObject, old: UnstructuredObject, fields: readonly string[]): FieldError[] {
   if (old['immutable'] !== true) return [];
   const errors: FieldError[] = [];
@@ -58,7 +58,7 @@ export const configMapStrategy: Strategy = {
   validateUpdate: (object, old) => [...validateConfigMap(object), ...validateKept(object, old, ['data', 'binaryData'])],
 };
 
-/** Keys that a type of Secret must have. */
+/** Required data keys by Secret type. */
 const secretKeys: Readonly<Record<string, readonly string[]>> = {
   'kubernetes.io/dockercfg': ['.dockercfg'],
   'kubernetes.io/dockerconfigjson': ['.dockerconfigjson'],

@@ -41,7 +41,7 @@ const envFieldPaths = [
   'status.podIP',
   'status.podIPs',
 ];
-/** All that the downward API can name, whether or not it can be an environment variable. */
+/** All field paths that the downward API recognizes, including those not allowed in environment variables. */
 const downwardFieldPaths = [
   ...envFieldPaths,
   'metadata.annotations',
@@ -65,7 +65,7 @@ interface ContainerContext {
   readonly path: string;
 }
 
-/** spec.containers and spec.initContainers. */
+/** Validates `spec.containers` and `spec.initContainers`. */
 export function validateContainers(context: ContainerContext): FieldError[] {
   const { spec, path } = context;
   const names = new Set<string>();
@@ -84,7 +84,7 @@ export function validateContainers(context: ContainerContext): FieldError[] {
   return errors;
 }
 
-/** What an ephemeral container may not have: it gets no resources of its own, and nobody looks after it. */
+/** Fields forbidden in ephemeral containers, which have no resources of their own and are never probed or restarted. */
 const notForEphemeral = [
   'lifecycle',
   'livenessProbe',
@@ -95,7 +95,7 @@ const notForEphemeral = [
   'startupProbe',
 ] as const;
 
-/** spec.ephemeralContainers of a pod that runs. */
+/** Validates the `spec.ephemeralContainers` of an existing pod. */
 export function validateEphemeralContainers(spec: PodSpec, path: string): FieldError[] {
   const volumes = new Set((spec.volumes ?? []).map((each) => each.name));
   const others = initAndRegularContainers(spec).map((each) => each.name);
@@ -119,7 +119,7 @@ export function validateEphemeralContainers(spec: PodSpec, path: string): FieldE
   });
 }
 
-/** A container's own restart policy, and the exit codes after which it is started again whatever the policy. */
+/** Validates a container's `restartPolicy` and the exit code rules in `restartPolicyRules` that override it. */
 function validateRestartRules(path: string, container: Container): FieldError[] {
   const { restartPolicy, restartPolicyRules: rules = [] } = container;
   const errors =
@@ -326,7 +326,7 @@ function validateKeyRef(path: string, { name, key }: { name?: string; key: strin
   ];
 }
 
-/** `metadata.labels['key']` and the paths of `allowed`. */
+/** Accepts the field paths in `allowed`, and label or annotation subscripts such as `metadata.labels['key']`. */
 export function validateFieldRef(
   path: string,
   { apiVersion, fieldPath }: { apiVersion?: string; fieldPath: string },
@@ -406,7 +406,7 @@ function validateVolumeMounts(
   });
 }
 
-/** A relative path that does not leave its root. */
+/** Requires a relative path without `..` segments. */
 export function descendingPath(path: string, value: string): FieldError[] {
   const errors: FieldError[] = [];
   if (value.startsWith('/')) errors.push(fieldInvalid(path, value, 'must be a relative path'));

@@ -1,4 +1,4 @@
-/** Defaults of services and other kinds of the core group that hold no pods; upstream's pkg/apis/core/v1/defaults.go. */
+/** Defaults of Services and other core kinds that contain no pod spec; upstream's pkg/apis/core/v1/defaults.go. */
 import type { Endpoints, Namespace, Node, Secret, Service, UnstructuredObject } from '@naru/api';
 
 const DEFAULT_CLIENT_IP_TIMEOUT_SECONDS = 10_800;
@@ -45,12 +45,12 @@ export function setEndpointSliceDefaults(object: UnstructuredObject): void {
 
 export function setNamespaceDefaults(object: UnstructuredObject): void {
   const { metadata } = object as unknown as Namespace;
-  // The label lets selectors name a namespace.
+  // This label lets selectors match a namespace by name.
   const name = metadata.name ?? '';
   if (name !== '') metadata.labels = { ...metadata.labels, 'kubernetes.io/metadata.name': name };
 }
 
-/** What a kubelet tells of its node: texts that are there before it does. */
+/** The `status.nodeInfo` fields, which are empty strings until the kubelet reports them. */
 const unknownNode = {
   machineID: '',
   systemUUID: '',
@@ -75,7 +75,7 @@ export function setNodeDefaults(object: UnstructuredObject): void {
 export function setSecretDefaults(object: UnstructuredObject): void {
   const secret = object as unknown as Secret;
   secret.type ||= 'Opaque';
-  // stringData is for writing only: it goes into data, over what is there.
+  // `stringData` is write-only: it is merged into `data`, overwriting existing keys.
   if (secret.stringData === undefined) return;
   const data: Record<string, string> = { ...secret.data };
   for (const [key, value] of Object.entries(secret.stringData)) data[key] = Buffer.from(value).toString('base64');

@@ -5,7 +5,7 @@ import { dnsLabel, dnsSubdomain, oneOf, portNumber } from '../field-rules.ts';
 import { protocols } from '../networking/protocols.ts';
 import { ipAddress } from '../ip-rules.ts';
 
-// Upstream refuses loopback addresses here. Ours are the addresses of pods: without root, the loopback range is all there is.
+// Unlike upstream, this allows loopback addresses, because pods on nodes without root have only loopback addresses.
 const address = (path: string, ip: string | undefined): FieldError[] => ipAddress(path, ip ?? '');
 
 function validateEndpoints(object: UnstructuredObject): FieldError[] {

@@ -35,7 +35,7 @@ export const eventStrategy: Strategy = {
   validate(object) {
     const { involvedObject, metadata, eventTime } = eventOf(object);
     const namespace = involvedObject?.namespace ?? '';
-    // Who tells the time of an event tells who reports it, and may do so anywhere.
+    // An event with `eventTime` must identify its reporter, and need not be in the namespace of the involved object.
     if (eventTime !== undefined && eventTime !== null && namespace !== '') return reportErrors(eventOf(object));
     // Events about cluster-scoped objects live in the default namespace.
     const expected = namespace === '' ? 'default' : namespace;

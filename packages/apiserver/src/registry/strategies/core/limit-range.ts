@@ -18,7 +18,7 @@ interface LimitItem {
 
 export const limitRangeStrategy: Strategy = {
   applyDefaults: setLimitRangeDefaults,
-  // One without any name is called by its uid.
+  // A LimitRange without a name is named after its UID.
   prepareForCreate({ metadata }) {
     if ((metadata.name ?? '') === '' && metadata.uid !== undefined) metadata.name = metadata.uid;
   },
@@ -54,7 +54,7 @@ export const limitRangeStrategy: Strategy = {
 
 type Bound = 'min' | 'defaultRequest' | 'default' | 'max';
 
-/** Pairs of bounds of which the first must not be more than the second, and the field that is told of it. */
+/** Pairs of bounds that must satisfy `low <= high`. A violation is reported at the field `at`. */
 const limitOrder: readonly { readonly low: Bound; readonly high: Bound; readonly at: Bound }[] = [
   { low: 'min', high: 'max', at: 'min' },
   { low: 'min', high: 'defaultRequest', at: 'defaultRequest' },
@@ -85,7 +85,7 @@ function validateLimitOrder(path: string, limit: LimitItem): FieldError[] {
       ];
       if (a === undefined || b === undefined || a.compare(b) <= 0) continue;
       const more = low === 'defaultRequest' && high === 'default' ? 'default limit value' : limitWords[high];
-      // Of a default, upstream shows the bound that it breaks.
+      // For an invalid `default`, upstream reports the violated bound as the value.
       const shown = at === 'default' ? (low === 'default' ? upper : lower) : (limit[at]?.[name] ?? lower);
       errors.push(
         fieldInvalid(`${path}.${at}[${name}]`, shown, `${limitWords[low]} ${lower} is greater than ${more} ${upper}`),
@@ -94,7 +94,7 @@ function validateLimitOrder(path: string, limit: LimitItem): FieldError[] {
   return errors;
 }
 
-/** How often a limit may be its request: once at least, and no more than the bounds of both allow. */
+/** `maxLimitRequestRatio` must be at least 1 and at most max/min. */
 function validateRatios(path: string, { min = {}, max = {}, maxLimitRequestRatio = {} }: LimitItem): FieldError[] {
   const errors: FieldError[] = [];
   for (const [name, text] of Object.entries(maxLimitRequestRatio)) {

@@ -10,7 +10,7 @@ export const namespaceStrategy: Strategy = {
   applyDefaults: setNamespaceDefaults,
   prepareForCreate(object) {
     const namespace = object as unknown as Namespace;
-    // generateName is resolved by now, which it was not when defaults were set.
+    // Set the name label again, because generateName was not yet resolved when defaults were applied.
     setNamespaceDefaults(object);
     namespace.status = { phase: 'Active' };
     namespace.spec = { ...namespace.spec };
@@ -30,7 +30,7 @@ export const namespaceStrategy: Strategy = {
             ),
           ];
     }),
-  // Finalizers are changed by a path of their own.
+  // `spec.finalizers` can change only through the finalize subresource, so there is nothing to validate.
   validateUpdate: () => [],
   prepareForUpdate(object, old) {
     const namespace = object as unknown as Namespace;

@@ -34,12 +34,12 @@ export const nodeStrategy: Strategy = {
   applyDefaults(object) {
     setNodeDefaults(object);
     const spec = nodeOf(object);
-    // Clients that know one network only change only that.
+    // `podCIDR` wins over `podCIDRs`, because clients that predate dual-stack set only `podCIDR`.
     if (spec.podCIDR !== undefined && spec.podCIDR !== '' && spec.podCIDR !== spec.podCIDRs?.[0])
       spec.podCIDRs = [spec.podCIDR];
     else if ((spec.podCIDR ?? '') === '' && spec.podCIDRs?.[0] !== undefined) spec.podCIDR = spec.podCIDRs[0];
   },
-  // A kubelet registers itself together with its status.
+  // Keep the status on create, because a kubelet registers its node together with its status.
   prepareForCreate() {},
   validate: validateNode,
   prepareForUpdate(object, old) {

@@ -1,4 +1,4 @@
-/** PersistentVolumeClaim, and the templates for them in other kinds. */
+/** The PersistentVolumeClaim strategy, and validation of claim templates in other kinds. */
 import {
   fieldForbidden,
   fieldInvalid,
@@ -84,7 +84,7 @@ function validateDataSources(path: string, { dataSource, dataSourceRef }: ClaimS
   return errors;
 }
 
-/** The spec of a claim, or of a template for claims, under its path. */
+/** Validates the spec of a claim or claim template. */
 export function validateClaimSpec(path: string, spec: ClaimSpec = {}): FieldError[] {
   const storage = storageOf(spec);
   const className = (field: 'storageClassName' | 'volumeAttributesClassName'): FieldError[] => {
@@ -109,7 +109,7 @@ export function validateClaimSpec(path: string, spec: ClaimSpec = {}): FieldErro
   ];
 }
 
-/** What an ephemeral volume's claim is made from: it has its name and its owner from the pod. */
+/** The claim template of an ephemeral volume. The claim's name and owner are derived from the pod. */
 export interface ClaimTemplate {
   readonly metadata?: ObjectMeta;
   readonly spec?: ClaimSpec;
@@ -129,7 +129,7 @@ export function validateClaimTemplate(path: string, { metadata = {}, spec }: Cla
   ];
 }
 
-/** Whether a claim takes its class in another way, or only now: then it may. */
+/** Whether the update may set `storageClassName`: the claim had no class, or had the same class in the beta annotation. */
 function mayTakeClass(object: UnstructuredObject, old: UnstructuredObject): boolean {
   const [now, before] = [object, old].map(({ metadata }) => metadata.annotations?.[volumeAnnotations.betaStorageClass]);
   const { storageClassName } = claimOf(object);
@@ -143,7 +143,7 @@ function validateSizeUpdate(spec: ClaimSpec, oldObject: UnstructuredObject): Fie
     quantityAt('', each ?? '0', []),
   );
   if (size === undefined || oldSize === undefined || present === undefined) return [];
-  // Who asked for more than there is may ask for less again; a volume never shrinks.
+  // The request may be reduced to recover from a failed expansion, but must stay above the current capacity.
   if (size.compare(oldSize) >= 0 || size.compare(present) > 0) return [];
   return [fieldForbidden('spec.resources.requests.storage', 'field can not be less than status.capacity')];
 }
@@ -153,7 +153,7 @@ function validateClaimUpdate(object: UnstructuredObject, oldObject: Unstructured
   const old = { ...claimOf(oldObject) };
   const errors = validateClaimSpec('spec', spec);
   const { volumeMode, volumeAttributesClassName } = spec;
-  // A claim is bound once.
+  // `volumeName` can be set once, when the claim is bound.
   if ((old.volumeName ?? '') === '') old.volumeName = spec.volumeName ?? '';
   if (mayTakeClass(object, oldObject)) delete spec.storageClassName;
   else {
@@ -202,7 +202,7 @@ export const persistentVolumeClaimStrategy: Strategy = {
     object['status'] = { phase: 'Pending' };
     const spec = claimOf(object);
     const { dataSource, dataSourceRef } = spec;
-    // Each says what the other says. What the older never could refer to goes unsaid, as it always did.
+    // Keep `dataSource` and `dataSourceRef` in sync. For compatibility, a `dataSource` of an unsupported kind is dropped.
     if (dataSourceRef === undefined && dataSource !== undefined) {
       if (isClaimOrSnapshot(dataSource)) spec.dataSourceRef = { ...dataSource };
       else delete spec.dataSource;

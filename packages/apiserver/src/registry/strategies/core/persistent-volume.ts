@@ -42,7 +42,7 @@ interface VolumeSpec {
   csi?: { controllerExpandSecretRef?: object };
 }
 
-/** A path of the host: said, and not one that goes up. */
+/** Requires a non-empty host path without `..` segments. */
 function hostDirectory(path: string, source: { path?: string } | undefined): FieldError[] {
   if (source === undefined) return [];
   return [...required(path, source.path), ...noBacksteps(path, source.path ?? '')];
@@ -96,7 +96,7 @@ function validatePersistentVolume(object: UnstructuredObject): FieldError[] {
 
 const volumeOf = (object: UnstructuredObject): VolumeSpec => object['spec'] ?? {};
 
-/** Labels of zones and regions may take their newer names. */
+/** Maps beta topology labels to their GA names. An update may make this change in the otherwise immutable node affinity. */
 const newerTopologyLabels: Readonly<Record<string, string>> = {
   [wellKnownLabels.betaZone]: wellKnownLabels.zone,
   [wellKnownLabels.betaRegion]: wellKnownLabels.region,
@@ -115,7 +115,7 @@ function validatePersistentVolumeUpdate(object: UnstructuredObject, oldObject: U
   const sourceOf = ({ csi, ...others }: VolumeSpec): Record<string, unknown> => {
     const source = Object.fromEntries(Object.entries(others).filter(([field]) => !volumeFields.has(field)));
     if (csi === undefined) return source;
-    // It may be set later.
+    // `controllerExpandSecretRef` may be set after creation if it was unset.
     const { controllerExpandSecretRef: _secret, ...rest } = csi;
     return { ...source, csi: old.csi?.controllerExpandSecretRef === undefined ? rest : csi };
   };

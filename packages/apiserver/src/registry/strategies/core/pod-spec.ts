@@ -19,7 +19,7 @@ const DNS_SEARCHES_MAX = 32;
 const restartPolicies = ['Always', 'OnFailure', 'Never'];
 const dnsPolicies = ['ClusterFirstWithHostNet', 'ClusterFirst', 'Default', 'None'];
 
-/** A pod's spec, or a template's, under its path. */
+/** Validates the spec of a pod or pod template. */
 export function validatePodSpec(spec: PodSpec | undefined, path: string): FieldError[] {
   if (spec === undefined) return [fieldRequired(`${path}.containers`)];
   const volumes = new Set<string>();
@@ -45,7 +45,9 @@ export function validatePodSpec(spec: PodSpec | undefined, path: string): FieldE
   ];
 }
 
-/** Users of its own are of no use to a pod in other namespaces of the node, or with its devices. Upstream names two fields so. */
+/**
+ * A pod with `hostUsers: false` cannot use host namespaces or volume devices. `HostPID` and `HostIPC` are upstream's spelling.
+ */
 function validateHostUsers(spec: PodSpec, path: string): FieldError[] {
   if (spec.hostUsers !== false) return [];
   const fields = [

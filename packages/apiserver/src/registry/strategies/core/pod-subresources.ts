@@ -1,4 +1,4 @@
-/** What `pods/ephemeralcontainers` and `pods/resize` may change. */
+/** Strategies of the `pods/ephemeralcontainers` and `pods/resize` subresources. */
 import {
   cloneJson,
   fieldForbidden,
@@ -19,7 +19,7 @@ import { validateResourceRequirements } from './resource-requirements.ts';
 
 const specOf = (object: UnstructuredObject): PodSpec => (object as Pod).spec ?? { containers: [] };
 
-/** All becomes what it was, but for who owns it; the new spec is handed back. */
+/** Resets the pod to `old`, except for its managedFields. Returns the spec that the client sent. */
 function keepTheRest(object: UnstructuredObject, old: UnstructuredObject): PodSpec {
   const given = specOf(object);
   const pod = object as Pod;
@@ -70,7 +70,7 @@ export const resizeStrategy: SubresourceStrategy = {
     if (given.resources !== undefined) spec.resources = given.resources;
     for (const field of containerFields) {
       const wanted = given[field] ?? [];
-      // Others, or in another order: validation says so.
+      // If containers were added, removed or reordered, keep the client's list so that validation rejects it.
       if (namesOf(wanted) !== namesOf(spec[field])) Object.assign(spec, { [field]: wanted });
       else for (const [i, container] of (spec[field] ?? []).entries()) resizeContainer(container, wanted[i]);
     }
@@ -116,7 +116,7 @@ function resizeContainer(container: Container, wanted: Container | undefined): v
 
 type Resources = NonNullable<Container['resources']>;
 
-/** @param isShort it initializes the pod and ends */
+/** Validates the resource changes of one container. Only CPU and memory can change, and not in a non-sidecar init container. */
 function validateResize(
   path: string,
   container: Container,

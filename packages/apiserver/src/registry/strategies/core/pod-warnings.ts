@@ -1,4 +1,6 @@
-/** What is allowed in a pod or a template but is hardly meant (k8s.io/kubernetes/pkg/api/pod/warnings.go). */
+/**
+ * Warnings for pod and pod template settings that are valid but probably unintended (k8s.io/kubernetes/pkg/api/pod/warnings.go).
+ */
 import {
   parseQuantity,
   QuantityError,
@@ -40,7 +42,7 @@ interface Place {
   readonly container: Container;
 }
 
-/** `path`: of the template, or '' for a pod. */
+/** `path` is the field path of the template, or '' for a pod. */
 export function podWarnings(path: string, template: Partial<PodTemplateSpec> | undefined): string[] {
   const spec = template?.spec;
   if (spec === undefined) return [];
@@ -107,7 +109,7 @@ function topologyWarnings(at: string, spec: PodSpec): string[] {
     })),
   ];
   for (const { term, path } of terms)
-    // Validation comes later: what is required may be missing.
+    // The spec may not have been validated, so required fields may be missing.
     for (const [i, { key }] of (term?.matchExpressions ?? []).entries())
       if (Object.hasOwn(deprecatedLabels, key))
         found.push(`${path}.matchExpressions[${i}].key: ${key} is ${deprecatedLabels[key]}`);
@@ -163,7 +165,7 @@ interface KeyedSource {
   readonly items?: readonly Item[];
 }
 
-/** Files of one volume that take each other's place. */
+/** Warns about files in one volume whose paths overlap. */
 function overlappingPaths(volume: NonNullable<PodSpec['volumes']>[number]): string[] {
   const { name, configMap, secret, downwardAPI, projected } = volume;
   const warn = (what: string, files: readonly File[]): string[] =>
@@ -206,7 +208,7 @@ function containerWarnings({ path, container }: Place): string[] {
     const isAgain = names.has(name);
     names.add(name);
     const reference = `$(${name})`;
-    // What is built of the value before does not hide it.
+    // A redefinition that extends the previous value through `$(NAME)` does not hide it.
     if (!isAgain || (valueFrom === undefined && value !== reference && value.includes(reference))) return [];
     return [`${path}.env[${i}]: hides previous definition of "${name}", which may be dropped when using apply`];
   });

@@ -55,7 +55,7 @@ function prepareForCreate(object: UnstructuredObject): void {
     ];
 }
 
-/** The mirror of a static pod is on the node of the kubelet that runs it. */
+/** A mirror pod must set `spec.nodeName`. */
 function validateMirror({ metadata, spec }: Pod): FieldError[] {
   const value = metadata?.annotations?.[mirrorAnnotation];
   if (value === undefined || (spec?.nodeName ?? '') !== '') return [];
@@ -86,7 +86,7 @@ function validateUpdate(object: UnstructuredObject, oldObject: UnstructuredObjec
   const counts = validateContainerCounts(spec, old);
   if (counts.length > 0) return [...errors, ...counts];
   errors.push(...validateImages(spec, old), ...validateDeadline(spec, old), ...validateAddedTolerations(spec, old));
-  // What may change is set to the old value; the rest must then be as it was.
+  // Reset the mutable fields to their old values. The result must then equal the old spec.
   const munged = cloneJson(spec);
   for (const field of ['containers', 'initContainers'] as const) {
     for (const [i, container] of (munged[field] ?? []).entries()) {
@@ -189,7 +189,7 @@ function validateGatedScheduling(spec: PodSpec, old: PodSpec): FieldError[] {
     : [];
 }
 
-/** `- path: value` and `+ path: value` of what differs. */
+/** Lists the differences as `- path: value` and `+ path: value` lines. */
 function differences(old: unknown, now: unknown, path: string): string[] {
   if (semanticDeepEqual(old, now)) return [];
   const isNode = (value: unknown): value is Record<string, unknown> => typeof value === 'object' && value !== null;
@@ -202,7 +202,7 @@ function differences(old: unknown, now: unknown, path: string): string[] {
   return [...line('-', old), ...line('+', now)];
 }
 
-/** The kubelet's writes: nothing but status and metadata, and never owner references. */
+/** A status update may change only status and metadata, and never owner references. */
 function prepareForStatusUpdate(object: UnstructuredObject, old: UnstructuredObject): void {
   const pod = asPod(object);
   const before = asPod(old);

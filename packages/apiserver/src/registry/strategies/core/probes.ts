@@ -92,7 +92,7 @@ function validateProbe(path: string, probe: Probe | undefined): FieldError[] {
   ];
 }
 
-/** The three probes of a container; liveness and startup succeed at the first success. */
+/** Validates a container's probes. Liveness and startup probes must have a `successThreshold` of 1. */
 export function validateProbes(path: string, container: Container): FieldError[] {
   const errors: FieldError[] = [];
   for (const name of ['livenessProbe', 'readinessProbe', 'startupProbe'] as const) {

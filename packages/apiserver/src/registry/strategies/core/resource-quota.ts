@@ -15,7 +15,7 @@ interface QuotaSpec {
   scopeSelector?: { matchExpressions?: ScopeRequirement[] };
 }
 
-/** Resources of which there are only whole ones. */
+/** Object-count resources, whose amounts must be integers. */
 const countedResources = [
   'configmaps',
   'persistentvolumeclaims',
@@ -37,7 +37,7 @@ const quotaResources: ReadonlySet<string> = new Set([
   'requests.storage',
 ]);
 
-/** Each scope with the resources that a quota of it may limit. */
+/** The resources that a quota with each scope may limit. */
 const resourcesOfScope: ReadonlyMap<string, readonly string[]> = new Map([
   ['BestEffort', ['pods']],
   ['CrossNamespacePodAffinity', podResources],
@@ -51,7 +51,7 @@ const conflictingScopes = [
   ['BestEffort', 'NotBestEffort'],
   ['Terminating', 'NotTerminating'],
 ] as const;
-/** Scopes that a pod is in or not. The others have values. */
+/** Scopes that take no values and support only the Exists operator. */
 const plainScopes = ['BestEffort', 'CrossNamespacePodAffinity', 'NotBestEffort', 'NotTerminating', 'Terminating'];
 
 const specOf = (object: UnstructuredObject): QuotaSpec => object['spec'] ?? {};
@@ -63,7 +63,7 @@ function isStandardQuotaResource(name: string): boolean {
 function validateHard(path: string, name: string, amount: string): FieldError[] {
   const errors = labelName(path, name);
   if (!name.includes('/') && !isStandardQuotaResource(name)) {
-    // Storage is a resource, though not one that is limited as such.
+    // `storage` is a standard resource name, but not a valid quota resource.
     if (errors.length === 0 && name !== 'storage')
       errors.push(fieldInvalid(path, name, 'must be a standard resource type or fully qualified'));
     errors.push(fieldInvalid(path, name, 'must be a standard resource for quota'));
@@ -71,7 +71,7 @@ function validateHard(path: string, name: string, amount: string): FieldError[] 
   return [...errors, ...validateResourceAmount(path, name, amount, countedResources)];
 }
 
-/** The resources among the limited ones that have nothing to do with the scope. */
+/** The standard resources in `hard` that the scope does not support. */
 function misfits(scope: string, hard: Readonly<Record<string, string>>): string[] {
   const fitting = resourcesOfScope.get(scope);
   if (fitting === undefined) return [];

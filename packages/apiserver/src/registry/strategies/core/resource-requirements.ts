@@ -16,7 +16,7 @@ import { labelName } from '../field-rules.ts';
 type Resources = Readonly<Record<string, string>>;
 
 const standardContainerResources = ['cpu', 'memory', 'ephemeral-storage'];
-/** Names without a domain that something other than a container may have. */
+/** All standard resource names without a domain prefix, including those that are not valid for containers. */
 const standardResources = [
   ...standardContainerResources,
   'requests.cpu',
@@ -39,7 +39,7 @@ const standardResources = [
 ];
 const notQualified = 'must be a standard resource type or fully qualified';
 
-/** cpu, memory, ephemeral-storage, hugepages-*, or an extended resource `example.com/name`. */
+/** Accepts cpu, memory, ephemeral-storage, hugepages-*, and extended resources such as `example.com/name`. */
 export function validateContainerResourceName(path: string, name: string): FieldError[] {
   const errors = labelName(path, name);
   if (errors.length > 0) return errors;
@@ -53,7 +53,7 @@ export function validateContainerResourceName(path: string, name: string): Field
   return [];
 }
 
-/** A quantity, or undefined with the error pushed. */
+/** Parses a quantity. If it is invalid, appends to `errors` and returns undefined. */
 export function quantityAt(path: string, text: string, errors: FieldError[]): Quantity | undefined {
   try {
     return parseQuantity(text);
@@ -64,7 +64,7 @@ export function quantityAt(path: string, text: string, errors: FieldError[]): Qu
   }
 }
 
-/** An amount of a resource: not negative; whole for extended resources and those that are `counted`. */
+/** Requires a non-negative quantity, which must be an integer for extended resources and those in `counted`. */
 export function validateResourceAmount(
   path: string,
   name: string,
@@ -80,7 +80,7 @@ export function validateResourceAmount(
   return errors;
 }
 
-/** `resources` of a container. */
+/** Validates a container's `resources`. */
 export function validateResourceRequirements(path: string, requirements: Container['resources']): FieldError[] {
   if (requirements === undefined) return [];
   const errors: FieldError[] = [];

@@ -1,4 +1,4 @@
-/** Where a pod may run: node selectors, affinity, tolerations, taints, topology spread. */
+/** Validation of scheduling constraints: node selectors, affinity, tolerations, taints and topology spread. */
 import {
   fieldDuplicate,
   fieldInvalid,
@@ -45,7 +45,7 @@ export function validateTolerations(path: string, tolerations: readonly Tolerati
   });
 }
 
-/** spec.taints of a node. */
+/** Validates a node's `spec.taints`. */
 export function validateTaints(path: string, taints: readonly Taint[] | undefined): FieldError[] {
   const seen = new Set<string>();
   return (taints ?? []).flatMap(({ key, value = '', effect }, i) => {
@@ -84,7 +84,7 @@ function validateNodeAffinity(path: string, { nodeAffinity }: Affinity): FieldEr
         requiredTerms.nodeSelectorTerms,
       ),
     );
-  // As in Go, a struct that is not there is one without fields.
+  // A missing `preference` is treated as empty, like a Go zero value.
   for (const [i, { weight, preference = {} }] of (
     nodeAffinity.preferredDuringSchedulingIgnoredDuringExecution ?? []
   ).entries()) {

@@ -8,14 +8,14 @@ export function needsNodePort({ type, allocateLoadBalancerNodePorts }: ServiceSp
   return type === 'NodePort' || (type === 'LoadBalancer' && allocateLoadBalancerNodePorts !== false);
 }
 
-/** Load balancers ask this port of each node whether it has local endpoints. */
+/** Load balancers probe the health check node port to learn whether a node has local endpoints. */
 export function needsHealthCheckNodePort({ type, externalTrafficPolicy }: ServiceSpec): boolean {
   return type === 'LoadBalancer' && externalTrafficPolicy === 'Local';
 }
 
 /**
- * What an update that does not name an allocated field takes over from the stored Service, and what it drops because
- * the new type has no use for it and the client left it as it was.
+ * On update, copies allocated fields that the client omitted from the stored Service. Also drops fields that the new Service type
+ * does not use, if the client left them unchanged.
  */
 export function keepAllocatedFields(spec: ServiceSpec, old: ServiceSpec): void {
   normalizeClusterIps(spec, old);
@@ -31,7 +31,7 @@ export function keepAllocatedFields(spec: ServiceSpec, old: ServiceSpec): void {
   dropFieldsOfOldType(spec, old);
 }
 
-/** A client that changes only one of clusterIP and clusterIPs means both. */
+/** If an update changes `clusterIP` but not `clusterIPs`, applies the change to `clusterIPs` too. */
 function normalizeClusterIps(spec: ServiceSpec, old: ServiceSpec): void {
   if (semanticDeepEqual(spec.clusterIP, old.clusterIP)) return;
   if (!semanticDeepEqual(spec.clusterIPs, old.clusterIPs)) return;

@@ -77,7 +77,7 @@ function validateType(spec: ServiceSpec): FieldError[] {
 
 function validateExposed(spec: ServiceSpec, type: string): FieldError[] {
   const errors: FieldError[] = [];
-  // Load balancers of some clouds open more than what they are told.
+  // Some cloud load balancers also open the Service port on the nodes, which would expose the kubelet.
   if (type === 'LoadBalancer')
     for (const [i, { port }] of (spec.ports ?? []).entries())
       if (port === KUBELET_PORT)
@@ -93,7 +93,7 @@ function validateExposed(spec: ServiceSpec, type: string): FieldError[] {
   return errors;
 }
 
-/** The networks a load balancer lets in, by the field or else by the annotation that came before it. */
+/** Validates `loadBalancerSourceRanges` or, if that is empty, the legacy annotation. */
 function validateSourceRanges({ metadata }: UnstructuredObject, spec: ServiceSpec): FieldError[] {
   const ranges = spec.loadBalancerSourceRanges ?? [];
   const annotation = metadata.annotations?.[sourceRangesAnnotation];
@@ -191,7 +191,7 @@ function validateTrafficPolicies(spec: ServiceSpec): FieldError[] {
   return errors;
 }
 
-/** One whose endpoints are its maker's, of whatever family: the cluster has no part in them. */
+/** Whether the Service is headless and has no selector. Its endpoints are user-managed, so it may use any IP family. */
 function isForeign(spec: ServiceSpec): boolean {
   return isHeadless(spec) && Object.keys(spec.selector ?? {}).length === 0;
 }
@@ -256,7 +256,7 @@ function validateServiceUpdate(object: UnstructuredObject, oldObject: Unstructur
   return [...errors, ...validateService(object)];
 }
 
-/** Where clients reach a load balancer: only one has such addresses. */
+/** Validates `status.loadBalancer.ingress`, which only LoadBalancer Services may set. */
 function validateStatus(object: UnstructuredObject): FieldError[] {
   const path = 'status.loadBalancer.ingress';
   const { ingress = [] } = (object as unknown as Service).status?.loadBalancer ?? {};
@@ -276,7 +276,7 @@ function validateStatus(object: UnstructuredObject): FieldError[] {
   });
 }
 
-/** Fills what a Service of its type has on a single-stack cluster. */
+/** Defaults `clusterIPs`, `ipFamilyPolicy` and `ipFamilies` for a single-stack cluster. */
 function fillFields(spec: ServiceSpec): void {
   const address = spec.clusterIP ?? '';
   if (address !== '' && (spec.clusterIPs ?? []).length === 0) spec.clusterIPs = [address];

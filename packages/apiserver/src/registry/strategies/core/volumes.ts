@@ -29,7 +29,7 @@ type Source = Readonly<Record<string, unknown>>;
 const textOf = (value: unknown): string => (typeof value === 'string' ? value : '');
 type Item = { key: string; path: string; mode?: number };
 
-/** spec.volumes; the names that are good are added to `names`. */
+/** Validates `spec.volumes`, and adds the valid volume names to `names`. */
 export function validateVolumes(path: string, volumes: readonly Volume[], names: Set<string>): FieldError[] {
   return volumes.flatMap((volume, i) => {
     const at = `${path}[${i}]`;
@@ -44,7 +44,7 @@ export function validateVolumes(path: string, volumes: readonly Volume[], names:
 }
 
 function validateVolumeSource(path: string, volume: Volume): FieldError[] {
-  // In upstream's order, whatever the client's is.
+  // Check the volume sources in upstream's order, regardless of their order in the request.
   const inOrder = new Set([...Object.keys(sourceRules), ...Object.keys(volume)]);
   const types = [...inOrder].filter((field) => field !== 'name' && Object.hasOwn(volume, field));
   if (types.length === 0) return [fieldRequired(path, 'must specify a volume type')];
@@ -59,7 +59,7 @@ function validateVolumeSource(path: string, volume: Volume): FieldError[] {
 type SourceRules = (path: string, source: Source) => FieldError[];
 const noRules: SourceRules = () => [];
 
-/** Rules that only name required fields. */
+/** Builds a validator that only checks for required fields. */
 const requires =
   (...fields: readonly string[]): SourceRules =>
   (path, source) =>
@@ -138,7 +138,7 @@ function validateKeyToPath(path: string, item: Item): FieldError[] {
   ];
 }
 
-/** A file name below a volume: relative, and not mistaken for the volume's own bookkeeping. */
+/** Requires a relative path inside the volume. A leading `..` is reserved for the volume's internal files. */
 function localPath(path: string, value: string): FieldError[] {
   const errors = descendingPath(path, value);
   if (value.startsWith('..') && !value.split('/').includes('..'))

@@ -69,7 +69,7 @@ function familyErrors(path: string, text: string, family: 4 | 6): FieldError[] {
 
 export const endpointSliceStrategy: Strategy = {
   applyDefaults: setEndpointSliceDefaults,
-  // Its labels say whose endpoints they are.
+  // Label changes also increment the generation, because labels associate the slice with its Service.
   specChanged({ metadata, ...slice }, { metadata: before, ...old }) {
     return !semanticDeepEqual(slice, old) || !semanticDeepEqual(metadata.labels, before.labels);
   },

@@ -72,7 +72,7 @@ function limited(
   };
 }
 
-/** There always, whatever anybody does; their specs are fixed but for what `exempt` lends. */
+/** Priority levels that always exist. Their specs are immutable, except for `spec.exempt` of the `exempt` level. */
 export const mandatoryPriorityLevels: readonly PriorityLevelConfiguration[] = [
   {
     apiVersion,

@@ -199,7 +199,7 @@ export const priorityLevelConfigurationStrategy: Strategy = {
     limited.lendablePercent ??= 0;
     const { queuing } = limited.limitResponse ?? {};
     if (queuing === undefined) return;
-    // Plain numbers upstream: zero is absent.
+    // These fields are not pointers upstream, so zero means unset.
     if ((queuing.queues ?? 0) === 0) queuing.queues = 64;
     if ((queuing.handSize ?? 0) === 0) queuing.handSize = 8;
     if ((queuing.queueLengthLimit ?? 0) === 0) queuing.queueLengthLimit = 50;
@@ -271,7 +271,7 @@ function limitedErrors(limited: NonNullable<LevelSpec['limited']>): FieldError[]
   return errors;
 }
 
-/** Bits that a hash must have for a hand; more than 60 are refused. */
+/** Hash bits that shuffle sharding needs to deal a hand. Validation rejects more than 60. */
 export function requiredEntropyBits(deckSize: number, handSize: number): number {
   let hands = 1;
   for (let i = 0; i < handSize; i++) hands *= deckSize - i;

@@ -16,7 +16,7 @@ interface IpAddressSpec {
   parentRef: { group?: string; resource?: string; namespace?: string; name?: string };
 }
 
-/** Its name is the address, in the one way of writing it. */
+/** The name of an IPAddress must be the address in canonical form. */
 function validateIpAddress(object: UnstructuredObject): FieldError[] {
   const { name = '' } = object.metadata;
   const ip = parseIp(name);

@@ -1,2 +1,2 @@
-/** What Endpoints, EndpointSlices and policies know of protocols. */
+/** The supported values of a port's `protocol`. */
 export const protocols = ['SCTP', 'TCP', 'UDP'];

@@ -47,7 +47,7 @@ export const serviceCidrStrategy: Strategy = {
     const cidrsOf = ({ spec }: UnstructuredObject): readonly string[] =>
       (spec as { cidrs?: string[] } | undefined)?.cidrs ?? [];
     const [now, before] = [cidrsOf(object), cidrsOf(old)];
-    // A second family may be added to the first.
+    // A single-stack ServiceCIDR may be upgraded to dual-stack by appending a CIDR.
     const isUpgrade = before.length === 1 && now.length === 2 && now[0] === before[0];
     if (isUpgrade) return validateServiceCidr(object);
     return now.length === before.length

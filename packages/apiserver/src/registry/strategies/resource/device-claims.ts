@@ -1,4 +1,4 @@
-/** DeviceClass, ResourceClaim, ResourceClaimTemplate and ResourceSlice: devices, and who asks for them. */
+/** Strategies for dynamic resource allocation: DeviceClass, ResourceClaim, ResourceClaimTemplate and ResourceSlice. */
 import {
   fieldDuplicate,
   fieldInvalid,
@@ -18,7 +18,7 @@ interface Selector {
   cel?: { expression?: string };
 }
 
-/** What is asked for, exactly or as one of several. */
+/** A device request: the value of `exactly`, or one entry of `firstAvailable`. */
 interface DeviceRequest {
   name?: string;
   deviceClassName?: string;
@@ -27,7 +27,7 @@ interface DeviceRequest {
   count?: number;
 }
 
-/** Parameters of a driver. */
+/** Opaque configuration parameters for a driver. */
 interface DeviceConfiguration {
   opaque?: { driver?: string; parameters?: unknown };
 }

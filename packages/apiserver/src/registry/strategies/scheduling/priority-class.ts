@@ -9,7 +9,7 @@ const systemPriorityClasses = ['system-node-critical', 'system-cluster-critical'
 export const priorityClassStrategy: Strategy = {
   applyDefaults(object) {
     object['preemptionPolicy'] ??= 'PreemptLowerPriority';
-    // A plain number upstream: absent is zero.
+    // `value` is not a pointer upstream, so absent means zero.
     object['value'] ??= 0;
   },
   validate(object) {
@@ -35,7 +35,7 @@ export const priorityClassStrategy: Strategy = {
     );
     return errors;
   },
-  // What may change is told by no generation.
+  // Changes to the mutable fields do not increment the generation.
   specChanged: () => false,
   validateUpdate: (object, old) => [
     ...(object['value'] === old['value'] ? [] : [fieldForbidden('value', 'may not be changed in an update.')]),

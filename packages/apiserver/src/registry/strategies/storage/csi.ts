@@ -23,7 +23,7 @@ function validateAttachment(object: UnstructuredObject): FieldError[] {
       field: 'spec.source',
       detail: 'must specify exactly one of inlineVolumeSpec and persistentVolumeName',
     });
-  // The attacher is asked for twice: it must be there, and be the name of a CSI driver.
+  // `attacher` is validated twice: once as a required field, and once as a CSI driver name.
   return [
     ...errors,
     ...dnsSubdomain('spec.nodeName', nodeName),
