@@ -22,7 +22,7 @@ export async function readAdmissionConfig(path: string): Promise<AdmissionConfig
 }
 
 /** Paths of plugin configuration files are relative to the directory of the AdmissionConfiguration file. */
-async function parseAdmissionConfig(text: string, folder: string): Promise<AdmissionConfig> {
+async function parseAdmissionConfig(text: string, configDir: string): Promise<AdmissionConfig> {
   const { plugins = [] } = parseConfiguration(text, admissionConfigSchema, {
     flag: ADMISSION_CONFIG,
     kind: 'AdmissionConfiguration',
@@ -40,7 +40,7 @@ async function parseAdmissionConfig(text: string, folder: string): Promise<Admis
     return { podSecurity: podSecurityConfigOf(validate(podSecurityConfigSchema, plugin.configuration, origin)) };
   }
   const { path } = validate(pluginPathSchema, { path: plugin.path }, { source, at: 'plugins[0]' });
-  const file = await loadConfigurationFile(ADMISSION_CONFIG, resolve(folder, path), (own) =>
+  const file = await loadConfigurationFile(ADMISSION_CONFIG, resolve(configDir, path), (own) =>
     parseConfiguration(own, podSecurityConfigSchema, { flag: ADMISSION_CONFIG }),
   );
   return { podSecurity: podSecurityConfigOf(file) };

@@ -14,7 +14,7 @@ import { podSecurity } from './pod-security/pod-security.ts';
 import { priority } from './priority.ts';
 import { processRuntimeWarnings } from './process-runtime-warnings.ts';
 import { rbacEscalation } from './rbac-escalation.ts';
-import { reinvoking, type DynamicMutation } from './reinvocation.ts';
+import { withReinvocation, type DynamicMutation } from './reinvocation.ts';
 import { resourceQuotaPlugin } from './resource-quota.ts';
 import { runtimeClass } from './runtime-class.ts';
 import { serviceAccountPlugin } from './service-account.ts';
@@ -46,7 +46,7 @@ interface Entry<Plugin = AdmissionPlugin> {
 }
 
 /** Upstream plugins that are not implemented here. `--disable-admission-plugins` accepts and ignores their names. */
-const otherPlugins: ReadonlySet<string> = new Set([
+const unimplementedPlugins: ReadonlySet<string> = new Set([
   'AlwaysAdmit',
   'AlwaysDeny',
   'AlwaysPullImages',
@@ -119,11 +119,11 @@ export function createAdmissionPlugins(options: AdmissionOptions): readonly Admi
   const known = new Set([...inTree, ...mutations, ...validations].map(({ plugin }) => plugin.name));
   for (const name of enable) {
     if (known.has(name)) continue;
-    const why = otherPlugins.has(name) ? 'is not supported' : 'is unknown';
+    const why = unimplementedPlugins.has(name) ? 'is not supported' : 'is unknown';
     throw new UsageError(`enable-admission-plugins: plugin ${JSON.stringify(name)} ${why}`);
   }
   for (const name of disable) {
-    if (!known.has(name) && !otherPlugins.has(name))
+    if (!known.has(name) && !unimplementedPlugins.has(name))
       throw new UsageError(`disable-admission-plugins: plugin ${JSON.stringify(name)} is unknown`);
     if (enable.includes(name))
       throw new UsageError(
@@ -135,5 +135,5 @@ export function createAdmissionPlugins(options: AdmissionOptions): readonly Admi
       .filter(({ plugin, isDefault }) => (isDefault || enable.includes(plugin.name)) && !disable.includes(plugin.name))
       .map(({ plugin }) => plugin);
   const checks = options.authorizer === undefined ? [] : [rbacEscalation(options.authorizer)];
-  return [...checks, ...on(inTree), reinvoking(on(inTree), on(mutations)), ...on(validations)];
+  return [...checks, ...on(inTree), withReinvocation(on(inTree), on(mutations)), ...on(validations)];
 }

@@ -12,14 +12,14 @@ interface FirstRound {
   /** Whether the first round changed the object. */
   readonly changed: boolean;
   /** Reinvokes the mutations with `reinvocationPolicy: IfNeeded` if the object has changed since they ran. */
-  again(): Promise<void>;
+  reinvoke(): Promise<void>;
 }
 
 /**
  * Runs the dynamic mutations in order. If any of them changes the object, the `inTree` plugins run again so that added fields get
  * their defaults too, followed by the mutations that request reinvocation.
  */
-export function reinvoking(
+export function withReinvocation(
   inTree: readonly AdmissionPlugin[],
   mutations: readonly DynamicMutation[],
 ): AdmissionPlugin & { readonly admit: NonNullable<AdmissionPlugin['admit']> } {
@@ -34,10 +34,10 @@ export function reinvoking(
       if (!rounds.some(({ changed }) => changed)) return;
       for (const plugin of inTree)
         if (plugin.handles(operation, resource, subresource)) await plugin.admit?.(attributes, store);
-      for (const round of rounds) await round.again();
+      for (const round of rounds) await round.reinvoke();
     },
   };
 }
 
 /** Serializes the request's object, to detect later whether another mutation has changed it. */
-export const imageOf = ({ object }: AdmissionAttributes): string => JSON.stringify(object ?? null);
+export const snapshotOf = ({ object }: AdmissionAttributes): string => JSON.stringify(object ?? null);

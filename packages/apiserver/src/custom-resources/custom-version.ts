@@ -135,7 +135,7 @@ function readersOf(
   stored: Resource,
   { conversion, paths }: { readonly conversion: VersionConversion; readonly paths: readonly string[] },
 ): Pick<CustomVersion, 'readView' | 'converter'> {
-  if (!conversion.asks) return { readView: conversion.readView(resource, stored), converter: undefined };
+  if (!conversion.needsWebhook) return { readView: conversion.readView(resource, stored), converter: undefined };
   const converter = new ObjectConverter({
     resource,
     selectableFields: selectableFieldsOf(paths),

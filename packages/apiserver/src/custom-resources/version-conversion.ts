@@ -53,18 +53,18 @@ export class VersionConversion implements KindVersions {
   /** Whether a stored object may need conversion or defaulting before it is served in this version. */
   #mayDiffer(served: Resource, stored: Resource): boolean {
     const isOnlyStored = (this.#definition.status?.storedVersions ?? []).every((each) => each === served.version);
-    return this.asks || served.version !== stored.version || !isOnlyStored || hasDefaults(served.schema ?? {});
+    return this.needsWebhook || served.version !== stored.version || !isOnlyStored || hasDefaults(served.schema ?? {});
   }
 
   /** Whether converting between versions requires calling the webhook. */
-  get asks(): boolean {
+  get needsWebhook(): boolean {
     return this.#convert !== undefined && this.#schemas.size > 1;
   }
 
   /** The view for reading a version without a webhook. Undefined if the stored bytes can be served unchanged. */
   readView(served: Resource, stored: Resource): ReadView | undefined {
     if (!this.#mayDiffer(served, stored)) return undefined;
-    return { served, fromStored: (object) => this.#renamed(this.#defaulted(object), apiVersionOf(served)) };
+    return { served, fromStored: (object) => this.#withApiVersion(this.#defaulted(object), apiVersionOf(served)) };
   }
 
   /** Conversion between a served version and the storage version. Undefined if objects are stored unchanged. */
@@ -72,7 +72,7 @@ export class VersionConversion implements KindVersions {
     if (!this.#mayDiffer(served, stored)) return undefined;
     return {
       fromStored: async (object) => (await this.read([object], apiVersionOf(served)))[0] ?? object,
-      toStored: async (object) => await this.#one(cloneJson(object), apiVersionOf(stored)),
+      toStored: async (object) => await this.#convertOne(cloneJson(object), apiVersionOf(stored)),
     };
   }
 
@@ -90,10 +90,10 @@ export class VersionConversion implements KindVersions {
 
   /** Converts a copy of the object. */
   async convert(object: UnstructuredObject, apiVersion: string): Promise<UnstructuredObject> {
-    return await this.#one(cloneJson(object), apiVersion);
+    return await this.#convertOne(cloneJson(object), apiVersion);
   }
 
-  async #one(object: UnstructuredObject, apiVersion: string): Promise<UnstructuredObject> {
+  async #convertOne(object: UnstructuredObject, apiVersion: string): Promise<UnstructuredObject> {
     const [converted = object] = await this.convertAll([object], apiVersion);
     return converted;
   }
@@ -110,7 +110,7 @@ export class VersionConversion implements KindVersions {
 
   /** Converts objects to `apiVersion`. May mutate those that are in another version. */
   async convertAll(objects: readonly UnstructuredObject[], apiVersion: string): Promise<readonly UnstructuredObject[]> {
-    if (this.#convert === undefined) return objects.map((object) => this.#renamed(object, apiVersion));
+    if (this.#convert === undefined) return objects.map((object) => this.#withApiVersion(object, apiVersion));
     const others = objects.filter((object) => object.apiVersion !== apiVersion);
     if (others.length === 0) return objects;
     const converted = (await this.#convert(others, apiVersion)).values();
@@ -119,7 +119,7 @@ export class VersionConversion implements KindVersions {
     );
   }
 
-  #renamed(object: UnstructuredObject, apiVersion: string): UnstructuredObject {
+  #withApiVersion(object: UnstructuredObject, apiVersion: string): UnstructuredObject {
     if (object.apiVersion === apiVersion) return object;
     object.apiVersion = apiVersion;
     return this.#pruned(object);

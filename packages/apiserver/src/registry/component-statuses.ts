@@ -21,7 +21,7 @@ interface ComponentStatusesOptions {
 }
 
 export function createComponentStatuses(options: ComponentStatusesOptions): VirtualResource {
-  const led = ['controller-manager', 'scheduler'];
+  const leaderElected = ['controller-manager', 'scheduler'];
   return {
     resource: componentStatuses,
     async list() {
@@ -29,7 +29,7 @@ export function createComponentStatuses(options: ComponentStatusesOptions): Virt
         componentStatus(`etcd-${i}`, await problemOfMember(url, options)),
       );
       return [
-        ...led.map((name) => componentStatus(name, problemOfLease(`kube-${name}`, options))),
+        ...leaderElected.map((name) => componentStatus(name, problemOfLease(`kube-${name}`, options))),
         ...(await Promise.all(members)),
       ];
     },

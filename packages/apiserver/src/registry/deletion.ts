@@ -168,14 +168,14 @@ function finalizersFor(
   const present = metadata.finalizers ?? [];
   const others = present.filter((each) => each !== orphanFinalizer && each !== foregroundFinalizer);
   const { orphanDependents, propagationPolicy } = options;
-  const isToldOtherwise = orphanDependents !== undefined || propagationPolicy !== undefined;
-  const orphan = isToldOtherwise
+  const hasExplicitPolicy = orphanDependents !== undefined || propagationPolicy !== undefined;
+  const orphan = hasExplicitPolicy
     ? orphanDependents === true || propagationPolicy === 'Orphan'
     : present.includes(orphanFinalizer) ||
       (defaultPropagation === 'Orphan' &&
         metadata.deletionTimestamp === undefined &&
         !present.includes(foregroundFinalizer));
-  const foreground = isToldOtherwise
+  const foreground = hasExplicitPolicy
     ? propagationPolicy === 'Foreground'
     : !orphan && present.includes(foregroundFinalizer);
   const wanted = [...others];
@@ -226,6 +226,6 @@ const returnsDeletedObject: ReadonlySet<string> = new Set([
 ]);
 
 /** Whether the DELETE response is the object rather than a Status. */
-export function answersWithObject({ group, resource }: Resource, result: UpdatedObject): boolean {
+export function respondsWithObject({ group, resource }: Resource, result: UpdatedObject): boolean {
   return result.effect !== 'removed' || returnsDeletedObject.has(`${resource}.${group}`);
 }

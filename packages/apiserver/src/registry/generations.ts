@@ -24,7 +24,7 @@ const generationResources: ReadonlySet<string> = new Set([
 const withoutGeneration: ReadonlySet<string> = new Set(['controllerrevisions', 'ipaddresses', 'servicecidrs']);
 
 /** Whether the kind's objects have metadata.generation. */
-export function countsGenerations({ group, resource, schema }: Resource): boolean {
+export function tracksGeneration({ group, resource, schema }: Resource): boolean {
   if (schema !== undefined) return true;
   if (withoutGeneration.has(resource)) return false;
   return generationGroups.has(group) || generationResources.has(resource);

@@ -33,7 +33,7 @@ import {
   validateObjectMeta,
   validateObjectMetaUpdate,
 } from './object-meta.ts';
-import { countsGenerations } from './generations.ts';
+import { tracksGeneration } from './generations.ts';
 import { builtInVersions, type KindVersions } from './kind-versions.ts';
 import type { RequestContext } from '../request/request-context.ts';
 import { keepAllButStatus, resetFieldsOf } from './reset-fields.ts';
@@ -160,7 +160,7 @@ export class GenericRegistry {
     const attributes = this.attributes('CREATE', '', object, undefined, context);
     await this.admit(attributes);
     fillObjectMeta(object.metadata, { uid: this.#options.uuid(), now: formatTime(context.nowMs) });
-    if (countsGenerations(resource)) object.metadata.generation = 1;
+    if (tracksGeneration(resource)) object.metadata.generation = 1;
     if (strategy.prepareForCreate !== undefined) strategy.prepareForCreate(object, strategyContext(context));
     else if (this.#hasStatus) delete object['status'];
     if (strategy.emptyStatus !== undefined) object['status'] ??= structuredClone(strategy.emptyStatus);
@@ -321,7 +321,11 @@ export class GenericRegistry {
     return await this.guaranteedUpdate(context.namespace, name, context, async (old) => {
       const object = await make(old);
       const transition = await this.#prepareUpdate(object, old, subresource, context);
-      return { object, remove: isReadyToGo(object, old), ...(transition === undefined ? {} : { transition }) };
+      return {
+        object,
+        remove: shouldDeleteDuringUpdate(object, old),
+        ...(transition === undefined ? {} : { transition }),
+      };
     });
   }
 
@@ -358,14 +362,14 @@ export class GenericRegistry {
       const own = strategy.subresources?.[subresource];
       if (own === undefined) throw new Error(`${resource.resource} have no strategy for ${subresource}`);
       own.prepareForUpdate(object, old);
-      this.#countGeneration(object, old);
+      this.#bumpGeneration(object, old);
       this.check(object, [...errors, ...own.validateUpdate(object, old)]);
     } else {
       this.#prepareMainUpdate(object, old, context);
       this.check(object, [
         ...validateObjectMeta(object.metadata, resource, 'path-segment'),
         ...errors,
-        ...this.#newErrors(strategy.validateUpdate?.(object, old) ?? strategy.validate?.(object) ?? [], old),
+        ...this.#ratchetErrors(strategy.validateUpdate?.(object, old) ?? strategy.validate?.(object) ?? [], old),
       ]);
     }
     await this.validateAdmission(attributes);
@@ -377,7 +381,7 @@ export class GenericRegistry {
   }
 
   /** Validation ratcheting: drops errors that the stored object already had. Custom resources ratchet in their own validation. */
-  #newErrors(errors: readonly FieldError[], old: UnstructuredObject): readonly FieldError[] {
+  #ratchetErrors(errors: readonly FieldError[], old: UnstructuredObject): readonly FieldError[] {
     if (errors.length === 0 || this.resource.schema !== undefined) return errors;
     const before = new Set((this.strategy.validate?.(old) ?? []).map(formatFieldError));
     return errors.filter((each) => !before.has(formatFieldError(each)));
@@ -390,11 +394,11 @@ export class GenericRegistry {
       if (old['status'] === undefined) delete object['status'];
       else object['status'] = old['status'];
     }
-    this.#countGeneration(object, old);
+    this.#bumpGeneration(object, old);
   }
 
-  #countGeneration(object: UnstructuredObject, old: UnstructuredObject): void {
-    if (!countsGenerations(this.resource)) return;
+  #bumpGeneration(object: UnstructuredObject, old: UnstructuredObject): void {
+    if (!tracksGeneration(this.resource)) return;
     const changed = this.strategy.specChanged?.(object, old) ?? specDiffers(object, old);
     const before = old.metadata.generation ?? 0;
     if (changed) object.metadata.generation = before + 1;
@@ -497,7 +501,7 @@ export function checkPreconditions(
 }
 
 /** Whether this update removes the last finalizer of a terminating object with no grace period, so that it must be deleted. */
-function isReadyToGo(object: UnstructuredObject, old: UnstructuredObject): boolean {
+function shouldDeleteDuringUpdate(object: UnstructuredObject, old: UnstructuredObject): boolean {
   return (
     old.metadata.deletionTimestamp !== undefined &&
     (old.metadata.finalizers ?? []).length > 0 &&

@@ -31,7 +31,7 @@ export function builtInVersions(stored: Resource): KindVersions {
 }
 
 /** Runs a generator to completion, performing each version conversion that it yields. */
-export async function withVersions<T>(work: Versioned<T>, versions: KindVersions): Promise<T> {
+export async function runWithConversion<T>(work: Versioned<T>, versions: KindVersions): Promise<T> {
   let step = work.next();
   while (step.done !== true) step = work.next(await versions.convert(step.value.object, step.value.apiVersion));
   return step.value;

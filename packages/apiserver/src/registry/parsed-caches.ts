@@ -122,7 +122,11 @@ export class ParsedCaches implements StoredObjects {
         continue;
       }
       if (changed === object) return object;
-      await this.#own(resource, changed as unknown as UnstructuredObject, object as unknown as UnstructuredObject);
+      await this.#trackStatusFields(
+        resource,
+        changed as unknown as UnstructuredObject,
+        object as unknown as UnstructuredObject,
+      );
       const value = encodeObject(changed as unknown as UnstructuredObject);
       const result = await this.#store.update(key, current.modRevision, value);
       if (result.succeeded) return changed;
@@ -134,7 +138,7 @@ export class ParsedCaches implements StoredObjects {
   }
 
   /** Records the API server as the field manager of the status fields that admission changed. */
-  async #own(resource: Resource, object: UnstructuredObject, old: UnstructuredObject): Promise<void> {
+  async #trackStatusFields(resource: Resource, object: UnstructuredObject, old: UnstructuredObject): Promise<void> {
     const write = { fieldManager: ownFieldManager('status'), nowMs: this.#clock.now() };
     await trackFields(object, { old, versions: builtInVersions(resource), resetFields: ['spec'] }, write);
   }

@@ -41,25 +41,25 @@ export async function evictPod(
   refuseUnsafeDelete(options, 'pod eviction');
   const { namespace } = context;
   const pod = pods.cache.parsed(pods.get(namespace, name)) as Pod;
-  if (isBeyondBudgets(pod)) {
+  if (canIgnoreBudgets(pod)) {
     await deleteObject(pods, name, options, context);
     return;
   }
   const budget = budgetOf(pod, budgets);
   let deletion = options;
   if (budget !== undefined) {
-    if (isDisruptedAlready(pod, budget)) {
+    if (isEvictableUnhealthy(pod, budget)) {
       // Evicting an unready pod uses no budget. The preconditions ensure that the pod has not changed since this check.
       const { uid, resourceVersion } = pod.metadata;
       deletion = { ...options, preconditions: { uid, resourceVersion, ...options.preconditions } as object };
-    } else await takeFromBudget(budgets, budget.metadata.name, name, context);
+    } else await decrementBudget(budgets, budget.metadata.name, name, context);
   }
   const marked = await markDisrupted(pods, name, deletion, context);
   await deleteObject(pods, name, marked, context);
 }
 
 /** Whether the pod can be evicted regardless of budgets, because it is pending, finished or already terminating. */
-function isBeyondBudgets({ metadata, status }: Pod): boolean {
+function canIgnoreBudgets({ metadata, status }: Pod): boolean {
   const phase = status?.phase ?? '';
   return phase === 'Succeeded' || phase === 'Failed' || phase === 'Pending' || metadata.deletionTimestamp !== undefined;
 }
@@ -82,7 +82,7 @@ function budgetOf(pod: Pod, budgets: GenericRegistry): Stored<PodDisruptionBudge
 }
 
 /** Whether the pod is unready and the budget's `unhealthyPodEvictionPolicy` allows evicting it without using a disruption. */
-function isDisruptedAlready({ status }: Pod, { spec, status: counts }: Stored<PodDisruptionBudget>): boolean {
+function isEvictableUnhealthy({ status }: Pod, { spec, status: counts }: Stored<PodDisruptionBudget>): boolean {
   if (isConditionTrue(status?.conditions, 'Ready')) return false;
   if (spec?.unhealthyPodEvictionPolicy === 'AlwaysAllow') return true;
   const { currentHealthy = 0, desiredHealthy = 0 } = counts ?? {};
@@ -90,7 +90,7 @@ function isDisruptedAlready({ status }: Pod, { spec, status: counts }: Stored<Po
 }
 
 /** Atomically decrements `disruptionsAllowed`, so that concurrent evictions cannot both use the last disruption. */
-async function takeFromBudget(
+async function decrementBudget(
   budgets: GenericRegistry,
   budgetName: string,
   podName: string,

@@ -21,7 +21,7 @@ const ofStatus: ReadonlySet<string> = new Set(['metadata', 'status']);
 export function keepAllButStatus(object: UnstructuredObject, old: UnstructuredObject, strategy: Strategy): void {
   keepFields(object, old, ...Object.keys({ ...object, ...old }).filter((field) => !ofStatus.has(field)));
   for (const path of strategy.resetFields?.['status'] ?? [])
-    if (path === 'metadata') object.metadata = withEntriesOf(object.metadata, old.metadata);
+    if (path === 'metadata') object.metadata = withManagedFieldsOf(object.metadata, old.metadata);
     else if (path.startsWith('metadata.')) keepMeta(object.metadata, old.metadata, path.slice('metadata.'.length));
 }
 
@@ -29,12 +29,15 @@ export function keepAllButStatus(object: UnstructuredObject, old: UnstructuredOb
  * Like `keepAllButStatus`, but also restores all metadata except managedFields. For kinds whose status writer still becomes the
  * field manager of the metadata that it sends.
  */
-export function keepAllButStatusItself(object: UnstructuredObject, old: UnstructuredObject): void {
+export function keepAllButStatusAndManagedFields(object: UnstructuredObject, old: UnstructuredObject): void {
   keepAllButStatus(object, old, { resetFields: { status: ['metadata'] } });
 }
 
 /** The old metadata with the new managedFields, which already record this write. */
-function withEntriesOf({ managedFields }: ObjectMeta, { managedFields: _old, ...metadata }: ObjectMeta): ObjectMeta {
+function withManagedFieldsOf(
+  { managedFields }: ObjectMeta,
+  { managedFields: _old, ...metadata }: ObjectMeta,
+): ObjectMeta {
   return managedFields === undefined ? metadata : { ...metadata, managedFields };
 }
 

@@ -1,6 +1,6 @@
 /** Updates managedFields for writes other than server-side apply. */
 import { formatTime, isStatusError, trackUpdate, type UnstructuredObject } from '@naru/api';
-import { withVersions, type KindVersions } from './kind-versions.ts';
+import { runWithConversion, type KindVersions } from './kind-versions.ts';
 import type { RequestContext } from '../request/request-context.ts';
 
 interface TrackedWrite {
@@ -27,7 +27,7 @@ export async function trackFields(
     const modelOf: KindVersions['modelOf'] = (version) => versions.modelOf(version);
     const owner = { manager, subresource, apiVersion, modelOf, resetFields, now: formatTime(nowMs) };
     try {
-      await withVersions(trackUpdate(object, old, owner), versions);
+      await runWithConversion(trackUpdate(object, old, owner), versions);
     } catch (error) {
       if (!isStatusError(error)) throw error;
       // Only field tracking needs the conversion that failed, so drop managedFields rather than fail the update.

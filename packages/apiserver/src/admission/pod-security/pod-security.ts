@@ -105,16 +105,16 @@ function checkPod(attributes: AdmissionAttributes, policyOf: PolicyOf): void {
   const problem = violations(enforce, pod.spec, annotations);
   if (problem !== undefined)
     throw refuse(attributes, `violates PodSecurity "${enforce.level}:${enforce.version}": ${problem}`);
-  tell(attributes, policyOf, pod.spec, annotations);
+  warnAndAudit(attributes, policyOf, pod.spec, annotations);
 }
 
 function checkTemplate(attributes: AdmissionAttributes, policyOf: PolicyOf): void {
   const template = podTemplateOf(attributes.resource, attributes.object);
-  if (template?.spec !== undefined) tell(attributes, policyOf, template.spec, template.metadata?.annotations);
+  if (template?.spec !== undefined) warnAndAudit(attributes, policyOf, template.spec, template.metadata?.annotations);
 }
 
 /** Reports violations of the `warn` policy as warnings, and of the `audit` policy as audit annotations. */
-function tell(
+function warnAndAudit(
   attributes: AdmissionAttributes,
   policyOf: PolicyOf,
   spec: PodSpec,
@@ -160,10 +160,10 @@ function checkNamespace(attributes: AdmissionAttributes, store: StoredObjects, c
   const now = policiesOf(labels, config)('enforce');
   const before = policiesOf(oldObject.metadata.labels, config)('enforce');
   const isStricter = levels.indexOf(now.level) > levels.indexOf(before.level);
-  if (isStricter || now.version !== before.version) warnOfPods(attributes, store, now, config);
+  if (isStricter || now.version !== before.version) warnAboutExistingPods(attributes, store, now, config);
 }
 
-function warnOfPods(
+function warnAboutExistingPods(
   attributes: AdmissionAttributes,
   store: StoredObjects,
   policy: Policy,

@@ -73,19 +73,19 @@ function inherited<T>(
   spec: PodSpec,
   read: (context: SecurityContext | NonNullable<PodSpec['securityContext']>) => T | undefined,
   isGood: (value: T) => boolean,
-): { readonly podValue: T | undefined; readonly bad: string[]; readonly silent: string[] } {
+): { readonly podValue: T | undefined; readonly bad: string[]; readonly unset: string[] } {
   const podValue = spec.securityContext === undefined ? undefined : read(spec.securityContext);
   const bad = namesOf(spec, (context) => {
     const value = read(context);
     return value !== undefined && !isGood(value);
   });
-  const silent = namesOf(spec, (context) => read(context) === undefined);
-  return { podValue, bad, silent };
+  const unset = namesOf(spec, (context) => read(context) === undefined);
+  return { podValue, bad, unset };
 }
 
 function runAsNonRoot(spec: PodSpec, _: object, minor: number): Violation | undefined {
   if (isInUserNamespace(spec, minor)) return undefined;
-  const { podValue, bad, silent } = inherited(
+  const { podValue, bad, unset } = inherited(
     spec,
     (context) => context.runAsNonRoot,
     (value) => value,
@@ -95,8 +95,8 @@ function runAsNonRoot(spec: PodSpec, _: object, minor: number): Violation | unde
     const setters = [...(podValue === false ? ['pod'] : []), ...(bad.length > 0 ? [named('container', bad)] : [])];
     return { reason, detail: `${setters.join(' and ')} must not set securityContext.runAsNonRoot=false` };
   }
-  if (podValue === true || silent.length === 0) return undefined;
-  return { reason, detail: `pod or ${named('container', silent)} must set securityContext.runAsNonRoot=true` };
+  if (podValue === true || unset.length === 0) return undefined;
+  return { reason, detail: `pod or ${named('container', unset)} must set securityContext.runAsNonRoot=true` };
 }
 
 function runAsUser(spec: PodSpec, _: object, minor: number): Violation | undefined {
@@ -111,7 +111,7 @@ function runAsUser(spec: PodSpec, _: object, minor: number): Violation | undefin
 function seccompProfile(spec: PodSpec, _: object, minor: number): Violation | undefined {
   if (isWindows(spec, minor)) return undefined;
   const isGood = (type: string): boolean => type === 'RuntimeDefault' || type === 'Localhost';
-  const { podValue, bad, silent } = inherited(spec, (context) => context.seccompProfile?.type, isGood);
+  const { podValue, bad, unset } = inherited(spec, (context) => context.seccompProfile?.type, isGood);
   const reason = 'seccompProfile';
   const isPodBad = podValue !== undefined && !isGood(podValue);
   if (bad.length > 0 || isPodBad) {
@@ -121,10 +121,10 @@ function seccompProfile(spec: PodSpec, _: object, minor: number): Violation | un
       detail: `${setters.join(' and ')} must not set securityContext.seccompProfile.type to "Unconfined"`,
     };
   }
-  if (podValue !== undefined || silent.length === 0) return undefined;
+  if (podValue !== undefined || unset.length === 0) return undefined;
   return {
     reason,
-    detail: `pod or ${named('container', silent)} must set securityContext.seccompProfile.type to "RuntimeDefault" or "Localhost"`,
+    detail: `pod or ${named('container', unset)} must set securityContext.seccompProfile.type to "RuntimeDefault" or "Localhost"`,
   };
 }
 

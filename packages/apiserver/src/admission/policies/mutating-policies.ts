@@ -12,9 +12,9 @@ import { CelBudgetError, CelError, fromCel, toCel, withoutMessages } from '@naru
 import type { StoredObjects } from '../../cache/stored-objects.ts';
 import type { AdmissionAttributes } from '../../registry/admission.ts';
 import { refuse } from '../refusal.ts';
-import { imageOf, type DynamicMutation } from '../reinvocation.ts';
-import { acceptObject } from '../webhooks/accept-object.ts';
-import { acceptVersioned } from '../webhooks/versioned-attributes.ts';
+import { snapshotOf, type DynamicMutation } from '../reinvocation.ts';
+import { applyMutatedObject } from '../webhooks/mutated-object.ts';
+import { applyVersionedMutation } from '../webhooks/versioned-attributes.ts';
 import { isExempt } from '../webhooks/match-resources.ts';
 import { applications, evaluate, type Application, type PolicyOptions } from './policy-evaluation.ts';
 import { PolicySource, type CompiledPolicy, type PolicySpec } from './policy-source.ts';
@@ -47,8 +47,8 @@ export function mutatingPolicies({ authorizer }: PolicyOptions): DynamicMutation
       for (const round of rounds) changed = (await round.run(() => true)) || changed;
       return {
         changed,
-        async again() {
-          for (const round of rounds) await round.runAgain();
+        async reinvoke() {
+          for (const round of rounds) await round.reinvoke();
         },
       };
     },
@@ -61,7 +61,7 @@ class PolicyRound {
   readonly #attributes: AdmissionAttributes;
   readonly #options: PolicyOptions & { readonly store: StoredObjects };
   /** Snapshot of the object after each application of the policy, by application key. */
-  readonly #left = new Map<string, string>();
+  readonly #snapshots = new Map<string, string>();
 
   constructor(
     policy: CompiledPolicy<MutatingPolicySpec>,
@@ -92,10 +92,10 @@ class PolicyRound {
     return changed;
   }
 
-  async runAgain(): Promise<void> {
-    if (this.#left.size === 0 || this.#policy.spec.reinvocationPolicy !== 'IfNeeded') return;
+  async reinvoke(): Promise<void> {
+    if (this.#snapshots.size === 0 || this.#policy.spec.reinvocationPolicy !== 'IfNeeded') return;
     const isChanged = (key: string): boolean =>
-      this.#left.has(key) && this.#left.get(key) !== imageOf(this.#attributes);
+      this.#snapshots.has(key) && this.#snapshots.get(key) !== snapshotOf(this.#attributes);
     await this.run(isChanged);
   }
 
@@ -109,16 +109,16 @@ class PolicyRound {
   }
 
   async #apply({ key, versioned, variables, budget }: Application): Promise<boolean> {
-    const before = imageOf(this.#attributes);
+    const before = snapshotOf(this.#attributes);
     for (const mutation of this.#policy.spec.mutations ?? []) {
       const expression = mutation.applyConfiguration?.expression ?? mutation.jsonPatch?.expression ?? '';
       // Each mutation sees the result of the previous ones.
       const current = { ...variables, object: currentObject(versioned) };
       mutate(versioned, mutation, fromCel(this.#evaluate(expression, { variables: current, budget })));
     }
-    await acceptVersioned(this.#attributes, versioned);
-    const after = imageOf(this.#attributes);
-    this.#left.set(key, after);
+    await applyVersionedMutation(this.#attributes, versioned);
+    const after = snapshotOf(this.#attributes);
+    this.#snapshots.set(key, after);
     return before !== after;
   }
 }
@@ -143,14 +143,14 @@ function mutate(attributes: AdmissionAttributes, { patchType }: Mutation, patch:
   if (object === undefined) return;
   const document = cloneJson(object) as unknown as JsonObject;
   if (patchType === 'JSONPatch') {
-    acceptObject(attributes, applyJsonPatch(document, patch));
+    applyMutatedObject(attributes, applyJsonPatch(document, patch));
     return;
   }
   if (typeof patch !== 'object' || patch === null || Array.isArray(patch))
     throw new CelError('applyConfiguration must evaluate to an object');
   const { kind: _kind, apiVersion: _apiVersion, ...fields } = patch as JsonObject;
   try {
-    acceptObject(attributes, mergeConfiguration(object, cloneJson(fields), resource));
+    applyMutatedObject(attributes, mergeConfiguration(object, cloneJson(fields), resource));
   } catch (error) {
     throw isStatusError(error)
       ? error

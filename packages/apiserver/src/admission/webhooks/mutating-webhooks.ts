@@ -1,10 +1,10 @@
 import { applyJsonPatch, equalJson, mutatingWebhookConfigurations, newInternalError, type JsonObject } from '@naru/api';
 import type { StoredObjects } from '../../cache/stored-objects.ts';
 import type { AdmissionAttributes } from '../../registry/admission.ts';
-import { imageOf, type DynamicMutation } from '../reinvocation.ts';
-import { acceptObject } from './accept-object.ts';
+import { snapshotOf, type DynamicMutation } from '../reinvocation.ts';
+import { applyMutatedObject } from './mutated-object.ts';
 import { isExempt } from './match-resources.ts';
-import { acceptVersioned } from './versioned-attributes.ts';
+import { applyVersionedMutation } from './versioned-attributes.ts';
 import { callWebhook, webhookAttributes, type CompiledWebhook, type WebhookCallOptions } from './webhook-call.ts';
 import { WebhookSource } from './webhook-source.ts';
 
@@ -21,14 +21,14 @@ export function mutatingWebhooks(options: WebhookCallOptions): DynamicMutation {
       const webhooks = source.list(store);
       const seen = new Map<CompiledWebhook, string>();
       let changed = false;
-      for (const webhook of webhooks) changed = (await ask(webhook, attributes, store, seen)) || changed;
+      for (const webhook of webhooks) changed = (await invoke(webhook, attributes, store, seen)) || changed;
       return {
         changed,
-        async again() {
+        async reinvoke() {
           for (const webhook of webhooks) {
             const before = seen.get(webhook);
-            const isAskedAgain = before !== undefined && webhook.webhook.reinvocationPolicy === 'IfNeeded';
-            if (isAskedAgain && before !== imageOf(attributes)) await ask(webhook, attributes, store, seen);
+            const isReinvocable = before !== undefined && webhook.webhook.reinvocationPolicy === 'IfNeeded';
+            if (isReinvocable && before !== snapshotOf(attributes)) await invoke(webhook, attributes, store, seen);
           }
         },
       };
@@ -36,7 +36,7 @@ export function mutatingWebhooks(options: WebhookCallOptions): DynamicMutation {
   };
 
   /** Calls the webhook if it matches the request. Returns whether it changed the object. */
-  async function ask(
+  async function invoke(
     webhook: CompiledWebhook,
     attributes: AdmissionAttributes,
     store: StoredObjects,
@@ -46,8 +46,8 @@ export function mutatingWebhooks(options: WebhookCallOptions): DynamicMutation {
     if (versioned === undefined) return false;
     const response = await callWebhook(webhook, versioned, { ...options, store });
     const changed = patchObject(webhook.webhook.name, versioned, response);
-    if (changed) await acceptVersioned(attributes, versioned);
-    seen.set(webhook, imageOf(attributes));
+    if (changed) await applyVersionedMutation(attributes, versioned);
+    seen.set(webhook, snapshotOf(attributes));
     return changed;
   }
 }
@@ -70,6 +70,6 @@ function patchObject(
     throw newInternalError(why, { cause: error });
   }
   if (equalJson(patched, object)) return false;
-  acceptObject(attributes, patched);
+  applyMutatedObject(attributes, patched);
   return true;
 }

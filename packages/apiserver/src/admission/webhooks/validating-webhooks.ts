@@ -14,13 +14,13 @@ export function validatingWebhooks(options: WebhookCallOptions): AdmissionPlugin
       const webhooks = source.list(store);
       if (webhooks.length === 0) return;
       // Evaluate the match criteria of all webhooks before calling any.
-      const asked: { webhook: CompiledWebhook; versioned: AdmissionAttributes }[] = [];
+      const matching: { webhook: CompiledWebhook; versioned: AdmissionAttributes }[] = [];
       for (const webhook of webhooks) {
         const versioned = await webhookAttributes(webhook, attributes, { ...options, store });
-        if (versioned !== undefined) asked.push({ webhook, versioned });
+        if (versioned !== undefined) matching.push({ webhook, versioned });
       }
       const results = await Promise.allSettled(
-        asked.map(async ({ webhook, versioned }) => callWebhook(webhook, versioned, { ...options, store })),
+        matching.map(async ({ webhook, versioned }) => callWebhook(webhook, versioned, { ...options, store })),
       );
       for (const result of results) if (result.status === 'rejected') throw result.reason;
     },

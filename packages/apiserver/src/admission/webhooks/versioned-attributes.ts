@@ -1,7 +1,7 @@
 /** Converts requests for webhooks and policies that match another version of the resource (`matchPolicy: Equivalent`). */
 import type { Resource, UnstructuredObject } from '@naru/api';
 import type { AdmissionAttributes } from '../../registry/admission.ts';
-import { acceptObject } from './accept-object.ts';
+import { applyMutatedObject } from './mutated-object.ts';
 
 /** Converts the request's objects to the version of `resource`, which is the requested resource or an equivalent one. */
 export async function inVersion(attributes: AdmissionAttributes, resource: Resource): Promise<AdmissionAttributes> {
@@ -19,8 +19,11 @@ export async function inVersion(attributes: AdmissionAttributes, resource: Resou
 }
 
 /** Converts the mutated object in `versioned` back to the request's version, and replaces the request's object with it. */
-export async function acceptVersioned(attributes: AdmissionAttributes, versioned: AdmissionAttributes): Promise<void> {
+export async function applyVersionedMutation(
+  attributes: AdmissionAttributes,
+  versioned: AdmissionAttributes,
+): Promise<void> {
   const { equivalents, resource } = attributes;
   if (versioned === attributes || versioned.object === undefined || equivalents === undefined) return;
-  acceptObject(attributes, await equivalents.convert(versioned.object, resource));
+  applyMutatedObject(attributes, await equivalents.convert(versioned.object, resource));
 }

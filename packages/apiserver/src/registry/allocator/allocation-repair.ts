@@ -53,7 +53,7 @@ export class AllocationRepair {
   async repair(): Promise<void> {
     const { addresses, ports, store, logger } = this.#options;
     // List allocations before Services, so that an allocation newer than the Service list is not mistaken for a leak.
-    const held = [...(await addresses.list()), ...(await ports.list())];
+    const allocations = [...(await addresses.list()), ...(await ports.list())];
     const used = new Set<string>();
     const unreadable = new Set<string>();
     for await (const { items } of scanRange(store, servicePrefix))
@@ -69,7 +69,7 @@ export class AllocationRepair {
         await this.#claim(service, used);
       }
     const suspects = new Map<string, number>();
-    for (const { key, number, modRevision, owner } of held) {
+    for (const { key, number, modRevision, owner } of allocations) {
       if (owner === undefined || used.has(`${owner.namespace}/${owner.name}/${number}`)) continue;
       if (unreadable.has(objectKey(servicePrefix, owner.namespace, owner.name))) continue;
       if (this.#suspects.get(key) !== modRevision) suspects.set(key, modRevision);

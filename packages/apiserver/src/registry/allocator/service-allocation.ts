@@ -39,7 +39,7 @@ export function createServiceAllocation(options: ServiceAllocationOptions): Serv
   const { store, random, uuid, clock, logger } = options;
   const ipRange = parseIpRange(options.clusterIpRange, 'service-cluster-ip-range');
   const portRange = parsePortRange(options.nodePortRange);
-  const ipRanges = (): readonly IpRange[] => [ipRange, ...furtherRanges(options.serviceCidrs?.() ?? [], ipRange)];
+  const ipRanges = (): readonly IpRange[] => [ipRange, ...additionalRanges(options.serviceCidrs?.() ?? [], ipRange)];
   const addresses = newIpAllocator({ store, ranges: ipRanges, random, uuid, clock });
   const preferred = parsePreferredPortRange(options.preferredNodePortRange, portRange);
   const ports = newPortAllocator({ store, range: portRange, preferred, random });
@@ -52,7 +52,7 @@ export function createServiceAllocation(options: ServiceAllocationOptions): Serv
 }
 
 /** The ServiceCIDR ranges other than `first`. IPv6 ranges are skipped, because Services have only IPv4 addresses. */
-function furtherRanges(cidrs: readonly string[], first: IpRange): readonly IpRange[] {
+function additionalRanges(cidrs: readonly string[], first: IpRange): readonly IpRange[] {
   return cidrs
     .map(parseCidr)
     .filter((cidr) => cidr?.family === 4)

@@ -66,17 +66,17 @@ export class ServiceHooks implements StorageHooks {
     const spec = specOf(object);
     const allocation = new Allocation(this.#options, ownerOf(object), context);
     try {
-      await allocation.takeAddresses(spec, old);
-      await allocation.takePorts(spec, old);
+      await allocation.allocateAddresses(spec, old);
+      await allocation.allocatePorts(spec, old);
     } catch (error) {
-      await allocation.undo();
+      await allocation.rollback();
       throw error;
     }
     const goneAddresses = old === undefined ? [] : without(addressesOf(old), addressesOf(spec));
     const gonePorts = old === undefined ? [] : without(nodePortsOf(old), nodePortsOf(spec));
     return {
       commit: async () => allocation.release(goneAddresses, gonePorts),
-      rollback: async () => allocation.undo(),
+      rollback: async () => allocation.rollback(),
     };
   }
 }
@@ -103,7 +103,7 @@ class Allocation {
     this.#context = context;
   }
 
-  async takeAddresses(spec: ServiceSpec, old: ServiceSpec | undefined): Promise<void> {
+  async allocateAddresses(spec: ServiceSpec, old: ServiceSpec | undefined): Promise<void> {
     if (!needsClusterIp(spec) || isHeadless(spec)) return;
     const kept = old === undefined ? [] : addressesOf(old);
     const wanted = addressesOf(spec);
@@ -116,10 +116,10 @@ class Allocation {
       spec.clusterIPs = [address];
       return;
     }
-    for (const address of wanted) if (!kept.includes(address)) await this.#takeAddress(address, wanted);
+    for (const address of wanted) if (!kept.includes(address)) await this.#allocateAddress(address, wanted);
   }
 
-  async #takeAddress(address: string, wanted: readonly string[]): Promise<void> {
+  async #allocateAddress(address: string, wanted: readonly string[]): Promise<void> {
     const { ipRanges, addresses } = this.#options;
     const refuse = (why: string): StatusError =>
       newInvalid(serviceKind, this.#owner.name, [
@@ -137,12 +137,12 @@ class Allocation {
     this.#addresses.push(address);
   }
 
-  async takePorts(spec: ServiceSpec, old: ServiceSpec | undefined): Promise<void> {
-    const held = new Set(old === undefined ? [] : nodePortsOf(old));
+  async allocatePorts(spec: ServiceSpec, old: ServiceSpec | undefined): Promise<void> {
+    const allocated = new Set(old === undefined ? [] : nodePortsOf(old));
     for (const [i, port] of (spec.ports ?? []).entries()) {
       const nodePort = port.nodePort ?? 0;
-      if (nodePort === 0 || held.has(nodePort)) continue;
-      await this.#takePort(nodePort, held, (why) =>
+      if (nodePort === 0 || allocated.has(nodePort)) continue;
+      await this.#allocatePort(nodePort, allocated, (why) =>
         newInvalid(serviceKind, this.#owner.name, [fieldInvalid(`spec.ports[${i}].nodePort`, nodePort, why)]),
       );
     }
@@ -150,44 +150,47 @@ class Allocation {
     const requested = spec.healthCheckNodePort ?? 0;
     // Allocate explicitly requested ports first, so that dynamic allocation cannot pick one of them.
     if (hasHealthCheck && requested !== 0 && requested !== old?.healthCheckNodePort)
-      await this.#takePort(requested, held, (why) =>
+      await this.#allocatePort(requested, allocated, (why) =>
         newInternalError(`failed to allocate requested HealthCheck NodePort ${requested}: ${why}`),
       );
-    if (needsNodePort(spec)) await this.#assignPorts(spec, held);
-    if (hasHealthCheck && requested === 0) spec.healthCheckNodePort = await this.#takeNextPort(held);
+    if (needsNodePort(spec)) await this.#assignPorts(spec, allocated);
+    if (hasHealthCheck && requested === 0) spec.healthCheckNodePort = await this.#allocateNextPort(allocated);
   }
 
-  async #takePort(port: number, held: Set<number>, refuse: (why: string) => StatusError): Promise<void> {
+  async #allocatePort(port: number, allocated: Set<number>, refuse: (why: string) => StatusError): Promise<void> {
     const { ports, portRange } = this.#options;
     if (!ports.contains(port))
       throw refuse(
         `provided port is not in the valid range. The range of valid ports is ${portRange.first}-${portRange.first + portRange.size - 1}`,
       );
     if (!(await ports.allocate(port, this.#owner, this.#context))) throw refuse('provided port is already allocated');
-    held.add(port);
+    allocated.add(port);
     this.#ports.push(port);
   }
 
-  async #takeNextPort(held: Set<number>): Promise<number> {
-    const port = await this.#options.ports.allocateNext(this.#owner, { dryRun: this.#context.dryRun, except: held });
+  async #allocateNextPort(allocated: Set<number>): Promise<number> {
+    const port = await this.#options.ports.allocateNext(this.#owner, {
+      dryRun: this.#context.dryRun,
+      except: allocated,
+    });
     if (port === undefined) throw newInternalError('failed to allocate a nodePort: range is full');
-    held.add(port);
+    allocated.add(port);
     this.#ports.push(port);
     return port;
   }
 
-  async #assignPorts(spec: ServiceSpec, held: Set<number>): Promise<void> {
+  async #assignPorts(spec: ServiceSpec, allocated: Set<number>): Promise<void> {
     for (const port of spec.ports ?? []) {
       if ((port.nodePort ?? 0) !== 0) continue;
       // A port number that TCP and UDP both serve gets one node port for both.
       const twin = (spec.ports ?? []).find(
         (each) => each.port === port.port && each.protocol !== port.protocol && (each.nodePort ?? 0) !== 0,
       )?.nodePort;
-      port.nodePort = twin ?? (await this.#takeNextPort(held));
+      port.nodePort = twin ?? (await this.#allocateNextPort(allocated));
     }
   }
 
-  async undo(): Promise<void> {
+  async rollback(): Promise<void> {
     await this.release(this.#addresses.splice(0), this.#ports.splice(0));
   }
 

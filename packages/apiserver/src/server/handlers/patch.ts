@@ -16,7 +16,7 @@ import {
   type UnstructuredObject,
 } from '@naru/api';
 import type { GenericRegistry } from '../../registry/generic-registry.ts';
-import { withVersions } from '../../registry/kind-versions.ts';
+import { runWithConversion } from '../../registry/kind-versions.ts';
 import type { RequestContext } from '../../request/request-context.ts';
 import { resetFieldsOf } from '../../registry/reset-fields.ts';
 import { requiredBody, type ApiRequest } from '../api-request.ts';
@@ -72,7 +72,7 @@ export function newApplication(
   const application = applicationOf(request, context, { config, kind, registry });
   const options = isCustom ? context : { ...context, fieldValidation: 'Ignore' as const };
   return async (old) => {
-    const applied = await withVersions(applyConfiguration(old, application), registry.versions);
+    const applied = await runWithConversion(applyConfiguration(old, application), registry.versions);
     return checkObject(applied, kind, options);
   };
 }
@@ -143,7 +143,7 @@ export function newScaleApplication(
   const name = request.info.name;
   const config = withScale({ apiVersion: apiVersionOf(resource), kind: resource.kind, metadata: { name } }, scale);
   const application = applicationOf(request, context, { config, kind: resource, registry });
-  return async (live) => await withVersions(applyConfiguration(live, application), registry.versions);
+  return async (live) => await runWithConversion(applyConfiguration(live, application), registry.versions);
 }
 
 /** @throws StatusError BadRequest, also for what strict field validation refuses. */

@@ -18,7 +18,7 @@ import {
 } from '@naru/api';
 import type { Clock } from '@naru/component';
 import type { FrameEncoder } from '../../cache/cache-event.ts';
-import { answersWithObject, deleteObject, validateDeleteOptions } from '../../registry/deletion.ts';
+import { respondsWithObject, deleteObject, validateDeleteOptions } from '../../registry/deletion.ts';
 import { checkUid, type GenericRegistry } from '../../registry/generic-registry.ts';
 import { builtInVersions } from '../../registry/kind-versions.ts';
 import type { RequestContext } from '../../request/request-context.ts';
@@ -315,7 +315,7 @@ export class ResourceHandler {
     const context = { ...base, dryRun: base.dryRun || (options.dryRun ?? []).length > 0 };
     const result = await deleteObject(registry, request.info.name, options, context);
     const code = result.effect !== 'removed' && options.orphanDependents === false ? 202 : 200;
-    if (answersWithObject(resource, result)) return { type: 'object', code, bytes: result.bytes, registry, view };
+    if (respondsWithObject(resource, result)) return { type: 'object', code, bytes: result.bytes, registry, view };
     return { type: 'value', code, value: deletedStatus(resource, result.object.metadata) };
   }
 

@@ -231,7 +231,7 @@ function validateDaemonSetStrategy(
 }
 
 /** Rejects changes to `spec.selector`. */
-function fixedSelector(object: UnstructuredObject, old: UnstructuredObject): FieldError[] {
+function validateSelectorUpdate(object: UnstructuredObject, old: UnstructuredObject): FieldError[] {
   const selectorOf = ({ spec }: UnstructuredObject): unknown => (spec as { selector?: unknown } | undefined)?.selector;
   return immutable('spec.selector', selectorOf(object), selectorOf(old));
 }
@@ -244,7 +244,7 @@ function workload(
   return {
     applyDefaults,
     validate,
-    validateUpdate: (object, old) => [...validate(object), ...fixedSelector(object, old)],
+    validateUpdate: (object, old) => [...validate(object), ...validateSelectorUpdate(object, old)],
     warnings: ({ spec }) =>
       podWarnings('spec.template', (spec as { template?: PodTemplateSpec } | undefined)?.template),
     ...extra,
@@ -276,7 +276,7 @@ const templateGeneration = 'deprecated.daemonset.template.generation';
 /**
  * Maintains a DaemonSet's template generation, which clients cannot update. It is an annotation, as apps/v1 has no such field.
  */
-function countTemplate(object: UnstructuredObject, old?: UnstructuredObject): void {
+function updateTemplateGeneration(object: UnstructuredObject, old?: UnstructuredObject): void {
   const { metadata } = object;
   let count = Math.max(1, Number((old ?? object).metadata.annotations?.[templateGeneration] ?? 0) || 0);
   const templateOf = ({ spec }: UnstructuredObject): unknown => (spec as { template?: unknown } | undefined)?.template;
@@ -288,11 +288,11 @@ export const daemonSetStrategy = workload(setDaemonSetDefaults, validateDaemonSe
   emptyStatus: { currentNumberScheduled: 0, numberMisscheduled: 0, desiredNumberScheduled: 0, numberReady: 0 },
   prepareForCreate(object) {
     delete object['status'];
-    countTemplate(object);
+    updateTemplateGeneration(object);
   },
-  validateUpdate: (object, old) => [...fixedSelector(object, old), ...validateDaemonSet(object)],
+  validateUpdate: (object, old) => [...validateSelectorUpdate(object, old), ...validateDaemonSet(object)],
   prepareForUpdate(object, old) {
     keepFields(object, old, 'status');
-    countTemplate(object, old);
+    updateTemplateGeneration(object, old);
   },
 });

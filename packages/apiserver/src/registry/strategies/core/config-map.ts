@@ -44,7 +44,11 @@ function validateConfigMap(object: UnstructuredObject): FieldError[] {
 const immutableSet = 'field is immutable when `immutable` is set';
 
 /** Rejects changes to `fields`, and to `immutable` itself, if the ConfigMap or Secret is immutable. */
-function validateKept(object: UnstructuredObject, old: UnstructuredObject, fields: readonly string[]): FieldError[] {
+function validateImmutableFields(
+  object: UnstructuredObject,
+  old: UnstructuredObject,
+  fields: readonly string[],
+): FieldError[] {
   if (old['immutable'] !== true) return [];
   const errors: FieldError[] = [];
   if (object['immutable'] !== true) errors.push(fieldForbidden('immutable', immutableSet));
@@ -55,7 +59,10 @@ function validateKept(object: UnstructuredObject, old: UnstructuredObject, field
 
 export const configMapStrategy: Strategy = {
   validate: validateConfigMap,
-  validateUpdate: (object, old) => [...validateConfigMap(object), ...validateKept(object, old, ['data', 'binaryData'])],
+  validateUpdate: (object, old) => [
+    ...validateConfigMap(object),
+    ...validateImmutableFields(object, old, ['data', 'binaryData']),
+  ],
 };
 
 /** Required data keys by Secret type. */
@@ -103,7 +110,7 @@ export const secretStrategy: Strategy = {
   validateUpdate: (object, old) => [
     ...immutable('type', object['type'], old['type']),
     ...validateSecret(object),
-    ...validateKept(object, old, ['data']),
+    ...validateImmutableFields(object, old, ['data']),
   ],
   selectableFields: { type: secretType },
 };

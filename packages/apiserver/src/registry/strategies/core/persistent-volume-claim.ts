@@ -130,7 +130,7 @@ export function validateClaimTemplate(path: string, { metadata = {}, spec }: Cla
 }
 
 /** Whether the update may set `storageClassName`: the claim had no class, or had the same class in the beta annotation. */
-function mayTakeClass(object: UnstructuredObject, old: UnstructuredObject): boolean {
+function maySetStorageClass(object: UnstructuredObject, old: UnstructuredObject): boolean {
   const [now, before] = [object, old].map(({ metadata }) => metadata.annotations?.[volumeAnnotations.betaStorageClass]);
   const { storageClassName } = claimOf(object);
   if (storageClassName === undefined || claimOf(old).storageClassName !== undefined) return false;
@@ -155,7 +155,7 @@ function validateClaimUpdate(object: UnstructuredObject, oldObject: Unstructured
   const { volumeMode, volumeAttributesClassName } = spec;
   // `volumeName` can be set once, when the claim is bound.
   if ((old.volumeName ?? '') === '') old.volumeName = spec.volumeName ?? '';
-  if (mayTakeClass(object, oldObject)) delete spec.storageClassName;
+  if (maySetStorageClass(object, oldObject)) delete spec.storageClassName;
   else {
     const [now, before] = [object, oldObject].map(
       ({ metadata }) => metadata.annotations?.[volumeAnnotations.betaStorageClass],

@@ -20,7 +20,7 @@ import { validateResourceRequirements } from './resource-requirements.ts';
 const specOf = (object: UnstructuredObject): PodSpec => (object as Pod).spec ?? { containers: [] };
 
 /** Resets the pod to `old`, except for its managedFields. Returns the spec that the client sent. */
-function keepTheRest(object: UnstructuredObject, old: UnstructuredObject): PodSpec {
+function resetToOld(object: UnstructuredObject, old: UnstructuredObject): PodSpec {
   const given = specOf(object);
   const pod = object as Pod;
   pod.spec = cloneJson(specOf(old));
@@ -37,7 +37,7 @@ function managedFieldsOf({ metadata: { managedFields } }: UnstructuredObject): P
 
 export const ephemeralContainersStrategy: SubresourceStrategy = {
   prepareForUpdate(object, old) {
-    const { ephemeralContainers } = keepTheRest(object, old);
+    const { ephemeralContainers } = resetToOld(object, old);
     const spec = specOf(object);
     if (ephemeralContainers === undefined) delete spec.ephemeralContainers;
     else spec.ephemeralContainers = ephemeralContainers;
@@ -65,7 +65,7 @@ const containerFields = ['containers', 'initContainers'] as const;
 
 export const resizeStrategy: SubresourceStrategy = {
   prepareForUpdate(object, old) {
-    const given = keepTheRest(object, old);
+    const given = resetToOld(object, old);
     const spec = specOf(object);
     if (given.resources !== undefined) spec.resources = given.resources;
     for (const field of containerFields) {
@@ -89,12 +89,12 @@ export const resizeStrategy: SubresourceStrategy = {
       errors.push(fieldInvalid('spec', podQosClass(spec), 'Pod QOS Class may not change as a result of resizing'));
     for (const field of containerFields)
       for (const [i, container] of (spec[field] ?? []).entries()) {
-        const isShort = field === 'initContainers' && !isSidecar(container);
+        const isNonSidecarInit = field === 'initContainers' && !isSidecar(container);
         const old = before[field]?.[i];
         const path = `spec.${field}[${i}].resources`;
         errors.push(
           ...validateResourceRequirements(path, container.resources),
-          ...validateResize(path, container, { old, isShort }),
+          ...validateResize(path, container, { old, isNonSidecarInit }),
         );
       }
     return errors;
@@ -120,7 +120,7 @@ type Resources = NonNullable<Container['resources']>;
 function validateResize(
   path: string,
   container: Container,
-  { old, isShort }: { readonly old: Container | undefined; readonly isShort: boolean },
+  { old, isNonSidecarInit }: { readonly old: Container | undefined; readonly isNonSidecarInit: boolean },
 ): FieldError[] {
   const errors: FieldError[] = [];
   for (const part of ['limits', 'requests'] as const) {
@@ -130,7 +130,7 @@ function validateResize(
     for (const name of new Set([...Object.keys(now), ...Object.keys(before)])) {
       if (now[name] === before[name]) continue;
       const at = `${path}.${part}`;
-      if (isShort) errors.push(fieldForbidden(at, 'resources for non-sidecar init containers are immutable'));
+      if (isNonSidecarInit) errors.push(fieldForbidden(at, 'resources for non-sidecar init containers are immutable'));
       else if (!resizable.has(name)) errors.push(fieldForbidden('spec', 'only cpu and memory resources are mutable'));
       else if (now[name] === undefined) isRemoved = true;
     }

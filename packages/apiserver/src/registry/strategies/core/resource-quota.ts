@@ -72,7 +72,7 @@ function validateHard(path: string, name: string, amount: string): FieldError[] 
 }
 
 /** The standard resources in `hard` that the scope does not support. */
-function misfits(scope: string, hard: Readonly<Record<string, string>>): string[] {
+function unsupportedResources(scope: string, hard: Readonly<Record<string, string>>): string[] {
   const fitting = resourcesOfScope.get(scope);
   if (fitting === undefined) return [];
   return Object.keys(hard).filter((name) => isStandardQuotaResource(name) && !fitting.includes(name));
@@ -89,7 +89,9 @@ function validateScopes({ hard = {}, scopes = [] }: QuotaSpec): FieldError[] {
   return [
     ...scopes.flatMap((scope) => [
       ...(resourcesOfScope.has(scope) ? [] : [fieldInvalid(path, scopes, 'unsupported scope')]),
-      ...misfits(scope, hard).map(() => fieldInvalid(path, scopes, 'unsupported scope applied to resource')),
+      ...unsupportedResources(scope, hard).map(() =>
+        fieldInvalid(path, scopes, 'unsupported scope applied to resource'),
+      ),
     ]),
     ...conflicts(path, scopes, scopes),
   ];
@@ -104,7 +106,7 @@ function validateScopeSelector({ hard = {}, scopeSelector }: QuotaSpec): FieldEr
       const { scopeName = '' } = requirement;
       return [
         ...(resourcesOfScope.has(scopeName) ? [] : [fieldInvalid(`${path}.scopeName`, scopeName, 'unsupported scope')]),
-        ...misfits(scopeName, hard).map(() =>
+        ...unsupportedResources(scopeName, hard).map(() =>
           fieldInvalid(path, scopeSelector, 'unsupported scope applied to resource'),
         ),
         ...validateOperator(path, requirement),

@@ -192,7 +192,7 @@ function validateTrafficPolicies(spec: ServiceSpec): FieldError[] {
 }
 
 /** Whether the Service is headless and has no selector. Its endpoints are user-managed, so it may use any IP family. */
-function isForeign(spec: ServiceSpec): boolean {
+function isHeadlessWithoutSelector(spec: ServiceSpec): boolean {
   return isHeadless(spec) && Object.keys(spec.selector ?? {}).length === 0;
 }
 
@@ -206,7 +206,7 @@ function validateFamilies(spec: ServiceSpec): FieldError[] {
         "must be 'RequireDualStack' or 'PreferDualStack' when multiple IP families are specified",
       ),
     );
-  if (isForeign(spec)) return errors;
+  if (isHeadlessWithoutSelector(spec)) return errors;
   if (spec.ipFamilyPolicy === 'RequireDualStack' && spec.type !== 'ExternalName')
     errors.push(
       fieldInvalid(
@@ -281,7 +281,7 @@ function fillFields(spec: ServiceSpec): void {
   const address = spec.clusterIP ?? '';
   if (address !== '' && (spec.clusterIPs ?? []).length === 0) spec.clusterIPs = [address];
   if (spec.type === 'ExternalName') return;
-  if (isForeign(spec)) {
+  if (isHeadlessWithoutSelector(spec)) {
     spec.ipFamilyPolicy ??= 'RequireDualStack';
     const [first = 'IPv4', ...others] = spec.ipFamilies ?? [];
     const isSingle = spec.ipFamilyPolicy === 'SingleStack' || others.length > 0;

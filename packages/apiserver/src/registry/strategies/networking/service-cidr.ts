@@ -7,7 +7,7 @@ import {
   type FieldError,
   type UnstructuredObject,
 } from '@naru/api';
-import { keepAllButStatusItself } from '../../reset-fields.ts';
+import { keepAllButStatusAndManagedFields } from '../../reset-fields.ts';
 import type { Strategy } from '../../strategy.ts';
 import { cidr } from '../ip-rules.ts';
 import { immutable } from '../field-rules.ts';
@@ -41,7 +41,7 @@ function validateServiceCidr(object: UnstructuredObject): FieldError[] {
 
 export const serviceCidrStrategy: Strategy = {
   emptyStatus: {},
-  prepareForStatusUpdate: keepAllButStatusItself,
+  prepareForStatusUpdate: keepAllButStatusAndManagedFields,
   validate: validateServiceCidr,
   validateUpdate(object, old) {
     const cidrsOf = ({ spec }: UnstructuredObject): readonly string[] =>

@@ -9,7 +9,7 @@ import {
   type UnstructuredObject,
 } from '@naru/api';
 import { celEnvironment, CelError, compileCel } from '@naru/cel';
-import { keepAllButStatusItself } from '../../reset-fields.ts';
+import { keepAllButStatusAndManagedFields } from '../../reset-fields.ts';
 import type { Strategy } from '../../strategy.ts';
 import { dnsLabel, dnsSubdomain, immutable, required } from '../field-rules.ts';
 import { specOf } from '../spec-of.ts';
@@ -146,7 +146,7 @@ export const deviceClassStrategy: Strategy = {
 
 export const resourceClaimStrategy: Strategy = {
   emptyStatus: {},
-  prepareForStatusUpdate: keepAllButStatusItself,
+  prepareForStatusUpdate: keepAllButStatusAndManagedFields,
   applyDefaults: (object) => setClaimDefaults((object['spec'] ??= {})),
   validate: (object) => validateClaimSpec(specOf<ClaimSpec>(object), 'spec'),
   validateUpdate: (object, old) => [

@@ -4,7 +4,7 @@ import { checkObject } from '../../registry/object-decoder.ts';
 import type { AdmissionAttributes } from '../../registry/admission.ts';
 
 /** Replaces the request's object with a mutation's result, decoded and defaulted like a request body. @throws StatusError. */
-export function acceptObject({ object, resource, subresource }: AdmissionAttributes, value: JsonObject): void {
+export function applyMutatedObject({ object, resource, subresource }: AdmissionAttributes, value: JsonObject): void {
   if (object === undefined) return;
   const isMain = subresource === '' || subresource === 'status';
   if (isMain) {
