@@ -72,20 +72,20 @@ function openCsi(
   options: CleanUpOptions & { readonly isolates: boolean },
 ): StoppingVolumes & { readonly inUse: () => readonly string[] } {
   const { rootDir, client, clock, random, logger } = options;
-  const podsFolder = join(rootDir, 'pods');
-  const podUids = entriesOf(podsFolder).filter((uid) => hasCsiVolumes(join(podsFolder, uid)));
+  const podsDir = join(rootDir, 'pods');
+  const podUids = entriesOf(podsDir).filter((uid) => hasCsiVolumes(join(podsDir, uid)));
   if (client === undefined || podUids.length === 0)
     return { podUids, suspend: async () => await Promise.reject(new Error('no --kubeconfig')), inUse: () => [] };
   // The drivers' records in the API stay as they are.
   const drivers = new CsiDrivers({ install: async () => {}, uninstall: async () => {} });
   const { signal } = new AbortController();
-  const folder = join(rootDir, 'plugins_registry');
-  const registered = new PluginWatcher({ folder, handlers: { CSIPlugin: drivers }, clock, logger, signal }).scanOnce();
+  const dir = join(rootDir, 'plugins_registry');
+  const registered = new PluginWatcher({ dir, handlers: { CSIPlugin: drivers }, clock, logger, signal }).scanOnce();
   // It only unmounts, so it has no pods to wake and no events to record.
   const volumes = new VolumeManager({
     ...options,
     client,
-    podsFolder,
+    podsDir,
     drivers,
     signal,
     objects: new ObjectCache({ client, clock, random, logger, onChange: () => undefined }),

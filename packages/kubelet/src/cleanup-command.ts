@@ -1,6 +1,6 @@
 import { RestClient } from '@naru/client';
 import type { Environment } from '@naru/component';
-import { followAccess, type KubeconfigAccess } from './certificate/kubeconfig-access.ts';
+import { followCredentials, type KubeconfigAccess } from './certificate/kubeconfig-access.ts';
 import { cleanUp } from './clean-up.ts';
 import type { NodeOptions } from './server.ts';
 
@@ -25,7 +25,7 @@ export async function cleanupCommand(
   const { graceMs } = options;
   const api =
     options.api &&
-    (await followAccess(options.api, options.certDir, environment).catch((error: unknown) =>
+    (await followCredentials(options.api, options.certDir, environment).catch((error: unknown) =>
       logger.warn({ err: error }, 'failed to read the kubeconfig, stopping pods without the API server'),
     ));
   const send = async (message: object): Promise<unknown> =>

@@ -158,7 +158,7 @@ export class Kubelet implements AsyncDisposable {
     this.#clock = clock;
     this.#random = random;
     const environment = { clock, random, logger, signal };
-    for (const folder of [rootDir, join(rootDir, 'pods')]) mkdirSync(folder, { recursive: true, mode: 0o750 });
+    for (const dir of [rootDir, join(rootDir, 'pods')]) mkdirSync(dir, { recursive: true, mode: 0o750 });
     this.#informers = new SharedInformerFactory({ client, clock, random, logger });
     this.#podInformer = this.#informers.informer(pods, { fieldSelector: `spec.nodeName=${nodeName}` });
     this.#nodeInformer = this.#informers.informer(nodes, { fieldSelector: `metadata.name=${nodeName}` });
@@ -183,7 +183,7 @@ export class Kubelet implements AsyncDisposable {
         networkNotReady: () => this.#opened.notReadyReason(),
         statuses: this.#statuses,
         hostIP: nodeIP,
-        podLogsFolder: join(rootDir, POD_LOGS_DIRECTORY),
+        podLogsDir: join(rootDir, POD_LOGS_DIRECTORY),
         admit: (pod) => this.#admit(pod),
         admitResize: (pod) => this.#admitResize(pod),
       },
@@ -195,7 +195,7 @@ export class Kubelet implements AsyncDisposable {
       source: this.#parts.usage,
       pods: () => this.#workers.active,
       memoryBytes: () => parseQuantity(this.#nodeAgent?.node?.status?.capacity?.['memory'] ?? 0).toNumber(),
-      claimPlaces: (pod) => this.#parts.volumes.claimPlaces(pod),
+      claimMounts: (pod) => this.#parts.volumes.claimMounts(pod),
       clock,
     });
     this.#evictions = this.#newEvictionManager(options.eviction);
@@ -218,7 +218,7 @@ export class Kubelet implements AsyncDisposable {
       added: (node) => this.#onNode(node),
       updated: (node) => this.#onNode(node),
     });
-    for (const run of [this.#nodeAgent.start(), this.#followPods(), this.#lookAfterImages()])
+    for (const run of [this.#nodeAgent.start(), this.#followPods(), this.#manageImages()])
       run.catch((error: unknown) => {
         if (!signal.aborted) logger.error({ err: error }, 'kubelet failed');
       });
@@ -258,16 +258,16 @@ export class Kubelet implements AsyncDisposable {
     staticPods.follow(this.#podInformer);
   }
 
-  async #lookAfterImages(): Promise<void> {
+  async #manageImages(): Promise<void> {
     const { imageGC: policy, podInfraContainerImage: sandboxImage = '', logger } = this.#options;
     const { imageStore: store, runtime } = this.#opened;
     if (store === undefined) return;
     await this.#opened.available;
-    const look = async (): Promise<void> => {
+    const refresh = async (): Promise<void> => {
       this.#images = await store.listImages().catch(() => this.#images);
-      this.#clock.after(IMAGES_MS, () => void look());
+      this.#clock.after(IMAGES_MS, () => void refresh());
     };
-    void look();
+    void refresh();
     if (policy === undefined) return;
     const { signal } = this.#stop;
     const manager = new ImageGCManager({
@@ -450,7 +450,7 @@ export class Kubelet implements AsyncDisposable {
     collectProcessMetrics(this.registry);
     measureVolumes(this.registry, {
       pods: () => this.#workers.active.map(({ pod }) => pod),
-      placesOf: (pod) => this.#parts.volumes.claimPlaces(pod),
+      mountsOf: (pod) => this.#parts.volumes.claimMounts(pod),
     });
     const workers = this.#workers;
     this.registry.registerMetric(

@@ -11,7 +11,7 @@ import { lowestBindablePort } from '@naru/node';
 import { bootstrapIdentity } from './certificate/bootstrap.ts';
 import { CertificateManager } from './certificate/certificate-manager.ts';
 import { CertificateStore } from './certificate/certificate-store.ts';
-import { clientCertificateStore, followAccess, type KubeconfigAccess } from './certificate/kubeconfig-access.ts';
+import { clientCertificateStore, followCredentials, type KubeconfigAccess } from './certificate/kubeconfig-access.ts';
 import { Kubelet, type KubeletOptions } from './kubelet.ts';
 import { RENEW_MS } from './node/node-agent.ts';
 
@@ -58,7 +58,7 @@ export async function start(options: StartOptions, environment: Environment): Pr
     const { kubeconfig, bootstrapKubeconfig } = access;
     await bootstrapIdentity({ ...environment, kubeconfig, bootstrapKubeconfig, nodeName, store: clientStore });
   }
-  const followed = 'kubeconfig' in access ? await followAccess(access, certDir, background) : access;
+  const followed = 'kubeconfig' in access ? await followCredentials(access, certDir, background) : access;
   const api = { ...followed, tls: DynamicTls.of(followed.tls ?? {}), userAgent: 'kubelet', clock: services.clock };
   const client = stack.use(new RestClient(api));
   const timeoutMs = Math.min(options.statusUpdateMs, RENEW_MS);

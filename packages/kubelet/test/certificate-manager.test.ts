@@ -30,26 +30,26 @@ class Rotation implements AsyncDisposable {
   readonly #running: Promise<void>;
 
   static async start(t: Test, purpose: 'client' | 'server') {
-    const folder = await mkdtemp(join(tmpdir(), 'naru-csr-'));
-    t.teardown(async () => await rm(folder, { recursive: true }));
-    return { folder, open: async (...hosts: readonly string[]) => await Rotation.#open(folder, purpose, hosts) };
+    const dir = await mkdtemp(join(tmpdir(), 'naru-csr-'));
+    t.teardown(async () => await rm(dir, { recursive: true }));
+    return { dir, open: async (...hosts: readonly string[]) => await Rotation.#open(dir, purpose, hosts) };
   }
 
-  static async #open(folder: string, purpose: 'client' | 'server', hosts: readonly string[]): Promise<Rotation> {
+  static async #open(dir: string, purpose: 'client' | 'server', hosts: readonly string[]): Promise<Rotation> {
     const server = new FakeApiServer();
-    return new Rotation(server, await server.start(), { folder, purpose, hosts });
+    return new Rotation(server, await server.start(), { dir, purpose, hosts });
   }
 
   private constructor(
     server: FakeApiServer,
     url: string,
-    { folder, purpose, hosts }: { folder: string; purpose: 'client' | 'server'; hosts: readonly string[] },
+    { dir, purpose, hosts }: { dir: string; purpose: 'client' | 'server'; hosts: readonly string[] },
   ) {
     this.server = server;
     this.#client = new RestClient({ server: url });
     const manager = new CertificateManager({
       client: this.#client,
-      store: new CertificateStore(folder, `kubelet-${purpose}`),
+      store: new CertificateStore(dir, `kubelet-${purpose}`),
       nodeName: 'node-1',
       purpose,
       hosts,
@@ -105,9 +105,9 @@ class Rotation implements AsyncDisposable {
 }
 
 await t.test('a client certificate is asked for at once, and again before it ends', async (t) => {
-  const { folder, open } = await Rotation.start(t, 'client');
-  const current = join(folder, 'kubelet-client-current.pem');
-  const store = new CertificateStore(folder, 'kubelet-client');
+  const { dir, open } = await Rotation.start(t, 'client');
+  const current = join(dir, 'kubelet-client-current.pem');
+  const store = new CertificateStore(dir, 'kubelet-client');
   {
     await using rotation = await open();
     const { spec } = await rotation.issue();
@@ -127,7 +127,7 @@ await t.test('a client certificate is asked for at once, and again before it end
     await rotation.clock.advance(1 * DAY_MS);
     await rotation.issue();
     t.not((await store.read())?.cert, first?.cert);
-    t.equal((await readdir(folder)).length, 3);
+    t.equal((await readdir(dir)).length, 3);
   }
   await using again = await open();
   await again.clock.advance(10_000);
@@ -147,21 +147,21 @@ await t.test('a request that is refused or forgotten is followed by another', as
 });
 
 await t.test('a serving certificate is for the addresses that the node has now', async (t) => {
-  const { folder, open } = await Rotation.start(t, 'server');
+  const { dir, open } = await Rotation.start(t, 'server');
   for (const address of ['10.0.0.1', '10.0.0.2']) {
     await using rotation = await open('node-1', address);
     await rotation.issue();
-    const pair = await new CertificateStore(folder, 'kubelet-server').read();
+    const pair = await new CertificateStore(dir, 'kubelet-server').read();
     t.equal(new X509Certificate(pair?.cert ?? '').subjectAltName, `DNS:node-1, IP Address:${address}`);
   }
 });
 
 await t.test('a node without an identity gets one by its bootstrap kubeconfig', async (t) => {
-  const folder = await mkdtemp(join(tmpdir(), 'naru-bootstrap-'));
-  t.teardown(async () => await rm(folder, { recursive: true }));
+  const dir = await mkdtemp(join(tmpdir(), 'naru-bootstrap-'));
+  t.teardown(async () => await rm(dir, { recursive: true }));
   await using server = new FakeApiServer();
   const cluster = { server: await server.start() };
-  const bootstrapKubeconfig = join(folder, 'bootstrap');
+  const bootstrapKubeconfig = join(dir, 'bootstrap');
   const config = {
     clusters: [{ name: 'a', cluster }],
     users: [{ name: 'a', user: { token: 'abcdef.0123456789abcdef' } }],
@@ -170,8 +170,8 @@ await t.test('a node without an identity gets one by its bootstrap kubeconfig', 
   };
   await writeFile(bootstrapKubeconfig, JSON.stringify(config));
   const clock = new VirtualClock();
-  const kubeconfig = join(folder, 'kubeconfig');
-  const store = new CertificateStore(folder, 'kubelet-client');
+  const kubeconfig = join(dir, 'kubeconfig');
+  const store = new CertificateStore(dir, 'kubelet-client');
   const bootstrap = async (): Promise<void> => {
     const { signal } = new AbortController();
     const files = { kubeconfig, bootstrapKubeconfig, store, nodeName: 'node-1' };

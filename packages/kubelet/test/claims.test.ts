@@ -8,8 +8,8 @@ import { LocalVolumes } from '../src/volume/local-volumes.ts';
 import { devicesOf } from '../src/pod/container-mounts.ts';
 import { TestNode } from './support/test-node.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'kubelet-claims-'));
-t.teardown(() => rmSync(folder, { recursive: true, force: true }));
+const dir = mkdtempSync(join(tmpdir(), 'kubelet-claims-'));
+t.teardown(() => rmSync(dir, { recursive: true, force: true }));
 
 function claim(change: Partial<PersistentVolumeClaim> = {}): PersistentVolumeClaim {
   return {
@@ -50,11 +50,11 @@ async function startOn(objects: readonly KubeObject[], uses: object = mount) {
   await node.start();
   const pod = node.create('p', { volumes, containers: [{ name: 'main', image: 'host', command: ['x'], ...uses }] });
   await node.clock.advance(100);
-  return { phase: node.status('p').phase, path: node.volumes.claimPlaces(pod)[0]?.path, messages: node.messages };
+  return { phase: node.status('p').phase, path: node.volumes.claimMounts(pod)[0]?.path, messages: node.messages };
 }
 
 await t.test('a claim resolves to its volume, or the pod waits with an event', async (t) => {
-  const path = join(folder, 'disk');
+  const path = join(dir, 'disk');
   mkdirSync(path);
   t.match(await startOn([claim(), volume({ local: { path }, ...hostname('n1') })]), { phase: 'Running', path });
   t.match(await startOn([claim(), volume({ hostPath: { path } })]), { phase: 'Running', path });
@@ -113,7 +113,7 @@ await t.test('a claim resolves to its volume, or the pod waits with an event', a
 
 await t.test('a pod starts when its claim is bound, and leaves its data', async (t) => {
   await using node = new TestNode();
-  const local = new LocalVolumes(join(node.folder, 'local-volumes'));
+  const local = new LocalVolumes(join(node.dir, 'local-volumes'));
   const path = local.create('v');
   node.putObject(claim({ status: { phase: 'Pending' } }));
   node.putObject(volume({ local: { path } }));
@@ -134,7 +134,7 @@ await t.test('a pod starts when its claim is bound, and leaves its data', async 
 
 await t.test('a volume for one pod alone waits for the end of a pod that was deleted by force', async (t) => {
   await using node = new TestNode();
-  const path = new LocalVolumes(join(node.folder, 'local-volumes')).create('v');
+  const path = new LocalVolumes(join(node.dir, 'local-volumes')).create('v');
   const create = (): Pod =>
     node.create('p', { volumes, containers: [{ name: 'main', image: 'host', command: ['x'], ...mount }] });
   const replace = (): void => {
@@ -164,13 +164,13 @@ await t.test('a volume for one pod alone waits for the end of a pod that was del
 await t.test('a pod starts once the user has corrected its volume', async (t) => {
   await using node = new TestNode();
   node.putObject(claim());
-  node.putObject(volume({ local: { path: folder }, ...hostname('n2') }));
+  node.putObject(volume({ local: { path: dir }, ...hostname('n2') }));
   await node.start();
   node.create('p', { volumes });
   await node.clock.advance(10_000);
   t.equal(node.status('p').phase, 'Pending');
   t.equal(node.events.length, 5, 'retries back off: at 0, 0.5, 1.5, 3.5 and 7.5 s');
-  node.putObject(volume({ local: { path: folder }, ...hostname('n1') }));
+  node.putObject(volume({ local: { path: dir }, ...hostname('n1') }));
   await node.clock.advance(10_000);
   t.equal(node.status('p').phase, 'Running');
 });
@@ -195,7 +195,7 @@ await t.test('a read-only directory in an emptyDir does not block the deletion o
   using _user = unprivileged();
   await using node = new TestNode();
   await node.start();
-  const directory = node.volumes.emptyDirFolder(node.create('p', { volumes: [{ name: 'v', emptyDir: {} }] }), 'v');
+  const directory = node.volumes.emptyDirPath(node.create('p', { volumes: [{ name: 'v', emptyDir: {} }] }), 'v');
   await node.clock.advance(100);
   mkdirSync(join(directory, 'module'));
   writeFileSync(join(directory, 'module', 'file'), '');
@@ -207,13 +207,13 @@ await t.test('a read-only directory in an emptyDir does not block the deletion o
 });
 
 await t.test('a claim that is taken read-only gives a device that is', (t) => {
-  const places = new Map([['data', '/dev/loop9']]);
+  const hostPaths = new Map([['data', '/dev/loop9']]);
   const given = (readOnly: readonly string[]): unknown =>
-    devicesOf({ name: 'main', ...device }, { places, readOnly: new Set(readOnly) });
+    devicesOf({ name: 'main', ...device }, { hostPaths, readOnly: new Set(readOnly) });
   t.same(given([]), [{ containerPath: '/dev/data', hostPath: '/dev/loop9', permissions: 'mrw' }]);
   t.match(given(['data']), [{ permissions: 'r' }]);
   t.throws(
-    () => devicesOf({ name: 'main', ...device }, { places: new Map(), readOnly: new Set() }),
+    () => devicesOf({ name: 'main', ...device }, { hostPaths: new Map(), readOnly: new Set() }),
     /cannot find volume/u,
   );
   t.end();

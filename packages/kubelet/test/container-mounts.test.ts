@@ -49,7 +49,7 @@ async function prepare(
   return await mountsOf(container, {
     pod,
     readOnly: readOnlyVolumesOf(pod),
-    places: new Map(volumes.map(({ name }) => [name, join(directory, name)])),
+    hostPaths: new Map(volumes.map(({ name }) => [name, join(directory, name)])),
     images: new Map(),
     lookup: () => undefined,
     subPathDirectory: undefined,

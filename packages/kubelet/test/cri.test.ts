@@ -12,8 +12,8 @@ import { userNamespaceOf } from '../src/pod/user-namespaces.ts';
 import { openRuntime, type OpenedRuntime } from '../src/runtime/open-runtime.ts';
 import type { ContainerConfig, PodSandboxConfig } from '../src/runtime-service.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'kubelet-cri-'));
-t.teardown(() => rmSync(folder, { recursive: true, force: true }));
+const dir = mkdtempSync(join(tmpdir(), 'kubelet-cri-'));
+t.teardown(() => rmSync(dir, { recursive: true, force: true }));
 
 const newPod = (spec: Partial<PodSpec>): Stored<Pod> => ({
   apiVersion: 'v1',
@@ -27,7 +27,7 @@ async function open(
   name: string,
   features: object,
 ): Promise<{ readonly opened: OpenedRuntime; readonly server: GrpcServer; readonly created: unknown[] }> {
-  const path = join(folder, `${name}.sock`);
+  const path = join(dir, `${name}.sock`);
   const created: unknown[] = [];
   const service = { proto: 'cri-v1.proto', package: 'runtime.v1', name: 'RuntimeService' };
   const conditions = ['RuntimeReady', 'NetworkReady'].map((type) => ({ type, status: true }));
@@ -41,7 +41,7 @@ async function open(
     },
   });
   const opened = openRuntime('remote', {
-    rootDir: folder,
+    rootDir: dir,
     nodeName: 'n',
     nodeIP: '127.0.0.1',
     path: '',
@@ -95,8 +95,8 @@ await t.test('a runtime says what it can; one that is too old to say so cannot',
 
 await t.test('a container is asked for in CRI’s words', async (t) => {
   const { opened, server, created } = await open('words', {});
-  const users = userNamespaceOf(join(folder), 'words');
-  const sandbox = { logDirectory: folder, metadata: { uid: 'words' }, labels: {} } as unknown as PodSandboxConfig;
+  const users = userNamespaceOf(join(dir), 'words');
+  const sandbox = { logDirectory: dir, metadata: { uid: 'words' }, labels: {} } as unknown as PodSandboxConfig;
   const image = { image: 'sha256:1', userSpecifiedImage: 'data:1', runtimeHandler: 'runc', annotations: { a: 'b' } };
   const config: ContainerConfig = {
     metadata: { name: 'main', attempt: 0 },
@@ -134,11 +134,11 @@ await t.test('a container is asked for in CRI’s words', async (t) => {
 });
 
 await t.test('each pod with users of its own has a range of IDs, until its folder goes', (t) => {
-  const podsFolder = join(folder, 'pods');
+  const podsDir = join(dir, 'pods');
   const options = { cgroupRoot: '/', resolvConf: '', seccompProfileRoot: '', clusterDomain: '', clusterDNS: [] };
-  mkdirSync(podsFolder);
+  mkdirSync(podsDir);
   const usersOf = (pod: Stored<Pod>): unknown =>
-    new LinuxPods(options, podsFolder).sandbox(pod).linux?.securityContext.namespaceOptions.usernsOptions;
+    new LinuxPods(options, podsDir).sandbox(pod).linux?.securityContext.namespaceOptions.usernsOptions;
   const pod = newPod({ hostUsers: false });
   const range = { hostId: Number, containerId: 0, length: 65_536 };
   const given = usersOf(pod);
@@ -146,7 +146,7 @@ await t.test('each pod with users of its own has a range of IDs, until its folde
   t.same(usersOf(pod), given, 'the next kubelet gives it the same');
   t.same(usersOf(newPod({})), { mode: 'NODE' });
 
-  const firstOf = (uid: string): number => userNamespaceOf(podsFolder, uid).uids?.[0]?.hostId ?? 0;
+  const firstOf = (uid: string): number => userNamespaceOf(podsDir, uid).uids?.[0]?.hostId ?? 0;
   const starts = Array.from({ length: 50 }, (_, i) => firstOf(`pod-${i}`));
   t.equal(new Set(starts).size, starts.length);
   t.ok(starts.every((start) => start > 0 && start % 65_536 === 0 && start + 2 * 65_536 <= 2 ** 32));

@@ -25,8 +25,8 @@ import { PluginWatcher } from '../src/plugins/plugin-watcher.ts';
 import { DRIVER, TestDriver, type Request } from './support/test-driver.ts';
 import { TestNode } from './support/test-node.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'csi-'));
-t.teardown(() => rmSync(folder, { recursive: true, force: true }));
+const dir = mkdtempSync(join(tmpdir(), 'csi-'));
+t.teardown(() => rmSync(dir, { recursive: true, force: true }));
 
 function volume(spec: PersistentVolume['spec'] = {}): Stored<PersistentVolume> {
   return {
@@ -79,7 +79,7 @@ const podSpec: Partial<PodSpec> = {
 };
 
 const startDriver = async (name: string): Promise<TestDriver> =>
-  await new TestDriver(join(folder, `${name}.sock`)).start();
+  await new TestDriver(join(dir, `${name}.sock`)).start();
 const inUse = [`kubernetes.io/csi/${DRIVER}^h`];
 
 async function nodeWith(driver: TestDriver): Promise<TestNode> {
@@ -144,7 +144,7 @@ async function running(driver: TestDriver) {
   await node.start();
   const pod = node.create('p', podSpec);
   await node.until(() => node.status('p').phase === 'Running');
-  return { node, uid: pod.metadata.uid ?? '', target: node.volumes.claimPlaces(pod)[0]?.path ?? '' };
+  return { node, uid: pod.metadata.uid ?? '', target: node.volumes.claimMounts(pod)[0]?.path ?? '' };
 }
 
 const count = (driver: TestDriver, method: string): number => driver.names.filter((name) => name === method).length;
@@ -160,7 +160,7 @@ await t.test('a failed unstage is retried after its pod has gone, and by the nex
   t.strictSame(node.volumes.inUse, inUse);
   delete driver.failures['unstage'];
   await node.until(() => node.reportedInUse.length === 0);
-  t.strictSame(readdirSync(join(node.folder, 'plugins', 'kubernetes.io', 'csi', DRIVER)), []);
+  t.strictSame(readdirSync(join(node.dir, 'plugins', 'kubernetes.io', 'csi', DRIVER)), []);
 });
 
 for (const step of ['attach', 'stage', 'publish'])
@@ -222,14 +222,14 @@ await t.test('files that a driver leaves at the target path are not deleted', as
 await t.test('truncated records are rebuilt, and the running pod keeps its volume', async (t) => {
   await using driver = await startDriver('truncated');
   await using node = (await running(driver)).node;
-  const records = globSync('**/vol_data.json', { cwd: node.folder }).map((path) => join(node.folder, path));
+  const records = globSync('**/vol_data.json', { cwd: node.dir }).map((path) => join(node.dir, path));
   t.equal(records.length, 2);
   for (const damaged of [records.slice(0, 1), records.slice(1), records]) {
     driver.calls.length = 0;
     await node.restart(() => {
       for (const path of damaged) writeFileSync(path, '{"spec');
     });
-    await node.until(() => node.volumes.claimPlaces(node.get('p') as Stored<Pod>).length > 0);
+    await node.until(() => node.volumes.claimMounts(node.get('p') as Stored<Pod>).length > 0);
     t.strictSame(driver.names, ['stage', 'publish']);
     for (const path of records) t.match(JSON.parse(readFileSync(path, 'utf8')), { volumeHandle: 'h' });
   }
@@ -325,12 +325,12 @@ await t.test('a driver registers, and goes', async (t) => {
   await using server = new FakeApiServer();
   await using client = new RestClient({ server: await server.start() });
   await client.create(nodes, { apiVersion: 'v1', kind: 'Node', metadata: { name: 'n1', labels: { a: 'b' } } });
-  const registry = join(folder, 'plugins_registry');
+  const registry = join(dir, 'plugins_registry');
   const drivers = new CsiDrivers(new CsiNodeRecord({ client, nodeName: 'n1' }));
   const stop = new AbortController();
   t.teardown(() => stop.abort());
   const watcher = new PluginWatcher({
-    folder: registry,
+    dir: registry,
     handlers: { CSIPlugin: drivers },
     clock: systemClock,
     logger: silentLogger(),

@@ -8,31 +8,34 @@ import { eventually, VirtualClock } from '@naru/testkit';
 import { DeviceManager } from '../src/devices/device-manager.ts';
 import { GrpcClient } from '../src/grpc/grpc-client.ts';
 import { GrpcServer } from '../src/grpc/grpc-server.ts';
-import { choose, offer, type Offer } from '../src/plan/device-allocation.ts';
+import { chooseDevices, deviceCandidates, type DeviceRequest } from '../src/plan/device-allocation.ts';
 
 const RESOURCE = 'example.com/camera';
 
 void t.test('a container gets what is free and well, in upstream’s order', (t) => {
-  const of = (more: Partial<Offer>): Offer => {
-    const none = { held: [], reusable: [], inUse: new Set<string>() };
+  const of = (more: Partial<DeviceRequest>): DeviceRequest => {
+    const none = { allocated: [], reusable: [], inUse: new Set<string>() };
     return { resource: 'r', required: 2, healthy: ['a', 'b', 'c'], ...none, ...more };
   };
-  const chosen = (more: Partial<Offer>, preferred: readonly string[] = []): readonly string[] | undefined => {
-    const choice = offer(of(more));
-    return choice === undefined ? undefined : choose(choice, preferred);
+  const chosen = (more: Partial<DeviceRequest>, preferred: readonly string[] = []): readonly string[] | undefined => {
+    const choice = deviceCandidates(of(more));
+    return choice === undefined ? undefined : chooseDevices(choice, preferred);
   };
   t.same(chosen({}), ['a', 'b']);
   t.same(chosen({}, ['c', 'x']), ['c', 'a']);
   t.same(chosen({ reusable: ['c'], inUse: new Set(['c']) }), ['c', 'a'], 'an ended init container’s first');
   t.same(chosen({ reusable: ['c', 'b'], inUse: new Set(['a', 'b', 'c']) }), ['c', 'b']);
-  t.equal(chosen({ held: ['a', 'b'], inUse: new Set(['a', 'b', 'c']) }), undefined, 'it has them');
+  t.equal(chosen({ allocated: ['a', 'b'], inUse: new Set(['a', 'b', 'c']) }), undefined, 'it has them');
   for (const [more, message] of [
     [{ inUse: new Set(['a', 'b']) }, 'requested number of devices unavailable for r. Requested: 2, Available: 1'],
     [{ healthy: [] }, 'no healthy devices present; cannot allocate unhealthy devices r'],
-    [{ held: ['x', 'y'] }, 'previously allocated devices are no longer healthy; cannot allocate unhealthy devices r'],
-    [{ held: ['a'] }, 'changed request for resource "r" from 1 to 2'],
+    [
+      { allocated: ['x', 'y'] },
+      'previously allocated devices are no longer healthy; cannot allocate unhealthy devices r',
+    ],
+    [{ allocated: ['a'] }, 'changed request for resource "r" from 1 to 2'],
   ] as const)
-    t.throws(() => offer(of(more)), { message });
+    t.throws(() => deviceCandidates(of(more)), { message });
   t.end();
 });
 
@@ -41,19 +44,19 @@ type Device = readonly [id: string, health: string];
 /** A plugin whose devices a test chooses. */
 class TestPlugin implements AsyncDisposable {
   readonly calls: unknown[] = [];
-  readonly #folder: string;
+  readonly #dir: string;
   readonly #server: GrpcServer;
   #devices: readonly Device[] = [];
   #changed = Promise.withResolvers<void>();
 
-  private constructor(folder: string, server: GrpcServer) {
-    this.#folder = folder;
+  private constructor(dir: string, server: GrpcServer) {
+    this.#dir = dir;
     this.#server = server;
   }
 
-  static async start(folder: string, devices: readonly Device[]): Promise<TestPlugin> {
+  static async start(dir: string, devices: readonly Device[]): Promise<TestPlugin> {
     const service = { proto: 'device-plugin-v1beta1.proto', package: 'v1beta1', name: 'DevicePlugin' };
-    const server = await GrpcServer.listen(join(folder, 'camera.sock'), service, {
+    const server = await GrpcServer.listen(join(dir, 'camera.sock'), service, {
       ListAndWatch: () => plugin.#list(),
       GetPreferredAllocation: ({ containerRequests }) => {
         plugin.calls.push(containerRequests);
@@ -79,14 +82,14 @@ class TestPlugin implements AsyncDisposable {
         return {};
       },
     });
-    const plugin = new TestPlugin(folder, server);
+    const plugin = new TestPlugin(dir, server);
     plugin.#devices = devices;
     return plugin;
   }
 
   async register(version = 'v1beta1', resourceName = RESOURCE): Promise<void> {
     using client = new GrpcClient({
-      path: join(this.#folder, 'kubelet.sock'),
+      path: join(this.#dir, 'kubelet.sock'),
       proto: 'device-plugin-v1beta1.proto',
       package: 'v1beta1',
       peer: 'kubelet',
@@ -128,11 +131,11 @@ const podOf = (uid: string, containers: Container[], initContainers: Container[]
 });
 
 void t.test('plugins offer devices, and containers get them', async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'devices-'));
-  t.teardown(() => rmSync(folder, { recursive: true, force: true }));
+  const dir = mkdtempSync(join(tmpdir(), 'devices-'));
+  t.teardown(() => rmSync(dir, { recursive: true, force: true }));
   const active = new Set<string>();
   const clock = new VirtualClock();
-  const options = { folder, activePods: () => active, onChange: () => undefined, clock, logger: silentLogger() };
+  const options = { dir, activePods: () => active, onChange: () => undefined, clock, logger: silentLogger() };
   const counts = async (manager: DeviceManager, capacity: number, allocatable: number): Promise<void> => {
     await eventually(() => {
       const found = manager.counts[RESOURCE];
@@ -143,7 +146,7 @@ void t.test('plugins offer devices, and containers get them', async (t) => {
   {
     await using manager = new DeviceManager(options);
     await manager.start();
-    await using plugin = await TestPlugin.start(folder, [
+    await using plugin = await TestPlugin.start(dir, [
       ['cam-1', 'Healthy'],
       ['cam-2', 'Healthy'],
       ['cam-3', 'Unhealthy'],
@@ -173,8 +176,8 @@ void t.test('plugins offer devices, and containers get them', async (t) => {
     plugin.devices = [['cam-1', 'Healthy']];
     await counts(manager, 1, 1);
   }
-  mkdirSync(join(folder, 'cache'));
-  const pluginFiles = [join(folder, 'cache', 'file'), join(folder, 'camera.conf')];
+  mkdirSync(join(dir, 'cache'));
+  const pluginFiles = [join(dir, 'cache', 'file'), join(dir, 'camera.conf')];
   for (const file of pluginFiles) writeFileSync(file, '');
   await using manager = new DeviceManager(options);
   await manager.start();
@@ -182,14 +185,14 @@ void t.test('plugins offer devices, and containers get them', async (t) => {
     pluginFiles.every((file) => existsSync(file)),
     'only sockets are removed',
   );
-  t.notOk(existsSync(join(folder, 'camera.sock')), 'plugins see that they have to register again');
+  t.notOk(existsSync(join(dir, 'camera.sock')), 'plugins see that they have to register again');
   t.same(manager.counts, { [RESOURCE]: { capacity: 0, allocatable: 0 } });
   t.equal((await manager.prepare(pod, container('main', 1))).length, 1, 'who had one still has it');
   await t.rejects(manager.allocate(podOf('two', [container('main', 1)])), {
     message: `cannot allocate unregistered device ${RESOURCE}`,
   });
   {
-    await using plugin = await TestPlugin.start(folder, [['cam-2', 'Healthy']]);
+    await using plugin = await TestPlugin.start(dir, [['cam-2', 'Healthy']]);
     await plugin.register();
     await counts(manager, 1, 1);
     active.clear();

@@ -156,7 +156,7 @@ await t.test('an evicted pod has failed, and says why', async (t) => {
 
 await t.test('pods that take more of the disk than their limits are evicted', async (t) => {
   // 2 MiB in the emptyDir, 1 MiB of logs, and a writable layer of 1 MiB.
-  const folder = t.testdir({
+  const dir = t.testdir({
     data: { file: randomBytes(2 * MI), link: t.fixture('symlink', '../logs') },
     logs: { c: { '0.log': randomBytes(MI) } },
   });
@@ -188,7 +188,7 @@ await t.test('pods that take more of the disk than their limits are evicted', as
       pods: pods.map(({ metadata }) => usage(metadata.name ?? '', 1)),
     }),
     storage: async (pod, used) =>
-      await readStorageUsage(pod, used, { emptyDir: (name) => join(folder, name), logs: join(folder, 'logs') }),
+      await readStorageUsage(pod, used, { emptyDir: (name) => join(dir, name), logs: join(dir, 'logs') }),
     reclaimDisk: async () => {},
     warn: () => {},
     onPressure: () => {},

@@ -378,9 +378,9 @@ await t.test('volumes are folders below the container; a changed ConfigMap chang
   t.equal(mode, 'one400');
   t.same(rest, ['app="x"', 'tier="y"{"alg"', 'b0', '5432', '']);
   await client.update(configMaps, { ...map, data: { 'a.txt': 'two' } }, { namespace });
-  const folder = join(kubelet.rootDir, 'pods', pod.metadata.uid ?? '', 'volumes');
-  await eventually(() => readFileSync(join(folder, 'kubernetes.io~configmap', 'files', 'sub', 'a'), 'utf8') === 'two');
-  await eventually(() => !existsSync(join(folder, 'kubernetes.io~projected', 'all', 'b.txt')));
+  const dir = join(kubelet.rootDir, 'pods', pod.metadata.uid ?? '', 'volumes');
+  await eventually(() => readFileSync(join(dir, 'kubernetes.io~configmap', 'files', 'sub', 'a'), 'utf8') === 'two');
+  await eventually(() => !existsSync(join(dir, 'kubernetes.io~projected', 'all', 'b.txt')));
   await remove('volumes', 0);
   await gone('volumes');
   await create('no-volume', {
@@ -483,8 +483,8 @@ await t.test(
     await gone('forced');
     kubelet = await plane.startKubelet();
     await gone('leaves');
-    const runtimeFolder = join(kubelet.rootDir, 'runtime', 'sandboxes');
-    await eventually(() => readdirSync(runtimeFolder).length === 1);
+    const runtimeDir = join(kubelet.rootDir, 'runtime', 'sandboxes');
+    await eventually(() => readdirSync(runtimeDir).length === 1);
     const after = await until('stays', isReady);
     t.equal(container(after)?.containerID, container(before)?.containerID);
     t.equal(container(after)?.restartCount, 0);

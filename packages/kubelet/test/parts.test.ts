@@ -19,8 +19,8 @@ import { Prober, type Probed } from '../src/probe/prober.ts';
 import type { ContainerStatus, RuntimeService, StoredImage } from '../src/runtime-service.ts';
 import { RuntimeError } from '../src/errors.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'kubelet-parts-'));
-t.teardown(() => rmSync(folder, { recursive: true, force: true, maxRetries: 20, retryDelay: 50 }));
+const dir = mkdtempSync(join(tmpdir(), 'kubelet-parts-'));
+t.teardown(() => rmSync(dir, { recursive: true, force: true, maxRetries: 20, retryDelay: 50 }));
 
 function containerStatus(change: Partial<ContainerStatus> = {}): ContainerStatus {
   return {
@@ -235,7 +235,7 @@ await t.test('http, tcp, exec and grpc probes answer as upstream words it', asyn
 });
 
 await t.test('rotated logs go with the log', (t) => {
-  const logs = join(folder, 'removed');
+  const logs = join(dir, 'removed');
   mkdirSync(logs);
   for (const name of ['0.log', '0.log.20260101-000000', '1.log']) writeFileSync(join(logs, name), '');
   removeLogs(join(logs, '0.log'));
@@ -244,24 +244,24 @@ await t.test('rotated logs go with the log', (t) => {
 });
 
 await t.test('what a container leaves as its message, or the end of its log', async (t) => {
-  const podFolder = join(folder, 'pod');
+  const podDir = join(dir, 'pod');
   const container = { name: 'main', terminationMessagePolicy: 'FallbackToLogsOnError' };
-  const mount = terminationMessageMount(podFolder, container, 0);
+  const mount = terminationMessageMount(podDir, container, 0);
   t.equal(mount.containerPath, '/dev/termination-log');
-  const logPath = join(folder, 'message.log');
+  const logPath = join(dir, 'message.log');
   writeFileSync(logPath, '2026-01-01T00:00:00.000000000Z stdout F one\n2026-01-01T00:00:00.000000000Z stderr F two\n');
   const ended = containerStatus({ exitCode: 1, logPath });
-  t.equal(readTerminationMessage(podFolder, container, ended), 'one\ntwo\n');
-  t.equal(readTerminationMessage(podFolder, container, containerStatus({ logPath })), undefined);
-  t.equal(readTerminationMessage(podFolder, { name: 'main' }, ended), undefined);
+  t.equal(readTerminationMessage(podDir, container, ended), 'one\ntwo\n');
+  t.equal(readTerminationMessage(podDir, container, containerStatus({ logPath })), undefined);
+  t.equal(readTerminationMessage(podDir, { name: 'main' }, ended), undefined);
   writeFileSync(logPath, `2026-01-01T00:00:00.000000000Z stdout F ${'x'.repeat(6000)}\n`);
-  t.equal(readTerminationMessage(podFolder, container, ended), `${'x'.repeat(2047)}\n`, 'a long line by its end');
+  t.equal(readTerminationMessage(podDir, container, ended), `${'x'.repeat(2047)}\n`, 'a long line by its end');
   writeFileSync(mount.hostPath, 'bye');
-  t.equal(readTerminationMessage(podFolder, container, ended), 'bye');
+  t.equal(readTerminationMessage(podDir, container, ended), 'bye');
 });
 
 await t.test('logs are rotated at their limit, keep so many files, and are read across it', async (t) => {
-  const logs = join(folder, 'logs');
+  const logs = join(dir, 'logs');
   mkdirSync(logs);
   const logPath = join(logs, '0.log');
   const entry = (text: string, second: number): string => `2026-01-01T00:00:0${second}.000000000Z stdout F ${text}\n`;

@@ -144,7 +144,7 @@ await t.test('what was deleted while no kubelet looked ends with its preStop hoo
     ],
   });
   await node.clock.advance(1000);
-  const logs = join(node.folder, 'pod-logs');
+  const logs = join(node.dir, 'pod-logs');
   mkdirSync(join(logs, 'default_orph_uid-0', 'main'), { recursive: true });
   mkdirSync(join(logs, 'default_older_uid-x'), { recursive: true });
   await node.restart(() => node.delete('orph', 0));
@@ -201,7 +201,7 @@ await t.test('what is mounted stays mounted: containers are restarted and killed
   await using node = new TestNode();
   node.runtime.programs['main'] = { ends: { ms: 5000, exitCode: 1 } };
   node.putObject({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'cm' }, data: { k: 'v' } } as ConfigMap);
-  const file = join(node.folder, 'file');
+  const file = join(node.dir, 'file');
   writeFileSync(file, '');
   await node.start();
   node.create('cm-gone', {
@@ -236,14 +236,14 @@ await t.test('a pod that has completed keeps its messages and logs, but no volum
       },
     ],
   });
-  const folder = join(node.folder, 'pods', metadata.uid ?? '');
+  const dir = join(node.dir, 'pods', metadata.uid ?? '');
   await node.clock.advance(500);
-  t.ok(existsSync(join(folder, 'volumes', 'kubernetes.io~empty-dir', 'scratch')));
+  t.ok(existsSync(join(dir, 'volumes', 'kubernetes.io~empty-dir', 'scratch')));
   t.ok(node.events.includes('HostPortNotSupported'), 'and is told that its hostPort leads nowhere');
   await node.clock.advance(1000);
   t.equal(node.status('done').phase, 'Succeeded');
-  t.notOk(existsSync(join(folder, 'volumes')));
-  t.ok(existsSync(join(folder, 'containers')));
+  t.notOk(existsSync(join(dir, 'volumes')));
+  t.ok(existsSync(join(dir, 'containers')));
 });
 
 await t.test('what a runtime cannot give is said', async (t) => {
@@ -386,7 +386,7 @@ await t.test('a pod runs by the handler of its RuntimeClass, once there is one',
 await t.test('static pods run by files, without the API, which shows them by mirrors', async (t) => {
   await using node = new TestNode();
   node.runtime.programs['main'] = { onStop: { ms: 2000, exitCode: 0 } };
-  const manifests = join(node.folder, 'manifests');
+  const manifests = join(node.dir, 'manifests');
   mkdirSync(manifests);
   const write = (file: string, command: string, more = ''): void =>
     writeFileSync(

@@ -23,8 +23,8 @@ import { isAlive, readProcStat } from '../src/runtime/process/proc-stat.ts';
 import { ProcessRuntime } from '../src/runtime/process/process-runtime.ts';
 import type { ContainerConfig, ContainerEvent, PodSandboxConfig } from '../src/runtime-service.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'kubelet-runtime-'));
-t.teardown(() => rmSync(folder, { recursive: true, force: true, maxRetries: 20, retryDelay: 50 }));
+const dir = mkdtempSync(join(tmpdir(), 'kubelet-runtime-'));
+t.teardown(() => rmSync(dir, { recursive: true, force: true, maxRetries: 20, retryDelay: 50 }));
 
 const PATH = '/usr/local/bin:/usr/bin:/bin';
 
@@ -33,10 +33,10 @@ async function openRuntime(
   podCIDR = '127.99.1.0/24',
   { path = PATH, clock = systemClock }: { readonly path?: string; readonly clock?: Clock } = {},
 ) {
-  const network = new LoopbackNetwork({ folder: join(folder, name, 'network') });
+  const network = new LoopbackNetwork({ dir: join(dir, name, 'network') });
   network.setPodCIDR(podCIDR);
   const runtime = new ProcessRuntime({
-    folder: join(folder, name),
+    dir: join(dir, name),
     network,
     runtimeVersion: '0.0.0',
     nodeName: 'node-1',
@@ -54,7 +54,7 @@ function sandboxConfig(uid: string): PodSandboxConfig {
   return {
     metadata: { name: `pod-${uid}`, uid, namespace: 'default', attempt: 0 },
     hostname: `pod-${uid}`,
-    logDirectory: join(folder, 'logs', uid),
+    logDirectory: join(dir, 'logs', uid),
     labels: { 'io.kubernetes.pod.uid': uid },
     annotations: {},
     hostNetwork: false,
@@ -120,7 +120,7 @@ await t.test('a container runs with exactly its own environment, its log is in t
   t.equal(status.exitCode, 3);
   t.equal(status.reason, 'Error');
   t.ok(status.finishedAt >= status.startedAt && status.startedAt >= status.createdAt - 10);
-  const root = join(folder, 'env', 'containers', id, 'root');
+  const root = join(dir, 'env', 'containers', id, 'root');
   const lines = await eventually(
     () => {
       const lines = logLines(status.logPath);
@@ -153,8 +153,8 @@ await t.test('a container runs with exactly its own environment, its log is in t
     ],
   );
   await runtime.removePodSandbox(sandboxId);
-  t.same(readdirSync(join(folder, 'env', 'containers')), []);
-  t.same(readdirSync(join(folder, 'env', 'network')), []);
+  t.same(readdirSync(join(dir, 'env', 'containers')), []);
+  t.same(readdirSync(join(dir, 'env', 'network')), []);
   t.ok(existsSync(status.logPath), 'the log outlives the container');
   await runtime[Symbol.asyncDispose]();
 });
@@ -210,7 +210,7 @@ await t.test('stopping signals the main process, waits, and kills all that is le
   t.ok(performance.now() - before >= 290, 'it had its grace period');
   const status = await runtime.containerStatus(stubborn.id);
   t.equal(status.exitCode, 137);
-  const root = join(folder, 'stop', 'containers', stubborn.id, 'root');
+  const root = join(dir, 'stop', 'containers', stubborn.id, 'root');
   await eventually(() => processesWith(`NARU_ROOT=${root}`).length === 0);
   await runtime.stopContainer(stubborn.id, { timeoutSeconds: 1 });
   await runtime[Symbol.asyncDispose]();
@@ -263,7 +263,7 @@ await t.test(
       Array.from({ length: 20000 }, (_, i) => `stdout F line ${i}`),
     );
     t.same(logLines(logPath), ['stdout F after']);
-    const spooled = readdirSync(join(folder, 'rotate', 'containers', id)).filter((name) => name.startsWith('stdout'));
+    const spooled = readdirSync(join(dir, 'rotate', 'containers', id)).filter((name) => name.startsWith('stdout'));
     t.ok(spooled.length <= 2, 'segments that were moved are gone');
     await runtime[Symbol.asyncDispose]();
   },
@@ -300,7 +300,7 @@ await t.test(
   'mounts appear below the root; commands run by execSync see them, and are killed at their deadline',
   async (t) => {
     const { runtime } = await openRuntime('exec');
-    const volume = join(folder, 'volume');
+    const volume = join(dir, 'volume');
     rmSync(volume, { recursive: true, force: true });
     mkdirSync(volume);
     writeFileSync(join(volume, 'greeting'), 'hello\n');
@@ -323,7 +323,7 @@ await t.test(
     await eventually(() => logLines(logPath).includes('stdout F hello'));
     await runtime.removePodSandbox(sandboxId);
     t.ok(existsSync(join(volume, 'greeting')), 'removing a container does not follow its mounts');
-    await eventually(() => processesWith(join(folder, 'exec')).length === 0);
+    await eventually(() => processesWith(join(dir, 'exec')).length === 0);
     await runtime[Symbol.asyncDispose]();
   },
 );
@@ -331,7 +331,7 @@ await t.test(
 await t.test(
   'a kubelet that is killed finds its containers again: those that run and how the others ended',
   async (t) => {
-    const child = spawn(process.execPath, [join(import.meta.dirname, 'fixtures', 'start-containers.ts'), folder], {
+    const child = spawn(process.execPath, [join(import.meta.dirname, 'fixtures', 'start-containers.ts'), dir], {
       stdio: ['ignore', 'pipe', 'inherit'],
     });
     const ids = await new Promise<string[]>((resolve) => {
@@ -339,7 +339,7 @@ await t.test(
     });
     child.kill('SIGKILL');
     const [runs = '', ends = ''] = ids;
-    const containers = join(folder, 'adopted', 'containers');
+    const containers = join(dir, 'adopted', 'containers');
     await eventually(() => existsSync(join(containers, ends, 'exit')));
     const pidFile = readFileSync(join(containers, runs, 'pid'), 'latin1');
     const lastLine = (): number =>
@@ -368,7 +368,7 @@ await t.test(
       ['127.99.1.1'],
     );
     for (const { id } of await runtime.listPodSandbox()) await runtime.removePodSandbox(id);
-    await eventually(() => processesWith(join(folder, 'adopted')).length === 0);
+    await eventually(() => processesWith(join(dir, 'adopted')).length === 0);
     await runtime[Symbol.asyncDispose]();
   },
 );
@@ -377,7 +377,7 @@ await t.test('a pid that now belongs to another process is not taken for the con
   const { runtime } = await openRuntime('reuse');
   const { id } = await startContainer(runtime, containerConfig('exec sleep 304'), 'reuse');
   await runtime[Symbol.asyncDispose]();
-  const pidPath = join(folder, 'reuse', 'containers', id, 'pid');
+  const pidPath = join(dir, 'reuse', 'containers', id, 'pid');
   const line = readFileSync(pidPath, 'latin1');
   const self = readFileSync(`/proc/${process.pid}/stat`, 'latin1');
   const ticks = String(readProcStat(process.pid)?.startTicks);
@@ -396,7 +396,7 @@ await t.test('a pid that now belongs to another process is not taken for the con
 
 /** A PATH on which the shim's way to the program takes a moment and leaves its pid in `folder`. */
 function slowPath(name: string): { readonly path: string; readonly pid: () => number } {
-  const bin = join(folder, `${name}-bin`);
+  const bin = join(dir, `${name}-bin`);
   mkdirSync(bin);
   const script = `#!/bin/sh\necho $$ >'${bin}/pid'\nsleep 1.5\nexec setsid "$@"\n`;
   writeFileSync(join(bin, 'setsid'), script.replace('exec setsid', `PATH='${PATH}'; exec setsid`), { mode: 0o755 });
@@ -416,8 +416,8 @@ await t.test(
       await of.createContainer(sandboxId, containerConfig('exec sleep 305'), sandbox);
     const made = await create(runtime);
     const announced = await create(runtime);
-    const record = join(folder, 'steps', 'containers', announced, 'container.json');
-    const { bootId } = JSON.parse(readFileSync(join(folder, 'steps', 'sandboxes', `${sandboxId}.json`), 'utf8')) as {
+    const record = join(dir, 'steps', 'containers', announced, 'container.json');
+    const { bootId } = JSON.parse(readFileSync(join(dir, 'steps', 'sandboxes', `${sandboxId}.json`), 'utf8')) as {
       bootId?: string;
     };
     const written = JSON.parse(readFileSync(record, 'utf8')) as object;
@@ -441,7 +441,7 @@ await t.test(
     const last = await openRuntime('steps');
     t.equal((await last.runtime.containerStatus(announced)).finishedAt, lost.finishedAt, 'its end does not move');
     await last.runtime.removePodSandbox(sandboxId);
-    await eventually(() => processesWith(join(folder, 'steps')).length === 0);
+    await eventually(() => processesWith(join(dir, 'steps')).length === 0);
     await last.runtime[Symbol.asyncDispose]();
   },
 );
@@ -463,7 +463,7 @@ await t.test('a container that does not start in time does not start later eithe
   await clock.advance(11_000);
   t.match(await failure, { code: 'start-failed', message: /timed out/u });
   await eventually(() => readProcStat(pid()) === undefined);
-  await eventually(() => processesWith(join(folder, 'late')).length === 0);
+  await eventually(() => processesWith(join(dir, 'late')).length === 0);
   await runtime[Symbol.asyncDispose]();
 });
 
@@ -473,9 +473,9 @@ await t.test(
     const { runtime } = await openRuntime('reboot');
     const { id, sandboxId } = await startContainer(runtime, containerConfig('exec sleep 307'), 'reboot');
     await runtime[Symbol.asyncDispose]();
-    const before = processesWith(join(folder, 'reboot'));
+    const before = processesWith(join(dir, 'reboot'));
     for (const record of [`sandboxes/${sandboxId}.json`, `containers/${id}/container.json`]) {
-      const path = join(folder, 'reboot', record);
+      const path = join(dir, 'reboot', record);
       const value = JSON.parse(readFileSync(path, 'utf8')) as object;
       writeFileSync(path, JSON.stringify({ ...value, bootId: `${bootIdOfMachine()} 1` }));
     }
@@ -483,22 +483,20 @@ await t.test(
     t.match(await after.runtime.listPodSandbox(), [{ state: 'SANDBOX_NOTREADY', ip: '' }]);
     const status = await after.runtime.containerStatus(id);
     t.match(status, { state: 'CONTAINER_EXITED', reason: 'ContainerStatusUnknown' });
-    t.same(processesWith(join(folder, 'reboot')), before, 'pids that mean others now are left alone');
+    t.same(processesWith(join(dir, 'reboot')), before, 'pids that mean others now are left alone');
     await after.runtime[Symbol.asyncDispose]();
     const again = await openRuntime('reboot');
     t.equal((await again.runtime.containerStatus(id)).finishedAt, status.finishedAt);
     await again.runtime.removePodSandbox(sandboxId);
     await again.runtime[Symbol.asyncDispose]();
     for (const pid of before) process.kill(pid, 'SIGKILL');
-    await eventually(() => processesWith(join(folder, 'reboot')).length === 0);
+    await eventually(() => processesWith(join(dir, 'reboot')).length === 0);
   },
 );
 
 /** Directories for volumes, and a container that mounts the first at /app and another at `path`. */
 function nestedVolumes(name: string) {
-  const [outer = '', inner = '', other = ''] = ['outer', 'inner', 'other'].map((each) =>
-    join(folder, `${name}-${each}`),
-  );
+  const [outer = '', inner = '', other = ''] = ['outer', 'inner', 'other'].map((each) => join(dir, `${name}-${each}`));
   for (const each of [outer, inner, other]) mkdirSync(each);
   const config = (path: string, hostPath: string): ContainerConfig =>
     containerConfig('exec sleep 300', {
@@ -547,7 +545,7 @@ await t.test("a nested mount neither replaces a volume's files and links nor fol
     await t.rejects(startContainer(runtime, config(path, inner), 'taken'), message);
   t.equal(readlinkSync(join(outer, 'link')), other);
   t.equal(readFileSync(join(outer, 'file'), 'utf8'), 'mine');
-  t.same([readdirSync(other), readdirSync(join(folder, 'taken', 'containers'))], [[], []]);
+  t.same([readdirSync(other), readdirSync(join(dir, 'taken', 'containers'))], [[], []]);
   await runtime[Symbol.asyncDispose]();
 });
 
@@ -556,6 +554,6 @@ await t.test('a container that left a read-only directory in its root is removed
   const { id, sandboxId } = await startContainer(runtime, containerConfig('mkdir d; touch d/f; chmod 555 d'), 'ro');
   await exited(runtime, id);
   await runtime.removePodSandbox(sandboxId);
-  t.same(readdirSync(join(folder, 'read-only', 'containers')), []);
+  t.same(readdirSync(join(dir, 'read-only', 'containers')), []);
   await runtime[Symbol.asyncDispose]();
 });

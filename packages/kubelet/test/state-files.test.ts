@@ -18,7 +18,7 @@ import { loadKubeconfig } from '@naru/client';
 import { silentLogger, systemClock } from '@naru/component';
 import { eventually, selfSignedCertificate as newCertificate } from '@naru/testkit';
 import { bootstrapIdentity } from '../src/certificate/bootstrap.ts';
-import { CertificateStore, isPair } from '../src/certificate/certificate-store.ts';
+import { CertificateStore, isKeyPair } from '../src/certificate/certificate-store.ts';
 import { DeviceManager } from '../src/devices/device-manager.ts';
 import { presentLogPath } from '../src/log/log-path.ts';
 import { userNamespaceOf } from '../src/pod/user-namespaces.ts';
@@ -162,11 +162,11 @@ await t.test(
 );
 
 await t.test('a log whose progress record is lost keeps the entries of deleted segments', (t) => {
-  const folder = newDir();
-  const logPath = join(folder, '0.log');
+  const dir = newDir();
+  const logPath = join(dir, '0.log');
   const files = { progress: '', '0.log': '2026-01-01T00:00:00Z stdout F old\n', 'stdout.3': 'new\n' };
-  for (const [name, text] of Object.entries(files)) writeFileSync(join(folder, name), text);
-  const pump = new LogPump({ folder, logPath });
+  for (const [name, text] of Object.entries(files)) writeFileSync(join(dir, name), text);
+  const pump = new LogPump({ dir, logPath });
   pump.pump();
   pump.close();
   t.match(readFileSync(logPath, 'utf8'), /F old\n\S+ stdout F new\n$/u);
@@ -218,7 +218,7 @@ await t.test('a damaged issued certificate counts as none, and a damaged self-si
   t.strictSame(await selfSignedCertificate(dir, hosts), first);
   for (const file of ['kubelet.crt', 'kubelet.key']) {
     writeFileSync(join(dir, file), '');
-    t.ok(isPair(await selfSignedCertificate(dir, hosts)), file);
+    t.ok(isKeyPair(await selfSignedCertificate(dir, hosts)), file);
   }
 });
 
@@ -234,11 +234,11 @@ await t.test('a damaged user namespace record blocks neither its pod nor another
 
 await t.test('a damaged device checkpoint is ignored', async (t) => {
   for (const content of [...damaged('{"resources":[]}'), '{"resources":["a/b"],"allocations":[null]}']) {
-    const folder = newDir();
-    writeFileSync(join(folder, 'devices.json'), content);
+    const dir = newDir();
+    writeFileSync(join(dir, 'devices.json'), content);
     await using manager = new DeviceManager({
       ...context,
-      folder,
+      dir,
       activePods: () => new Set(),
       onChange: () => undefined,
     });

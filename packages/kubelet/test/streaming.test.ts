@@ -25,11 +25,11 @@ import { serveStreams } from '../src/streaming/streaming.ts';
 import { SpdyClient, SpdyFrames } from './support/spdy-client.ts';
 import { HollowStreamTargets } from '../src/runtime/hollow/hollow-parts.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'kubelet-streaming-'));
-const network = new LoopbackNetwork({ folder: join(folder, 'network') });
+const dir = mkdtempSync(join(tmpdir(), 'kubelet-streaming-'));
+const network = new LoopbackNetwork({ dir: join(dir, 'network') });
 network.setPodCIDR('127.99.2.0/24');
 const runtime = new ProcessRuntime({
-  folder: join(folder, 'runtime'),
+  dir: join(dir, 'runtime'),
   network,
   runtimeVersion: '0.0.0',
   nodeName: 'node-1',
@@ -40,7 +40,7 @@ const runtime = new ProcessRuntime({
 });
 await runtime.start();
 const stop = new AbortController();
-const app = fastify({ https: await selfSignedCertificate(folder, { nodeName: 'node-1', nodeIP: '127.0.0.1' }) });
+const app = fastify({ https: await selfSignedCertificate(dir, { nodeName: 'node-1', nodeIP: '127.0.0.1' }) });
 const find = (namespace: string, name: string) =>
   namespace === 'default' && name === 'pod' ? { uid: 'uid' } : undefined;
 serveStreams(app, { targets: new StreamTargets({ runtime, find }), stop: stop.signal });
@@ -50,7 +50,7 @@ const { port } = app.addresses()[0] as { port: number };
 const sandbox = {
   metadata: { name: 'pod', uid: 'uid', namespace: 'default', attempt: 0 },
   hostname: 'pod',
-  logDirectory: join(folder, 'logs'),
+  logDirectory: join(dir, 'logs'),
   labels: { 'io.kubernetes.pod.uid': 'uid' },
   annotations: {},
   hostNetwork: false,
@@ -86,7 +86,7 @@ t.teardown(async () => {
   await runtime.removePodSandbox(sandboxId);
   await runtime[Symbol.asyncDispose]();
   // The shims of killed containers may still write their last files.
-  rmSync(folder, { recursive: true, force: true, maxRetries: 20, retryDelay: 50 });
+  rmSync(dir, { recursive: true, force: true, maxRetries: 20, retryDelay: 50 });
 });
 
 interface Client {
@@ -248,10 +248,10 @@ await t.test('exec: a terminal, its size and its end', async (t) => {
 });
 
 await t.test('attach: what is written from now on, by stream, until the end', async (t) => {
-  const gate = join(folder, 'gate');
+  const gate = join(dir, 'gate');
   await runContainer('talker', `echo early; while ! [ -e ${gate} ]; do sleep 0.05; done; echo out; echo err >&2`);
   await eventually(() => {
-    if (!readFileSync(join(folder, 'logs', 'talker', '0.log'), 'utf8').includes('early')) throw new Error('no log yet');
+    if (!readFileSync(join(dir, 'logs', 'talker', '0.log'), 'utf8').includes('early')) throw new Error('no log yet');
   });
   const client = await open('/attach/default/pod/talker?output=1&error=1&input=1');
   await once(client.socket, 'message');
@@ -297,7 +297,7 @@ await t.test('attach: a container that may be attached to again keeps its input'
 });
 
 await t.test('a size that comes before its terminal is there is not lost', async (t) => {
-  const file = join(folder, 'late-tty');
+  const file = join(dir, 'late-tty');
   const terminal = new TerminalResizer(file, () => false);
   terminal.resize({ width: 80, height: 24 });
   terminal.resize({ width: 99, height: 33 });

@@ -4,13 +4,13 @@ import t from 'tap';
 import { serveSystemLogs } from '../src/server/system-logs.ts';
 
 await t.test("the node's logs are listed and read, and nothing beside them", async (t) => {
-  const folder = t.testdir({
+  const dir = t.testdir({
     'log-secret': 'key',
     log: { syslog: 'a line\n', apt: { '<b>"1".log': 'odd' }, out: t.fixture('symlink', '../log-secret') },
   });
   const app = fastify();
   t.teardown(async () => await app.close());
-  serveSystemLogs(app, join(folder, 'log'));
+  serveSystemLogs(app, join(dir, 'log'));
   t.match((await app.inject('/logs/')).body, /<a href="apt\/">apt\/<\/a>[^]*<a href="syslog">syslog<\/a>/u);
   t.equal((await app.inject('/logs/syslog')).body, 'a line\n');
   t.equal((await app.inject('/logs/apt')).headers.location, 'apt/');

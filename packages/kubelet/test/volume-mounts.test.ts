@@ -60,7 +60,7 @@ const onClaim = (securityContext: PodSpec['securityContext'] = {}): Partial<PodS
   securityContext,
   volumes: [{ name: 'data', persistentVolumeClaim: { claimName: 'data' } }],
 });
-const claimPath = (node: TestNode, pod: Stored<Pod>): string => node.volumes.claimPlaces(pod)[0]?.path ?? '';
+const claimPath = (node: TestNode, pod: Stored<Pod>): string => node.volumes.claimMounts(pod)[0]?.path ?? '';
 
 /** Restarts the kubelet, and waits until it has set up the pod's claim again. */
 async function restart(node: TestNode, pod: Stored<Pod>): Promise<void> {
@@ -83,10 +83,10 @@ await t.test('Secrets and memory volumes are on tmpfs, also after a reboot', { s
       { name: 's', secret: { secretName: 's' } },
     ],
   });
-  const [cache, disk] = [node.volumes.emptyDirFolder(pod, 'cache'), node.volumes.emptyDirFolder(pod, 'disk')];
+  const [cache, disk] = [node.volumes.emptyDirPath(pod, 'cache'), node.volumes.emptyDirPath(pod, 'disk')];
   const secretPath = join(cache, '..', '..', 'kubernetes.io~secret', 's');
   const mounts = (): unknown =>
-    mountsAt(node.folder)
+    mountsAt(node.dir)
       .map(({ path, type }) => `${type} ${path}`)
       .toSorted();
   const expected = [`tmpfs ${cache}`, `tmpfs ${secretPath}`];
@@ -114,7 +114,7 @@ await t.test('a Secret that an earlier release wrote to disk moves when its pod 
   node.putObject(secret('one'));
   await node.start();
   await start(node, 'p', { volumes: [{ name: 's', secret: { secretName: 's' } }] });
-  const [directory = ''] = mountsBelow(node.folder);
+  const [directory = ''] = mountsBelow(node.dir);
   const copy = newDirectory();
   execFileSync('cp', ['-a', `${directory}/.`, copy]);
   await unmountTree(directory);
@@ -171,9 +171,9 @@ await t.test('host mounts on and below a local volume outlive its pod', { skip }
     await start(node, 'p', onClaim());
     mount('-t', 'tmpfs', 'tmpfs', path);
     writeFileSync(join(path, 'file'), '');
-    t.equal(mountsBelow(node.folder).length, 2, 'the mount has propagated');
+    t.equal(mountsBelow(node.dir).length, 2, 'the mount has propagated');
     await remove(node, 'p');
-    t.strictSame([isMountPoint(path), readdirSync(path), mountsBelow(node.folder)], [true, ['file'], []]);
+    t.strictSame([isMountPoint(path), readdirSync(path), mountsBelow(node.dir)], [true, ['file'], []]);
     await unmountTree(path);
   }
 });

@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { basename, dirname, resolve } from 'node:path';
 import { RestClient, loadKubeconfig } from '@naru/client';
 import { backoffMs, readKubeconfig, writeDurably, type Clock, type Logger } from '@naru/component';
-import { isPair, lifeOf, type CertificateStore } from './certificate-store.ts';
+import { isKeyPair, validityOf, type CertificateStore } from './certificate-store.ts';
 import { obtainCertificate } from './obtain-certificate.ts';
 
 const retry = { baseMs: 1000, maxMs: 30_000, jitter: 0.1 } as const;
@@ -101,7 +101,7 @@ async function isUsable({ kubeconfig, store, clock, logger }: BootstrapOptions):
   try {
     const { cert, key } = (await loadKubeconfig(kubeconfig)).tls;
     if (cert === undefined || key === undefined) return false;
-    if (isPair({ cert, key })) return lifeOf({ cert, key }).endMs > clock.now();
+    if (isKeyPair({ cert, key })) return validityOf({ cert, key }).notAfterMs > clock.now();
     logger.error(
       { path: store.current },
       'client certificate is damaged; requesting a new one, which needs a valid bootstrap token',

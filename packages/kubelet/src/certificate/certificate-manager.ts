@@ -2,12 +2,12 @@ import { X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
 import type { Client } from '@naru/client';
 import { backoffMs, type Clock, type Logger } from '@naru/component';
-import { lifeOf, type CertificateStore, type StoredPair } from './certificate-store.ts';
-import { obtainCertificate, type WantedCertificate } from './obtain-certificate.ts';
+import { validityOf, type CertificateStore, type StoredPair } from './certificate-store.ts';
+import { obtainCertificate, type CertificateSpec } from './obtain-certificate.ts';
 
 const retry = { baseMs: 2000, maxMs: 60_000, jitter: 0.1 } as const;
 
-interface CertificateManagerOptions extends WantedCertificate {
+interface CertificateManagerOptions extends CertificateSpec {
   readonly client: Client;
   readonly store: CertificateStore;
   readonly clock: Clock;
@@ -48,8 +48,8 @@ export class CertificateManager {
   /** When a new one is asked for: after 70 to 90 % of its life, so that not all nodes ask at once. */
   #deadlineOf(pair: StoredPair | undefined): number {
     if (pair === undefined || !this.#isForHosts(pair)) return -Infinity;
-    const { beginMs, endMs } = lifeOf(pair);
-    return beginMs + (endMs - beginMs) * (0.7 + 0.2 * this.#options.random());
+    const { notBeforeMs, notAfterMs } = validityOf(pair);
+    return notBeforeMs + (notAfterMs - notBeforeMs) * (0.7 + 0.2 * this.#options.random());
   }
 
   #isForHosts({ cert }: StoredPair): boolean {

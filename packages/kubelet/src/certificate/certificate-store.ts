@@ -10,13 +10,13 @@ export interface StoredPair {
 }
 
 /** When a certificate is good. */
-export function lifeOf({ cert }: StoredPair): { readonly beginMs: number; readonly endMs: number } {
+export function validityOf({ cert }: StoredPair): { readonly notBeforeMs: number; readonly notAfterMs: number } {
   const { validFrom, validTo } = new X509Certificate(cert);
-  return { beginMs: Date.parse(validFrom), endMs: Date.parse(validTo) };
+  return { notBeforeMs: Date.parse(validFrom), notAfterMs: Date.parse(validTo) };
 }
 
 /** Whether both parse, and the key is the certificate's. */
-export function isPair({ cert, key }: StoredPair): boolean {
+export function isKeyPair({ cert, key }: StoredPair): boolean {
   try {
     return new X509Certificate(cert).checkPrivateKey(createPrivateKey(key));
   } catch {
@@ -29,17 +29,17 @@ export function isPair({ cert, key }: StoredPair): boolean {
  * `NAME-current.pem` leads to the newest.
  */
 export class CertificateStore {
-  readonly #folder: string;
+  readonly #dir: string;
   readonly #name: string;
 
-  constructor(folder: string, name: 'kubelet-client' | 'kubelet-server') {
-    this.#folder = folder;
+  constructor(dir: string, name: 'kubelet-client' | 'kubelet-server') {
+    this.#dir = dir;
     this.#name = name;
   }
 
   /** The file that always has the newest. */
   get current(): string {
-    return join(this.#folder, `${this.#name}-current.pem`);
+    return join(this.#dir, `${this.#name}-current.pem`);
   }
 
   /** Undefined if there is none yet, or if it is damaged: either way a new one must be requested. */
@@ -48,18 +48,18 @@ export class CertificateStore {
       if (error.code === 'ENOENT') return undefined;
       throw error;
     });
-    return pem === undefined || !isPair({ cert: pem, key: pem }) ? undefined : { cert: pem, key: pem };
+    return pem === undefined || !isKeyPair({ cert: pem, key: pem }) ? undefined : { cert: pem, key: pem };
   }
 
   async write({ cert, key }: StoredPair, nowMs: number): Promise<void> {
-    await mkdir(this.#folder, { recursive: true });
+    await mkdir(this.#dir, { recursive: true });
     const time = new Date(nowMs).toISOString().slice(0, 19).replaceAll(/[T:]/gu, '-');
     const file = `${this.#name}-${time}.pem`;
-    await writeDurably(join(this.#folder, file), `${cert.trimEnd()}\n${key.trimEnd()}\n`, { mode: 0o600 });
+    await writeDurably(join(this.#dir, file), `${cert.trimEnd()}\n${key.trimEnd()}\n`, { mode: 0o600 });
     const link = `${this.current}.${process.pid}`;
     await rm(link, { force: true });
     await symlink(file, link);
     await rename(link, this.current);
-    await syncDirectory(this.#folder);
+    await syncDirectory(this.#dir);
   }
 }

@@ -1,6 +1,6 @@
 import { followKubeconfig } from '@naru/client';
 import type { Environment } from '@naru/component';
-import { CertificateStore, lifeOf } from './certificate-store.ts';
+import { CertificateStore, validityOf } from './certificate-store.ts';
 
 export interface KubeconfigAccess {
   /** Path of the kubeconfig. */
@@ -13,7 +13,7 @@ export const clientCertificateStore = (certDir: string): CertificateStore =>
   new CertificateStore(certDir, 'kubelet-client');
 
 /** Loads the kubelet's API credentials, and reloads the certificates until the signal aborts. An expired issued one is ignored. */
-export async function followAccess(
+export async function followCredentials(
   access: KubeconfigAccess,
   certDir: string,
   environment: Environment,
@@ -23,7 +23,7 @@ export async function followAccess(
     ...environment,
     async readPair() {
       const pair = await store?.read();
-      return pair === undefined || lifeOf(pair).endMs < environment.clock.now() ? undefined : pair;
+      return pair === undefined || validityOf(pair).notAfterMs < environment.clock.now() ? undefined : pair;
     },
   });
 }

@@ -7,7 +7,7 @@ import type { StoredPair } from './certificate-store.ts';
 const REQUEST_TIMEOUT_MS = 15 * 60_000;
 const poll = { baseMs: 500, maxMs: 30_000 } as const;
 
-export interface WantedCertificate {
+export interface CertificateSpec {
   readonly nodeName: string;
   /** Whether the certificate is what the kubelet shows to the API server, or to those who call it. */
   readonly purpose: 'client' | 'server';
@@ -22,7 +22,7 @@ interface Context {
 }
 
 /** A new key and its certificate, by a CertificateSigningRequest. @throws Error when it is refused, or nobody decides. */
-export async function obtainCertificate(wanted: WantedCertificate, context: Context): Promise<StoredPair> {
+export async function obtainCertificate(wanted: CertificateSpec, context: Context): Promise<StoredPair> {
   const { nodeName, purpose, hosts } = wanted;
   const { client, signal } = context;
   const subject = [{ O: ['system:nodes'] }, { CN: [`system:node:${nodeName}`] }];

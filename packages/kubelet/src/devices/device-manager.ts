@@ -12,7 +12,7 @@ import {
 import { writeDurablySync, type Clock, type Logger } from '@naru/component';
 import { messageOf } from '../errors.ts';
 import { GrpcServer } from '../grpc/grpc-server.ts';
-import { choose, offer, wantedDevices, type DeviceIds } from '../plan/device-allocation.ts';
+import { chooseDevices, deviceCandidates, requestedDevices, type DeviceIds } from '../plan/device-allocation.ts';
 import { specOf } from '../plan/pod-spec.ts';
 import type { PluginHandler, PluginInfo } from '../plugins/plugin-watcher.ts';
 import { DevicePlugin, type DeviceAccess, type DevicePluginOptions } from './device-plugin.ts';
@@ -60,7 +60,7 @@ interface RegisterRequest {
 }
 
 interface DeviceManagerOptions {
-  readonly folder: string;
+  readonly dir: string;
   /** Uids of the pods that hold what they have. */
   readonly activePods: () => ReadonlySet<string>;
   /** The node has other devices now. */
@@ -73,7 +73,7 @@ export class DeviceManager implements PluginHandler, AsyncDisposable {
   readonly #options: DeviceManagerOptions;
   readonly #plugins = new Map<string, DevicePlugin>();
   /** Resources that were the node's and are no more: it says that it has none. */
-  readonly #gone = new Set<string>();
+  readonly #removedResources = new Set<string>();
   #allocations: readonly Allocation[] = [];
   #server: GrpcServer | undefined;
   /** One pod after the other, so that no device is given twice. */
@@ -84,19 +84,19 @@ export class DeviceManager implements PluginHandler, AsyncDisposable {
   }
 
   async start(): Promise<void> {
-    const { folder, logger } = this.#options;
-    mkdirSync(folder, { recursive: true, mode: 0o750 });
+    const { dir, logger } = this.#options;
+    mkdirSync(dir, { recursive: true, mode: 0o750 });
     // Plugins that run see that the socket is another one, and register again.
     // Other files are the plugins' own, and stay.
-    for (const entry of readdirSync(folder, { withFileTypes: true }))
-      if (entry.isSocket()) rmSync(join(folder, entry.name), { force: true });
-    const file = join(folder, STATE);
+    for (const entry of readdirSync(dir, { withFileTypes: true }))
+      if (entry.isSocket()) rmSync(join(dir, entry.name), { force: true });
+    const file = join(dir, STATE);
     if (existsSync(file))
       try {
         const { resources, allocations } = parseState(readFileSync(file, 'utf8'));
         this.#allocations = allocations;
         // There are none until their plugins have registered again.
-        for (const resource of resources) this.#gone.add(resource);
+        for (const resource of resources) this.#removedResources.add(resource);
       } catch (error) {
         logger.error(
           { path: file, err: messageOf(error) },
@@ -104,7 +104,7 @@ export class DeviceManager implements PluginHandler, AsyncDisposable {
         );
       }
     const service = { proto: 'device-plugin-v1beta1.proto', package: VERSION, name: 'Registration' };
-    this.#server = await GrpcServer.listen(join(folder, SOCKET), service, {
+    this.#server = await GrpcServer.listen(join(dir, SOCKET), service, {
       Register: (request) => {
         this.#register(request as unknown as RegisterRequest);
         return {};
@@ -123,7 +123,7 @@ export class DeviceManager implements PluginHandler, AsyncDisposable {
       throw new Error(
         `device plugin ${name} does not support version ${VERSION}; its versions are: ${supportedVersions.join(', ')}`,
       );
-    await Promise.resolve(this.#take(name, endpoint, {}));
+    await Promise.resolve(this.#addPlugin(name, endpoint, {}));
   }
 
   async deregister(name: string): Promise<void> {
@@ -133,12 +133,12 @@ export class DeviceManager implements PluginHandler, AsyncDisposable {
   /** What the node has of each resource. */
   get counts(): Readonly<Record<string, DeviceCount>> {
     for (const [resource, plugin] of this.#plugins)
-      if (plugin.isForgotten) {
+      if (plugin.isStopGraceExpired) {
         this.#plugins.delete(resource);
-        this.#gone.add(resource);
+        this.#removedResources.add(resource);
       }
     return Object.fromEntries([
-      ...[...this.#gone].map((resource) => [resource, { capacity: 0, allocatable: 0 }] as const),
+      ...[...this.#removedResources].map((resource) => [resource, { capacity: 0, allocatable: 0 }] as const),
       ...[...this.#plugins].map(
         ([resource, { count, healthy }]) => [resource, { capacity: count, allocatable: healthy.length }] as const,
       ),
@@ -147,7 +147,7 @@ export class DeviceManager implements PluginHandler, AsyncDisposable {
 
   /** Gives the containers of a pod their devices, as far as they do not have them. @throws Error in upstream's words */
   async allocate(pod: Stored<Pod>): Promise<void> {
-    if (!initAndRegularContainers(pod.spec).some((each) => this.#wanted(each).length > 0)) return;
+    if (!initAndRegularContainers(pod.spec).some((each) => this.#requested(each).length > 0)) return;
     const run = this.#last.then(async () => await this.#allocateAll(pod));
     this.#last = run.catch(() => undefined);
     await run;
@@ -162,8 +162,11 @@ export class DeviceManager implements PluginHandler, AsyncDisposable {
     return own.map(({ access }) => access);
   }
 
-  #wanted(container: Container): ReturnType<typeof wantedDevices> {
-    return wantedDevices(container, (resource) => this.#plugins.has(resource) || this.#gone.has(resource));
+  #requested(container: Container): ReturnType<typeof requestedDevices> {
+    return requestedDevices(
+      container,
+      (resource) => this.#plugins.has(resource) || this.#removedResources.has(resource),
+    );
   }
 
   async #allocateAll(pod: Stored<Pod>): Promise<void> {
@@ -177,13 +180,16 @@ export class DeviceManager implements PluginHandler, AsyncDisposable {
   }
 
   #save(): void {
-    const state: SavedState = { resources: [...this.#plugins.keys(), ...this.#gone], allocations: this.#allocations };
-    writeDurablySync(join(this.#options.folder, STATE), JSON.stringify(state), { mode: 0o600, createDirectory: false });
+    const state: SavedState = {
+      resources: [...this.#plugins.keys(), ...this.#removedResources],
+      allocations: this.#allocations,
+    };
+    writeDurablySync(join(this.#options.dir, STATE), JSON.stringify(state), { mode: 0o600, createDirectory: false });
   }
 
   async #allocateContainer(podUid: string, container: Container, initContainers: readonly Container[]): Promise<void> {
     const ended = initContainers.filter((each) => !isSidecar(each) && each.name !== container.name);
-    for (const [resource, required] of this.#wanted(container)) {
+    for (const [resource, required] of this.#requested(container)) {
       const ofResource = this.#allocations.filter((each) => each.resource === resource);
       const ofPod = ofResource.filter((each) => each.podUid === podUid);
       const idsOf = (these: readonly Allocation[]): DeviceIds => [...new Set(these.flatMap(({ ids }) => ids))];
@@ -191,18 +197,19 @@ export class DeviceManager implements PluginHandler, AsyncDisposable {
       if (plugin === undefined) throw new Error(`cannot allocate unregistered device ${resource}`);
       // What an init container had is free for those after it, until one of them that goes on has it.
       const lasting = idsOf(ofPod.filter((each) => !ended.some(({ name }) => name === each.container)));
-      const choice = offer({
+      const choice = deviceCandidates({
         resource,
         required,
-        held: idsOf(ofPod.filter((each) => each.container === container.name)),
+        allocated: idsOf(ofPod.filter((each) => each.container === container.name)),
         reusable: idsOf(ofPod).filter((id) => !lasting.includes(id)),
         healthy: plugin.healthy,
         inUse: new Set(idsOf(ofResource)),
       });
       if (choice === undefined) continue;
       const { taken, available, missing } = choice;
-      const preferred = missing === 0 ? [] : await plugin.prefer([...available, ...taken], taken, required);
-      const ids = choose(choice, preferred);
+      const preferred =
+        missing === 0 ? [] : await plugin.preferredAllocation([...available, ...taken], taken, required);
+      const ids = chooseDevices(choice, preferred);
       const access = await plugin.allocate(ids);
       this.#allocations = [...this.#allocations, { podUid, container: container.name, resource, ids, access }];
     }
@@ -214,22 +221,22 @@ export class DeviceManager implements PluginHandler, AsyncDisposable {
         `requested API version "${version}" is not supported by kubelet. Supported version is "${VERSION}"`,
       );
     if (!isExtendedResource(resourceName)) throw new Error(`the ResourceName "${resourceName}" is invalid`);
-    this.#take(resourceName, join(this.#options.folder, endpoint), options ?? {});
+    this.#addPlugin(resourceName, join(this.#options.dir, endpoint), options ?? {});
   }
 
   /** The newest plugin of a resource is the one that counts. */
-  #take(resource: string, path: string, options: DevicePluginOptions): void {
+  #addPlugin(resource: string, path: string, options: DevicePluginOptions): void {
     const { clock, logger, onChange } = this.#options;
     this.#plugins.get(resource)?.[Symbol.dispose]();
     const plugin = new DevicePlugin({ resource, path, options, clock });
     this.#plugins.set(resource, plugin);
-    this.#gone.delete(resource);
+    this.#removedResources.delete(resource);
     this.#save();
     logger.info({ resource }, 'device plugin registered');
     const changed = (): void => {
       if (this.#plugins.get(resource) === plugin) onChange();
     };
-    plugin.follow(changed).then(
+    plugin.listAndWatch(changed).then(
       () => logger.info({ resource }, 'device plugin disconnected'),
       (error: unknown) => logger.info({ resource, err: messageOf(error) }, 'device plugin disconnected'),
     );

@@ -61,12 +61,12 @@ export class DevicePlugin implements Disposable {
   }
 
   /** Whether it has been gone for so long that nobody counts on it. */
-  get isForgotten(): boolean {
+  get isStopGraceExpired(): boolean {
     return this.#stoppedAt !== undefined && this.#clock.now() - this.#stoppedAt > STOP_GRACE_MS;
   }
 
   /** Follows its devices until it goes; resolves then. */
-  async follow(onChange: () => void): Promise<void> {
+  async listAndWatch(onChange: () => void): Promise<void> {
     const onMessage = (message: unknown): void => {
       const { devices } = message as { readonly devices: readonly ListedDevice[] };
       this.#devices = new Map(devices.map(({ ID, health }) => [ID, health === 'Healthy']));
@@ -84,7 +84,11 @@ export class DevicePlugin implements Disposable {
   }
 
   /** Those that it would rather give. */
-  async prefer(available: readonly string[], mustInclude: readonly string[], size: number): Promise<readonly string[]> {
+  async preferredAllocation(
+    available: readonly string[],
+    mustInclude: readonly string[],
+    size: number,
+  ): Promise<readonly string[]> {
     if (this.options.getPreferredAllocationAvailable !== true) return [];
     const request = { availableDeviceIDs: available, mustIncludeDeviceIDs: mustInclude, allocationSize: size };
     const { containerResponses } = await this.#client.call<{

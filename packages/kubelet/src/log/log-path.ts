@@ -4,8 +4,8 @@ import { namespaceOf, type Pod, type Stored } from '@naru/api';
 /** In the kubelet's root directory; holds `POD/CONTAINER/ATTEMPT.log`. */
 export const POD_LOGS_DIRECTORY = 'pod-logs';
 
-export function podLogFolder(podLogsFolder: string, pod: Stored<Pod>): string {
-  return `${podLogsFolder}/${namespaceOf(pod)}_${pod.metadata.name}_${pod.metadata.uid}`;
+export function podLogDir(podLogsDir: string, pod: Stored<Pod>): string {
+  return `${podLogsDir}/${namespaceOf(pod)}_${pod.metadata.name}_${pod.metadata.uid}`;
 }
 
 /**

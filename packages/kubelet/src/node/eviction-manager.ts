@@ -66,16 +66,16 @@ export class EvictionManager {
   }
 
   start(): void {
-    this.#every(PERIOD_MS, async () => await this.look());
+    this.#every(PERIOD_MS, async () => await this.synchronize());
     // Beside it: measuring a large volume must not delay the answer to a lack of memory.
     this.#every(STORAGE_PERIOD_MS, async () => await this.#enforceStorageLimits());
   }
 
-  #every(periodMs: number, look: () => Promise<void>): void {
+  #every(periodMs: number, task: () => Promise<void>): void {
     const { clock, logger, signal } = this.#options;
     const tick = (): void => {
       if (signal.aborted) return;
-      look()
+      task()
         .catch((error: unknown) => {
           if (!signal.aborted) logger.warn({ err: messageOf(error) }, 'failed to check eviction thresholds');
         })
@@ -98,7 +98,7 @@ export class EvictionManager {
     return conditions.length === 0 ? undefined : `The node had condition: [${conditions.join(' ')}]. `;
   }
 
-  async look(): Promise<void> {
+  async synchronize(): Promise<void> {
     const { policy, observe, clock } = this.#options;
     const observations = await observe();
     const now = clock.monotonic();

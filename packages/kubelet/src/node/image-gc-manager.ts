@@ -30,7 +30,7 @@ interface ImageGCManagerOptions {
   readonly logger: Logger;
   readonly signal: AbortSignal;
   /** Of the file system that holds a folder; default: what the machine says. */
-  readonly diskOf?: (folder: string) => Disk;
+  readonly diskOf?: (dir: string) => Disk;
 }
 
 interface Disk {
@@ -150,7 +150,7 @@ function isImported({ names }: StoredImage): boolean {
   return names.some((name) => !pulledFrom.has(parseImage(name).name));
 }
 
-function readDisk(folder: string): Disk {
-  const { blocks, bavail, bsize } = statfsSync(folder);
+function readDisk(dir: string): Disk {
+  const { blocks, bavail, bsize } = statfsSync(dir);
   return { capacityBytes: blocks * bsize, availableBytes: bavail * bsize };
 }

@@ -37,8 +37,8 @@ export function observeMachine(rootDir: string, imageFolder: string | undefined)
   const available = /^MemAvailable:\s+(\d+) kB/mu.exec(readText('/proc/meminfo'))?.[1];
   const pids = Number(readText('/proc/sys/kernel/pid_max') || 32_768);
   const running = Number(readText('/proc/loadavg').split(' ')[3]?.split('/')[1] ?? 0);
-  const disk = (folder: string): readonly [Observation, Observation | undefined] => {
-    const { blocks, bavail, bsize, files, ffree } = statfsSync(folder);
+  const disk = (dir: string): readonly [Observation, Observation | undefined] => {
+    const { blocks, bavail, bsize, files, ffree } = statfsSync(dir);
     // Some file systems have no count of inodes.
     return [
       { available: bavail * bsize, capacity: blocks * bsize },

@@ -67,7 +67,7 @@ export class NodeStopper {
   readonly #errors: string[] = [];
   /** On the monotonic clock. */
   #deadline = Number.POSITIVE_INFINITY;
-  #killsAtOnce = false;
+  #killsImmediately = false;
 
   constructor(options: NodeStopperOptions) {
     this.#options = options;
@@ -77,10 +77,10 @@ export class NodeStopper {
   shorten(seconds: number): void {
     const { clock, killer } = this.#options;
     this.#deadline = Math.min(this.#deadline, clock.monotonic() + seconds * 1000);
-    this.#killsAtOnce ||= seconds === 0;
+    this.#killsImmediately ||= seconds === 0;
     for (const [{ uid }, grace] of this.#stopping) {
       grace.shorten(seconds);
-      killer.hasten(uid, seconds);
+      killer.shortenGracePeriod(uid, seconds);
     }
     for (const period of this.#csiPeriods) period.shorten(seconds + CSI_SHORTENED_SECONDS);
   }
@@ -112,7 +112,7 @@ export class NodeStopper {
   async #findPods(): Promise<readonly StoppingPod[]> {
     const { runtime, api } = this.#options;
     const [sandboxes, containers] = await Promise.all([runtime.listPodSandbox(), runtime.listContainers()]);
-    const listed = this.#killsAtOnce || !containers.some(isRunning) ? [] : await api.listPods();
+    const listed = this.#killsImmediately || !containers.some(isRunning) ? [] : await api.listPods();
     const byUid = new Map(listed.map((pod) => [pod.metadata.annotations?.[mirrorAnnotation] ?? pod.metadata.uid, pod]));
     return [...Map.groupBy(sandboxes, ({ metadata }) => metadata.uid)].flatMap(([uid, own]) => {
       const ofPod = containers.filter((each) => each.labels[labels.podUid] === uid);
@@ -145,7 +145,7 @@ export class NodeStopper {
   async #stopPod(stopping: StoppingPod): Promise<boolean> {
     const { runtime, killer, clock } = this.#options;
     const { pod } = stopping;
-    const seconds = this.#killsAtOnce ? 0 : gracePeriodSeconds(pod, this.#secondsLeft());
+    const seconds = this.#killsImmediately ? 0 : gracePeriodSeconds(pod, this.#secondsLeft());
     this.#stopping.set(stopping, new GracePeriod(clock, seconds));
     try {
       await killer.killPod(pod, stopping.runtime, seconds);

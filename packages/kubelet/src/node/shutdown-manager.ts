@@ -62,7 +62,7 @@ export class ShutdownManager {
     let isFailing = false;
     while (!signal.aborted) {
       try {
-        await this.#look(signal);
+        await this.#poll(signal);
         isFailing = false;
       } catch (error) {
         if (!isFailing && !signal.aborted)
@@ -77,7 +77,7 @@ export class ShutdownManager {
     this.#lock?.release();
   }
 
-  async #look(signal: AbortSignal): Promise<void> {
+  async #poll(signal: AbortSignal): Promise<void> {
     const { inhibitor, policy, pods, onChange, logger } = this.#options;
     const { isShuttingDown, delayMsMax } = await inhibitor.state();
     const hasChanged = isShuttingDown !== this.#isShuttingDown;
@@ -87,8 +87,8 @@ export class ShutdownManager {
       const { critical = [], regular = [] } = Object.groupBy(pods(), ({ pod }) =>
         hasCriticalPriority(pod) ? 'critical' : 'regular',
       );
-      await this.#end(regular, policy.graceMs - policy.criticalGraceMs, signal);
-      await this.#end(critical, policy.criticalGraceMs, signal);
+      await this.#terminate(regular, policy.graceMs - policy.criticalGraceMs, signal);
+      await this.#terminate(critical, policy.criticalGraceMs, signal);
       this.#lock?.release();
     } else if (!isShuttingDown && this.#lock?.isHeld() !== true) {
       this.#lock = await inhibitor.lock();
@@ -100,7 +100,11 @@ export class ShutdownManager {
     }
   }
 
-  async #end(pods: ReturnType<ShutdownManagerOptions['pods']>, graceMs: number, signal: AbortSignal): Promise<void> {
+  async #terminate(
+    pods: ReturnType<ShutdownManagerOptions['pods']>,
+    graceMs: number,
+    signal: AbortSignal,
+  ): Promise<void> {
     const { clock } = this.#options;
     const deadline = clock.monotonic() + graceMs + REPORT_MS;
     for (const pod of pods) pod.fail(failure, Math.floor(graceMs / 1000));

@@ -6,7 +6,7 @@ import type { PodUsage } from '../plan/usage.ts';
 
 const DU_TIMEOUT_MS = 120_000;
 
-interface StorageFolders {
+interface StorageDirs {
   readonly emptyDir: (name: string) => string;
   /** Holds a folder per container. */
   readonly logs: string;
@@ -16,27 +16,27 @@ interface StorageFolders {
 export async function readStorageUsage(
   pod: Pod,
   usage: PodUsage | undefined,
-  folders: StorageFolders,
+  dirs: StorageDirs,
 ): Promise<StorageUsage> {
   const emptyDirs = new Map<string, number>();
   for (const { name, emptyDir } of pod.spec?.volumes ?? [])
     if (emptyDir !== undefined && emptyDir.medium !== 'Memory')
-      emptyDirs.set(name, await diskBytes(folders.emptyDir(name)));
+      emptyDirs.set(name, await diskBytes(dirs.emptyDir(name)));
   const containers = new Map<string, number>();
   for (const { name } of allContainers(pod.spec)) {
     const layer = usage?.containers.find((each) => each.name === name)?.writableLayerBytes ?? 0;
-    containers.set(name, layer + (await diskBytes(join(folders.logs, name))));
+    containers.set(name, layer + (await diskBytes(join(dirs.logs, name))));
   }
   return { emptyDirs, containers };
 }
 
 /** Follows neither links nor mounts; 0 for a folder that is not there. */
-function diskBytes(folder: string): Promise<number> {
+function diskBytes(dir: string): Promise<number> {
   return new Promise((resolve, reject) => {
-    execFile('du', ['-skx', folder], { timeout: DU_TIMEOUT_MS }, (error, stdout) => {
+    execFile('du', ['-skx', dir], { timeout: DU_TIMEOUT_MS }, (error, stdout) => {
       // Files that vanish meanwhile make it exit with 1, and it still prints its sum.
       if (error !== null && error.code !== 1)
-        reject(new Error(`failed to measure the disk usage of ${folder}`, { cause: error }));
+        reject(new Error(`failed to measure the disk usage of ${dir}`, { cause: error }));
       else resolve((Number.parseInt(stdout, 10) || 0) * 1024);
     });
   });

@@ -4,7 +4,7 @@ import type { Clock } from '@naru/component';
 import { allContainerStatuses } from '../plan/pod-spec.ts';
 import type { Amounts, ContainerUsage, NodeUsage, PodUsage, Usage } from '../plan/usage.ts';
 import type { ContainerStats, RuntimeService } from '../runtime-service.ts';
-import type { ClaimPlace } from '../volume/claimed-volumes.ts';
+import type { ClaimMount } from '../volume/claimed-volumes.ts';
 import { readVolumeUsage } from './volume-usage.ts';
 
 /** How far apart two readings are for the cores at work between them. */
@@ -26,7 +26,7 @@ interface UsageReaderOptions {
   readonly pods: () => readonly { readonly pod: Stored<Pod>; readonly status: PodStatus }[];
   readonly memoryBytes: () => number;
   /** Where a pod's claims are. */
-  readonly claimPlaces: (pod: Stored<Pod>) => readonly ClaimPlace[];
+  readonly claimMounts: (pod: Stored<Pod>) => readonly ClaimMount[];
   readonly clock: Clock;
 }
 
@@ -45,7 +45,7 @@ export class UsageReader {
   }
 
   async read(): Promise<Usage> {
-    const { pods, source, claimPlaces } = this.#options;
+    const { pods, source, claimMounts } = this.#options;
     const statsOf = await source.sampleContainers();
     const last = this.#last;
     this.#last = new Map();
@@ -66,7 +66,7 @@ export class UsageReader {
       const namespace = namespaceOf(pod);
       return { namespace, name, uid, startedAt: parseTime(status.startTime) || 0, containers };
     });
-    const volumes = await Promise.all(active.map(async ({ pod }) => await readVolumeUsage(claimPlaces(pod))));
+    const volumes = await Promise.all(active.map(async ({ pod }) => await readVolumeUsage(claimMounts(pod))));
     return {
       node: this.#node(found, last),
       pods: found.map((each, i) => ({ ...each, volumes: volumes[i] ?? [] })),

@@ -2,12 +2,12 @@ import { stat, statfs } from 'node:fs/promises';
 import { namespaceOf, type Pod, type Stored } from '@naru/api';
 import { Gauge, type Registry } from 'prom-client';
 import type { VolumeUsage } from '../plan/usage.ts';
-import type { ClaimPlace } from '../volume/claimed-volumes.ts';
+import type { ClaimMount } from '../volume/claimed-volumes.ts';
 
 /** How full the file systems behind claims are. Devices have none. */
-export async function readVolumeUsage(places: readonly ClaimPlace[]): Promise<readonly VolumeUsage[]> {
+export async function readVolumeUsage(mounts: readonly ClaimMount[]): Promise<readonly VolumeUsage[]> {
   const read = await Promise.all(
-    places.map(async ({ name, claimName, path }): Promise<readonly VolumeUsage[]> => {
+    mounts.map(async ({ name, claimName, path }): Promise<readonly VolumeUsage[]> => {
       try {
         if (!(await stat(path)).isDirectory()) return [];
         const { bsize, blocks, bavail, bfree, files, ffree } = await statfs(path);
@@ -46,7 +46,7 @@ export function measureVolumes(
   registry: Registry,
   options: {
     readonly pods: () => readonly Stored<Pod>[];
-    readonly placesOf: (pod: Stored<Pod>) => readonly ClaimPlace[];
+    readonly mountsOf: (pod: Stored<Pod>) => readonly ClaimMount[];
   },
 ): void {
   for (const [name, [field, help]] of Object.entries(gauges))
@@ -59,7 +59,7 @@ export function measureVolumes(
         async collect() {
           this.reset();
           for (const pod of options.pods())
-            for (const usage of await readVolumeUsage(options.placesOf(pod)))
+            for (const usage of await readVolumeUsage(options.mountsOf(pod)))
               this.set({ namespace: namespaceOf(pod), persistentvolumeclaim: usage.claimName }, usage[field]);
         },
       }),

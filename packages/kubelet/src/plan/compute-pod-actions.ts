@@ -2,7 +2,7 @@ import { isSidecar, type Container, type Pod } from '@naru/api';
 import { annotations, type ContainerStatus } from '../runtime-service.ts';
 import { allContainerStatuses, containerHash, specOf } from './pod-spec.ts';
 import { needsRestart, noResize, type ResizeProgress } from './resize.ts';
-import { isRestartable, roundBegan, shouldRestart, type KilledContainers } from './restart-policy.ts';
+import { isRestartable, lastRestartAllAt, shouldRestart, type KilledContainers } from './restart-policy.ts';
 import { hasExited, isRunning, newestContainer, readySandbox, type RuntimePod } from './runtime-pod.ts';
 
 /** What probes have found of running containers, by container id. */
@@ -70,7 +70,7 @@ export function computePodActions(input: PlanInput): PodActions {
   const sandbox = readySandbox(input.runtime);
   if (sandbox === undefined) return planNewSandbox(input);
   // Init containers run once per sandbox and round: those of an earlier one do not count.
-  const began = roundBegan(input.pod, input.runtime);
+  const began = lastRestartAllAt(input.pod, input.runtime);
   const plan = new PodPlan(input, {
     round: only(input.runtime, ({ createdAt }) => createdAt >= began),
     current: only(input.runtime, (each) => each.createdAt >= began && each.podSandboxId === sandbox.id),
@@ -157,7 +157,7 @@ class PodPlan {
       }
       if (isOver || (hasExited(status) && status?.exitCode === 0)) continue;
       if (isRunning(status)) {
-        this.#lookAfter(container, status);
+        this.#planRunning(container, status);
         return 'pending';
       }
       if (status !== undefined && !this.#shouldRestart(container, status)) return 'failed';
@@ -172,7 +172,7 @@ class PodPlan {
       this.#start(container);
       return false;
     }
-    if (this.#lookAfter(container, status)) return false;
+    if (this.#planRunning(container, status)) return false;
     return this.#probes.isStarted(status.id, container.name);
   }
 
@@ -183,7 +183,7 @@ class PodPlan {
       return;
     }
     // One that is killed may start again once it has ended; until then the pod is not finished.
-    this.#lookAfter(container, status);
+    this.#planRunning(container, status);
     this.#kept++;
   }
 
@@ -195,7 +195,7 @@ class PodPlan {
    * A running container whose definition changed or whose probe failed is killed; its end makes it start again. One that is
    * well gets what it may use now.
    */
-  #lookAfter(container: Container, status: ContainerStatus | undefined): boolean {
+  #planRunning(container: Container, status: ContainerStatus | undefined): boolean {
     if (status === undefined) return false;
     const hash = status.annotations[annotations.containerHash];
     const { id } = status;

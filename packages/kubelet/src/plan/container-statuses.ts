@@ -148,7 +148,7 @@ function statusWithoutContainer(facts: ContainerFacts, container: Container): Ap
 }
 
 /** What is said of a container of a pod that has ended here, of which there is no trace: not that it went well. */
-export function unknownEnd(status: ApiContainerStatus): ApiContainerStatus {
+export function unknownTermination(status: ApiContainerStatus): ApiContainerStatus {
   const message = 'The container could not be located when the pod was terminated';
   const terminated = { exitCode: 137, reason: 'ContainerStatusUnknown', message };
   return { ...status, state: { terminated }, ready: false };

@@ -4,11 +4,11 @@ import { parseQuantity, type Container } from '@naru/api';
 /** Devices of a resource by their ids. */
 export type DeviceIds = readonly string[];
 
-export interface Offer {
+export interface DeviceRequest {
   readonly resource: string;
   readonly required: number;
   /** Those that the container has. */
-  readonly held: DeviceIds;
+  readonly allocated: DeviceIds;
   /** Those of init containers of the pod that have ended. */
   readonly reusable: DeviceIds;
   readonly healthy: DeviceIds;
@@ -17,7 +17,7 @@ export interface Offer {
 }
 
 /** How many devices a container asks for, by resource. What is extended cannot be overcommitted, so the limits say it. */
-export function wantedDevices(
+export function requestedDevices(
   { resources }: Container,
   isOffered: (resource: string) => boolean,
 ): readonly (readonly [resource: string, required: number])[] {
@@ -27,7 +27,7 @@ export function wantedDevices(
   });
 }
 
-interface Choice {
+interface DeviceCandidates {
   /** Taken whatever a plugin prefers. */
   readonly taken: DeviceIds;
   /** From which the rest is taken, and how many. */
@@ -36,16 +36,23 @@ interface Choice {
 }
 
 /** What a container may get; undefined: it has it. @throws Error in upstream's words when there is not enough */
-export function offer({ resource, required, held, reusable, healthy, inUse }: Offer): Choice | undefined {
-  if (held.length > 0 && held.length !== required)
-    throw new Error(`changed request for resource "${resource}" from ${held.length} to ${required}`);
+export function deviceCandidates({
+  resource,
+  required,
+  allocated,
+  reusable,
+  healthy,
+  inUse,
+}: DeviceRequest): DeviceCandidates | undefined {
+  if (allocated.length > 0 && allocated.length !== required)
+    throw new Error(`changed request for resource "${resource}" from ${allocated.length} to ${required}`);
   if (healthy.length === 0)
     throw new Error(`no healthy devices present; cannot allocate unhealthy devices ${resource}`);
-  if (held.some((each) => !healthy.includes(each)))
+  if (allocated.some((each) => !healthy.includes(each)))
     throw new Error(
       `previously allocated devices are no longer healthy; cannot allocate unhealthy devices ${resource}`,
     );
-  if (held.length > 0) return undefined;
+  if (allocated.length > 0) return undefined;
   const taken = reusable.slice(0, required);
   const available = healthy.filter((each) => !inUse.has(each));
   const missing = required - taken.length;
@@ -57,7 +64,7 @@ export function offer({ resource, required, held, reusable, healthy, inUse }: Of
 }
 
 /** The devices of a choice, those that the plugin prefers first. */
-export function choose({ taken, available, missing }: Choice, preferred: DeviceIds): DeviceIds {
+export function chooseDevices({ taken, available, missing }: DeviceCandidates, preferred: DeviceIds): DeviceIds {
   const liked = preferred.filter((each) => available.includes(each));
   return [...taken, ...new Set([...liked, ...available])].slice(0, taken.length + missing);
 }

@@ -16,7 +16,7 @@ export function readEnvFile(text: string, key: string): string | undefined {
     let value = '';
     // What follows a blank is no value any more.
     if (/^[ \t]/u.test(rest)) {
-      if (!isRemark(rest)) throw invalid("unexpected content after whitespace following '='");
+      if (!isBlankOrComment(rest)) throw invalid("unexpected content after whitespace following '='");
     } else {
       if (!rest.startsWith("'")) throw invalid('value must be enclosed in single quotes');
       rest = rest.slice(1);
@@ -28,7 +28,7 @@ export function readEnvFile(text: string, key: string): string | undefined {
       }
       const end = rest.indexOf("'");
       value += rest.slice(0, end);
-      if (!isRemark(rest.slice(end + 1))) throw invalid('unexpected content after closing quote');
+      if (!isBlankOrComment(rest.slice(end + 1))) throw invalid('unexpected content after closing quote');
     }
     if (name === key) return value;
   }
@@ -36,4 +36,4 @@ export function readEnvFile(text: string, key: string): string | undefined {
 }
 
 /** Nothing, or a comment after a blank. */
-const isRemark = (text: string): boolean => /^(?:[ \t]*|[ \t]+#.*)$/u.test(text);
+const isBlankOrComment = (text: string): boolean => /^(?:[ \t]*|[ \t]+#.*)$/u.test(text);

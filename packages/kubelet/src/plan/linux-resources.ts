@@ -41,7 +41,7 @@ export function containerResources(
 }
 
 /** What two settings allow together: no less than either. */
-export function widerResources(a: LinuxContainerResources, b: LinuxContainerResources): LinuxContainerResources {
+export function maxResources(a: LinuxContainerResources, b: LinuxContainerResources): LinuxContainerResources {
   const wider = (name: keyof LinuxContainerResources): Partial<LinuxContainerResources> => {
     const [one, other] = [a[name], b[name]];
     return one === undefined || other === undefined ? {} : { [name]: Math.max(one, other) };

@@ -82,7 +82,7 @@ export function nodeLabels({ name, machine, labels }: NodeFacts): Record<string,
 }
 
 /** An amount that somebody else has written into the node's capacity: an extended resource, such as `example.com/dongle`. */
-function othersResources(old: NodeStatus | undefined): Record<string, string> {
+function extendedResources(old: NodeStatus | undefined): Record<string, string> {
   return Object.fromEntries(
     Object.entries(old?.capacity ?? {}).filter(([name]) => name.includes('/') && !/(^|\.)kubernetes\.io\//u.test(name)),
   );
@@ -94,7 +94,7 @@ export function nodeStatus(facts: NodeFacts, old: NodeStatus | undefined): NodeS
   const devicesBy = (kind: 'capacity' | 'allocatable'): Record<string, string> =>
     Object.fromEntries(Object.entries(devices).map(([name, counts]) => [name, String(counts[kind])]));
   const capacity = {
-    ...othersResources(old),
+    ...extendedResources(old),
     cpu: String(machine.cpu),
     memory: `${Math.floor(machine.memoryBytes / 1024)}Ki`,
     'ephemeral-storage': `${Math.floor(machine.ephemeralStorageBytes / 1024)}Ki`,

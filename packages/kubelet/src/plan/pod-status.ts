@@ -8,7 +8,7 @@ import {
   type Pod,
   type PodStatus,
 } from '@naru/api';
-import { containerStatuses, unknownEnd, type ContainerFacts } from './container-statuses.ts';
+import { containerStatuses, unknownTermination, type ContainerFacts } from './container-statuses.ts';
 import {
   conditionVerdicts,
   ownedConditions,
@@ -18,7 +18,7 @@ import {
   type Verdict,
 } from './pod-conditions.ts';
 import { isTerminalPhase, specOf } from './pod-spec.ts';
-import { isRestartingAll, restartsWhenLost, roundBegan, shouldRestart } from './restart-policy.ts';
+import { isRestartingAll, restartsWhenLost, lastRestartAllAt, shouldRestart } from './restart-policy.ts';
 import { newestContainer, readySandbox } from './runtime-pod.ts';
 
 type PodPhase = 'Pending' | 'Running' | 'Succeeded' | 'Failed';
@@ -99,7 +99,7 @@ export function podStatus(input: StatusInput): PodStatus {
   const old = pod.status ?? {};
   const init = containerStatuses(input, spec.initContainers ?? []);
   const regular = containerStatuses(input, spec.containers).map((each) =>
-    input.isTerminated === true && each.state?.waiting !== undefined ? unknownEnd(each) : each,
+    input.isTerminated === true && each.state?.waiting !== undefined ? unknownTermination(each) : each,
   );
   const ephemeral = containerStatuses(input, spec.ephemeralContainers ?? []);
   let phase: PodPhase =
@@ -147,10 +147,10 @@ function byName(statuses: readonly ApiContainerStatus[]): ApiContainerStatus[] {
 
 /** Whether a container that has ended will be started again. */
 function restartsIn({ pod, runtime, killed }: StatusInput): (container: Container) => boolean {
-  const hasEarlierRound = runtime.containers.some(({ createdAt }) => createdAt < roundBegan(pod, runtime));
+  const hasEarlierRound = runtime.containers.some(({ createdAt }) => createdAt < lastRestartAllAt(pod, runtime));
   return (container) => {
     const status = newestContainer(runtime, container.name);
-    const isEarlier = hasEarlierRound && (status === undefined || status.createdAt < roundBegan(pod, runtime));
+    const isEarlier = hasEarlierRound && (status === undefined || status.createdAt < lastRestartAllAt(pod, runtime));
     if (isEarlier) return true;
     return status === undefined ? restartsWhenLost(pod, container) : shouldRestart(pod, container, { status, killed });
   };

@@ -21,12 +21,12 @@ export interface ResizeProgress {
 
 export const noResize: ResizeProgress = { outdated: new Map(), pending: undefined, inProgress: undefined };
 
-export function wantedResources(pod: Pod): Allocation {
+export function desiredResources(pod: Pod): Allocation {
   return new Map(longRunningContainers(pod.spec).map(({ name, resources = {} }) => [name, resources]));
 }
 
 /** As the API remembers it from an earlier kubelet; a container that has not been there yet gets what it asks for. */
-export function heldResources(pod: Pod): Allocation {
+export function allocatedResources(pod: Pod): Allocation {
   const statuses = allContainerStatuses(pod.status);
   return new Map(
     longRunningContainers(pod.spec).map(({ name, resources = {} }) => {
@@ -37,14 +37,14 @@ export function heldResources(pod: Pod): Allocation {
 }
 
 /** The pod with what it holds instead of what it asks for; the same object when that is the same. */
-export function withResources<T extends Pod>(pod: T, held: Allocation): T {
-  const holds = (container: Container): boolean => {
-    const own = held.get(container.name);
+export function withResources<T extends Pod>(pod: T, allocated: Allocation): T {
+  const isAllocated = (container: Container): boolean => {
+    const own = allocated.get(container.name);
     return own === undefined || changedResources(container.resources, own).length === 0;
   };
-  if (longRunningContainers(pod.spec).every(holds)) return pod;
+  if (longRunningContainers(pod.spec).every(isAllocated)) return pod;
   const change = (container: Container): Container =>
-    holds(container) ? container : { ...container, resources: held.get(container.name) ?? {} };
+    isAllocated(container) ? container : { ...container, resources: allocated.get(container.name) ?? {} };
   const spec = specOf(pod);
   const initContainers = spec.initContainers?.map(change);
   return {

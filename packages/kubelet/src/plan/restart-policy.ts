@@ -64,7 +64,7 @@ export function mayRestartAll(pod: Pod): boolean {
 
 /** Whether containers that ran before the present round have not ended yet. */
 export function isRestartingAll(pod: Pod, runtime: RuntimePod): boolean {
-  const began = roundBegan(pod, runtime);
+  const began = lastRestartAllAt(pod, runtime);
   return runtime.containers.some((status) => isRunning(status) && status.createdAt < began);
 }
 
@@ -72,7 +72,7 @@ export function isRestartingAll(pod: Pod, runtime: RuntimePod): boolean {
  * When a container last ended in a way that, by its rules, restarts all of the pod's: what was made before that is of an
  * earlier round, and does not count. -Infinity if none did.
  */
-export function roundBegan(pod: Pod, runtime: RuntimePod): number {
+export function lastRestartAllAt(pod: Pod, runtime: RuntimePod): number {
   const ends = initAndRegularContainers(pod.spec).flatMap((container) =>
     runtime.containers
       .filter((status) => status.metadata.name === container.name && hasExited(status))

@@ -21,7 +21,7 @@ export interface PluginHandler {
 }
 
 interface PluginWatcherOptions {
-  readonly folder: string;
+  readonly dir: string;
   /** By the plugins' type. */
   readonly handlers: Readonly<Record<string, PluginHandler>>;
   readonly clock: Clock;
@@ -55,9 +55,9 @@ export class PluginWatcher {
   }
 
   start(): void {
-    const { folder, signal, clock } = this.#options;
-    mkdirSync(folder, { recursive: true, mode: 0o750 });
-    watch(folder, { signal, persistent: false }, () => this.#wake());
+    const { dir, signal, clock } = this.#options;
+    mkdirSync(dir, { recursive: true, mode: 0o750 });
+    watch(dir, { signal, persistent: false }, () => this.#wake());
     const rescan = (): void => {
       if (signal.aborted) return;
       this.#wake();
@@ -93,7 +93,7 @@ export class PluginWatcher {
 
   async #scan(): Promise<void> {
     const { clock } = this.#options;
-    const sockets = socketsBelow(this.#options.folder);
+    const sockets = socketsBelow(this.#options.dir);
     for (const [path, plugin] of this.#plugins)
       if (sockets.get(path) !== plugin.inode) {
         // One that was replaced is registered anew without being forgotten in between.
@@ -124,7 +124,10 @@ export class PluginWatcher {
     const options = { timeoutMs: CALL_MS, signal };
     try {
       const info = await client.call<PluginInfo>('Registration', 'GetInfo', {}, options);
-      const refusal = await this.#take({ ...info, endpoint: info.endpoint === '' ? path : info.endpoint });
+      const refusal = await this.#registerWithHandler({
+        ...info,
+        endpoint: info.endpoint === '' ? path : info.endpoint,
+      });
       const status = { pluginRegistered: refusal === undefined, error: refusal ?? '' };
       await client.call('Registration', 'NotifyRegistrationStatus', status, options);
       if (refusal !== undefined) throw new Error(refusal);
@@ -140,7 +143,7 @@ export class PluginWatcher {
   }
 
   /** Returns why the plugin is refused, if it is. */
-  async #take(plugin: PluginInfo): Promise<string | undefined> {
+  async #registerWithHandler(plugin: PluginInfo): Promise<string | undefined> {
     const handler = this.#options.handlers[plugin.type];
     if (handler === undefined) return `no handler registered for plugin type: ${plugin.type}`;
     try {
@@ -153,9 +156,9 @@ export class PluginWatcher {
 }
 
 /** Sockets in a folder and those in it, with their inodes. Hidden ones are not yet, or no longer, meant. */
-function socketsBelow(folder: string): ReadonlyMap<string, number> {
+function socketsBelow(dir: string): ReadonlyMap<string, number> {
   const found = new Map<string, number>();
-  for (const entry of readdirSync(folder, { recursive: true, withFileTypes: true })) {
+  for (const entry of readdirSync(dir, { recursive: true, withFileTypes: true })) {
     if (!entry.isSocket() || entry.name.startsWith('.')) continue;
     const path = join(entry.parentPath, entry.name);
     const stat = statSync(path, { throwIfNoEntry: false });

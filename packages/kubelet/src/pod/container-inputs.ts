@@ -21,7 +21,7 @@ interface ContainerInputsOptions {
   readonly devices: Pick<DeviceManager, 'prepare'> | undefined;
   readonly downwardFacts: (pod: Stored<Pod>, podIP: string) => DownwardFacts;
   readonly directApiAccess?: DirectApiAccess | undefined;
-  readonly podsFolder: string;
+  readonly podsDir: string;
   readonly signal: AbortSignal;
 }
 
@@ -64,22 +64,22 @@ export class ContainerInputs {
         ...(CDIDevices.length > 0 ? { CDIDevices } : {}),
       },
       prepareMounts: async ({ images, bindsSubPaths, supportsRecursiveReadOnly }) => {
-        const folder = join(this.#options.podsFolder, pod.metadata.uid);
+        const dir = join(this.#options.podsDir, pod.metadata.uid);
         const values = new Map(envs.map(({ key, value }) => [key, value]));
-        const sources = { pod, places: volumes, images, readOnly: readOnlyVolumesOf(pod) };
+        const sources = { pod, hostPaths: volumes, images, readOnly: readOnlyVolumesOf(pod) };
         return {
           devices: [...devicesOf(container, sources), ...plugins.flatMap((each) => each.devices)],
           volumeMounts: await mountsOf(container, {
             ...sources,
             lookup: (name) => values.get(name),
-            subPathDirectory: bindsSubPaths ? join(folder, 'volume-subpaths') : undefined,
+            subPathDirectory: bindsSubPaths ? join(dir, 'volume-subpaths') : undefined,
             supportsRecursiveReadOnly,
           }),
           otherMounts: [
             ...plugins.flatMap(({ mounts }) =>
               mounts.map(({ readOnly, ...mount }) => ({ ...mount, readonly: readOnly })),
             ),
-            terminationMessageMount(folder, container, attempt),
+            terminationMessageMount(dir, container, attempt),
           ],
         };
       },
@@ -103,9 +103,9 @@ export class ContainerInputs {
         configMap: (name) => configMaps.get(name),
         secret: (name) => secrets.get(name),
         file: (volumeName, path) => {
-          const place = volumes.get(volumeName);
-          if (place === undefined) throw new Error(`volume ${volumeName} not found`);
-          return readFileWithin(place, path, ENV_FILE_BYTES_MAX);
+          const hostPath = volumes.get(volumeName);
+          if (hostPath === undefined) throw new Error(`volume ${volumeName} not found`);
+          return readFileWithin(hostPath, path, ENV_FILE_BYTES_MAX);
         },
       },
       container,

@@ -30,7 +30,7 @@ interface ContainerKillerOptions {
   readonly signal: AbortSignal;
 }
 
-interface Ending {
+interface PendingKill {
   readonly podUid: string;
   readonly grace: GracePeriod;
   readonly done: Promise<void>;
@@ -43,13 +43,13 @@ interface Ending {
  */
 export class ContainerKiller {
   readonly #options: ContainerKillerOptions;
-  readonly #endings = new Map<string, Ending>();
+  readonly #pending = new Map<string, PendingKill>();
 
   constructor(options: ContainerKillerOptions) {
     this.#options = options;
     // One listener for all kills, of which there can be thousands.
     options.signal.addEventListener('abort', () => {
-      for (const { abandon } of this.#endings.values()) abandon.abort(options.signal.reason);
+      for (const { abandon } of this.#pending.values()) abandon.abort(options.signal.reason);
     });
   }
 
@@ -57,7 +57,7 @@ export class ContainerKiller {
   async kill(request: KillRequest, turn: Promise<unknown> = Promise.resolve()): Promise<void> {
     this.#options.signal.throwIfAborted();
     const { id } = request.status;
-    const known = this.#endings.get(id);
+    const known = this.#pending.get(id);
     if (known !== undefined) {
       known.grace.shorten(request.graceSeconds);
       await known.done;
@@ -65,14 +65,16 @@ export class ContainerKiller {
     }
     const grace = new GracePeriod(this.#options.clock, request.graceSeconds);
     const abandon = new AbortController();
-    const done = this.#end(request, { grace, turn, signal: abandon.signal }).finally(() => this.#endings.delete(id));
-    this.#endings.set(id, { podUid: request.pod.metadata.uid, grace, done, abandon });
+    const done = this.#terminate(request, { grace, turn, signal: abandon.signal }).finally(() =>
+      this.#pending.delete(id),
+    );
+    this.#pending.set(id, { podUid: request.pod.metadata.uid, grace, done, abandon });
     await done;
   }
 
   /** What is being ended of a pod has no more than this left. */
-  hasten(podUid: string, graceSeconds: number): void {
-    for (const ending of this.#endings.values()) if (ending.podUid === podUid) ending.grace.shorten(graceSeconds);
+  shortenGracePeriod(podUid: string, graceSeconds: number): void {
+    for (const kill of this.#pending.values()) if (kill.podUid === podUid) kill.grace.shorten(graceSeconds);
   }
 
   /** All running containers of a pod: the regular ones together, then the sidecars from the last to the first. */
@@ -98,7 +100,7 @@ export class ContainerKiller {
     await before;
   }
 
-  async #end(
+  async #terminate(
     request: KillRequest,
     {
       grace,

@@ -10,7 +10,7 @@ import { createSubPath, locateSubPath, mountSubPath } from '../volume/sub-path.t
 
 interface MountSources {
   /** Where each volume is on the host. */
-  readonly places: ReadonlyMap<string, string>;
+  readonly hostPaths: ReadonlyMap<string, string>;
   /** The volumes that are images: the runtime knows where those are. */
   readonly images: ReadonlyMap<string, ImageSpec>;
   /** See `readOnlyVolumesOf`. */
@@ -57,7 +57,7 @@ export function readOnlyVolumesOf(pod: Pod): ReadonlySet<string> {
 }
 
 /** For all containers at once, so that a volume looks the same whichever starts first. */
-function makeNestedMountPoints({ pod, places }: MountSources): void {
+function makeNestedMountPoints({ pod, hostPaths }: MountSources): void {
   const projections = new Set(specOf(pod).volumes?.flatMap((each) => (isProjection(each) ? [each.name] : [])));
   for (const { volumeMounts = [] } of allContainers(pod.spec)) {
     const mounts = volumeMounts
@@ -70,8 +70,8 @@ function makeNestedMountPoints({ pod, places }: MountSources): void {
     for (const { path } of mounts) {
       const outer = mounts.findLast((each) => path.startsWith(`${each.path}/`));
       if (outer === undefined || !outer.isWhole || !projections.has(outer.name)) continue;
-      const place = places.get(outer.name);
-      if (place !== undefined) makeMountPoint(place, relative(outer.path, path));
+      const hostPath = hostPaths.get(outer.name);
+      if (hostPath !== undefined) makeMountPoint(hostPath, relative(outer.path, path));
     }
   }
 }
@@ -104,10 +104,10 @@ function subPathOf({ subPath = '', subPathExpr = '' }: VolumeMount, lookup: Moun
 /** A subPath's errors do not give their cause, which could reveal the node's files to the pod's owner. @throws StartError */
 async function hostPathOf(
   of: { readonly container: Container; readonly mount: VolumeMount; readonly index: number; readonly subPath: string },
-  { places, subPathDirectory }: MountSources,
+  { hostPaths, subPathDirectory }: MountSources,
 ): Promise<string> {
   const { container, mount, index, subPath } = of;
-  const volume = places.get(mount.name);
+  const volume = hostPaths.get(mount.name);
   if (volume === undefined)
     throw new StartError(
       'CreateContainerConfigError',
@@ -135,9 +135,12 @@ async function hostPathOf(
 }
 
 /** A container's devices: block volumes as they are. @throws StartError */
-export function devicesOf(container: Container, sources: Pick<MountSources, 'places' | 'readOnly'>): readonly Device[] {
+export function devicesOf(
+  container: Container,
+  sources: Pick<MountSources, 'hostPaths' | 'readOnly'>,
+): readonly Device[] {
   return (container.volumeDevices ?? []).map(({ name, devicePath }) => {
-    const hostPath = sources.places.get(name);
+    const hostPath = sources.hostPaths.get(name);
     if (hostPath === undefined)
       throw new StartError(
         'CreateContainerConfigError',

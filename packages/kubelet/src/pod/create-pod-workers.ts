@@ -35,18 +35,18 @@ interface NodeOptions {
   readonly networkNotReady: () => string | undefined;
   readonly statuses: StatusManager;
   readonly hostIP: string;
-  readonly podLogsFolder: string;
+  readonly podLogsDir: string;
   readonly admit: (pod: Stored<Pod>) => Refusal | undefined;
   readonly admitResize: (pod: Stored<Pod>) => Refusal | undefined;
 }
 
 /** Wires the classes of pod/ together, passing each one only the dependencies that it declares. */
 export function createPodWorkers(
-  { runtime, features, networkNotReady, statuses, hostIP, podLogsFolder, admit, admitResize }: NodeOptions,
+  { runtime, features, networkNotReady, statuses, hostIP, podLogsDir, admit, admitResize }: NodeOptions,
   { setup, storage, probes, hooks, recorder, devices, syncPolicy }: PodParts,
   { clock, random, logger, signal }: Omit<Environment, 'uuid'>,
 ): PodWorkers {
-  const sandboxes = new PodSandboxes({ runtime, setup, networkNotReady, podLogsFolder, recorder });
+  const sandboxes = new PodSandboxes({ runtime, setup, networkNotReady, podLogsDir, recorder });
   const killer = new ContainerKiller({ runtime, hooks, recorder, clock, logger, signal });
   const starter = new ContainerStarter({ runtime, setup, sandboxes, killer, hooks, logger, signal });
   const resizerOptions = { runtime, limits: setup.limits, admitResize, recorder, clock };

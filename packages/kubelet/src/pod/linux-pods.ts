@@ -3,7 +3,7 @@ import { totalmem } from 'node:os';
 import { join } from 'node:path';
 import type { Container, Pod, Stored } from '@naru/api';
 import { limitCgroup, removeCgroup } from '@naru/node';
-import { containerResources, podCgroup, podCgroups, podResources, widerResources } from '../plan/linux-resources.ts';
+import { containerResources, podCgroup, podCgroups, podResources, maxResources } from '../plan/linux-resources.ts';
 import {
   dnsConfig,
   hostsFile,
@@ -37,12 +37,12 @@ export interface LinuxPodsOptions extends ClusterNames {
 /** What a runtime that isolates containers is told of pods: namespaces, users, limits, names. */
 export class LinuxPods {
   readonly #options: LinuxPodsOptions;
-  readonly #podsFolder: string;
+  readonly #podsDir: string;
 
   /** @param podsFolder holds a folder per pod, named for its uid */
-  constructor(options: LinuxPodsOptions, podsFolder: string) {
+  constructor(options: LinuxPodsOptions, podsDir: string) {
     this.#options = options;
-    this.#podsFolder = podsFolder;
+    this.#podsDir = podsDir;
   }
 
   /** @throws Error for a host name that the kernel does not take, and when there are no users left for the pod */
@@ -65,7 +65,7 @@ export class LinuxPods {
    * `before`: the pod as some of its containers still are.
    */
   limit(pod: Stored<Pod>, before: Stored<Pod> = pod): void {
-    const limits = widerResources(podResources(pod), podResources(before));
+    const limits = maxResources(podResources(pod), podResources(before));
     limitCgroup(podCgroup(pod, this.#options.cgroupRoot), limits);
   }
 
@@ -94,14 +94,14 @@ export class LinuxPods {
 
   #userNamespace(pod: Stored<Pod>): UserNamespace {
     if (specOf(pod).hostUsers !== false) return { mode: 'NODE' };
-    return userNamespaceOf(this.#podsFolder, pod.metadata.uid);
+    return userNamespaceOf(this.#podsDir, pod.metadata.uid);
   }
 
   /** The pod's /etc/hosts, written anew for each start of a container; undefined when the container mounts its own. */
   hostsMount(
     pod: Stored<Pod>,
     container: Container,
-    at: { readonly podFolder: string; readonly podIP: string },
+    at: { readonly podDir: string; readonly podIP: string },
   ): Mount | undefined {
     if (container.volumeMounts?.some(({ mountPath }) => mountPath === HOSTS_PATH) === true) return undefined;
     const text = hostsFile(pod, {
@@ -109,8 +109,8 @@ export class LinuxPods {
       podIPs: [at.podIP],
       nodeHosts: readText(HOSTS_PATH),
     });
-    const hostPath = join(at.podFolder, 'etc-hosts');
-    mkdirSync(at.podFolder, { recursive: true });
+    const hostPath = join(at.podDir, 'etc-hosts');
+    mkdirSync(at.podDir, { recursive: true });
     writeFileSync(hostPath, text, { mode: 0o644 });
     return { containerPath: HOSTS_PATH, hostPath, readonly: false };
   }

@@ -6,9 +6,9 @@ import type { ContainerToUpdate } from '../plan/compute-pod-actions.ts';
 import type { Verdict } from '../plan/pod-conditions.ts';
 import {
   changedResources,
-  heldResources,
+  allocatedResources,
   resizeMessage,
-  wantedResources,
+  desiredResources,
   withResources,
   type Allocation,
   type ResizeProgress,
@@ -36,14 +36,14 @@ interface PodResizerOptions {
 export class PodResizer {
   readonly #options: PodResizerOptions;
   readonly #outdated = new Map<string, ResourceRequirements>();
-  #held: Allocation;
+  #allocated: Allocation;
   #pending: Verdict | undefined;
   #error: string | undefined;
   #isUnderWay = false;
 
   constructor(options: PodResizerOptions, pod: Stored<Pod>) {
     this.#options = options;
-    this.#held = heldResources(pod);
+    this.#allocated = allocatedResources(pod);
   }
 
   get progress(): ResizeProgress {
@@ -56,15 +56,15 @@ export class PodResizer {
   }
 
   /** The pod as this node runs it. */
-  held(pod: Stored<Pod>): Stored<Pod> {
-    return withResources(pod, this.#held);
+  allocated(pod: Stored<Pod>): Stored<Pod> {
+    return withResources(pod, this.#allocated);
   }
 
   /** Takes what the pod asks for now, if the node has room for it. Returns when to try again. */
   allocate(wanted: Stored<Pod>, runtime: RuntimePod): number | undefined {
     const running = runtime.containers.filter(isRunning);
     for (const id of this.#outdated.keys()) if (!running.some((each) => each.id === id)) this.#outdated.delete(id);
-    const before = this.held(wanted);
+    const before = this.allocated(wanted);
     const refusal = before === wanted ? undefined : this.#options.admitResize(wanted);
     if (refusal !== undefined) {
       const { reason, message } = refusal;
@@ -77,13 +77,17 @@ export class PodResizer {
     if (before !== wanted) {
       // A part may never be allowed more than the whole.
       this.#options.limits?.limit(wanted, before);
-      const now = wantedResources(wanted);
+      const now = desiredResources(wanted);
       for (const { id, metadata } of running) {
-        const held = this.#held.get(metadata.name);
-        if (held !== undefined && !this.#outdated.has(id) && changedResources(now.get(metadata.name), held).length > 0)
-          this.#outdated.set(id, held);
+        const allocated = this.#allocated.get(metadata.name);
+        if (
+          allocated !== undefined &&
+          !this.#outdated.has(id) &&
+          changedResources(now.get(metadata.name), allocated).length > 0
+        )
+          this.#outdated.set(id, allocated);
       }
-      this.#held = now;
+      this.#allocated = now;
       this.#isUnderWay = true;
       this.#error = undefined;
       this.#event(wanted, 'Normal', 'ResizeStarted', resizeMessage(wanted, 'started'));

@@ -1,7 +1,7 @@
 import { namespaceOf, type Pod, type Stored } from '@naru/api';
 import { messageOf } from '../errors.ts';
 import { removeLogs } from '../log/log-manager.ts';
-import { podLogFolder } from '../log/log-path.ts';
+import { podLogDir } from '../log/log-path.ts';
 import { specOf } from '../plan/pod-spec.ts';
 import { readRuntimePod } from '../read-runtime-pod.ts';
 import { labels, type PodSandboxConfig, type RuntimeService } from '../runtime-service.ts';
@@ -16,7 +16,7 @@ interface PodSandboxesOptions {
   readonly setup: SandboxSetup;
   /** Why pods cannot get a network yet, or undefined if they can. */
   readonly networkNotReady: () => string | undefined;
-  readonly podLogsFolder: string;
+  readonly podLogsDir: string;
   readonly recorder: PodRecorder;
 }
 
@@ -41,7 +41,7 @@ export class PodSandboxes {
       metadata: { name, namespace: namespaceOf(pod), uid, attempt },
       // The kernel's limit, as upstream.
       hostname: (spec.hostname ?? name).slice(0, 63).replace(/[-.]+$/u, ''),
-      logDirectory: podLogFolder(this.#options.podLogsFolder, pod),
+      logDirectory: podLogDir(this.#options.podLogsDir, pod),
       labels: { ...pod.metadata.labels, ...podLabels(pod) },
       annotations: pod.metadata.annotations ?? {},
       hostNetwork: spec.hostNetwork === true,

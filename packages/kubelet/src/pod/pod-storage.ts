@@ -4,7 +4,7 @@ import type { Container, Pod, Stored } from '@naru/api';
 import type { Clock, Logger } from '@naru/component';
 import { removeTree } from '@naru/node';
 import { messageOf } from '../errors.ts';
-import { podLogFolder } from '../log/log-path.ts';
+import { podLogDir } from '../log/log-path.ts';
 import type { ObjectCache } from '../object-cache.ts';
 import type { DownwardFacts } from '../plan/downward-api.ts';
 import type { ContainerStatus, PodSandbox } from '../runtime-service.ts';
@@ -18,7 +18,7 @@ export interface PodStorage {
   /** Resolves with host paths by volume name, or with undefined while a mount is pending; the worker is then woken later. */
   setUpVolumes(pod: Stored<Pod>, sandbox: PodSandbox | undefined): Promise<ReadonlyMap<string, string> | undefined>;
   /** When a projected token must be renewed. Watches report all other changes to a volume's content. */
-  tokensDue(podUid: string): number | undefined;
+  nextTokenRenewal(podUid: string): number | undefined;
   terminationMessage(pod: Stored<Pod>, container: Container, status: ContainerStatus): string | undefined;
   /** Releases the volumes of a pod whose containers will not run again. */
   unmount(podUid: string): Promise<void>;
@@ -30,12 +30,12 @@ export interface PodStorage {
 }
 
 interface DiskPodStorageOptions {
-  readonly volumes: Pick<VolumeManager, 'setUp' | 'tokensDue' | 'unmount' | 'tearDown'>;
+  readonly volumes: Pick<VolumeManager, 'setUp' | 'nextTokenRenewal' | 'unmount' | 'tearDown'>;
   readonly objects: Pick<ObjectCache, 'release'>;
   readonly downwardFacts: (pod: Stored<Pod>, podIP: string) => DownwardFacts;
   /** Holds a directory per pod, named for its uid. */
-  readonly podsFolder: string;
-  readonly podLogsFolder: string;
+  readonly podsDir: string;
+  readonly podLogsDir: string;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly signal: AbortSignal;
@@ -57,12 +57,12 @@ export class DiskPodStorage implements PodStorage {
     return await volumes.setUp(downwardFacts(pod, sandbox?.ip ?? ''), { isRunning: sandbox !== undefined });
   }
 
-  tokensDue(podUid: string): number | undefined {
-    return this.#options.volumes.tokensDue(podUid);
+  nextTokenRenewal(podUid: string): number | undefined {
+    return this.#options.volumes.nextTokenRenewal(podUid);
   }
 
   terminationMessage(pod: Stored<Pod>, container: Container, status: ContainerStatus): string | undefined {
-    return readTerminationMessage(join(this.#options.podsFolder, pod.metadata.uid), container, status);
+    return readTerminationMessage(join(this.#options.podsDir, pod.metadata.uid), container, status);
   }
 
   async unmount(podUid: string): Promise<void> {
@@ -76,15 +76,15 @@ export class DiskPodStorage implements PodStorage {
   }
 
   async removeLogs(pod: Stored<Pod>): Promise<void> {
-    await removeTree(podLogFolder(this.#options.podLogsFolder, pod));
+    await removeTree(podLogDir(this.#options.podLogsDir, pod));
   }
 
   async removeOrphans(hasWorker: (podUid: string) => boolean): Promise<void> {
-    const { podsFolder, podLogsFolder } = this.#options;
-    for (const uid of readdirSync(podsFolder)) if (!hasWorker(uid)) this.#tearDownOrphan(uid);
-    if (!existsSync(podLogsFolder)) return;
-    for (const entry of readdirSync(podLogsFolder))
-      if (!hasWorker(entry.slice(entry.lastIndexOf('_') + 1))) await removeTree(join(podLogsFolder, entry));
+    const { podsDir, podLogsDir } = this.#options;
+    for (const uid of readdirSync(podsDir)) if (!hasWorker(uid)) this.#tearDownOrphan(uid);
+    if (!existsSync(podLogsDir)) return;
+    for (const entry of readdirSync(podLogsDir))
+      if (!hasWorker(entry.slice(entry.lastIndexOf('_') + 1))) await removeTree(join(podLogsDir, entry));
   }
 
   /** Retries in the background: a CSI volume needs its driver, which may run in a pod that has not started yet. */

@@ -61,10 +61,10 @@ export class PodWorker {
   /** The latest container of a name, if the kubelet killed it to start it again. */
   readonly #killed = new Map<string, string>();
   /** Aborts when the pod is to end: what its start waits for is waited for no longer. */
-  readonly #ending = new AbortController();
+  readonly #terminating = new AbortController();
   readonly #startBackoff = new CrashLoopBackoff();
   /** As the API has it. */
-  #wanted: Stored<Pod>;
+  #desired: Stored<Pod>;
   /** As this node runs it: with the resources that it holds. */
   #pod: Stored<Pod>;
   /** Not in the API any more: deleted without waiting for this kubelet, or never there. */
@@ -81,8 +81,8 @@ export class PodWorker {
 
   constructor(pod: Stored<Pod>, options: PodWorkerOptions) {
     this.uid = pod.metadata.uid;
-    this.#wanted = pod;
-    this.#pod = options.resizer.held(pod);
+    this.#desired = pod;
+    this.#pod = options.resizer.allocated(pod);
     this.#options = options;
   }
 
@@ -114,16 +114,16 @@ export class PodWorker {
   }
 
   update(pod: Stored<Pod>): void {
-    this.#wanted = pod;
-    this.#pod = this.#options.resizer.held(pod);
-    if (pod.metadata.deletionTimestamp !== undefined) this.#ending.abort();
+    this.#desired = pod;
+    this.#pod = this.#options.resizer.allocated(pod);
+    if (pod.metadata.deletionTimestamp !== undefined) this.#terminating.abort();
     this.wake();
   }
 
   /** The pod is gone from the API. */
   remove(): void {
     this.#isGone = true;
-    this.#ending.abort();
+    this.#terminating.abort();
     this.wake();
   }
 
@@ -132,8 +132,8 @@ export class PodWorker {
     if (!this.isActive) return;
     this.#failure ??= failure;
     this.#graceSecondsMax = Math.min(this.#graceSecondsMax, Math.max(1, graceSeconds));
-    this.#options.killer.hasten(this.uid, this.#graceSecondsMax);
-    this.#ending.abort();
+    this.#options.killer.shortenGracePeriod(this.uid, this.#graceSecondsMax);
+    this.#terminating.abort();
     this.wake();
   }
 
@@ -152,7 +152,7 @@ export class PodWorker {
   wake(): void {
     this.#dirty = true;
     if (this.#isGone || this.#pod.metadata.deletionTimestamp !== undefined)
-      this.#options.killer.hasten(this.uid, this.#terminationGraceSeconds());
+      this.#options.killer.shortenGracePeriod(this.uid, this.#terminationGraceSeconds());
     if (this.#running !== undefined || this.#options.signal.aborted) return;
     // Not within this call: a runtime may tell of an end while it is asked, and that must find the worker at work.
     this.#running = Promise.resolve()
@@ -216,11 +216,11 @@ export class PodWorker {
     await this.#admit(runtime);
     const deadline = this.#checkDeadline();
     if (this.#failure !== undefined || isTerminalPhase(this.status.phase)) {
-      await this.#endPod(runtime);
+      await this.#stopPod(runtime);
       return undefined;
     }
-    const resize = this.#options.resizer.allocate(this.#wanted, runtime);
-    this.#pod = this.#options.resizer.held(this.#wanted);
+    const resize = this.#options.resizer.allocate(this.#desired, runtime);
+    this.#pod = this.#options.resizer.allocated(this.#desired);
     this.#syncProbes(runtime);
     this.#report(runtime);
     return this.#earliest(this.#earliest(deadline, resize), await this.#act(runtime));
@@ -281,7 +281,7 @@ export class PodWorker {
   }
 
   /** The pod is over but still in the API: nothing of it may run, its containers stay for their logs. */
-  async #endPod(runtime: RuntimePod): Promise<void> {
+  async #stopPod(runtime: RuntimePod): Promise<void> {
     const { probes, storage, killer } = this.#options;
     const own = specOf(this.#pod).terminationGracePeriodSeconds ?? 30;
     const grace = Math.min(own, this.#graceSecondsMax);
@@ -327,7 +327,7 @@ export class PodWorker {
     const resize = await this.#updateContainers(actions.containersToUpdate);
     const next = this.#earliest(resize, await this.#startContainers(actions, { sandbox, volumes }));
     await sandboxes.collectGarbage(this.uid);
-    return this.#earliest(next, storage.tokensDue(this.uid));
+    return this.#earliest(next, storage.nextTokenRenewal(this.uid));
   }
 
   /** Not waited for: the pod's other containers, and whoever deletes it, need not wait either. Its end wakes the worker. */
@@ -372,7 +372,7 @@ export class PodWorker {
       try {
         const emit = containerEvents(this.#options.recorder, this.#pod, start.name);
         const request = { pod: this.#pod, container, attempt: start.attempt, emit, ...where };
-        await this.#options.starter.start(request, this.#ending.signal);
+        await this.#options.starter.start(request, this.#terminating.signal);
         this.#waiting.delete(start.name);
         this.#killed.delete(start.name);
       } catch (error) {

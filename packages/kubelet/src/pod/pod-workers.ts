@@ -80,7 +80,7 @@ export class PodWorkers implements AsyncDisposable {
       },
       deleted: (pod) => this.remove(pod),
     });
-    await this.#endOrphans();
+    await this.#terminateOrphans();
   }
 
   /** Looks after what runs from now on; what the API says may come later. */
@@ -164,7 +164,7 @@ export class PodWorkers implements AsyncDisposable {
   }
 
   /** Pods that were deleted while no kubelet looked end as any other does; what is left of those that ended is removed. */
-  async #endOrphans(): Promise<void> {
+  async #terminateOrphans(): Promise<void> {
     const { runtime, storage, logger } = this.#options;
     for (const sandbox of await runtime.listPodSandbox()) {
       const { uid, namespace, name } = sandbox.metadata;

@@ -12,13 +12,13 @@ const LOG_LINES_MAX = 80;
 const LOG_READ_BYTES = LOG_LINE_BYTES_MAX + LOG_BYTES_MAX + LOG_LINES_MAX * 64;
 const DEFAULT_PATH = '/dev/termination-log';
 
-function messageFile(podFolder: string, name: string, attempt: number): string {
-  return join(podFolder, 'containers', name, `${attempt}.termination-log`);
+function messageFile(podDir: string, name: string, attempt: number): string {
+  return join(podDir, 'containers', name, `${attempt}.termination-log`);
 }
 
 /** The file in which a container may leave a message, made and ready to be mounted at its terminationMessagePath. */
-export function terminationMessageMount(podFolder: string, container: Container, attempt: number): Mount {
-  const hostPath = messageFile(podFolder, container.name, attempt);
+export function terminationMessageMount(podDir: string, container: Container, attempt: number): Mount {
+  const hostPath = messageFile(podDir, container.name, attempt);
   mkdirSync(dirname(hostPath), { recursive: true });
   writeFileSync(hostPath, '');
   // Whatever user the container has may write it; the kubelet's umask does not count.
@@ -28,11 +28,11 @@ export function terminationMessageMount(podFolder: string, container: Container,
 
 /** What a container that has ended left as its message, by its policy the end of its log; undefined if nothing. */
 export function readTerminationMessage(
-  podFolder: string,
+  podDir: string,
   container: Container,
   status: ContainerStatus,
 ): string | undefined {
-  const left = readEnd(messageFile(podFolder, container.name, status.metadata.attempt), MESSAGE_BYTES_MAX);
+  const left = readEnd(messageFile(podDir, container.name, status.metadata.attempt), MESSAGE_BYTES_MAX);
   if (left !== undefined && left !== '') return left;
   if (container.terminationMessagePolicy !== 'FallbackToLogsOnError' || status.exitCode === 0) return undefined;
   const lines = (readEnd(status.logPath, LOG_READ_BYTES) ?? '')

@@ -21,14 +21,14 @@ interface Mappings {
  * kubelet finds it, and free again when the pod's folder is gone.
  * @throws Error when none is left
  */
-export function userNamespaceOf(podsFolder: string, podUid: string): UserNamespace {
-  const { uidMappings, gidMappings } = readMappings(podsFolder, podUid) ?? giveRange(podsFolder, podUid);
+export function userNamespaceOf(podsDir: string, podUid: string): UserNamespace {
+  const { uidMappings, gidMappings } = readMappings(podsDir, podUid) ?? allocateRange(podsDir, podUid);
   return { mode: 'POD', uids: uidMappings, gids: gidMappings };
 }
 
-function giveRange(podsFolder: string, podUid: string): Mappings {
+function allocateRange(podsDir: string, podUid: string): Mappings {
   const taken = new Set(
-    readdirSync(podsFolder).flatMap((each) => readMappings(podsFolder, each)?.uidMappings.map(({ hostId }) => hostId)),
+    readdirSync(podsDir).flatMap((each) => readMappings(podsDir, each)?.uidMappings.map(({ hostId }) => hostId)),
   );
   // Kubelets that share a machine do not know each other's: they rarely begin at the same one.
   const start = randomInt(RANGES);
@@ -37,9 +37,9 @@ function giveRange(podsFolder: string, podUid: string): Mappings {
     if (taken.has(hostId)) continue;
     const mappings = [{ hostId, containerId: 0, length: IDS_PER_POD }];
     const given = { uidMappings: mappings, gidMappings: mappings };
-    const folder = join(podsFolder, podUid);
-    mkdirSync(folder, { recursive: true });
-    writeDurablySync(join(folder, FILE), JSON.stringify(given));
+    const dir = join(podsDir, podUid);
+    mkdirSync(dir, { recursive: true });
+    writeDurablySync(join(dir, FILE), JSON.stringify(given));
     return given;
   }
   throw new Error('could not find an empty slot to allocate a user namespace');
@@ -50,9 +50,9 @@ const areRanges = (mappings: readonly IDMapping[]): boolean =>
   mappings.every(({ hostId, containerId, length }) => [hostId, containerId, length].every(Number.isSafeInteger));
 
 /** Undefined if the record is missing or damaged. The pod can take another range, since its volumes are mounted with ID mapping. */
-function readMappings(podsFolder: string, podUid: string): Mappings | undefined {
+function readMappings(podsDir: string, podUid: string): Mappings | undefined {
   try {
-    const found = JSON.parse(readFileSync(join(podsFolder, podUid, FILE), 'utf8')) as Mappings;
+    const found = JSON.parse(readFileSync(join(podsDir, podUid, FILE), 'utf8')) as Mappings;
     return areRanges(found.uidMappings) && areRanges(found.gidMappings) ? found : undefined;
   } catch {
     return undefined;

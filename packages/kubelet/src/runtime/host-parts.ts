@@ -4,7 +4,7 @@ import { kubernetesRelease } from '@naru/component';
 import { DeviceManager } from '../devices/device-manager.ts';
 import { findContainerLog } from '../log/container-log.ts';
 import { LogManager } from '../log/log-manager.ts';
-import { POD_LOGS_DIRECTORY, podLogFolder } from '../log/log-path.ts';
+import { POD_LOGS_DIRECTORY, podLogDir } from '../log/log-path.ts';
 import { observeMachine } from '../node/machine.ts';
 import { readStorageUsage } from '../node/storage-usage.ts';
 import { measuredUsage } from '../node/usage-reader.ts';
@@ -47,8 +47,8 @@ export function createHostParts(
 ): RuntimeParts {
   const { client, recorder, services, node, updateNodeStatus, workers, directApiAccess } = dependencies;
   const { clock, random, logger, signal } = dependencies;
-  const podsFolder = join(rootDir, 'pods');
-  const podLogsFolder = join(rootDir, POD_LOGS_DIRECTORY);
+  const podsDir = join(rootDir, 'pods');
+  const podLogsDir = join(rootDir, POD_LOGS_DIRECTORY);
   const wake = (uid: string): void => workers().wake(uid);
   const downwardFacts = (pod: Stored<Pod>, podIP: string): DownwardFacts => ({
     pod,
@@ -69,7 +69,7 @@ export function createHostParts(
   const localVolumes = new LocalVolumes(join(rootDir, LOCAL_VOLUMES_DIRECTORY));
   const volumes = new VolumeManager({
     rootDir,
-    podsFolder,
+    podsDir,
     nodeName,
     node,
     client,
@@ -85,7 +85,7 @@ export function createHostParts(
     signal,
   });
   const devices = new DeviceManager({
-    folder: join(rootDir, 'device-plugins'),
+    dir: join(rootDir, 'device-plugins'),
     activePods: () => new Set(workers().active.map(({ uid }) => uid)),
     onChange: () =>
       void updateNodeStatus().catch((error: unknown) => logger.warn({ err: error }, 'failed to update node status')),
@@ -107,7 +107,7 @@ export function createHostParts(
     devices,
     downwardFacts,
     directApiAccess,
-    podsFolder,
+    podsDir,
     signal,
   });
   return {
@@ -117,8 +117,8 @@ export function createHostParts(
         volumes,
         objects,
         downwardFacts,
-        podsFolder,
-        podLogsFolder,
+        podsDir,
+        podLogsDir,
         clock,
         logger,
         signal,
@@ -139,13 +139,13 @@ export function createHostParts(
       observe: async () => observeMachine(rootDir, await imageStore?.imageFolder().catch(() => undefined)),
       storage: async (pod, usage) =>
         await readStorageUsage(pod, usage, {
-          emptyDir: (name) => volumes.emptyDirFolder(pod, name),
-          logs: podLogFolder(podLogsFolder, pod),
+          emptyDir: (name) => volumes.emptyDirPath(pod, name),
+          logs: podLogDir(podLogsDir, pod),
         }),
     },
     start() {
       const handlers = { CSIPlugin: drivers, DevicePlugin: devices };
-      new PluginWatcher({ folder: join(rootDir, 'plugins_registry'), handlers, clock, logger, signal }).start();
+      new PluginWatcher({ dir: join(rootDir, 'plugins_registry'), handlers, clock, logger, signal }).start();
       new LogManager({ runtime, clock, logger, signal }).start();
     },
     async [Symbol.asyncDispose]() {

@@ -68,9 +68,9 @@ export function mayHaveContainers(name: RuntimeName, rootDir: string): boolean {
 export function openRuntime(name: RuntimeName, options: OpenRuntimeOptions): OpenedRuntime {
   switch (name) {
     case 'process': {
-      const network = new LoopbackNetwork({ folder: join(options.rootDir, 'network') });
-      const folder = join(options.rootDir, 'runtime');
-      const runtime = new ProcessRuntime({ ...options, folder, network });
+      const network = new LoopbackNetwork({ dir: join(options.rootDir, 'network') });
+      const dir = join(options.rootDir, 'runtime');
+      const runtime = new ProcessRuntime({ ...options, dir, network });
       return {
         runtime,
         isolates: false,
@@ -78,7 +78,7 @@ export function openRuntime(name: RuntimeName, options: OpenRuntimeOptions): Ope
         features: () => ({ handlers: [] }),
         notReadyReason: () => networkNotReady(network),
         async start() {
-          await repairRecords(folder, options.logger);
+          await repairRecords(dir, options.logger);
           await runtime.start();
           network.releaseAllBut(runtime.sandboxIds);
           for (const { id, ip } of await runtime.listPodSandbox())
@@ -151,7 +151,7 @@ function openRemote(options: OpenRuntimeOptions): OpenedRuntime {
     restore: () => undefined,
     createParts(dependencies) {
       const { client: api, recorder, clock, signal } = dependencies;
-      const podsFolder = join(options.rootDir, 'pods');
+      const podsDir = join(options.rootDir, 'pods');
       return createHostParts(
         {
           runtime,
@@ -162,12 +162,12 @@ function openRemote(options: OpenRuntimeOptions): OpenedRuntime {
             new CriPodSetup({
               runtime,
               features: () => status.features,
-              linux: new LinuxPods(dependencies.linux, podsFolder),
+              linux: new LinuxPods(dependencies.linux, podsDir),
               puller: new ImagePuller({ images, objects, clock }),
               inputs,
               client: api,
               recorder,
-              podsFolder,
+              podsDir,
               signal,
             }),
         },

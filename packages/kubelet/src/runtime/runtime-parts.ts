@@ -17,7 +17,7 @@ import type { VolumeManager } from '../volume/volume-manager.ts';
 /** The parts of a kubelet whose implementation depends on the runtime. */
 export interface RuntimeParts extends AsyncDisposable {
   readonly pods: PodParts;
-  readonly volumes: Pick<VolumeManager, 'inUse' | 'claimPlaces'>;
+  readonly volumes: Pick<VolumeManager, 'inUse' | 'claimMounts'>;
   readonly localVolumes: Pick<LocalVolumes, 'create' | 'delete'>;
   readonly usage: UsageSource;
   readonly streamTargets: StreamTargets;

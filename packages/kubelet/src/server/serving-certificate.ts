@@ -2,22 +2,22 @@ import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { writeDurably } from '@naru/component';
 import { newSelfSignedCertificate } from '@naru/component/self-signed-certificate';
-import { isPair, lifeOf } from '../certificate/certificate-store.ts';
+import { isKeyPair, validityOf } from '../certificate/certificate-store.ts';
 
 /**
  * The certificate that the kubelet serves with when it is given none: self-signed, made once and kept in `folder` under
  * upstream's names (kubelet.crt, kubelet.key). It is replaced when it has expired or is damaged.
  */
 export async function selfSignedCertificate(
-  folder: string,
+  dir: string,
   hosts: { readonly nodeName: string; readonly nodeIP: string },
 ): Promise<{ readonly cert: string; readonly key: string }> {
-  const certPath = join(folder, 'kubelet.crt');
-  const keyPath = join(folder, 'kubelet.key');
+  const certPath = join(dir, 'kubelet.crt');
+  const keyPath = join(dir, 'kubelet.key');
   const nowMs = Date.now();
   if (existsSync(certPath) && existsSync(keyPath)) {
     const pair = { cert: readFileSync(certPath, 'utf8'), key: readFileSync(keyPath, 'utf8') };
-    if (isPair(pair) && lifeOf(pair).endMs > nowMs) return pair;
+    if (isKeyPair(pair) && validityOf(pair).notAfterMs > nowMs) return pair;
   }
   const { cert, key } = await newSelfSignedCertificate({
     commonName: `${hosts.nodeName}@${Math.floor(nowMs / 1000)}`,
@@ -25,7 +25,7 @@ export async function selfSignedCertificate(
     ipAddresses: [hosts.nodeIP],
     nowMs,
   });
-  mkdirSync(folder, { recursive: true });
+  mkdirSync(dir, { recursive: true });
   await writeDurably(keyPath, key, { mode: 0o600 });
   await writeDurably(certPath, cert);
   return { cert, key };

@@ -7,13 +7,13 @@ const TEXT = 'text/plain; charset=utf-8';
 const escapeHtml = (text: string): string => text.replaceAll(/[&<>"']/gu, (each) => `&#${each.codePointAt(0)};`);
 
 /** `/logs/`: the files of the node's log folder, and listings of its folders. No link leads out of it. */
-export function serveSystemLogs(app: FastifyInstance, folder: string): void {
+export function serveSystemLogs(app: FastifyInstance, dir: string): void {
   app.get('/logs', async (_request, reply) => await reply.redirect('logs/', 301));
   app.get<{ Params: { '*': string }; Querystring: { query?: string } }>('/logs/*', async ({ params, query }, reply) => {
     if (query.query !== undefined)
       return await reply.code(400).type(TEXT).send('log queries are not supported; request a file under /logs/\n');
     try {
-      return await send(reply, await realpath(folder), params['*']);
+      return await send(reply, await realpath(dir), params['*']);
     } catch (error) {
       const isForbidden = (error as NodeJS.ErrnoException).code === 'EACCES';
       return isForbidden ? await reply.code(403).type(TEXT).send('403 Forbidden\n') : await notFound(reply);

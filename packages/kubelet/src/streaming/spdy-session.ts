@@ -32,7 +32,7 @@ export class SpdyStream {
   readonly #send: SpdySessionOptions['send'];
   readonly #onClosed: () => void;
   #ended = false;
-  #heardAll = false;
+  #remoteClosed = false;
 
   constructor(
     id: number,
@@ -53,15 +53,15 @@ export class SpdyStream {
     if (this.#ended) return;
     this.#ended = true;
     void this.#send(dataFrame(this.id, Buffer.alloc(0), FLAG_FIN));
-    if (this.#heardAll) this.#onClosed();
+    if (this.#remoteClosed) this.#onClosed();
   }
 
   /** To be called by the session. */
   async receive(chunk: Buffer, isLast: boolean): Promise<void> {
-    if (this.#heardAll) return;
+    if (this.#remoteClosed) return;
     if (chunk.length > 0) await this.onData(chunk);
     if (!isLast) return;
-    this.#heardAll = true;
+    this.#remoteClosed = true;
     this.onEnd();
     if (this.#ended) this.#onClosed();
   }
@@ -69,7 +69,7 @@ export class SpdyStream {
   /** To be called by the session. */
   reset(): void {
     this.#ended = true;
-    this.#heardAll = true;
+    this.#remoteClosed = true;
     this.onReset();
     this.#onClosed();
   }

@@ -21,7 +21,7 @@ export interface ClaimedVolume {
 }
 
 /** Where a claim of a pod is on this node. */
-export interface ClaimPlace {
+export interface ClaimMount {
   /** The volume's in the pod. */
   readonly name: string;
   readonly claimName: string;

@@ -19,7 +19,7 @@ const hasBidirectionalMount = (pod: Stored<Pod>): boolean =>
   );
 
 interface LocalPluginOptions {
-  readonly podsFolder: string;
+  readonly podsDir: string;
   readonly actual: ActualState;
   readonly localVolumes: Pick<LocalVolumes, 'pathOf'>;
   /** Whether the kubelet mounts, and containers run as the groups that pods name. */
@@ -36,7 +36,7 @@ export class LocalPlugin {
 
   constructor(options: LocalPluginOptions) {
     this.#options = options;
-    for (const pod of directoriesIn(options.podsFolder))
+    for (const pod of directoriesIn(options.podsDir))
       for (const directory of directoriesIn(join(pod, PLUGIN_DIRECTORY))) this.#record(basename(pod), directory);
   }
 
@@ -59,7 +59,7 @@ export class LocalPlugin {
     const { hostPath, volumeMode, mountOptions = [] } = volume.spec ?? {};
     const { uid } = request.pod.metadata;
     const source = hostPath === undefined ? this.#sourceOf(volume) : setUpHostPath(hostPath);
-    const directory = join(this.#options.podsFolder, uid, PLUGIN_DIRECTORY, name);
+    const directory = join(this.#options.podsDir, uid, PLUGIN_DIRECTORY, name);
     this.#record(uid, directory);
     mkdirSync(directory, { recursive: true, mode: 0o750 });
     if (!this.#options.isolates || hostPath !== undefined || volumeMode === 'Block') {

@@ -8,15 +8,15 @@ export const LOCAL_VOLUMES_DIRECTORY = 'local-volumes';
 
 /** The directories of dynamically provisioned volumes. They outlive pods and the kubelet, until they are deleted by name. */
 export class LocalVolumes {
-  readonly #folder: string;
+  readonly #dir: string;
 
-  constructor(folder: string) {
-    this.#folder = folder;
+  constructor(dir: string) {
+    this.#dir = dir;
   }
 
   /** Creates an empty volume, unless it exists. Returns its path. */
   create(name: string): string {
-    const path = join(this.#folder, name);
+    const path = join(this.#dir, name);
     mkdirSync(path, { recursive: true });
     // Containers may run as any user.
     chmodSync(path, 0o777);
@@ -33,11 +33,11 @@ export class LocalVolumes {
     const isProvisioned =
       metadata.annotations?.[volumeAnnotations.provisionedBy] === LOCAL_PROVISIONER &&
       basename(dirname(path)) === LOCAL_VOLUMES_DIRECTORY;
-    return isProvisioned ? join(this.#folder, basename(path)) : path;
+    return isProvisioned ? join(this.#dir, basename(path)) : path;
   }
 
   /** Deletes a volume with all its data. Idempotent. @throws Error, deleting nothing, if something is mounted in it */
   async delete(name: string): Promise<void> {
-    await removeTree(join(this.#folder, name));
+    await removeTree(join(this.#dir, name));
   }
 }

@@ -12,7 +12,7 @@ import type { DownwardFacts } from '../plan/downward-api.ts';
 import { specOf } from '../plan/pod-spec.ts';
 import type { ObjectCache } from '../object-cache.ts';
 import { isWritten, writeAtomically } from './atomic-writer.ts';
-import type { ClaimPlace } from './claimed-volumes.ts';
+import type { ClaimMount } from './claimed-volumes.ts';
 import { makeEmptyDir, mountTmpfs, tmpfsBytes } from './empty-dir.ts';
 import { setUpHostPath } from './host-path.ts';
 import { LocalPlugin } from './local-plugin.ts';
@@ -44,7 +44,7 @@ const isReconciled = ({ csi, persistentVolumeClaim, ephemeral }: Volume): boolea
 interface VolumeManagerOptions {
   readonly rootDir: string;
   /** Holds a directory per pod, named for its uid. */
-  readonly podsFolder: string;
+  readonly podsDir: string;
   readonly nodeName: string;
   readonly node: () => Node | undefined;
   readonly client: Client;
@@ -136,19 +136,19 @@ export class VolumeManager {
   }
 
   /** Where a pod's claims are mounted. */
-  claimPlaces(pod: Stored<Pod>): readonly ClaimPlace[] {
+  claimMounts(pod: Stored<Pod>): readonly ClaimMount[] {
     return claimReferencesOf(pod).flatMap(({ claimName, volume: { name } }) => {
       const path = this.#reconciler.pathOf(pod.metadata.uid, name);
       return path === undefined ? [] : [{ name, claimName, path }];
     });
   }
 
-  emptyDirFolder(pod: Stored<Pod>, name: string): string {
+  emptyDirPath(pod: Stored<Pod>, name: string): string {
     return join(this.#kindDirectory(pod.metadata.uid, 'emptyDir'), name);
   }
 
   /** When a token in the pod's volumes must be renewed. */
-  tokensDue(podUid: string): number | undefined {
+  nextTokenRenewal(podUid: string): number | undefined {
     return this.#tokens.renewAt(podUid);
   }
 
@@ -161,7 +161,7 @@ export class VolumeManager {
   async unmount(podUid: string): Promise<void> {
     await this.#release(podUid, { unstage: false });
     for (const name of ['volume-subpaths', 'volumes']) {
-      const directory = join(this.#options.podsFolder, podUid, name);
+      const directory = join(this.#options.podsDir, podUid, name);
       if (existsSync(directory)) await removeTree(directory);
     }
   }
@@ -169,7 +169,7 @@ export class VolumeManager {
   /** Like `unmount`, then deletes the pod's directory. */
   async tearDown(podUid: string): Promise<void> {
     await this.unmount(podUid);
-    const directory = join(this.#options.podsFolder, podUid);
+    const directory = join(this.#options.podsDir, podUid);
     if (existsSync(directory)) await removeTree(directory);
   }
 
@@ -178,7 +178,7 @@ export class VolumeManager {
     this.#paths.delete(podUid);
     // subPath mounts come first: they keep their volumes busy. A CSI volume is unmounted by its driver alone.
     const own = ownKinds.map((kind) => this.#kindDirectory(podUid, kind));
-    for (const directory of [join(this.#options.podsFolder, podUid, 'volume-subpaths'), ...own])
+    for (const directory of [join(this.#options.podsDir, podUid, 'volume-subpaths'), ...own])
       if (existsSync(directory)) await unmountTree(directory);
     await this.#reconciler.release(podUid, options);
   }
@@ -237,7 +237,7 @@ export class VolumeManager {
   }
 
   #kindDirectory(podUid: string, kind: OwnKind): string {
-    return join(this.#options.podsFolder, podUid, 'volumes', `kubernetes.io~${pluginNames[kind]}`);
+    return join(this.#options.podsDir, podUid, 'volumes', `kubernetes.io~${pluginNames[kind]}`);
   }
 
   #warn(pod: Stored<Pod>, reason: string, message: string): void {

@@ -48,7 +48,7 @@ export interface RunningKubelet {
 }
 
 export class ControlPlane implements AsyncDisposable {
-  readonly folder = mkdtempSync(join(tmpdir(), 'kubelet-e2e-'));
+  readonly dir = mkdtempSync(join(tmpdir(), 'kubelet-e2e-'));
   readonly #children: ChildProcess[] = [];
   readonly #kubelets: ChildProcess[] = [];
   #client: RestClient | undefined;
@@ -60,11 +60,11 @@ export class ControlPlane implements AsyncDisposable {
   }
 
   async start(): Promise<void> {
-    const { folder } = this;
+    const { dir } = this;
     const store = await startComponent(
       'kv-raft',
       [
-        `--data-dir=${join(folder, 'store')}`,
+        `--data-dir=${join(dir, 'store')}`,
         '--listen-client-urls=http://127.0.0.1:0',
         '--listen-peer-urls=http://127.0.0.1:0',
       ],
@@ -73,9 +73,9 @@ export class ControlPlane implements AsyncDisposable {
     this.#children.push(store.child);
     const storePort = store.ports.find(({ purpose }) => purpose === 'client')?.port;
     const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
-    writeFileSync(join(folder, 'sa.key'), privateKey.export({ type: 'pkcs8', format: 'pem' }));
+    writeFileSync(join(dir, 'sa.key'), privateKey.export({ type: 'pkcs8', format: 'pem' }));
     writeFileSync(
-      join(folder, 'tokens.csv'),
+      join(dir, 'tokens.csv'),
       'admin-token,admin,1,"system:masters"\nnode-token,system:node:node-1,2,"system:nodes"\n',
     );
     const api = await startComponent(
@@ -86,9 +86,9 @@ export class ControlPlane implements AsyncDisposable {
         '--secure-port=0',
         '--service-cluster-ip-range=127.97.0.0/16',
         '--service-account-issuer=https://kubernetes.default.svc',
-        `--service-account-signing-key-file=${join(folder, 'sa.key')}`,
-        `--service-account-key-file=${join(folder, 'sa.key')}`,
-        `--token-auth-file=${join(folder, 'tokens.csv')}`,
+        `--service-account-signing-key-file=${join(dir, 'sa.key')}`,
+        `--service-account-key-file=${join(dir, 'sa.key')}`,
+        `--token-auth-file=${join(dir, 'tokens.csv')}`,
         '--authorization-mode=Node,RBAC',
         '--enable-admission-plugins=NodeRestriction',
       ],
@@ -98,7 +98,7 @@ export class ControlPlane implements AsyncDisposable {
     this.#server = `http://127.0.0.1:${api.ports[0]?.port}`;
     this.#client = new RestClient({ server: this.#server, bearerToken: 'admin-token' });
     writeFileSync(
-      join(folder, 'kubelet.kubeconfig'),
+      join(dir, 'kubelet.kubeconfig'),
       JSON.stringify({
         apiVersion: 'v1',
         kind: 'Config',
@@ -111,11 +111,11 @@ export class ControlPlane implements AsyncDisposable {
   }
 
   async startKubelet(args: readonly string[] = []): Promise<RunningKubelet> {
-    const rootDir = join(this.folder, 'node-1');
+    const rootDir = join(this.dir, 'node-1');
     const { child, ports } = await startComponent(
       'kubelet',
       [
-        `--kubeconfig=${join(this.folder, 'kubelet.kubeconfig')}`,
+        `--kubeconfig=${join(this.dir, 'kubelet.kubeconfig')}`,
         '--hostname-override=node-1',
         '--node-ip=127.0.0.1',
         `--root-dir=${rootDir}`,
@@ -139,12 +139,12 @@ export class ControlPlane implements AsyncDisposable {
     for (const child of this.#kubelets) await stopComponent(child, 'SIGKILL');
     const cleanup = spawn(
       process.execPath,
-      [componentMain('kubelet'), '--cleanup', '--cleanup-grace-period=0s', `--root-dir=${join(this.folder, 'node-1')}`],
+      [componentMain('kubelet'), '--cleanup', '--cleanup-grace-period=0s', `--root-dir=${join(this.dir, 'node-1')}`],
       { stdio: 'ignore' },
     );
     await new Promise((resolve) => cleanup.once('exit', resolve));
     await this.#client?.[Symbol.asyncDispose]();
     for (const child of this.#children.toReversed()) await stopComponent(child, 'SIGKILL');
-    rmSync(this.folder, { recursive: true, force: true });
+    rmSync(this.dir, { recursive: true, force: true });
   }
 }

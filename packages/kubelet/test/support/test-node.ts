@@ -75,7 +75,7 @@ class FileSystemClock extends VirtualClock {
 export class TestNode implements AsyncDisposable {
   readonly clock = new FileSystemClock();
   readonly runtime: ScriptedRuntime;
-  readonly folder: string;
+  readonly dir: string;
   readonly events: string[] = [];
   /** The messages of the events. */
   readonly messages: string[] = [];
@@ -110,7 +110,7 @@ export class TestNode implements AsyncDisposable {
     this.#devices = devices;
     this.#isolates = isolates;
     this.#csiDrivers = csiDrivers;
-    this.folder = mkdtempSync(join(tmpdir(), 'kubelet-node-'));
+    this.dir = mkdtempSync(join(tmpdir(), 'kubelet-node-'));
     this.runtime = new ScriptedRuntime(this.clock);
     this.workers = this.#newWorkers();
   }
@@ -237,8 +237,8 @@ export class TestNode implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#end();
     await this.clock.settle();
-    await unmountTree(this.folder);
-    await removeTree(this.folder);
+    await unmountTree(this.dir);
+    await removeTree(this.dir);
   }
 
   async #end(): Promise<void> {
@@ -303,14 +303,14 @@ export class TestNode implements AsyncDisposable {
   }
 
   #newWorkers(): PodWorkers {
-    const { clock, runtime, folder } = this;
+    const { clock, runtime, dir } = this;
     const { signal } = this.#stop;
     const logger = silentLogger();
     const client = this.#client();
     const { random } = testEnvironment();
-    const podLogsFolder = join(folder, 'pod-logs');
-    const podsFolder = join(folder, 'pods');
-    mkdirSync(podsFolder, { recursive: true });
+    const podLogsDir = join(dir, 'pod-logs');
+    const podsDir = join(dir, 'pods');
+    mkdirSync(podsDir, { recursive: true });
     const objects = new ObjectCache({ client, clock, random, logger, onChange: () => undefined });
     const images: ImageService = {
       imageStatus: async (id) => (this.missingImages.has(id) ? undefined : { id }),
@@ -328,8 +328,8 @@ export class TestNode implements AsyncDisposable {
       },
     };
     const volumes = new VolumeManager({
-      rootDir: folder,
-      podsFolder,
+      rootDir: dir,
+      podsDir,
       nodeName: 'n1',
       node: () => ({
         apiVersion: 'v1',
@@ -339,7 +339,7 @@ export class TestNode implements AsyncDisposable {
       client,
       objects,
       drivers: this.#csiDrivers,
-      localVolumes: new LocalVolumes(join(folder, 'local-volumes')),
+      localVolumes: new LocalVolumes(join(dir, 'local-volumes')),
       isolates: this.#isolates,
       reportInUse: async () => void (this.reportedInUse = volumes.inUse),
       onChange: (uid) => this.workers.wake(uid),
@@ -354,7 +354,7 @@ export class TestNode implements AsyncDisposable {
     const features = (): RuntimeFeatures => this.features;
     const downwardFacts = (pod: Stored<Pod>, podIP: string): DownwardFacts => ({ pod, podIP, hostIP, allocatable: {} });
     const services = { list: () => [], get: () => undefined, byIndex: () => [] };
-    const inputs = new ContainerInputs({ objects, services, devices, downwardFacts, podsFolder, signal });
+    const inputs = new ContainerInputs({ objects, services, devices, downwardFacts, podsDir, signal });
     const linux = noLinuxPods as LinuxPods;
     const puller = new ImagePuller({ images, objects, clock });
     return createPodWorkers(
@@ -364,20 +364,20 @@ export class TestNode implements AsyncDisposable {
         networkNotReady: () => undefined,
         statuses,
         hostIP,
-        podLogsFolder,
+        podLogsDir,
         admit: () => undefined,
         admitResize: (pod) => this.onResize(pod),
       },
       {
         setup: this.#isolates
-          ? new CriPodSetup({ runtime, features, linux, puller, inputs, client, recorder, podsFolder, signal })
+          ? new CriPodSetup({ runtime, features, linux, puller, inputs, client, recorder, podsDir, signal })
           : new ProcessPodSetup({ images, inputs, recorder }),
         storage: new DiskPodStorage({
           volumes,
           objects,
           downwardFacts,
-          podsFolder,
-          podLogsFolder,
+          podsDir,
+          podLogsDir,
           clock,
           logger,
           signal,

@@ -65,9 +65,9 @@ export class CriImages implements ImageService, ImageStore {
 
   async imageFolder(): Promise<string> {
     const { imageFilesystems } = await this.#client.call<FsInfoMessage>('ImageService', 'ImageFsInfo');
-    const folder = imageFilesystems[0]?.fsId?.mountpoint ?? '';
-    if (folder === '') throw new RuntimeError('internal', 'the container runtime did not report an image filesystem');
-    return folder;
+    const dir = imageFilesystems[0]?.fsId?.mountpoint ?? '';
+    if (dir === '') throw new RuntimeError('internal', 'the container runtime did not report an image filesystem');
+    return dir;
   }
 
   /** As long as it takes: layers can be large, and the runtime itself gives up when nothing comes. */

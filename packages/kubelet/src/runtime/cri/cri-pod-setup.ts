@@ -37,7 +37,7 @@ interface CriPodSetupOptions {
   readonly inputs: ContainerInputs;
   readonly client: Client;
   readonly recorder: PodRecorder;
-  readonly podsFolder: string;
+  readonly podsDir: string;
   readonly signal: AbortSignal;
 }
 
@@ -87,14 +87,14 @@ export class CriPodSetup implements PodSetup {
   }
 
   async containerConfig(request: ContainerRequest, images: ContainerImages): Promise<RuntimeContainerConfig> {
-    const { linux, features, podsFolder } = this.#options;
+    const { linux, features, podsDir } = this.#options;
     const { pod, container, sandbox } = request;
     const { image } = images;
     const inputs = await this.#options.inputs.resolve(request);
     const violation = nonRootViolation(pod, container, image);
     if (violation !== undefined) throw new Error(violation);
     const hosts = linux.hostsMount(pod, container, {
-      podFolder: join(podsFolder, pod.metadata.uid),
+      podDir: join(podsDir, pod.metadata.uid),
       podIP: sandbox.ip,
     });
     const isolation = linux.container(pod, container, { image, targetId: await this.#targetId(request) });

@@ -72,7 +72,7 @@ interface EventMessage {
 const milliseconds = (nanoseconds: number): number => Math.floor(nanoseconds / 1e6);
 
 /** Resolves with undefined where the runtime does not know what it is asked about. */
-async function unlessGone<T>(call: Promise<T>): Promise<T | undefined> {
+async function ignoreNotFound<T>(call: Promise<T>): Promise<T | undefined> {
   try {
     return await call;
   } catch (error) {
@@ -119,19 +119,19 @@ export class CriRuntime implements RuntimeService {
   }
 
   async stopPodSandbox(podSandboxId: string): Promise<void> {
-    await unlessGone(this.#call('StopPodSandbox', { podSandboxId }));
+    await ignoreNotFound(this.#call('StopPodSandbox', { podSandboxId }));
   }
 
   async removePodSandbox(podSandboxId: string): Promise<void> {
     await this.stopPodSandbox(podSandboxId);
-    await unlessGone(this.#call('RemovePodSandbox', { podSandboxId }));
+    await ignoreNotFound(this.#call('RemovePodSandbox', { podSandboxId }));
     this.#addresses.delete(podSandboxId);
   }
 
   async listPodSandbox(filter: LabelFilter = {}): Promise<readonly PodSandbox[]> {
     const { items } = await this.#call<{ readonly items: readonly Sandbox[] }>('ListPodSandbox', { filter });
     const sandboxes = items.map(async (item) => {
-      const ip = item.state === 'SANDBOX_READY' ? await unlessGone(this.#address(item.id)) : '';
+      const ip = item.state === 'SANDBOX_READY' ? await ignoreNotFound(this.#address(item.id)) : '';
       return ip === undefined ? undefined : { ...item, createdAt: milliseconds(item.createdAt), ip };
     });
     return (await Promise.all(sandboxes)).filter((each) => each !== undefined);
@@ -165,18 +165,20 @@ export class CriRuntime implements RuntimeService {
 
   async stopContainer(containerId: string, { timeoutSeconds }: { readonly timeoutSeconds: number }): Promise<void> {
     const timeout = Math.ceil(timeoutSeconds);
-    await unlessGone(this.#call('StopContainer', { containerId, timeout }, timeout * 1000 + STOP_TIMEOUT_MS));
+    await ignoreNotFound(this.#call('StopContainer', { containerId, timeout }, timeout * 1000 + STOP_TIMEOUT_MS));
   }
 
   async removeContainer(containerId: string): Promise<void> {
-    await unlessGone(this.#call('RemoveContainer', { containerId }));
+    await ignoreNotFound(this.#call('RemoveContainer', { containerId }));
     this.#ended.delete(containerId);
   }
 
   async listContainers(filter: LabelFilter = {}): Promise<readonly ContainerStatus[]> {
     // What was removed since it was listed is left out.
     const statuses = await Promise.all(
-      (await this.#list(filter)).map(async ({ id, podSandboxId }) => await unlessGone(this.#status(id, podSandboxId))),
+      (await this.#list(filter)).map(
+        async ({ id, podSandboxId }) => await ignoreNotFound(this.#status(id, podSandboxId)),
+      ),
     );
     return statuses.filter((each) => each !== undefined);
   }
@@ -304,12 +306,12 @@ export class CriRuntime implements RuntimeService {
   async #follow(): Promise<void> {
     const { client, clock } = this.#options;
     const { signal } = this.#stop;
-    let tells = true;
+    let supportsEvents = true;
     while (!signal.aborted) {
       try {
         // What happened while nobody listened.
-        await this.#compare();
-        if (tells)
+        await this.#relist();
+        if (supportsEvents)
           await client.stream(
             'RuntimeService',
             'GetContainerEvents',
@@ -317,11 +319,11 @@ export class CriRuntime implements RuntimeService {
             { signal, timeoutMs: 0, onMessage: (message) => void this.#onEvent(message as EventMessage) },
           );
       } catch (error) {
-        if (error instanceof RuntimeError && error.code === 'unimplemented') tells = false;
+        if (error instanceof RuntimeError && error.code === 'unimplemented') supportsEvents = false;
         else if (!signal.aborted)
           this.#options.logger.debug({ err: messageOf(error) }, 'container runtime is unavailable');
       }
-      await clock.sleep(tells ? RETRY_MS : RELIST_MS, { signal }).catch(() => undefined);
+      await clock.sleep(supportsEvents ? RETRY_MS : RELIST_MS, { signal }).catch(() => undefined);
     }
   }
 
@@ -332,10 +334,10 @@ export class CriRuntime implements RuntimeService {
       this.#emit(containerId, type, known.labels[labels.podUid] ?? '');
       return;
     }
-    await this.#compare().catch(() => undefined);
+    await this.#relist().catch(() => undefined);
   }
 
-  async #compare(): Promise<void> {
+  async #relist(): Promise<void> {
     const now = new Map((await this.#list({})).map((each) => [each.id, each]));
     const before = this.#seen;
     this.#seen = now;

@@ -44,7 +44,7 @@ export class CriStatus implements Disposable {
   #features: RuntimeFeatures = { handlers: [] };
   #failure: string | undefined = 'container runtime status check may not have completed yet';
   #podCIDR: string | undefined;
-  #toldPodCIDR: string | undefined;
+  #sentPodCIDR: string | undefined;
 
   constructor(options: CriStatusOptions) {
     this.#options = options;
@@ -87,23 +87,23 @@ export class CriStatus implements Disposable {
     const { clock } = this.#options;
     while (!this.#stop.signal.aborted) {
       this.#wake = new AbortController();
-      await this.#look();
+      await this.#poll();
       const isSettled = this.notReadyReason() === undefined;
       const signal = AbortSignal.any([this.#stop.signal, this.#wake.signal]);
       await clock.sleep(isSettled ? PERIOD_MS : FIRST_PERIOD_MS, { signal }).catch(() => undefined);
     }
   }
 
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     const { client, logger, onAvailable } = this.#options;
     const options = { timeoutMs: TIMEOUT_MS, signal: this.#stop.signal };
     try {
       if (this.#failure !== undefined) await onAvailable();
       const podCIDR = this.#podCIDR;
-      if (podCIDR !== undefined && podCIDR !== this.#toldPodCIDR) {
+      if (podCIDR !== undefined && podCIDR !== this.#sentPodCIDR) {
         const request = { runtimeConfig: { networkConfig: { podCidr: podCIDR } } };
         await client.call('RuntimeService', 'UpdateRuntimeConfig', request, options);
-        this.#toldPodCIDR = podCIDR;
+        this.#sentPodCIDR = podCIDR;
       }
       const answer = await client.call<StatusMessage>('RuntimeService', 'Status', {}, options);
       this.#conditions = answer.status.conditions;

@@ -17,7 +17,7 @@ const hollowAnnotations = {
   memory: 'hollow.naru.dev/memory',
 } as const;
 
-export interface HollowLife {
+export interface HollowExit {
   readonly runsMs: number;
   readonly exitCode: number;
 }
@@ -57,7 +57,7 @@ export function hollowUsage(pod: Pod): { readonly cores: number; readonly bytes:
 }
 
 /** What is wrong with the pod's annotations; undefined: nothing. Later, wrong ones count as absent. */
-export function hollowProblem(pod: Pod, parse: ParseDuration): string | undefined {
+export function validateHollowAnnotations(pod: Pod, parse: ParseDuration): string | undefined {
   const { runsFor, exitCode, readyAfter, cpu, memory } = hollowAnnotations;
   const problem = (name: string, what: string): string =>
     `invalid value ${JSON.stringify(pod.metadata.annotations?.[name])} for annotation ${name}: must be ${what}`;
@@ -70,7 +70,7 @@ export function hollowProblem(pod: Pod, parse: ParseDuration): string | undefine
 }
 
 /** When and how a container ends; undefined: it runs on. */
-export function hollowLife(pod: Pod, container: Container, parse: ParseDuration): HollowLife | undefined {
+export function hollowExit(pod: Pod, container: Container, parse: ParseDuration): HollowExit | undefined {
   if (isSidecar(container)) return undefined;
   if (isInitContainer(pod, container.name)) return { runsMs: 0, exitCode: 0 };
   const runsMs = durationOf(pod, hollowAnnotations.runsFor, parse);

@@ -9,23 +9,23 @@ import type { RuntimeService } from '../../runtime-service.ts';
 import { StreamRefusal, StreamTargets } from '../../streaming/stream-targets.ts';
 import { LOCAL_VOLUMES_DIRECTORY } from '../../volume/local-volumes.ts';
 import type { PartsDependencies, RuntimeParts } from '../runtime-parts.ts';
-import { hollowProblem, hollowUsage } from './hollow-life.ts';
+import { validateHollowAnnotations, hollowUsage } from './hollow-life.ts';
 import { HollowProbes } from './hollow-probes.ts';
-import { hollowLifeAnnotation } from './hollow-runtime.ts';
+import { hollowExitAnnotation } from './hollow-runtime.ts';
 
 /** Every image is present, and a container has no environment or mounts. */
 const setup: PodSetup = {
   ensureImages: async ({ container }) => ({ image: { id: container.image ?? '' }, volumes: new Map() }),
   async containerConfig({ pod, container }) {
-    const problem = hollowProblem(pod, parseDuration);
+    const problem = validateHollowAnnotations(pod, parseDuration);
     if (problem !== undefined) throw new Error(problem);
-    return { envs: [], mounts: [], annotations: hollowLifeAnnotation(pod, container) };
+    return { envs: [], mounts: [], annotations: hollowExitAnnotation(pod, container) };
   },
 };
 
 const noStorage: PodStorage = {
   setUpVolumes: async () => new Map(),
-  tokensDue: () => undefined,
+  nextTokenRenewal: () => undefined,
   terminationMessage: () => undefined,
   unmount: async () => {},
   tearDown: async () => {},
@@ -94,7 +94,7 @@ export function createHollowParts(
       devices: undefined,
       syncPolicy,
     },
-    volumes: { inUse: [], claimPlaces: () => [] },
+    volumes: { inUse: [], claimMounts: () => [] },
     localVolumes: hollowLocalVolumes(rootDir),
     usage: declaredUsage(clock),
     streamTargets: new HollowStreamTargets({ runtime, find: (namespace, name) => workers().find(namespace, name) }),

@@ -1,7 +1,7 @@
 import { allContainers, namespaceOf, parseTime, type Container, type Pod, type Stored } from '@naru/api';
 import { parseDuration, type Cancel, type Clock } from '@naru/component';
 import { RuntimeError } from '../../errors.ts';
-import { hollowLife, type HollowLife } from './hollow-life.ts';
+import { hollowExit, type HollowExit } from './hollow-life.ts';
 import type { HollowNetwork } from './hollow-network.ts';
 import { allContainerStatuses, containerHash, specOf } from '../../plan/pod-spec.ts';
 import {
@@ -23,8 +23,8 @@ import {
 const lifeAnnotation = 'hollow.naru.dev/life';
 
 /** What a container's config tells the hollow runtime of its end. */
-export function hollowLifeAnnotation(pod: Stored<Pod>, container: Container): Readonly<Record<string, string>> {
-  const life = hollowLife(pod, container, parseDuration);
+export function hollowExitAnnotation(pod: Stored<Pod>, container: Container): Readonly<Record<string, string>> {
+  const life = hollowExit(pod, container, parseDuration);
   return life === undefined ? {} : { [lifeAnnotation]: JSON.stringify(life) };
 }
 
@@ -99,7 +99,7 @@ export class HollowRuntime implements RuntimeService {
         labels: { [labels.podUid]: uid },
         annotations: {
           [annotations.containerHash]: containerHash(container),
-          ...hollowLifeAnnotation(pod, container),
+          ...hollowExitAnnotation(pod, container),
         },
         logPath: '',
       });
@@ -226,7 +226,7 @@ export class HollowRuntime implements RuntimeService {
     const status = this.#podOf(id)?.containers.get(id);
     const life = status?.annotations[lifeAnnotation];
     if (status?.state !== 'CONTAINER_RUNNING' || life === undefined) return;
-    const { runsMs, exitCode } = JSON.parse(life) as HollowLife;
+    const { runsMs, exitCode } = JSON.parse(life) as HollowExit;
     const { clock } = this.#options;
     const end = (): void => {
       const pod = this.#podOf(id);

@@ -10,7 +10,7 @@ const holderCommand = ['sleep', '2147483647', ''].join('\0');
 
 export interface AttachmentOptions {
   /** The container's folder. */
-  readonly folder: string;
+  readonly dir: string;
   /** The first one who leaves ends the input. */
   readonly stdinOnce: boolean;
   /** Resolves at the next change of the folder, or soon. */
@@ -19,26 +19,26 @@ export interface AttachmentOptions {
 }
 
 /** The container's input; undefined: it has none, or does not read it any more. */
-export function openInput({ folder, stdinOnce }: AttachmentOptions): Writable | undefined {
+export function openInput({ dir, stdinOnce }: AttachmentOptions): Writable | undefined {
   let fd: number;
   try {
     // Fails where nobody reads, rather than waiting for that.
-    fd = openSync(join(folder, 'stdin.pipe'), constants.O_WRONLY | constants.O_NONBLOCK);
+    fd = openSync(join(dir, 'stdin.pipe'), constants.O_WRONLY | constants.O_NONBLOCK);
   } catch {
     return undefined;
   }
   const input = new Socket({ fd, readable: false, writable: true });
   // The program may end before it has read all.
   input.on('error', () => input.destroy());
-  if (stdinOnce) input.once('close', () => endInput(folder));
+  if (stdinOnce) input.once('close', () => endInput(dir));
   input.once('finish', () => input.destroy());
   return input;
 }
 
 /** Lets go of the pipe, so that the program reads its end. */
-export function endInput(folder: string): void {
+export function endInput(dir: string): void {
   try {
-    const pid = Number(readFileSync(join(folder, 'holder'), 'latin1'));
+    const pid = Number(readFileSync(join(dir, 'holder'), 'latin1'));
     if (readFileSync(`/proc/${pid}/cmdline`, 'latin1') === holderCommand) process.kill(pid, 'SIGKILL');
   } catch {
     // It has gone with the container.
@@ -49,16 +49,16 @@ export function endInput(folder: string): void {
 export async function* readOutput(
   stream: LogStream,
   signal: AbortSignal,
-  { folder, changed, isRunning }: AttachmentOptions,
+  { dir, changed, isRunning }: AttachmentOptions,
 ): AsyncGenerator<Buffer> {
-  let segment = segments(folder, stream).at(-1) ?? 0;
-  const pathOf = (n: number): string => join(folder, `${stream}.${n}`);
+  let segment = segments(dir, stream).at(-1) ?? 0;
+  const pathOf = (n: number): string => join(dir, `${stream}.${n}`);
   let fd = openSegment(pathOf(segment));
   let offset = fd === undefined ? 0 : (statSync(pathOf(segment), { throwIfNoEntry: false })?.size ?? 0);
   try {
     while (!signal.aborted) {
       // Asked before reading: what is read after the end was seen is all there is.
-      const isOver = existsSync(join(folder, 'drained')) || !isRunning();
+      const isOver = existsSync(join(dir, 'drained')) || !isRunning();
       fd ??= openSegment(pathOf(segment));
       const buffer = Buffer.allocUnsafe(READ_BYTES);
       const length = fd === undefined ? 0 : readSync(fd, buffer, 0, READ_BYTES, offset);
@@ -68,7 +68,7 @@ export async function* readOutput(
         continue;
       }
       // Whoever reads more slowly than the log is moved misses what is gone by then.
-      const next = segments(folder, stream).find((each) => each > segment);
+      const next = segments(dir, stream).find((each) => each > segment);
       if (next !== undefined) {
         if (fd !== undefined) closeSync(fd);
         fd = undefined;
@@ -93,11 +93,11 @@ function openSegment(path: string): number | undefined {
 }
 
 /** The numbers of the files in which the shim keeps output, in order; those with something in them, and the first. */
-function segments(folder: string, stream: LogStream): number[] {
-  const numbers = readdirSync(folder).flatMap((name) => {
+function segments(dir: string, stream: LogStream): number[] {
+  const numbers = readdirSync(dir).flatMap((name) => {
     const match = /^(stdout|stderr)\.(\d+)$/u.exec(name);
     if (match?.[1] !== stream) return [];
-    const size = statSync(join(folder, name), { throwIfNoEntry: false })?.size ?? 0;
+    const size = statSync(join(dir, name), { throwIfNoEntry: false })?.size ?? 0;
     return size > 0 ? [Number(match[2])] : [];
   });
   return numbers.sort((a, b) => a - b);

@@ -53,16 +53,16 @@ function readLine(path: string): { readonly line: string; readonly timeMs: numbe
   }
 }
 
-export function readStarted(folder: string): { readonly identity: ProcessIdentity; readonly at: number } | undefined {
-  const read = readLine(join(folder, 'pid'));
+export function readStarted(dir: string): { readonly identity: ProcessIdentity; readonly at: number } | undefined {
+  const read = readLine(join(dir, 'pid'));
   const stat = read === undefined ? undefined : parseProcStat(read.line);
   return read === undefined || stat === undefined
     ? undefined
     : { identity: { pid: stat.pid, startTicks: stat.startTicks }, at: read.timeMs };
 }
 
-export function readExit(folder: string): { readonly exitCode: number; readonly at: number } | undefined {
-  const read = readLine(join(folder, 'exit'));
+export function readExit(dir: string): { readonly exitCode: number; readonly at: number } | undefined {
+  const read = readLine(join(dir, 'exit'));
   return read === undefined || !/^\d+$/u.test(read.line) ? undefined : { exitCode: Number(read.line), at: read.timeMs };
 }
 

@@ -22,7 +22,7 @@ interface ExecOptions {
   /** Path of script(1) of util-linux: the program gets a terminal of its own. */
   readonly terminal: string | undefined;
   /** For what a terminal leaves on disk. */
-  readonly folder: string;
+  readonly dir: string;
 }
 
 function quote(word: string): string {
@@ -35,7 +35,7 @@ function quote(word: string): string {
  */
 export async function startExec(file: string, args: readonly string[], options: ExecOptions): Promise<ExecProcess> {
   const id = randomBytes(8).toString('hex');
-  const ttyFile = join(options.folder, `tty-${id}`);
+  const ttyFile = join(options.dir, `tty-${id}`);
   const env: Record<string, string> = { ...options.env, NARU_EXEC: id };
   const { terminal, cwd } = options;
   let child: ChildProcess;

@@ -29,7 +29,7 @@ interface Position {
 
 interface LogPumpOptions {
   /** The container's folder, in which the shim leaves `stdout.N` and `stderr.N`. */
-  readonly folder: string;
+  readonly dir: string;
   readonly logPath: string;
 }
 
@@ -41,7 +41,7 @@ interface LogPumpOptions {
  * it was written, and what the log holds beyond that is cut and moved again.
  */
 export class LogPump {
-  readonly #folder: string;
+  readonly #dir: string;
   readonly #logPath: string;
   readonly #positions: Record<LogStream, Position> = {
     stdout: { segment: 0, offset: 0 },
@@ -53,7 +53,7 @@ export class LogPump {
   #lastTimeMs = 0;
 
   constructor(options: LogPumpOptions) {
-    this.#folder = options.folder;
+    this.#dir = options.dir;
     this.#logPath = options.logPath;
   }
 
@@ -61,7 +61,7 @@ export class LogPump {
   pump(): 'more' | 'idle' | 'ended' {
     this.#open();
     // Asked before reading: what is read after the end was seen is all there is.
-    const drained = existsSync(join(this.#folder, 'drained'));
+    const drained = existsSync(join(this.#dir, 'drained'));
     const state = { bytes: 0 };
     const entries: Buffer[] = [];
     const finished: string[] = [];
@@ -98,8 +98,8 @@ export class LogPump {
     const position = this.#positions[stream];
     for (;;) {
       if (call.state.bytes >= PUMP_BYTES_MAX) return 'more';
-      const path = join(this.#folder, `${stream}.${position.segment}`);
-      const continued = isFilled(join(this.#folder, `${stream}.${position.segment + 1}`));
+      const path = join(this.#dir, `${stream}.${position.segment}`);
+      const continued = isFilled(join(this.#dir, `${stream}.${position.segment + 1}`));
       const chunk = readChunk(path, position.offset);
       if (chunk === undefined) return 'idle';
       const atEnd = chunk.bytes.length < READ_BYTES;
@@ -136,7 +136,7 @@ export class LogPump {
 
   #open(): void {
     if (this.#recordFd !== undefined) return;
-    const path = join(this.#folder, 'progress');
+    const path = join(this.#dir, 'progress');
     const text = existsSync(path) ? readFileSync(path, 'latin1') : '';
     let recorded = 0;
     const match = /^(\d+) (\d+) (\d+) (\d+) (\d+) (\d+) *\n$/u.exec(text);
@@ -151,7 +151,7 @@ export class LogPump {
     } else {
       // Without a record the log is written again from the segments. If some are deleted, it is kept, and entries may repeat.
       for (const stream of ['stdout', 'stderr'] as const)
-        this.#positions[stream].segment = firstSegment(this.#folder, stream);
+        this.#positions[stream].segment = firstSegment(this.#dir, stream);
       if (this.#positions.stdout.segment + this.#positions.stderr.segment > 0) recorded = Infinity;
     }
     this.#recordFd = openSync(path, existsSync(path) ? 'r+' : 'w+', 0o600);
@@ -178,8 +178,8 @@ export class LogPump {
   }
 }
 
-function firstSegment(folder: string, stream: LogStream): number {
-  const numbers = readdirSync(folder).flatMap((name) => new RegExp(`^${stream}\\.(\\d+)$`, 'u').exec(name)?.[1] ?? []);
+function firstSegment(dir: string, stream: LogStream): number {
+  const numbers = readdirSync(dir).flatMap((name) => new RegExp(`^${stream}\\.(\\d+)$`, 'u').exec(name)?.[1] ?? []);
   return numbers.length === 0 ? 0 : Math.min(...numbers.map(Number));
 }
 

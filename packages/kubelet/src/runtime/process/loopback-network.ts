@@ -6,7 +6,7 @@ import type { PodNetwork } from '../../runtime-service.ts';
 
 interface LoopbackNetworkOptions {
   /** Folder with one file per address in use, named for it, that holds the sandbox's id. */
-  readonly folder: string;
+  readonly dir: string;
 }
 
 /**
@@ -15,19 +15,19 @@ interface LoopbackNetworkOptions {
  * out is tried first, so that a freed one is not reused at once.
  */
 export class LoopbackNetwork implements PodNetwork {
-  readonly #folder: string;
+  readonly #dir: string;
   readonly #bySandbox = new Map<string, string>();
   readonly #inUse = new Set<string>();
   #range: PodAddresses | undefined;
   #next = 0;
 
   constructor(options: LoopbackNetworkOptions) {
-    this.#folder = options.folder;
-    mkdirSync(this.#folder, { recursive: true });
-    for (const ip of readdirSync(this.#folder)) {
-      const id = readFileSync(join(this.#folder, ip), 'latin1').trim();
+    this.#dir = options.dir;
+    mkdirSync(this.#dir, { recursive: true });
+    for (const ip of readdirSync(this.#dir)) {
+      const id = readFileSync(join(this.#dir, ip), 'latin1').trim();
       // Empty after a kill between two steps.
-      if (id === '') rmSync(join(this.#folder, ip), { force: true });
+      if (id === '') rmSync(join(this.#dir, ip), { force: true });
       else {
         this.#inUse.add(ip);
         this.#bySandbox.set(id, ip);
@@ -65,7 +65,7 @@ export class LoopbackNetwork implements PodNetwork {
   /** Records a sandbox's address, unless it is recorded. Not synced: the files are rebuilt from the sandboxes at each start. */
   reserve(podSandboxId: string, ip: string): void {
     if (this.#inUse.has(ip)) return;
-    writeFileSync(join(this.#folder, ip), podSandboxId, { mode: 0o600, flag: 'wx' });
+    writeFileSync(join(this.#dir, ip), podSandboxId, { mode: 0o600, flag: 'wx' });
     this.#inUse.add(ip);
     this.#bySandbox.set(podSandboxId, ip);
   }
@@ -73,7 +73,7 @@ export class LoopbackNetwork implements PodNetwork {
   async tearDownPod(podSandboxId: string): Promise<void> {
     const ip = this.#bySandbox.get(podSandboxId);
     if (ip === undefined) return;
-    rmSync(join(this.#folder, ip), { force: true });
+    rmSync(join(this.#dir, ip), { force: true });
     this.#bySandbox.delete(podSandboxId);
     this.#inUse.delete(ip);
   }
@@ -82,7 +82,7 @@ export class LoopbackNetwork implements PodNetwork {
   releaseAllBut(podSandboxIds: ReadonlySet<string>): void {
     for (const [id, ip] of this.#bySandbox) {
       if (podSandboxIds.has(id)) continue;
-      rmSync(join(this.#folder, ip), { force: true });
+      rmSync(join(this.#dir, ip), { force: true });
       this.#bySandbox.delete(id);
       this.#inUse.delete(ip);
     }

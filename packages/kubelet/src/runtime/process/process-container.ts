@@ -35,7 +35,7 @@ const START_FAILED_EXIT_CODE = 128;
 const REMOVE_ATTEMPTS_MAX = 10;
 
 interface ProcessContainerOptions {
-  readonly folder: string;
+  readonly dir: string;
   readonly record: ContainerRecord;
   /** PATH for the shim's own tools. */
   readonly path: string;
@@ -56,7 +56,7 @@ interface Exit {
 
 /** One container of the process runtime: its folder, its shim's traces in it, its log. */
 export class ProcessContainer implements Disposable {
-  readonly folder: string;
+  readonly dir: string;
   #record: ContainerRecord;
   readonly #options: ProcessContainerOptions;
   readonly #pump: LogPump;
@@ -75,9 +75,9 @@ export class ProcessContainer implements Disposable {
   constructor(options: ProcessContainerOptions) {
     this.#options = options;
     this.#record = options.record;
-    this.folder = options.folder;
-    this.#terminal = new TerminalResizer(join(options.folder, 'tty'), () => !this.isRunning);
-    this.#pump = new LogPump({ folder: options.folder, logPath: options.record.logPath });
+    this.dir = options.dir;
+    this.#terminal = new TerminalResizer(join(options.dir, 'tty'), () => !this.isRunning);
+    this.#pump = new LogPump({ dir: options.dir, logPath: options.record.logPath });
   }
 
   get record(): ContainerRecord {
@@ -97,19 +97,19 @@ export class ProcessContainer implements Disposable {
     return this.#exit !== undefined;
   }
 
-  static load(folder: string, options: Omit<ProcessContainerOptions, 'folder' | 'record'>): ProcessContainer {
-    const record = readJson(join(folder, 'container.json')) as ContainerRecord;
-    return new ProcessContainer({ ...options, folder, record });
+  static load(dir: string, options: Omit<ProcessContainerOptions, 'dir' | 'record'>): ProcessContainer {
+    const record = readJson(join(dir, 'container.json')) as ContainerRecord;
+    return new ProcessContainer({ ...options, dir, record });
   }
 
   /** Takes up a container from before this kubelet: reads how it fares and, if it still runs, watches it. */
   async adopt(): Promise<void> {
     const { failure, lostAt, bootId } = this.#record;
-    this.#started = readStarted(this.folder);
+    this.#started = readStarted(this.dir);
     if (failure !== undefined) this.#exit = startFailure(failure);
     else if (lostAt !== undefined) this.#exit = unknownExit(lostAt);
     else if (bootId !== undefined) {
-      await this.#awaitFirstSign();
+      await this.#awaitPidFile();
       if (this.#started === undefined) this.#exit = this.#lost();
       else this.#watch();
       this.check();
@@ -117,12 +117,12 @@ export class ProcessContainer implements Disposable {
   }
 
   /** The kubelet may have died between starting the shim and the program's first sign of life. */
-  async #awaitFirstSign(): Promise<void> {
+  async #awaitPidFile(): Promise<void> {
     const { clock } = this.#options;
     const deadline = clock.monotonic() + START_TIMEOUT_MS;
     while (this.#started === undefined && this.#mayRun) {
       const mayStart = runsWith(this.#shimMark) && clock.monotonic() < deadline;
-      this.#started = readStarted(this.folder);
+      this.#started = readStarted(this.dir);
       if (this.#started !== undefined) return;
       if (!mayStart) {
         // Whoever takes it for ended must be sure that it does not begin after all.
@@ -138,10 +138,10 @@ export class ProcessContainer implements Disposable {
       throw new RuntimeError('failed-precondition', 'container was already started');
     const { config, env, cwd } = this.#record;
     try {
-      const root = join(this.folder, 'root');
+      const root = join(this.dir, 'root');
       const [program = '', ...rest] = this.#argv();
       const file = resolveProgram(program, { root, cwd, path: env['PATH'] ?? '' });
-      writeFileSync(join(this.folder, 'run'), runScript(this.#record, [file, ...rest]), { mode: 0o600 });
+      writeFileSync(join(this.dir, 'run'), runScript(this.#record, [file, ...rest]), { mode: 0o600 });
       this.#update({ bootId: this.#options.bootId });
       this.#watch();
       await this.#spawnShim();
@@ -191,15 +191,15 @@ export class ProcessContainer implements Disposable {
     }
     this[Symbol.dispose]();
     // Without its record, the next kubelet deletes the rest.
-    rmSync(join(this.folder, 'container.json'), { force: true });
-    await removeContainerFolder(this.folder);
+    rmSync(join(this.dir, 'container.json'), { force: true });
+    await removeContainerDir(this.dir);
   }
 
   /** See RuntimeService.attach. */
   attach(wanted: { readonly stdin: boolean }): Attachment {
     const { config } = this.#record;
     const options: AttachmentOptions = {
-      folder: this.folder,
+      dir: this.dir,
       stdinOnce: config.stdinOnce === true,
       changed: async () => await this.#changed(ATTACH_POLL_MS),
       isRunning: () => this.isRunning,
@@ -267,7 +267,7 @@ export class ProcessContainer implements Disposable {
     const { stdin, tty } = this.#record.config;
     const argv = [
       shimPath,
-      this.folder,
+      this.dir,
       stdin === true ? 'stdin' : '',
       tty === true ? (this.#options.terminal ?? '') : '',
     ];
@@ -287,8 +287,8 @@ export class ProcessContainer implements Disposable {
     const deadline = clock.monotonic() + START_TIMEOUT_MS;
     for (;;) {
       // In this order: a program that is over already has left both, its first sign of life before its exit status.
-      const exit = readExit(this.folder);
-      this.#started = readStarted(this.folder);
+      const exit = readExit(this.dir);
+      this.#started = readStarted(this.dir);
       if (this.#started !== undefined) return;
       // The program cannot run, so its shell has ended before it.
       if (failed !== undefined || exit !== undefined)
@@ -322,7 +322,7 @@ export class ProcessContainer implements Disposable {
   #checkExit(): void {
     const started = this.#started;
     if (started === undefined) return;
-    const exit = readExit(this.folder);
+    const exit = readExit(this.dir);
     if (exit === undefined && this.#mayRun && isAlive(started.identity)) return;
     if (exit !== undefined && !this.#isSwept) {
       // As with the end of a PID namespace's init: nothing of the container outlives its main process.
@@ -354,13 +354,13 @@ export class ProcessContainer implements Disposable {
 
   #killAll(): void {
     if (this.#started === undefined || !this.#mayRun) return;
-    killLeftovers(this.#started.identity, `NARU_ROOT=${join(this.folder, 'root')}`);
-    if (this.#record.config.stdin === true) endInput(this.folder);
+    killLeftovers(this.#started.identity, `NARU_ROOT=${join(this.dir, 'root')}`);
+    if (this.#record.config.stdin === true) endInput(this.dir);
   }
 
   /** In the environment of the shim and its helpers, and of the program's shell until it becomes the program. */
   get #shimMark(): string {
-    return `NARU_SHIM=${this.folder}`;
+    return `NARU_SHIM=${this.dir}`;
   }
 
   #killShim(): void {
@@ -399,11 +399,11 @@ export class ProcessContainer implements Disposable {
 
   #update(change: Partial<ContainerRecord>): void {
     this.#record = { ...this.#record, ...change };
-    writeJson(join(this.folder, 'container.json'), this.#record);
+    writeJson(join(this.dir, 'container.json'), this.#record);
   }
 
   #watch(): void {
-    this.#watcher = watch(this.folder, { persistent: false }, () => this.#scheduleCheck());
+    this.#watcher = watch(this.dir, { persistent: false }, () => this.#scheduleCheck());
     this.#watcher.on('error', () => this.#unwatch());
   }
 
@@ -443,10 +443,10 @@ function unknownExit(at: number): Exit {
 }
 
 /** Retries while the directory is refilled: the shim of a killed program may still write its last files. */
-export async function removeContainerFolder(folder: string): Promise<void> {
+export async function removeContainerDir(dir: string): Promise<void> {
   for (let attempt = 1; ; attempt++) {
     try {
-      return await removeTree(folder);
+      return await removeTree(dir);
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'ENOTEMPTY' || attempt === REMOVE_ATTEMPTS_MAX) throw error;
     }

@@ -63,8 +63,8 @@ export function resolveProgram(
     if (!isExecutableFile(file)) throw fail('permission denied');
     return file;
   }
-  for (const folder of container.path.split(':')) {
-    const file = join(folder === '' ? '.' : folder, program);
+  for (const dir of container.path.split(':')) {
+    const file = join(dir === '' ? '.' : dir, program);
     if (isAbsolute(file) && isExecutableFile(file)) return file;
   }
   throw fail('executable file not found in $PATH');

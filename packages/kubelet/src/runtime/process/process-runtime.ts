@@ -25,7 +25,7 @@ import { readJson, writeJson, type ContainerRecord, type SandboxRecord } from '.
 import { exitCodeOf, startExec } from './exec-process.ts';
 import { linkMounts, unlinkMounts } from './mount-links.ts';
 import { isSamePidNamespace, pidNamespaceId } from './proc-stat.ts';
-import { ProcessContainer, removeContainerFolder } from './process-container.ts';
+import { ProcessContainer, removeContainerDir } from './process-container.ts';
 import { ProcessUsage } from './process-usage.ts';
 import { imageDefaults, resolveProgram } from './process-images.ts';
 
@@ -34,7 +34,7 @@ const EXEC_OUTPUT_BYTES_MAX = 16 * 1024 * 1024;
 
 interface ProcessRuntimeOptions {
   /** Holds `sandboxes/` and `containers/`. */
-  readonly folder: string;
+  readonly dir: string;
   readonly network: PodNetwork;
   readonly runtimeVersion: string;
   readonly nodeName: string;
@@ -55,8 +55,8 @@ interface ProcessRuntimeOptions {
 export class ProcessRuntime implements RuntimeService {
   readonly version: { readonly runtimeName: string; readonly runtimeVersion: string };
   readonly #options: ProcessRuntimeOptions;
-  readonly #sandboxesFolder: string;
-  readonly #containersFolder: string;
+  readonly #sandboxesDir: string;
+  readonly #containersDir: string;
   readonly #sandboxes = new Map<string, SandboxRecord>();
   readonly #containers = new Map<string, ProcessContainer>();
   readonly #listeners = new Set<(event: ContainerEvent) => void>();
@@ -66,29 +66,29 @@ export class ProcessRuntime implements RuntimeService {
   constructor(options: ProcessRuntimeOptions) {
     this.#options = options;
     this.version = { runtimeName: 'process', runtimeVersion: options.runtimeVersion };
-    this.#sandboxesFolder = join(options.folder, 'sandboxes');
-    this.#containersFolder = join(options.folder, 'containers');
+    this.#sandboxesDir = join(options.dir, 'sandboxes');
+    this.#containersDir = join(options.dir, 'containers');
   }
 
   /** Reads the state on disk and takes up what runs. */
   async start(): Promise<void> {
-    for (const folder of [this.#sandboxesFolder, this.#containersFolder]) mkdirSync(folder, { recursive: true });
-    for (const file of readdirSync(this.#sandboxesFolder)) {
+    for (const dir of [this.#sandboxesDir, this.#containersDir]) mkdirSync(dir, { recursive: true });
+    for (const file of readdirSync(this.#sandboxesDir)) {
       if (!file.endsWith('.json')) {
         // Half written when the kubelet was killed.
-        rmSync(join(this.#sandboxesFolder, file), { force: true });
+        rmSync(join(this.#sandboxesDir, file), { force: true });
         continue;
       }
-      const record = readJson(join(this.#sandboxesFolder, file)) as SandboxRecord;
+      const record = readJson(join(this.#sandboxesDir, file)) as SandboxRecord;
       this.#sandboxes.set(record.id, record);
       // After a reboot nothing of it runs: the pod begins anew in another one, its init containers too.
       if (!isSamePidNamespace(record.bootId, this.#bootId)) await this.stopPodSandbox(record.id);
     }
-    for (const id of readdirSync(this.#containersFolder)) {
-      const folder = join(this.#containersFolder, id);
+    for (const id of readdirSync(this.#containersDir)) {
+      const dir = join(this.#containersDir, id);
       // Without a record it was being made or removed when the kubelet was killed; nothing of it runs.
-      if (!existsSync(join(folder, 'container.json'))) await removeContainerFolder(folder);
-      else this.#containers.set(id, ProcessContainer.load(folder, this.#containerOptions(id)));
+      if (!existsSync(join(dir, 'container.json'))) await removeContainerDir(dir);
+      else this.#containers.set(id, ProcessContainer.load(dir, this.#containerOptions(id)));
     }
     await Promise.all([...this.#containers.values()].map(async (container) => await container.adopt()));
     for (const { record, hasExited } of this.#containers.values()) if (hasExited) this.#unlinkMounts(record);
@@ -117,7 +117,7 @@ export class ProcessRuntime implements RuntimeService {
     await this.stopPodSandbox(podSandboxId);
     for (const container of this.#containersOf(podSandboxId)) await this.removeContainer(container.record.id);
     this.#sandboxes.delete(podSandboxId);
-    rmSync(join(this.#sandboxesFolder, `${podSandboxId}.json`), { force: true });
+    rmSync(join(this.#sandboxesDir, `${podSandboxId}.json`), { force: true });
   }
 
   async listPodSandbox(filter: LabelFilter = {}): Promise<readonly PodSandbox[]> {
@@ -139,30 +139,30 @@ export class ProcessRuntime implements RuntimeService {
     if (record === undefined || record.stopped)
       throw new RuntimeError('not-found', `sandbox ${podSandboxId} is not running`);
     const id = randomBytes(32).toString('hex');
-    const folder = join(this.#containersFolder, id);
+    const dir = join(this.#containersDir, id);
     const container: ContainerRecord = {
       id,
       podSandboxId,
       config,
       createdAt: this.#options.clock.now(),
       logPath: join(sandbox.logDirectory, config.logPath),
-      env: this.#environment(config, { sandbox: record, root: join(folder, 'root') }),
+      env: this.#environment(config, { sandbox: record, root: join(dir, 'root') }),
       // normalize keeps `..` from leaving the root.
-      cwd: join(folder, 'root', normalize(`/${config.workingDir}`)),
+      cwd: join(dir, 'root', normalize(`/${config.workingDir}`)),
       podUid: sandbox.metadata.uid,
     };
     try {
-      linkMounts(join(folder, 'root'), config.mounts, this.#mountsBesides(id));
+      linkMounts(join(dir, 'root'), config.mounts, this.#mountsBesides(id));
       mkdirSync(container.cwd, { recursive: true });
-      writeJson(join(folder, 'container.json'), container);
+      writeJson(join(dir, 'container.json'), container);
     } catch (error) {
       this.#unlinkMounts(container);
-      await removeTree(folder);
+      await removeTree(dir);
       throw error;
     }
     this.#containers.set(
       id,
-      new ProcessContainer({ ...this.#containerOptions(id, sandbox.metadata.uid), folder, record: container }),
+      new ProcessContainer({ ...this.#containerOptions(id, sandbox.metadata.uid), dir, record: container }),
     );
     this.#emit({ containerId: id, type: 'CONTAINER_CREATED_EVENT', podUid: sandbox.metadata.uid });
     return id;
@@ -219,8 +219,8 @@ export class ProcessRuntime implements RuntimeService {
     command: readonly string[],
     options: { readonly tty: boolean },
   ): Promise<ExecProcess> {
-    const { file, args, env, cwd, folder } = this.#programOf(containerId, command);
-    return await startExec(file, args, { env, cwd, folder, terminal: options.tty ? this.#terminal() : undefined });
+    const { file, args, env, cwd, dir } = this.#programOf(containerId, command);
+    return await startExec(file, args, { env, cwd, dir, terminal: options.tty ? this.#terminal() : undefined });
   }
 
   async attach(containerId: string, options: { readonly stdin: boolean }): Promise<Attachment> {
@@ -251,12 +251,12 @@ export class ProcessRuntime implements RuntimeService {
   }
 
   #programOf(containerId: string, command: readonly string[]) {
-    const { isRunning, record, folder } = this.#container(containerId);
+    const { isRunning, record, dir } = this.#container(containerId);
     if (!isRunning) throw new RuntimeError('failed-precondition', 'container is not running');
     const { env, cwd } = record;
     const [program = '', ...args] = command;
-    const file = resolveProgram(program, { root: join(folder, 'root'), cwd, path: env['PATH'] ?? '' });
-    return { file, args, env, cwd, folder };
+    const file = resolveProgram(program, { root: join(dir, 'root'), cwd, path: env['PATH'] ?? '' });
+    return { file, args, env, cwd, dir };
   }
 
   #terminal(): string {
@@ -330,7 +330,7 @@ export class ProcessRuntime implements RuntimeService {
   }
 
   #putSandbox(record: SandboxRecord): void {
-    writeJson(join(this.#sandboxesFolder, `${record.id}.json`), record);
+    writeJson(join(this.#sandboxesDir, `${record.id}.json`), record);
     this.#sandboxes.set(record.id, record);
   }
 

@@ -57,7 +57,7 @@ export class CsiDriver implements Disposable {
   }
 
   /** Asked once: another answer comes with another registration. */
-  async can(capability: NodeCapability): Promise<boolean> {
+  async hasCapability(capability: NodeCapability): Promise<boolean> {
     this.#capabilities ??= new Set(
       (await this.call<Capabilities>('NodeGetCapabilities')).capabilities.flatMap(({ rpc }) =>
         rpc === undefined ? [] : [rpc.type],

@@ -51,7 +51,7 @@ export class CsiNodeRecord {
   }
 
   async #updateNode(change: (node: Stored<Node>) => Node['metadata']): Promise<Stored<Node>> {
-    return await unlessChanged(async () => {
+    return await retryOnConflict(async () => {
       const node = await this.#client.get(nodes, this.#nodeName);
       const metadata = change(node);
       return equalJson(metadata, node.metadata) ? node : await this.#client.update(nodes, { ...node, metadata });
@@ -60,7 +60,7 @@ export class CsiNodeRecord {
 
   async #updateDrivers(node: Stored<Node>, change: (drivers: readonly Driver[]) => Driver[]): Promise<void> {
     const name = this.#nodeName;
-    await unlessChanged(async () => {
+    await retryOnConflict(async () => {
       const present = await this.#client.get(csiNodes, name).catch((error: unknown) => {
         if (isNotFound(error)) return undefined;
         throw error;
@@ -90,7 +90,7 @@ function withNodeId(metadata: Node['metadata'], driver: string, id: string | und
 }
 
 /** Others write the same objects: then once more, from what is there now. */
-async function unlessChanged<T>(write: () => Promise<T>): Promise<T> {
+async function retryOnConflict<T>(write: () => Promise<T>): Promise<T> {
   for (let attempt = 1; ; attempt++)
     try {
       return await write();

@@ -39,7 +39,7 @@ const ATTACH_POLL_MS = 250;
 
 interface CsiPluginOptions {
   readonly rootDir: string;
-  readonly podsFolder: string;
+  readonly podsDir: string;
   readonly nodeName: string;
   readonly actual: ActualState;
   readonly client: Client;
@@ -104,14 +104,14 @@ export class CsiPlugin {
     { path, bytes, signal }: { readonly path: string; readonly bytes: number; readonly signal: AbortSignal },
   ): Promise<void> {
     const driver = this.#options.drivers.get(volume.driver);
-    if (!(await driver.can('EXPAND_VOLUME'))) return;
+    if (!(await driver.hasCapability('EXPAND_VOLUME'))) return;
     await driver.call('NodeExpandVolume', {
       volumeId: volume.volumeHandle,
       volumePath: path,
       capacityRange: { requiredBytes: bytes },
-      stagingTargetPath: (await driver.can('STAGE_UNSTAGE_VOLUME')) ? this.#stagingPath(volume) : '',
+      stagingTargetPath: (await driver.hasCapability('STAGE_UNSTAGE_VOLUME')) ? this.#stagingPath(volume) : '',
       volumeCapability: volumeCapability(volume, {
-        tellsWritersApart: await driver.can('SINGLE_NODE_MULTI_WRITER'),
+        supportsSingleNodeMultiWriter: await driver.hasCapability('SINGLE_NODE_MULTI_WRITER'),
       }),
       secrets: await this.#secretsOf(volume.expandSecret, signal),
     });
@@ -119,8 +119,8 @@ export class CsiPlugin {
 
   /** Adds what an earlier kubelet staged or published, or began to, to the actual state. */
   #reconstruct(): void {
-    const { podsFolder, logger } = this.#options;
-    for (const pod of directoriesIn(podsFolder))
+    const { podsDir, logger } = this.#options;
+    for (const pod of directoriesIn(podsDir))
       for (const isBlock of [false, true])
         for (const directory of directoriesIn(pluginDirectory(pod, { isBlock }))) {
           const volume = readRecord(directory);
@@ -149,13 +149,14 @@ export class CsiPlugin {
     const firstStep = isPersistent ? 'MountVolume.MountDevice' : 'MountVolume.SetUp';
     const driver = await runStep(firstStep, specName, () => drivers.get(volume.driver));
     const fsGroup = isolates ? fsGroupOf(pod) : undefined;
-    const driverSetsGroup = await driver.can('VOLUME_MOUNT_GROUP');
+    const driverSetsGroup = await driver.hasCapability('VOLUME_MOUNT_GROUP');
     const common = {
       volumeId: volume.volumeHandle,
       publishContext,
-      stagingTargetPath: isPersistent && (await driver.can('STAGE_UNSTAGE_VOLUME')) ? this.#stagingPath(volume) : '',
+      stagingTargetPath:
+        isPersistent && (await driver.hasCapability('STAGE_UNSTAGE_VOLUME')) ? this.#stagingPath(volume) : '',
       volumeCapability: volumeCapability(volume, {
-        tellsWritersApart: await driver.can('SINGLE_NODE_MULTI_WRITER'),
+        supportsSingleNodeMultiWriter: await driver.hasCapability('SINGLE_NODE_MULTI_WRITER'),
         mountGroup: driverSetsGroup ? fsGroup?.toString() : undefined,
       }),
     };
@@ -271,7 +272,7 @@ export class CsiPlugin {
     const path = this.#stagingPath(volume);
     this.#ready.delete(path);
     const driver = this.#options.drivers.get(volume.driver);
-    if (await driver.can('STAGE_UNSTAGE_VOLUME'))
+    if (await driver.hasCapability('STAGE_UNSTAGE_VOLUME'))
       await driver.call('NodeUnstageVolume', { volumeId: volume.volumeHandle, stagingTargetPath: path });
     removeRecord(dirname(path), path);
   }
@@ -282,7 +283,7 @@ export class CsiPlugin {
   }
 
   #targetOf(podUid: string, { specName, isBlock }: Pick<CsiVolume, 'specName' | 'isBlock'>): Target {
-    const directory = join(pluginDirectory(join(this.#options.podsFolder, podUid), { isBlock }), specName);
+    const directory = join(pluginDirectory(join(this.#options.podsDir, podUid), { isBlock }), specName);
     const path = isBlock
       ? join(this.#directory, 'volumeDevices', 'publish', specName, podUid)
       : join(directory, 'mount');

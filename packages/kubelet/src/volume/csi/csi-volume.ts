@@ -80,9 +80,9 @@ export function ephemeralCsiVolume(pod: Stored<Pod>, name: string, source: NonNu
 /** How the volume will be used, in the words of the protocol. */
 export function volumeCapability(
   { accessModes, fsType, mountOptions, isBlock }: CsiVolume,
-  options: { readonly tellsWritersApart: boolean; readonly mountGroup?: string | undefined },
+  options: { readonly supportsSingleNodeMultiWriter: boolean; readonly mountGroup?: string | undefined },
 ): object {
-  const single = options.tellsWritersApart;
+  const single = options.supportsSingleNodeMultiWriter;
   const modes: Strings = {
     ReadWriteOnce: single ? 'SINGLE_NODE_MULTI_WRITER' : 'SINGLE_NODE_WRITER',
     ReadWriteOncePod: single ? 'SINGLE_NODE_SINGLE_WRITER' : 'SINGLE_NODE_WRITER',
