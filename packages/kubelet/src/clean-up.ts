@@ -17,7 +17,7 @@ import { userAgent } from './runtime/host-parts.ts';
 import { mayHaveContainers, openRuntime, type OpenRuntimeOptions, type RuntimeName } from './runtime/open-runtime.ts';
 import { VolumeManager } from './volume/volume-manager.ts';
 
-/** How long a CRI runtime may take to answer: it may have been started just now. */
+/** How long to wait for a CRI runtime to respond, since it may only just have been started. */
 const RUNTIME_SECONDS = 30;
 
 interface CleanUpOptions extends OpenRuntimeOptions {
@@ -25,7 +25,7 @@ interface CleanUpOptions extends OpenRuntimeOptions {
   readonly random: () => number;
   /** Undefined without credentials: pods are then not reported, and CSI volumes are unmounted without their drivers. */
   readonly client: Client | undefined;
-  /** Receives the function that limits the time left to all pods, before any of them is stopped. */
+  /** Called before any pod is stopped, with a function that shortens the grace period of all pods. */
   readonly onShorten: (shorten: (seconds: number) => void) => void;
   /** Receives progress lines for the user. */
   readonly report: (line: string) => void;
@@ -34,8 +34,9 @@ interface CleanUpOptions extends OpenRuntimeOptions {
 const entriesOf = (directory: string): readonly string[] => (existsSync(directory) ? readdirSync(directory) : []);
 
 /**
- * `--cleanup`: stops the pods of a node whose kubelet does not run, and unmounts their volumes. It uses the API if that answers.
- * @returns what still runs or is mounted, as error messages
+ * Implements `--cleanup`: stops the pods of a node whose kubelet is not running, and unmounts their volumes. The API server is
+ * used if it is reachable.
+ * @returns error messages for pods that still run and volumes that are still mounted
  */
 export async function cleanUp(options: CleanUpOptions): Promise<readonly string[]> {
   const { runtime, rootDir } = options;
@@ -67,7 +68,7 @@ async function stopPods(options: CleanUpOptions): Promise<readonly string[]> {
   return errors;
 }
 
-/** The CSI volumes on disk, with the drivers that have a registration socket. */
+/** Loads the CSI volumes recorded on disk, and connects to the drivers that have a registration socket. */
 function openCsi(
   options: CleanUpOptions & { readonly isolates: boolean },
 ): StoppingVolumes & { readonly inUse: () => readonly string[] } {
@@ -76,12 +77,12 @@ function openCsi(
   const podUids = entriesOf(podsDir).filter((uid) => hasCsiVolumes(join(podsDir, uid)));
   if (client === undefined || podUids.length === 0)
     return { podUids, suspend: async () => await Promise.reject(new Error('no --kubeconfig')), inUse: () => [] };
-  // The drivers' records in the API stay as they are.
+  // Cleanup does not update the CSINode or the Node's driver annotation.
   const drivers = new CsiDrivers({ install: async () => {}, uninstall: async () => {} });
   const { signal } = new AbortController();
   const dir = join(rootDir, 'plugins_registry');
   const registered = new PluginWatcher({ dir, handlers: { CSIPlugin: drivers }, clock, logger, signal }).scanOnce();
-  // It only unmounts, so it has no pods to wake and no events to record.
+  // This volume manager only unmounts, so it has no pods to wake and no events to record.
   const volumes = new VolumeManager({
     ...options,
     client,
@@ -105,7 +106,7 @@ function openCsi(
   };
 }
 
-/** The next kubelet mounts them again. @returns the errors */
+/** Unmounts all remaining volumes; the next kubelet mounts them again. @returns error messages */
 async function unmountVolumes(rootDir: string): Promise<readonly string[]> {
   const errors: string[] = [];
   for (const directory of [join(rootDir, 'pods'), join(rootDir, 'plugins', 'kubernetes.io')]) {

@@ -11,8 +11,8 @@ export interface CleanupCommandOptions extends NodeOptions {
 }
 
 /**
- * `--cleanup`. A parent process with an IPC channel receives `{ progress }` and `{ error }` messages, and may send
- * `{ graceSeconds }` to shorten the grace period. The environment's signal shortens it to 0.
+ * Runs the `--cleanup` command. A parent process with an IPC channel receives `{ progress }` and `{ error }` messages, and may
+ * send `{ graceSeconds }` to shorten the grace period. The environment's signal shortens it to 0.
  * @returns the exit status
  */
 export async function cleanupCommand(

@@ -246,7 +246,7 @@ function parseLabels(values: readonly string[] | undefined): Record<string, stri
   );
 }
 
-/** Room for thousands of ordinary pods: nothing of it is used. */
+/** Default capacity of a hollow node: enough for thousands of pods, which use no real resources. */
 const hollowCapacity = { cpu: '4k', memory: '16Ti', 'ephemeral-storage': '64Ti' };
 
 function isAmount(text: string): boolean {
@@ -308,7 +308,7 @@ function runtimeOptions(values: Values) {
     return { host: parseIP('cluster-dns', host), port };
   });
   const elsewhere = clusterDNS.find(({ port }) => port !== DNS_PORT);
-  // A resolv.conf has no ports.
+  // resolv.conf cannot specify a nameserver's port.
   if (runtime === 'remote' && elsewhere !== undefined)
     throw invalid('cluster-dns', formatHostPort(elsewhere), `must use port ${DNS_PORT} with a CRI runtime`);
   const rootDir = resolve(values['root-dir']);
@@ -434,7 +434,7 @@ export async function toOptions(values: Values): Promise<StartOptions> {
   };
 }
 
-/** As `toOptions`, for `--cleanup`. */
+/** Validates the flags and converts them to the options of `--cleanup`. */
 export function toCleanupOptions(values: Values): CleanupCommandOptions {
   const { kubeconfig, 'rotate-certificates': rotateCertificates } = values;
   return {

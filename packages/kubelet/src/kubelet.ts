@@ -37,7 +37,7 @@ import { KubeletAuthenticator } from './server/kubelet-authenticator.ts';
 import { KubeletAuthorizer } from './server/kubelet-authorizer.ts';
 import { KubeletServer, type KubeletServerOptions } from './server/kubelet-server.ts';
 
-/** Kubernetes' version as the kubelet claims it, with naru's own. */
+/** The version that the kubelet reports: the Kubernetes version with naru's version appended. */
 export const kubeletVersion = gitVersion;
 const runtimeVersion = naruVersion;
 /** How long disposal waits, in real time, for pod workers that are blocked in a call to the runtime or a mount. */
@@ -47,53 +47,53 @@ const IMAGES_MS = 30_000;
 
 export interface KubeletOptions {
   readonly client: Client;
-  /** For the Node and its Lease alone: that the node lives is told on time, whatever else is going on. */
+  /** A separate client for the Node and its Lease, so that other requests cannot delay heartbeats. */
   readonly heartbeatClient: Client;
   readonly nodeName: string;
   readonly nodeIP: string;
   readonly labels: Readonly<Record<string, string>>;
   readonly taints: readonly Taint[];
   readonly rootDir: string;
-  /** Of the kubelet's API. */
+  /** The IP address that the kubelet API listens on. */
   readonly address: string;
   readonly port: number;
   readonly maxPods: number;
-  /** What the node has of each resource, where it is not what the machine has. */
+  /** Overrides the detected capacity, by resource name. */
   readonly capacity?: Readonly<Record<string, string>>;
   /** Overrides the Node's spec.podCIDR. */
   readonly podCIDR?: string | undefined;
   readonly runtime: RuntimeName;
   readonly containerRuntimeEndpoint: string;
-  /** ADDRESS:PORT of the cluster's DNS, for runtimes that leave the machine's to pods. */
+  /** ADDRESS:PORT of the cluster DNS, for the process runtime, whose pods use the host's resolv.conf. */
   readonly dnsServer?: string | undefined;
   /** For the process runtime: lets pods reach the API where its ClusterIP cannot be served. */
   readonly directApiAccess?: DirectApiAccess | undefined;
-  /** For runtimes that isolate containers. */
+  /** DNS, cgroup and seccomp settings for CRI runtimes. */
   readonly linux: LinuxPodsOptions;
-  /** For runtimes that keep images on disk; default: none is removed. */
+  /** Image garbage collection, for runtimes that store images. Default: disabled. */
   readonly imageGC?: ImageGCPolicy;
-  /** Default: nothing is watched, and no pod evicted. */
+  /** Node-pressure eviction. Default: disabled. */
   readonly eviction?: EvictionPolicy;
-  /** Default: a shutdown of the machine does not wait for pods. */
+  /** Graceful node shutdown. Default: disabled. */
   readonly shutdown?: ShutdownPolicy | undefined;
-  /** Served at /logs/; default: nothing is. */
+  /** The directory served at /logs/. Default: the endpoint is disabled. */
   readonly systemLogFolder?: string | undefined;
-  /** Of pods' sandboxes: never removed. */
+  /** The sandbox (pause) image, which is never garbage collected. */
   readonly podInfraContainerImage?: string;
   /** Where a self-signed certificate is kept. Default: `pki` in `rootDir`. */
   readonly certDir?: string;
   /** The serving certificate; default: a self-signed one. */
   readonly tls?: DynamicTls | undefined;
-  /** `ca` is of the certificates that callers of the kubelet's API may have. */
+  /** Its `ca` verifies the client certificates of callers of the kubelet API. */
   readonly clientCA?: DynamicTls | undefined;
-  /** Whether the API server is asked whose bearer tokens are; default no. */
+  /** Whether to authenticate bearer tokens with TokenReview. Default: false. */
   readonly authenticateByWebhook?: boolean;
-  /** Whether the API server is asked what callers of the kubelet API may do; default no. */
+  /** Whether to authorize kubelet API requests with SubjectAccessReview. Default: false. */
   readonly authorizeByWebhook?: boolean;
   readonly statusUpdateMs: number;
-  /** A file, or a folder of files, of pods to run on the node's own account. */
+  /** A static pod manifest, or a directory of them. */
   readonly staticPodPath?: string | undefined;
-  /** PATH of containers that set none. */
+  /** The default PATH of containers. */
   readonly path: string;
   readonly logger: Logger;
   /** Default: the system's clock. */
@@ -126,7 +126,7 @@ function fromLegacyOptions({ tls, clientCA, ...options }: LegacyKubeletOptions):
 export class Kubelet implements AsyncDisposable {
   readonly registry = new Registry();
   readonly #options: KubeletOptions;
-  /** Its timers are canceled at disposal. */
+  /** A clock whose timers are canceled at disposal. */
   readonly #clock: Clock;
   readonly #random: () => number;
   readonly #stop = new AbortController();
@@ -145,7 +145,7 @@ export class Kubelet implements AsyncDisposable {
   #server: KubeletServer | undefined;
   #nodeAgent: NodeAgent | undefined;
   #podCIDR: string | undefined;
-  /** What the runtime had on disk at the last look. */
+  /** The runtime's images as of the last successful listing. */
   #images: readonly StoredImage[] | undefined;
 
   constructor(given: KubeletOptions | LegacyKubeletOptions) {
@@ -203,7 +203,7 @@ export class Kubelet implements AsyncDisposable {
     this.#measure();
   }
 
-  /** Takes up what runs, registers the node and begins to follow its pods. Resolves when it serves. */
+  /** Adopts running containers, and starts the kubelet API. Node registration and the pod watch continue in the background. */
   async start(): Promise<void> {
     const { signal } = this.#stop;
     const { logger } = this.#options;
@@ -248,7 +248,7 @@ export class Kubelet implements AsyncDisposable {
     const staticPods = new StaticPods({ path, nodeName, node, client, workers, statuses, clock, logger, signal });
     await this.#opened.available;
     if (path !== undefined) {
-      // They may be what the API server itself runs in.
+      // Static pods start before the informers sync, because the API server itself may be one.
       workers.watchRuntime();
       staticPods.start();
     }
@@ -332,7 +332,7 @@ export class Kubelet implements AsyncDisposable {
     const podCIDR = this.#options.podCIDR ?? node.spec?.podCIDR;
     if (podCIDR === undefined || podCIDR === '' || podCIDR === this.#podCIDR) return;
     this.#setPodCIDR(podCIDR);
-    // It was not Ready for want of a range; pods that wait for an address try again.
+    // The node was NotReady without a pod CIDR. Update its status, and wake the pods that are waiting for an IP.
     this.#updateStatus();
     for (const worker of this.#workers.workers) worker.wake();
   }
@@ -360,7 +360,7 @@ export class Kubelet implements AsyncDisposable {
     return node === undefined ? undefined : admitResize(pod, node, this.#others(pod));
   }
 
-  /** The pods that have their place here, with what they hold. */
+  /** The other admitted, active pods on this node, with their allocated resources. */
   #others(pod: Stored<Pod>): readonly Stored<Pod>[] {
     return this.#workers.active
       .filter((worker) => worker.uid !== pod.metadata.uid && worker.isAdmitted)
@@ -403,7 +403,7 @@ export class Kubelet implements AsyncDisposable {
     const { address, port, tls, clientCA, nodeName, nodeIP, rootDir, logger } = this.#options;
     const { certDir = join(rootDir, 'pki') } = this.#options;
     const selfSigned = async (): Promise<DynamicTls> => {
-      // Loaded where it is needed: it is large.
+      // Imported lazily because the module is large.
       const { selfSignedCertificate } = await import('./server/serving-certificate.ts');
       return new DynamicTls(await selfSignedCertificate(certDir, { nodeName, nodeIP }));
     };
@@ -435,7 +435,7 @@ export class Kubelet implements AsyncDisposable {
     };
   }
 
-  /** Without a CA and reviews nobody could show who they are: then everybody may call, as upstream. */
+  /** Undefined without a client CA or token review. Anonymous requests are then allowed, as upstream. */
   #newAuthenticator(): KubeletAuthenticator | undefined {
     const { client, clientCA, authenticateByWebhook = false } = this.#options;
     if (clientCA === undefined && !authenticateByWebhook) return undefined;

@@ -12,7 +12,7 @@ void runMain({
   flags,
   async start(values, environment) {
     if (!values.cleanup) return await start({ ...(await toOptions(values)), ...inherited }, environment);
-    // Without the parent process, nothing keeps a new kubelet from starting beside this one.
+    // Exit with the parent process, since only the parent keeps a new kubelet from starting during the cleanup.
     process.on('disconnect', () => process.exit(1));
     return process.exit(await cleanupCommand({ ...toCleanupOptions(values), ...inherited }, environment, process));
   },

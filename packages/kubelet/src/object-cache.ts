@@ -15,7 +15,7 @@ interface ObjectCacheOptions {
   readonly clock: Clock;
   readonly random: () => number;
   readonly logger: Logger;
-  /** A ConfigMap or Secret that these pods refer to has changed. */
+  /** Called when a ConfigMap or Secret that these pods refer to changes. */
   readonly onChange: (podUids: readonly string[]) => void;
 }
 
@@ -25,8 +25,8 @@ interface Watched {
 }
 
 /**
- * The ConfigMaps and Secrets that the node's pods refer to: each is watched alone while a pod needs it, as a node may not
- * see others (upstream's watch-based object manager).
+ * Caches the ConfigMaps and Secrets that the node's pods refer to (upstream's watch-based manager). Each object has its own watch
+ * while a pod needs it, because a node is not authorized to read any others.
  */
 export class ObjectCache implements AsyncDisposable {
   readonly #options: ObjectCacheOptions;
@@ -45,7 +45,7 @@ export class ObjectCache implements AsyncDisposable {
     return await this.#get(secrets, pod, name, signal);
   }
 
-  /** The pod is gone: what only it needed is no longer watched. */
+  /** Drops a pod's references, and stops the watches that no other pod needs. */
   async release(podUid: string): Promise<void> {
     const unused: AsyncDisposable[] = [];
     for (const [key, { informer, podUids }] of this.#watched) {
@@ -71,7 +71,7 @@ export class ObjectCache implements AsyncDisposable {
     watched.podUids.add(pod.uid);
     if (watched.informer.hasSynced) return watched.informer.get(pod.namespace, name) as T | undefined;
     try {
-      // The first time at once, and with the server's own error if it refuses.
+      // Until the watch has synced, a GET avoids waiting and surfaces the server's error.
       return await this.#options.client.get(resource, name, {
         namespace: pod.namespace,
         ...(signal === undefined ? {} : { signal }),

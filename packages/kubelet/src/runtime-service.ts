@@ -1,12 +1,12 @@
 /**
- * What the kubelet asks of a container runtime: CRI v1's RuntimeService and the part of its ImageService that matters,
- * with the same names and meaning (k8s.io/cri-api), so that an adapter to containerd is a thin one. Times are
- * milliseconds since the epoch, 0 for "not yet"; ids are opaque.
+ * The kubelet's interface to a container runtime: CRI v1's RuntimeService and the needed part of its ImageService. Names and
+ * semantics follow k8s.io/cri-api, so that the CRI adapter is thin. Times are milliseconds since the epoch, with 0 for "not yet".
+ * Ids are opaque.
  */
 
 import type { Duplex, Readable, Writable } from 'node:stream';
 
-/** Labels by which the kubelet finds its sandboxes and containers again, as upstream. */
+/** The labels that identify the kubelet's sandboxes and containers in the runtime, as upstream. */
 export const labels = {
   podName: 'io.kubernetes.pod.name',
   podNamespace: 'io.kubernetes.pod.namespace',
@@ -18,9 +18,9 @@ export const annotations = {
   containerHash: 'io.kubernetes.container.hash',
   podTerminationGracePeriod: 'io.kubernetes.pod.terminationGracePeriod',
   preStopHandler: 'io.kubernetes.container.preStopHandler',
-  /** JSON: what a preStop handler may name a port by. */
+  /** The container's ports as JSON, for resolving a named port in a preStop handler. */
   containerPorts: 'io.kubernetes.container.ports',
-  /** Of a sidecar: its index among the init containers, which orders its stop. */
+  /** A sidecar's index among the init containers, which determines the termination order. */
   sidecarIndex: 'naru.dev/sidecar-index',
 } as const;
 
@@ -30,14 +30,14 @@ interface PodSandboxMetadata {
   readonly name: string;
   readonly uid: string;
   readonly namespace: string;
-  /** Counts the sandboxes of a pod, from 0. */
+  /** The number of earlier sandboxes of the pod. */
   readonly attempt: number;
 }
 
-/** Whose namespace: the pod's, each container's own, the node's, or that of the container `targetId`. */
+/** Which Linux namespace to use: the pod's, the container's own, the node's, or that of the container `targetId`. */
 type NamespaceMode = 'POD' | 'CONTAINER' | 'NODE' | 'TARGET';
 
-/** Users or groups from `containerId` on are those from `hostId` on at the node. */
+/** Maps `length` user or group IDs, starting at `containerId`, to host IDs starting at `hostId`. */
 export interface IDMapping {
   readonly hostId: number;
   readonly containerId: number;
@@ -63,7 +63,7 @@ export interface SecurityProfile {
   readonly localhostRef?: string;
 }
 
-/** CRI's Int64Value: 0 differs from nothing. */
+/** CRI's Int64Value, a wrapper that distinguishes 0 from unset. */
 export interface Int64Value {
   readonly value: number;
 }
@@ -89,7 +89,7 @@ export interface LinuxSandboxSecurityContext {
 
 export interface LinuxContainerSecurityContext extends LinuxSandboxSecurityContext {
   readonly capabilities?: { readonly addCapabilities: readonly string[]; readonly dropCapabilities: readonly string[] };
-  /** A user that only the image knows; without `runAsUser`. */
+  /** A user name that is resolved inside the image. Mutually exclusive with `runAsUser`. */
   readonly runAsUsername?: string;
   readonly readonlyRootfs?: boolean;
   readonly noNewPrivs?: boolean;
@@ -118,7 +118,7 @@ export interface PortMapping {
   readonly hostIp: string;
 }
 
-/** What a runtime with images and isolation of its own makes of a pod; others have no use for it. */
+/** Linux-specific sandbox settings, which only CRI runtimes use. */
 interface LinuxPodSandboxConfig {
   readonly cgroupParent: string;
   readonly securityContext: LinuxSandboxSecurityContext;
@@ -129,17 +129,17 @@ export interface PodSandboxConfig {
   readonly metadata: PodSandboxMetadata;
 
   readonly hostname: string;
-  /** Folder under which the containers' logs go; `ContainerConfig.logPath` is relative to it. */
+  /** The directory for the containers' logs; `ContainerConfig.logPath` is relative to it. */
   readonly logDirectory: string;
   readonly labels: StringMap;
   readonly annotations: StringMap;
-  /** The pod shares the node's network: its IP is the node's. */
+  /** Whether the pod uses the node's network, and therefore the node's IP. */
   readonly hostNetwork: boolean;
-  /** The runtime's own resolv.conf when undefined. */
+  /** If undefined, the runtime uses its own resolv.conf. */
   readonly dnsConfig?: DNSConfig;
   readonly portMappings?: readonly PortMapping[];
   readonly linux?: LinuxPodSandboxConfig;
-  /** Of the pod's RuntimeClass; the runtime's default when undefined. */
+  /** The handler of the pod's RuntimeClass; undefined selects the runtime's default. */
   readonly runtimeHandler?: string;
 }
 
@@ -152,9 +152,9 @@ export interface PodSandbox {
   readonly createdAt: number;
   readonly labels: StringMap;
   readonly annotations: StringMap;
-  /** Of PodSandboxStatus.network; '' for host network or when there is none any more. */
+  /** The pod IP: the node's IP with hostNetwork, and '' once the sandbox is stopped. */
   readonly ip: string;
-  /** As the sandbox's config asked for; '' is the runtime's default. */
+  /** The handler from the sandbox's config; '' is the runtime's default. */
   readonly runtimeHandler?: string;
 }
 
@@ -166,18 +166,18 @@ export interface ImageSpec {
 }
 
 export interface Mount {
-  /** Absolute, as the container's spec says. */
+  /** The absolute mount path inside the container. */
   readonly containerPath: string;
-  /** '' with an `image`. */
+  /** The source path on the host; '' if `image` is set. */
   readonly hostPath: string;
   readonly readonly: boolean;
-  /** What is mounted are the files of this image, or those at `imageSubPath` in it. */
+  /** For an image volume: the image to mount, or to mount `imageSubPath` from. */
   readonly image?: ImageSpec;
   readonly imageSubPath?: string;
-  /** Whose the files are in the container's user namespace; as they are on the node when undefined. */
+  /** Makes this an ID-mapped mount for the container's user namespace. If undefined, files keep their host IDs. */
   readonly uidMappings?: readonly IDMapping[];
   readonly gidMappings?: readonly IDMapping[];
-  /** Private when undefined. */
+  /** Default: private. */
   readonly propagation?: 'PROPAGATION_PRIVATE' | 'PROPAGATION_HOST_TO_CONTAINER' | 'PROPAGATION_BIDIRECTIONAL';
   readonly recursiveReadOnly?: boolean;
 }
@@ -185,41 +185,41 @@ export interface Mount {
 export interface Device {
   readonly containerPath: string;
   readonly hostPath: string;
-  /** Some of `r`, `w`, `m` (make). */
+  /** cgroup device permissions: any of `r` (read), `w` (write) and `m` (mknod). */
   readonly permissions: string;
 }
 
 interface ContainerMetadata {
   readonly name: string;
-  /** Counts the containers of this name in a pod, from 0: the restart count. */
+  /** The restart count: the number of earlier containers with this name in the pod. */
   readonly attempt: number;
 }
 
 export interface ContainerConfig {
   readonly metadata: ContainerMetadata;
-  /** As the spec names it. */
+  /** The image name from the pod spec. */
   readonly image: string;
-  /** What ImageService returned for it; by its name when undefined. */
+  /** The image id from ImageService. Default: `image`. */
   readonly imageRef?: string;
-  /** The image's entrypoint when empty. */
+  /** If empty, the image's entrypoint is used. */
   readonly command: readonly string[];
   readonly args: readonly string[];
   readonly workingDir: string;
   readonly envs: readonly { readonly key: string; readonly value: string }[];
   readonly mounts: readonly Mount[];
-  /** For runtimes that isolate containers; others have those of the host. */
+  /** Devices to expose, for CRI runtimes. Other runtimes' containers see the host's devices. */
   readonly devices?: readonly Device[];
-  /** Devices by the names of the Container Device Interface, which the runtime looks up. */
+  /** Container Device Interface names, which the runtime resolves. */
   readonly CDIDevices?: readonly { readonly name: string }[];
   readonly labels: StringMap;
   readonly annotations: StringMap;
   readonly logPath: string;
-  /** Its input can be attached to. */
+  /** Whether to keep stdin open for attach. */
   readonly stdin?: boolean;
-  /** The first one who detaches ends the input. */
+  /** Whether stdin is closed when the first attached client disconnects. */
   readonly stdinOnce?: boolean;
   readonly tty?: boolean;
-  /** SIGTERM when undefined. */
+  /** Default: SIGTERM. */
   readonly stopSignal?: string;
   readonly linux?: {
     readonly resources: LinuxContainerResources;
@@ -240,16 +240,16 @@ export interface ContainerStatus {
   readonly exitCode: number;
   readonly image: string;
   readonly imageRef: string;
-  /** Why it exited: `Completed`, `Error`, `OOMKilled`, `StartError`…; '' otherwise. */
+  /** The exit reason, such as `Completed`, `Error`, `OOMKilled` or `StartError`; '' until the container has exited. */
   readonly reason: string;
   readonly message: string;
   readonly labels: StringMap;
   readonly annotations: StringMap;
-  /** Absolute path of its log. */
+  /** The absolute path of the container's log. */
   readonly logPath: string;
-  /** The images among them are named as in its config. */
+  /** The container's mounts. Image volumes have the same image reference as in the container's config. */
   readonly mounts?: readonly { readonly image?: Pick<ImageSpec, 'image'> | null }[];
-  /** Who its first process is; not every runtime tells. */
+  /** The user and groups of the container's first process. Not every runtime reports them. */
   readonly user?: { readonly linux?: LinuxContainerUser | null } | null;
 }
 
@@ -259,20 +259,20 @@ export interface LinuxContainerUser {
   readonly supplementalGroups: readonly number[];
 }
 
-/** What a running container has used: of CRI's message what is told on. */
+/** Resource usage of a running container: the fields of CRI's ContainerStats that the kubelet uses. */
 export interface ContainerStats {
   readonly id: string;
-  /** When this was so. */
+  /** The time of the sample. */
   readonly timestamp: number;
-  /** Since the container started. */
+  /** Cumulative CPU time since the container started. */
   readonly cpuNanoseconds: number;
-  /** What cannot be taken back at once. */
+  /** Memory that cannot be reclaimed readily. */
   readonly workingSetBytes: number;
-  /** Disk space of the files that it has written over its image, where the runtime measures that. */
+  /** Disk usage of the container's writable layer, if the runtime measures it. */
   readonly writableLayerBytes?: number | undefined;
 }
 
-/** Matches what has all these labels. */
+/** Matches the sandboxes or containers that have all of these labels. */
 export interface LabelFilter {
   readonly labelSelector?: StringMap;
 }
@@ -288,27 +288,27 @@ export interface TerminalSize {
   readonly height: number;
 }
 
-/** A running program of an exec. Its user reads stdout and stderr to the end, or kills it. */
+/** A process started by exec. The caller must read stdout and stderr to the end, or kill it. */
 export interface ExecProcess {
   readonly stdin: Writable;
   readonly stdout: Readable;
-  /** Silent with a terminal. */
+  /** Empty with a TTY, where all output goes to stdout. */
   readonly stderr: Readable;
   /** The exit code, once all output has been read. */
   readonly exited: Promise<number>;
-  /** Without a terminal it does nothing. */
+  /** Resizes the TTY; a no-op without one. */
   resize(size: TerminalSize): void;
-  /** Ends it, and whatever it started. */
+  /** Kills the process and its descendants. */
   kill(): void;
 }
 
-/** A running container's own streams. */
+/** The stdio streams of a running container. */
 export interface Attachment {
-  /** Undefined: the container has no input, or does not read it any more. To end it is to detach. */
+  /** Undefined if the container has no stdin or has closed it. Ending this stream detaches the client. */
   readonly stdin: Writable | undefined;
-  /** What it writes from now on, until it ends. */
+  /** Yields the container's output from now until it exits. */
   output(stream: 'stdout' | 'stderr', signal: AbortSignal): AsyncIterable<Buffer>;
-  /** Without a terminal it does nothing. */
+  /** Resizes the TTY; a no-op without one. */
   resize(size: TerminalSize): void;
 }
 
@@ -324,18 +324,18 @@ export interface ContainerEvent {
   readonly podUid: string;
 }
 
-/** One of the ways in which a runtime runs pods; a RuntimeClass names it. */
+/** A runtime configuration that a RuntimeClass can select. */
 export interface RuntimeHandler {
-  /** '' is the default. */
+  /** '' is the default handler. */
   readonly name: string;
   readonly features: { readonly recursiveReadOnlyMounts: boolean; readonly userNamespaces: boolean };
 }
 
-/** What CRI's Status says of a runtime's abilities. */
+/** The optional features that a runtime reports in CRI's Status. */
 export interface RuntimeFeatures {
-  /** By name. None: the runtime is too old to tell, and has none of their features. */
+  /** Sorted by name. Empty if the runtime is too old to report handlers, in which case it supports none of their features. */
   readonly handlers: readonly RuntimeHandler[];
-  /** Undefined: it does not tell, and cannot. */
+  /** Undefined if the runtime does not report it, which means unsupported. */
   readonly supplementalGroupsPolicy?: boolean;
 }
 
@@ -345,50 +345,53 @@ export interface RuntimeVersion {
   readonly runtimeVersion: string;
 }
 
-/** Calls reject with a RuntimeError when they fail. A call for an id that is gone succeeds where CRI says so (stop, remove). */
+/** Failed calls reject with a RuntimeError. Stopping or removing an unknown id succeeds, as CRI specifies. */
 export interface RuntimeService extends AsyncDisposable {
   readonly version: RuntimeVersion;
   runPodSandbox(config: PodSandboxConfig): Promise<string>;
-  /** Stops every process of the sandbox and gives its network back. Idempotent. */
+  /** Stops every process of the sandbox and releases its IP. Idempotent. */
   stopPodSandbox(podSandboxId: string): Promise<void>;
   /** Removes the sandbox and all its containers. Idempotent. */
   removePodSandbox(podSandboxId: string): Promise<void>;
   listPodSandbox(filter?: LabelFilter): Promise<readonly PodSandbox[]>;
   createContainer(podSandboxId: string, config: ContainerConfig, sandboxConfig: PodSandboxConfig): Promise<string>;
   startContainer(containerId: string): Promise<void>;
-  /** Changes what a running container may use; a runtime that limits nothing has no such call. */
+  /** Resizes a running container in place. Absent if the runtime enforces no limits. */
   updateContainerResources?(containerId: string, resources: LinuxContainerResources): Promise<void>;
-  /** Signals the main process, waits, then kills all that is left; resolves when it has exited. Idempotent. */
+  /**
+   * Sends the stop signal, and kills all remaining processes after the timeout. Resolves when the container has exited.
+   * Idempotent.
+   */
   stopContainer(containerId: string, options: { readonly timeoutSeconds: number }): Promise<void>;
-  /** Kills the container if it still runs, and forgets it; its log stays. Idempotent. */
+  /** Removes a container, killing it if it still runs. Its log is kept. Idempotent. */
   removeContainer(containerId: string): Promise<void>;
-  /** With all details: CRI's ListContainers and ContainerStatus in one, as the kubelet always needs both. */
+  /** Combines CRI's ListContainers and ContainerStatus, since the kubelet always needs both. */
   listContainers(filter?: LabelFilter): Promise<readonly ContainerStatus[]>;
   containerStatus(containerId: string): Promise<ContainerStatus>;
-  /** Of all running containers. */
+  /** Returns the resource usage of all running containers. */
   listContainerStats(): Promise<readonly ContainerStats[]>;
-  /** Rejects with code `deadline-exceeded` after `timeoutSeconds`; 0 waits for ever. */
+  /** Runs a command to completion. Rejects with code `deadline-exceeded` after `timeoutSeconds`; 0 means no timeout. */
   execSync(
     containerId: string,
     command: readonly string[],
     options: { readonly timeoutSeconds: number },
   ): Promise<ExecSyncResponse>;
-  /** CRI's Exec, with the streams themselves instead of a URL to them. */
+  /** CRI's Exec, returning the streams instead of a streaming URL. */
   exec(containerId: string, command: readonly string[], options: { readonly tty: boolean }): Promise<ExecProcess>;
-  /** CRI's Attach, with the streams themselves; a runtime without it is attached to by its logs. */
+  /** CRI's Attach, returning the streams. If a runtime lacks it, attach follows the container's log instead. */
   attach?(containerId: string, options: { readonly stdin: boolean; readonly tty: boolean }): Promise<Attachment>;
-  /** CRI's PortForward: a connection to what listens in the pod's network; a runtime without it is reached at the pod's address. */
+  /** CRI's PortForward: connects to a port in the pod's network. If a runtime lacks it, the kubelet connects to the pod IP. */
   portForward?(podSandboxId: string, port: number): Promise<Duplex>;
-  /** After the log file has been renamed: go on in a new one. */
+  /** Makes the runtime open a new log file after the current one was rotated. */
   reopenContainerLog(containerId: string): Promise<void>;
-  /** CRI's GetContainerEvents. The listener must not throw. Returns how to stop. */
+  /** CRI's GetContainerEvents. The listener must not throw. Returns a function that unsubscribes. */
   onContainerEvent(listener: (event: ContainerEvent) => void): () => void;
 }
 
 export interface Image {
-  /** Names it in `ContainerConfig.imageRef`. */
+  /** The value for `ContainerConfig.imageRef`. */
   readonly id: string;
-  /** Who runs its programs when the container does not say: a number, or a name that only the image knows. */
+  /** The image's default user: `uid` if it is numeric, otherwise `username`. */
   readonly uid?: number;
   readonly username?: string;
 }
@@ -403,7 +406,7 @@ export interface AuthConfig {
   readonly registryToken?: string;
 }
 
-/** Whether and how a container's image can be had. */
+/** Looks up and pulls container images. */
 export interface ImageService {
   /** The image if it is present, undefined if it would have to be pulled. */
   imageStatus(image: string): Promise<Image | undefined>;
@@ -413,27 +416,27 @@ export interface ImageService {
 
 export interface StoredImage {
   readonly id: string;
-  /** With digests, then with tags. */
+  /** Repo digests, followed by repo tags. */
   readonly names: readonly string[];
   readonly sizeBytes: number;
-  /** The runtime itself needs it. */
+  /** Whether the runtime has pinned the image, which exempts it from garbage collection. */
   readonly isPinned: boolean;
 }
 
 /** The images that a runtime keeps on the node's disk. Calls reject with a RuntimeError. */
 export interface ImageStore {
   listImages(): Promise<readonly StoredImage[]>;
-  /** With all its names. Idempotent. */
+  /** Removes an image with all its tags. Idempotent. */
   removeImage(id: string): Promise<void>;
-  /** A folder on the file system that holds them. */
+  /** A directory on the image file system. */
   imageFolder(): Promise<string>;
 }
 
-/** The kubelet's port to the network of pods: CNI's ADD and DEL. */
+/** The kubelet's interface to pod networking, modeled on CNI's ADD and DEL. */
 export interface PodNetwork {
-  /** Gives the sandbox an address, durably; the same again for the same id. Rejects with a RuntimeError. */
+  /** Allocates an IP for the sandbox, or returns the one it already has. Rejects with a RuntimeError. */
   setUpPod(podSandboxId: string): Promise<{ readonly ip: string }>;
-  /** Gives the address back. Idempotent. */
+  /** Releases the sandbox's IP. Idempotent. */
   tearDownPod(podSandboxId: string): Promise<void>;
   /** Why pods cannot get an address yet, or undefined when they can. */
   notReadyReason(): string | undefined;

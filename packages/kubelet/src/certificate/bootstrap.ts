@@ -10,7 +10,7 @@ const retry = { baseMs: 1000, maxMs: 30_000, jitter: 0.1 } as const;
 
 interface BootstrapOptions {
   readonly kubeconfig: string;
-  /** Kubeconfig with a token that is good for this alone. */
+  /** Kubeconfig with a bootstrap token, used only to request the client certificate. */
   readonly bootstrapKubeconfig: string;
   readonly nodeName: string;
   readonly store: CertificateStore;
@@ -21,8 +21,8 @@ interface BootstrapOptions {
 }
 
 /**
- * Gives a node without an identity one (kubelet/certificate/bootstrap): a client certificate that the API server issues, and the kubeconfig
- * that leads to it. Does nothing where the kubeconfig is good.
+ * TLS bootstrapping (kubelet/certificate/bootstrap): requests a client certificate from the API server, and writes a kubeconfig
+ * that refers to it. Does nothing if the kubeconfig already has a valid certificate.
  */
 export async function bootstrapIdentity(options: BootstrapOptions): Promise<void> {
   const { bootstrapKubeconfig, nodeName, store, clock, random, logger, signal } = options;
@@ -44,8 +44,9 @@ export async function bootstrapIdentity(options: BootstrapOptions): Promise<void
 }
 
 /**
- * The kubeconfig names the certificate by its absolute path. After the directory was moved or copied, it is pointed at this kubelet's
- * own; if it is damaged, it is rebuilt around the certificate. Neither needs the bootstrap token, which has usually expired.
+ * Repairs the kubeconfig, which refers to the certificate by absolute path. If the directory was moved or copied, the path is
+ * updated. A damaged kubeconfig is rebuilt for the stored certificate. Neither repair needs the bootstrap token, which has
+ * usually expired.
  */
 async function repairKubeconfig(options: BootstrapOptions): Promise<void> {
   const { kubeconfig, bootstrapKubeconfig, store, logger } = options;
@@ -95,7 +96,7 @@ async function writeKubeconfig(
   await writeDurably(kubeconfig, `${JSON.stringify(config, undefined, 2)}\n`, { mode: 0o600 });
 }
 
-/** Whether the kubeconfig's certificate is good. What cannot be read is made anew. */
+/** Whether the kubeconfig has an unexpired certificate and its key. An unreadable kubeconfig counts as unusable. */
 async function isUsable({ kubeconfig, store, clock, logger }: BootstrapOptions): Promise<boolean> {
   if (!existsSync(kubeconfig)) return false;
   try {

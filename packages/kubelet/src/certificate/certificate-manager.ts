@@ -13,11 +13,11 @@ interface CertificateManagerOptions extends CertificateSpec {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly random: () => number;
-  /** A new one is in the store. */
+  /** Called after a new certificate has been stored. */
   readonly onRotated: () => Promise<unknown>;
 }
 
-/** Sees to it that the kubelet has a certificate, by CertificateSigningRequests (client-go/util/certificate). */
+/** Obtains and rotates a kubelet certificate with CertificateSigningRequests (client-go/util/certificate). */
 export class CertificateManager {
   readonly #options: CertificateManagerOptions;
 
@@ -25,7 +25,7 @@ export class CertificateManager {
     this.#options = options;
   }
 
-  /** Works until the signal aborts. */
+  /** Runs the rotation loop until the signal aborts. */
   async run(signal: AbortSignal): Promise<void> {
     const { clock, logger, store, purpose } = this.#options;
     for (let failures = 0; !signal.aborted;) {
@@ -45,7 +45,7 @@ export class CertificateManager {
     }
   }
 
-  /** When a new one is asked for: after 70 to 90 % of its life, so that not all nodes ask at once. */
+  /** The rotation deadline: 70 to 90% of the certificate's lifetime, jittered so that nodes do not all rotate together. */
   #deadlineOf(pair: StoredPair | undefined): number {
     if (pair === undefined || !this.#isForHosts(pair)) return -Infinity;
     const { notBeforeMs, notAfterMs } = validityOf(pair);

@@ -3,19 +3,19 @@ import { mkdir, readFile, rename, rm, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { syncDirectory, writeDurably } from '@naru/component';
 
-/** Texts for node:tls: both are the whole file, of which each takes what it needs. */
+/** PEM text for node:tls. When read from the store, both fields hold the whole file, with certificate and key. */
 export interface StoredPair {
   readonly cert: string;
   readonly key: string;
 }
 
-/** When a certificate is good. */
+/** The certificate's validity period. */
 export function validityOf({ cert }: StoredPair): { readonly notBeforeMs: number; readonly notAfterMs: number } {
   const { validFrom, validTo } = new X509Certificate(cert);
   return { notBeforeMs: Date.parse(validFrom), notAfterMs: Date.parse(validTo) };
 }
 
-/** Whether both parse, and the key is the certificate's. */
+/** Whether the certificate and the key both parse, and match each other. */
 export function isKeyPair({ cert, key }: StoredPair): boolean {
   try {
     return new X509Certificate(cert).checkPrivateKey(createPrivateKey(key));
@@ -25,8 +25,8 @@ export function isKeyPair({ cert, key }: StoredPair): boolean {
 }
 
 /**
- * Certificates that were issued to this kubelet, as upstream keeps them: `NAME-TIME.pem` has certificate and key, and
- * `NAME-current.pem` leads to the newest.
+ * Stores the kubelet's issued certificates in upstream's layout: `NAME-TIME.pem` holds a certificate and its key, and
+ * `NAME-current.pem` is a symlink to the newest file.
  */
 export class CertificateStore {
   readonly #dir: string;
@@ -37,12 +37,12 @@ export class CertificateStore {
     this.#name = name;
   }
 
-  /** The file that always has the newest. */
+  /** Path of the symlink to the newest certificate. */
   get current(): string {
     return join(this.#dir, `${this.#name}-current.pem`);
   }
 
-  /** Undefined if there is none yet, or if it is damaged: either way a new one must be requested. */
+  /** Reads the current certificate and key. Undefined if they are missing or damaged, so that a new certificate is requested. */
   async read(): Promise<StoredPair | undefined> {
     const pem = await readFile(this.current, 'utf8').catch((error: NodeJS.ErrnoException) => {
       if (error.code === 'ENOENT') return undefined;

@@ -12,7 +12,10 @@ export interface KubeconfigAccess {
 export const clientCertificateStore = (certDir: string): CertificateStore =>
   new CertificateStore(certDir, 'kubelet-client');
 
-/** Loads the kubelet's API credentials, and reloads the certificates until the signal aborts. An expired issued one is ignored. */
+/**
+ * Loads the kubelet's API credentials, and reloads the certificates until the signal aborts. An issued certificate that has
+ * expired is ignored.
+ */
 export async function followCredentials(
   access: KubeconfigAccess,
   certDir: string,

@@ -3,15 +3,15 @@ import type { Client } from '@naru/client';
 import { alternativeNames, backoffMs, newCertificateRequest, type Clock } from '@naru/component';
 import type { StoredPair } from './certificate-store.ts';
 
-/** How long a request may wait for its certificate until another is made, as upstream has it. */
+/** How long to wait for a CertificateSigningRequest to be signed before giving up on it, as upstream. */
 const REQUEST_TIMEOUT_MS = 15 * 60_000;
 const poll = { baseMs: 500, maxMs: 30_000 } as const;
 
 export interface CertificateSpec {
   readonly nodeName: string;
-  /** Whether the certificate is what the kubelet shows to the API server, or to those who call it. */
+  /** Whether to request a client certificate for the API server, or a serving certificate for the kubelet API. */
   readonly purpose: 'client' | 'server';
-  /** Names and addresses that it is for. */
+  /** Subject alternative names: DNS names and IP addresses. */
   readonly hosts: readonly string[];
 }
 
@@ -21,7 +21,10 @@ interface Context {
   readonly signal: AbortSignal;
 }
 
-/** A new key and its certificate, by a CertificateSigningRequest. @throws Error when it is refused, or nobody decides. */
+/**
+ * Generates a key and obtains its certificate with a CertificateSigningRequest.
+ * @throws Error if the request is denied, fails or times out
+ */
 export async function obtainCertificate(wanted: CertificateSpec, context: Context): Promise<StoredPair> {
   const { nodeName, purpose, hosts } = wanted;
   const { client, signal } = context;

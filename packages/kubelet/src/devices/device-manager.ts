@@ -1,4 +1,4 @@
-/** Devices that plugins offer, and the containers that have them (kubelet/cm/devicemanager). */
+/** Tracks the devices that device plugins advertise, and allocates them to containers (kubelet/cm/devicemanager). */
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import {
@@ -18,7 +18,7 @@ import type { PluginHandler, PluginInfo } from '../plugins/plugin-watcher.ts';
 import { DevicePlugin, type DeviceAccess, type DevicePluginOptions } from './device-plugin.ts';
 
 const VERSION = 'v1beta1';
-/** Where plugins register, as they know it. */
+/** The registration socket, whose name is fixed by the device plugin API. */
 const SOCKET = 'kubelet.sock';
 const STATE = 'devices.json';
 
@@ -30,9 +30,9 @@ interface Allocation {
   readonly access: DeviceAccess;
 }
 
-/** What outlives the kubelet. */
+/** The checkpoint, which preserves allocations across kubelet restarts. */
 interface SavedState {
-  /** Resources that plugins have offered. */
+  /** Names of the resources that plugins have registered. */
   readonly resources: readonly string[];
   readonly allocations: readonly Allocation[];
 }
@@ -61,9 +61,9 @@ interface RegisterRequest {
 
 interface DeviceManagerOptions {
   readonly dir: string;
-  /** Uids of the pods that hold what they have. */
+  /** The uids of the active pods. Devices allocated to any other pod are freed. */
   readonly activePods: () => ReadonlySet<string>;
-  /** The node has other devices now. */
+  /** Called when the node's devices or their health change. */
   readonly onChange: () => void;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -72,11 +72,11 @@ interface DeviceManagerOptions {
 export class DeviceManager implements PluginHandler, AsyncDisposable {
   readonly #options: DeviceManagerOptions;
   readonly #plugins = new Map<string, DevicePlugin>();
-  /** Resources that were the node's and are no more: it says that it has none. */
+  /** Resources whose plugin is gone. The node reports them with a capacity of 0. */
   readonly #removedResources = new Set<string>();
   #allocations: readonly Allocation[] = [];
   #server: GrpcServer | undefined;
-  /** One pod after the other, so that no device is given twice. */
+  /** Serializes allocations, so that no device is allocated twice. */
   #last: Promise<unknown> = Promise.resolve();
 
   constructor(options: DeviceManagerOptions) {
@@ -86,8 +86,7 @@ export class DeviceManager implements PluginHandler, AsyncDisposable {
   async start(): Promise<void> {
     const { dir, logger } = this.#options;
     mkdirSync(dir, { recursive: true, mode: 0o750 });
-    // Plugins that run see that the socket is another one, and register again.
-    // Other files are the plugins' own, and stay.
+    // Running plugins notice that the sockets were deleted, and register again. Other files belong to the plugins and are kept.
     for (const entry of readdirSync(dir, { withFileTypes: true }))
       if (entry.isSocket()) rmSync(join(dir, entry.name), { force: true });
     const file = join(dir, STATE);
@@ -95,7 +94,7 @@ export class DeviceManager implements PluginHandler, AsyncDisposable {
       try {
         const { resources, allocations } = parseState(readFileSync(file, 'utf8'));
         this.#allocations = allocations;
-        // There are none until their plugins have registered again.
+        // These resources have a capacity of 0 until their plugins register again.
         for (const resource of resources) this.#removedResources.add(resource);
       } catch (error) {
         logger.error(
@@ -117,7 +116,7 @@ export class DeviceManager implements PluginHandler, AsyncDisposable {
     await this.#server?.[Symbol.asyncDispose]();
   }
 
-  /** A plugin that was found by its own socket. */
+  /** Registers a device plugin that the plugin watcher has discovered. */
   async register({ name, endpoint, supportedVersions }: PluginInfo): Promise<void> {
     if (!supportedVersions.includes(VERSION))
       throw new Error(
@@ -130,7 +129,7 @@ export class DeviceManager implements PluginHandler, AsyncDisposable {
     await Promise.resolve(this.#plugins.get(name)?.[Symbol.dispose]());
   }
 
-  /** What the node has of each resource. */
+  /** Capacity and allocatable device counts, by resource name. */
   get counts(): Readonly<Record<string, DeviceCount>> {
     for (const [resource, plugin] of this.#plugins)
       if (plugin.isStopGraceExpired) {
@@ -145,7 +144,7 @@ export class DeviceManager implements PluginHandler, AsyncDisposable {
     ]);
   }
 
-  /** Gives the containers of a pod their devices, as far as they do not have them. @throws Error in upstream's words */
+  /** Allocates devices to the pod's containers, keeping existing allocations. @throws Error with upstream's message */
   async allocate(pod: Stored<Pod>): Promise<void> {
     if (!initAndRegularContainers(pod.spec).some((each) => this.#requested(each).length > 0)) return;
     const run = this.#last.then(async () => await this.#allocateAll(pod));
@@ -153,7 +152,7 @@ export class DeviceManager implements PluginHandler, AsyncDisposable {
     await run;
   }
 
-  /** What a container needs for its devices to work; its plugins are told that it starts. */
+  /** Calls PreStartContainer on the container's plugins, and returns the settings that give it access to its devices. */
   async prepare(pod: Stored<Pod>, container: Container): Promise<readonly DeviceAccess[]> {
     const own = this.#allocations.filter(
       (each) => each.podUid === pod.metadata.uid && each.container === container.name,
@@ -195,7 +194,7 @@ export class DeviceManager implements PluginHandler, AsyncDisposable {
       const idsOf = (these: readonly Allocation[]): DeviceIds => [...new Set(these.flatMap(({ ids }) => ids))];
       const plugin = this.#plugins.get(resource);
       if (plugin === undefined) throw new Error(`cannot allocate unregistered device ${resource}`);
-      // What an init container had is free for those after it, until one of them that goes on has it.
+      // An init container's devices can be reused by later containers, until a sidecar or regular container takes them.
       const lasting = idsOf(ofPod.filter((each) => !ended.some(({ name }) => name === each.container)));
       const choice = deviceCandidates({
         resource,
@@ -224,7 +223,7 @@ export class DeviceManager implements PluginHandler, AsyncDisposable {
     this.#addPlugin(resourceName, join(this.#options.dir, endpoint), options ?? {});
   }
 
-  /** The newest plugin of a resource is the one that counts. */
+  /** Starts watching a plugin, which replaces any earlier plugin for the same resource. */
   #addPlugin(resource: string, path: string, options: DevicePluginOptions): void {
     const { clock, logger, onChange } = this.#options;
     this.#plugins.get(resource)?.[Symbol.dispose]();

@@ -1,7 +1,7 @@
 import type { Clock } from '@naru/component';
 import { GrpcClient } from '../grpc/grpc-client.ts';
 
-/** How long a plugin that is gone may come back until its resource is none of the node's. */
+/** How long a disconnected plugin's devices still count toward the node's capacity. */
 const STOP_GRACE_MS = 5 * 60_000;
 const PRE_START_MS = 30_000;
 
@@ -10,7 +10,7 @@ export interface DevicePluginOptions {
   readonly getPreferredAllocationAvailable?: boolean;
 }
 
-/** What a container must have for its devices to work. */
+/** The plugin's Allocate response: the settings that a container needs to use its devices. */
 export interface DeviceAccess {
   readonly envs: Readonly<Record<string, string>>;
   readonly mounts: readonly { readonly containerPath: string; readonly hostPath: string; readonly readOnly: boolean }[];
@@ -28,7 +28,7 @@ interface ListedDevice {
   readonly health: string;
 }
 
-/** The devices of one resource, as its plugin lists them. */
+/** A client for one device plugin, with the latest device list of its resource. */
 export class DevicePlugin implements Disposable {
   readonly resource: string;
   readonly options: DevicePluginOptions;
@@ -55,17 +55,17 @@ export class DevicePlugin implements Disposable {
     return [...this.#devices].filter(([, isHealthy]) => isHealthy).map(([id]) => id);
   }
 
-  /** All that it has listed. */
+  /** The number of devices, healthy or not. */
   get count(): number {
     return this.#devices.size;
   }
 
-  /** Whether it has been gone for so long that nobody counts on it. */
+  /** Whether the plugin has been disconnected for longer than `STOP_GRACE_MS`. */
   get isStopGraceExpired(): boolean {
     return this.#stoppedAt !== undefined && this.#clock.now() - this.#stoppedAt > STOP_GRACE_MS;
   }
 
-  /** Follows its devices until it goes; resolves then. */
+  /** Keeps the device list up to date from the ListAndWatch stream. Settles when the stream ends. */
   async listAndWatch(onChange: () => void): Promise<void> {
     const onMessage = (message: unknown): void => {
       const { devices } = message as { readonly devices: readonly ListedDevice[] };
@@ -76,14 +76,14 @@ export class DevicePlugin implements Disposable {
     try {
       await this.#client.stream('DevicePlugin', 'ListAndWatch', {}, options);
     } finally {
-      // Its devices are there, and nobody can say that they are well.
+      // Without the plugin, the devices still count toward capacity but are marked unhealthy.
       this.#devices = new Map([...this.#devices.keys()].map((id) => [id, false]));
       this.#stoppedAt = this.#clock.now();
       onChange();
     }
   }
 
-  /** Those that it would rather give. */
+  /** The device ids that the plugin prefers; empty if it does not implement GetPreferredAllocation. */
   async preferredAllocation(
     available: readonly string[],
     mustInclude: readonly string[],
@@ -108,7 +108,7 @@ export class DevicePlugin implements Disposable {
     return access;
   }
 
-  /** Before each start of a container that has them. */
+  /** Calls PreStartContainer if the plugin requires it. Runs before each start of a container that uses the devices. */
   async preStart(ids: readonly string[]): Promise<void> {
     if (this.options.preStartRequired !== true) return;
     await this.#client.call('DevicePlugin', 'PreStartContainer', { devicesIds: ids }, { timeoutMs: PRE_START_MS });

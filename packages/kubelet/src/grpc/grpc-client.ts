@@ -31,12 +31,12 @@ export interface CallOptions {
 
 /** The server is at a Unix socket (`path`, without `unix://`), or at an IP address and port. */
 type GrpcClientOptions = ({ readonly path: string } | HostPort) & {
-  /** A file in `proto/`, and the package in it. */
+  /** The name of a file in `proto/`; `package` is the protobuf package that it declares. */
   readonly proto: string;
   readonly package: string;
   /** The server's name in error messages, such as `container runtime`. */
   readonly peer: string;
-  /** grpc-js appends its own name and version. */
+  /** Prefix of the User-Agent; grpc-js appends its own name and version. */
   readonly userAgent?: string;
 };
 
@@ -61,7 +61,7 @@ export class GrpcClient<Service extends string = string> implements Disposable {
     return answer;
   }
 
-  /** Resolves when the server ends the stream. Rejects as `call`. */
+  /** Makes a server-streaming call, and resolves when the server ends the stream. Rejects with the same errors as `call`. */
   async stream(
     service: Service,
     name: string,
@@ -106,14 +106,14 @@ export class GrpcClient<Service extends string = string> implements Disposable {
     throw new RuntimeError('unavailable', `${peer} is down: ${name}: ${cause.message}`, { cause });
   }
 
-  /** Calls in progress reject with `unavailable`. */
+  /** Closes the connection. Calls in progress reject with `unavailable`. */
   [Symbol.dispose](): void {
     this.#client?.close();
     this.#client = undefined;
     for (const socket of this.#sockets) socket.destroy();
   }
 
-  /** A channel that failed to connect would fail every call until its backoff has passed. */
+  /** Drops a channel that failed to connect, since it would fail every call until its backoff expires. */
   #discardFailedChannel(): void {
     const state = this.#client?.getChannel().getConnectivityState(false);
     if (state === undefined || state !== grpcLibrary().connectivityState.TRANSIENT_FAILURE) return;
@@ -137,7 +137,7 @@ export class GrpcClient<Service extends string = string> implements Disposable {
     const client = new grpc.Client(target, credentials, {
       ...commonOptions,
       'grpc.enable_http_proxy': 0,
-      // A subchannel from the global pool would bring the backoff of an earlier channel.
+      // A subchannel from the global pool would carry over the backoff of an earlier channel.
       'grpc.use_local_subchannel_pool': 1,
       'grpc.primary_user_agent': options.userAgent ?? '',
     });

@@ -11,7 +11,7 @@ export const commonOptions = {
 /** Loads grpc-js at first use. It has its own bundle, so a kubelet that needs no gRPC never reads it. */
 export function grpcLibrary(): typeof Grpc {
   const grpc = createRequire(import.meta.url)('#grpc-js') as typeof Grpc;
-  // It would write plain text between the JSON log lines.
+  // grpc-js would write plain text between the JSON log lines.
   grpc.setLogVerbosity(grpc.logVerbosity.NONE);
   return grpc;
 }

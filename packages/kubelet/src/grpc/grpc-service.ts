@@ -2,7 +2,7 @@ import { fileURLToPath } from 'node:url';
 import type * as Protobuf from 'protobufjs';
 
 export interface GrpcService {
-  /** A file in `proto/`, the package in it, and the service. */
+  /** The name of a file in `proto/`; `package` and `name` identify the service in it. */
   readonly proto: string;
   readonly package: string;
   readonly name: string;

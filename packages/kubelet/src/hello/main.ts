@@ -1,4 +1,4 @@
-// The program of the image naru.dev/hello: answers each request with who it is, and lets go of its clients on SIGTERM.
+// The program of the naru.dev/hello image: responds with its pod name, node name and version, and drains on SIGTERM.
 import { createServer } from 'node:http';
 
 const host = process.env['POD_IP'] ?? '127.0.0.1';
@@ -9,7 +9,7 @@ const version = process.env['VERSION'] ?? 'unknown';
 
 let stopping = false;
 const server = createServer((request, response) => {
-  // A client that would reuse the connection is told not to once the server goes away.
+  // Disable keep-alive while draining.
   if (stopping) response.setHeader('connection', 'close');
   response.setHeader('content-type', 'text/plain; charset=utf-8');
   if (request.url === '/healthz') {
@@ -27,7 +27,7 @@ server.on('error', (error) => {
 });
 server.listen({ host, port }, () => process.stdout.write(`listening on http://${host}:${port}\n`));
 
-// Proxies learn of a pod's end a moment after it: until then new connections still come.
+// Proxies learn of a pod's termination with a delay, so the server accepts new connections for this long after SIGTERM.
 const drainMs = Number(process.env['DRAIN_MS'] ?? 1000);
 
 process.on('SIGTERM', () => {

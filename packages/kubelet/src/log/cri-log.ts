@@ -4,22 +4,22 @@
  *   entry     = timestamp SP stream SP tags SP content LF
  *   timestamp = RFC 3339 with nanoseconds
  *   stream    = "stdout" | "stderr"
- *   tags      = tag *( ":" tag )      the first one is "F" (full line) or "P" (the line goes on in the stream's next entry)
+ *   tags      = tag *( ":" tag )      the first one is "F" (full line) or "P" (partial: continued in the stream's next entry)
  */
 
 export type LogStream = 'stdout' | 'stderr';
 
 export interface LogEntry {
-  /** As written: RFC 3339 with nanoseconds. */
+  /** The timestamp as written in the log: RFC 3339 with nanoseconds. */
   readonly timestamp: string;
   readonly timeMs: number;
   readonly stream: LogStream;
   readonly partial: boolean;
-  /** Without the line feed. */
+  /** The logged bytes, without the line feed. */
   readonly content: Buffer;
 }
 
-/** A line of a container longer than this is written as several entries, as containerd does by default. */
+/** Longer lines are split into several entries, as containerd does by default. */
 export const LOG_LINE_BYTES_MAX = 16 * 1024;
 
 const LF = 0x0a;
@@ -31,9 +31,9 @@ function formatLogTime(timeMs: number): string {
 }
 
 /**
- * Turns what a container wrote into entries. `used` counts the bytes of `chunk` that are in them: all complete lines, and
- * what follows the last line feed if it is longer than an entry may be or `ending` says that it will not go on here:
- * `continued` (in another chunk, so it is partial) or `closed` (the stream is at its end).
+ * Encodes container output as CRI log entries. `used` is the number of bytes consumed from `chunk`. `ending` decides how an
+ * unterminated last line is treated: `open` leaves it unconsumed, except for full-size partial entries; `continued` writes it as
+ * a partial entry, because the rest is in another chunk; `closed` writes it as a full line, because the stream has ended.
  */
 export function encodeLogEntries(
   chunk: Buffer,

@@ -8,9 +8,9 @@ interface LogManagerOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly signal: AbortSignal;
-  /** `--container-log-max-size`; default 10 MiB. */
+  /** The size at which a log is rotated (upstream's containerLogMaxSize); default 10 MiB. */
   readonly maxBytes?: number;
-  /** `--container-log-max-files`: with the one that is written; default 5. */
+  /** Files kept per container, including the current one (upstream's containerLogMaxFiles); default 5. */
   readonly maxFiles?: number;
 }
 
@@ -19,7 +19,7 @@ const PERIOD_MS = 10_000;
 const MAX_BYTES = 10 * 1024 * 1024;
 const MAX_FILES = 5;
 
-/** A log that was rotated away lies beside the one that is written, with a time after its name. */
+/** The names of a log's rotated files, oldest first. They are in the same directory and have a timestamp suffix. */
 function rotatedLogs(path: string): string[] {
   if (!existsSync(dirname(path))) return [];
   return readdirSync(dirname(path))
@@ -27,13 +27,13 @@ function rotatedLogs(path: string): string[] {
     .sort();
 }
 
-/** Deletes the log of a container that is gone, with all that was rotated. */
+/** Deletes a container's log and its rotated files. */
 export function removeLogs(path: string): void {
   if (path === '') return;
   for (const name of [basename(path), ...rotatedLogs(path)]) rmSync(join(dirname(path), name), { force: true });
 }
 
-/** Rotates containers' logs: renames what has grown too long, has the runtime begin anew, deletes the oldest. */
+/** Rotates container logs: renames an oversized log, has the runtime reopen it, and deletes the oldest rotated files. */
 export class LogManager {
   readonly #options: LogManagerOptions;
 

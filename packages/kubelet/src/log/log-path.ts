@@ -1,7 +1,7 @@
 import { basename, join } from 'node:path';
 import { namespaceOf, type Pod, type Stored } from '@naru/api';
 
-/** In the kubelet's root directory; holds `POD/CONTAINER/ATTEMPT.log`. */
+/** The subdirectory of the kubelet's root directory that holds `POD/CONTAINER/ATTEMPT.log`. */
 export const POD_LOGS_DIRECTORY = 'pod-logs';
 
 export function podLogDir(podLogsDir: string, pod: Stored<Pod>): string {
@@ -9,8 +9,8 @@ export function podLogDir(podLogsDir: string, pod: Stored<Pod>): string {
 }
 
 /**
- * Where the log of an ended container is now. A runtime reports the path that the container was created with, which is in another
- * directory if the kubelet's root directory has since been moved or copied.
+ * The current path of an exited container's log. The runtime reports the path that the container was created with, which is stale
+ * if the kubelet's root directory has since been moved or copied.
  */
 export function presentLogPath(recorded: string, podLogsDir: string): string {
   const [directory, ...below] = recorded.split('/').slice(-4);

@@ -2,29 +2,29 @@ import { watch } from 'node:fs';
 import { open, stat, type FileHandle } from 'node:fs/promises';
 import { parseLogEntry, type LogEntry, type LogStream } from './cri-log.ts';
 
-/** Parameters of GET /containerLogs, as `kubectl logs` has them. */
+/** Parameters of GET /containerLogs, which correspond to the flags of `kubectl logs`. */
 export interface LogOptions {
   readonly follow: boolean;
   readonly timestamps: boolean;
-  /** The last lines only; undefined for all. */
+  /** The number of lines to read from the end; undefined for all. */
   readonly tailLines?: number | undefined;
   readonly sinceMs?: number | undefined;
   readonly limitBytes?: number | undefined;
-  /** One of the streams alone. */
+  /** Restricts the output to stdout or stderr. */
   readonly stream?: LogStream | undefined;
-  /** Whether the container may still write: following ends when it does not and all is read. */
+  /** Whether the container is running. Following stops once it has exited and the whole log is read. */
   readonly isRunning: () => Promise<boolean>;
-  /** Called when it is settled where the log is read from: what is written from now on is told. */
+  /** Called once the start offset is fixed, so that later output cannot be missed. */
   readonly onOpen?: () => void;
   readonly signal: AbortSignal;
 }
 
 const READ_BYTES = 64 * 1024;
-/** A follower looks again after this, should the file system not tell it of a change. */
+/** Polling interval while following, in case a file system notification is missed. */
 const FOLLOW_POLL_MS = 1000;
 const LF = 0x0a;
 
-/** What a container wrote, from its CRI log, as it is asked for: chunks of whole lines. */
+/** Reads a CRI log, and yields the container's output filtered and formatted as `options` specify. */
 export async function* readLog(path: string, options: LogOptions): AsyncGenerator<Buffer> {
   let left = options.limitBytes ?? Infinity;
   let file = await open(path, 'r');
@@ -33,7 +33,7 @@ export async function* readLog(path: string, options: LogOptions): AsyncGenerato
     let offset = options.tailLines === undefined ? 0 : await tailOffset(file, options.tailLines);
     options.onOpen?.();
     for (;;) {
-      // Asked before reading, so that nothing written before the end is missed.
+      // Checked before reading, so that output written just before the exit is not missed.
       const mayGrow = options.follow && (await options.isRunning());
       for await (const { entries, end } of readEntries(file, offset)) {
         offset = end;
@@ -51,7 +51,7 @@ export async function* readLog(path: string, options: LogOptions): AsyncGenerato
       }
       if (!mayGrow || options.signal.aborted) return;
       next = await rotated(path, file);
-      // Renamed away: once more what came into it before that, then on to the next.
+      // After a rotation, the next iteration finishes the old file before switching to the new one.
       if (next === undefined) await changed(path, options.signal);
     }
   } finally {
@@ -98,7 +98,7 @@ async function* readEntries(
   }
 }
 
-/** Where the last `lines` lines begin; lines in several entries count by entry, as upstream. */
+/** The offset of the last `lines` lines. Each entry of a split line counts as a line, as upstream. */
 async function tailOffset(file: FileHandle, lines: number): Promise<number> {
   const { size } = await file.stat();
   if (lines === 0) return size;
@@ -110,7 +110,7 @@ async function tailOffset(file: FileHandle, lines: number): Promise<number> {
     const buffer = Buffer.allocUnsafe(length);
     await file.read(buffer, 0, length, position);
     for (let i = length - 1; i >= 0; i--) {
-      // The line feed at the very end closes the last line.
+      // The file's final line feed does not start another line.
       if (buffer[i] !== LF || position + i === size - 1) continue;
       if (++found === lines) return position + i + 1;
     }
@@ -118,7 +118,7 @@ async function tailOffset(file: FileHandle, lines: number): Promise<number> {
   return 0;
 }
 
-/** The file that now has the path, if the one being read was renamed away. */
+/** Opens the new log file if the one being read has been rotated; otherwise undefined. */
 async function rotated(path: string, file: FileHandle): Promise<FileHandle | undefined> {
   const now = await stat(path).catch(() => undefined);
   if (now === undefined || now.ino === (await file.stat()).ino) return undefined;
@@ -139,7 +139,7 @@ async function changed(path: string, signal: AbortSignal): Promise<void> {
       watcher = watch(path, { persistent: false }, finish);
       watcher.on('error', finish);
     } catch {
-      // Renamed this very moment: the timer looks again.
+      // The file was just rotated; fall back to the timer.
     }
     signal.addEventListener('abort', finish, { once: true });
   });

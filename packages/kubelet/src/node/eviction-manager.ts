@@ -18,15 +18,15 @@ import type { PodWorker } from '../pod/pod-worker.ts';
 
 /** Upstream's monitoring interval. */
 const PERIOD_MS = 10_000;
-/** How often pods with limits of local storage are measured: upstream's period of volume stats. */
+/** How often pods with ephemeral storage limits are measured: upstream's volume stats period. */
 const STORAGE_PERIOD_MS = 60_000;
 
 export interface EvictionPolicy {
-  /** Soft ones have a time of grace. */
+  /** Hard and soft thresholds. Soft thresholds have a grace period. */
   readonly thresholds: readonly Threshold[];
-  /** A condition stays for so long after it has passed, so that pods do not come and go. */
+  /** How long a pressure condition stays set after its threshold is no longer met, to prevent flapping. */
   readonly transitionMs: number;
-  /** How long pods may take to end where the threshold was a soft one. */
+  /** The maximum termination grace period of a pod in a soft eviction. */
   readonly maxPodGraceSeconds: number;
 }
 
@@ -38,9 +38,9 @@ export interface EvictionManagerOptions {
   readonly pods: () => readonly EvictablePod[];
   readonly usage: () => Promise<Usage>;
   readonly storage: (pod: Stored<Pod>, usage: PodUsage | undefined) => Promise<StorageUsage>;
-  /** Frees what nobody needs, before a pod has to go for it. */
+  /** Frees disk space by deleting unused images, before any pod is evicted. */
   readonly reclaimDisk: () => Promise<void>;
-  /** Tells of the node. */
+  /** Records a Warning event on the Node. */
   readonly warn: (reason: string, message: string) => void;
   /** Called when the node's conditions have changed. */
   readonly onPressure: () => void;
@@ -49,10 +49,10 @@ export interface EvictionManagerOptions {
   readonly signal: AbortSignal;
 }
 
-/** Watches what the node has left, and ends pods, one after the other, before the machine runs out of it. */
+/** Monitors the node's resources, and evicts pods one at a time while an eviction threshold is met. */
 export class EvictionManager {
   readonly #options: EvictionManagerOptions;
-  /** Since when a threshold is met without a break, and when it was last. */
+  /** For each threshold: since when it has been met continuously, and when it was last met. */
   readonly #met = new Map<Threshold, { readonly since: number | undefined; readonly last: number }>();
   #pressure: Pressure = { memory: false, disk: false, pid: false };
   #evicted: EvictablePod | undefined;
@@ -67,7 +67,7 @@ export class EvictionManager {
 
   start(): void {
     this.#every(PERIOD_MS, async () => await this.synchronize());
-    // Beside it: measuring a large volume must not delay the answer to a lack of memory.
+    // A separate loop, so that measuring a large volume cannot delay the response to memory pressure.
     this.#every(STORAGE_PERIOD_MS, async () => await this.#enforceStorageLimits());
   }
 
@@ -84,7 +84,7 @@ export class EvictionManager {
     tick();
   }
 
-  /** Why a pod is not let in now: those without requests would be the first to go. */
+  /** Why node pressure prevents admitting the pod, or undefined. Memory pressure rejects only BestEffort pods. */
   refusal(pod: Stored<Pod>): string | undefined {
     if (isCritical(pod)) return undefined;
     const { spec } = pod;
@@ -110,7 +110,7 @@ export class EvictionManager {
         else this.#met.delete(threshold);
     }
     this.#setPressure(pressureOf([...this.#met.keys()]));
-    // One that was met long enough, and still is.
+    // The first threshold that has been met continuously for its grace period.
     const due = policy.thresholds.find((threshold) => {
       const since = this.#met.get(threshold)?.since;
       return since !== undefined && now - since >= threshold.graceMs;
@@ -137,7 +137,7 @@ export class EvictionManager {
     return ({ metadata }) => used.get(metadata.uid);
   }
 
-  /** A pod that cannot be measured does not shield the others. */
+  /** Counts a pod that cannot be measured as using no storage, so that other pods can still be evicted. */
   async #storage(pod: Stored<Pod>, usage: PodUsage | undefined): Promise<StorageUsage> {
     return await this.#options.storage(pod, usage).catch((error: unknown) => {
       this.#options.logger.warn({ err: messageOf(error) }, 'failed to measure the ephemeral storage of a pod');

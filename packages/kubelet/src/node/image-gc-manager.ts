@@ -8,13 +8,13 @@ import type { ImageStore, RuntimeService, StoredImage } from '../runtime-service
 const PERIOD_MS = 300_000;
 
 export interface ImageGCPolicy {
-  /** Share of the disk from which on images are removed; 100: never. */
+  /** Disk usage at which garbage collection starts; 100 disables it. */
   readonly highThresholdPercent: number;
-  /** Share of the disk that removing them aims at. */
+  /** Disk usage that garbage collection tries to get down to. */
   readonly lowThresholdPercent: number;
-  /** Younger images stay: a container may be about to use them. */
+  /** Images younger than this are kept, because a container may be about to use them. */
   readonly minAgeMs: number;
-  /** Images that were imported rather than pulled stay, like pinned ones. Default: false, as upstream. */
+  /** Whether to keep images that were imported rather than pulled, like pinned ones. Default: false, as upstream. */
   readonly keepsImported?: boolean;
 }
 
@@ -22,14 +22,14 @@ interface ImageGCManagerOptions {
   readonly store: ImageStore;
   readonly runtime: Pick<RuntimeService, 'listContainers'>;
   readonly policy: ImageGCPolicy;
-  /** The image of sandboxes: in use without a container that says so. */
+  /** The sandbox (pause) image, which is in use although no listed container refers to it. */
   readonly sandboxImage: string;
-  /** Tells of the node. */
+  /** Records a Warning event on the Node. */
   readonly warn: (reason: string, message: string) => void;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly signal: AbortSignal;
-  /** Of the file system that holds a folder; default: what the machine says. */
+  /** Measures the file system that holds a directory. Default: statfs. */
   readonly diskOf?: (dir: string) => Disk;
 }
 
@@ -43,7 +43,7 @@ interface ImageRecord {
   lastUsedMs: number;
 }
 
-/** Removes images that no container uses when the disk fills up, the longest unused first (upstream's image GC manager). */
+/** Removes unused images, least recently used first, when the disk fills up (upstream's image GC manager). */
 export class ImageGCManager {
   readonly #options: ImageGCManagerOptions;
   readonly #records = new Map<string, ImageRecord>();
@@ -64,7 +64,7 @@ export class ImageGCManager {
           (error: unknown) => {
             if (signal.aborted) return;
             logger.warn({ err: messageOf(error) }, 'image garbage collection failed');
-            // Once is no news: the runtime may have been starting.
+            // Only repeated failures cause an event, since the runtime may still have been starting.
             if (this.#hasFailed) this.#options.warn('ImageGCFailed', messageOf(error));
             this.#hasFailed = true;
           },
@@ -74,7 +74,7 @@ export class ImageGCManager {
     tick();
   }
 
-  /** Looks at the disk, and removes as many images as bring it down to the low threshold. Rejects when they are too few. */
+  /** Above the high threshold, removes images until disk usage reaches the low threshold. Rejects if it cannot free enough. */
   async collect(): Promise<void> {
     const { store, policy, clock, warn, diskOf = readDisk } = this.#options;
     const unused = await this.#detect(clock.now());
@@ -97,7 +97,7 @@ export class ImageGCManager {
     await this.#free(await this.#detect(this.#options.clock.now()), Infinity);
   }
 
-  /** Notes which images are there and used now. Returns the others, the longest unused first. */
+  /** Updates the image records, and returns the images that may be removed, least recently used first. */
   async #detect(nowMs: number): Promise<readonly StoredImage[]> {
     const { store, runtime, sandboxImage, policy } = this.#options;
     const [images, containers] = await Promise.all([store.listImages(), runtime.listContainers()]);
@@ -105,7 +105,7 @@ export class ImageGCManager {
     const used = new Set([...containers.flatMap(({ image, imageRef }) => [image, imageRef]), ...mounted, sandboxImage]);
     const isUsed = ({ id, names, isPinned }: StoredImage): boolean =>
       isPinned || used.has(id) || names.some((name) => used.has(name));
-    // Those that were there before the kubelet are old enough.
+    // Images found in the first pass predate this kubelet, and count as old enough.
     const firstDetectedMs = this.#records.size === 0 ? 0 : nowMs;
     for (const image of images) {
       const record = this.#records.get(image.id) ?? { firstDetectedMs, lastUsedMs: 0 };
@@ -123,7 +123,7 @@ export class ImageGCManager {
       );
   }
 
-  /** Returns how many bytes went, at most an image more than are wanted. One that cannot go does not keep the others. */
+  /** Removes images in order until `wantedBytes` are freed, skipping any that fail. Returns the bytes freed. */
   async #free(images: readonly StoredImage[], wantedBytes: number): Promise<number> {
     const { store, logger } = this.#options;
     let freed = 0;
@@ -142,8 +142,9 @@ export class ImageGCManager {
 }
 
 /**
- * A pull records the digest under the repository's name, and an import does not. Unlike CRI's `pinned`, this needs no label, and works with
- * containerd 1.6.20. An image that has lost its tags to a newer import does not count.
+ * Whether an image was imported: a pull records the digest under the repository's name, and an import does not. Unlike CRI's
+ * `pinned`, this needs no label, and works with containerd 1.6.20. An image that has lost its tags to a newer import does not
+ * count.
  */
 function isImported({ names }: StoredImage): boolean {
   const pulledFrom = new Set(names.filter((name) => name.includes('@')).map((name) => parseImage(name).name));

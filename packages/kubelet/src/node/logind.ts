@@ -5,7 +5,10 @@ import type { Inhibitor, InhibitorLock } from './shutdown-manager.ts';
 const manager = ['org.freedesktop.login1', '/org/freedesktop/login1', 'org.freedesktop.login1.Manager'] as const;
 const TIMEOUT_MS = 5000;
 
-/** systemd-logind, through systemd's own programs: a lock is a file descriptor, which Node cannot receive over D-Bus. */
+/**
+ * Talks to systemd-logind through busctl and systemd-inhibit, because an inhibitor lock is a file descriptor, which Node.js
+ * cannot receive over D-Bus.
+ */
 export const logind: Inhibitor = {
   async state() {
     const args = ['get-property', ...manager, 'PreparingForShutdown', 'InhibitDelayMaxUSec'];
@@ -17,7 +20,7 @@ export const logind: Inhibitor = {
 
   lock() {
     const flags = ['--what=shutdown', '--mode=delay', '--who=kubelet', '--why=Pods need time to terminate'];
-    // `cat` runs while the lock is held, and ends with its input: also when the kubelet is killed.
+    // The lock is held while `cat` runs. `cat` exits when its stdin closes, which also happens if the kubelet is killed.
     const child = spawn('systemd-inhibit', [...flags, 'cat']);
     let said = '';
     child.stderr.setEncoding('utf8').on('data', (text: string) => (said += text));

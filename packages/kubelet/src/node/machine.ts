@@ -32,14 +32,14 @@ export function readMachine(rootDir: string): Machine {
   };
 }
 
-/** What the machine has left of what may run out; `imageFolder` is where the runtime keeps its images. */
+/** Measures the eviction signals. `imageFolder` is the runtime's image directory. */
 export function observeMachine(rootDir: string, imageFolder: string | undefined): Observations {
   const available = /^MemAvailable:\s+(\d+) kB/mu.exec(readText('/proc/meminfo'))?.[1];
   const pids = Number(readText('/proc/sys/kernel/pid_max') || 32_768);
   const running = Number(readText('/proc/loadavg').split(' ')[3]?.split('/')[1] ?? 0);
   const disk = (dir: string): readonly [Observation, Observation | undefined] => {
     const { blocks, bavail, bsize, files, ffree } = statfsSync(dir);
-    // Some file systems have no count of inodes.
+    // Some file systems report no inode count.
     return [
       { available: bavail * bsize, capacity: blocks * bsize },
       files === 0 ? undefined : { available: ffree, capacity: files },

@@ -37,7 +37,7 @@ const retry = { baseMs: 200, factor: 1.5, maxMs: 7000, jitter: 0.1 };
 
 interface NodeAgentOptions {
   readonly client: Client;
-  /** Of this node alone. */
+  /** An informer that watches only this Node. */
   readonly informer: Informer<Node>;
   readonly recorder: Pick<EventRecorder, 'event'>;
   readonly clock: Clock;
@@ -52,23 +52,23 @@ interface NodeAgentOptions {
   readonly capacity: Readonly<Record<string, string>>;
   readonly rootDir: string;
   readonly kubeletVersion: string;
-  /** Known once the runtime has answered. */
+  /** A function, because the version is known only after the runtime has responded. */
   readonly containerRuntimeVersion: () => string;
-  /** Of the kubelet's own API. */
+  /** The port of the kubelet API. */
   readonly port: number;
   readonly statusUpdateMs: number;
   readonly notReadyReason: () => string | undefined;
   readonly pressure: () => Pressure;
-  /** On the node's disk, as far as is known; undefined: the runtime keeps none there. */
+  /** The images on the node; undefined if they are not listed yet or the runtime stores none. */
   readonly images: () => readonly StoredImage[] | undefined;
-  /** Those that must stay attached to the node, by their names in its status. */
+  /** The unique names of the volumes that must stay attached to the node. */
   readonly volumesInUse: () => readonly string[];
-  /** What plugins offer, by resource. */
+  /** Device counts from device plugins, by resource name. */
   readonly devices: () => NonNullable<NodeFacts['devices']>;
   readonly features: () => RuntimeFeatures;
 }
 
-/** Keeps the Node object and its Lease: registers the node, says how it fares, and that it is alive. */
+/** Registers the Node, updates its status and renews its Lease. */
 export class NodeAgent {
   readonly #options: NodeAgentOptions;
   #lease: Lease | undefined;
@@ -81,12 +81,12 @@ export class NodeAgent {
     this.#options = options;
   }
 
-  /** The Node as the API has it, once it is known. */
+  /** The Node from the informer's cache; undefined until it is there. */
   get node(): Stored<Node> | undefined {
     return this.#options.informer.get('', this.#options.name);
   }
 
-  /** Registers the node, trying until it is there or the signal aborts, then keeps it up to date in the background. */
+  /** Registers the Node, retrying until the signal aborts. Then starts the status and Lease updates in the background. */
   async start(): Promise<void> {
     const { clock, random, logger, signal } = this.#options;
     for (let failures = 0; ; failures++) {
@@ -103,7 +103,7 @@ export class NodeAgent {
     this.#every(this.#options.statusUpdateMs, async () => await this.updateStatus());
   }
 
-  /** Looks at the node now and writes its status if it changed. */
+  /** Computes the node status now, and writes it if it has changed. */
   async updateStatus(): Promise<void> {
     this.#updateAgain = true;
     this.#updating ??= (async () => {
@@ -115,7 +115,7 @@ export class NodeAgent {
     await this.#updating;
   }
 
-  /** At once, then after each `ms`; a failure is tried again soon. */
+  /** Runs `task` now and then every `ms`. A failure is retried sooner, with backoff. */
   #every(ms: number, task: () => Promise<void>): void {
     const { clock, random, logger, signal } = this.#options;
     let failures = 0;
@@ -180,7 +180,7 @@ export class NodeAgent {
     }
   }
 
-  /** Somebody may have deleted it: it is registered again, as upstream does at its next start. */
+  /** Gets the Node, and registers it again if it was deleted. Upstream does that only at its next start. */
   async #getOrRegister(): Promise<Stored<Node>> {
     const { client, signal, name } = this.#options;
     try {

@@ -13,14 +13,14 @@ const PROGRESS_MS = 5000;
 const NAMED_PODS_MAX = 5;
 const CSI_ATTEMPTS = 5;
 const CSI_RETRY_MS = 500;
-/** The time for the CSI volumes of one pod: upstream's timeout of a CSI call. */
+/** The time allowed for releasing one pod's CSI volumes: upstream's timeout of a CSI call. */
 const CSI_SECONDS = 120;
-/** What remains of it after a shortened grace period. */
+/** The time allowed for releasing CSI volumes after a shortened grace period has expired. */
 const CSI_SHORTENED_SECONDS = 10;
 
-/** The API, as far as it answers. Neither method rejects, and both return within seconds. */
+/** Best-effort access to the API server. Neither method rejects, and both return within seconds. */
 export interface StoppingApi {
-  /** The pods of this node; empty if the API does not answer. */
+  /** The pods of this node; empty if the API server is unreachable. */
   listPods(): Promise<readonly Stored<Pod>[]>;
   reportNotReady(pods: readonly Stored<Pod>[]): Promise<void>;
 }
@@ -47,7 +47,7 @@ interface NodeStopperOptions {
 interface StoppingPod {
   readonly uid: string;
   readonly pod: Stored<Pod>;
-  /** Undefined if the API did not provide it: `pod` is then restored from the runtime's annotations. */
+  /** The pod from the API server. If undefined, `pod` was reconstructed from the runtime's annotations. */
   readonly inApi: Stored<Pod> | undefined;
   readonly runtime: RuntimePod;
 }
@@ -56,16 +56,17 @@ const keyOf = ({ metadata }: Stored<Pod>): string => `${metadata.namespace}/${me
 const runs = ({ runtime }: StoppingPod): boolean => runtime.containers.some(isRunning);
 
 /**
- * Stops the pods of a node whose kubelet has exited. Their phase in the API stays, so the next kubelet treats them as after a reboot.
- * Order: not ready, regular pods, their CSI volumes, then critical pods and CSI drivers.
+ * Stops the pods of a node whose kubelet has exited. Their phase in the API is unchanged, so the next kubelet treats them as
+ * after a reboot. It marks the pods not ready, stops regular pods, releases their CSI volumes, and then stops critical pods and
+ * CSI drivers.
  */
 export class NodeStopper {
   readonly #options: NodeStopperOptions;
-  /** The pods whose containers are being stopped, with the time that they have. */
+  /** The pods whose containers are being stopped, with their grace periods. */
   readonly #stopping = new Map<StoppingPod, GracePeriod>();
   readonly #csiPeriods: GracePeriod[] = [];
   readonly #errors: string[] = [];
-  /** On the monotonic clock. */
+  /** When all grace periods expire at the latest, on the monotonic clock. */
   #deadline = Number.POSITIVE_INFINITY;
   #killsImmediately = false;
 
@@ -73,7 +74,10 @@ export class NodeStopper {
     this.#options = options;
   }
 
-  /** Leaves all pods together at most `seconds` from now. 0 before `stop` kills them without a report or preStop hooks. */
+  /**
+   * Limits all grace periods to `seconds` from now. If called with 0 before `stop`, pods are killed without status updates or
+   * preStop hooks.
+   */
   shorten(seconds: number): void {
     const { clock, killer } = this.#options;
     this.#deadline = Math.min(this.#deadline, clock.monotonic() + seconds * 1000);
@@ -85,7 +89,7 @@ export class NodeStopper {
     for (const period of this.#csiPeriods) period.shorten(seconds + CSI_SHORTENED_SECONDS);
   }
 
-  /** A pod that cannot be stopped does not hold up the others. @returns the errors of such pods */
+  /** Stops all pods; one pod's failure does not block the others. @returns error messages for the pods that failed to stop */
   async stop(): Promise<readonly string[]> {
     const { api, volumes, report } = this.#options;
     const pods = await this.#findPods();
@@ -128,7 +132,10 @@ export class NodeStopper {
     });
   }
 
-  /** Nothing marks a pod as a CSI driver, so every pod that could be one outlives those that have CSI volumes. */
+  /**
+   * Whether a pod is critical or may be a CSI driver. Nothing marks a driver, so every possible one outlives the pods that have
+   * CSI volumes.
+   */
   #stopsLast({ uid, pod, inApi }: StoppingPod): boolean {
     const { volumes, isolates } = this.#options;
     if (volumes.podUids.includes(uid)) return false;
@@ -141,7 +148,7 @@ export class NodeStopper {
     return Math.max(0, Math.ceil((this.#deadline - this.#options.clock.monotonic()) / 1000));
   }
 
-  /** @returns whether it has stopped */
+  /** @returns whether the pod has stopped */
   async #stopPod(stopping: StoppingPod): Promise<boolean> {
     const { runtime, killer, clock } = this.#options;
     const { pod } = stopping;
@@ -159,7 +166,10 @@ export class NodeStopper {
     }
   }
 
-  /** A failure is only reported: the caller unmounts what remains, and the next kubelet has the volume's record. */
+  /**
+   * Releases a pod's CSI volumes. A failure is only reported: the caller unmounts what remains, and the next kubelet has the
+   * volume's record.
+   */
   async #suspend(uid: string, name: string): Promise<void> {
     const { volumes, clock, report } = this.#options;
     const period = new GracePeriod(clock, Math.min(CSI_SECONDS, this.#secondsLeft() + CSI_SHORTENED_SECONDS));

@@ -5,7 +5,7 @@ import type { PodWorker } from '../pod/pod-worker.ts';
 
 const POLL_MS = 1000;
 const ENDED_POLL_MS = 100;
-/** Time beyond the grace period for the kill that follows it, and for telling the API. */
+/** Extra time after the grace period for killing the pods and writing their status. */
 const REPORT_MS = 2000;
 
 const failure = {
@@ -19,16 +19,16 @@ export interface InhibitorLock {
   release(): void;
 }
 
-/** The part of the system that announces a shutdown, and delays it for up to `delayMsMax` while a lock is held. */
+/** The system service that announces a shutdown, and delays it for up to `delayMsMax` while a lock is held. */
 export interface Inhibitor {
   state(): Promise<{ readonly isShuttingDown: boolean; readonly delayMsMax: number }>;
   lock(): Promise<InhibitorLock>;
 }
 
 export interface ShutdownPolicy {
-  /** For all pods together. */
+  /** The total time for all pods to terminate. */
   readonly graceMs: number;
-  /** The last part of it, which is for critical pods. */
+  /** The final part of `graceMs`, which is reserved for critical pods. */
   readonly criticalGraceMs: number;
 }
 
@@ -36,13 +36,13 @@ interface ShutdownManagerOptions {
   readonly policy: ShutdownPolicy;
   readonly inhibitor: Inhibitor;
   readonly pods: () => readonly Pick<PodWorker, 'pod' | 'isActive' | 'fail' | 'reported'>[];
-  /** Called when a shutdown begins or is cancelled, with the message of the Node's event. */
+  /** Called when a shutdown begins or is canceled, with the message for the Node's event. */
   readonly onChange: (message: string) => void;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** Graceful node shutdown (KEP-2000): the machine waits until its pods have ended, the critical ones last. */
+/** Graceful node shutdown (KEP-2000): delays a host shutdown until the pods have terminated, critical pods last. */
 export class ShutdownManager {
   readonly #options: ShutdownManagerOptions;
   #isShuttingDown = false;
@@ -56,7 +56,7 @@ export class ShutdownManager {
     return this.#isShuttingDown;
   }
 
-  /** Until the signal aborts. Never rejects. */
+  /** Polls for a shutdown until the signal aborts. Never rejects. */
   async run(signal: AbortSignal): Promise<void> {
     const { clock, logger } = this.#options;
     let isFailing = false;

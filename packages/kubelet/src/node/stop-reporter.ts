@@ -7,11 +7,11 @@ import { GracePeriod } from '../pod/grace-period.ts';
 import { StatusManager } from '../pod/status-manager.ts';
 import type { StoppingApi } from './node-stopper.ts';
 
-/** How long each step waits for the API. After a step that failed the API is not asked again. */
+/** The timeout of each step. After a step fails, no further API requests are made. */
 const STEP_SECONDS = 5;
 
 interface StopReporterOptions {
-  /** Undefined without credentials: nothing is reported. */
+  /** Undefined if there are no credentials, in which case nothing is reported. */
   readonly client: Client | undefined;
   readonly nodeName: string;
   readonly clock: Clock;
@@ -19,7 +19,7 @@ interface StopReporterOptions {
   readonly logger: Logger;
 }
 
-/** Tells the API of a node that stops. The stop never depends on it. */
+/** Reports a node's stop to the API server. It is best effort: stopping never depends on it. */
 export class StopReporter implements StoppingApi {
   readonly #options: StopReporterOptions;
   readonly #giveUp = new AbortController();
@@ -58,7 +58,7 @@ export class StopReporter implements StoppingApi {
     this.#recorder?.event(...event);
   }
 
-  /** Volumes that are not in use can be detached, and attached to another node. */
+  /** Updates the Node's `status.volumesInUse`, so that released volumes can be attached to another node. */
   async reportVolumesInUse(volumesInUse: readonly string[]): Promise<void> {
     await this.#step(async (client, signal) => {
       const patch = { status: { volumesInUse } };

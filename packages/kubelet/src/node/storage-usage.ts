@@ -8,11 +8,11 @@ const DU_TIMEOUT_MS = 120_000;
 
 interface StorageDirs {
   readonly emptyDir: (name: string) => string;
-  /** Holds a folder per container. */
+  /** The pod's log directory, with one subdirectory per container. */
   readonly logs: string;
 }
 
-/** Measures the disk space that a pod takes. Writable layers are measured by the runtime, and come in `usage`. */
+/** Measures a pod's ephemeral storage usage. The runtime measures writable layers, which are passed in `usage`. */
 export async function readStorageUsage(
   pod: Pod,
   usage: PodUsage | undefined,
@@ -30,11 +30,11 @@ export async function readStorageUsage(
   return { emptyDirs, containers };
 }
 
-/** Follows neither links nor mounts; 0 for a folder that is not there. */
+/** The disk usage of a directory, without following symlinks or crossing mounts; 0 if it does not exist. */
 function diskBytes(dir: string): Promise<number> {
   return new Promise((resolve, reject) => {
     execFile('du', ['-skx', dir], { timeout: DU_TIMEOUT_MS }, (error, stdout) => {
-      // Files that vanish meanwhile make it exit with 1, and it still prints its sum.
+      // du exits with 1 if files vanish during the scan, but still prints the total.
       if (error !== null && error.code !== 1)
         reject(new Error(`failed to measure the disk usage of ${dir}`, { cause: error }));
       else resolve((Number.parseInt(stdout, 10) || 0) * 1024);

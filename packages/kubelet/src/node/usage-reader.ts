@@ -7,7 +7,7 @@ import type { ContainerStats, RuntimeService } from '../runtime-service.ts';
 import type { ClaimMount } from '../volume/claimed-volumes.ts';
 import { readVolumeUsage } from './volume-usage.ts';
 
-/** How far apart two readings are for the cores at work between them. */
+/** The minimum interval between the two samples that a CPU usage rate is computed from. */
 const RATE_MS_MIN = 1000;
 
 /** Provides raw CPU and memory samples. */
@@ -22,21 +22,21 @@ export interface UsageSource {
 interface UsageReaderOptions {
   readonly nodeName: string;
   readonly source: UsageSource;
-  /** Those that are not over, with their status. */
+  /** The active pods, with their status. */
   readonly pods: () => readonly { readonly pod: Stored<Pod>; readonly status: PodStatus }[];
   readonly memoryBytes: () => number;
-  /** Where a pod's claims are. */
+  /** The mount paths of a pod's PersistentVolumeClaims. */
   readonly claimMounts: (pod: Stored<Pod>) => readonly ClaimMount[];
   readonly clock: Clock;
 }
 
 type Reading = Pick<Amounts, 'timestamp' | 'cpuSeconds' | 'cores'>;
 
-/** Reads what the node and its containers use. */
+/** Reads the CPU, memory and volume usage of the node and its pods. */
 export class UsageReader {
   readonly #options: UsageReaderOptions;
   readonly #startedAt: number;
-  /** The last reading of each container, and of the node as ''. */
+  /** The last reading by container id; the key '' is the node. */
   #last = new Map<string, Reading>();
 
   constructor(options: UsageReaderOptions) {
@@ -73,7 +73,7 @@ export class UsageReader {
     };
   }
 
-  /** With the cores at work since the reading before. */
+  /** Converts a sample, and adds the CPU usage rate since the previous reading. */
   #rated(
     id: string,
     { timestamp, cpuNanoseconds, workingSetBytes }: Omit<ContainerStats, 'id'>,
@@ -119,7 +119,7 @@ function machineUsage(): Pick<ContainerStats, 'cpuNanoseconds' | 'workingSetByte
   const meminfo = readFileSync('/proc/meminfo', 'latin1');
   const kilobytes = (name: string): number => Number(new RegExp(`^${name}: +(\\d+)`, 'mu').exec(meminfo)?.[1] ?? 0);
   return {
-    // In ticks of a hundredth of a second.
+    // /proc/stat counts in ticks of 10 ms.
     cpuNanoseconds: (user + nice + system + irq + softirq + steal) * 1e7,
     workingSetBytes: (kilobytes('MemTotal') - kilobytes('MemAvailable')) * 1024,
   };

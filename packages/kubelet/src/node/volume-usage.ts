@@ -4,7 +4,7 @@ import { Gauge, type Registry } from 'prom-client';
 import type { VolumeUsage } from '../plan/usage.ts';
 import type { ClaimMount } from '../volume/claimed-volumes.ts';
 
-/** How full the file systems behind claims are. Devices have none. */
+/** Measures the file systems of mounted claims. Block volumes are skipped. */
 export async function readVolumeUsage(mounts: readonly ClaimMount[]): Promise<readonly VolumeUsage[]> {
   const read = await Promise.all(
     mounts.map(async ({ name, claimName, path }): Promise<readonly VolumeUsage[]> => {
@@ -24,7 +24,7 @@ export async function readVolumeUsage(mounts: readonly ClaimMount[]): Promise<re
           },
         ];
       } catch {
-        // It is being mounted, or taken away.
+        // The volume is being mounted or unmounted.
         return [];
       }
     }),
@@ -41,7 +41,7 @@ const gauges = {
   inodes_used: ['inodesUsed', 'Number of used inodes in the volume'],
 } as const;
 
-/** The series kubelet_volume_stats_*, read when they are asked for. */
+/** Registers the kubelet_volume_stats_* gauges, which are measured at scrape time. */
 export function measureVolumes(
   registry: Registry,
   options: {

@@ -17,13 +17,13 @@ export interface Refusal {
   readonly message: string;
 }
 
-/** What a pod asks for of a resource: in thousandths for cpu, in units otherwise. */
+/** A pod's request for a resource: millicores for cpu, whole units otherwise. */
 function requested(pod: Pod, resource: string): number {
   const quantity = podRequests(pod.spec).get(resource) ?? zeroQuantity;
   return resource === 'cpu' ? quantity.milliValue() : quantity.value();
 }
 
-/** The ports of the host that a pod has for as long as it lives. */
+/** The host ports of a pod's regular containers and sidecars. */
 function hostPorts({ spec }: Pod): readonly ContainerPort[] {
   return longRunningContainers(spec)
     .flatMap(({ ports }) => ports ?? [])
@@ -40,8 +40,8 @@ function collide(a: ContainerPort, b: ContainerPort): boolean {
 }
 
 /**
- * Whether a node takes in a pod that was bound to it: there must be room and free ports beside the pods that are there, and
- * it must match the pod's selectors and tolerations (upstream's lifecycle.PredicateAdmitHandler). Undefined if it does.
+ * Kubelet admission (upstream's lifecycle.PredicateAdmitHandler): checks resources, node affinity, host ports and NoExecute
+ * taints. Returns the reason for rejecting the pod, or undefined to admit it.
  */
 export function admit(pod: Pod, node: Node, others: readonly Pod[]): Refusal | undefined {
   const failed = (predicate: string, reason: string): Refusal => ({
@@ -62,8 +62,8 @@ export function admit(pod: Pod, node: Node, others: readonly Pod[]): Refusal | u
 }
 
 /**
- * Whether a pod that runs here can have what it asks for now (upstream's reasons): `Infeasible` if never on this node,
- * `Deferred` if not beside the pods that are there. Undefined if it can.
+ * Checks whether an in-place resize fits, and returns undefined if so. The reason is `Infeasible` if the requests exceed the
+ * node's allocatable resources, and `Deferred` if they only do not fit beside the other pods, as upstream.
  */
 export function admitResize(pod: Pod, node: Node, others: readonly Pod[]): Refusal | undefined {
   for (const resource of ['memory', 'cpu']) {
@@ -91,7 +91,7 @@ function insufficientResource(pod: Pod, node: Node, others: readonly Pod[]): Ref
   for (const resource of new Set(['cpu', 'memory', 'ephemeral-storage', ...podRequests(pod.spec).keys()])) {
     const wanted = requested(pod, resource);
     const text = allocatable[resource];
-    // An extended resource that the node does not know is the cluster’s, and not for it to refuse.
+    // An extended resource that the node does not report is a cluster-level resource, and is not checked here.
     if (wanted === 0 || text === undefined) continue;
     const capacity = amountOf(resource, text);
     const used = others.reduce((sum, each) => sum + requested(each, resource), 0);

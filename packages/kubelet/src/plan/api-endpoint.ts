@@ -1,6 +1,6 @@
 import type { Service } from '@naru/api';
 
-/** The API server as the kubelet reaches it, and the lowest port that the kubelet's user may bind. */
+/** The API server URL that the kubelet uses, and the lowest port that the kubelet's user may bind. */
 export interface DirectApiAccess {
   readonly server: string;
   readonly lowestBindablePort: number;
@@ -9,8 +9,9 @@ export interface DirectApiAccess {
 const HTTPS_PORT = 443;
 
 /**
- * The `kubernetes` Service as the environment of a host process is to name it. Beside the process runtime, kube-proxy binds each
- * ClusterIP and port itself, as the same user. If that user may not bind the Service's port, pods get the API server's own address.
+ * The `kubernetes` Service for the environment variables of a process-runtime container. With that runtime, kube-proxy binds each
+ * ClusterIP and port itself, as the kubelet's user. If that user may not bind the Service's port, pods get the API server's own
+ * address.
  */
 export function reachableApiService<T extends Service>(service: T, access: DirectApiAccess | undefined): T {
   const [first] = service.spec?.ports ?? [];

@@ -5,26 +5,26 @@ import { needsRestart, noResize, type ResizeProgress } from './resize.ts';
 import { isRestartable, lastRestartAllAt, shouldRestart, type KilledContainers } from './restart-policy.ts';
 import { hasExited, isRunning, newestContainer, readySandbox, type RuntimePod } from './runtime-pod.ts';
 
-/** What probes have found of running containers, by container id. */
+/** Probe results of running containers, by container id. */
 export interface ProbeResults {
-  /** Liveness probes that have failed often enough. */
+  /** Containers whose liveness probe has reached its failure threshold. */
   readonly livenessFailed: ReadonlySet<string>;
   readonly startupFailed: ReadonlySet<string>;
-  /** Containers whose startup probe has succeeded, or that have none. */
+  /** Whether the container's startup probe has succeeded; true if it has none. */
   isStarted(containerId: string, containerName: string): boolean;
 }
 
 export interface ContainerToKill {
   readonly id: string;
   readonly name: string;
-  /** Why, for the event and the log. */
+  /** The reason for the kill, as text for the Killing event. */
   readonly message: string;
   readonly reason: 'ContainerChanged' | 'Resize' | 'LivenessProbe' | 'StartupProbe' | 'RestartAllContainers';
-  /** It starts again afterwards, however it exits. */
+  /** Whether the container is restarted afterwards, regardless of its exit code. */
   readonly restarts: boolean;
 }
 
-/** What a running container may use has changed. */
+/** A running container whose resources must be resized in place. */
 export interface ContainerToUpdate {
   readonly id: string;
   readonly container: Container;
@@ -34,15 +34,15 @@ export interface ContainerToStart {
   readonly name: string;
   /** Restart count of the new container. */
   readonly attempt: number;
-  /** When the last one ended, for the backoff; undefined for a first start. */
+  /** When the previous container exited, for the restart backoff; undefined for a first start. */
   readonly lastFinishedAt?: number;
 }
 
-/** What must be done to bring a pod from what the runtime has to what its spec says, in this order. */
+/** The actions that bring a pod's runtime state in line with its spec, in execution order. */
 export interface PodActions {
-  /** The sandbox and all its containers must go: it is no longer ready, or the pod is done. */
+  /** Whether to stop the sandbox and all containers, because the sandbox is not ready or the pod has finished. */
   readonly killPod: boolean;
-  /** A new sandbox is needed, with this attempt. */
+  /** Set if a new sandbox is needed, with its attempt number. */
   readonly createSandbox?: { readonly attempt: number };
   readonly containersToKill: readonly ContainerToKill[];
   readonly containersToUpdate: readonly ContainerToUpdate[];
@@ -53,9 +53,9 @@ export interface PlanInput {
   readonly pod: Pod;
   readonly runtime: RuntimePod;
   readonly probes: ProbeResults;
-  /** Default: none. */
+  /** Containers that the kubelet killed in order to restart them. Default: none. */
   readonly killed?: KilledContainers;
-  /** What running containers still have of before a resize. Default: none. */
+  /** The old resources of running containers that have not been resized yet. Default: none. */
   readonly outdated?: ResizeProgress['outdated'];
 }
 
@@ -69,7 +69,7 @@ const noContainers = { containersToKill: [], containersToUpdate: [], containersT
 export function computePodActions(input: PlanInput): PodActions {
   const sandbox = readySandbox(input.runtime);
   if (sandbox === undefined) return planNewSandbox(input);
-  // Init containers run once per sandbox and round: those of an earlier one do not count.
+  // Init containers run again in a new sandbox and after RestartAllContainers, so earlier runs are ignored.
   const began = lastRestartAllAt(input.pod, input.runtime);
   const plan = new PodPlan(input, {
     round: only(input.runtime, ({ createdAt }) => createdAt >= began),
@@ -89,7 +89,7 @@ function planNewSandbox({ pod, runtime, killed = noneKilled }: PlanInput): PodAc
   const wanted = specOf(pod).containers.some((each) =>
     shouldRestart(pod, each, { status: newestContainer(runtime, each.name), killed }),
   );
-  // A pod whose containers have all ended for good needs no new sandbox.
+  // A pod needs no new sandbox if none of its containers will be restarted.
   if (!wanted) return { ...none, killPod: runtime.sandboxes.some(({ state }) => state === 'SANDBOX_READY') };
   return { ...none, createSandbox: { attempt } };
 }
@@ -120,14 +120,14 @@ class PodPlan {
   compute(): PodActions {
     const earlier = this.#all.containers.filter((each) => isRunning(each) && !this.#round.containers.includes(each));
     if (earlier.length > 0) return { killPod: false, ...noContainers, containersToKill: earlier.map(killForAll) };
-    // Before all others: they may be there to see why an init container does not end.
+    // Ephemeral containers start first, since they may be needed to debug a stuck init container.
     for (const container of specOf(this.#pod).ephemeralContainers ?? [])
       if (newestContainer(this.#all, container.name) === undefined) this.#start(container);
     const initialized = this.#planInitContainers();
     if (initialized === 'failed') return { killPod: true, ...noContainers };
     if (initialized === 'done') {
       for (const container of specOf(this.#pod).containers) this.#planContainer(container);
-      // Nothing runs and nothing will: the pod is finished, and so are its sidecars.
+      // No regular container is running or will start, so the pod has finished and its sidecars are stopped.
       if (this.#kept === 0 && !this.#startsRegular()) return { killPod: true, ...noContainers };
     }
     return {
@@ -142,11 +142,13 @@ class PodPlan {
     return specOf(this.#pod).containers.some(({ name }) => this.#toStart.some((each) => each.name === name));
   }
 
-  /** `pending`: one of them must run or end first. `failed`: one has failed for good. */
+  /**
+   * Plans init containers and sidecars. Returns `pending` if one must still start or finish, and `failed` if one failed for good.
+   */
   #planInitContainers(): 'done' | 'pending' | 'failed' {
     const spec = specOf(this.#pod);
     const initContainers = spec.initContainers ?? [];
-    // Once a regular container exists, initialization is over; only sidecars are still looked after.
+    // Once a regular container exists, initialization is complete and only sidecars are still managed.
     const isOver = spec.containers.some(({ name }) => newestContainer(this.#current, name) !== undefined);
     for (const container of initContainers) {
       const status = newestContainer(this.#current, container.name);
@@ -182,7 +184,7 @@ class PodPlan {
       if (this.#shouldRestart(container, newestContainer(this.#round, container.name))) this.#start(container);
       return;
     }
-    // One that is killed may start again once it has ended; until then the pod is not finished.
+    // A container that is being killed counts as kept, since it may be restarted after it exits.
     this.#planRunning(container, status);
     this.#kept++;
   }
@@ -192,8 +194,8 @@ class PodPlan {
   }
 
   /**
-   * A running container whose definition changed or whose probe failed is killed; its end makes it start again. One that is
-   * well gets what it may use now.
+   * Plans a kill if a running container's definition changed, a probe failed or a resize requires a restart. Otherwise plans any
+   * pending in-place resize. Returns whether the container will be killed.
    */
   #planRunning(container: Container, status: ContainerStatus | undefined): boolean {
     if (status === undefined) return false;
@@ -201,7 +203,7 @@ class PodPlan {
     const { id } = status;
     const { name } = container;
     const kill = (reason: ContainerToKill['reason'], why: string): boolean => {
-      // Another definition starts under every policy.
+      // A changed definition or a resize restarts the container regardless of the restart policy.
       const restarts = reason === 'ContainerChanged' || reason === 'Resize' || isRestartable(this.#pod, container);
       const message = `Container ${name} ${why}${restarts && reason !== 'Resize' ? ', will be restarted' : ''}`;
       this.#toKill.push({ id, name, reason, message, restarts });
@@ -219,7 +221,7 @@ class PodPlan {
 
   #start(container: Container): void {
     const last = newestContainer(this.#all, container.name);
-    // What the kubelet has killed just now it starts at once, unless it has to do so again and again, as upstream.
+    // The backoff ignores a container that the kubelet has just killed, so only repeated kills delay the restart, as upstream.
     const ended = this.#all.containers.find(
       (each) => each.metadata.name === container.name && hasExited(each) && !this.#killed.has(each.id),
     );
@@ -230,7 +232,7 @@ class PodPlan {
     });
   }
 
-  /** The runtime has forgotten the container, but the API has not: the count goes on. */
+  /** The next restart count according to the API status, for a container that the runtime has no record of. */
   #restartsBefore(name: string): number {
     const status = allContainerStatuses(this.#pod.status).find((each) => each.name === name);
     return status?.containerID === undefined ? 0 : status.restartCount + 1;

@@ -7,7 +7,7 @@ import { hasExited, newestContainer, type RuntimePod } from './runtime-pod.ts';
 
 type ApiContainerState = NonNullable<ApiContainerStatus['state']>;
 
-/** Why the last try to start a container failed, or what it waits for. */
+/** A container's waiting state, such as the reason its last start failed. */
 export interface WaitingReason {
   readonly reason: string;
   readonly message: string;
@@ -16,22 +16,22 @@ export interface WaitingReason {
 export interface ContainerFacts {
   readonly pod: Pod;
   readonly runtime: RuntimePod;
-  /** Prefix of container ids: `process`. */
+  /** The prefix of container ids, such as `process`. */
   readonly runtimeName: string;
-  /** Whether what is mounted below a read-only volume can be read-only, too. */
+  /** Whether the pod's runtime handler supports recursive read-only mounts. */
   readonly supportsRecursiveReadOnly: boolean;
-  /** By container name. */
+  /** Waiting reasons by container name. */
   readonly waiting: ReadonlyMap<string, WaitingReason>;
   readonly killed: KilledContainers;
   readonly resize: ResizeProgress;
-  /** Readiness by its probe; a container without one is ready while it runs. */
+  /** The readiness probe's result; true for a running container without a probe. */
   isReady(containerId: string, containerName: string): boolean;
   isStarted(containerId: string, containerName: string): boolean;
-  /** What the container left in its terminationMessagePath, or the end of its log. */
+  /** The content of the container's terminationMessagePath, or the tail of its log. */
   terminationMessage(containerId: string): string | undefined;
 }
 
-/** The API's statuses of a list of containers, in the order of the spec, as upstream's convertToAPIContainerStatuses. */
+/** Computes the API statuses of containers, in the given order (upstream's convertToAPIContainerStatuses). */
 export function containerStatuses(facts: ContainerFacts, containers: readonly Container[]): ApiContainerStatus[] {
   return containers.map((container) => containerStatus(facts, container));
 }
@@ -51,7 +51,7 @@ function statusOf(facts: ContainerFacts, container: Container, current: Containe
   if (previous === undefined && current.metadata.attempt > 0) lastState = oldStatus(facts.pod, name)?.lastState ?? {};
   const isOnce = isEphemeral(facts.pod, name);
   const waiting = isOnce ? undefined : facts.waiting.get(name);
-  // One that is about to be started again waits; without a reason yet, how it ended says more.
+  // A container due for a restart is reported as waiting once there is a reason. Until then, it stays terminated.
   if (waiting !== undefined && shouldRestart(facts.pod, container, { status: current, killed: facts.killed })) {
     if (state.terminated !== undefined) lastState = state;
     state = { waiting: { ...waiting } };
@@ -63,7 +63,7 @@ function statusOf(facts: ContainerFacts, container: Container, current: Containe
     name,
     state,
     lastState,
-    // An init container is ready once it is done, every other one while it runs and its probes agree.
+    // An init container is ready once it has succeeded. Other containers are ready while they run and pass their probes.
     ready: isPlainInit
       ? current.state === 'CONTAINER_EXITED' && current.exitCode === 0
       : started && facts.isReady(current.id, name),
@@ -115,7 +115,7 @@ function defaultWaiting(pod: Pod): WaitingReason {
   return { reason: hasInit ? 'PodInitializing' : 'ContainerCreating', message: '' };
 }
 
-/** The runtime has no container of that name: none yet, or none any more. */
+/** The status of a container that the runtime has not created yet, or has already removed. */
 function statusWithoutContainer(facts: ContainerFacts, container: Container): ApiContainerStatus {
   const old = oldStatus(facts.pod, container.name);
   const waiting = facts.waiting.get(container.name) ?? defaultWaiting(facts.pod);
@@ -133,7 +133,7 @@ function statusWithoutContainer(facts: ContainerFacts, container: Container): Ap
   };
   if (old === undefined) return status;
   status.restartCount = old.restartCount;
-  // It ended before and the runtime has cleaned up: how it ended is known to the API alone.
+  // The runtime has removed the terminated container, so keep the state recorded in the API.
   if (old.state?.terminated !== undefined) {
     const { state, lastState = {}, ready } = old;
     return { ...status, state, lastState, ready, ...idOf(old) };
@@ -147,7 +147,7 @@ function statusWithoutContainer(facts: ContainerFacts, container: Container): Ap
   return { ...status, lastState: { terminated } };
 }
 
-/** What is said of a container of a pod that has ended here, of which there is no trace: not that it went well. */
+/** Marks a container of a terminated pod as ContainerStatusUnknown, so that a missing container does not count as a success. */
 export function unknownTermination(status: ApiContainerStatus): ApiContainerStatus {
   const message = 'The container could not be located when the pod was terminated';
   const terminated = { exitCode: 137, reason: 'ContainerStatusUnknown', message };
@@ -158,7 +158,7 @@ function idOf({ containerID, imageID }: ApiContainerStatus): Partial<ApiContaine
   return { imageID, ...(containerID === undefined ? {} : { containerID }) };
 }
 
-/** @param outdated what it has until a resize is done */
+/** @param outdated the container's actual resources while a resize is in progress */
 function resourcesOf({ resources = {} }: Container, outdated?: ResourceRequirements): Partial<ApiContainerStatus> {
   const actual = outdated ?? resources;
   return {

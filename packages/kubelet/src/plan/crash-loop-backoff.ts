@@ -1,4 +1,4 @@
-/** Upstream's delays of a container that keeps ending: 10 s, doubled each time, at most 5 minutes. */
+/** Upstream's CrashLoopBackOff delays: 10 s, doubling up to 5 minutes. */
 const BACKOFF_BASE_MS = 10_000;
 const BACKOFF_MAX_MS = 300_000;
 
@@ -8,8 +8,8 @@ interface Entry {
 }
 
 /**
- * How long containers (or images) wait before their next start, by key. A container that ran for twice the longest delay
- * begins anew. Pure: the time is an argument.
+ * Exponential backoff for container restarts and image pulls, by key. It resets after a container has run for twice the maximum
+ * delay. Pure: the time is an argument.
  */
 export class CrashLoopBackoff {
   readonly #baseMs: number;
@@ -21,7 +21,7 @@ export class CrashLoopBackoff {
     this.#maxMs = options.maxMs ?? BACKOFF_MAX_MS;
   }
 
-  /** The delay in force for what ended at `endedAt`, and when it is over; undefined if it may start now. */
+  /** The current backoff after a failure at `endedAt`, and when it expires; undefined if a retry is allowed now. */
   check(key: string, endedAt: number, now: number): { readonly backoffMs: number; readonly until: number } | undefined {
     const entry = this.#entries.get(key);
     if (entry === undefined || this.#isExpired(entry, endedAt)) return undefined;
@@ -29,7 +29,7 @@ export class CrashLoopBackoff {
     return now < until ? { backoffMs: entry.backoffMs, until } : undefined;
   }
 
-  /** A start after an end at `endedAt`: the next delay is twice as long. */
+  /** Records an attempt after a failure at `endedAt`, which doubles the next delay. */
   next(key: string, endedAt: number, now: number): void {
     const entry = this.#entries.get(key);
     const backoffMs =
@@ -39,7 +39,7 @@ export class CrashLoopBackoff {
     this.#entries.set(key, { backoffMs, updatedAt: now });
   }
 
-  /** Forgets all keys of a pod: those that begin with its uid. */
+  /** Deletes the entries whose key starts with `prefix`, such as a pod's uid. */
   forget(prefix: string): void {
     for (const key of this.#entries.keys()) if (key.startsWith(prefix)) this.#entries.delete(key);
   }
@@ -49,7 +49,7 @@ export class CrashLoopBackoff {
   }
 }
 
-/** A delay as Go prints a duration of whole seconds: `10s`, `1m20s`, `5m0s`. */
+/** Formats a delay in whole seconds as a Go duration: `10s`, `1m20s`, `5m0s`. */
 export function formatSeconds(ms: number): string {
   const seconds = Math.round(ms / 1000);
   return seconds < 60 ? `${seconds}s` : `${Math.floor(seconds / 60)}m${seconds % 60}s`;

@@ -1,22 +1,21 @@
-/** Which devices a container gets, by upstream's rules (kubelet/cm/devicemanager). */
+/** Selects the devices for a container, by upstream's rules (kubelet/cm/devicemanager). */
 import { parseQuantity, type Container } from '@naru/api';
 
-/** Devices of a resource by their ids. */
 export type DeviceIds = readonly string[];
 
 export interface DeviceRequest {
   readonly resource: string;
   readonly required: number;
-  /** Those that the container has. */
+  /** Devices already allocated to this container. */
   readonly allocated: DeviceIds;
-  /** Those of init containers of the pod that have ended. */
+  /** Devices of the pod's init containers that later containers can reuse. */
   readonly reusable: DeviceIds;
   readonly healthy: DeviceIds;
-  /** Those that any container has. */
+  /** Devices allocated to any container. */
   readonly inUse: ReadonlySet<string>;
 }
 
-/** How many devices a container asks for, by resource. What is extended cannot be overcommitted, so the limits say it. */
+/** A container's device counts by resource. They are read from its limits, since extended resources cannot be overcommitted. */
 export function requestedDevices(
   { resources }: Container,
   isOffered: (resource: string) => boolean,
@@ -28,14 +27,17 @@ export function requestedDevices(
 }
 
 interface DeviceCandidates {
-  /** Taken whatever a plugin prefers. */
+  /** Reused devices, which are allocated regardless of the plugin's preference. */
   readonly taken: DeviceIds;
-  /** From which the rest is taken, and how many. */
+  /** Free devices, from which `missing` more must be chosen. */
   readonly available: DeviceIds;
   readonly missing: number;
 }
 
-/** What a container may get; undefined: it has it. @throws Error in upstream's words when there is not enough */
+/**
+ * The devices that a container can be allocated; undefined if it already has its devices.
+ * @throws Error with upstream's message if there are too few healthy devices, or the request has changed
+ */
 export function deviceCandidates({
   resource,
   required,
@@ -63,7 +65,7 @@ export function deviceCandidates({
   return { taken, available, missing };
 }
 
-/** The devices of a choice, those that the plugin prefers first. */
+/** Chooses the devices to allocate: reused ones first, then the plugin's preferred ones, then any free ones. */
 export function chooseDevices({ taken, available, missing }: DeviceCandidates, preferred: DeviceIds): DeviceIds {
   const liked = preferred.filter((each) => available.includes(each));
   return [...taken, ...new Set([...liked, ...available])].slice(0, taken.length + missing);

@@ -5,11 +5,11 @@ export interface DownwardFacts {
   readonly pod: Stored<Pod>;
   readonly podIP: string;
   readonly hostIP: string;
-  /** What the node can give to pods: the default of a container's limits. */
+  /** The node's allocatable resources, which stand in for unset container limits. */
   readonly allocatable: Readonly<Record<string, string>>;
 }
 
-/** Lines of `key="value"`, sorted by key, as downward API files have labels and annotations. */
+/** Formats labels or annotations for a downward API file: `key="value"` lines, sorted by key. */
 function formatMap(map: Readonly<Record<string, string>> | undefined): string {
   return Object.entries(map ?? {})
     .sort(([a], [b]) => (a < b ? -1 : 1))
@@ -52,8 +52,8 @@ export function fieldValue(facts: DownwardFacts, fieldPath: string): string | un
 }
 
 /**
- * The value of a resourceFieldRef: a request or limit in units of the divisor, rounded up. A limit that is not set is what
- * the node can give. Undefined if the container or resource is unknown.
+ * The value of a resourceFieldRef: a request or limit in units of the divisor, rounded up. An unset limit defaults to the node's
+ * allocatable amount. Undefined if the container or resource is unknown.
  */
 export function resourceValue(
   facts: DownwardFacts,

@@ -1,6 +1,6 @@
-/** Files of variables as a subset of what shells read (KEP-3721): `NAME='value'`, which may have several lines, and comments. */
+/** Parses env files (KEP-3721), a subset of shell syntax: comments and `NAME='value'`, where a value may span lines. */
 
-/** The value of `key`; undefined if the file has none. @throws Error naming the line that cannot be read */
+/** The value of `key`; undefined if the file does not define it. @throws Error that names the invalid line */
 export function readEnvFile(text: string, key: string): string | undefined {
   const lines = text.split('\n');
   for (let i = 0; i < lines.length; i++) {
@@ -14,7 +14,7 @@ export function readEnvFile(text: string, key: string): string | undefined {
     if (/[ \t]$/u.test(name)) throw invalid("whitespace before '=' is not allowed");
     let rest = line.slice(equals + 1);
     let value = '';
-    // What follows a blank is no value any more.
+    // Whitespace after `=` means an empty value, and only a comment may follow.
     if (/^[ \t]/u.test(rest)) {
       if (!isBlankOrComment(rest)) throw invalid("unexpected content after whitespace following '='");
     } else {
@@ -35,5 +35,5 @@ export function readEnvFile(text: string, key: string): string | undefined {
   return undefined;
 }
 
-/** Nothing, or a comment after a blank. */
+/** Whether the rest of a line is blank, or whitespace followed by a comment. */
 const isBlankOrComment = (text: string): boolean => /^(?:[ \t]*|[ \t]+#.*)$/u.test(text);

@@ -16,11 +16,11 @@ import { expand } from './expansion.ts';
 import { specOf } from './pod-spec.ts';
 
 interface EnvironmentFacts extends DownwardFacts {
-  /** Of the pod's namespace, and the one called `kubernetes` in `default`. */
+  /** The Services of the pod's namespace, and `default/kubernetes`. */
   readonly services: readonly Stored<Service>[];
   configMap(name: string): ConfigMap | undefined;
   secret(name: string): Secret | undefined;
-  /** The text of a file in a volume of the pod; undefined if there is none. @throws Error */
+  /** Reads a file in one of the pod's volumes; undefined if it does not exist. @throws Error */
   file(volumeName: string, path: string): string | undefined;
 }
 
@@ -33,12 +33,12 @@ function fail(message: string): StartError {
   return new StartError('CreateContainerConfigError', message);
 }
 
-/** A Secret's value as text. */
+/** Decodes a Secret's base64 value as UTF-8. */
 function decode(value: string): string {
   return Buffer.from(value, 'base64').toString('utf8');
 }
 
-/** The variables of a service: its address, and one set per port in the form of Docker's links. */
+/** A Service's environment variables: its host and ports, and Docker-link-style variables for each port. */
 function serviceVariables(service: Stored<Service>): [string, string][] {
   const ip = service.spec?.clusterIP ?? '';
   const ports = service.spec?.ports ?? [];
@@ -70,7 +70,7 @@ function serviceVariables(service: Stored<Service>): [string, string][] {
   ];
 }
 
-/** Variables of the services that a pod may know: always the API server's, the others if enableServiceLinks. */
+/** A pod's Service variables: always those of `default/kubernetes`, and with enableServiceLinks those of its namespace. */
 function servicesEnvironment(facts: EnvironmentFacts): Map<string, string> {
   const { namespace } = facts.pod.metadata;
   const isMaster = ({ metadata }: Stored<Service>): boolean =>
@@ -79,7 +79,7 @@ function servicesEnvironment(facts: EnvironmentFacts): Map<string, string> {
   const chosen = facts.services.filter(
     (service) => isMaster(service) || (withLinks && service.metadata.namespace === namespace),
   );
-  // A namespace's own service called kubernetes stands before the cluster's.
+  // A Service named `kubernetes` in the pod's namespace overrides the one in `default`.
   chosen.sort((a, b) => Number(isMaster(b)) - Number(isMaster(a)));
   return new Map(chosen.flatMap(serviceVariables));
 }
@@ -101,7 +101,7 @@ function fromSource(facts: EnvironmentFacts, source: EnvFromSource): [string, st
     if (secret === undefined && optional !== true) throw fail(`secret "${name}" not found`);
     for (const [key, value] of Object.entries(secret?.data ?? {})) entries.push([key, decode(value)]);
   }
-  // Keys that no variable can have are left out, as upstream.
+  // Keys that are invalid variable names are skipped, as upstream.
   return entries
     .map(([key, value]): [string, string] => [`${prefix}${key}`, value])
     .filter(([key]) => key !== '' && !key.includes('='));
@@ -159,9 +159,9 @@ function valueFromFile(
 }
 
 /**
- * A container's variables, as upstream's makeEnvironmentVariables: those of `envFrom`, then `env` with `$(NAME)` expanded
- * by what came before and by the services', then the services' that are not overridden.
- * @throws StartError CreateContainerConfigError when something it refers to is missing
+ * Builds a container's environment (upstream's makeEnvironmentVariables): `envFrom`, then `env`, then the Service variables that
+ * are not overridden. `$(NAME)` in `env` expands to earlier variables and Service variables.
+ * @throws StartError CreateContainerConfigError if a referenced object or key is missing
  */
 export function makeEnvironment(facts: EnvironmentFacts, container: Container): readonly EnvironmentVariable[] {
   const services = servicesEnvironment(facts);
@@ -179,7 +179,7 @@ export function makeEnvironment(facts: EnvironmentFacts, container: Container): 
   return [...result].map(([key, value]) => ({ key, value }));
 }
 
-/** Command or arguments with `$(NAME)` expanded by the container's variables. */
+/** Expands `$(NAME)` in a command or its arguments from the container's environment. */
 export function expandCommand(
   words: readonly string[] | undefined,
   environment: readonly EnvironmentVariable[],

@@ -1,4 +1,4 @@
-/** When a node is short of something, and which pod it ends for that (pkg/kubelet/eviction). */
+/** Node-pressure eviction: thresholds, and the ranking of pods (pkg/kubelet/eviction). */
 import { canonicalQuantity, parseQuantity, podRequests, type Pod } from '@naru/api';
 import { EPHEMERAL_STORAGE } from './local-storage.ts';
 import { isStaticPod } from './static-pod.ts';
@@ -16,9 +16,9 @@ export type Signal = keyof typeof signals;
 
 export interface Threshold {
   readonly signal: Signal;
-  /** As it was written: `100Mi`, `10%`. */
+  /** A quantity or a percentage, as written in the flag: `100Mi`, `10%`. */
   readonly value: string;
-  /** How long it must be so. */
+  /** How long the threshold must be met before pods are evicted; 0 for a hard threshold. */
   readonly graceMs: number;
 }
 
@@ -28,7 +28,7 @@ export interface Observation {
 }
 export type Observations = Readonly<Partial<Record<Signal, Observation>>>;
 
-/** What may run out. */
+/** The node's MemoryPressure, DiskPressure and PIDPressure conditions. */
 export interface Pressure {
   readonly memory: boolean;
   readonly disk: boolean;
@@ -39,10 +39,10 @@ const CRITICAL_PRIORITY = 2_000_000_000;
 
 export const hasCriticalPriority = ({ spec }: Pod): boolean => (spec?.priority ?? 0) >= CRITICAL_PRIORITY;
 
-/** Never evicted. Nobody would start a static pod again. */
+/** Critical pods are never evicted. Static pods count as critical, because no controller would replace them. */
 export const isCritical = (pod: Pod): boolean => hasCriticalPriority(pod) || isStaticPod(pod);
 
-/** `memory.available<100Mi,nodefs.available<10%`. @throws Error that says what is wrong with which */
+/** Parses thresholds such as `memory.available<100Mi` and `nodefs.available<10%`. @throws Error that names the invalid one */
 export function parseThresholds(
   texts: readonly string[],
   graces: ReadonlyMap<string, number> = new Map(),
@@ -67,7 +67,7 @@ function isQuantity(text: string): boolean {
   }
 }
 
-/** How little may be left. */
+/** A threshold as an absolute amount; a percentage is relative to the capacity. */
 export function limitOf({ value }: Threshold, { capacity }: Observation): number {
   return value.endsWith('%') ? (Number.parseFloat(value) / 100) * capacity : parseQuantity(value).toNumber();
 }
@@ -77,7 +77,7 @@ export function isMet(threshold: Threshold, observations: Observations): boolean
   return observation !== undefined && observation.available < limitOf(threshold, observation);
 }
 
-/** What a node says of itself while these thresholds are met. */
+/** The pressure conditions that result from the thresholds that are met. */
 export function pressureOf(met: readonly Threshold[]): Pressure {
   const of = (...resources: readonly string[]): boolean =>
     met.some(({ signal }) => resources.includes(signals[signal]));
@@ -87,7 +87,7 @@ export function pressureOf(met: readonly Threshold[]): Pressure {
 export interface Candidate {
   readonly pod: Pod;
   readonly usage: PodUsage | undefined;
-  /** Disk space that it takes, where the node is short of that. */
+  /** The pod's ephemeral storage usage, measured only for disk space signals. */
   readonly storageBytes?: number;
 }
 
@@ -97,7 +97,10 @@ const requestedOf = ({ pod }: Candidate, resource: string): number =>
   podRequests(pod.spec).get(resource)?.toNumber() ?? 0;
 const priorityOf = ({ pod }: Candidate): number => pod.spec?.priority ?? 0;
 
-/** Pods that may go, the first to go first: who uses more than it asked for, then the least important, then the greediest. */
+/**
+ * Sorts non-critical pods into eviction order: pods whose usage exceeds their requests first, then by lowest priority, then by
+ * largest excess.
+ */
 export function rankForEviction(candidates: readonly Candidate[], signal: Signal): readonly Candidate[] {
   const resource = signals[signal];
   const excess = (each: Candidate): number => {
@@ -113,7 +116,7 @@ export function rankForEviction(candidates: readonly Candidate[], signal: Signal
 
 const amount = (value: number): string => canonicalQuantity(String(Math.floor(value)));
 
-/** What an evicted pod's status says, in upstream's words. */
+/** An evicted pod's status message, in upstream's format. */
 export function evictionMessage(threshold: Threshold, observation: Observation, candidate: Candidate): string {
   const resource = signals[threshold.signal];
   const short = `The node was low on resource: ${resource}. `;

@@ -12,19 +12,19 @@ import {
 import type { LinuxContainerResources } from '../runtime-service.ts';
 import { isInitContainer, specOf } from './pod-spec.ts';
 
-/** Upstream's figures, of pkg/kubelet/cm and pkg/kubelet/qos. */
+/** Constants from upstream's pkg/kubelet/cm and pkg/kubelet/qos. */
 const CPU_SHARES_PER_CPU = 1024;
 const CPU_SHARES_MIN = 2;
 const CPU_PERIOD_MICROSECONDS = 100_000;
 const CPU_QUOTA_MICROSECONDS_MIN = 1000;
 const OOM_SCORE = { guaranteed: -997, bestEffort: 1000 } as const;
-/** Pods of this priority and above are the system's own. */
+/** The priority from which a pod is system-critical. */
 const SYSTEM_CRITICAL_PRIORITY = 2_000_000_000;
 
 const valueOf = (quantity: string | undefined): number =>
   quantity === undefined ? 0 : parseQuantity(quantity).toNumber();
 
-/** The cgroup settings of a container, as upstream's kubelet asks the runtime for them. */
+/** A container's cgroup settings and OOM score adjustment, computed as upstream does. */
 export function containerResources(
   pod: Stored<Pod>,
   container: Container,
@@ -40,7 +40,7 @@ export function containerResources(
   };
 }
 
-/** What two settings allow together: no less than either. */
+/** The larger value of each cgroup setting. A setting that is absent on either side is left out. */
 export function maxResources(a: LinuxContainerResources, b: LinuxContainerResources): LinuxContainerResources {
   const wider = (name: keyof LinuxContainerResources): Partial<LinuxContainerResources> => {
     const [one, other] = [a[name], b[name]];
@@ -56,7 +56,7 @@ function cpuResources({ request, limit }: { readonly request: number; readonly l
   return { cpuShares, cpuQuota, cpuPeriod: CPU_PERIOD_MICROSECONDS };
 }
 
-/** Who is killed first when memory runs out: the less of its memory a container has asked for, the sooner. */
+/** A container's oom_score_adj by QoS class. For Burstable pods, a smaller memory request means an earlier OOM kill. */
 function oomScoreAdjust(pod: Stored<Pod>, container: Container, memoryCapacityBytes: number): number {
   if ((specOf(pod).priority ?? 0) >= SYSTEM_CRITICAL_PRIORITY) return OOM_SCORE.guaranteed;
   const quality = podQosClass(specOf(pod));
@@ -66,7 +66,7 @@ function oomScoreAdjust(pod: Stored<Pod>, container: Container, memoryCapacityBy
     const request = valueOf(resources?.requests?.['memory'] ?? resources?.limits?.['memory']);
     return 1000 - Math.floor((1000 * request) / memoryCapacityBytes);
   };
-  // A sidecar lives no shorter than those whom it serves.
+  // A sidecar's score is capped by those of the regular containers, so that it is not killed before them.
   const score =
     isInitContainer(pod, container.name) && isSidecar(container)
       ? Math.min(scoreOf(container), ...specOf(pod).containers.map(scoreOf))
@@ -80,12 +80,12 @@ const cgroupParents: Readonly<Record<QosClass, string>> = {
   BestEffort: '/besteffort',
 };
 
-/** The cgroup of a pod, below `root`: quality of service first, as upstream. */
+/** A pod's cgroup path below `root`, grouped by QoS class as upstream. */
 export function podCgroup(pod: Stored<Pod>, root: string): string {
   return cgroupOf(pod.metadata.uid, cgroupParents[podQosClass(specOf(pod))], root);
 }
 
-/** All cgroups that a pod may have, whatever its quality of service. */
+/** A pod's possible cgroup paths, one for each QoS class. */
 export function podCgroups(podUid: string, root: string): readonly string[] {
   return Object.values(cgroupParents).map((parent) => cgroupOf(podUid, parent, root));
 }
@@ -94,7 +94,9 @@ function cgroupOf(podUid: string, parent: string, root: string): string {
   return `${root === '/' ? '' : root}/kubepods${parent}/pod${podUid}`;
 }
 
-/** What all containers of a pod may have together; undefined where one of them has no limit. */
+/**
+ * The settings of the pod-level cgroup. Without a pod-level limit, a resource is unlimited if any container has no limit for it.
+ */
 export function podResources(pod: Stored<Pod>): LinuxContainerResources {
   const spec = specOf(pod);
   const sum = (kind: 'requests' | 'limits', name: 'cpu' | 'memory'): number => {

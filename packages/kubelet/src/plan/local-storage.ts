@@ -1,20 +1,20 @@
-/** Limits of the disk space that a pod may take on its node. The kernel does not enforce them: a pod that exceeds one is evicted. */
+/** Ephemeral storage limits. The kernel does not enforce them; the kubelet evicts a pod that exceeds one. */
 import { allContainers, parseQuantity, podLimits, type Pod, type Quantity } from '@naru/api';
 
 export const EPHEMERAL_STORAGE = 'ephemeral-storage';
 
-/** Bytes by name. */
+/** A pod's ephemeral storage usage in bytes. */
 export interface StorageUsage {
-  /** Those on disk. */
+  /** Disk-backed emptyDir volumes, by volume name. */
   readonly emptyDirs: ReadonlyMap<string, number>;
-  /** Logs and writable layer. */
+  /** Logs plus writable layer, by container name. */
   readonly containers: ReadonlyMap<string, number>;
 }
 
 interface StorageLimit {
   readonly limit: Quantity;
   readonly used: (usage: StorageUsage) => number;
-  /** Of the pod that is evicted for it, in upstream's words. */
+  /** The eviction message, in upstream's format. */
   readonly message: string;
 }
 
@@ -22,7 +22,7 @@ export function totalBytes({ emptyDirs, containers }: StorageUsage): number {
   return [...emptyDirs.values(), ...containers.values()].reduce((sum, bytes) => sum + bytes, 0);
 }
 
-/** In the order in which upstream checks them: emptyDirs, the whole pod, containers. */
+/** A pod's storage limits in the order that upstream checks them: emptyDirs, the whole pod, containers. */
 export function storageLimits(pod: Pod): readonly StorageLimit[] {
   const limits: StorageLimit[] = [];
   for (const { name, emptyDir } of pod.spec?.volumes ?? []) {
@@ -44,7 +44,7 @@ export function storageLimits(pod: Pod): readonly StorageLimit[] {
   return limits.filter(({ limit }) => limit.sign > 0);
 }
 
-/** Why the pod is to be evicted; undefined while it is within all its limits. */
+/** The eviction message for the first exceeded limit; undefined if the pod is within all its limits. */
 export function exceededStorageLimit(pod: Pod, usage: StorageUsage): string | undefined {
   return storageLimits(pod).find(({ limit, used }) => used(usage) > limit.toNumber())?.message;
 }

@@ -1,6 +1,6 @@
 import type { ContainerStatus } from '@naru/api';
 
-/** Which run of a container `kubectl logs` shows, by what the pod's status says of it (upstream's validateContainerLogStatus). */
+/** Selects the container instance whose log `kubectl logs` shows (upstream's validateContainerLogStatus). */
 export function logContainerId(
   { name, state, lastState, containerID }: ContainerStatus,
   options: { readonly pod: string; readonly previous: boolean },

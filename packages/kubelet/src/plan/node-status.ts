@@ -11,7 +11,7 @@ export interface Machine {
   readonly memoryBytes: number;
   readonly ephemeralStorageBytes: number;
   readonly hostname: string;
-  /** As GOARCH: `amd64`, `arm64`. */
+  /** The GOARCH name, such as `amd64` or `arm64`. */
   readonly architecture: string;
   readonly kernelVersion: string;
   readonly osImage: string;
@@ -26,20 +26,20 @@ export interface NodeFacts {
   readonly labels: Readonly<Record<string, string>>;
   readonly taints: readonly Taint[];
   readonly maxPods: number;
-  /** What the node has of each resource, where it is not what the machine has. */
+  /** Overrides the detected capacity, by resource name. */
   readonly capacity?: Readonly<Record<string, string>>;
   readonly kubeletVersion: string;
   readonly containerRuntimeVersion: string;
   readonly port: number;
   readonly machine: Machine;
   readonly pressure: Pressure;
-  /** Those that the runtime keeps on disk; default: none. */
+  /** The images stored on the node; default: none. */
   readonly images?: readonly StoredImage[];
-  /** What plugins offer; default: nothing. */
+  /** Device counts from device plugins, by resource name; default: none. */
   readonly devices?: Readonly<Record<string, { readonly capacity: number; readonly allocatable: number }>>;
-  /** Of the container runtime; default: none. */
+  /** The container runtime's features; default: none. */
   readonly features?: RuntimeFeatures;
-  /** Default: none. */
+  /** The unique names of the volumes that must stay attached; default: none. */
   readonly volumesInUse?: readonly string[];
   /** Why pods cannot run yet, or undefined when they can. */
   readonly notReady: string | undefined;
@@ -50,7 +50,7 @@ export interface NodeFacts {
 const IMAGES_MAX = 50;
 const NAMES_PER_IMAGE_MAX = 5;
 
-/** The largest ones, by which the scheduler knows where a pod need not wait for them. */
+/** The largest images, for the Node's `status.images`. The scheduler uses them to score image locality. */
 function largestImages(images: readonly StoredImage[]): NonNullable<NodeStatus['images']> {
   return images
     .toSorted((a, b) => b.sizeBytes - a.sizeBytes || (a.id < b.id ? -1 : 1))
@@ -69,7 +69,7 @@ export function newNode(facts: NodeFacts): Node {
   };
 }
 
-/** Volumes are attached and detached by the controller-manager. */
+/** Tells the attach/detach controller to manage this node's volumes. */
 export const nodeAnnotations = { [wellKnownAnnotations.controllerManagedAttachDetach]: 'true' } as const;
 
 export function nodeLabels({ name, machine, labels }: NodeFacts): Record<string, string> {
@@ -81,14 +81,14 @@ export function nodeLabels({ name, machine, labels }: NodeFacts): Record<string,
   };
 }
 
-/** An amount that somebody else has written into the node's capacity: an extended resource, such as `example.com/dongle`. */
+/** The extended resources in the Node's existing capacity, such as `example.com/dongle`, which other clients may have added. */
 function extendedResources(old: NodeStatus | undefined): Record<string, string> {
   return Object.fromEntries(
     Object.entries(old?.capacity ?? {}).filter(([name]) => name.includes('/') && !/(^|\.)kubernetes\.io\//u.test(name)),
   );
 }
 
-/** The Node's status now; times of transitions are kept from `old`, and all of an extended resource is allocatable. */
+/** Computes the Node's status. Transition times and extended resources are kept from `old`; the latter are fully allocatable. */
 export function nodeStatus(facts: NodeFacts, old: NodeStatus | undefined): NodeStatus {
   const { machine, maxPods, devices = {} } = facts;
   const devicesBy = (kind: 'capacity' | 'allocatable'): Record<string, string> =>
@@ -108,7 +108,7 @@ export function nodeStatus(facts: NodeFacts, old: NodeStatus | undefined): NodeS
     capacity: canonical(capacity),
     allocatable: canonical({
       ...capacity,
-      // What the default eviction thresholds keep back.
+      // Reserve the amounts of the default hard eviction thresholds.
       memory: `${Math.max(0, Math.floor(machine.memoryBytes / 1024) - 100 * 1024)}Ki`,
       'ephemeral-storage': String(Math.floor(machine.ephemeralStorageBytes * 0.9)),
       ...devicesBy('allocatable'),
@@ -126,7 +126,7 @@ export function nodeStatus(facts: NodeFacts, old: NodeStatus | undefined): NodeS
     ],
     daemonEndpoints: { kubeletEndpoint: { Port: facts.port } },
     ...(facts.images === undefined ? {} : { images: largestImages(facts.images) }),
-    // Once there were some it must be said that there are none.
+    // An empty list is needed to clear the previous value.
     ...((facts.volumesInUse ?? []).length === 0 && old?.volumesInUse === undefined
       ? {}
       : { volumesInUse: [...(facts.volumesInUse ?? [])] }),
@@ -146,7 +146,7 @@ export function nodeStatus(facts: NodeFacts, old: NodeStatus | undefined): NodeS
   };
 }
 
-/** An older runtime says nothing; but what a newer one said before it must be taken back. */
+/** The runtime's features for the Node's status. Old runtimes report none, so values from a previous runtime must be cleared. */
 function runtimeFeatures(
   { handlers, supplementalGroupsPolicy }: RuntimeFeatures,
   old: NodeStatus | undefined,
@@ -160,7 +160,7 @@ function runtimeFeatures(
   };
 }
 
-/** As the API writes them, so that an unchanged amount compares equal. */
+/** Canonicalizes quantities as the API server does, so that unchanged amounts compare equal. */
 function canonical(amounts: Readonly<Record<string, string>>): Record<string, string> {
   return Object.fromEntries(Object.entries(amounts).map(([name, amount]) => [name, canonicalQuantity(amount)]));
 }
@@ -202,13 +202,13 @@ function conditions({ pressure, notReady }: NodeFacts): NodeCondition[] {
   ];
 }
 
-/** The patch that makes one status of the other: what is allocatable no longer must be taken away by name. */
+/** The patch from one node status to another. Allocatable resources that are gone are deleted with an explicit null. */
 export function nodeStatusPatch(before: NodeStatus | undefined, after: NodeStatus): object {
   const gone = Object.keys(before?.allocatable ?? {}).filter((name) => after.allocatable?.[name] === undefined);
   return { ...after, allocatable: { ...after.allocatable, ...Object.fromEntries(gone.map((name) => [name, null])) } };
 }
 
-/** Whether two statuses differ in more than the times of their heartbeats. */
+/** Whether two statuses differ in anything but their heartbeat times. */
 export function nodeStatusChanged(before: NodeStatus | undefined, after: NodeStatus): boolean {
   const comparable = (status: NodeStatus | undefined): unknown => ({
     ...Object.fromEntries(

@@ -5,7 +5,7 @@ import { mayRestartAll } from './restart-policy.ts';
 
 export type PodCondition = NonNullable<PodStatus['conditions']>[number];
 
-/** What a condition says, without its times. */
+/** A condition's status, reason and message, without timestamps. */
 export interface Verdict {
   readonly status: 'True' | 'False';
   readonly reason?: string;
@@ -18,7 +18,7 @@ interface ConditionFacts {
   readonly statuses: readonly ApiContainerStatus[];
   readonly initStatuses: readonly ApiContainerStatus[];
   readonly hasReadySandbox: boolean;
-  /** Whether containers of an earlier round still run, or their successors wait for them to end. */
+  /** Whether a RestartAllContainers action is still waiting for old containers to exit. */
   readonly isRestartingAll: boolean;
   readonly resize: Pick<ResizeProgress, 'pending' | 'inProgress'>;
 }
@@ -37,7 +37,7 @@ export const ownedConditions = [
 
 export type OwnedCondition = (typeof ownedConditions)[number];
 
-/** Undefined: the pod does not have the condition. */
+/** Verdicts by condition type; undefined means that the pod does not have the condition. */
 export type Verdicts = Readonly<Record<OwnedCondition, Verdict | undefined>>;
 
 export function conditionVerdicts(facts: ConditionFacts): Verdicts {
@@ -54,7 +54,7 @@ export function conditionVerdicts(facts: ConditionFacts): Verdicts {
   };
 }
 
-/** Of pods alone that have a rule for it. */
+/** The AllContainersRestarting condition, which only pods with a RestartAllContainers rule have. */
 function restartingVerdict({ pod, phase, isRestartingAll }: ConditionFacts): Verdict | undefined {
   if (!mayRestartAll(pod)) return undefined;
   if (phase === 'Succeeded') return { status: 'False', reason: 'PodCompleted' };
@@ -67,7 +67,7 @@ function restartingVerdict({ pod, phase, isRestartingAll }: ConditionFacts): Ver
 function initializedVerdict({ pod, phase, statuses, initStatuses }: ConditionFacts): Verdict {
   const initContainers = specOf(pod).initContainers ?? [];
   if (phase === 'Succeeded' && initContainers.length > 0) return { status: 'True', reason: 'PodCompleted' };
-  // Once a regular container has run, initialization is over, whatever its containers do now.
+  // Once a regular container has run, the pod stays initialized, regardless of its containers' current state.
   const isOver = statuses.some(({ state, containerID }) => containerID !== undefined || state?.running !== undefined);
   const incomplete = isOver
     ? []
@@ -110,7 +110,7 @@ function readyVerdict({ pod, phase }: ConditionFacts, containersReady: Verdict):
   return { status: 'False', reason: 'ReadinessGatesNotReady', message: problems.join(', ') };
 }
 
-/** Puts verdicts into conditions; the transition's time changes only when the status does. */
+/** Merges verdicts into a pod's conditions. lastTransitionTime changes only when a condition's status does. */
 export function updateConditions(
   old: readonly PodCondition[],
   verdicts: Verdicts,

@@ -2,29 +2,29 @@ import { initAndRegularContainers, type Pod, type Stored } from '@naru/api';
 import type { DNSConfig, PortMapping } from '../runtime-service.ts';
 import { specOf } from './pod-spec.ts';
 
-/** The kernel's limit. */
+/** Length limits for a pod's hostname; the kernel allows at most 64 characters. */
 const HOSTNAME_LENGTH_MAX = 63;
 const FQDN_LENGTH_MAX = 64;
-/** Upstream's limits of a resolv.conf; what is over them is left out. */
+/** Upstream's resolv.conf limits; excess entries are dropped. */
 const NAMESERVERS_MAX = 3;
 const SEARCHES_MAX = 32;
 const SEARCH_LENGTH_MAX = 2048;
 
-/** The cluster's settings that names in pods follow. */
+/** The cluster's DNS settings. */
 export interface ClusterNames {
-  /** Addresses of the cluster's DNS; without any, pods ask whom the node asks. */
+  /** Addresses of the cluster DNS. If empty, pods use the node's nameservers. */
   readonly clusterDNS: readonly string[];
   readonly clusterDomain: string;
 }
 
 interface PodNames {
-  /** What `hostname` says in the pod. */
+  /** The hostname that is set in the pod. */
   readonly hostname: string;
-  /** With its domain, when the pod has a subdomain: as others in the cluster may call it. */
+  /** The fully qualified domain name; undefined unless the pod has a subdomain. */
   readonly fqdn: string | undefined;
 }
 
-/** @throws Error when the pod wants a host name that the kernel does not take */
+/** A pod's hostname and FQDN. @throws Error if setHostnameAsFQDN is set and the FQDN is too long for the kernel */
 export function podNames(pod: Stored<Pod>, { clusterDomain }: ClusterNames): PodNames {
   const spec = specOf(pod);
   const override = spec.hostnameOverride;
@@ -41,7 +41,7 @@ export function podNames(pod: Stored<Pod>, { clusterDomain }: ClusterNames): Pod
   return { hostname: fqdn, fqdn };
 }
 
-/** A resolv.conf as upstream reads it: the last `search` and all `options` count. */
+/** Parses a resolv.conf. Every `nameserver` line counts, but only the last `search` line and the last `options` line. */
 export function parseResolvConf(text: string): DNSConfig {
   const lines = text
     .split('\n')
@@ -55,13 +55,13 @@ export function parseResolvConf(text: string): DNSConfig {
   };
 }
 
-/** Whether the pod wants the cluster's DNS. */
+/** Whether the pod's dnsPolicy selects the cluster DNS. */
 function wantsClusterDNS(pod: Stored<Pod>): boolean {
   const { dnsPolicy = 'ClusterFirst', hostNetwork } = specOf(pod);
   return dnsPolicy === 'ClusterFirstWithHostNet' || (dnsPolicy === 'ClusterFirst' && hostNetwork !== true);
 }
 
-/** A pod's resolv.conf, by its dnsPolicy and dnsConfig. */
+/** Computes a pod's resolv.conf from its dnsPolicy and dnsConfig. */
 export function dnsConfig(pod: Stored<Pod>, cluster: ClusterNames, node: DNSConfig): DNSConfig {
   const { dnsPolicy, dnsConfig: own } = specOf(pod);
   let base = node;
@@ -80,7 +80,7 @@ export function dnsConfig(pod: Stored<Pod>, cluster: ClusterNames, node: DNSConf
 
 const unique = (values: readonly string[]): string[] => [...new Set(values)];
 
-/** An option of the pod replaces the one of the same name. */
+/** Merges resolver options. A pod's option replaces the base option of the same name. */
 function mergeOptions(
   options: readonly string[],
   own: readonly { readonly name?: string; readonly value?: string }[],
@@ -111,7 +111,7 @@ const localNames = [
   'fe00::2\tip6-allrouters',
 ];
 
-/** A pod's /etc/hosts: the node's own with its network, else the pod's names; then the pod's hostAliases. */
+/** A pod's /etc/hosts: the node's file with hostNetwork, or else localhost and the pod's own names. hostAliases are appended. */
 export function hostsFile(
   pod: Stored<Pod>,
   {
@@ -132,7 +132,7 @@ export function hostsFile(
   return `${head}\n# Entries added by HostAliases.\n${aliases.join('\n')}\n`;
 }
 
-/** The ports of the node that lead to the pod: none with its own network, where they are the node's anyway. */
+/** A pod's hostPort mappings. A hostNetwork pod needs none, since it binds the node's ports directly. */
 export function portMappings(pod: Stored<Pod>): readonly PortMapping[] {
   if (specOf(pod).hostNetwork === true) return [];
   return initAndRegularContainers(pod.spec).flatMap(({ ports = [] }) =>

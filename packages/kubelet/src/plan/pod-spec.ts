@@ -9,7 +9,7 @@ export function allContainerStatuses(status: PodStatus | undefined): readonly Co
   return [...initContainerStatuses, ...containerStatuses, ...ephemeralContainerStatuses];
 }
 
-/** A container added to a running pod to look into it (`kubectl debug`): it is started once and never again. */
+/** Whether the name belongs to an ephemeral container (`kubectl debug`), which is never restarted. */
 export function isEphemeral(pod: Pod, name: string): boolean {
   return specOf(pod).ephemeralContainers?.some((each) => each.name === name) === true;
 }
@@ -25,12 +25,12 @@ function fnv(text: string): string {
   return hash.toString(16);
 }
 
-/** Changes when the container must be made anew: of what may change in a running pod that is the image alone. */
+/** A hash that changes when the container must be recreated. It covers only the name and the image. */
 export function containerHash(container: Container): string {
   return fnv(JSON.stringify([container.name, container.image ?? '']));
 }
 
-/** Seconds a pod that is being deleted has to end, at least 1. `override` may only shorten it. */
+/** A pod's termination grace period in seconds, at least 1. `override` can only shorten it. */
 export function gracePeriodSeconds(pod: Pod, override?: number): number {
   let seconds = pod.metadata.deletionGracePeriodSeconds ?? specOf(pod).terminationGracePeriodSeconds ?? 30;
   if (pod.metadata.deletionTimestamp === undefined) seconds = specOf(pod).terminationGracePeriodSeconds ?? 30;

@@ -23,15 +23,15 @@ import { newestContainer, readySandbox } from './runtime-pod.ts';
 
 type PodPhase = 'Pending' | 'Running' | 'Succeeded' | 'Failed';
 
-/** Why the kubelet itself has ended a pod, such as DeadlineExceeded: it is Failed. */
+/** Why the kubelet has failed a pod, such as DeadlineExceeded. */
 export interface PodFailure {
   readonly reason: string;
   readonly message: string;
-  /** It was for the node's sake, and no fault of the pod: a Job's podFailurePolicy can tell by DisruptionTarget. */
+  /** Whether the node caused the failure. This adds the DisruptionTarget condition, which a Job's podFailurePolicy can match. */
   readonly isDisruption?: boolean;
 }
 
-/** The condition is shared with the control plane; with this reason it is the kubelet's. */
+/** The control plane also sets DisruptionTarget; this reason marks the condition as the kubelet's. */
 const byKubelet = { type: 'DisruptionTarget', status: 'True', reason: 'TerminationByKubelet' } as const;
 
 const isByKubelet = ({ type, reason }: PodCondition): boolean => type === byKubelet.type && reason === byKubelet.reason;
@@ -51,8 +51,8 @@ interface StatusInput extends ContainerFacts {
 }
 
 /**
- * The pod's phase from its containers' statuses (upstream's getPhase). `isTerminal`: none of them will be started again,
- * whatever the restart policy; `willRestart`: whether one that has ended will.
+ * Computes the pod's phase from its container statuses (upstream's getPhase). `isTerminal` means that no container will be
+ * restarted, regardless of the restart policy. `willRestart` returns whether an exited container will be.
  */
 function podPhase(
   pod: Pod,
@@ -92,7 +92,7 @@ function podPhase(
   return hasSucceeded ? 'Succeeded' : 'Failed';
 }
 
-/** The whole status that the API should have. Parts of others (conditions that are not the kubelet's) are kept. */
+/** Computes a pod's complete status. Conditions that the kubelet does not own are preserved. */
 export function podStatus(input: StatusInput): PodStatus {
   const { pod, runtime, nowMs } = input;
   const spec = specOf(pod);
@@ -106,7 +106,7 @@ export function podStatus(input: StatusInput): PodStatus {
     input.failure !== undefined
       ? 'Failed'
       : podPhase(pod, { init, regular }, { isTerminal: input.isTerminated === true, willRestart: restartsIn(input) });
-  // A pod that is over stays so.
+  // A terminal phase never changes.
   if (isTerminalPhase(old.phase)) phase = old.phase as PodPhase;
   const sandbox = readySandbox(runtime);
   const podIP = sandbox === undefined || sandbox.ip === '' ? terminalIP(old, phase) : sandbox.ip;
@@ -140,12 +140,12 @@ export function podStatus(input: StatusInput): PodStatus {
   };
 }
 
-/** Upstream lists only init containers in the order of the spec. */
+/** Sorts statuses by name. Upstream keeps the spec's order only for init containers. */
 function byName(statuses: readonly ApiContainerStatus[]): ApiContainerStatus[] {
   return statuses.toSorted((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-/** Whether a container that has ended will be started again. */
+/** Returns a predicate for whether an exited container will be restarted. */
 function restartsIn({ pod, runtime, killed }: StatusInput): (container: Container) => boolean {
   const hasEarlierRound = runtime.containers.some(({ createdAt }) => createdAt < lastRestartAllAt(pod, runtime));
   return (container) => {
@@ -156,7 +156,7 @@ function restartsIn({ pod, runtime, killed }: StatusInput): (container: Containe
   };
 }
 
-/** The same status with what probes say now (upstream's SetContainerReadiness and SetContainerStartup). */
+/** Applies the current probe results to a status (upstream's SetContainerReadiness and SetContainerStartup). */
 export function withProbeResults(
   pod: Pod,
   status: PodStatus,
@@ -204,7 +204,7 @@ export function withProbeResults(
   };
 }
 
-/** A finished pod keeps the address it had. */
+/** A pod in a terminal phase keeps its last IP. */
 function terminalIP(old: PodStatus, phase: PodPhase): string | undefined {
   return isTerminalPhase(phase) ? old.podIP : undefined;
 }
@@ -219,7 +219,7 @@ export function statusPatch(pod: Pod, before: PodStatus, after: PodStatus): obje
   const is = after as Readonly<Record<string, unknown>>;
   for (const key of new Set([...Object.keys(was), ...Object.keys(is)])) {
     if (!(key in is) && !removable.has(key)) continue;
-    // A list that was emptied may come back as `[]`; patching it again would never end.
+    // The API may return an emptied list as `[]`. Treat that as absent, or the patch would be repeated forever.
     if (equalJson(was[key] ?? [], is[key] ?? [])) continue;
     if (key === 'conditions') changes[key] = changedConditions(before, after);
     else if (key === 'podIPs' || key === 'hostIPs')
@@ -231,7 +231,7 @@ export function statusPatch(pod: Pod, before: PodStatus, after: PodStatus): obje
   return { metadata: { uid: pod.metadata.uid }, status: changes };
 }
 
-/** Fields that the kubelet also takes away; others that it does not set are not its own. */
+/** Fields that are deleted when the new status lacks them. Other missing fields belong to other writers. */
 const removable: ReadonlySet<string> = new Set(['reason', 'message', 'podIP', 'podIPs', 'initContainerStatuses']);
 
 function changedConditions(before: PodStatus, after: PodStatus): object[] {
@@ -240,11 +240,11 @@ function changedConditions(before: PodStatus, after: PodStatus): object[] {
       (ownedConditions as readonly string[]).includes(type) && !after.conditions?.some((each) => each.type === type),
   );
   const changed = (after.conditions ?? []).flatMap((condition) => {
-    // Those of others may be newer in the API than what this status was made from.
+    // Skip other writers' conditions, since the API may have newer values.
     if (!(ownedConditions as readonly string[]).includes(condition.type) && !isByKubelet(condition)) return [];
     const old = before.conditions?.find((each) => each.type === condition.type);
     if (old !== undefined && equalJson({ ...old, lastProbeTime: undefined }, condition)) return [];
-    // What is no longer said must be taken away explicitly.
+    // A dropped reason or message must be deleted with an explicit null.
     const gone = Object.fromEntries(
       (['reason', 'message'] as const)
         .filter((key) => old?.[key] !== undefined && condition[key] === undefined)

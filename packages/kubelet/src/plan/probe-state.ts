@@ -2,7 +2,7 @@ import type { Probe } from '@naru/api';
 
 export type ProbeKind = 'liveness' | 'readiness' | 'startup';
 
-/** What a probe says of a container: upstream's results. */
+/** A probe's result after its thresholds are applied, as upstream. */
 type ProbeResult = 'success' | 'failure' | 'unknown';
 
 interface ProbeParameters {
@@ -23,7 +23,7 @@ export function probeParameters(probe: Probe): ProbeParameters {
   };
 }
 
-/** Before the first probe: a container is alive, not ready, and its start not known. */
+/** The result before the first probe: a container is live, not ready, and of unknown startup state. */
 function initialResult(kind: ProbeKind): ProbeResult {
   switch (kind) {
     case 'liveness':
@@ -37,7 +37,7 @@ function initialResult(kind: ProbeKind): ProbeResult {
   }
 }
 
-/** A probe's history: what it says now, and how often the last answer came in a row. */
+/** A probe's current result, its last outcome, and how many times in a row that outcome occurred. */
 export interface ProbeState {
   readonly result: ProbeResult;
   readonly last: 'success' | 'failure' | undefined;
@@ -48,7 +48,7 @@ export function initialState(kind: ProbeKind): ProbeState {
   return { result: initialResult(kind), last: undefined, run: 0 };
 }
 
-/** Takes an answer in: the result changes only when the same answer came as often in a row as its threshold says. */
+/** Records a probe's outcome. The result changes only when successThreshold or failureThreshold is reached. */
 export function observe(state: ProbeState, answer: 'success' | 'failure', parameters: ProbeParameters): ProbeState {
   const run = state.last === answer ? state.run + 1 : 1;
   const threshold = answer === 'success' ? parameters.successThreshold : parameters.failureThreshold;
@@ -62,8 +62,8 @@ interface ProbeSituation {
 }
 
 /**
- * Whether a container is to be probed now: a startup probe only until it has succeeded or failed for good, the others only
- * after that; a liveness probe that has failed waits for the container's end.
+ * Whether a probe should run now. A startup probe runs until it succeeds or reaches its failure threshold. Liveness and readiness
+ * probes run only after startup, and a liveness probe stops once its result is failure.
  */
 export function wantsProbe({ kind, result, isStarted }: ProbeSituation): boolean {
   switch (kind) {

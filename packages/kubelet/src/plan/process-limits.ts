@@ -1,10 +1,10 @@
-/** What a pod asks for that only a runtime which isolates containers can give. */
+/** Finds the pod settings that the process runtime cannot enforce, because it does not isolate containers. */
 import { initAndRegularContainers, type Container, type Pod } from '@naru/api';
 
 type VolumeMount = NonNullable<Container['volumeMounts']>[number];
 import { specOf } from './pod-spec.ts';
 
-/** Fields of a securityContext that name users, rights and walls; what a pod has by default anyway is left out. */
+/** The securityContext fields that the process runtime ignores, except those that only restate a pod's defaults. */
 const ignoredSecurity = [
   'runAsUser',
   'runAsGroup',
@@ -20,11 +20,11 @@ const ignoredSecurity = [
   'procMount',
 ] as const;
 
-/** Each pod has its token so, without having asked for it. */
+/** Whether a mount is read-only. The service account token mount is excluded, since every pod gets it automatically. */
 const isReadOnly = ({ readOnly, mountPath }: VolumeMount): boolean =>
   readOnly === true && !mountPath.startsWith('/var/run/secrets/kubernetes.io/');
 
-/** The fields of a pod that mean nothing where containers are processes of the node's user, by their names; each once. */
+/** The names of the fields that a pod sets and the process runtime does not enforce, without duplicates. */
 export function unenforcedFields(pod: Pod): readonly string[] {
   const spec = specOf(pod);
   const containers = initAndRegularContainers(spec);

@@ -10,7 +10,7 @@ interface Entry {
   readonly registrytoken?: string;
 }
 
-/** `https://index.docker.io/v1/` and `*.example.com:5000/team` as host and path. */
+/** Splits a Docker config key, such as `https://index.docker.io/v1/` or `*.example.com:5000/team`, into host and path. */
 function parseKey(key: string): { readonly host: string; readonly path: string } {
   const [host = '', ...path] = key.replace(/^https?:\/\//u, '').split('/');
   if (host === 'index.docker.io' || host === 'registry-1.docker.io') return { host: DEFAULT_REGISTRY, path: '' };
@@ -32,7 +32,7 @@ function matches(key: string, image: string): boolean {
   return isHost && (path === '' || wanted.path.startsWith(path));
 }
 
-/** `*` stands for any characters of one label, as upstream. */
+/** Matches one DNS label against a pattern in which `*` matches any characters, as upstream. */
 function globMatches(pattern: string, label: string): boolean {
   const [head = '', ...rest] = pattern.split('*');
   if (rest.length === 0) return pattern === label;
@@ -53,7 +53,7 @@ function entriesOf(secret: Secret): readonly (readonly [string, Entry])[] {
   return [...Object.entries(auths), ...Object.entries(read('.dockercfg') as Record<string, Entry>)];
 }
 
-/** The credentials that pull secrets hold for an image, those of the longest match first. */
+/** The credentials in the pull secrets that match an image, longest registry key first. */
 export function registryCredentials(image: string, secrets: readonly Secret[]): readonly AuthConfig[] {
   return secrets
     .flatMap(entriesOf)

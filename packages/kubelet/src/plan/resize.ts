@@ -1,21 +1,20 @@
-/** What containers may use can change while they run (KEP-1287): what they hold, what they ask for, and the difference. */
+/** In-place pod resize (KEP-1287): compares the desired and the allocated resources of containers. */
 import { longRunningContainers, parseQuantity, type Container, type Pod } from '@naru/api';
 import type { Verdict } from './pod-conditions.ts';
 import { allContainerStatuses, specOf } from './pod-spec.ts';
 
 export type ResourceRequirements = NonNullable<Container['resources']>;
-/** By the container's name. */
+/** Resources by container name. */
 export type Allocation = ReadonlyMap<string, ResourceRequirements>;
 
 const resizableResources = ['cpu', 'memory'] as const;
 
-/** How far a resize has got. */
 export interface ResizeProgress {
-  /** What running containers still have of before, by id. */
+  /** The old resources of running containers that have not been resized yet, by container id. */
   readonly outdated: ReadonlyMap<string, ResourceRequirements>;
-  /** Why the node does not give what is asked for. */
+  /** The PodResizePending condition: why the node cannot allocate the desired resources. */
   readonly pending: Verdict | undefined;
-  /** While containers have yet to get what the node gives. */
+  /** The PodResizeInProgress condition: the resources are allocated, but not yet applied to all containers. */
   readonly inProgress: Verdict | undefined;
 }
 
@@ -25,7 +24,7 @@ export function desiredResources(pod: Pod): Allocation {
   return new Map(longRunningContainers(pod.spec).map(({ name, resources = {} }) => [name, resources]));
 }
 
-/** As the API remembers it from an earlier kubelet; a container that has not been there yet gets what it asks for. */
+/** Recovers the allocation from the pod's status. A container that has not been created yet gets the resources in its spec. */
 export function allocatedResources(pod: Pod): Allocation {
   const statuses = allContainerStatuses(pod.status);
   return new Map(
@@ -36,7 +35,7 @@ export function allocatedResources(pod: Pod): Allocation {
   );
 }
 
-/** The pod with what it holds instead of what it asks for; the same object when that is the same. */
+/** The pod with its allocated resources in place of the desired ones. Returns the same object if they are equal. */
 export function withResources<T extends Pod>(pod: T, allocated: Allocation): T {
   const isAllocated = (container: Container): boolean => {
     const own = allocated.get(container.name);
@@ -72,7 +71,7 @@ function isSame(a: string | undefined, b: string | undefined): boolean {
   return a !== undefined && b !== undefined && parseQuantity(a).equals(parseQuantity(b));
 }
 
-/** Whether the container is to take notice of the change by beginning anew. */
+/** Whether the container's resizePolicy requires a restart for a resource that has changed. */
 export function needsRestart(container: Container, before: ResourceRequirements): boolean {
   const changed: readonly string[] = changedResources(container.resources, before);
   return (
@@ -82,7 +81,7 @@ export function needsRestart(container: Container, before: ResourceRequirements)
   );
 }
 
-/** What events say of a resize, as upstream: the resources of all containers. */
+/** The message of a resize event, which lists the resources of all containers, as upstream. */
 export function resizeMessage(pod: Pod, what: string, error?: string): string {
   const { containers, initContainers = [] } = specOf(pod);
   const summary = (list: readonly Container[]): object[] =>

@@ -5,7 +5,7 @@ import { hasExited, isRunning, type RuntimePod } from './runtime-pod.ts';
 
 type RestartRule = NonNullable<Container['restartPolicyRules']>[number];
 
-/** The first of a container's rules that an exit code fulfils. */
+/** The first of a container's restartPolicyRules that matches the exit code. */
 function matchingRule(container: Container, exitCode: number): RestartRule | undefined {
   return container.restartPolicyRules?.find(({ exitCodes }) => {
     if (exitCodes === undefined) return false;
@@ -17,24 +17,24 @@ function matchingRule(container: Container, exitCode: number): RestartRule | und
 const policyOf = (pod: Pod, container: Container): string =>
   container.restartPolicy ?? specOf(pod).restartPolicy ?? 'Always';
 
-/** Whether a container that ended by itself starts again: by its rules, then its own policy, then the pod's, as upstream. */
+/** Whether a container that exited on its own is restarted. Its rules take precedence, then its policy, then the pod's. */
 function restartsAfter(pod: Pod, container: Container, exitCode: number): boolean {
   if (matchingRule(container, exitCode) !== undefined) return true;
   const policy = policyOf(pod, container);
   return policy === 'Always' || (policy === 'OnFailure' && exitCode !== 0);
 }
 
-/** Whether a container that the kubelet has killed for its probes starts again: how it exited then says nothing. */
+/** Whether a container that was killed for a failed probe is restarted. Its exit code is irrelevant in that case. */
 export function isRestartable(pod: Pod, container: Container): boolean {
   return policyOf(pod, container) !== 'Never' || container.restartPolicyRules?.some(isRestart) === true;
 }
 
 const isRestart = ({ action }: RestartRule): boolean => action === 'Restart';
 
-/** Containers that the kubelet has killed in order to start them again, by id. */
+/** The ids of the containers that the kubelet has killed in order to restart them. */
 export type KilledContainers = ReadonlySet<string>;
 
-/** Whether a container that does not run must be started (again). Who ended it decides, then how it ended. */
+/** Whether a container must be started or restarted. A kill by the kubelet takes precedence over the exit code. */
 export function shouldRestart(
   pod: Pod,
   container: Container,
@@ -47,7 +47,7 @@ export function shouldRestart(
   return !hasExited(status) || killed.has(status.id) || restartsAfter(pod, container, status.exitCode);
 }
 
-/** Whether a container that the runtime has no record of starts again: by the exit code that the API has, else as if it was killed. */
+/** Whether a container that the runtime has no record of is restarted. Uses the exit code in the API status, or else 137. */
 export function restartsWhenLost(pod: Pod, container: Container): boolean {
   const { initContainerStatuses = [], containerStatuses = [] } = pod.status ?? {};
   const status = [...initContainerStatuses, ...containerStatuses].find(({ name }) => name === container.name);
@@ -55,22 +55,22 @@ export function restartsWhenLost(pod: Pod, container: Container): boolean {
   return pod.metadata.deletionTimestamp === undefined && restartsAfter(pod, container, exitCode);
 }
 
-/** Whether any container has a rule that restarts all. */
+/** Whether any container has a RestartAllContainers rule. */
 export function mayRestartAll(pod: Pod): boolean {
   return initAndRegularContainers(pod.spec).some(
     ({ restartPolicyRules }) => restartPolicyRules?.some(({ action }) => action === 'RestartAllContainers') === true,
   );
 }
 
-/** Whether containers that ran before the present round have not ended yet. */
+/** Whether containers created before the last RestartAllContainers action are still running. */
 export function isRestartingAll(pod: Pod, runtime: RuntimePod): boolean {
   const began = lastRestartAllAt(pod, runtime);
   return runtime.containers.some((status) => isRunning(status) && status.createdAt < began);
 }
 
 /**
- * When a container last ended in a way that, by its rules, restarts all of the pod's: what was made before that is of an
- * earlier round, and does not count. -Infinity if none did.
+ * When a container last exited with a code that matches a RestartAllContainers rule; -Infinity if none has. Containers created
+ * before that time belong to an earlier round, and must be replaced.
  */
 export function lastRestartAllAt(pod: Pod, runtime: RuntimePod): number {
   const ends = initAndRegularContainers(pod.spec).flatMap((container) =>

@@ -2,13 +2,13 @@ import { isSidecar, type Container, type Pod, type Stored } from '@naru/api';
 import { annotations, type ContainerStatus, type PodSandbox } from '../runtime-service.ts';
 import { specOf } from './pod-spec.ts';
 
-/** Lets `restoredPod` tell a sidecar, and its position. */
+/** The annotation from which `restoredPod` recognizes a sidecar and its position among the init containers. */
 export function sidecarAnnotation(pod: Stored<Pod>, container: Container): Record<string, string> {
   const index = specOf(pod).initContainers?.findIndex(({ name }) => name === container.name) ?? -1;
   return index >= 0 && isSidecar(container) ? { [annotations.sidecarIndex]: String(index) } : {};
 }
 
-/** What is needed of a pod to end it, from what the runtime keeps: the API has forgotten it, or does not answer. */
+/** Reconstructs enough of a pod from the runtime's annotations to terminate it, when the API server cannot supply the pod. */
 export function restoredPod({ metadata }: PodSandbox, containers: readonly ContainerStatus[]): Stored<Pod> {
   const { name, namespace, uid } = metadata;
   const byName = new Map<string, Container>();

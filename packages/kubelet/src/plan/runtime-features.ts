@@ -1,10 +1,10 @@
-/** What pods ask for that not every container runtime can, and what upstream's kubelet says where it cannot. */
+/** Checks for pod features that only some container runtimes support, with upstream's error messages. */
 import type { Pod } from '@naru/api';
 import type { RuntimeFeatures, RuntimeHandler } from '../runtime-service.ts';
 import type { Refusal } from './admit.ts';
 import { specOf } from './pod-spec.ts';
 
-/** Whether pods that `handler` runs can have a feature. */
+/** Whether a runtime handler supports a feature. */
 export function handlerSupports(
   { handlers }: RuntimeFeatures,
   handler: string,
@@ -13,7 +13,7 @@ export function handlerSupports(
   return handlers.find(({ name }) => name === handler)?.features[feature] === true;
 }
 
-/** Why a pod cannot have users of its own, or undefined if it can, or wants none. */
+/** The error message if a pod needs a user namespace that the handler does not support; otherwise undefined. */
 export function userNamespaceProblem(pod: Pod, features: RuntimeFeatures, handler: string): string | undefined {
   if (specOf(pod).hostUsers !== false || handlerSupports(features, handler, 'userNamespaces')) return undefined;
   const who = handler === '' ? 'runtime' : `RuntimeClass handler ${JSON.stringify(handler)}`;
@@ -22,7 +22,7 @@ export function userNamespaceProblem(pod: Pod, features: RuntimeFeatures, handle
   return isKnown ? problem : `${problem}: the handler ${JSON.stringify(handler)} is not known`;
 }
 
-/** Groups that a pod's image brings along can be left out by some runtimes only; others would let them in without a word. */
+/** Rejects supplementalGroupsPolicy Strict if the runtime lacks support, since it would silently add the image's groups. */
 export function refuseGroupsPolicy(pod: Pod, features: RuntimeFeatures): Refusal | undefined {
   const policy = specOf(pod).securityContext?.supplementalGroupsPolicy;
   if (policy !== 'Strict' || features.supplementalGroupsPolicy === true) return undefined;
@@ -33,8 +33,8 @@ export function refuseGroupsPolicy(pod: Pod, features: RuntimeFeatures): Refusal
 type VolumeMount = NonNullable<NonNullable<Pod['spec']>['containers'][number]['volumeMounts']>[number];
 
 /**
- * Whether what is mounted below a volume is read-only, too. Only private mounts that are read-only can be.
- * @throws Error where it must be, and cannot
+ * Resolves a mount's recursiveReadOnly mode. Only read-only mounts without propagation can be recursively read-only.
+ * @throws Error if the requested mode is invalid for the mount, or is Enabled but unsupported
  */
 export function isRecursivelyReadOnly(
   { name, readOnly, mountPropagation = 'None', recursiveReadOnly = 'Disabled' }: VolumeMount,

@@ -1,6 +1,6 @@
 import type { ContainerStatus, PodSandbox } from '../runtime-service.ts';
 
-/** What the runtime has of a pod; both lists newest first. */
+/** A pod's sandboxes and containers in the runtime, newest first. */
 export interface RuntimePod {
   readonly sandboxes: readonly PodSandbox[];
   readonly containers: readonly ContainerStatus[];
@@ -18,7 +18,7 @@ export function readySandbox(runtime: RuntimePod): PodSandbox | undefined {
   return newest?.state === 'SANDBOX_READY' ? newest : undefined;
 }
 
-/** The latest container of a name, whatever its sandbox. */
+/** The newest container with this name, in any of the pod's sandboxes. */
 export function newestContainer(runtime: RuntimePod, name: string): ContainerStatus | undefined {
   return runtime.containers.find((each) => each.metadata.name === name);
 }

@@ -14,7 +14,7 @@ type PodSecurityContext = NonNullable<NonNullable<Pod['spec']>['securityContext'
 type SeccompProfile = NonNullable<PodSecurityContext['seccompProfile']>;
 type AppArmorProfile = NonNullable<PodSecurityContext['appArmorProfile']>;
 
-/** What container runtimes hide of /proc and /sys, and what they let nobody write; `procMount: Unmasked` ends both. */
+/** The default masked and read-only paths in /proc and /sys. `procMount: Unmasked` disables both lists. */
 const maskedPaths = [
   '/proc/asound',
   '/proc/acpi',
@@ -32,18 +32,18 @@ const maskedPaths = [
 const readonlyPaths = ['/proc/bus', '/proc/fs', '/proc/irq', '/proc/sys', '/proc/sysrq-trigger'];
 
 interface PodSecurityOptions {
-  /** Whose users the pod's are. */
+  /** The pod's user namespace and ID mappings. */
   readonly userNamespace: UserNamespace;
 }
 
 export interface SecurityOptions extends PodSecurityOptions {
-  /** Folder of the profiles that `localhostProfile` names. */
+  /** The directory that a seccomp `localhostProfile` is relative to. */
   readonly seccompProfileRoot: string;
 }
 
 const int64 = (value: number | undefined): Int64Value | undefined => (value === undefined ? undefined : { value });
 
-/** Without the entries that are undefined. */
+/** Returns a copy without the undefined properties. */
 function present<T extends object>(values: T): { [K in keyof T]: Exclude<T[K], undefined> } {
   return Object.fromEntries(Object.entries(values).filter(([, value]) => value !== undefined)) as {
     [K in keyof T]: Exclude<T[K], undefined>;
@@ -81,7 +81,7 @@ function groupsOf({ fsGroup, supplementalGroups = [] }: PodSecurityContext): rea
   return fsGroup === undefined ? supplementalGroups : [fsGroup, ...supplementalGroups];
 }
 
-/** The security context of a pod's sandbox, as upstream's kubelet asks for it. */
+/** The CRI security context of a pod's sandbox, built as upstream does. */
 export function sandboxSecurityContext(pod: Pod, options: PodSecurityOptions): LinuxSandboxSecurityContext {
   const own = specOf(pod).securityContext ?? {};
   return present({
@@ -91,14 +91,14 @@ export function sandboxSecurityContext(pod: Pod, options: PodSecurityOptions): L
     runAsGroup: int64(own.runAsGroup),
     supplementalGroups: groupsOf(own),
     supplementalGroupsPolicy: own.supplementalGroupsPolicy as 'Merge' | 'Strict' | undefined,
-    // A container may have no more than its sandbox.
+    // The sandbox must be privileged if any of its containers is.
     privileged: allContainers(pod.spec).some(({ securityContext }) => securityContext?.privileged === true),
-    // The sandbox's own program needs nothing; the pod's profile is for its containers.
+    // The pause process needs no special system calls; the pod's seccomp profile applies to its containers.
     seccomp: { profileType: 'RuntimeDefault' as const },
   });
 }
 
-/** The security context of a container: its own settings over the pod's, over the image's user. */
+/** The CRI security context of a container. Its own settings override the pod's, which override the image's user. */
 export function containerSecurityContext(
   pod: Pod,
   container: Container,
@@ -132,7 +132,7 @@ export function containerSecurityContext(
   });
 }
 
-/** Why a container that must not run as root cannot be started, in upstream's words; undefined when it can. */
+/** Upstream's error message if the container would violate runAsNonRoot; otherwise undefined. */
 export function nonRootViolation(pod: Pod, container: Container, image: Image): string | undefined {
   const ofPod = specOf(pod).securityContext ?? {};
   const own = container.securityContext ?? {};

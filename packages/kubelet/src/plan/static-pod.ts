@@ -1,4 +1,4 @@
-/** Pods that the kubelet runs on its own account, by files (k8s.io/kubernetes/pkg/kubelet/config, pkg/kubelet/pod). */
+/** Static pods and their mirror pods (k8s.io/kubernetes/pkg/kubelet/config, pkg/kubelet/pod). */
 import {
   equalJson,
   isDns1123Subdomain,
@@ -14,16 +14,16 @@ import {
 
 const hashAnnotation = 'kubernetes.io/config.hash';
 const sourceAnnotation = 'kubernetes.io/config.source';
-/** Trouble of the node is no reason to end them. */
+/** Static pods tolerate all NoExecute taints, so that node problems do not evict them. */
 const everyNoExecute = { operator: 'Exists', effect: 'NoExecute' } as const;
 
 interface Manifest {
   readonly nodeName: string;
-  /** Of the file's name and bytes: another pod when they change. */
+  /** A hash of the file's path and content. It becomes the pod's uid, so a changed file is a new pod. */
   readonly hash: string;
 }
 
-/** The pod that a decoded file describes. @throws Error that says why it is none */
+/** Validates and defaults a decoded static pod manifest. @throws Error if it is invalid */
 export function staticPod(manifest: unknown, { nodeName, hash }: Manifest): Stored<Pod> {
   if (!isJsonObject(manifest) || manifest['kind'] !== 'Pod' || manifest['apiVersion'] !== 'v1')
     throw new Error('the manifest must have apiVersion v1 and kind Pod');
@@ -58,12 +58,12 @@ export function staticPod(manifest: unknown, { nodeName, hash }: Manifest): Stor
   return pod;
 }
 
-/** Anybody may write the annotation on a pod of the API, but that has a resourceVersion. */
+/** Any client can set the source annotation, so this also checks that the pod has no resourceVersion. */
 export function isStaticPod({ metadata }: Pod): boolean {
   return metadata.annotations?.[sourceAnnotation] === 'file' && metadata.resourceVersion === undefined;
 }
 
-/** By which the API shows a static pod. It goes with its node. */
+/** Builds a static pod's mirror pod. The Node owns it, so it is garbage collected with the Node. */
 export function mirrorOf({ apiVersion, kind, metadata, spec }: Stored<Pod>, node: Stored<Node>): Pod {
   const { uid, ...rest } = metadata;
   const owner = { apiVersion: 'v1', kind: 'Node', name: node.metadata.name, uid: node.metadata.uid };

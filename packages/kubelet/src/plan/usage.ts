@@ -1,26 +1,26 @@
-/** What pods use, as the kubelet tells it: Prometheus' text of /metrics/resource and /metrics/cadvisor, JSON of /stats/summary. */
+/** Formats resource usage for /metrics/resource and /metrics/cadvisor (Prometheus text), and /stats/summary (JSON). */
 import { formatTime } from '@naru/api';
 
 export interface Amounts {
-  /** When this was so, in milliseconds. */
+  /** The time of the sample, in milliseconds since the epoch. */
   readonly timestamp: number;
-  /** Since the beginning. */
+  /** Cumulative CPU time. */
   readonly cpuSeconds: number;
-  /** Cores at work on average since a while ago; undefined: not known yet. */
+  /** Average CPU usage in cores since the previous sample; undefined for the first sample. */
   readonly cores?: number | undefined;
   readonly workingSetBytes: number;
 }
 
 export interface ContainerUsage extends Amounts {
   readonly name: string;
-  /** Empty where the runtime has no image. */
+  /** The image name; empty if the runtime has no image. */
   readonly image: string;
   readonly startedAt: number;
-  /** Disk space of the files that it has written over its image, where the runtime measures that. */
+  /** Disk usage of the container's writable layer, if the runtime measures it. */
   readonly writableLayerBytes?: number | undefined;
 }
 
-/** How full the file system of a claim is. */
+/** File system usage of a PersistentVolumeClaim. */
 export interface VolumeUsage {
   readonly name: string;
   readonly claimName: string;
@@ -38,7 +38,7 @@ export interface PodUsage {
   readonly uid: string;
   readonly startedAt: number;
   readonly containers: readonly ContainerUsage[];
-  /** Its claims; default: none. */
+  /** Usage of the pod's PersistentVolumeClaims; default: none. */
   readonly volumes?: readonly VolumeUsage[];
 }
 
@@ -55,7 +55,7 @@ export interface Usage {
 
 type Labels = Readonly<Record<string, string>>;
 
-/** Label values as Prometheus reads them. */
+/** Escapes a label value for the Prometheus text format. */
 const escaped = (text: string): string => text.replaceAll(/[\\"]/gu, String.raw`\$&`).replaceAll('\n', String.raw`\n`);
 
 class MetricsText {
@@ -92,7 +92,7 @@ function sum(containers: readonly ContainerUsage[]): Amounts {
   };
 }
 
-/** /metrics/resource: what metrics-server reads. */
+/** Renders /metrics/resource, which metrics-server scrapes. */
 export function resourceMetrics({ node, pods }: Usage): string {
   const containers = pods.flatMap(({ namespace, name: pod, containers: all }) =>
     all.map((usage) => ({ usage, labels: { container: usage.name, namespace, pod } })),
@@ -142,7 +142,7 @@ export function resourceMetrics({ node, pods }: Usage): string {
     .toString();
 }
 
-/** /metrics/cadvisor: its series that dashboards ask for first. */
+/** Renders /metrics/cadvisor, limited to the series that dashboards use most. */
 export function cadvisorMetrics(
   { node, pods }: Usage,
   machine: { readonly cpu: number; readonly memoryBytes: number },
@@ -184,7 +184,7 @@ function summaryOf({ timestamp, cpuSeconds, cores, workingSetBytes }: Amounts): 
   };
 }
 
-/** /stats/summary. */
+/** Builds the response of /stats/summary. */
 export function statsSummary({ node, pods }: Usage): object {
   const { cpu, memory } = summaryOf(node) as { readonly cpu: object; readonly memory: object };
   return {

@@ -1,13 +1,13 @@
-/** What the volume reconciler does next, from the desired and the actual state (upstream's volumemanager/reconciler). */
+/** Plans the volume reconciler's operations from the desired and actual state (upstream's volumemanager/reconciler). */
 
 /** A claim or an inline CSI volume that a pod needs. */
 export interface DesiredVolumeFacts {
   readonly podUid: string;
-  /** Its name in the pod. */
+  /** The volume's name in the pod spec. */
   readonly name: string;
   /** Identifies the storage across pods; undefined until the claim is resolved. */
   readonly uniqueName: string | undefined;
-  /** What is left to do for it. */
+  /** The next operation that the volume needs. */
   readonly next: 'resolve' | 'mount' | 'nothing';
 }
 
@@ -15,7 +15,7 @@ export interface DesiredVolumeFacts {
 export interface MountFacts {
   readonly podUid: string;
   readonly directory: string;
-  /** Undefined if its record on disk is unreadable. */
+  /** The volume's unique name; undefined if its record on disk is unreadable. */
   readonly uniqueName: string | undefined;
 }
 
@@ -25,7 +25,7 @@ export interface DeviceFacts {
 }
 
 interface Identity {
-  /** Stays the same over retries. */
+  /** Identifies the operation across retries. */
   readonly id: string;
   /** Operations with the same lock do not overlap. */
   readonly lock: string;
@@ -60,11 +60,11 @@ export function planVolumeOperations<V extends DesiredVolumeFacts, M extends Mou
       });
   for (const volume of desired) {
     if (volume.next === 'nothing') continue;
-    // Both steps share one backoff.
+    // Resolving and mounting share one id, and therefore one backoff.
     const id = `mount ${volume.podUid}/${volume.name}`;
     operations.push({ type: volume.next, volume, id, lock: volume.next === 'mount' ? (volume.uniqueName ?? id) : id });
   }
-  // A mount with an unreadable record may be of any device.
+  // A mount with an unreadable record could belong to any staged volume, so nothing is unstaged.
   if (mounts.some(({ uniqueName }) => uniqueName === undefined)) return operations;
   const used = new Set([...desired, ...mounts].map(({ uniqueName }) => uniqueName));
   for (const device of devices)

@@ -4,25 +4,25 @@ import { backoffMs, type Clock, type Logger } from '@naru/component';
 import { messageOf } from '../errors.ts';
 import { GrpcClient } from '../grpc/grpc-client.ts';
 
-/** What a plugin says of itself. */
+/** A plugin's GetInfo response. */
 export interface PluginInfo {
   readonly type: string;
   readonly name: string;
-  /** Where it does its work, if that is not where it registers. */
+  /** The socket of the plugin's service, if it differs from the registration socket. */
   readonly endpoint: string;
   readonly supportedVersions: readonly string[];
 }
 
-/** Who works with plugins of a type. */
+/** Handles the registration of one type of plugin. */
 export interface PluginHandler {
-  /** Rejects when the plugin is no good; it is told why, and asked again later. */
+  /** Rejects to refuse the plugin. The plugin is sent the error, and registration is retried with backoff. */
   register(plugin: PluginInfo): Promise<void>;
   deregister(name: string): Promise<void>;
 }
 
 interface PluginWatcherOptions {
   readonly dir: string;
-  /** By the plugins' type. */
+  /** Handlers by plugin type. */
   readonly handlers: Readonly<Record<string, PluginHandler>>;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -30,11 +30,11 @@ interface PluginWatcherOptions {
 }
 
 interface Registered {
-  /** Of the socket: a new one of the same name is another plugin, or the same started anew. */
+  /** The socket's inode. A new inode at the same path means that the plugin was restarted or replaced. */
   readonly inode: number;
   readonly info?: PluginInfo;
   readonly failures: number;
-  /** When it may be tried again. */
+  /** The earliest time of the next registration attempt. */
   readonly nextAt: number;
 }
 
@@ -43,7 +43,7 @@ const CALL_MS = 10_000;
 /** Upstream's delays between attempts. */
 const retry = { baseMs: 500, maxMs: 122_000, jitter: 0 };
 
-/** Finds the node's plugins: each puts a socket into the folder, is asked there who it is, and told whether it is taken. */
+/** Watches the plugin registry directory for sockets, and registers each plugin with GetInfo and NotifyRegistrationStatus. */
 export class PluginWatcher {
   readonly #options: PluginWatcherOptions;
   readonly #plugins = new Map<string, Registered>();
@@ -96,7 +96,7 @@ export class PluginWatcher {
     const sockets = socketsBelow(this.#options.dir);
     for (const [path, plugin] of this.#plugins)
       if (sockets.get(path) !== plugin.inode) {
-        // One that was replaced is registered anew without being forgotten in between.
+        // A plugin whose socket was replaced is registered again without being deregistered first.
         if (!sockets.has(path)) await this.#deregister(plugin);
         this.#plugins.delete(path);
       }
@@ -142,7 +142,7 @@ export class PluginWatcher {
     }
   }
 
-  /** Returns why the plugin is refused, if it is. */
+  /** Passes the plugin to its handler. Returns the error message if it is refused. */
   async #registerWithHandler(plugin: PluginInfo): Promise<string | undefined> {
     const handler = this.#options.handlers[plugin.type];
     if (handler === undefined) return `no handler registered for plugin type: ${plugin.type}`;
@@ -155,7 +155,7 @@ export class PluginWatcher {
   }
 }
 
-/** Sockets in a folder and those in it, with their inodes. Hidden ones are not yet, or no longer, meant. */
+/** Finds sockets in a directory tree, skipping hidden files. Returns their inodes by path. */
 function socketsBelow(dir: string): ReadonlyMap<string, number> {
   const found = new Map<string, number>();
   for (const entry of readdirSync(dir, { recursive: true, withFileTypes: true })) {

@@ -12,7 +12,7 @@ import { devicesOf, mountsOf, readOnlyVolumesOf } from './container-mounts.ts';
 import type { ContainerRequest, RuntimeContainerConfig } from './pod-setup.ts';
 import { terminationMessageMount } from './termination-message.ts';
 
-/** Containers write env files, and the kubelet reads them into memory. */
+/** The size limit of an env file, which a container writes and the kubelet reads into memory. */
 const ENV_FILE_BYTES_MAX = 1024 * 1024;
 
 interface ContainerInputsOptions {
@@ -35,7 +35,10 @@ interface MountOptions {
 
 interface ResolvedInputs {
   readonly config: Pick<RuntimeContainerConfig, 'envs' | 'annotations' | 'CDIDevices'>;
-  /** A separate step, so that the caller can reject the container before anything is created on the host. */
+  /**
+   * Prepares mounts and devices. A separate step, so that the caller can reject the container before anything is created on the
+   * host.
+   */
   prepareMounts(options: MountOptions): Promise<{
     readonly volumeMounts: readonly Mount[];
     /** The mounts of device plugins, and the termination message file. */

@@ -8,13 +8,13 @@ import { GracePeriod } from './grace-period.ts';
 import { hookFailure, type Hooks } from './lifecycle-hooks.ts';
 import { containerEvents, type PodRecorder } from './pod-events.ts';
 
-/** What is left to a container after its preStop hook, at least, as upstream. */
+/** The minimum grace period that a container gets after its preStop hook, as upstream. */
 const GRACE_SECONDS_MIN = 2;
 
 interface KillRequest {
   readonly pod: Stored<Pod>;
   readonly status: ContainerStatus;
-  /** For the event. */
+  /** The message of the Killing event. */
   readonly message: string;
   readonly graceSeconds: number;
   readonly podIP: string;
@@ -38,8 +38,8 @@ interface PendingKill {
 }
 
 /**
- * Ends containers: preStop, SIGTERM, grace, SIGKILL. Each is ended once: who asks again joins in, and may only leave it less
- * time.
+ * Terminates containers: preStop hook, SIGTERM, grace period, SIGKILL. A second request for the same container joins the kill in
+ * progress, and can only shorten its grace period.
  */
 export class ContainerKiller {
   readonly #options: ContainerKillerOptions;
@@ -53,7 +53,7 @@ export class ContainerKiller {
     });
   }
 
-  /** `turn`: what the container outlives; its preStop hook does not wait for that. */
+  /** @param turn delays the stop signal until it resolves or the grace period expires; the preStop hook does not wait for it */
   async kill(request: KillRequest, turn: Promise<unknown> = Promise.resolve()): Promise<void> {
     this.#options.signal.throwIfAborted();
     const { id } = request.status;
@@ -72,12 +72,12 @@ export class ContainerKiller {
     await done;
   }
 
-  /** What is being ended of a pod has no more than this left. */
+  /** Shortens the grace period of a pod's kills in progress to at most `graceSeconds` from now. */
   shortenGracePeriod(podUid: string, graceSeconds: number): void {
     for (const kill of this.#pending.values()) if (kill.podUid === podUid) kill.grace.shorten(graceSeconds);
   }
 
-  /** All running containers of a pod: the regular ones together, then the sidecars from the last to the first. */
+  /** Kills a pod's running containers: the regular ones in parallel, then the sidecars in reverse order. */
   async killPod(pod: Stored<Pod>, runtime: RuntimePod, graceSeconds: number): Promise<void> {
     const running = runtime.containers.filter(isRunning);
     const podIP = runtime.sandboxes[0]?.ip ?? '';
@@ -123,7 +123,7 @@ export class ContainerKiller {
       await runtime.stopContainer(status.id, { timeoutSeconds });
       return 'stopped';
     };
-    // The runtime is asked again when there is less time than it was told.
+    // Call StopContainer again with the new timeout whenever the grace period is shortened.
     for (;;) {
       const stopping = stop();
       if ((await unlessAborted(Promise.race([stopping, grace.shortened()]), signal)) === 'stopped') return;
@@ -131,7 +131,7 @@ export class ContainerKiller {
     }
   }
 
-  /** Liveness and startup probes may have a grace period of their own. */
+  /** The grace period for a kill: the failed liveness or startup probe's own, if it has one, or else the pod's. */
   probeGraceSeconds(pod: Stored<Pod>, name: string, reason: string): number {
     const container = allContainers(pod.spec).find((each) => each.name === name);
     const probe =

@@ -9,21 +9,21 @@ import { makeMountPoint } from '../volume/atomic-writer.ts';
 import { createSubPath, locateSubPath, mountSubPath } from '../volume/sub-path.ts';
 
 interface MountSources {
-  /** Where each volume is on the host. */
+  /** Host paths by volume name. */
   readonly hostPaths: ReadonlyMap<string, string>;
-  /** The volumes that are images: the runtime knows where those are. */
+  /** Image volumes by name. The runtime mounts them, so they have no host path. */
   readonly images: ReadonlyMap<string, ImageSpec>;
   /** See `readOnlyVolumesOf`. */
   readonly readOnly: ReadonlySet<string>;
   readonly pod: Pod;
-  /** The container's variables. */
+  /** Looks up the container's environment variables, for subPathExpr. */
   readonly lookup: (name: string) => string | undefined;
   /** The pod's directory for the bind mounts of subPaths; undefined if the runtime mounts nothing. */
   readonly subPathDirectory: string | undefined;
   readonly supportsRecursiveReadOnly: boolean;
 }
 
-/** Prepares a container's mounts, and says where on the host each is. @throws Error with upstream's message */
+/** Prepares a container's volume mounts, and returns them with their host paths. @throws Error with upstream's message */
 export async function mountsOf(container: Container, sources: MountSources): Promise<readonly Mount[]> {
   makeNestedMountPoints(sources);
   const mounts: Mount[] = [];
@@ -48,7 +48,7 @@ export async function mountsOf(container: Container, sources: MountSources): Pro
 const isProjection = ({ configMap, secret, downwardAPI, projected }: Volume): boolean =>
   (configMap ?? secret ?? downwardAPI ?? projected) !== undefined;
 
-/** The names of the volumes that are read-only whatever a container's mount says. */
+/** The names of the volumes that are always read-only, regardless of a mount's `readOnly`. */
 export function readOnlyVolumesOf(pod: Pod): ReadonlySet<string> {
   const volumes = (specOf(pod).volumes ?? []).filter(
     (each) => isProjection(each) || (each.persistentVolumeClaim ?? each.csi)?.readOnly === true,
@@ -56,7 +56,10 @@ export function readOnlyVolumesOf(pod: Pod): ReadonlySet<string> {
   return new Set(volumes.map(({ name }) => name));
 }
 
-/** For all containers at once, so that a volume looks the same whichever starts first. */
+/**
+ * Creates the mount points nested in projected volumes. It covers all containers, so that start order does not affect a volume's
+ * content.
+ */
 function makeNestedMountPoints({ pod, hostPaths }: MountSources): void {
   const projections = new Set(specOf(pod).volumes?.flatMap((each) => (isProjection(each) ? [each.name] : [])));
   for (const { volumeMounts = [] } of allContainers(pod.spec)) {
@@ -83,7 +86,7 @@ const propagations: Readonly<Record<string, Mount['propagation']>> = {
 
 type VolumeMount = NonNullable<Container['volumeMounts']>[number];
 
-/** @throws StartError in upstream's words */
+/** Expands and validates a mount's subPath or subPathExpr. @throws StartError with upstream's message */
 function subPathOf({ subPath = '', subPathExpr = '' }: VolumeMount, lookup: MountSources['lookup']): string {
   const missing = new Set<string>();
   const path =
@@ -101,7 +104,11 @@ function subPathOf({ subPath = '', subPathExpr = '' }: VolumeMount, lookup: Moun
   return path;
 }
 
-/** A subPath's errors do not give their cause, which could reveal the node's files to the pod's owner. @throws StartError */
+/**
+ * Resolves a mount's host path, preparing its subPath if it has one. Error messages omit the cause, which could reveal the node's
+ * files to the pod's owner.
+ * @throws StartError
+ */
 async function hostPathOf(
   of: { readonly container: Container; readonly mount: VolumeMount; readonly index: number; readonly subPath: string },
   { hostPaths, subPathDirectory }: MountSources,
@@ -134,7 +141,7 @@ async function hostPathOf(
   }
 }
 
-/** A container's devices: block volumes as they are. @throws StartError */
+/** Maps a container's volumeDevices (raw block volumes) to CRI devices. @throws StartError */
 export function devicesOf(
   container: Container,
   sources: Pick<MountSources, 'hostPaths' | 'readOnly'>,

@@ -1,6 +1,6 @@
 import type { Clock } from '@naru/component';
 
-/** The time that a container has to end: it may be made shorter while it runs, never longer. */
+/** A termination grace period, which can be shortened while it runs but never extended. */
 export class GracePeriod {
   readonly #clock: Clock;
   #endsAt: number;
@@ -23,13 +23,13 @@ export class GracePeriod {
     this.#change = new AbortController();
   }
 
-  /** Resolves when it is made shorter, and never if it is not. */
+  /** Resolves the next time the period is shortened, which may be never. */
   async shortened(): Promise<void> {
     const { signal } = this.#change;
     await new Promise<void>((resolve) => signal.addEventListener('abort', () => resolve(), { once: true }));
   }
 
-  /** Waits for `work`, for no longer than the period has left. */
+  /** Waits until `work` settles or the period expires. */
   async wait(work: Promise<unknown>): Promise<void> {
     const done = new AbortController();
     const finished = work.finally(() => done.abort());

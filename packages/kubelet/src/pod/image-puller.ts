@@ -14,14 +14,14 @@ interface ImagePullerOptions {
   readonly clock: Clock;
 }
 
-/** An image as a container or a volume names it. */
+/** An image reference from a container or an image volume. */
 interface WantedImage {
   readonly name: string;
-  /** As a container's imagePullPolicy. */
+  /** The pull policy: Always, IfNotPresent or Never. */
   readonly policy: string | undefined;
 }
 
-/** Sees to it that images of containers and volumes are there, by their pull policies, one pull at a time (upstream's image manager). */
+/** Pulls images for containers and volumes according to their pull policies, one at a time (upstream's image manager). */
 export class ImagePuller {
   readonly #options: ImagePullerOptions;
   readonly #backoff = new CrashLoopBackoff();
@@ -53,7 +53,7 @@ export class ImagePuller {
     return pulled;
   }
 
-  /** Forgets what failed for a pod. */
+  /** Clears a pod's pull failures and backoff. */
   forget(podUid: string): void {
     this.#backoff.forget(`${podUid}/`);
     for (const key of this.#failures.keys()) if (key.startsWith(`${podUid}/`)) this.#failures.delete(key);
@@ -102,14 +102,14 @@ export class ImagePuller {
     }
   }
 
-  /** With each of the pod's credentials that fit, or without any. */
+  /** Pulls with each matching credential until one succeeds, or anonymously if none matches. */
   async #tryCredentials(pod: Stored<Pod>, name: string): Promise<void> {
     const { images, objects } = this.#options;
     const { uid } = pod.metadata;
     const namespace = namespaceOf(pod);
     const secrets: Secret[] = [];
     for (const { name: secret = '' } of specOf(pod).imagePullSecrets ?? []) {
-      // One that is missing may not be needed, as upstream.
+      // A missing pull secret is skipped, as upstream, since the pull may not need it.
       const found = await objects.secret({ namespace, uid }, secret);
       if (found !== undefined) secrets.push(found);
     }

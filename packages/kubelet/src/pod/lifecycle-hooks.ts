@@ -23,7 +23,7 @@ export class LifecycleHooks implements AsyncDisposable {
     this.#http = new HttpProber({ userAgent: options.userAgent });
   }
 
-  /** @throws Error that says what failed */
+  /** Runs an exec, httpGet or sleep handler. @throws Error if the handler fails */
   async run(
     handler: LifecycleHandler,
     target: { readonly container: Container; readonly containerId: string; readonly podIP: string },

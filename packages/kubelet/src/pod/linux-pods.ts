@@ -27,25 +27,25 @@ import { userNamespaceOf } from './user-namespaces.ts';
 const HOSTS_PATH = '/etc/hosts';
 
 export interface LinuxPodsOptions extends ClusterNames {
-  /** Of the node's pods: upstream's --cgroup-root. */
+  /** The parent cgroup of the node's pods (`--cgroup-root`). */
   readonly cgroupRoot: string;
-  /** Whom the node asks for names; '' for nobody. */
+  /** Path of the node's resolv.conf; '' for none. */
   readonly resolvConf: string;
   readonly seccompProfileRoot: string;
 }
 
-/** What a runtime that isolates containers is told of pods: namespaces, users, limits, names. */
+/** Builds the Linux-specific CRI config of sandboxes and containers: namespaces, users, cgroups and DNS. */
 export class LinuxPods {
   readonly #options: LinuxPodsOptions;
   readonly #podsDir: string;
 
-  /** @param podsFolder holds a folder per pod, named for its uid */
+  /** @param podsDir holds one directory per pod, named for its uid */
   constructor(options: LinuxPodsOptions, podsDir: string) {
     this.#options = options;
     this.#podsDir = podsDir;
   }
 
-  /** @throws Error for a host name that the kernel does not take, and when there are no users left for the pod */
+  /** @throws Error if the pod's hostname is too long, or no ID range is left for its user namespace */
   sandbox(pod: Stored<Pod>): Pick<PodSandboxConfig, 'hostname' | 'dnsConfig' | 'portMappings' | 'linux'> {
     const { securityContext: { sysctls = [] } = {} } = specOf(pod);
     return {
@@ -61,8 +61,8 @@ export class LinuxPods {
   }
 
   /**
-   * Limits what all containers of a pod take together. To be called once its sandbox is there, which makes the cgroup.
-   * `before`: the pod as some of its containers still are.
+   * Sets the limits of the pod-level cgroup. Call it after creating the sandbox, which creates the cgroup.
+   * @param before the pod before a resize in progress; the larger limits of the two apply
    */
   limit(pod: Stored<Pod>, before: Stored<Pod> = pod): void {
     const limits = maxResources(podResources(pod), podResources(before));
@@ -73,12 +73,12 @@ export class LinuxPods {
     return containerResources(pod, container, { memoryCapacityBytes: totalmem() });
   }
 
-  /** Runtimes leave the pod's cgroup behind. */
+  /** Removes the pod's cgroup, which runtimes leave behind. */
   removeCgroup(podUid: string): void {
     for (const group of podCgroups(podUid, this.#options.cgroupRoot)) removeCgroup(group);
   }
 
-  /** @param targetId the container whose processes an ephemeral one shall see */
+  /** @param targetId the container whose PID namespace an ephemeral container joins */
   container(
     pod: Stored<Pod>,
     container: Container,
@@ -97,7 +97,9 @@ export class LinuxPods {
     return userNamespaceOf(this.#podsDir, pod.metadata.uid);
   }
 
-  /** The pod's /etc/hosts, written anew for each start of a container; undefined when the container mounts its own. */
+  /**
+   * Writes the pod's /etc/hosts and returns its mount; undefined if the container mounts its own. Runs at each container start.
+   */
   hostsMount(
     pod: Stored<Pod>,
     container: Container,

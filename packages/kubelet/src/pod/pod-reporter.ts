@@ -37,7 +37,7 @@ export class PodReporter {
     return this.#options.statuses.get(pod.metadata.uid) ?? pod.status ?? {};
   }
 
-  /** The pod with its last reported status. The conditions of readiness gates come from the API, since others write them. */
+  /** The pod with its last reported status. Readiness gate conditions come from the API, since other controllers write them. */
   withStatus(pod: Stored<Pod>): Stored<Pod> {
     const written = this.#options.statuses.get(pod.metadata.uid);
     if (written === undefined) return pod;

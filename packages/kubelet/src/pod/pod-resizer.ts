@@ -19,7 +19,7 @@ import type { RuntimeService } from '../runtime-service.ts';
 import type { PodRecorder } from './pod-events.ts';
 import type { ResourceLimits } from './pod-setup.ts';
 
-/** What the node or the runtime has refused is asked for again after this. */
+/** The retry interval for a deferred or failed resize. */
 const RETRY_MS = 10_000;
 
 interface PodResizerOptions {
@@ -32,7 +32,7 @@ interface PodResizerOptions {
   readonly clock: Clock;
 }
 
-/** Gives a pod's running containers what its spec asks for now, as far as the node has it. */
+/** Resizes a pod's running containers in place, if the node has room for the desired resources. */
 export class PodResizer {
   readonly #options: PodResizerOptions;
   readonly #outdated = new Map<string, ResourceRequirements>();
@@ -55,12 +55,12 @@ export class PodResizer {
     };
   }
 
-  /** The pod as this node runs it. */
+  /** The pod with its allocated resources in place of the desired ones. */
   allocated(pod: Stored<Pod>): Stored<Pod> {
     return withResources(pod, this.#allocated);
   }
 
-  /** Takes what the pod asks for now, if the node has room for it. Returns when to try again. */
+  /** Allocates the pod's desired resources if they fit on the node. Returns the time of the next retry, if any. */
   allocate(wanted: Stored<Pod>, runtime: RuntimePod): number | undefined {
     const running = runtime.containers.filter(isRunning);
     for (const id of this.#outdated.keys()) if (!running.some((each) => each.id === id)) this.#outdated.delete(id);
@@ -75,7 +75,7 @@ export class PodResizer {
     }
     this.#pending = undefined;
     if (before !== wanted) {
-      // A part may never be allowed more than the whole.
+      // Raise the pod-level cgroup's limits first, since a container's limits must not exceed them.
       this.#options.limits?.limit(wanted, before);
       const now = desiredResources(wanted);
       for (const { id, metadata } of running) {
@@ -95,7 +95,7 @@ export class PodResizer {
     return this.#finish(wanted);
   }
 
-  /** Changes what running containers may use. Returns when to try again. */
+  /** Applies the allocated resources to running containers. Returns the time of the next retry, if any. */
   async update(pod: Stored<Pod>, containers: readonly ContainerToUpdate[]): Promise<number | undefined> {
     const { limits, runtime } = this.#options;
     try {
@@ -111,7 +111,7 @@ export class PodResizer {
     return this.#finish(pod);
   }
 
-  /** The kernel would kill a container that uses more than its new limit. */
+  /** Rejects a new memory limit below a container's current usage, which would cause an OOM kill. */
   async #checkUsage(
     updates: readonly (ContainerToUpdate & { readonly resources: { memoryLimitInBytes?: number } | undefined })[],
   ): Promise<void> {
@@ -134,7 +134,7 @@ export class PodResizer {
     if (problems.length > 0) throw new Error(`cannot decrease memory limits: ${problems.join(', ')}`);
   }
 
-  /** Once all containers have what they may, the pod as a whole needs no more. */
+  /** Once all containers are resized, sets the pod-level cgroup to its final limits and completes the resize. */
   #finish(pod: Stored<Pod>): number | undefined {
     if (!this.#isUnderWay || this.#outdated.size > 0) return undefined;
     try {

@@ -39,7 +39,7 @@ export class PodSandboxes {
     const spec = specOf(pod);
     return {
       metadata: { name, namespace: namespaceOf(pod), uid, attempt },
-      // The kernel's limit, as upstream.
+      // Truncated to fit the kernel's hostname limit, as upstream.
       hostname: (spec.hostname ?? name).slice(0, 63).replace(/[-.]+$/u, ''),
       logDirectory: podLogDir(this.#options.podLogsDir, pod),
       labels: { ...pod.metadata.labels, ...podLabels(pod) },
@@ -49,7 +49,7 @@ export class PodSandboxes {
     };
   }
 
-  /** A failure is recorded as an event and rethrown. */
+  /** Creates a sandbox. A failure is recorded as an event and rethrown. */
   async create(pod: Stored<Pod>, attempt: number): Promise<void> {
     const { runtime, setup, networkNotReady, recorder } = this.#options;
     try {

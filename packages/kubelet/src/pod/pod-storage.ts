@@ -87,7 +87,7 @@ export class DiskPodStorage implements PodStorage {
       if (!hasWorker(entry.slice(entry.lastIndexOf('_') + 1))) await removeTree(join(podLogsDir, entry));
   }
 
-  /** Retries in the background: a CSI volume needs its driver, which may run in a pod that has not started yet. */
+  /** Tears down an orphaned pod's volumes, retrying in the background: a CSI driver may run in a pod that has not started yet. */
   #tearDownOrphan(uid: string): void {
     const { volumes, logger, clock, signal } = this.#options;
     volumes.tearDown(uid).catch((error: unknown) => {

@@ -25,9 +25,9 @@ import type { PodSandboxes } from './pod-sandboxes.ts';
 import type { PodStorage } from './pod-storage.ts';
 import type { StatusManager } from './status-manager.ts';
 
-/** Errors of a sync (a volume that cannot be set up, a runtime that does not answer) are tried again after this. */
+/** The backoff after a failed sync, such as a volume setup error or an unreachable runtime. */
 const retry = { baseMs: 1000, maxMs: 60_000, jitter: 0.2 };
-/** A container whose configuration or image is refused is tried again after this, or when what it refers to changes. */
+/** The retry interval after a container fails to start. A change to a referenced object triggers an earlier retry. */
 const START_RETRY_MS = 10_000;
 const BACKOFF_EVENT_REASON = 'BackOff';
 
@@ -51,23 +51,23 @@ interface PodWorkerOptions extends Omit<Environment, 'uuid'> {
 }
 
 /**
- * One pod's life on this node: reads what the runtime has, plans, acts, reports; one thing at a time. What wakes it is not
- * an argument: it always looks at everything.
+ * Syncs one pod, one sync at a time: reads the runtime's state, plans, acts and reports the status. It is level-based, so a sync
+ * does not depend on the event that triggered it.
  */
 export class PodWorker {
   readonly uid: string;
   readonly #options: PodWorkerOptions;
   readonly #waiting = new Map<string, WaitingReason>();
-  /** The latest container of a name, if the kubelet killed it to start it again. */
+  /** By container name, the id of the last container that the kubelet killed in order to restart it. */
   readonly #killed = new Map<string, string>();
-  /** Aborts when the pod is to end: what its start waits for is waited for no longer. */
+  /** Aborts when the pod starts to terminate, which cancels the wait for a postStart hook. */
   readonly #terminating = new AbortController();
   readonly #startBackoff = new CrashLoopBackoff();
-  /** As the API has it. */
+  /** The latest pod from the API. */
   #desired: Stored<Pod>;
-  /** As this node runs it: with the resources that it holds. */
+  /** The pod with its allocated resources, which lag behind the spec during a resize. */
   #pod: Stored<Pod>;
-  /** Not in the API any more: deleted without waiting for this kubelet, or never there. */
+  /** Whether the pod was deleted from the API, or for a static pod, from the manifests. */
   #isGone = false;
   #failure: PodFailure | undefined;
   #graceSecondsMax = Number.POSITIVE_INFINITY;
@@ -90,7 +90,7 @@ export class PodWorker {
     return this.#pod;
   }
 
-  /** The API has it no more. */
+  /** Whether the pod was deleted from the API, or for a static pod, from the manifests. */
   get isGone(): boolean {
     return this.#isGone;
   }
@@ -99,12 +99,12 @@ export class PodWorker {
     return this.#isTerminated;
   }
 
-  /** Its status as this kubelet sees it; the API may not have it yet. */
+  /** The kubelet's latest status for the pod, which may not have been written to the API yet. */
   get status(): PodStatus {
     return this.#options.reporter.status(this.#pod);
   }
 
-  /** Whether its containers may still use the node's resources. */
+  /** Whether the pod's containers may still use the node's resources. */
   get isActive(): boolean {
     return !this.#isTerminated && !isTerminalPhase(this.status.phase);
   }
@@ -120,14 +120,14 @@ export class PodWorker {
     this.wake();
   }
 
-  /** The pod is gone from the API. */
+  /** Terminates the pod because it no longer exists in the API or the static manifests. */
   remove(): void {
     this.#isGone = true;
     this.#terminating.abort();
     this.wake();
   }
 
-  /** Ends the pod within `graceSeconds` at most: it has failed. */
+  /** Marks the pod as failed, and terminates it with a grace period of at most `graceSeconds`. */
   fail(failure: PodFailure, graceSeconds: number): void {
     if (!this.isActive) return;
     this.#failure ??= failure;
@@ -148,13 +148,13 @@ export class PodWorker {
     await this.#options.statuses.flushed(this.uid);
   }
 
-  /** Looks at the pod as soon as it can. */
+  /** Schedules a sync. */
   wake(): void {
     this.#dirty = true;
     if (this.#isGone || this.#pod.metadata.deletionTimestamp !== undefined)
       this.#options.killer.shortenGracePeriod(this.uid, this.#terminationGraceSeconds());
     if (this.#running !== undefined || this.#options.signal.aborted) return;
-    // Not within this call: a runtime may tell of an end while it is asked, and that must find the worker at work.
+    // Deferred, because a runtime may emit an event synchronously during the sync, and `#running` must be set by then.
     this.#running = Promise.resolve()
       .then(async () => await this.#run())
       .finally(() => {
@@ -163,13 +163,13 @@ export class PodWorker {
       });
   }
 
-  /** Beside what is under way, which may take long. */
+  /** Reports probe results without waiting for the current sync, which may be slow. */
   reportProbes(): void {
     if (!this.#isTerminated) this.#options.reporter.reportProbes(this.#pod);
     this.wake();
   }
 
-  /** Resolves when what is under way is done. */
+  /** Resolves when the current sync has finished. */
   async idle(): Promise<void> {
     await this.#running;
   }
@@ -202,7 +202,7 @@ export class PodWorker {
     this.#cancelTimer = clock.after(Math.max(0, atMs - clock.now()), () => this.wake());
   }
 
-  /** Returns when to look again by itself, if at all. */
+  /** Runs one sync. Returns the time of the next one, if it needs a timer. */
   async #sync(): Promise<number | undefined> {
     if (this.#isTerminated) {
       await this.#finish();
@@ -245,7 +245,7 @@ export class PodWorker {
       waiting: this.#waiting,
       killed: new Set(this.#killed.values()),
       resize: resizer.progress,
-      // Failed is final: nothing of such a pod may run.
+      // The Failed phase is final, so it is reported only after all containers have stopped.
       failure: runtime.containers.some(isRunning) ? undefined : this.#failure,
       isTerminated: this.#isTerminating,
     });
@@ -253,7 +253,7 @@ export class PodWorker {
     if (!wasOver && isTerminalPhase(this.status.phase) && !this.#isTerminating) this.#dirty = true;
   }
 
-  /** A pod that has not begun here is looked at once: can this node run it at all? */
+  /** Runs admission once. Pods that have already started on this node skip it. */
   async #admit(runtime: RuntimePod): Promise<void> {
     if (this.#isAdmitted) return;
     this.#isAdmitted = true;
@@ -265,7 +265,7 @@ export class PodWorker {
     this.#event('Warning', refusal.reason, refusal.message);
   }
 
-  /** activeDeadlineSeconds. Returns when it will be over. */
+  /** Fails the pod if activeDeadlineSeconds is exceeded. Returns the deadline if it is still ahead. */
   #checkDeadline(): number | undefined {
     const { activeDeadlineSeconds } = specOf(this.#pod);
     const startTime = parseTime(this.status.startTime);
@@ -280,7 +280,7 @@ export class PodWorker {
     return undefined;
   }
 
-  /** The pod is over but still in the API: nothing of it may run, its containers stay for their logs. */
+  /** Stops a failed or completed pod that still exists in the API. Its exited containers are kept for their logs. */
   async #stopPod(runtime: RuntimePod): Promise<void> {
     const { probes, storage, killer } = this.#options;
     const own = specOf(this.#pod).terminationGracePeriodSeconds ?? 30;
@@ -315,9 +315,9 @@ export class PodWorker {
       }
     }
     for (const each of actions.containersToKill) this.#kill(each, runtime);
-    // Before the sandbox, as upstream: a pod whose volumes are missing has no address.
+    // Volumes are set up before the sandbox, as upstream, so a pod that waits for a volume has no IP.
     const volumes = await storage.setUpVolumes(this.#pod, sandbox);
-    // The volume manager wakes the worker when they are mounted.
+    // The volume manager wakes the worker when the volumes are mounted.
     if (volumes === undefined) return undefined;
     if (actions.createSandbox !== undefined) {
       await sandboxes.create(this.#pod, actions.createSandbox.attempt);
@@ -330,7 +330,7 @@ export class PodWorker {
     return this.#earliest(next, storage.nextTokenRenewal(this.uid));
   }
 
-  /** Not waited for: the pod's other containers, and whoever deletes it, need not wait either. Its end wakes the worker. */
+  /** Kills a container in the background, so that other containers and a deletion are not delayed. Its exit wakes the worker. */
   #kill({ id, name, message, reason, restarts }: ContainerToKill, runtime: RuntimePod): void {
     const { logger, killer } = this.#options;
     const status = runtime.containers.find((each) => each.id === id);
@@ -342,7 +342,7 @@ export class PodWorker {
       .catch((error: unknown) => logger.warn({ pod: this.#key(), err: error }, 'failed to stop container'));
   }
 
-  /** Looks again within this call, so that a pod gets from its sandbox to its containers without waiting for an event. */
+  /** Syncs again immediately, so that containers start after sandbox creation without waiting for an event. */
   async #again(): Promise<number | undefined> {
     const runtime = await this.#readRuntime();
     this.#report(runtime);
@@ -360,7 +360,7 @@ export class PodWorker {
     let started = false;
     for (const start of actions.containersToStart) {
       this.#options.signal.throwIfAborted();
-      // What was asked for meanwhile (a deletion) comes first.
+      // Start no more containers if the pod was deleted in the meantime.
       if (this.#isGone || this.#pod.metadata.deletionTimestamp !== undefined) return undefined;
       const wait = this.#inBackoff(start);
       if (wait !== undefined) {
@@ -378,7 +378,7 @@ export class PodWorker {
       } catch (error) {
         if (!(error instanceof StartError)) throw error;
         this.#waiting.set(start.name, { reason: error.reason, message: error.message });
-        // One that was made but did not start ends at once; its end leads to the next try. Others are tried later.
+        // A container that was created but failed to start exits, which triggers the retry. Other failures need this timer.
         next = this.#earliest(next, this.#options.clock.now() + START_RETRY_MS);
       }
       started = true;
@@ -387,7 +387,7 @@ export class PodWorker {
     const runtime = await this.#readRuntime();
     this.#syncProbes(runtime);
     this.#report(runtime);
-    // A sidecar that has started lets others start, and nothing more need happen for that.
+    // A started sidecar can unblock the next containers without any runtime event, so sync again.
     const { containersToStart } = this.#actions(runtime);
     if (containersToStart.some(({ name }) => !actions.containersToStart.some((each) => each.name === name)))
       this.#dirty = true;
@@ -401,13 +401,13 @@ export class PodWorker {
     return next;
   }
 
-  /** Another image begins without the delays of the one before. */
+  /** The key includes the container's hash, so that a new image resets the backoff. */
   #backoffKey(name: string): string {
     const container = allContainers(this.#pod.spec).find((each) => each.name === name);
     return `${name}/${container === undefined ? '' : containerHash(container)}`;
   }
 
-  /** When a container that ended may start again, or undefined if it may now. */
+  /** When the container's restart backoff expires, or undefined if it may start now. */
   #inBackoff({ name, lastFinishedAt }: ContainerToStart): number | undefined {
     const { clock, recorder } = this.#options;
     const now = clock.now();
@@ -436,13 +436,13 @@ export class PodWorker {
   }
 
   #terminationGraceSeconds(): number {
-    // Gone without waiting for us: it was deleted by force, so what runs must end soon.
+    // The pod was force-deleted, so its containers get a minimal grace period.
     const { deletionTimestamp } = this.#pod.metadata;
     if (this.#isGone && deletionTimestamp !== undefined) return Math.min(1, gracePeriodSeconds(this.#pod));
     return Math.min(gracePeriodSeconds(this.#pod), this.#graceSecondsMax);
   }
 
-  /** The pod is being deleted: ends what runs, says how it ended, lets the API forget it. */
+  /** Terminates a pod that is being deleted: stops its containers and sandboxes, and reports the final status. */
   async #terminate(): Promise<void> {
     const { probes, reportsFinalStatus, killer } = this.#options;
     this.#isTerminating = true;
@@ -456,7 +456,10 @@ export class PodWorker {
     this.#dirty = true;
   }
 
-  /** After the last container's end: the final status, then the deletion, then what is left on the node. Repeated until done. */
+  /**
+   * Cleans up a terminated pod: tears down its volumes, flushes its status, deletes it from the API, and removes its sandboxes
+   * and logs. Idempotent, since it runs on every sync until the pod is gone from the API.
+   */
   async #finish(): Promise<void> {
     const { storage, statuses, sandboxes, signal, onFinished } = this.#options;
     await storage.tearDown(this.uid);

@@ -30,12 +30,12 @@ interface PodWorkersOptions {
   readonly signal: AbortSignal;
 }
 
-/** One worker per pod of this node: follows the API's pods and the runtime's events. */
+/** Keeps one worker per pod on this node, and passes pod updates and runtime events to it. */
 export class PodWorkers implements AsyncDisposable {
   readonly #options: PodWorkersOptions;
   readonly #workers = new Map<string, PodWorker>();
   #watchesRuntime = false;
-  /** What the runtime had at the last relist, by container. */
+  /** The containers seen at the last relist, by id. */
   #seen = new Map<string, { readonly state: string; readonly podUid: string }>();
 
   constructor(options: PodWorkersOptions) {
@@ -55,7 +55,7 @@ export class PodWorkers implements AsyncDisposable {
     return this.#workers.size;
   }
 
-  /** By the name that it has in the API. One that the API has forgotten may still end here, and is not found. */
+  /** Finds a pod's worker by name. Pods that were deleted from the API but are still terminating are skipped. */
   find(namespace: string, name: string): PodWorker | undefined {
     for (const worker of this.#workers.values())
       if (!worker.isGone && worker.pod.metadata.name === name && worker.pod.metadata.namespace === namespace)
@@ -63,18 +63,18 @@ export class PodWorkers implements AsyncDisposable {
     return undefined;
   }
 
-  /** What a pod's probes say has changed: it is told at once, whatever its worker waits for. */
+  /** Reports a pod's changed probe results immediately, even if its worker is busy. */
   probed(podUid: string): void {
     this.#workers.get(podUid)?.reportProbes();
   }
 
-  /** Begins to follow the API's pods; to be called once the informer has synced and the runtime has taken up what runs. */
+  /** Starts handling pod events. Call it after the informer has synced and the runtime has adopted the running containers. */
   async start(informer: Informer<Pod>): Promise<void> {
     this.watchRuntime();
     informer.addHandlers({
       added: (pod) => this.#observe(pod),
       updated: (pod, old) => {
-        // Deleted and made anew under the same name between two looks.
+        // The pod was deleted and recreated with the same name, and the informer missed the deletion.
         if (pod.metadata.uid !== old.metadata.uid) this.remove(old);
         this.#observe(pod);
       },
@@ -83,7 +83,7 @@ export class PodWorkers implements AsyncDisposable {
     await this.#terminateOrphans();
   }
 
-  /** Looks after what runs from now on; what the API says may come later. */
+  /** Starts handling runtime events, relists and resyncs. It does not need the API server. */
   watchRuntime(): void {
     if (this.#watchesRuntime) return;
     this.#watchesRuntime = true;
@@ -115,17 +115,17 @@ export class PodWorkers implements AsyncDisposable {
     await Promise.all([...this.#workers.values()].map(async (worker) => await worker.idle()));
   }
 
-  /** Whether a pod of this uid runs here, or ends. */
+  /** Whether the pod has a worker, which includes terminating pods. */
   has(podUid: string): boolean {
     return this.#workers.has(podUid);
   }
 
-  /** What a mirror shows runs here already. */
+  /** Mirror pods are ignored, since their static pods already have workers. */
   #observe(pod: Stored<Pod>): void {
     if (!isMirrorPod(pod)) this.put(pod);
   }
 
-  /** Runs a pod, or takes notice of its change. */
+  /** Creates a worker for a new pod, or passes an update to the existing worker. */
   put(pod: Stored<Pod>): void {
     const uid = pod.metadata.uid;
     const known = this.#workers.get(uid);
@@ -144,12 +144,12 @@ export class PodWorkers implements AsyncDisposable {
     return worker;
   }
 
-  /** Ends a pod that is wanted no more. */
+  /** Terminates a pod that has been deleted. */
   remove(pod: Stored<Pod>): void {
     this.#workers.get(pod.metadata.uid)?.remove();
   }
 
-  /** The net under the events: wakes the pods of which a container is not as it was at the last look. */
+  /** Wakes the pods whose containers have changed state since the last relist, in case a runtime event was missed. */
   async #relist(): Promise<void> {
     const now = new Map<string, { readonly state: string; readonly podUid: string }>();
     const changed = new Set<string>();
@@ -163,7 +163,7 @@ export class PodWorkers implements AsyncDisposable {
     for (const uid of changed) this.wake(uid);
   }
 
-  /** Pods that were deleted while no kubelet looked end as any other does; what is left of those that ended is removed. */
+  /** Gracefully terminates the pods that were deleted while the kubelet was down, and removes the files of unknown pods. */
   async #terminateOrphans(): Promise<void> {
     const { runtime, storage, logger } = this.#options;
     for (const sandbox of await runtime.listPodSandbox()) {

@@ -21,14 +21,14 @@ import type { StatusManager } from './status-manager.ts';
 
 /** Upstream's fileCheckFrequency. */
 const PERIOD_MS = 20_000;
-/** While an old pod makes room for the new one of its name. */
+/** The polling interval while a replacement pod waits for its predecessor to terminate. */
 const ENDING_MS = 500;
 
 interface StaticPodsOptions {
-  /** `--pod-manifest-path`: a file, or a folder of files; undefined for none. */
+  /** `--pod-manifest-path`: a manifest, or a directory of them; undefined for none. */
   readonly path: string | undefined;
   readonly nodeName: string;
-  /** As the API has it, once it is known. */
+  /** The Node from the informer's cache; undefined until it is there. */
   readonly node: () => Stored<Node> | undefined;
   readonly client: Client;
   readonly workers: Pick<PodWorkers, 'put' | 'remove' | 'has'>;
@@ -41,12 +41,12 @@ interface StaticPodsOptions {
 const keyOf = ({ metadata }: Stored<Pod>): string => `${metadata.namespace}/${metadata.name}`;
 const uidOf = ({ metadata }: Stored<Pod>): string => metadata.uid;
 
-/** Runs the pods that files describe, with the API or without, and shows them in the API by mirrors. */
+/** Runs static pods, whether or not the API server is reachable, and maintains their mirror pods. */
 export class StaticPods {
   readonly #options: StaticPodsOptions;
-  /** By file. */
+  /** Pods by manifest path. */
   readonly #files = new Map<string, Stored<Pod>>();
-  /** What runs, by namespace and name. */
+  /** The started pods, by namespace and name. */
   readonly #running = new Map<string, Stored<Pod>>();
   #mirrors: Pick<Informer<Pod>, 'list'> | undefined;
   #syncing = false;
@@ -56,7 +56,7 @@ export class StaticPods {
     this.#options = options;
   }
 
-  /** Runs what the files say now, and follows them. */
+  /** Starts the pods in the manifests, and polls the manifests for changes. */
   start(): void {
     const { clock, signal, path } = this.#options;
     const tick = (): void => {
@@ -68,7 +68,7 @@ export class StaticPods {
     tick();
   }
 
-  /** Shows them in the API from now on, whose pods the informer has. */
+  /** Starts syncing mirror pods against the informer's pods. */
   follow(informer: Pick<Informer<Pod>, 'list' | 'addHandlers'>): void {
     this.#mirrors = informer;
     const changed = (pod: Stored<Pod>): void => {
@@ -78,7 +78,7 @@ export class StaticPods {
     this.#wake();
   }
 
-  /** Returns whether a pod still ends whose successor waits. */
+  /** Syncs the workers with the manifests. Returns whether a replacement pod is waiting for its predecessor to terminate. */
   #sync(path: string): boolean {
     const { workers, statuses, logger } = this.#options;
     this.#read(path);
@@ -102,7 +102,7 @@ export class StaticPods {
     return isEnding;
   }
 
-  /** One whose file cannot be read any more, or is being written, stays as it was. */
+  /** Reads the manifests. If a file is unreadable or invalid, as during a write, its previous pod is kept. */
   #read(path: string): void {
     const { nodeName, logger } = this.#options;
     const files = filesAt(path);
@@ -131,7 +131,7 @@ export class StaticPods {
       }
     };
     run()
-      // The next look at the files tries again.
+      // The next manifest poll retries.
       .catch((error: unknown) => {
         if (!signal.aborted) logger.warn({ err: messageOf(error) }, 'failed to sync mirror pods');
       })
@@ -168,7 +168,7 @@ export class StaticPods {
   }
 }
 
-/** As upstream: no folders below, nothing hidden. */
+/** The manifest files at a path. Subdirectories and hidden files are skipped, as upstream. */
 function filesAt(path: string): readonly string[] {
   const stat = statSync(path, { throwIfNoEntry: false });
   if (stat?.isDirectory() !== true) return stat === undefined ? [] : [path];

@@ -4,20 +4,20 @@ import { backoffMs, type Clock, type Logger } from '@naru/component';
 import { messageOf } from '../errors.ts';
 import { statusPatch } from '../plan/pod-status.ts';
 
-/** PATCHes under way at once; more wait. */
+/** The maximum number of concurrent PATCH requests. */
 const CONCURRENCY_MAX = 16;
 const backoff = { baseMs: 200, maxMs: 10_000, jitter: 0.2 };
 
 interface Entry {
-  /** As the API has it; undefined: the kubelet's own, without a mirror at present. */
+  /** The pod in the API; undefined for a static pod that has no mirror pod. */
   pod: Stored<Pod> | undefined;
   desired: PodStatus | undefined;
-  /** What the API has, as far as is known. */
+  /** The last known status in the API. */
   known: PodStatus;
   knownVersion: number;
   failures: number;
   sending: boolean;
-  /** The pod is no longer in the API: nothing can be written. */
+  /** Whether the pod was deleted from the API, so that no status can be written. */
   gone: boolean;
   waiters: (() => void)[];
 }
@@ -37,8 +37,8 @@ function newEntry(of: Pick<Entry, 'pod' | 'known' | 'knownVersion'>): Entry {
 const versionOf = (pod: Stored<Pod>): number => Number(pod.metadata.resourceVersion ?? 0);
 
 /**
- * Writes pods' statuses to the API: one PATCH per real change, of what changed alone, the latest status when several came
- * while one was under way, again after a failure, and again when the API turns out to have something else.
+ * Writes pod statuses to the API server. A PATCH contains only the changed fields, and updates that arrive during one are
+ * coalesced. A status is sent again after a failure, and when the watch shows a different one.
  */
 export class StatusManager {
   readonly #options: StatusManagerOptions;
@@ -65,7 +65,7 @@ export class StatusManager {
     this.#enqueue(pod.metadata.uid);
   }
 
-  /** The API's pod as the watch shows it: what it has instead of what was written is put right. */
+  /** Records a pod from the watch, and rewrites its status if that differs from the desired one. */
   observe(pod: Stored<Pod>, uid = pod.metadata.uid): void {
     const entry = this.#entries.get(uid);
     if (entry === undefined) return;
@@ -76,7 +76,7 @@ export class StatusManager {
     this.#enqueue(uid);
   }
 
-  /** A pod of the kubelet's own is known to the API by its mirror, if there is one: that gets the status. */
+  /** Sets the mirror pod that receives a static pod's status; undefined if there is none. */
   mirror(podUid: string, mirror: Stored<Pod> | undefined): void {
     const entry = this.#entries.get(podUid);
     if (mirror !== undefined && entry?.pod?.metadata.uid === mirror.metadata.uid) {
@@ -102,7 +102,7 @@ export class StatusManager {
   async deletePod(pod: Stored<Pod>): Promise<void> {
     const { client, signal } = this.#options;
     const { name, uid, finalizers = [], deletionGracePeriodSeconds } = pod.metadata;
-    // Only a finalizer keeps it in the API, so another DELETE would change nothing.
+    // Only a finalizer keeps the pod in the API, so another DELETE would change nothing.
     if (finalizers.length > 0 && deletionGracePeriodSeconds === 0) return;
     const body = { gracePeriodSeconds: 0, preconditions: { uid } };
     try {
@@ -135,7 +135,7 @@ export class StatusManager {
     this.#queue.add(uid);
     if (this.#scheduled) return;
     this.#scheduled = true;
-    // After the present turn: several changes within one are one PATCH.
+    // Deferred, so that changes within one event loop turn become one PATCH.
     setImmediate(() => {
       this.#scheduled = false;
       this.#dispatch();

@@ -4,11 +4,11 @@ import type { Container } from '@naru/api';
 import { LOG_LINE_BYTES_MAX, parseLogEntry } from '../log/cri-log.ts';
 import type { ContainerStatus, Mount } from '../runtime-service.ts';
 
-/** Upstream's bounds: of a message, and of a log that stands for one. */
+/** Upstream's size limits for a termination message, and for the log tail that is its fallback. */
 const MESSAGE_BYTES_MAX = 4096;
 const LOG_BYTES_MAX = 2048;
 const LOG_LINES_MAX = 80;
-/** Enough of a log's end for that much, whatever its lines are like: the first entry may be cut, each has a head. */
+/** How much of the log to read for the tail. It allows for a truncated first entry and for each entry's prefix. */
 const LOG_READ_BYTES = LOG_LINE_BYTES_MAX + LOG_BYTES_MAX + LOG_LINES_MAX * 64;
 const DEFAULT_PATH = '/dev/termination-log';
 
@@ -16,17 +16,17 @@ function messageFile(podDir: string, name: string, attempt: number): string {
   return join(podDir, 'containers', name, `${attempt}.termination-log`);
 }
 
-/** The file in which a container may leave a message, made and ready to be mounted at its terminationMessagePath. */
+/** Creates an empty termination message file, and returns its mount at the container's terminationMessagePath. */
 export function terminationMessageMount(podDir: string, container: Container, attempt: number): Mount {
   const hostPath = messageFile(podDir, container.name, attempt);
   mkdirSync(dirname(hostPath), { recursive: true });
   writeFileSync(hostPath, '');
-  // Whatever user the container has may write it; the kubelet's umask does not count.
+  // The container may run as any user. chmod is not subject to the kubelet's umask.
   chmodSync(hostPath, 0o666);
   return { containerPath: container.terminationMessagePath ?? DEFAULT_PATH, hostPath, readonly: false };
 }
 
-/** What a container that has ended left as its message, by its policy the end of its log; undefined if nothing. */
+/** Reads an exited container's termination message, or its log tail with FallbackToLogsOnError; undefined if there is none. */
 export function readTerminationMessage(
   podDir: string,
   container: Container,

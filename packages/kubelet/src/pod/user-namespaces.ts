@@ -6,9 +6,9 @@ import type { IDMapping, UserNamespace } from '../runtime-service.ts';
 
 /** Upstream's idsPerPod. */
 const IDS_PER_POD = 65_536;
-/** All ranges but the first, whose users are the node's own, and the last, which has the ID that the kernel takes for none. */
+/** The number of usable ID ranges. The first range belongs to the host, and the last contains the kernel's invalid ID. */
 const RANGES = 2 ** 32 / IDS_PER_POD - 2;
-/** In each pod's folder, as upstream. */
+/** The file in each pod's directory that records its mappings, as upstream. */
 const FILE = 'userns';
 
 interface Mappings {
@@ -17,9 +17,9 @@ interface Mappings {
 }
 
 /**
- * Who the users of a pod with `hostUsers: false` are on the node: a range of IDs that no other pod has. It is on disk, where the next
- * kubelet finds it, and free again when the pod's folder is gone.
- * @throws Error when none is left
+ * Returns the user namespace of a pod with `hostUsers: false`, allocating a range of host IDs that no other pod has. The range is
+ * recorded in the pod's directory, so it survives kubelet restarts and is freed with that directory.
+ * @throws Error if no range is free
  */
 export function userNamespaceOf(podsDir: string, podUid: string): UserNamespace {
   const { uidMappings, gidMappings } = readMappings(podsDir, podUid) ?? allocateRange(podsDir, podUid);
@@ -30,7 +30,7 @@ function allocateRange(podsDir: string, podUid: string): Mappings {
   const taken = new Set(
     readdirSync(podsDir).flatMap((each) => readMappings(podsDir, each)?.uidMappings.map(({ hostId }) => hostId)),
   );
-  // Kubelets that share a machine do not know each other's: they rarely begin at the same one.
+  // Kubelets on one machine cannot see each other's ranges, so a random start makes collisions unlikely.
   const start = randomInt(RANGES);
   for (let i = 0; i < RANGES; i++) {
     const hostId = (((start + i) % RANGES) + 1) * IDS_PER_POD;
@@ -49,7 +49,7 @@ const areRanges = (mappings: readonly IDMapping[]): boolean =>
   mappings.length > 0 &&
   mappings.every(({ hostId, containerId, length }) => [hostId, containerId, length].every(Number.isSafeInteger));
 
-/** Undefined if the record is missing or damaged. The pod can take another range, since its volumes are mounted with ID mapping. */
+/** Undefined if the record is missing or damaged. The pod can then take another range, since its mounts are ID-mapped. */
 function readMappings(podsDir: string, podUid: string): Mappings | undefined {
   try {
     const found = JSON.parse(readFileSync(join(podsDir, podUid, FILE), 'utf8')) as Mappings;

@@ -1,6 +1,6 @@
 import { Agent, request } from 'undici';
 
-/** How much of an answer a probe reads, as upstream. */
+/** The maximum number of response bytes that a probe reads, as upstream. */
 const BODY_BYTES_MAX = 10 * 1024;
 const REDIRECTS_MAX = 10;
 
@@ -17,7 +17,7 @@ export interface HttpTarget {
   readonly headers: readonly { readonly name: string; readonly value: string }[];
 }
 
-/** Sends probes over connections of their own; servers' certificates are not checked, as upstream. */
+/** Sends each HTTP probe on a new connection. Server certificates are not verified, as upstream. */
 export class HttpProber implements AsyncDisposable {
   readonly #agent = new Agent({ pipelining: 0, connect: { rejectUnauthorized: false } });
   readonly #userAgent: string;
@@ -26,7 +26,7 @@ export class HttpProber implements AsyncDisposable {
     this.#userAgent = options.userAgent;
   }
 
-  /** 200 to 399 is success. Redirects to the same host are followed; one to another host is success. */
+  /** A status from 200 to 399 is a success. Redirects to the same host are followed; a redirect to another host is a success. */
   async probe(target: HttpTarget, timeoutMs: number): Promise<ProbeAnswer> {
     const url = new URL(`${target.scheme}://${target.host}:${target.port}`);
     const path = target.path.startsWith('/') ? target.path : `/${target.path}`;
@@ -80,7 +80,7 @@ async function readSome(body: AsyncIterable<Uint8Array>): Promise<string> {
   return Buffer.concat(chunks).subarray(0, BODY_BYTES_MAX).toString('utf8');
 }
 
-/** A failure to connect in the words that upstream's users know. */
+/** Formats a connection error like Go's net package, so that events match upstream's. */
 export function describeNetworkError(error: unknown, target: { readonly host: string; readonly port: number }): string {
   const { name, code, message } = error as { name?: string; code?: string; message?: string };
   const dial = `dial tcp ${target.host}:${target.port}`;

@@ -19,12 +19,12 @@ const kindNames = { liveness: 'Liveness', readiness: 'Readiness', startup: 'Star
 interface ProbeManagerOptions {
   readonly probe: (probe: Probe, target: ProbeTarget, timeoutMs: number) => Promise<Probed>;
   readonly clock: Clock;
-  /** What a pod's probes say has changed. */
+  /** Called when one of a pod's probe results changes. */
   readonly onChange: (podUid: string) => void;
   readonly onUnhealthy: (pod: Stored<Pod>, container: Container, message: string) => void;
 }
 
-/** What a pod's worker asks of probes. */
+/** The probe manager as pod workers use it. */
 export interface Probes extends Disposable {
   sync(pod: Stored<Pod>, runtime: RuntimePod): void;
   stopLiveness(podUid: string): void;
@@ -33,7 +33,7 @@ export interface Probes extends Disposable {
   isReady(podUid: string, containerId: string): boolean;
 }
 
-/** Probes the running containers of all pods; says what it found. */
+/** Runs the probes of all running containers, and keeps their results. */
 export class ProbeManager implements Probes {
   readonly #options: ProbeManagerOptions;
   readonly #workers = new Map<string, Map<string, ProbeWorker>>();
@@ -42,7 +42,7 @@ export class ProbeManager implements Probes {
     this.#options = options;
   }
 
-  /** Probes what runs now of a pod, and nothing else of it. A container that was probed goes on; a new one begins. */
+  /** Starts probe workers for a pod's new running containers, and stops those of containers that have exited. */
   sync(pod: Stored<Pod>, runtime: RuntimePod): void {
     const uid = pod.metadata.uid;
     const podIP = readySandbox(runtime)?.ip ?? '';
@@ -77,7 +77,7 @@ export class ProbeManager implements Probes {
     for (const [key, worker] of wanted) if (known?.has(key) !== true) worker.start();
   }
 
-  /** The pod is ending: whether it is alive no longer matters, whether it is ready does. */
+  /** Stops the liveness and startup probes of a terminating pod. Its readiness probes keep running. */
   stopLiveness(podUid: string): void {
     for (const worker of this.#workers.get(podUid)?.values() ?? [])
       if (worker.kind !== 'readiness') worker[Symbol.dispose]();
@@ -102,7 +102,7 @@ export class ProbeManager implements Probes {
     };
   }
 
-  /** Whether a running container is ready: as its probe says, at once if it has none. */
+  /** Whether a running container's readiness probe has succeeded; true if it has none. */
   isReady(podUid: string, containerId: string): boolean {
     const worker = this.#workers.get(podUid)?.get(`${containerId}/readiness`);
     return worker === undefined || worker.result === 'success';
@@ -124,11 +124,11 @@ interface ProbeWorkerOptions extends ProbeManagerOptions {
   readonly target: ProbeTarget;
   readonly startedAt: number;
   readonly isStarted: () => boolean;
-  /** The startup probe has succeeded: whether the container is ready is asked at once. */
+  /** Called when the startup probe succeeds, so that the readiness probe runs immediately. */
   readonly onStarted: () => void;
 }
 
-/** One probe of one container, from its start to its end. */
+/** Periodically runs one probe of one container. */
 class ProbeWorker implements Disposable {
   readonly kind: ProbeKind;
   readonly containerId: string;
@@ -149,7 +149,7 @@ class ProbeWorker implements Disposable {
     return this.#state.result;
   }
 
-  /** Begins, or asks before its turn. */
+  /** Starts probing after the initial delay. Calling it again runs the next probe early. */
   start(): void {
     if (this.#isProbing) return;
     this.#cancel?.();
@@ -209,8 +209,8 @@ class ProbeWorker implements Disposable {
 }
 
 /**
- * A container that this kubelet takes up from the one before it keeps what the API knows of it, so that a kubelet's restart
- * does not make ready pods unready.
+ * Restores a successful readiness or startup result from the pod's status, so that a kubelet restart does not make ready pods
+ * unready.
  */
 function knownState({ kind, target }: ProbeWorkerOptions): ProbeState | undefined {
   const status = allContainerStatuses(target.pod.status).find(

@@ -5,7 +5,7 @@ import { probeGrpc } from './grpc-probe.ts';
 import { HttpProber, type HttpTarget, type ProbeAnswer } from './http-probe.ts';
 import { probeTcp } from './tcp-probe.ts';
 
-/** How often a probe that could not be carried out is tried before that counts, as upstream. */
+/** The number of attempts before a probe that cannot be run counts as an error, as upstream. */
 const TRIES_MAX = 3;
 const OUTPUT_CHARS_MAX = 1024;
 
@@ -16,7 +16,7 @@ export interface ProbeTarget {
   readonly podIP: string;
 }
 
-/** An answer, or `error`: the probe could not be carried out, and says nothing. */
+/** A probe's outcome. `error` means that the probe could not be run, and counts as neither success nor failure. */
 export interface Probed {
   readonly result: 'success' | 'failure' | 'error';
   readonly output: string;
@@ -24,7 +24,7 @@ export interface Probed {
 
 type HttpGet = NonNullable<Probe['httpGet']>;
 
-/** A port by number, or by the name that the container gives it. */
+/** Resolves a port number, or the name of one of the container's ports. */
 function resolvePort(port: number | string | object, container: Container): number {
   const number = Number(port);
   if (Number.isInteger(number) && number > 0 && number < 65_536) return number;
@@ -44,7 +44,7 @@ export function httpTarget(action: HttpGet, target: Pick<ProbeTarget, 'container
   };
 }
 
-/** Carries out single probes. */
+/** Runs a single exec, HTTP, TCP or gRPC probe. */
 export class Prober implements AsyncDisposable {
   readonly #runtime: RuntimeService;
   readonly #http: HttpProber;

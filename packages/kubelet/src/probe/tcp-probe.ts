@@ -1,7 +1,7 @@
 import { connect } from 'node:net';
 import { describeNetworkError, type ProbeAnswer } from './http-probe.ts';
 
-/** Success if a connection can be made. */
+/** Succeeds if a TCP connection can be established. */
 export async function probeTcp(host: string, port: number, timeoutMs: number): Promise<ProbeAnswer> {
   return await new Promise<ProbeAnswer>((resolve) => {
     const socket = connect({ host, port });

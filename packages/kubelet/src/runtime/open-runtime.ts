@@ -31,31 +31,31 @@ export interface OpenRuntimeOptions {
   readonly nodeIP: string;
   readonly path: string;
   readonly runtimeVersion: string;
-  /** Of the runtime `remote`: the socket where it speaks CRI, as `unix:///PATH`. */
+  /** For the `remote` runtime: the CRI socket, as `unix:///PATH`. */
   readonly containerRuntimeEndpoint: string;
-  /** Of the runtime `process`: ADDRESS:PORT of the DNS that its containers are told. */
+  /** For the `process` runtime: ADDRESS:PORT of the cluster DNS, which containers get as $NARU_DNS. */
   readonly dnsServer?: string | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** A runtime with its network and images, as the kubelet wires them. */
+/** A container runtime together with its pod network and image store. */
 export interface OpenedRuntime {
   readonly runtime: RuntimeService;
-  /** For a runtime that keeps images on the node's disk. */
+  /** Set if the runtime stores images on the node's disk. */
   readonly imageStore?: ImageStore;
-  /** Whether containers are made of images and isolated from each other. */
+  /** Whether containers run from images and are isolated from each other. */
   readonly isolates: boolean;
-  /** Takes up what runs. */
+  /** Starts the runtime adapter, and adopts the containers that are already running. */
   start(): Promise<void>;
-  /** Resolves when the runtime can be asked: one that is a process of its own may not be there yet. */
+  /** Resolves when the runtime accepts calls. A CRI runtime may start later than the kubelet. */
   readonly available: Promise<void>;
-  /** What it can, as far as it has said so. */
+  /** The features that the runtime has reported so far. */
   features(): RuntimeFeatures;
-  /** Why no pod can be started, in upstream's words for the node's condition; undefined when they can. */
+  /** Why pods cannot be started, as the message of the Node's Ready condition; undefined if they can. */
   notReadyReason(): string | undefined;
   setPodCIDR(podCIDR: string): void;
-  /** For a runtime without a memory of its own: what the API says runs here. */
+  /** Rebuilds the state of the hollow runtime from the API's pods. A no-op for runtimes that persist their state. */
   restore(pods: readonly Stored<Pod>[]): void;
   createParts(dependencies: PartsDependencies): RuntimeParts;
 }

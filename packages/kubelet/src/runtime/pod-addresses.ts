@@ -1,13 +1,13 @@
 import { cidrSize, formatIp, maskedCidr, parseCidr } from '@naru/api';
 import { RuntimeError } from '../errors.ts';
 
-/** Addresses that pods may have, as numbers: all of the podCIDR but the network's and the broadcast address. */
+/** The inclusive range of pod IPs, as numbers: the podCIDR without its network and broadcast addresses. */
 export interface PodAddresses {
   readonly first: number;
   readonly last: number;
 }
 
-/** @throws RuntimeError if it is no IPv4 CIDR, or has no room for pods. */
+/** @throws RuntimeError if `podCIDR` is not an IPv4 CIDR, or is too small for any pod */
 export function podAddressesOf(podCIDR: string): PodAddresses {
   const cidr = parseCidr(podCIDR);
   if (cidr?.family !== 4 || cidrSize(cidr) < 4n)

@@ -29,7 +29,7 @@ export interface RuntimeParts extends AsyncDisposable {
   start?(): void;
 }
 
-/** What the kubelet provides to a runtime's parts. */
+/** The kubelet's clients and state that a runtime's parts depend on. */
 export interface PartsDependencies extends Omit<Environment, 'uuid'> {
   readonly client: Client;
   readonly recorder: PodRecorder;
@@ -40,8 +40,8 @@ export interface PartsDependencies extends Omit<Environment, 'uuid'> {
   readonly updateNodeStatus: () => Promise<void>;
   /** A function, because the workers are created from the parts. */
   readonly workers: () => PodWorkers;
-  /** For a CRI runtime. */
+  /** DNS, cgroup and seccomp settings, used only by CRI runtimes. */
   readonly linux: LinuxPodsOptions;
-  /** For the process runtime. */
+  /** For the process runtime: the API server's address, for pods that cannot use its ClusterIP. */
   readonly directApiAccess: DirectApiAccess | undefined;
 }

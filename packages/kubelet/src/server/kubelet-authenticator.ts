@@ -7,18 +7,18 @@ import type { Caller } from './kubelet-authorizer.ts';
 
 interface KubeletAuthenticatorOptions {
   readonly clock: Clock;
-  /** Of the certificates that callers may have; without it none is accepted. */
+  /** Verifies client certificates. Without it, none are accepted. */
   readonly authority?: CertificateAuthority | undefined;
-  /** Asked whose a bearer token is (TokenReview); without it tokens are not accepted. */
+  /** Authenticates bearer tokens with TokenReview. Without it, none are accepted. */
   readonly client?: Pick<Client, 'create'> | undefined;
 }
 
-/** How long an answer holds, as upstream's --authentication-token-webhook-cache-ttl. */
+/** How long a TokenReview result is cached: upstream's --authentication-token-webhook-cache-ttl. */
 const ANSWER_TTL_MS = 120_000;
 const ANSWERS_MAX = 1024;
 const REVIEW_TIMEOUT_MS = 10_000;
 
-/** Who calls the kubelet API: the owner of a client certificate of its CA, or of a token that the API server knows. */
+/** Authenticates kubelet API requests by client certificate or bearer token. */
 export class KubeletAuthenticator {
   readonly #client: KubeletAuthenticatorOptions['client'];
   readonly #authority: CertificateAuthority | undefined;
@@ -32,10 +32,10 @@ export class KubeletAuthenticator {
     this.#answers = new ExpiringCache(clock, ANSWERS_MAX);
   }
 
-  /** Undefined: nobody known. @throws StatusError, or another Error, when the API server does not answer. */
+  /** Resolves with undefined if the request is unauthenticated. @throws Error if the TokenReview request fails */
   async authenticate({ socket, headers }: IncomingMessage): Promise<Caller | undefined> {
     const certified = this.#certificates.of(socket);
-    // TLS has looked only when the connection began.
+    // TLS verified the certificate only at the handshake, and the CA may have changed since.
     if (
       certified !== undefined &&
       certified.commonName !== '' &&
@@ -44,7 +44,7 @@ export class KubeletAuthenticator {
       return { name: certified.commonName, groups: certified.organizations };
     const token = /^bearer +(\S+) *$/iu.exec(headers.authorization ?? '')?.[1];
     if (token === undefined || this.#client === undefined) return undefined;
-    // Tokens are not kept, only what tells them apart.
+    // The cache key is a hash, so that tokens are not kept in memory.
     const key = createHash('sha256').update(token).digest('base64');
     return await this.#answers.get(
       key,

@@ -2,7 +2,7 @@ import { apiVersionOf, subjectAccessReviews, type SubjectAccessReview } from '@n
 import type { Client } from '@naru/client';
 import { ExpiringCache, type Clock } from '@naru/component';
 
-/** Who calls the kubelet API. */
+/** An authenticated user of the kubelet API. */
 export interface Caller {
   readonly name: string;
   readonly groups: readonly string[];
@@ -16,7 +16,7 @@ interface KubeletAuthorizerOptions {
   readonly clock: Clock;
 }
 
-/** How long an answer holds, as upstream's --authorization-webhook-cache-*-ttl. */
+/** How long a decision is cached: upstream's --authorization-webhook-cache-*-ttl. */
 const ALLOWED_TTL_MS = 5 * 60_000;
 const DENIED_TTL_MS = 30_000;
 const ANSWERS_MAX = 1_024;
@@ -31,10 +31,7 @@ const verbs: Readonly<Record<string, string>> = {
   DELETE: 'delete',
 };
 
-/**
- * Subresources of `nodes` by which a path of the kubelet API may be had; any of them is enough (kubelet
- * authentication/authorization, upstream).
- */
+/** Maps a kubelet API path to `nodes` subresources, as upstream. Permission for any one of them is enough. */
 function subresourcesOf(path: string): readonly string[] {
   for (const [prefix, ...subresources] of [
     ['/stats', 'stats'],
@@ -49,8 +46,8 @@ function subresourcesOf(path: string): readonly string[] {
 }
 
 /**
- * Asks the API server whether a caller may do something on this node (SubjectAccessReview on `nodes/…`), as the kubelet's
- * Webhook mode does upstream, and remembers the answer for a while.
+ * Authorizes kubelet API requests with a SubjectAccessReview on the Node's subresources, like upstream's Webhook mode. Decisions
+ * are cached.
  */
 export class KubeletAuthorizer {
   readonly #options: KubeletAuthorizerOptions;
@@ -61,7 +58,7 @@ export class KubeletAuthorizer {
     this.#answers = new ExpiringCache(options.clock, ANSWERS_MAX);
   }
 
-  /** @throws StatusError, or another Error, when the API server does not answer: the caller is then refused */
+  /** @throws Error if the SubjectAccessReview request fails; the caller's request is then rejected */
   async allows(caller: Caller, method: string, path: string): Promise<boolean> {
     const verb = verbs[method] ?? 'get';
     for (const subresource of subresourcesOf(path)) {

@@ -28,26 +28,26 @@ export interface KubeletServerOptions {
   readonly port: number;
   /** The serving certificate. */
   readonly tls: DynamicTls;
-  /** `ca` is of the certificates that callers may have. */
+  /** Its `ca` verifies client certificates. */
   readonly clientCA?: DynamicTls | undefined;
-  /** Must know who calls; without, anybody may call, as upstream. */
+  /** Without an authenticator, anonymous requests are allowed, as upstream. */
   readonly authenticator?: Pick<KubeletAuthenticator, 'authenticate'> | undefined;
-  /** Asked about each call of a known caller; without, all of them may do everything. */
+  /** Without an authorizer, every authenticated request is allowed. */
   readonly authorizer?: Pick<KubeletAuthorizer, 'allows'> | undefined;
   readonly registry: Registry;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly pods: () => readonly Pod[];
-  /** What the node and its pods use. */
+  /** Reads the resource usage of the node and its pods. */
   readonly usage: () => Promise<Usage>;
   readonly machine: () => Machine;
   readonly localVolumes: Pick<LocalVolumes, 'create' | 'delete'>;
-  /** Where a container's log is, and whether it may still grow; a message if there is none. */
+  /** Finds a container's log file, or resolves with an HTTP error status and message. */
   readonly containerLog: (
     target: { readonly namespace: string; readonly pod: string; readonly container: string },
     options: { readonly previous: boolean },
   ) => ReturnType<FindContainerLog>;
-  /** Served at /logs/; default: nothing is. */
+  /** The directory served at /logs/. Default: the endpoint is disabled. */
   readonly systemLogFolder?: string | undefined;
   readonly streamTargets: StreamTargets;
 }
@@ -56,9 +56,7 @@ interface LogRoute {
   Params: { namespace: string; pod: string; container: string };
 }
 
-/**
- * The kubelet's own HTTPS API: /healthz, /pods, /metrics and /stats, /containerLogs, and the streams to and from containers.
- */
+/** The kubelet's HTTPS API: /healthz, /pods, /metrics, /stats, /containerLogs, /exec, /attach and /portForward. */
 export class KubeletServer implements AsyncDisposable {
   readonly #app: FastifyInstance;
   readonly #options: KubeletServerOptions;
@@ -119,7 +117,7 @@ export class KubeletServer implements AsyncDisposable {
     this.#app.get('/stats/summary', async () => statsSummary(await usage()));
   }
 
-  /** Not upstream's: how the provisioner of local volumes makes and deletes them. */
+  /** A naru extension: the endpoints through which the local volume provisioner creates and deletes volumes. */
   #serveLocalVolumes(): void {
     const { localVolumes } = this.#options;
     const serve = (method: 'PUT' | 'DELETE', run: (name: string) => object | Promise<object>): void => {
@@ -140,7 +138,7 @@ export class KubeletServer implements AsyncDisposable {
     });
   }
 
-  /** Who calls, and may they? Streams come this way too, before they are upgraded. */
+  /** Authenticates and authorizes a request. Streaming requests pass through here before they are upgraded. */
   async #admit(request: FastifyRequest, reply: FastifyReply): Promise<void> {
     const refuse = async (code: number, message: string): Promise<void> => {
       await reply.code(code).type('text/plain; charset=utf-8').send(message);

@@ -10,7 +10,7 @@ export interface LogQuery {
   readonly limitBytes: number | undefined;
 }
 
-/** The parsed query, or what is wrong with it. */
+/** Parses the query, or returns an error message. */
 export function parseLogQuery(query: URLSearchParams, nowMs: number): LogQuery | string {
   try {
     return read(query, nowMs);

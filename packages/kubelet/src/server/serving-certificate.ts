@@ -5,8 +5,8 @@ import { newSelfSignedCertificate } from '@naru/component/self-signed-certificat
 import { isKeyPair, validityOf } from '../certificate/certificate-store.ts';
 
 /**
- * The certificate that the kubelet serves with when it is given none: self-signed, made once and kept in `folder` under
- * upstream's names (kubelet.crt, kubelet.key). It is replaced when it has expired or is damaged.
+ * Returns the default serving certificate, which is self-signed and stored in `dir` under upstream's names (kubelet.crt,
+ * kubelet.key). It is generated if it is missing, expired or damaged.
  */
 export async function selfSignedCertificate(
   dir: string,

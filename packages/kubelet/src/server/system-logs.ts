@@ -6,7 +6,7 @@ const TEXT = 'text/plain; charset=utf-8';
 
 const escapeHtml = (text: string): string => text.replaceAll(/[&<>"']/gu, (each) => `&#${each.codePointAt(0)};`);
 
-/** `/logs/`: the files of the node's log folder, and listings of its folders. No link leads out of it. */
+/** Serves the files and directory listings of the node's log directory at `/logs/`. Symlinks that leave it are not followed. */
 export function serveSystemLogs(app: FastifyInstance, dir: string): void {
   app.get('/logs', async (_request, reply) => await reply.redirect('logs/', 301));
   app.get<{ Params: { '*': string }; Querystring: { query?: string } }>('/logs/*', async ({ params, query }, reply) => {
@@ -34,7 +34,7 @@ async function send(reply: FastifyReply, root: string, name: string): Promise<Fa
   if (found.isFile()) return await reply.type(TEXT).send((await open(path)).createReadStream());
   if (!found.isDirectory()) return await notFound(reply);
   const last = name.slice(name.lastIndexOf('/') + 1);
-  // The listing's links are relative.
+  // Redirect to add the trailing slash, because the listing's links are relative.
   if (last !== '') return await reply.redirect(`${encodeURIComponent(last)}/`, 301);
   const links = (await readdir(path, { withFileTypes: true })).map((entry) => {
     const end = entry.isDirectory() ? '/' : '';

@@ -1,14 +1,14 @@
-/** What is in one message of a WebSocket: bytes for one of several streams. */
+/** One WebSocket message: the payload for one of the multiplexed channels. */
 interface ChannelMessage {
   readonly channel: number;
   readonly payload: Buffer;
 }
 
 /**
- * The messages of a subprotocol (k8s.io/apiserver/pkg/util/wsstream):
+ * The message formats of the channel subprotocols (k8s.io/apiserver/pkg/util/wsstream):
  *
  *     *channel.k8s.io:         channel (one byte) bytes          binary
- *     *base64.channel.k8s.io:  channel (one digit) base64        text, for who has no binary messages
+ *     *base64.channel.k8s.io:  channel (one digit) base64        text, for clients without binary messages
  */
 export interface ChannelCodec {
   encode(channel: number, payload: Buffer): Buffer | string;

@@ -5,12 +5,12 @@ import { drained } from './drained.ts';
 import { messageOf } from '../errors.ts';
 import type { PortForwardTarget } from './port-forward.ts';
 
-/** Unsent bytes from which on the pod has to wait. */
+/** The WebSocket buffer size above which reading from the pod is paused. */
 const UNSENT_BYTES_MAX = 1024 * 1024;
-/** Ports of one request, each with two channels of the 255. */
+/** The maximum number of ports per request. Each port takes two of the 255 channels. */
 const PORTS_MAX = 64;
 
-/** The ports that a request names, or why it names none. */
+/** Parses the request's `port` parameters, or returns an error message. */
 export function portsOf(query: URLSearchParams): readonly number[] | string {
   const given = query.getAll('port').flatMap((each) => each.split(','));
   if (given.length === 0) return 'query parameter "port" is required';
@@ -20,8 +20,9 @@ export function portsOf(query: URLSearchParams): readonly number[] | string {
 }
 
 /**
- * Port-forward as clients speak it that have no SPDY (v4.channel.k8s.io, v4.base64.channel.k8s.io): one connection for each port, on two channels:
- * 2i for its bytes, 2i + 1 for why it could not be forwarded. Each begins with the port, two bytes, the lower first.
+ * Serves port-forward over WebSocket channels (v4.channel.k8s.io, v4.base64.channel.k8s.io), for clients without SPDY. Port
+ * number i has one connection and two channels: 2i for data, and 2i + 1 for errors. Each channel starts with the port as a
+ * little-endian 16-bit integer.
  */
 export function serveChannelPortForward(
   socket: WebSocket,
@@ -38,7 +39,7 @@ export function serveChannelPortForward(
     const { channel, payload } = codec.decode(data);
     const connection = connections[channel / 2];
     if (connection === undefined || payload.length === 0) return;
-    // One message at a time: the rest waits at the client.
+    // Backpressure: pause the client until this message is written.
     socket.pause();
     received = received.then(async () => {
       const target = await connection;
@@ -51,7 +52,7 @@ export function serveChannelPortForward(
   });
 }
 
-/** Resolves when the pod answers, with undefined when it does not: the client has been told. */
+/** Connects to the pod's port. On failure, sends the error to the client and resolves with undefined. */
 async function forward(
   socket: WebSocket,
   options: PortForwardTarget & { readonly port: number; readonly channel: number; readonly onClosed: () => void },

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import type { Writable } from 'node:stream';
 
-/** Resolves when a stream whose buffer was full takes more, or is closed. */
+/** Resolves when a stream emits `drain` or `close`. */
 export async function drained(stream: Writable): Promise<void> {
   const settled = new AbortController();
   const { signal } = settled;
@@ -9,6 +9,6 @@ export async function drained(stream: Writable): Promise<void> {
     await once(stream, event, { signal }).catch(() => undefined);
   };
   await Promise.race([wait('drain'), wait('close')]);
-  // The other one listens no longer.
+  // Remove the other listener.
   settled.abort();
 }

@@ -5,20 +5,20 @@ import { drained } from './drained.ts';
 import { messageOf } from '../errors.ts';
 import { SpdySession, type SpdyStream } from './spdy-session.ts';
 
-/** Subprotocol of the WebSocket that carries SPDY. */
+/** The WebSocket subprotocol for tunneled SPDY. */
 export const portForwardTunnel = 'SPDY/3.1+portforward.k8s.io';
 
-/** The protocol over SPDY itself (`X-Stream-Protocol-Version`). */
+/** The `X-Stream-Protocol-Version` of port-forward over plain SPDY. */
 export const portForwardProtocol = 'portforward.k8s.io';
 
 export interface PortForwardTarget {
-  /** Reaches what listens on a port of the pod. Rejects when nothing does. */
+  /** Connects to a port of the pod. Rejects if the connection fails. */
   readonly connect: (port: number) => Promise<Duplex>;
-  /** Namespace and name, for messages. */
+  /** `NAMESPACE/NAME`, for error messages. */
   readonly podName: string;
 }
 
-/** The ports of what has an address of its own that this process reaches. */
+/** Returns a `connect` function for a pod whose IP the kubelet can reach directly. */
 export function portsAt(address: string): PortForwardTarget['connect'] {
   return async (port) => {
     const socket = connect({ host: address, port, allowHalfOpen: true });
@@ -32,14 +32,14 @@ interface PortForwardOptions extends PortForwardTarget {
 }
 
 /**
- * Serves one `kubectl port-forward`: for each connection of a local client, kubectl opens two streams with one requestID,
- * `data` for its bytes and `error` for why it could not be forwarded.
+ * Serves one `kubectl port-forward` session. For each local connection, kubectl opens a `data` and an `error` stream with the
+ * same requestID.
  */
 export function servePortForward(options: PortForwardOptions): SpdySession {
   return new SpdySession({ send: options.send, onStream: startForwarding(options) });
 }
 
-/** What to do with each stream that the client opens. */
+/** Returns a stream handler that pairs data and error streams by requestID, and forwards each pair. */
 export function startForwarding(target: PortForwardTarget): (stream: SpdyStream) => void {
   const waiting = new Map<string, SpdyStream>();
   return (stream) => {

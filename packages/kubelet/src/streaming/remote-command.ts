@@ -6,7 +6,7 @@ import { channelCodecOf, type ChannelCodec } from './channel-codec.ts';
 import { drained } from './drained.ts';
 import type { ExecProcess, TerminalSize } from '../runtime-service.ts';
 
-/** Subprotocols of exec and attach, best first (k8s.io/apimachinery/pkg/util/remotecommand). */
+/** Subprotocols of exec and attach, in order of preference (k8s.io/apimachinery/pkg/util/remotecommand). */
 export const channelProtocols = [
   'v5.channel.k8s.io',
   'v4.channel.k8s.io',
@@ -14,13 +14,13 @@ export const channelProtocols = [
   'channel.k8s.io',
   'base64.channel.k8s.io',
 ] as const;
-/** Those that say nothing at the end of a program that did well, and else only the message. */
+/** Subprotocols whose error channel carries no Status: only the message on failure, and nothing on success. */
 const withoutStatus: ReadonlySet<string> = new Set(['channel.k8s.io', 'base64.channel.k8s.io']);
 
 /** The first byte of each message is its channel. */
 const channels = { stdin: 0, stdout: 1, stderr: 2, error: 3, resize: 4, close: 255 } as const;
 
-/** Unsent bytes from which on the program has to wait. */
+/** The WebSocket buffer size above which reading the program's output is paused. */
 const UNSENT_BYTES_MAX = 1024 * 1024;
 
 export interface RemoteCommandStreams {
@@ -30,22 +30,24 @@ export interface RemoteCommandStreams {
   readonly tty: boolean;
 }
 
-/** One exec or attach, whatever the client speaks, until the program ends or the client goes. */
+/** The client connection of one exec or attach session, over WebSocket or SPDY. */
 export interface RemoteCommandConnection {
-  /** Aborts when the client is gone. */
+  /** Aborts when the client disconnects. */
   readonly signal: AbortSignal;
-  /** Tells the client that all is set up, and takes its input from here on; undefined drops it. */
+  /**
+   * Signals to the client that the session is ready, and forwards its input to `input`. If that is undefined, input is discarded.
+   */
   open(input: RemoteCommandInput | undefined, streams: RemoteCommandStreams): void;
-  /** Sends a stream to its end, no faster than the client takes it. */
+  /** Sends all of `source` to the client, with backpressure. */
   send(channel: 'stdout' | 'stderr', source: AsyncIterable<Buffer>): Promise<void>;
-  /** The last word: how it ended. */
+  /** Sends the final status and closes the connection. */
   finish(status: Status): void;
 }
 
-/** What a client's input goes to. */
+/** The destination of a client's stdin and resize messages. */
 export type RemoteCommandInput = Pick<ExecProcess, 'stdin' | 'resize'>;
 
-/** The channels of a WebSocket. */
+/** An exec or attach connection over WebSocket channels. */
 export class ChannelConnection implements RemoteCommandConnection {
   readonly #socket: WebSocket;
   readonly #codec: ChannelCodec;
@@ -64,7 +66,7 @@ export class ChannelConnection implements RemoteCommandConnection {
     socket.once('close', leave);
     stop.addEventListener('abort', leave, { once: true });
     socket.once('close', () => stop.removeEventListener('abort', leave));
-    // Nothing may be lost before somebody listens.
+    // Pause until `open` adds the message listener, so that no input is lost.
     socket.pause();
   }
 
@@ -94,7 +96,7 @@ export class ChannelConnection implements RemoteCommandConnection {
 
   finish(status: Status): void {
     if (this.signal.aborted) return;
-    // The client's own close has to be read.
+    // Resume reading, so that the client's close frame is received.
     this.#socket.resume();
     const text = withoutStatus.has(this.#socket.protocol)
       ? status.status === 'Success'
@@ -115,11 +117,11 @@ export class ChannelConnection implements RemoteCommandConnection {
         this.#resize(payload);
         return;
       case channels.close:
-        // Of v5: the client has no more for this channel.
+        // In v5, the client closes a channel with this message.
         if (payload[0] === channels.stdin) this.#stdin?.end();
         return;
       default:
-      // The client has nothing to say on the others.
+      // Messages on other channels are ignored.
     }
   }
 
@@ -138,7 +140,7 @@ export class ChannelConnection implements RemoteCommandConnection {
   }
 }
 
-/** A terminal's size as clients send it; undefined: it is none. */
+/** Parses a resize message; undefined if it is invalid. */
 export function parseSize(payload: Buffer): TerminalSize | undefined {
   try {
     const { Width, Height } = JSON.parse(payload.toString()) as { Width?: unknown; Height?: unknown };
@@ -149,7 +151,7 @@ export function parseSize(payload: Buffer): TerminalSize | undefined {
   }
 }
 
-/** The Status on the error channel of a program that ended with `exitCode`. */
+/** The Status that reports a program's exit code on the error channel. */
 export function exitStatus(exitCode: number): Status {
   if (exitCode === 0) return { kind: 'Status', apiVersion: 'v1', metadata: {}, status: 'Success' };
   return {

@@ -1,6 +1,6 @@
 import { constants, createDeflate, createInflate, type Deflate, type Inflate } from 'node:zlib';
 
-/** Headers of a stream, as they are read; Go's servers take as many. */
+/** The limit on a stream's decompressed headers, the same as in Go's servers. */
 const HEADERS_BYTES_MAX = 1024 * 1024;
 
 const words =
@@ -26,24 +26,26 @@ function lengthAndText(value: string): Buffer {
   return Buffer.concat([length, bytes]);
 }
 
-/** What both sides of SPDY/3 have compressed before the first header (draft 3, section 2.6.10.1). */
+/** The zlib dictionary for SPDY/3 header compression (draft 3, section 2.6.10.1). */
 export function spdyDictionary(): Buffer {
   const entries = words.split(' ').map((word) => lengthAndText(word.replace('_', ' ')));
   return Buffer.concat([...entries, Buffer.from(text)]);
 }
 
-/** Headers of one direction each: one zlib stream for the whole session. Calls must not overlap. */
+/**
+ * Compresses and decompresses header blocks, with one zlib stream per direction for the whole session. Calls must not overlap.
+ */
 export class SpdyHeaders {
   readonly #inflate = createInflate({ dictionary: spdyDictionary() });
   readonly #deflate = createDeflate({ dictionary: spdyDictionary() });
 
   constructor() {
-    // Whoever waits for an answer gets it by the callback of write; what is damaged ends the session.
+    // Errors are reported to the caller of `decode` or `encode`, and end the session.
     this.#inflate.on('error', () => undefined);
     this.#deflate.on('error', () => undefined);
   }
 
-  /** Rejects when the block is damaged, or becomes too long. */
+  /** Rejects if the block is corrupt, or too large when decompressed. */
   async decode(block: Buffer): Promise<ReadonlyMap<string, string>> {
     return parseHeaders(await through(this.#inflate, (done) => this.#inflate.write(block, done)));
   }
@@ -64,7 +66,7 @@ export class SpdyHeaders {
   }
 }
 
-/** What a stream makes of what is written, all of it. Rejects when the stream fails, or makes too much. */
+/** Collects a zlib stream's output for one write. Rejects if the stream fails or the output exceeds the limit. */
 async function through(
   stream: Inflate | Deflate,
   write: (done: (error?: Error | null) => void) => void,
@@ -72,7 +74,7 @@ async function through(
   const parts: Buffer[] = [];
   let length = 0;
   const { promise, resolve, reject } = Promise.withResolvers<void>();
-  // It goes on only while somebody takes what it has made.
+  // The zlib stream stalls unless its output is consumed.
   const onData = (part: Buffer): void => {
     length += part.length;
     if (length > HEADERS_BYTES_MAX) reject(new Error(`SPDY: more than ${HEADERS_BYTES_MAX} bytes of headers`));
@@ -91,7 +93,7 @@ async function through(
   }
 }
 
-/** @throws RangeError when it ends too early. */
+/** @throws RangeError if the block is truncated */
 function parseHeaders(block: Buffer): ReadonlyMap<string, string> {
   let at = 0;
   const next = (): string => {

@@ -9,12 +9,12 @@ import {
 } from './remote-command.ts';
 import { SpdySession, type SpdyStream } from './spdy-session.ts';
 
-/** Protocols of exec and attach over SPDY that report the exit code (`X-Stream-Protocol-Version`). */
+/** The `X-Stream-Protocol-Version` of exec and attach over SPDY. This version reports the exit code. */
 export const spdyCommandProtocol = 'v4.channel.k8s.io';
-/** How long the client may take to open its streams, as upstream has it. */
+/** How long the client may take to open its streams, as upstream. */
 const STREAMS_TIMEOUT_MS = 30_000;
 
-/** Sends and receives SPDY over a socket that was HTTP's; ends with it. */
+/** Runs a SPDY session on an upgraded socket. The session is disposed when the socket closes. */
 export function openSpdySession(
   socket: Duplex,
   options: { readonly head: Buffer; readonly stop: AbortSignal; readonly onStream: (stream: SpdyStream) => void },
@@ -35,7 +35,7 @@ export function openSpdySession(
   });
   let received = Promise.resolve();
   const receive = (bytes: Buffer): void => {
-    // One chunk at a time: the rest waits at the client.
+    // Backpressure: pause the socket until this chunk is processed.
     socket.pause();
     received = received.then(async () => await session.receive(bytes)).then(() => void socket.resume(), leave);
   };
@@ -46,7 +46,10 @@ export function openSpdySession(
 
 type StreamType = 'error' | 'stdin' | 'stdout' | 'stderr' | 'resize';
 
-/** Exec and attach of kubectl before 1.31: a SPDY stream for each of error, stdin, stdout, stderr and resize. */
+/**
+ * An exec or attach connection over SPDY, as kubectl before 1.31 uses. Error, stdin, stdout, stderr and resize each have a
+ * stream.
+ */
 export class SpdyConnection implements RemoteCommandConnection {
   readonly #socket: Duplex;
   readonly #gone = new AbortController();
@@ -58,7 +61,7 @@ export class SpdyConnection implements RemoteCommandConnection {
     socket.once('close', () => this.#gone.abort());
   }
 
-  /** Resolves when the client has opened all of its streams. Rejects when it does not. */
+  /** Resolves when the client has opened all its streams. Rejects if it disconnects or times out first. */
   static async accept(
     socket: Duplex,
     wanted: RemoteCommandStreams,
@@ -117,7 +120,7 @@ export class SpdyConnection implements RemoteCommandConnection {
   finish(status: Status): void {
     if (this.signal.aborted) return;
     const error = this.#streams.get('error');
-    // Nothing on the error stream is success in v4, too; upstream says it all the same.
+    // In v4 an empty error stream also means success, but upstream sends the Status anyway.
     void error?.write(Buffer.from(JSON.stringify(status)));
     for (const stream of this.#streams.values()) stream.end();
     this.#socket.end();

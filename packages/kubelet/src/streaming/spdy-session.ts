@@ -5,29 +5,29 @@ const statuses = { protocolError: 1, refusedStream: 3 } as const;
 const FLAG_FIN = 1;
 const VERSION = 3;
 const HEADER_BYTES = 8;
-/** Longer frames end the session; kubectl's have at most 32 KiB. */
+/** A larger frame ends the session. kubectl's frames are at most 32 KiB. */
 const FRAME_BYTES_MAX = 1024 * 1024;
-/** Compressed headers of a stream; kubectl's have some 100 bytes. */
+/** The limit on a stream's compressed headers. kubectl's are about 100 bytes. */
 const HEADERS_BYTES_MAX = 16 * 1024;
-/** Streams at a time; more are refused. */
+/** The maximum number of concurrent streams; more are refused. */
 const STREAMS_MAX = 512;
 
 interface SpdySessionOptions {
-  /** Sends to the other side; a promise when it should be waited for. */
+  /** Sends bytes to the peer. Returns a promise if the caller should wait for the buffer to drain. */
   readonly send: (bytes: Buffer) => Promise<void> | undefined;
-  /** The other side has opened one. */
+  /** Called when the peer opens a stream. */
   readonly onStream: (stream: SpdyStream) => void;
 }
 
-/** A stream that either side has opened. */
+/** One bidirectional stream of a SPDY session. */
 export class SpdyStream {
   readonly id: number;
   readonly headers: ReadonlyMap<string, string>;
-  /** The session waits for it, and so does the client. */
+  /** Called for each data frame. A returned promise pauses the whole session until it resolves. */
   onData: (chunk: Buffer) => Promise<void> | undefined = () => undefined;
-  /** The other side has no more to say. */
+  /** Called when the peer half-closes the stream. */
   onEnd: () => void = () => undefined;
-  /** The other side does not want it any more, or is gone. */
+  /** Called when the peer resets the stream, or the session ends. */
   onReset: () => void = () => undefined;
   readonly #send: SpdySessionOptions['send'];
   readonly #onClosed: () => void;
@@ -56,7 +56,7 @@ export class SpdyStream {
     if (this.#remoteClosed) this.#onClosed();
   }
 
-  /** To be called by the session. */
+  /** Called by the session for each incoming data frame. */
   async receive(chunk: Buffer, isLast: boolean): Promise<void> {
     if (this.#remoteClosed) return;
     if (chunk.length > 0) await this.onData(chunk);
@@ -66,7 +66,7 @@ export class SpdyStream {
     if (this.#ended) this.#onClosed();
   }
 
-  /** To be called by the session. */
+  /** Called by the session on RST_STREAM and at disposal. */
   reset(): void {
     this.#ended = true;
     this.#remoteClosed = true;
@@ -76,22 +76,22 @@ export class SpdyStream {
 }
 
 /**
- * SPDY/3.1 as far as client-go and container runtimes speak it: streams without flow control and without priorities. One frame
- * after the other: a stream whose reader is slow holds up the session.
+ * The subset of SPDY/3.1 that client-go and container runtimes use: no flow control and no priorities. Frames are processed in
+ * order, so a slow reader of one stream blocks the session.
  */
 export class SpdySession implements Disposable {
   readonly #options: SpdySessionOptions;
   readonly #headers = new SpdyHeaders();
   readonly #streams = new Map<number, SpdyStream>();
   #rest: Buffer = Buffer.alloc(0);
-  /** Of the next stream that is opened here: a client's are odd. */
+  /** The id of the next stream that this side opens. Client-initiated streams have odd ids. */
   #nextId = 1;
 
   constructor(options: SpdySessionOptions) {
     this.#options = options;
   }
 
-  /** Opens a stream, as a client does; names of headers are in lower case. Calls must not overlap. */
+  /** Opens a stream as a client. Header names must be lowercase. Calls must not overlap. */
   async open(headers: ReadonlyMap<string, string>): Promise<SpdyStream> {
     const id = this.#nextId;
     this.#nextId += 2;
@@ -99,12 +99,12 @@ export class SpdySession implements Disposable {
     const stream = new SpdyStream(id, headers, { send, onClosed: () => this.#streams.delete(id) });
     this.#streams.set(id, stream);
     const block = await this.#headers.encode(headers);
-    // Its id, that of a stream it belongs to (none), priority and slot.
+    // SYN_STREAM: stream id, associated stream id (none), priority and slot, headers.
     void send(controlFrame(frameTypes.synStream, Buffer.concat([integers(id, 0), Buffer.alloc(2), block])));
     return stream;
   }
 
-  /** Takes bytes of the other side, in order; calls must not overlap. Rejects when they are no SPDY. */
+  /** Processes bytes from the peer. Calls must be in order and must not overlap. Rejects on a protocol error. */
   async receive(bytes: Buffer): Promise<void> {
     let rest = this.#rest.length === 0 ? bytes : Buffer.concat([this.#rest, bytes]);
     while (rest.length >= HEADER_BYTES) {
@@ -140,7 +140,7 @@ export class SpdySession implements Disposable {
         void this.#options.send(controlFrame(frameTypes.ping, payload));
         return;
       default:
-      // Settings, windows and the goodbye change nothing here, and replies say nothing.
+      // SETTINGS, WINDOW_UPDATE, GOAWAY and SYN_REPLY frames are ignored.
     }
   }
 
@@ -148,7 +148,7 @@ export class SpdySession implements Disposable {
     const id = payload.readUInt32BE(0);
     const block = payload.subarray(10);
     if (block.length > HEADERS_BYTES_MAX) throw new Error(`SPDY: header block too large (${block.length} bytes)`);
-    // Decoded in any case: the next block builds on it.
+    // Decode even if the stream is refused, since header blocks share one zlib stream.
     const headers = await this.#headers.decode(block);
     const { send, onStream } = this.#options;
     if (this.#streams.has(id) || this.#streams.size >= STREAMS_MAX) {

@@ -7,10 +7,10 @@ import { readRuntimePod } from '../read-runtime-pod.ts';
 import type { Attachment, ExecProcess, RuntimeService } from '../runtime-service.ts';
 import { portsAt, type PortForwardTarget } from './port-forward.ts';
 
-/** How often a log that the container has not begun is looked for. */
+/** The polling interval while waiting for a container's log file to be created. */
 const LOG_WAIT_MS = 100;
 
-/** There is nothing to stream to or from; answered instead of the upgrade. */
+/** An HTTP error that is sent instead of upgrading a streaming request. */
 export class StreamRefusal extends Error {
   override readonly name = 'StreamRefusal';
   readonly status: number;
@@ -32,7 +32,7 @@ interface StreamTargetsOptions {
   readonly find: (namespace: string, name: string) => { readonly uid: string } | undefined;
 }
 
-/** What exec, attach and port-forward reach: running containers by name, and the addresses of pods. */
+/** Resolves the targets of exec, attach and port-forward requests, and connects to them through the runtime. */
 export class StreamTargets {
   readonly #options: StreamTargetsOptions;
 
@@ -40,7 +40,7 @@ export class StreamTargets {
     this.#options = options;
   }
 
-  /** The id of a container that runs. Rejects with a StreamRefusal. */
+  /** Returns the id of a running container. Rejects with a StreamRefusal. */
   async container(target: ContainerTarget): Promise<string> {
     const { runtime } = this.#options;
     const uid = this.podUid(target.namespace, target.pod);
@@ -53,7 +53,7 @@ export class StreamTargets {
     return found.id;
   }
 
-  /** How to reach the ports of a pod that runs. Rejects with a StreamRefusal. */
+  /** Returns a function that connects to a running pod's ports. Rejects with a StreamRefusal. */
   async ports(namespace: string, pod: string): Promise<PortForwardTarget['connect']> {
     const { runtime } = this.#options;
     const sandbox = readySandbox(await readRuntimePod(runtime, this.podUid(namespace, pod)));
@@ -66,7 +66,7 @@ export class StreamTargets {
     return await this.#options.runtime.exec(id, command, options);
   }
 
-  /** The streams of a container that runs. Rejects with a RuntimeError. */
+  /** Attaches to a running container. Rejects with a RuntimeError. */
   async attach(id: string, options: { readonly stdin: boolean; readonly tty: boolean }): Promise<Attachment> {
     const { runtime } = this.#options;
     return (
@@ -78,7 +78,7 @@ export class StreamTargets {
     );
   }
 
-  /** What a container writes from now on, until it ends, by its log. */
+  /** Follows a container's log from now until it exits, for runtimes without attach. */
   async *#logged(id: string, stream: LogStream, signal: AbortSignal): AsyncGenerator<Buffer> {
     const { runtime } = this.#options;
     const isRunning = async (): Promise<boolean> => {

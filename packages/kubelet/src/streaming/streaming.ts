@@ -17,13 +17,13 @@ import {
 import { openSpdySession, SpdyConnection, spdyCommandProtocol } from './spdy-remote-command.ts';
 import { StreamRefusal, type StreamTargets } from './stream-targets.ts';
 
-/** Streams at a time; more are refused. */
+/** The maximum number of concurrent streaming connections; more are refused. */
 const STREAMS_MAX = 256;
-/** A message of a client is at most this long; kubectl's have 32 KiB. */
+/** The size limit of a client's WebSocket message. kubectl's are 32 KiB. */
 const MESSAGE_BYTES_MAX = 4 * 1024 * 1024;
-/** Unsent bytes from which on a pod has to wait. */
+/** The WebSocket buffer size above which reading from the pod is paused. */
 const UNSENT_BYTES_MAX = 1024 * 1024;
-/** How soon a connection is found out whose other side vanished. */
+/** The TCP keep-alive delay, for detecting dead peers. */
 const KEEP_ALIVE_MS = 30_000;
 
 interface StreamingOptions {
@@ -44,7 +44,7 @@ interface Upgrade {
   readonly head: Buffer;
 }
 
-/** Adds the routes of the kubelet's API that become streams: /exec, /attach and /portForward. */
+/** Adds the kubelet API's streaming routes: /exec, /attach and /portForward. */
 export function serveStreams(app: FastifyInstance, options: StreamingOptions): void {
   new Streaming(options).addTo(app);
 }
@@ -73,7 +73,7 @@ class Streaming {
     onUpgrade(app.server, (raw, socket, head) => {
       socket.setKeepAlive(true, KEEP_ALIVE_MS);
       this.#upgrades.set(raw, { socket, head });
-      // Authentication and routing are the same as of any request; a refusal is an answer like any other.
+      // Upgrade requests go through normal routing and authentication, so a rejection is an ordinary HTTP response.
       app.routing(raw, upgradeResponse(raw, socket));
     });
     for (const method of ['GET', 'POST'] as const) {
@@ -157,7 +157,7 @@ class Streaming {
     const { raw } = request;
     const { 'sec-websocket-protocol': offered = '', ...headers } = raw.headers;
     if (offered.split(',').some((each) => each.trim() === portForwardTunnel)) {
-      // Its slash is against RFC 6455, so the library must not see it.
+      // The slash in this subprotocol's name violates RFC 6455, so the header is hidden from the ws library.
       this.#tunnels.add(raw);
       raw.headers = headers;
     }
@@ -191,7 +191,7 @@ class Streaming {
     return await SpdyConnection.accept(socket, streams, { head, stop });
   }
 
-  /** Makes the request a WebSocket. Rejects with a StreamRefusal. */
+  /** Upgrades the request to a WebSocket. Rejects with a StreamRefusal. */
   async #upgrade(request: FastifyRequest, reply: FastifyReply): Promise<WebSocket> {
     const { raw } = request;
     if (raw.headers.upgrade === undefined) throw new StreamRefusal(400, 'Upgrade request required');
@@ -203,7 +203,7 @@ class Streaming {
     });
   }
 
-  /** Makes the request SPDY/3.1. @throws StreamRefusal. */
+  /** Upgrades the request to SPDY/3.1. @throws StreamRefusal */
   #upgradeToSpdy(request: FastifyRequest, reply: FastifyReply, protocol: string): Upgrade {
     const offered = String(request.raw.headers['x-stream-protocol-version'] ?? '').split(',');
     if (!offered.some((each) => each.trim() === protocol))
@@ -222,7 +222,7 @@ class Streaming {
     return upgrade;
   }
 
-  /** The connection is no HTTP any more. @throws StreamRefusal. */
+  /** Takes over the request's socket from the HTTP server. @throws StreamRefusal */
   #takeSocket({ raw }: FastifyRequest, reply: FastifyReply): Upgrade {
     const upgrade = this.#upgrades.get(raw);
     if (upgrade === undefined) throw new StreamRefusal(400, 'Upgrade request required');
@@ -240,7 +240,7 @@ function isSpdy({ headers }: IncomingMessage): boolean {
   return headers.upgrade?.toLowerCase() === 'spdy/3.1';
 }
 
-/** Port-forward's SPDY inside a WebSocket. */
+/** Serves port-forward over SPDY tunneled through a WebSocket. */
 function tunnel(socket: WebSocket, target: PortForwardTarget): void {
   const session = servePortForward({
     ...target,
@@ -252,7 +252,7 @@ function tunnel(socket: WebSocket, target: PortForwardTarget): void {
   socket.once('close', () => session[Symbol.dispose]());
   let received = Promise.resolve();
   socket.on('message', (data) => {
-    // One message at a time: the rest waits at the client.
+    // Backpressure: pause the client until this message is processed.
     socket.pause();
     received = received
       .then(async () => await session.receive(data as Buffer))
@@ -263,14 +263,16 @@ function tunnel(socket: WebSocket, target: PortForwardTarget): void {
   });
 }
 
-/** The query as it was sent: a parameter can stand several times. */
+/** Parses the raw query string, preserving repeated parameters. */
 export function queryOf(request: FastifyRequest): URLSearchParams {
   const { url = '' } = request.raw;
   const mark = url.indexOf('?');
   return new URLSearchParams(mark === -1 ? '' : url.slice(mark + 1));
 }
 
-/** As upstream's kubelet has them: a terminal has no stderr of its own. Rejects a request for nothing. */
+/**
+ * Parses the requested streams. With a TTY there is no separate stderr, as upstream. @throws StreamRefusal if none is requested
+ */
 function streamsOf(query: URLSearchParams): RemoteCommandStreams {
   const isSet = (name: string): boolean => query.get(name) === '1' || query.get(name) === 'true';
   const tty = isSet('tty');

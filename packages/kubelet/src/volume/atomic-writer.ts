@@ -37,13 +37,13 @@ const DATA_LINK = '..data';
 const NEW_DATA_LINK = '..data_tmp';
 const TIMESTAMPED = /^\.\.\d{4}(?:_\d\d){5}\.\d+$/u;
 const DIRECTORY_MODE = 0o755;
-/** Setgid, and readable by the group. */
+/** The directory mode bits for fsGroup: setgid, and readable by the group. */
 const GROUP_DIRECTORY_MODE = 0o2110 | groupModes.readOnly;
 const UNCHANGED_ID = -1;
 
 /**
- * Makes `payload` appear in a directory, all of it at one moment. With `gid`, a pod's fsGroup, the group owns and can read it. Only
- * what an earlier call wrote is removed: anything else in the directory may be the mount point of another volume. Calls for one
+ * Atomically replaces the files in a directory with `payload`. If `gid` (the pod's fsGroup) is given, that group owns and can
+ * read them. Only files from an earlier call are removed, since other entries may be mount points of other volumes. Calls for one
  * directory must not overlap. Resolves with whether the files changed.
  */
 export async function writeAtomically(directory: string, payload: Payload, now: Date, gid?: number): Promise<boolean> {
@@ -58,12 +58,12 @@ export async function writeAtomically(directory: string, payload: Payload, now: 
   if (isChanged) {
     current = `..${now.toISOString().slice(0, 19).replaceAll(/[-T:]/gu, '_')}.${randomBytes(4).readUInt32BE()}`;
     await writeFiles(join(directory, current), files);
-    // Left by a kubelet that was killed between the next two steps.
+    // The temporary link is left over if a kubelet was killed between the next two steps.
     rmSync(join(directory, NEW_DATA_LINK), { force: true });
     symlinkSync(current, join(directory, NEW_DATA_LINK));
     renameSync(join(directory, NEW_DATA_LINK), join(directory, DATA_LINK));
   }
-  // Also when nothing changed, to finish an update that was interrupted.
+  // This also runs when nothing changed, to finish an interrupted update.
   linkNames(directory, new Set([...files.keys()].map((path) => path.split('/')[0] ?? path)));
   for (const name of readdirSync(directory))
     if (TIMESTAMPED.test(name) && name !== current) await removeTree(join(directory, name));
@@ -76,8 +76,8 @@ export function isWritten(directory: string): boolean {
 }
 
 /**
- * Creates the mount point for another volume at a relative `path`, which a runtime cannot do inside a read-only mount. As upstream,
- * it hides a file of the same top-level name, so that it does not go with an update.
+ * Creates the mount point for another volume at a relative `path`, which a runtime cannot do inside a read-only mount. As
+ * upstream, it replaces a projected entry with the same top-level name, so that updates do not remove the mount point.
  */
 export function makeMountPoint(directory: string, path: string): void {
   const steps = path.split('/');
@@ -88,12 +88,12 @@ export function makeMountPoint(directory: string, path: string): void {
     reached = join(reached, step);
     const stat = lstatSync(reached, { throwIfNoEntry: false });
     if (stat === undefined) makeDirectory(reached);
-    // The process runtime's link to the other volume.
+    // A non-directory here is the process runtime's symlink to the other volume.
     else if (!stat.isDirectory()) return;
   }
 }
 
-/** @throws Error for a path that leaves the volume or takes a reserved name */
+/** Normalizes a payload path. @throws Error if it leaves the volume or uses a reserved name */
 function cleanPath(path: string): string {
   const clean = posix.normalize(path).replace(/\/$/u, '');
   if (clean === '.' || posix.isAbsolute(path) || path.split('/').includes('..') || clean.startsWith('..'))
@@ -114,20 +114,20 @@ function linkNames(directory: string, names: ReadonlySet<string>): void {
   for (const name of present.difference(names)) if (isOwnLink(directory, name)) unlinkSync(join(directory, name));
 }
 
-/** What is created in the directory afterwards inherits the group, and directories the setgid bit too. */
+/** Sets the directory's group and setgid bit, so that new entries inherit the group. */
 function shareDirectory(directory: string, gid: number): void {
   const { gid: present, mode } = statSync(directory);
   if (present !== gid) chownSync(directory, UNCHANGED_ID, gid);
   if ((mode & GROUP_DIRECTORY_MODE) !== GROUP_DIRECTORY_MODE) chmodSync(directory, mode | GROUP_DIRECTORY_MODE);
 }
 
-/** The mode does not depend on the umask. An inherited setgid bit stays. */
+/** Creates a directory whose mode does not depend on the umask. An inherited setgid bit is kept. */
 function makeDirectory(path: string): void {
   mkdirSync(path, { mode: DIRECTORY_MODE });
   chmodSync(path, statSync(path).mode | DIRECTORY_MODE);
 }
 
-/** Leaves nothing if it fails, since a full disk would otherwise get one more directory with each retry. */
+/** Writes the payload to a new directory. On failure it is removed, or each retry on a full disk would leave another one. */
 async function writeFiles(root: string, files: Payload): Promise<void> {
   try {
     makeDirectory(root);
@@ -158,7 +158,7 @@ function isSameFile(path: string, { data, mode }: ProjectedFile): boolean {
   try {
     return (statSync(path).mode & 0o777) === mode && readFileSync(path).equals(data);
   } catch {
-    // Missing, or its mode does not let a kubelet without root read it.
+    // The file is missing, or its mode makes it unreadable for a non-root kubelet.
     return false;
   }
 }

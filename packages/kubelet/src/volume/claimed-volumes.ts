@@ -20,15 +20,15 @@ export interface ClaimedVolume {
   readonly volume: Stored<PersistentVolume>;
 }
 
-/** Where a claim of a pod is on this node. */
+/** Where a pod's PersistentVolumeClaim is mounted on this node. */
 export interface ClaimMount {
-  /** The volume's in the pod. */
+  /** The volume's name in the pod spec. */
   readonly name: string;
   readonly claimName: string;
   readonly path: string;
 }
 
-/** Finds the volume behind a pod's claim, as upstream's kubelet does: by what the API says, each time. @throws Error */
+/** Fetches a pod's claim and its bound PersistentVolume, uncached as upstream. @throws Error if they are missing or unusable */
 export async function findClaimedVolume(
   client: Client,
   pod: Stored<Pod>,

@@ -22,14 +22,15 @@ export function tmpfsBytes({ pod, allocatable }: DownwardFacts, sizeLimit?: stri
   return least === Infinity ? undefined : least;
 }
 
-/** Mounts a tmpfs on an existing directory, unless there is one. */
+/** Mounts a tmpfs on an existing directory, unless one is already mounted. */
 export async function mountTmpfs(
   directory: string,
   { sizeBytes, isRunning }: { readonly sizeBytes: number | undefined; readonly isRunning: boolean },
 ): Promise<void> {
   if (statSync(directory).dev !== statSync(dirname(directory)).dev) return;
   if (readdirSync(directory).length > 0) {
-    // An earlier release wrote Secrets to disk. Running containers have that directory mounted, and would see no more updates.
+    // An earlier release wrote Secrets to disk. Running containers have that directory mounted, and would miss updates if it were
+    // replaced.
     if (isRunning) return;
     await removeTree(directory);
     makeEmptyDir(directory);

@@ -4,7 +4,7 @@ import { getSystemErrorMessage } from 'node:util';
 import type { Volume } from '@naru/api';
 
 interface HostPathType {
-  /** As upstream's error names it. */
+  /** The type's name in upstream's error message. */
   readonly description: string;
   readonly matches: (stat: Stats) => boolean;
   readonly create?: (path: string) => void;
@@ -22,7 +22,9 @@ const types: Readonly<Record<string, HostPathType>> = {
   BlockDevice: { description: 'block device', matches: (stat) => stat.isBlockDevice() },
 };
 
-/** Checks or creates what a hostPath volume names, as its type says. @throws Error with upstream's message */
+/**
+ * Checks a hostPath volume against its `type`, creating the path for the `OrCreate` types. @throws Error with upstream's message
+ */
 export function setUpHostPath({ path, type = '' }: NonNullable<Volume['hostPath']>): string {
   const wanted = types[type];
   if (wanted === undefined) return path;

@@ -22,13 +22,14 @@ interface LocalPluginOptions {
   readonly podsDir: string;
   readonly actual: ActualState;
   readonly localVolumes: Pick<LocalVolumes, 'pathOf'>;
-  /** Whether the kubelet mounts, and containers run as the groups that pods name. */
+  /** Whether the runtime isolates containers, so that the kubelet bind-mounts volumes and applies fsGroup. */
   readonly isolates: boolean;
 }
 
 /**
- * PersistentVolumes of type `local` and `hostPath`. Each has a directory below the pod's, which records that the pod uses it. On a
- * container node a `local` directory is bind-mounted there, with its mountOptions; in every other case containers get its own path.
+ * Mounts PersistentVolumes of type `local` and `hostPath`. Each has a directory below the pod's, which records that the pod uses
+ * it. On a container node, a `local` directory is bind-mounted there with its mountOptions. In all other cases, containers get
+ * the volume's source path.
  */
 export class LocalPlugin {
   readonly #options: LocalPluginOptions;
@@ -72,9 +73,9 @@ export class LocalPlugin {
     }
     if (isMountPoint(directory)) return directory;
     const options = [...mountOptions, ...(request.readOnly ? ['ro'] : [])].flatMap((each) => each.split(','));
-    // Before the mount, so that a mount found after a restart implies a finished walk.
+    // fsGroup is applied before mounting, so that a mount found after a restart implies that it was applied completely.
     if (!request.isRunning && !options.includes('ro')) await this.#applyFsGroup(name, source, request);
-    // The mount follows the host's but is not its peer, unless a container's mounts must reach the host.
+    // Receive mount events from the host, but do not propagate back unless a container has a Bidirectional mount.
     const propagation = hasBidirectionalMount(request.pod) ? [] : ['--make-slave', '--make-shared'];
     await runMount(...propagation, '-o', ['bind', ...options].join(','), '--', source, directory);
     return directory;
@@ -97,7 +98,7 @@ export class LocalPlugin {
     throw new VolumeError('MountVolume.NewMounter initialization', name, problem);
   }
 
-  /** Only at the first mount: the files of a volume that another pod is using keep their group and modes. */
+  /** Applies fsGroup only if no other pod has the volume mounted, so that files in use keep their group and modes. */
   async #applyFsGroup(name: string, source: string, request: MountRequest): Promise<void> {
     const fsGroup = fsGroupOf(request.pod);
     if (fsGroup === undefined) return;

@@ -24,9 +24,9 @@ export class LocalVolumes {
   }
 
   /**
-   * Where a volume with `spec.local` is on this node; the path need not exist. `spec.local.path` is immutable, so for a provisioned
-   * volume it names the kubelet's root directory at the time of provisioning, which may since have been moved or copied. Such a volume
-   * is looked up in the present root directory only. Any other volume is at the path its author gave.
+   * The path of a `local` volume on this node, which need not exist. For a provisioned volume, the immutable `spec.local.path` is
+   * stale if the kubelet's root directory was moved or copied, so the path is resolved in the current root directory. Other
+   * volumes use `spec.local.path` as it is.
    */
   pathOf({ metadata, spec }: PersistentVolume): string {
     const path = spec?.local?.path ?? '';

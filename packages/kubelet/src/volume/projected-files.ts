@@ -10,7 +10,7 @@ const DEFAULT_MODE = 0o644;
 interface ProjectedFilesOptions {
   readonly objects: ObjectCache;
   readonly tokens: ServiceAccountTokens;
-  /** Whether containers run as the users and groups that pods name. */
+  /** Whether containers run as the users and groups in the pod's security context. */
   readonly isolates: boolean;
 }
 
@@ -36,7 +36,7 @@ export class ProjectedFiles {
     this.#options = options;
   }
 
-  /** What the volume should contain now. @throws Error with upstream's message */
+  /** Computes the volume's current files. @throws Error with upstream's message */
   async payloadOf(facts: DownwardFacts, volume: Volume, signal?: AbortSignal): Promise<Payload> {
     const { pod } = facts;
     const payload = new Map<string, ProjectedFile>();
@@ -77,7 +77,7 @@ export class ProjectedFiles {
     }
   }
 
-  /** Only its user may read a token, where that can be known, as upstream. */
+  /** The mode and owner of a token file. As upstream, it is private to the containers' user if that user is known. */
   #tokenOwner(pod: Stored<Pod>, defaultMode: number): { readonly mode: number; readonly uid?: number } {
     const uid = this.#options.isolates ? onlyUser(pod) : undefined;
     if (uid !== undefined) return { mode: 0o600, uid };
@@ -132,7 +132,7 @@ export class ProjectedFiles {
   }
 }
 
-/** The user that all containers of a pod run as, if the pod says so. */
+/** The runAsUser that all of a pod's containers share; undefined if it is unset or differs. */
 function onlyUser(pod: Stored<Pod>): number | undefined {
   const ofPod = specOf(pod).securityContext?.runAsUser;
   const users = new Set(allContainers(pod.spec).map(({ securityContext }) => securityContext?.runAsUser ?? ofPod));

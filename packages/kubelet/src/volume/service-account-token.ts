@@ -4,7 +4,7 @@ import type { Clock } from '@naru/component';
 import { messageOf } from '../errors.ts';
 import { specOf } from '../plan/pod-spec.ts';
 
-/** A token is renewed after this share of its life, and after a day at the latest, as upstream. */
+/** A token is renewed after this fraction of its lifetime, or after a day at most, as upstream. */
 const RENEW_AFTER = 0.8;
 const RENEW_MS_MAX = 24 * 3_600_000;
 const DEFAULT_EXPIRATION_SECONDS = 3600;
@@ -25,7 +25,7 @@ interface TokenRequest extends KubeObject {
   status?: { token?: string; expirationTimestamp?: string };
 }
 
-/** Tokens for projected volumes, asked for by TokenRequest, bound to the pod, and renewed in time. */
+/** Requests pod-bound service account tokens with TokenRequest, caches them, and renews them before they expire. */
 export class ServiceAccountTokens {
   readonly #client: Client;
   readonly #clock: Clock;
@@ -71,13 +71,13 @@ export class ServiceAccountTokens {
       this.#tokens.set(key, issued);
       return issued;
     } catch (error) {
-      // An old one is good for a while yet.
+      // If renewal fails, keep using the cached token until it expires.
       if (known !== undefined && now < known.expiresAt) return known;
       throw new Error(`failed to fetch token: ${messageOf(error)}`, { cause: error });
     }
   }
 
-  /** When the first of a pod's tokens wants to be renewed. */
+  /** The earliest renewal time among a pod's tokens. */
   renewAt(podUid: string): number | undefined {
     const times = [...this.#tokens].filter(([key]) => key.startsWith(`${podUid}/`)).map(([, { renewAt }]) => renewAt);
     return times.length === 0 ? undefined : Math.min(...times);

@@ -1,4 +1,6 @@
-/** Paths inside a volume. Containers write to the volume, so a symbolic link in it must never lead the kubelet out of it. */
+/**
+ * Resolves paths inside a volume safely. Containers can write to the volume, so symlinks must never lead the kubelet outside it.
+ */
 import {
   chmodSync,
   closeSync,
@@ -16,7 +18,7 @@ import { basename, dirname, join, relative } from 'node:path';
 import { isMountPoint, readMounts, removeTree, unmountTree } from '@naru/node';
 import { runMount } from './mount-command.ts';
 
-/** open(2)'s O_PATH, which Node has no name for: a handle on a file of any kind, without reading it. */
+/** open(2)'s O_PATH, which Node.js does not export. It opens a file of any type without reading it. */
 const O_PATH = 0o10000000;
 
 const pathOf = (handle: number): string => `/proc/self/fd/${handle}`;
@@ -41,12 +43,12 @@ export function createSubPath(volume: string, subPath: string): void {
 }
 
 /**
- * Bind-mounts a subPath at or below `target`, a path of the kubelet's own, so that no container can redirect it before the runtime
- * mounts it. A mount of the same file is kept. Resolves with the path for the runtime.
+ * Bind-mounts a subPath at or below `target`, which only the kubelet controls, so that no container can redirect it before the
+ * runtime mounts it. An existing mount of the same file is kept. Resolves with the path for the runtime.
  *
- * If the volume is on a shared mount, the host's later mounts below the subPath are copied to the bind mount, and unmounting a copy
- * would unmount the original. So the bind mount becomes a slave. A Bidirectional one must stay a peer, and is put inside a mount of
- * its own, through which `unmountTree` can make it private even when such a copy covers it.
+ * If the volume is on a shared mount, later host mounts below the subPath propagate to the bind mount, and unmounting such a copy
+ * would unmount the original. The bind mount is therefore made a slave. A Bidirectional mount must stay a peer, so it is nested
+ * in a separate mount, through which `unmountTree` can make it private even when a propagated mount covers it.
  * @throws Error if the subPath leads out of the volume
  */
 export async function mountSubPath(
@@ -75,7 +77,7 @@ export async function mountSubPath(
   }
 }
 
-/** The path of a subPath, for a runtime that mounts nothing. @throws Error if it is missing or leads out of the volume */
+/** Resolves a subPath's host path without mounting it. @throws Error if it is missing or leads out of the volume */
 export function locateSubPath(volume: string, subPath: string): string {
   closeSync(openWithin(volume, subPath));
   return join(volume, subPath);
@@ -95,7 +97,7 @@ export function readFileWithin(volume: string, path: string, bytesMax: number): 
   }
   try {
     const stat = fstatSync(handle);
-    // A pipe might never end.
+    // Reading a FIFO could block forever.
     if (!stat.isFile()) throw new Error(`${path} is not a file`);
     if (stat.size > bytesMax) throw new Error(`${path} is larger than ${bytesMax} bytes`);
     return readFileSync(pathOf(handle), 'utf8');
@@ -105,7 +107,7 @@ export function readFileWithin(volume: string, path: string, bytesMax: number): 
 }
 
 /**
- * The names that lead from the volume's real root to `path`, with links resolved. The last ones need not exist.
+ * Resolves symlinks in `path`, and returns its components relative to the volume's real root. Trailing components need not exist.
  * @throws Error if a link dangles or leads out of the volume
  */
 export function resolveWithin(volume: string, path: string): readonly string[] {
@@ -121,7 +123,10 @@ export function resolveWithin(volume: string, path: string): readonly string[] {
   return [...steps, ...missing].filter((each) => each !== '');
 }
 
-/** A handle that the caller closes. Each step is opened by itself, so that replacing one by a link meanwhile has no effect. */
+/**
+ * Returns an O_PATH descriptor that the caller closes. Components are opened one by one with O_NOFOLLOW, to prevent symlink
+ * races.
+ */
 function openWithin(
   volume: string,
   path: string,
@@ -133,7 +138,7 @@ function openWithin(
     for (const step of steps) {
       const next = join(pathOf(handle), step);
       const mode = lstatSync(next, { throwIfNoEntry: false }) === undefined ? createWithMode : undefined;
-      // Recursive: another pod may create it at the same moment.
+      // `recursive` tolerates another pod creating the directory concurrently.
       if (mode !== undefined) mkdirSync(next, { recursive: true, mode });
       const parent = handle;
       handle = openSync(next, O_PATH | constants.O_NOFOLLOW | (mode === undefined ? 0 : constants.O_DIRECTORY));

@@ -37,7 +37,10 @@ type OwnKind = keyof typeof pluginNames;
 const ownKinds = Object.keys(pluginNames) as readonly OwnKind[];
 const ownKindOf = (volume: Volume): OwnKind | undefined => ownKinds.find((kind) => volume[kind] !== undefined);
 
-/** Claims and CSI volumes: shared, slow or stateful, so the reconciler mounts them in the background. */
+/**
+ * Whether the reconciler mounts the volume in the background. It handles claims and CSI volumes, which are shared, slow or
+ * stateful.
+ */
 const isReconciled = ({ csi, persistentVolumeClaim, ephemeral }: Volume): boolean =>
   (csi ?? persistentVolumeClaim ?? ephemeral) !== undefined;
 
@@ -51,11 +54,11 @@ interface VolumeManagerOptions {
   readonly objects: ObjectCache;
   readonly drivers: Pick<CsiDrivers, 'get'>;
   readonly localVolumes: Pick<LocalVolumes, 'pathOf'>;
-  /** Whether the kubelet mounts, and containers run as the users and groups that pods name. */
+  /** Whether the runtime isolates containers, so that the kubelet creates mounts and applies fsGroup and file ownership. */
   readonly isolates: boolean;
-  /** Resolves when the Node's status has the present value of `inUse`. */
+  /** Resolves when the Node's status has the current value of `inUse`. */
   readonly reportInUse: () => Promise<void>;
-  /** A volume of the pod has been mounted or unmounted in the background. */
+  /** Called when one of the pod's volumes has been mounted or unmounted in the background. */
   readonly onChange: (podUid: string) => void;
   readonly recorder: Pick<EventRecorder, 'event'>;
   readonly clock: Clock;
@@ -68,7 +71,7 @@ interface SetUpOptions {
   readonly isRunning: boolean;
 }
 
-/** The volumes of the node's pods (upstream's volume manager). */
+/** Sets up and tears down the volumes of the node's pods (upstream's volume manager). */
 export class VolumeManager {
   readonly #options: VolumeManagerOptions;
   readonly #tokens: ServiceAccountTokens;
@@ -93,7 +96,7 @@ export class VolumeManager {
       actual,
       resolve: async (pod, volume, signal) => await resolver.resolve(pod, volume, signal),
       warn: (pod, reason, message) => this.#warn(pod, reason, message),
-      // The node's periodic status update retries.
+      // A failure is only logged, since the periodic node status update retries it.
       onInUseChange: () =>
         void options.reportInUse().catch((error: unknown) => {
           options.logger.warn({ err: messageOf(error) }, 'failed to report volumes in use');
@@ -152,7 +155,7 @@ export class VolumeManager {
     return this.#tokens.renewAt(podUid);
   }
 
-  /** For a node that stops: unmounts a stopped pod's volumes, and unstages those that no other pod uses. Files on disk stay. */
+  /** For `--cleanup`: unmounts a stopped pod's volumes, and unstages those that no other pod uses. Files on disk are kept. */
   async suspend(podUid: string): Promise<void> {
     await this.#release(podUid, { unstage: true });
   }
@@ -176,7 +179,7 @@ export class VolumeManager {
   async #release(podUid: string, options: { readonly unstage: boolean }): Promise<void> {
     this.#tokens.forget(podUid);
     this.#paths.delete(podUid);
-    // subPath mounts come first: they keep their volumes busy. A CSI volume is unmounted by its driver alone.
+    // Unmount subPaths first, since they keep their volumes busy. CSI volumes are unmounted only by their drivers.
     const own = ownKinds.map((kind) => this.#kindDirectory(podUid, kind));
     for (const directory of [join(this.#options.podsDir, podUid, 'volume-subpaths'), ...own])
       if (existsSync(directory)) await unmountTree(directory);
@@ -210,7 +213,7 @@ export class VolumeManager {
     makeEmptyDir(directory);
     if (!isolates) return;
     if (medium === 'Memory') await mountTmpfs(directory, { sizeBytes: tmpfsBytes(facts, sizeLimit), isRunning });
-    // Only while it is new: the files that the pod creates keep their modes.
+    // fsGroup is applied only to a new, empty volume, so that files created by the pod keep their modes.
     if (!isRunning && readdirSync(directory).length === 0)
       await applyFsGroup(directory, { pod, signal, warn: (reason, message) => this.#warn(pod, reason, message) });
   }

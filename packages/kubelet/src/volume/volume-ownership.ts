@@ -11,7 +11,7 @@ import type { MountRequest } from './volume-plugin.ts';
 export const groupModes = { readOnly: 0o440, readWrite: 0o660 } as const;
 /** A directory also becomes searchable and setgid, so that new files inherit its group. */
 const DIRECTORY_MODE = 0o2110;
-/** Files changed at a time: enough to keep the thread pool busy, few enough to leave room for other I/O. */
+/** The number of files changed concurrently: enough to keep the thread pool busy, and still leave room for other I/O. */
 const BATCH = 16;
 
 export const fsGroupOf = (pod: Pod): number | undefined => specOf(pod).securityContext?.fsGroup;
@@ -65,7 +65,7 @@ export async function applyFsGroup(
       await Promise.all(names.slice(i, i + BATCH).map(async (name) => await visit(name).catch(tolerate)));
     }
     for (const [path, stat] of below) await walk(path, stat);
-    // Last, so that OnRootMismatch does not take an interrupted walk for a finished one.
+    // The directory itself is changed last, so that OnRootMismatch does not mistake an interrupted walk for a finished one.
     await changeOwnership(directory, directoryStat, gid).catch(tolerate);
   };
   await walk(Buffer.from(root), rootStat);

@@ -1,4 +1,4 @@
-/** What the volume reconciler and its plugins, local and CSI, know of each other. */
+/** The interfaces between the volume reconciler and the local and CSI plugins. */
 import type { Pod, Stored } from '@naru/api';
 import { messageOf } from '../errors.ts';
 import type { DeviceFacts, MountFacts } from '../plan/volume-operations.ts';
@@ -9,26 +9,27 @@ export interface Mount extends MountFacts {
 }
 
 export interface Device extends DeviceFacts {
-  /** Whether it must stay attached to the node. */
+  /** Whether the volume must stay attached to the node while it is staged. */
   readonly isAttachable: boolean;
   /** Idempotent. */
   unstage(): Promise<void>;
 }
 
 /**
- * What is, or may be, mounted and staged. A plugin adds an entry before it acts, so that an operation with an unknown outcome is
- * undone too, and adds what it finds on disk at startup. The reconciler removes an entry when it has undone it.
+ * The volumes that are, or may be, mounted and staged. A plugin adds an entry before it acts, so that an operation with an
+ * unknown outcome is also undone. At startup it adds the volumes recorded on disk. The reconciler removes an entry after
+ * unmounting or unstaging it.
  */
 export class ActualState {
-  /** By directory. */
+  /** Mounts by directory. */
   readonly mounts = new Map<string, Mount>();
-  /** By unique name. */
+  /** Staged volumes by unique name. */
   readonly devices = new Map<string, Device>();
 }
 
 export interface MountRequest {
   readonly pod: Stored<Pod>;
-  /** Whether the pod already runs, so that an earlier kubelet has finished setting up its volumes. */
+  /** Whether the pod is already running, which means that an earlier kubelet finished setting up its volumes. */
   readonly isRunning: boolean;
   /** Aborts when the pod no longer needs the volume. */
   readonly signal: AbortSignal;
@@ -40,7 +41,7 @@ export interface Mounter {
   /** Identifies the storage across pods, as in a Node's `status.volumesInUse`. */
   readonly uniqueName: string;
   readonly isAttachable: boolean;
-  /** Whether it is resolved and mounted again periodically: it may grow, or its driver may want it republished. */
+  /** Whether the volume is resolved and mounted again periodically, for expansion and for drivers that require republishing. */
   readonly isRefreshed: boolean;
   /** Idempotent. Resolves with the path to give to containers. @throws VolumeError */
   mount(request: MountRequest): Promise<string>;

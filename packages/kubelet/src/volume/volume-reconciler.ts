@@ -4,7 +4,7 @@ import { messageOf } from '../errors.ts';
 import { planVolumeOperations, type DesiredVolumeFacts, type VolumeOperation } from '../plan/volume-operations.ts';
 import type { ActualState, Device, Mount, Mounter } from './volume-plugin.ts';
 
-/** Per operation. The first delay is upstream's. */
+/** The retry backoff of each operation. The initial delay is upstream's. */
 const retry = { baseMs: 500, maxMs: 60_000 };
 /** How often a CSI volume is checked for expansion and republished. */
 const REFRESH_MS = 30_000;
@@ -12,9 +12,9 @@ const REFRESH_MS = 30_000;
 interface VolumeReconcilerOptions {
   readonly actual: ActualState;
   readonly resolve: (pod: Stored<Pod>, volume: Volume, signal: AbortSignal) => Promise<Mounter>;
-  /** A volume of the pod has been mounted for the first time, or unmounted. */
+  /** Called when one of the pod's volumes has been mounted for the first time, or unmounted. */
   readonly onChange: (podUid: string) => void;
-  /** The value of `inUse` has changed. */
+  /** Called when the value of `inUse` changes. */
   readonly onInUseChange: () => void;
   readonly warn: (pod: Stored<Pod>, reason: string, message: string) => void;
   readonly clock: Clock;
@@ -35,15 +35,15 @@ interface DesiredVolume extends DesiredVolumeFacts {
   uniqueName: string | undefined;
   next: DesiredVolumeFacts['next'];
   mounter?: Mounter;
-  /** Set by the first successful mount; a failed refresh leaves it. */
+  /** The host path, set by the first successful mount. A failed refresh does not clear it. */
   path?: string;
-  /** On the monotonic clock. */
+  /** The time of the next refresh, on the monotonic clock. */
   refreshAt?: number;
 }
 
 /** A pod whose containers have stopped and whose volumes are being unmounted. */
 interface Release {
-  /** The volumes whose unstaging is waited for too. */
+  /** The unique names of the volumes that must also be unstaged before the release completes. */
   readonly devices: ReadonlySet<string | undefined>;
   readonly waiters: PromiseWithResolvers<void>[];
 }
@@ -56,16 +56,16 @@ function podUidOf(operation: Operation): string | undefined {
 }
 
 /**
- * Mounts and unmounts claims and CSI volumes in the background. It is level-based: whatever differs between the desired and the
- * actual state is retried with backoff until it agrees, whether or not the pod that caused it still exists.
+ * Mounts and unmounts claims and CSI volumes in the background. It is level-based: every difference between the desired and the
+ * actual state is retried with backoff, even if the pod that caused it no longer exists.
  */
 export class VolumeReconciler {
   readonly #options: VolumeReconcilerOptions;
   readonly #desired = new Map<string, DesiredPod>();
   readonly #released = new Map<string, Release>();
-  /** By lock. */
+  /** The operations in progress, by lock. */
   readonly #running = new Map<string, Operation>();
-  /** By operation id. */
+  /** Backoff state by operation id. */
   readonly #backoff = new Map<string, { readonly failures: number; readonly retryAt: number }>();
   #lastInUse = '';
   #cancelTimer: Cancel | undefined;
@@ -85,7 +85,7 @@ export class VolumeReconciler {
     return [...new Set(attachable.map(({ uniqueName }) => uniqueName))].toSorted();
   }
 
-  /** Declares that a pod needs these volumes, which do not change, until `release`. */
+  /** Adds a pod's volumes to the desired state until `release` is called. A pod's volumes never change. */
   want(pod: Stored<Pod>, sources: readonly Volume[], { isRunning }: { readonly isRunning: boolean }): void {
     const { uid: podUid } = pod.metadata;
     const known = this.#desired.get(podUid);
@@ -108,7 +108,8 @@ export class VolumeReconciler {
   }
 
   /**
-   * Unmounts the volumes of a pod whose containers have stopped. Rejects when an attempt fails; the attempts go on regardless.
+   * Unmounts the volumes of a pod whose containers have stopped. Rejects if an attempt fails, but retries continue in the
+   * background.
    * @param options.unstage also waits until the volumes that no other pod uses are unstaged, and skips pending backoff
    */
   async release(podUid: string, { unstage }: { readonly unstage: boolean }): Promise<void> {

@@ -60,7 +60,8 @@ export class VolumeResolver {
         cause: error,
       });
     });
-    // A pod that names a claim twice has one mount of it; each container mount is still read-only as asked.
+    // A claim that a pod lists twice is mounted once, read-only only if all references are. Each container mount keeps its own
+    // setting.
     const readOnly = references.every(
       (each) => each.claimName !== claimName || each.volume.persistentVolumeClaim?.readOnly === true,
     );

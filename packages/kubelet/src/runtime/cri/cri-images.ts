@@ -4,7 +4,7 @@ import type { CriClient } from './cri-client.ts';
 
 interface ImageMessage {
   readonly id: string;
-  /** Null when the image names its user by a name, or not at all. */
+  /** Null if the image's user is a name, or is not set. */
   readonly uid?: Int64Value | null;
   readonly username: string;
 }
@@ -21,7 +21,7 @@ interface FsInfoMessage {
   readonly imageFilesystems: readonly { readonly fsId?: { readonly mountpoint: string } | null }[];
 }
 
-/** The images of a container runtime behind CRI v1. */
+/** Image operations of a CRI v1 runtime. */
 export class CriImages implements ImageService, ImageStore {
   readonly #client: CriClient;
 
@@ -70,7 +70,7 @@ export class CriImages implements ImageService, ImageStore {
     return dir;
   }
 
-  /** As long as it takes: layers can be large, and the runtime itself gives up when nothing comes. */
+  /** Pulls without a deadline: layers can be large, and the runtime aborts a stalled pull itself. */
   async pullImage(image: string, auth?: AuthConfig): Promise<void> {
     try {
       await this.#client.call('ImageService', 'PullImage', { image: { image }, auth }, { timeoutMs: 0 });

@@ -112,7 +112,9 @@ export class CriPodSetup implements PodSetup {
     };
   }
 
-  /** The events of these pulls belong to the pod; only the resulting failure belongs to the container. */
+  /**
+   * Pulls the image volumes that the container mounts. Pull events are recorded on the pod, and a failure also on the container.
+   */
   async #ensureImageVolumes(request: ContainerRequest): Promise<ReadonlyMap<string, ImageSpec>> {
     const { puller, recorder } = this.#options;
     const { pod, container, sandbox, emit } = request;

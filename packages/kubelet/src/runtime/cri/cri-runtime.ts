@@ -26,19 +26,19 @@ import {
 import type { CriClient } from './cri-client.ts';
 import { attachByUrl, execByUrl, forwardByUrl } from './stream-client.ts';
 
-/** How often states are compared where the runtime tells no events: upstream's relist period. */
+/** The polling interval for runtimes without GetContainerEvents: upstream's PLEG relist period. */
 const RELIST_MS = 1000;
-/** Between tries to follow a runtime that is away. */
+/** The delay before reconnecting the event stream. */
 const RETRY_MS = 1000;
-/** Over the time that the runtime was given itself. */
+/** Added to the timeout passed to the runtime, to get the deadline of the gRPC call. */
 const STOP_TIMEOUT_MS = 120_000;
 const EXEC_TIMEOUT_MS = 10_000;
 
 interface CriRuntimeOptions {
   readonly client: CriClient;
-  /** Ends with the runtime's adapter. */
+  /** The runtime's status poller, which is disposed together with this adapter. */
   readonly status: Disposable;
-  /** The address of pods that share the node's network. */
+  /** The IP of hostNetwork pods. */
   readonly nodeIP: string;
   readonly podLogsDir: string;
   readonly clock: Clock;
@@ -56,7 +56,7 @@ interface ContainerSummary {
 
 type StatusMessage = Omit<ContainerStatus, 'podSandboxId' | 'image'> & { readonly image?: { readonly image: string } };
 
-/** Of a container that does not run any more, what is missing is null. */
+/** For a container that has exited, the missing fields are null. */
 interface StatsMessage {
   readonly attributes: { readonly id: string };
   readonly cpu?: { readonly timestamp: number; readonly usageCoreNanoSeconds?: Int64Value } | null;
@@ -71,7 +71,7 @@ interface EventMessage {
 
 const milliseconds = (nanoseconds: number): number => Math.floor(nanoseconds / 1e6);
 
-/** Resolves with undefined where the runtime does not know what it is asked about. */
+/** Resolves with undefined if the call fails with NotFound. */
 async function ignoreNotFound<T>(call: Promise<T>): Promise<T | undefined> {
   try {
     return await call;
@@ -81,10 +81,7 @@ async function ignoreNotFound<T>(call: Promise<T>): Promise<T | undefined> {
   }
 }
 
-/**
- * A container runtime behind CRI v1. It keeps nothing that the runtime could not be asked again, but what never changes: the
- * addresses of sandboxes and how containers ended.
- */
+/** The adapter for a CRI v1 runtime. It caches only immutable data: sandbox IPs and the statuses of exited containers. */
 export class CriRuntime implements RuntimeService {
   version: RuntimeVersion = { runtimeName: 'remote', runtimeVersion: 'unknown' };
   readonly #options: CriRuntimeOptions;
@@ -92,19 +89,19 @@ export class CriRuntime implements RuntimeService {
   readonly #stop = new AbortController();
   readonly #addresses = new Map<string, string>();
   readonly #ended = new Map<string, ContainerStatus>();
-  /** What the last comparison saw, by container id. */
+  /** The containers seen at the last relist, by id. */
   #seen = new Map<string, ContainerSummary>();
 
   constructor(options: CriRuntimeOptions) {
     this.#options = options;
   }
 
-  /** Asks who answers at the socket. Rejects with a RuntimeError. */
+  /** Fetches the runtime's name and version. Rejects with a RuntimeError. */
   async readVersion(): Promise<void> {
     this.version = await this.#call<RuntimeVersion>('Version');
   }
 
-  /** Tells listeners what happens to containers from now on, also after the runtime was away. */
+  /** Starts delivering container events to listeners, reconnecting after runtime outages. */
   follow(): void {
     void this.#follow().catch((error: unknown) =>
       this.#options.logger.error({ err: error }, 'failed to watch container events'),
@@ -174,7 +171,7 @@ export class CriRuntime implements RuntimeService {
   }
 
   async listContainers(filter: LabelFilter = {}): Promise<readonly ContainerStatus[]> {
-    // What was removed since it was listed is left out.
+    // Containers that were removed after the listing are omitted.
     const statuses = await Promise.all(
       (await this.#list(filter)).map(
         async ({ id, podSandboxId }) => await ignoreNotFound(this.#status(id, podSandboxId)),
@@ -238,7 +235,7 @@ export class CriRuntime implements RuntimeService {
     return () => this.#listeners.delete(listener);
   }
 
-  /** Containers run on. */
+  /** Disconnects from the runtime. Containers keep running. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#stop.abort();
     this.#listeners.clear();
@@ -246,7 +243,7 @@ export class CriRuntime implements RuntimeService {
     this.#options.client[Symbol.dispose]();
   }
 
-  /** containerd before 2.2 would mount the whole image, without a word, where a part of it is asked for. */
+  /** Rejects a subPath of an image volume on containerd before 2.2, which would silently mount the whole image. */
   #checkMounts(mounts: ContainerConfig['mounts']): void {
     const { runtimeName, runtimeVersion } = this.version;
     const [, major = '0', minor = '0'] = /^v?(\d+)\.(\d+)/u.exec(runtimeVersion) ?? [];
@@ -272,7 +269,7 @@ export class CriRuntime implements RuntimeService {
       .containers;
   }
 
-  /** ListPodSandbox does not tell it. */
+  /** Fetches a sandbox's IP with PodSandboxStatus, since ListPodSandbox omits it. */
   async #address(podSandboxId: string): Promise<string> {
     const known = this.#addresses.get(podSandboxId);
     if (known !== undefined) return known;
@@ -309,7 +306,7 @@ export class CriRuntime implements RuntimeService {
     let supportsEvents = true;
     while (!signal.aborted) {
       try {
-        // What happened while nobody listened.
+        // Catch up on changes that happened while the event stream was not connected.
         await this.#relist();
         if (supportsEvents)
           await client.stream(
@@ -327,7 +324,7 @@ export class CriRuntime implements RuntimeService {
     }
   }
 
-  /** Events name a container, listeners want to know its pod. */
+  /** Forwards an event with its pod's uid. An unknown container triggers a relist, which finds its pod. */
   async #onEvent({ containerId, containerEventType: type }: EventMessage): Promise<void> {
     const known = this.#seen.get(containerId);
     if (known !== undefined) {
@@ -369,12 +366,12 @@ function eventOf(state: ContainerState): ContainerEventType {
   }
 }
 
-/** CRI's name of a signal: `SIGRTMIN+1` is SIGRTMINPLUS1. */
+/** Converts a signal name to CRI's enum name: `SIGRTMIN+1` becomes SIGRTMINPLUS1. */
 function signalName(signal: string): string {
   return signal.replace('+', 'PLUS').replace('-', 'MINUS');
 }
 
-/** A pod with the node's network has its host name, too: runtimes refuse another. */
+/** A hostNetwork pod gets no hostname of its own, because runtimes reject one. */
 function sandboxMessage({ hostNetwork, hostname, ...config }: PodSandboxConfig): object {
   return { ...config, hostname: hostNetwork ? '' : hostname };
 }

@@ -3,9 +3,9 @@ import { messageOf } from '../../errors.ts';
 import type { RuntimeFeatures, RuntimeHandler } from '../../runtime-service.ts';
 import type { CriClient } from './cri-client.ts';
 
-/** How often the runtime is asked how it is, as upstream. */
+/** The interval of runtime status checks, as upstream. */
 const PERIOD_MS = 5000;
-/** Until it has answered for the first time. */
+/** The shorter interval that applies while the runtime is not ready. */
 const FIRST_PERIOD_MS = 200;
 const TIMEOUT_MS = 10_000;
 
@@ -16,7 +16,7 @@ interface Condition {
   readonly message: string;
 }
 
-/** Runtimes from before a message leave it out: then it is null, or empty. */
+/** Older runtimes omit the newer fields, which then decode as null or empty. */
 interface StatusMessage {
   readonly status: { readonly conditions: readonly Condition[] };
   readonly runtimeHandlers: readonly {
@@ -30,11 +30,13 @@ interface CriStatusOptions {
   readonly client: CriClient;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** The runtime answers, for the first time or again: it may be another one now. */
+  /**
+   * Called before each status check until one succeeds, at startup and after an outage, since the runtime may have been replaced.
+   */
   readonly onAvailable: () => Promise<void>;
 }
 
-/** How a runtime behind CRI says that it is, asked again and again; also tells it the node's range of addresses. */
+/** Polls a CRI runtime's Status, and sends it the node's pod CIDR. */
 export class CriStatus implements Disposable {
   readonly #options: CriStatusOptions;
   readonly #stop = new AbortController();
@@ -50,7 +52,7 @@ export class CriStatus implements Disposable {
     this.#options = options;
   }
 
-  /** Resolves when the runtime has said once how it is, and what it can. */
+  /** Resolves after the first successful status check, when the runtime's features are known. */
   get available(): Promise<void> {
     return this.#available.promise;
   }
@@ -63,13 +65,13 @@ export class CriStatus implements Disposable {
     void this.#run();
   }
 
-  /** A runtime that has a template for its network makes the pods' network of it; others have their own settings. */
+  /** Queues the pod CIDR for UpdateRuntimeConfig. Only runtimes with a CNI config template use it. */
   setPodCIDR(podCIDR: string): void {
     this.#podCIDR = podCIDR;
     this.#wake.abort();
   }
 
-  /** Why the node is not ready, in upstream's words; undefined when it is. */
+  /** Why the runtime or its network is not ready, in upstream's format; undefined if both are ready. */
   notReadyReason(): string | undefined {
     if (this.#failure !== undefined) return this.#failure;
     const runtime = this.#conditions.find(({ type }) => type === 'RuntimeReady');

@@ -7,10 +7,10 @@ import type { SpdySession, SpdyStream } from '../../streaming/spdy-session.ts';
 import type { Attachment, ExecProcess, TerminalSize } from '../../runtime-service.ts';
 
 const UPGRADE_TIMEOUT_MS = 30_000;
-/** Exit code of a program that could not be waited for, as upstream's. */
+/** The exit code reported when the runtime's status contains none, as upstream. */
 const UNKNOWN_EXIT_CODE = 1;
 
-/** One request to the streaming server of a container runtime: SPDY over what was HTTP. */
+/** A SPDY connection to a container runtime's streaming server, upgraded from HTTP. */
 class StreamConnection {
   readonly socket: Duplex;
   readonly #session: SpdySession;
@@ -20,7 +20,7 @@ class StreamConnection {
     this.#session = openSpdySession(socket, {
       head,
       stop: new AbortController().signal,
-      // The server opens none.
+      // The server is not expected to open streams.
       onStream: (stream) => stream.end(),
     });
   }
@@ -55,7 +55,7 @@ class StreamConnection {
   }
 }
 
-/** What the server writes to a stream; its reader's pace is the connection's. */
+/** Wraps a SPDY stream as a Readable. A slow reader applies backpressure to the whole connection. */
 function readable(stream: SpdyStream): PassThrough {
   const output = new PassThrough();
   stream.onData = (chunk) => {
@@ -82,7 +82,7 @@ function writable(stream: SpdyStream): Writable {
   });
 }
 
-/** The exit code in a Status of v4.channel.k8s.io; nothing at all is success. */
+/** Extracts the exit code from a v4.channel.k8s.io Status. An empty message means success. */
 function exitCodeOf(text: string): number {
   if (text === '') return 0;
   try {
@@ -108,7 +108,7 @@ interface OpenedCommand {
   readonly stdin: Writable | undefined;
   readonly stdout: PassThrough;
   readonly stderr: PassThrough;
-  /** What the error stream said, once it has ended. */
+  /** The content of the error stream, once it has ended. */
   readonly status: Promise<string>;
   resize(size: TerminalSize): void;
 }
@@ -137,7 +137,7 @@ async function openCommand(url: string, { stdin, tty }: CommandStreams): Promise
   };
 }
 
-/** A program started by CRI's Exec. Rejects with a RuntimeError. */
+/** Connects to the streaming URL from CRI's Exec. Rejects with a RuntimeError. */
 export async function execByUrl(url: string, streams: { readonly tty: boolean }): Promise<ExecProcess> {
   const { connection, stdin, stdout, stderr, status, resize } = await openCommand(url, { ...streams, stdin: true });
   return {
@@ -153,7 +153,7 @@ export async function execByUrl(url: string, streams: { readonly tty: boolean })
   };
 }
 
-/** The streams of a container, by CRI's Attach. Rejects with a RuntimeError. */
+/** Connects to the streaming URL from CRI's Attach. Rejects with a RuntimeError. */
 export async function attachByUrl(url: string, streams: CommandStreams): Promise<Attachment> {
   const { connection, stdin, stdout, stderr, status, resize } = await openCommand(url, streams);
   void status.then(() => connection.socket.end());
@@ -172,7 +172,9 @@ export async function attachByUrl(url: string, streams: CommandStreams): Promise
   };
 }
 
-/** A connection to what listens in a pod, by CRI's PortForward. What the runtime could not do destroys it with its words. */
+/**
+ * Connects to the streaming URL from CRI's PortForward. A message on the error stream destroys the connection with that error.
+ */
 export async function forwardByUrl(url: string, port: number): Promise<Duplex> {
   const connection = await StreamConnection.open(url, 'portforward.k8s.io');
   const headers = { port: String(port), requestid: '0' };

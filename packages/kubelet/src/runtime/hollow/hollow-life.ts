@@ -1,6 +1,7 @@
 /**
- * What becomes of a hollow pod's containers. Init containers end at once and those of a Job's pods after a moment, both well; others
- * run until they are stopped. Annotations of the pod, which templates hand on, choose otherwise for all but its init containers.
+ * Simulated behavior of hollow containers. By default, init containers succeed immediately, a Job's containers succeed after a
+ * second, and all others run until stopped. Pod annotations, which can be set in a template, override this for regular
+ * containers.
  */
 import { isSidecar, parseQuantity, type Container, type Pod } from '@naru/api';
 import { isInitContainer } from '../../plan/pod-spec.ts';
@@ -8,11 +9,11 @@ import { isInitContainer } from '../../plan/pod-spec.ts';
 const hollowAnnotations = {
   /** How long containers run, as a Go duration. */
   runsFor: 'hollow.naru.dev/runs-for',
-  /** What they then exit with; without `runs-for` after a moment. */
+  /** The containers' exit code. Without `runs-for`, they exit after a second. */
   exitCode: 'hollow.naru.dev/exit-code',
-  /** How long after its start a container is ready. */
+  /** How long after its start a container becomes ready, as a Go duration. */
   readyAfter: 'hollow.naru.dev/ready-after',
-  /** What each container is said to use, now and as long as it stands there, as quantities. */
+  /** The CPU and memory usage reported for each container, as quantities. Changes take effect immediately. */
   cpu: 'hollow.naru.dev/cpu',
   memory: 'hollow.naru.dev/memory',
 } as const;
@@ -24,7 +25,7 @@ export interface HollowExit {
 
 const MOMENT_MS = 1000;
 
-/** Reads a duration as the caller's parser does. */
+/** Parses a Go duration into milliseconds; undefined if it is invalid. */
 type ParseDuration = (text: string) => number | undefined;
 
 function durationOf(pod: Pod, name: string, parse: ParseDuration): number | undefined {
@@ -48,7 +49,7 @@ function quantityOf(pod: Pod, name: string): number | undefined {
   }
 }
 
-/** What a container is said to use: next to nothing by default, but not nothing, which readers of metrics take for missing. */
+/** A container's simulated usage. The default is tiny but not zero, since metrics consumers treat zero as missing. */
 export function hollowUsage(pod: Pod): { readonly cores: number; readonly bytes: number } {
   return {
     cores: quantityOf(pod, hollowAnnotations.cpu) ?? 0.001,
@@ -56,7 +57,7 @@ export function hollowUsage(pod: Pod): { readonly cores: number; readonly bytes:
   };
 }
 
-/** What is wrong with the pod's annotations; undefined: nothing. Later, wrong ones count as absent. */
+/** Returns an error message for the first invalid annotation, if any. The other functions treat invalid annotations as absent. */
 export function validateHollowAnnotations(pod: Pod, parse: ParseDuration): string | undefined {
   const { runsFor, exitCode, readyAfter, cpu, memory } = hollowAnnotations;
   const problem = (name: string, what: string): string =>
@@ -69,7 +70,7 @@ export function validateHollowAnnotations(pod: Pod, parse: ParseDuration): strin
   return has(exitCode) && exitCodeOf(pod) === undefined ? problem(exitCode, 'an exit code from 0 to 255') : undefined;
 }
 
-/** When and how a container ends; undefined: it runs on. */
+/** A container's simulated run time and exit code; undefined if it runs until stopped. */
 export function hollowExit(pod: Pod, container: Container, parse: ParseDuration): HollowExit | undefined {
   if (isSidecar(container)) return undefined;
   if (isInitContainer(pod, container.name)) return { runsMs: 0, exitCode: 0 };
@@ -82,7 +83,7 @@ export function hollowExit(pod: Pod, container: Container, parse: ParseDuration)
   return { runsMs: runsMs ?? MOMENT_MS, exitCode: exitCode ?? 0 };
 }
 
-/** Milliseconds after its start at which a container is ready. */
+/** The delay in milliseconds from a container's start until it is ready. */
 export function hollowReadyMs(pod: Pod, parse: ParseDuration): number {
   return durationOf(pod, hollowAnnotations.readyAfter, parse) ?? 0;
 }

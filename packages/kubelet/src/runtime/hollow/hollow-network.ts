@@ -3,7 +3,7 @@ import { RuntimeError } from '../../errors.ts';
 import { ipv4Text, podAddressesOf, type PodAddresses } from '../pod-addresses.ts';
 import type { PodNetwork } from '../../runtime-service.ts';
 
-/** Addresses for hollow pods: unique, out of the node's podCIDR, and in memory only. */
+/** In-memory allocator of hollow pods' IPs from the node's podCIDR. */
 export class HollowNetwork implements PodNetwork {
   readonly #bySandbox = new Map<string, number>();
   readonly #inUse = new Set<number>();
@@ -21,7 +21,7 @@ export class HollowNetwork implements PodNetwork {
       : undefined;
   }
 
-  /** The address that a pod already has: `ip` of the sandbox before this kubelet started. */
+  /** Reserves the IP that a sandbox had before the kubelet restarted. */
   reserve(podSandboxId: string, ip: string): void {
     const address = parseIp(ip);
     if (address?.family !== 4) return;

@@ -71,7 +71,7 @@ export class HollowStreamTargets extends StreamTargets {
   }
 }
 
-/** Volumes exist by name only. */
+/** Simulates local volumes: returns their paths without touching the disk. */
 export function hollowLocalVolumes(rootDir: string): RuntimeParts['localVolumes'] {
   return { create: (name) => join(rootDir, LOCAL_VOLUMES_DIRECTORY, name), delete: async () => {} };
 }

@@ -10,7 +10,7 @@ interface Waiting {
   readonly cancel: Cancel;
 }
 
-/** Probes of hollow pods: nobody would answer, so all pass, at once or when the pod's annotation says so. */
+/** Simulated probes for hollow pods. All succeed immediately, except that the `ready-after` annotation delays readiness. */
 export class HollowProbes implements Probes {
   readonly #clock: Clock;
   readonly #onChange: (podUid: string) => void;
@@ -36,7 +36,7 @@ export class HollowProbes implements Probes {
     }
   }
 
-  /** Nothing to stop: it never fails. */
+  /** A no-op, since hollow liveness probes never fail. */
   stopLiveness(): void {}
 
   remove(podUid: string): void {

@@ -19,10 +19,10 @@ import {
   type RuntimeService,
 } from '../../runtime-service.ts';
 
-/** When and how a container ends, as JSON. */
+/** The container annotation that holds its run time and exit code, as JSON. */
 const lifeAnnotation = 'hollow.naru.dev/life';
 
-/** What a container's config tells the hollow runtime of its end. */
+/** The container annotation that tells the hollow runtime when and how the container exits. */
 export function hollowExitAnnotation(pod: Stored<Pod>, container: Container): Readonly<Record<string, string>> {
   const life = hollowExit(pod, container, parseDuration);
   return life === undefined ? {} : { [lifeAnnotation]: JSON.stringify(life) };
@@ -41,9 +41,9 @@ interface HollowRuntimeOptions {
 }
 
 /**
- * Pods that are only said to run: every image is there, every container starts at once and stays until it is
- * stopped, or ends as its config says. All
- * state is in memory and found by pod, so that thousands cost little; after a restart it is read back from the API.
+ * A runtime that only simulates pods. Every container starts immediately, and runs until it is stopped or its simulated run time
+ * is over. State is kept in memory and indexed by pod, so thousands of pods are cheap. After a restart it is restored from the
+ * API.
  */
 export class HollowRuntime implements RuntimeService {
   readonly version: { readonly runtimeName: string; readonly runtimeVersion: string };
@@ -51,7 +51,7 @@ export class HollowRuntime implements RuntimeService {
   readonly #pods = new Map<string, HollowPod>();
   /** Pod uid of each sandbox and container. */
   readonly #owners = new Map<string, string>();
-  /** Of containers that end by themselves. */
+  /** Exit timers by container id. */
   readonly #ends = new Map<string, Cancel>();
   readonly #listeners = new Set<(event: ContainerEvent) => void>();
   #sequence = 0;
@@ -61,7 +61,7 @@ export class HollowRuntime implements RuntimeService {
     this.version = { runtimeName: 'hollow', runtimeVersion: options.runtimeVersion };
   }
 
-  /** Takes up a pod that the API says runs here, as it was before this kubelet started. */
+  /** Recreates a running pod's sandbox and containers from its API status, after a kubelet restart. */
   restore(pod: Stored<Pod>): void {
     const { uid, name } = pod.metadata;
     const namespace = namespaceOf(pod);
@@ -195,7 +195,7 @@ export class HollowRuntime implements RuntimeService {
     return status;
   }
 
-  /** What hollow pods use their annotations say, which the kubelet reads. */
+  /** Always empty: the kubelet takes hollow pods' usage from their annotations. */
   async listContainerStats(): Promise<readonly ContainerStats[]> {
     return [];
   }
@@ -210,7 +210,7 @@ export class HollowRuntime implements RuntimeService {
 
   async reopenContainerLog(): Promise<void> {}
 
-  /** Tells only of containers that ended by themselves. */
+  /** Events are emitted only for containers that exit on their own. */
   onContainerEvent(listener: (event: ContainerEvent) => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
@@ -221,7 +221,7 @@ export class HollowRuntime implements RuntimeService {
     this.#ends.clear();
   }
 
-  /** Ends a running container when its time has come. */
+  /** Schedules a running container's simulated exit, if it has one. */
   #awaitEnd(id: string): void {
     const status = this.#podOf(id)?.containers.get(id);
     const life = status?.annotations[lifeAnnotation];
@@ -239,7 +239,7 @@ export class HollowRuntime implements RuntimeService {
   }
 
   #newId(): string {
-    // Unlike those of an earlier run: the time is in it.
+    // The timestamp keeps ids unique across kubelet restarts.
     return `${Math.floor(this.#options.clock.now()).toString(16)}${(this.#sequence++).toString(16).padStart(8, '0')}`.padStart(
       64,
       '0',

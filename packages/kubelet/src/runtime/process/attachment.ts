@@ -5,47 +5,47 @@ import type { Writable } from 'node:stream';
 import type { LogStream } from '../../log/cri-log.ts';
 
 const READ_BYTES = 64 * 1024;
-/** The shim's holder of the input pipe (`shim.sh`). */
+/** The /proc cmdline of the process that keeps the stdin pipe open (see `shim.sh`). */
 const holderCommand = ['sleep', '2147483647', ''].join('\0');
 
 export interface AttachmentOptions {
-  /** The container's folder. */
+  /** The container's state directory. */
   readonly dir: string;
-  /** The first one who leaves ends the input. */
+  /** Whether stdin is closed when the first attached client disconnects. */
   readonly stdinOnce: boolean;
-  /** Resolves at the next change of the folder, or soon. */
+  /** Resolves when the directory changes, or after a short timeout. */
   readonly changed: () => Promise<void>;
   readonly isRunning: () => boolean;
 }
 
-/** The container's input; undefined: it has none, or does not read it any more. */
+/** Opens the container's stdin; undefined if it has none or has closed it. */
 export function openInput({ dir, stdinOnce }: AttachmentOptions): Writable | undefined {
   let fd: number;
   try {
-    // Fails where nobody reads, rather than waiting for that.
+    // With O_NONBLOCK, opening a FIFO that has no reader fails instead of blocking.
     fd = openSync(join(dir, 'stdin.pipe'), constants.O_WRONLY | constants.O_NONBLOCK);
   } catch {
     return undefined;
   }
   const input = new Socket({ fd, readable: false, writable: true });
-  // The program may end before it has read all.
+  // The process may exit before it has read all input.
   input.on('error', () => input.destroy());
   if (stdinOnce) input.once('close', () => endInput(dir));
   input.once('finish', () => input.destroy());
   return input;
 }
 
-/** Lets go of the pipe, so that the program reads its end. */
+/** Kills the process that keeps the stdin pipe open, so that the container reads EOF. */
 export function endInput(dir: string): void {
   try {
     const pid = Number(readFileSync(join(dir, 'holder'), 'latin1'));
     if (readFileSync(`/proc/${pid}/cmdline`, 'latin1') === holderCommand) process.kill(pid, 'SIGKILL');
   } catch {
-    // It has gone with the container.
+    // The holder has already exited with the container.
   }
 }
 
-/** What a container writes from now on, as it writes it: prompts have no line ends. */
+/** Yields a container's output from now on. It is not line-buffered, since prompts do not end in a newline. */
 export async function* readOutput(
   stream: LogStream,
   signal: AbortSignal,
@@ -57,7 +57,7 @@ export async function* readOutput(
   let offset = fd === undefined ? 0 : (statSync(pathOf(segment), { throwIfNoEntry: false })?.size ?? 0);
   try {
     while (!signal.aborted) {
-      // Asked before reading: what is read after the end was seen is all there is.
+      // Checked before reading, so that output written just before the exit is not missed.
       const isOver = existsSync(join(dir, 'drained')) || !isRunning();
       fd ??= openSegment(pathOf(segment));
       const buffer = Buffer.allocUnsafe(READ_BYTES);
@@ -67,7 +67,7 @@ export async function* readOutput(
         yield buffer.subarray(0, length);
         continue;
       }
-      // Whoever reads more slowly than the log is moved misses what is gone by then.
+      // A slow reader skips the segments that the log pump has already deleted.
       const next = segments(dir, stream).find((each) => each > segment);
       if (next !== undefined) {
         if (fd !== undefined) closeSync(fd);
@@ -92,7 +92,7 @@ function openSegment(path: string): number | undefined {
   }
 }
 
-/** The numbers of the files in which the shim keeps output, in order; those with something in them, and the first. */
+/** The numbers of a stream's non-empty output segments, in ascending order. */
 function segments(dir: string, stream: LogStream): number[] {
   const numbers = readdirSync(dir).flatMap((name) => {
     const match = /^(stdout|stderr)\.(\d+)$/u.exec(name);

@@ -11,30 +11,33 @@ export interface SandboxRecord {
   readonly createdAt: number;
   readonly ip: string;
   readonly stopped: boolean;
-  /** `pidNamespaceId` when it was made: with another one everything in it has gone. */
+  /** The `pidNamespaceId` at creation. If the current one differs, none of the sandbox's processes are left. */
   readonly bootId?: string;
 }
 
-/** A container on disk: `containers/ID/container.json`. What happens to it later stands in files of its own beside it. */
+/** A container on disk: `containers/ID/container.json`. Its pid, exit status and output are separate files in that directory. */
 export interface ContainerRecord {
   readonly id: string;
   readonly podSandboxId: string;
   readonly config: ContainerConfig;
   readonly createdAt: number;
   readonly logPath: string;
-  /** The process's environment; `execSync` runs in it too. */
+  /** The environment of the main process, which exec also uses. */
   readonly env: Readonly<Record<string, string>>;
   readonly cwd: string;
   readonly podUid: string;
-  /** Set before the shim is started: `pidNamespaceId`, with which alone its pid means something. */
+  /** The `pidNamespaceId` in which the recorded pid is valid. Set before the shim is started. */
   readonly bootId?: string;
-  /** Set when it could not be started. */
+  /** Set if the container failed to start. */
   readonly failure?: { readonly message: string; readonly at: number };
-  /** Set when it was found to have ended without a trace, and when that was. */
+  /** When the container was found to have exited without leaving an exit status. */
   readonly lostAt?: number;
 }
 
-/** Not synced, since each container start writes records: a power loss ends the containers too, and damaged records are dropped. */
+/**
+ * Writes a record without fsync, to keep container starts fast. A power loss also kills the containers, and damaged records are
+ * dropped.
+ */
 export function writeJson(path: string, value: unknown): void {
   writeDurablySync(path, JSON.stringify(value), { mode: 0o600, fsync: false, createDirectory: false });
 }
@@ -43,7 +46,7 @@ export function readJson(path: string): unknown {
   return JSON.parse(readFileSync(path, 'utf8'));
 }
 
-/** A complete line that the shim has written, and when; undefined before. */
+/** Reads a one-line file written by the shim, with its mtime; undefined until the line is complete. */
 function readLine(path: string): { readonly line: string; readonly timeMs: number } | undefined {
   try {
     const text = readFileSync(path, 'latin1');
@@ -69,8 +72,9 @@ export function readExit(dir: string): { readonly exitCode: number; readonly at:
 const quote = (text: string): string => `'${text.replaceAll("'", String.raw`'\''`)}'`;
 
 /**
- * The script that becomes the container's main process: it says who it is, goes to its folder and replaces itself by the
- * program with exactly its own environment. `env` reads words with `=` as variables until the program's name.
+ * Generates the script that becomes the container's main process. It writes its pid file, changes to the working directory, and
+ * execs the program with exactly the container's environment. `env` treats arguments that contain `=` as variables, up to the
+ * program's name.
  */
 export function runScript(record: Pick<ContainerRecord, 'env' | 'cwd' | 'config'>, argv: readonly string[]): string {
   const env = Object.entries(record.env).map(([key, value]) => quote(`${key}=${value}`));

@@ -8,20 +8,20 @@ import type { ExecProcess } from '../../runtime-service.ts';
 import { killLeftovers, readProcStat } from './proc-stat.ts';
 import { TerminalResizer } from './terminal-size.ts';
 
-/** The exit code of a child process; killed by a signal: 128 and its number, as shells have it. */
+/** A child process's exit code; 128 plus the signal number if it was killed, as in shells. */
 export function exitCodeOf(code: number | null, signal: NodeJS.Signals | null): number {
   return code ?? (signal === null ? 1 : 128 + constants.signals[signal]);
 }
 
-/** Says which terminal it has got, and becomes the program. */
+/** Writes the TTY's path to a file, then execs the program. */
 const TERMINAL_SCRIPT = 'tty >"$0"; stty sane; exec "$@"';
 
 interface ExecOptions {
   readonly env: Readonly<Record<string, string>>;
   readonly cwd: string;
-  /** Path of script(1) of util-linux: the program gets a terminal of its own. */
+  /** Path of util-linux's script(1), which allocates the TTY; undefined for no TTY. */
   readonly terminal: string | undefined;
-  /** For what a terminal leaves on disk. */
+  /** The directory for the file that holds the TTY's path. */
   readonly dir: string;
 }
 
@@ -30,8 +30,8 @@ function quote(word: string): string {
 }
 
 /**
- * Runs a program beside a container's main process, in a session of its own. Without a native module there is no pty in
- * Node: script(1) makes one and copies between it and our pipes. Rejects with a RuntimeError if it does not start.
+ * Runs an exec command beside a container's main process, in a new session. Node.js cannot create a pty without a native module,
+ * so script(1) creates one and connects it to the pipes. Rejects with a RuntimeError if the process fails to start.
  */
 export async function startExec(file: string, args: readonly string[], options: ExecOptions): Promise<ExecProcess> {
   const id = randomBytes(8).toString('hex');
@@ -43,7 +43,7 @@ export async function startExec(file: string, args: readonly string[], options: 
   else {
     env['TERM'] ??= 'xterm';
     const line = ['exec', '/bin/sh', '-c', TERMINAL_SCRIPT, ttyFile, file, ...args].map(quote).join(' ');
-    // script(1) runs its line with $SHELL.
+    // script(1) runs its command with $SHELL.
     const shell = env['SHELL'] ?? '/bin/sh';
     child = spawn(terminal, ['-q', '-e', '-f', '-c', line.replace("'exec'", 'exec'), '/dev/null'], {
       cwd,
@@ -66,7 +66,7 @@ async function started(
   if (stdin === null || stdout === null || stderr === null || pid === undefined)
     throw new RuntimeError('internal', 'the process has no pipes');
   const identity = readProcStat(pid) ?? { pid, startTicks: 0 };
-  // It may end before it has read all.
+  // The process may exit before it has read all input.
   stdin.on('error', () => undefined);
   const exited = new Promise<number>((resolve) => {
     child.once('close', (code, signal) => {

@@ -16,10 +16,10 @@ import {
 import { dirname, join } from 'node:path';
 import { encodeLogEntries, type LogStream } from '../../log/cri-log.ts';
 
-/** Bytes moved per call at most, so that a container that writes without end does not keep the kubelet from its work. */
+/** The byte limit per call, so that a container with endless output cannot block the event loop. */
 const PUMP_BYTES_MAX = 256 * 1024;
 const READ_BYTES = 64 * 1024;
-/** The progress record has one size, so that it is replaced by one write and never torn by a kill. */
+/** The progress record has a fixed size, so that a single write replaces it and a kill cannot tear it. */
 const RECORD_BYTES = 128;
 
 interface Position {
@@ -28,17 +28,17 @@ interface Position {
 }
 
 interface LogPumpOptions {
-  /** The container's folder, in which the shim leaves `stdout.N` and `stderr.N`. */
+  /** The container's state directory, where the shim writes `stdout.N` and `stderr.N`. */
   readonly dir: string;
   readonly logPath: string;
 }
 
 /**
- * Moves what a container wrote from the shim's segments to its CRI log. Entries are stamped with the time of the
- * segment's last write: the time they were written, to within one call of `pump`, also after the kubelet was away.
+ * Moves a container's output from the shim's segment files to its CRI log. Entries get the segment's mtime as their timestamp,
+ * which is accurate to within one call of `pump`, even for output written while the kubelet was down.
  *
- * Invariant: an entry is in the log exactly once, whenever the kubelet is killed: the record says how long the log was when
- * it was written, and what the log holds beyond that is cut and moved again.
+ * Invariant: each entry is logged exactly once, whenever the kubelet is killed. The progress record stores the log's length; on
+ * recovery the log is truncated to it, and the rest is moved again.
  */
 export class LogPump {
   readonly #dir: string;
@@ -57,10 +57,13 @@ export class LogPump {
     this.#logPath = options.logPath;
   }
 
-  /** Moves what is there. Returns `more` if it stopped at its limit, `idle` if it waits for output, `ended` after all of it. */
+  /**
+   * Moves the available output. Returns `more` if it hit the byte limit, `idle` if it has caught up, and `ended` at end of
+   * output.
+   */
   pump(): 'more' | 'idle' | 'ended' {
     this.#open();
-    // Asked before reading: what is read after the end was seen is all there is.
+    // Checked before reading, so that output written just before the exit is not missed.
     const drained = existsSync(join(this.#dir, 'drained'));
     const state = { bytes: 0 };
     const entries: Buffer[] = [];
@@ -76,7 +79,7 @@ export class LogPump {
     return drained ? 'ended' : 'idle';
   }
 
-  /** The log has been renamed: goes on in a new file. */
+  /** Opens a new log file after rotation. */
   reopen(): void {
     if (this.#logFd !== undefined) closeSync(this.#logFd);
     this.#logFd = undefined;
@@ -121,7 +124,7 @@ export class LogPump {
     if (entries.length === 0) return;
     const fd = this.#logFd;
     if (fd === undefined) throw new Error('log pump: not open');
-    // One vector is at most IOV_MAX (1024) buffers; a short write is completed by the rest as one buffer.
+    // writev takes at most IOV_MAX (1024) buffers. After a short write, the rest is written from one concatenated buffer.
     for (let i = 0; i < entries.length; i += 1024) {
       const vector = entries.slice(i, i + 1024);
       const length = vector.reduce((sum, each) => sum + each.length, 0);
@@ -149,14 +152,15 @@ export class LogPump {
       recorded = logBytes;
       this.#lastTimeMs = timeMs;
     } else {
-      // Without a record the log is written again from the segments. If some are deleted, it is kept, and entries may repeat.
+      // Without a progress record, the log is rebuilt from the segments. If some segments are already deleted, the log is kept
+      // instead, and entries may repeat.
       for (const stream of ['stdout', 'stderr'] as const)
         this.#positions[stream].segment = firstSegment(this.#dir, stream);
       if (this.#positions.stdout.segment + this.#positions.stderr.segment > 0) recorded = Infinity;
     }
     this.#recordFd = openSync(path, existsSync(path) ? 'r+' : 'w+', 0o600);
     this.#openLog();
-    // Longer than recorded: a kill came between the log's write and the record's. Shorter: it was rotated since.
+    // A longer log means that the kubelet was killed before updating the record. A shorter log was rotated.
     if (this.#logBytes > recorded && this.#logFd !== undefined) {
       ftruncateSync(this.#logFd, recorded);
       this.#logBytes = recorded;
@@ -183,7 +187,7 @@ function firstSegment(dir: string, stream: LogStream): number {
   return numbers.length === 0 ? 0 : Math.min(...numbers.map(Number));
 }
 
-/** The shim begins a segment before it knows whether there is anything for it: an empty one is none yet. */
+/** Whether a segment has data. The shim creates the next segment in advance, so an empty one does not count. */
 function isFilled(path: string): boolean {
   return (statSync(path, { throwIfNoEntry: false })?.size ?? 0) > 0;
 }
@@ -193,7 +197,7 @@ function readChunk(path: string, offset: number): { readonly bytes: Buffer; read
   try {
     fd = openSync(path, 'r');
   } catch {
-    // The shim has not begun this segment.
+    // The shim has not created this segment yet.
     return undefined;
   }
   try {

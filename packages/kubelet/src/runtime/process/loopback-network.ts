@@ -5,14 +5,14 @@ import { ipv4Text, podAddressesOf, type PodAddresses } from '../pod-addresses.ts
 import type { PodNetwork } from '../../runtime-service.ts';
 
 interface LoopbackNetworkOptions {
-  /** Folder with one file per address in use, named for it, that holds the sandbox's id. */
+  /** The directory with one file per allocated IP. Each file is named for the IP and contains the sandbox's id. */
   readonly dir: string;
 }
 
 /**
- * Addresses for pods without a network of their own: each sandbox gets one of the node's podCIDR, which lies in
- * 127.0.0.0/8 and so needs no interface. Reserved on disk as CNI's host-local does; the address after the last one given
- * out is tried first, so that a freed one is not reused at once.
+ * Allocates IPs for process-runtime pods from the node's podCIDR, which lies in 127.0.0.0/8 and so needs no interface.
+ * Reservations are stored on disk, like those of CNI's host-local plugin. Allocation is round-robin, so that a freed IP is not
+ * reused immediately.
  */
 export class LoopbackNetwork implements PodNetwork {
   readonly #dir: string;
@@ -26,7 +26,7 @@ export class LoopbackNetwork implements PodNetwork {
     mkdirSync(this.#dir, { recursive: true });
     for (const ip of readdirSync(this.#dir)) {
       const id = readFileSync(join(this.#dir, ip), 'latin1').trim();
-      // Empty after a kill between two steps.
+      // The file is empty if the kubelet was killed between creating and writing it.
       if (id === '') rmSync(join(this.#dir, ip), { force: true });
       else {
         this.#inUse.add(ip);
@@ -35,7 +35,7 @@ export class LoopbackNetwork implements PodNetwork {
     }
   }
 
-  /** The range to give addresses out of; those already given out stay. @throws RuntimeError if it is no IPv4 CIDR. */
+  /** Sets the range to allocate from, keeping existing allocations. @throws RuntimeError if it is not a usable IPv4 CIDR */
   setPodCIDR(podCIDR: string): void {
     this.#range = podAddressesOf(podCIDR);
     if (this.#next < this.#range.first || this.#next > this.#range.last) this.#next = this.#range.first;
@@ -62,7 +62,10 @@ export class LoopbackNetwork implements PodNetwork {
     throw new RuntimeError('network', 'no IP addresses available in the podCIDR');
   }
 
-  /** Records a sandbox's address, unless it is recorded. Not synced: the files are rebuilt from the sandboxes at each start. */
+  /**
+   * Reserves an IP for a sandbox, unless it is already reserved. No fsync: the files are rebuilt from the sandboxes at each
+   * start.
+   */
   reserve(podSandboxId: string, ip: string): void {
     if (this.#inUse.has(ip)) return;
     writeFileSync(join(this.#dir, ip), podSandboxId, { mode: 0o600, flag: 'wx' });
@@ -78,7 +81,7 @@ export class LoopbackNetwork implements PodNetwork {
     this.#inUse.delete(ip);
   }
 
-  /** Frees what sandboxes hold that are gone: after a crash between two steps. */
+  /** Releases the IPs of all other sandboxes, which a crash may have leaked. */
   releaseAllBut(podSandboxIds: ReadonlySet<string>): void {
     for (const [id, ip] of this.#bySandbox) {
       if (podSandboxIds.has(id)) continue;

@@ -1,6 +1,7 @@
 /**
- * A container's mounts as symbolic links below its root. The link of a mount inside another one has to be in the outer volume, which
- * may be a user's and be shared. It is there only while a container needs it, and replaces nothing but an empty directory.
+ * Emulates a container's mounts with symlinks below its root. The link for a nested mount has to be inside the outer volume,
+ * which may be shared and hold user data. Such a link exists only while a container needs it, and replaces nothing but an empty
+ * directory.
  */
 import {
   lstatSync,
@@ -19,22 +20,22 @@ import { messageOf, RuntimeError } from '../../errors.ts';
 import { resolveWithin } from '../../volume/sub-path.ts';
 import type { Mount } from '../../runtime-service.ts';
 
-/** Begins the target of a link in a volume. It changes nothing about the path, and tells these links from the user's. */
+/** The prefix of link targets inside volumes. It does not change the path, and distinguishes these links from the user's. */
 const MARK = '/./.';
-/** Earlier releases did not mark their links, and left them behind. */
+/** Matches the targets of links from earlier releases, which had no marker and were never removed. */
 const UNMARKED_TARGET = /^\/.*\/(?:pods\/[\da-f-]{32,36}\/(?:volumes|containers)|local-volumes)\//u;
 
 interface Link {
   readonly containerPath: string;
   readonly target: string;
-  /** The host path of the innermost mount around it, and its path in there. */
+  /** For a nested mount: the host path of the innermost enclosing mount, and the path relative to it. */
   readonly within?: { readonly volume: string; readonly path: string };
 }
 
-/** The mounts of each other container that runs, or is about to. */
+/** The mounts of all other containers that are created or running. */
 type Others = readonly (readonly Mount[])[];
 
-/** @throws RuntimeError if a mount point inside a volume is taken */
+/** Creates the links for a container's mounts. @throws RuntimeError if a mount point inside a volume is already in use */
 export function linkMounts(root: string, mounts: readonly Mount[], others: Others): void {
   mkdirSync(root, { recursive: true, mode: 0o755 });
   for (const { containerPath, target, within } of linksOf(mounts)) {
@@ -52,7 +53,7 @@ export function linkMounts(root: string, mounts: readonly Mount[], others: Other
   }
 }
 
-/** Removes an ended container's links from volumes. A directory's leaves an empty mount point, as container runtimes do. */
+/** Removes an exited container's links from volumes. A link to a directory becomes an empty mount point, as with CRI runtimes. */
 export function unlinkMounts(mounts: readonly Mount[], others: Others): void {
   for (const { path, target } of nestedLinksOf(mounts).toReversed()) {
     if (lstatOf(path)?.isSymbolicLink() !== true || !isOwnLink(path) || targetOf(path) !== target) continue;
@@ -63,8 +64,8 @@ export function unlinkMounts(mounts: readonly Mount[], others: Others): void {
 }
 
 /**
- * For a container of a root directory that was moved or copied: removes its links from the volumes in the present one, since they lead
- * to the former one. Links in other volumes may be in use by the original.
+ * After the root directory was moved or copied, removes a container's links from the volumes in the new root, since they point
+ * into the old one. Links in other volumes are kept, because the original may still use them.
  */
 export function unlinkRelocated(
   mounts: readonly Mount[],
@@ -78,7 +79,7 @@ export function unlinkRelocated(
   }
 }
 
-/** Outer mounts first. Of two mounts at one path the later one counts. */
+/** The links for a list of mounts, outer mounts first. If two mounts have the same path, the later one wins. */
 function linksOf(mounts: readonly Mount[]): readonly Link[] {
   const targets = new Map(mounts.map(({ containerPath, hostPath }) => [resolve('/', containerPath), hostPath]));
   const sorted = [...targets].toSorted(([a], [b]) => a.length - b.length);
@@ -119,7 +120,7 @@ function isOwnLink(link: string): boolean {
   return target.startsWith(`${MARK}/`) || UNMARKED_TARGET.test(target);
 }
 
-/** Compares inodes, since pods reach one volume by different paths. */
+/** Whether another container uses the link. Compares inodes, since pods reach the same volume by different paths. */
 function isInUse(link: string, others: Others): boolean {
   const { dev, ino } = lstatSync(link);
   return others

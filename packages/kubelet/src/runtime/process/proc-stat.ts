@@ -1,16 +1,16 @@
 import { readdirSync, readFileSync } from 'node:fs';
 
-/** A process that cannot be mistaken for a later one with the same pid. */
+/** Identifies a process even if its pid is later reused. */
 export interface ProcessIdentity {
   readonly pid: number;
-  /** Clock ticks after boot at which it started: field 22 of /proc/PID/stat. */
+  /** The start time in clock ticks since boot: field 22 of /proc/PID/stat. */
   readonly startTicks: number;
 }
 
 interface ProcStat extends ProcessIdentity {
   readonly state: string;
   readonly session: number;
-  /** Clock ticks of CPU that it and the children it has waited for have used. */
+  /** CPU time in clock ticks, including that of reaped children. */
   readonly cpuTicks: number;
 }
 
@@ -30,7 +30,7 @@ function readOrUndefined(path: string): string | undefined {
   try {
     return readFileSync(path, 'latin1');
   } catch {
-    // The process is gone, or another user's.
+    // The process has exited, or belongs to another user.
     return undefined;
   }
 }
@@ -40,7 +40,7 @@ export function readProcStat(pid: number): ProcStat | undefined {
   return line === undefined ? undefined : parseProcStat(line);
 }
 
-/** Whether that very process still runs; a zombie does not. */
+/** Whether this exact process is still running. Zombies do not count. */
 export function isAlive(identity: ProcessIdentity): boolean {
   const stat = readProcStat(identity.pid);
   return stat !== undefined && stat.startTicks === identity.startTicks && stat.state !== 'Z' && stat.state !== 'X';
@@ -52,19 +52,19 @@ function bootId(): string {
 }
 
 /**
- * Names the life of this PID namespace, within which alone a pid and its start time mean something: the machine's boot and
- * when the first process began. A container that is restarted gets a new one, and nothing that ran in it is left.
+ * Identifies the current PID namespace by the boot id and the start time of PID 1. Recorded pids are valid only within one
+ * namespace. If the kubelet runs in a container, restarting that container changes the id, and kills every process.
  */
 export function pidNamespaceId(): string {
   return `${bootId()} ${readProcStat(1)?.startTicks ?? ''}`;
 }
 
-/** Whether what was started under the id `recorded` may still run. Older records have the machine's boot alone. */
+/** Whether processes started under the id `recorded` may still be running. Older records contain only the boot id. */
 export function isSamePidNamespace(recorded: string | undefined, current: string): boolean {
   return recorded === undefined || recorded === current || recorded === current.split(' ')[0];
 }
 
-/** Sends a signal to exactly that process. Returns whether it was there. */
+/** Signals a process unless it has exited or its pid was reused. Returns whether the signal was sent. */
 export function signalProcess(identity: ProcessIdentity, signal: NodeJS.Signals): boolean {
   if (!isAlive(identity)) return false;
   try {
@@ -76,11 +76,11 @@ export function signalProcess(identity: ProcessIdentity, signal: NodeJS.Signals)
 }
 
 /**
- * Kills what is left of a container: all processes of the session that `leader` began, and those that left the session but
- * still have its environment entry, as a PID namespace would. Returns how many there were.
+ * Kills a container's remaining processes, as the end of a PID namespace would: all members of `leader`'s session, and any
+ * process that has `environmentEntry` in its environment. Returns the number of processes killed.
  */
 export function killLeftovers(leader: ProcessIdentity | undefined, environmentEntry: string): number {
-  // The kernel does not give a session's id to a new process while it has members: another leader means that none is left.
+  // The kernel does not reuse a pid while its session has members, so a reused pid means that the session is empty.
   const current = leader === undefined ? undefined : readProcStat(leader.pid);
   const isReused = leader === undefined || (current !== undefined && current.startTicks !== leader.startTicks);
   let killed = 0;
@@ -96,7 +96,7 @@ export function killLeftovers(leader: ProcessIdentity | undefined, environmentEn
   return killed;
 }
 
-/** Whether a process that began with this entry in its environment still runs. */
+/** Whether any running process was started with this entry in its environment. */
 export function runsWith(environmentEntry: string): boolean {
   return readdirSync('/proc').some((entry) => {
     const pid = Number(entry);

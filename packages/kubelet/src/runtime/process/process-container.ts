@@ -21,15 +21,15 @@ import {
 import { imageDefaults, resolveProgram } from './process-images.ts';
 
 const shimPath = fileURLToPath(import.meta.resolve('#kubelet/src/runtime/process/shim.sh'));
-/** How long the shim may take to start the program: it forks a few times on a machine that may be busy. */
+/** How long the shim may take to start the program. It forks several times, and the machine may be busy. */
 const START_TIMEOUT_MS = 10_000;
-/** Reads of the folder that follow a change are put together for this long. */
+/** The debounce delay between a change in the container's directory and reading it. */
 const SETTLE_MS = 5;
-/** How long the shim may take to write the exit status after the process has gone, and to drain the output after that. */
+/** How long the shim may take to write the exit status after the process has exited, and then to drain the output. */
 const EXIT_TIMEOUT_MS = 2_000;
-/** How often output is looked for where no change was noticed. */
+/** The polling interval for attach output, in case a file system notification is missed. */
 const ATTACH_POLL_MS = 250;
-/** What the exit status says when nobody could read it, as upstream. */
+/** The exit code reported when the real one is unknown, as upstream. */
 const UNKNOWN_EXIT_CODE = 137;
 const START_FAILED_EXIT_CODE = 128;
 const REMOVE_ATTEMPTS_MAX = 10;
@@ -37,10 +37,10 @@ const REMOVE_ATTEMPTS_MAX = 10;
 interface ProcessContainerOptions {
   readonly dir: string;
   readonly record: ContainerRecord;
-  /** PATH for the shim's own tools. */
+  /** PATH for the commands that the shim itself runs. */
   readonly path: string;
   readonly bootId: string;
-  /** Path of script(1), which makes terminals; containers get none without. */
+  /** Path of script(1), which allocates TTYs. Without it, containers get no TTY. */
   readonly terminal?: string | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -54,7 +54,7 @@ interface Exit {
   readonly message: string;
 }
 
-/** One container of the process runtime: its folder, its shim's traces in it, its log. */
+/** One container of the process runtime. Its state is tracked through the files that its shim writes. */
 export class ProcessContainer implements Disposable {
   readonly dir: string;
   #record: ContainerRecord;
@@ -84,7 +84,7 @@ export class ProcessContainer implements Disposable {
     return this.#record;
   }
 
-  /** The first process of its session. */
+  /** The container's main process, which is its session leader. */
   get leader(): ProcessIdentity | undefined {
     return this.#started?.identity;
   }
@@ -102,7 +102,7 @@ export class ProcessContainer implements Disposable {
     return new ProcessContainer({ ...options, dir, record });
   }
 
-  /** Takes up a container from before this kubelet: reads how it fares and, if it still runs, watches it. */
+  /** Adopts a container from an earlier kubelet: restores its state from disk, and watches it if it is still running. */
   async adopt(): Promise<void> {
     const { failure, lostAt, bootId } = this.#record;
     this.#started = readStarted(this.dir);
@@ -116,7 +116,7 @@ export class ProcessContainer implements Disposable {
     }
   }
 
-  /** The kubelet may have died between starting the shim and the program's first sign of life. */
+  /** Waits for the pid file, since the previous kubelet may have died just after spawning the shim. */
   async #awaitPidFile(): Promise<void> {
     const { clock } = this.#options;
     const deadline = clock.monotonic() + START_TIMEOUT_MS;
@@ -125,7 +125,7 @@ export class ProcessContainer implements Disposable {
       this.#started = readStarted(this.dir);
       if (this.#started !== undefined) return;
       if (!mayStart) {
-        // Whoever takes it for ended must be sure that it does not begin after all.
+        // The container will be reported as exited, so it must not start later.
         this.#killShim();
         return;
       }
@@ -147,7 +147,7 @@ export class ProcessContainer implements Disposable {
       await this.#spawnShim();
     } catch (error) {
       const failure = { message: messageOf(error), at: this.#options.clock.now() };
-      // It may be slow only, and must not begin after this.
+      // The shim may only be slow. Kill it, so that the program cannot start after the failure is reported.
       this.#killShim();
       this.#update({ failure });
       this.#exit = startFailure(failure);
@@ -165,7 +165,7 @@ export class ProcessContainer implements Disposable {
     this.check();
   }
 
-  /** Looks at the folder and the process: moves output, notices the end. Cheap; called on changes and now and then. */
+  /** Moves new output to the log, and detects an exit. It is cheap, and runs on directory changes and periodically. */
   check(): void {
     if (this.#started === undefined) return;
     this.#pumpLog();
@@ -182,7 +182,7 @@ export class ProcessContainer implements Disposable {
     await this.#exited(EXIT_TIMEOUT_MS * 2);
   }
 
-  /** Kills what may be left and deletes the folder. The log stays. */
+  /** Kills any remaining processes and deletes the container's directory. The log is kept. */
   async remove(): Promise<void> {
     if (this.isRunning) this.#killAll();
     if (this.#started !== undefined && !this.#logEnded) {
@@ -190,7 +190,7 @@ export class ProcessContainer implements Disposable {
       this.#killShim();
     }
     this[Symbol.dispose]();
-    // Without its record, the next kubelet deletes the rest.
+    // Delete the record first, so that the next kubelet finishes an interrupted removal.
     rmSync(join(this.dir, 'container.json'), { force: true });
     await removeContainerDir(this.dir);
   }
@@ -245,7 +245,7 @@ export class ProcessContainer implements Disposable {
     };
   }
 
-  /** Lets go of the container; it runs on. */
+  /** Stops watching the container, which keeps running. */
   [Symbol.dispose](): void {
     this.#isDisposed = true;
     for (const wake of this.#waiters.splice(0)) wake();
@@ -286,11 +286,11 @@ export class ProcessContainer implements Disposable {
     shim.unref();
     const deadline = clock.monotonic() + START_TIMEOUT_MS;
     for (;;) {
-      // In this order: a program that is over already has left both, its first sign of life before its exit status.
+      // Read the exit file first. The pid file is written before it, so a program that exits quickly still counts as started.
       const exit = readExit(this.dir);
       this.#started = readStarted(this.dir);
       if (this.#started !== undefined) return;
-      // The program cannot run, so its shell has ended before it.
+      // The shim or the run script failed before the program started.
       if (failed !== undefined || exit !== undefined)
         throw new RuntimeError('start-failed', failed ?? `exit status ${exit?.exitCode}`);
       if (clock.monotonic() > deadline) throw new RuntimeError('start-failed', 'timed out');
@@ -298,7 +298,7 @@ export class ProcessContainer implements Disposable {
     }
   }
 
-  /** Waits for the next change of the folder, at most `ms`. */
+  /** Waits up to `ms` for the next change in the container's directory. */
   async #changed(ms: number): Promise<void> {
     const woken = new AbortController();
     this.#waiters.push(() => woken.abort());
@@ -314,7 +314,7 @@ export class ProcessContainer implements Disposable {
       if (this.#isDisposed) throw new RuntimeError('unavailable', 'the runtime is closed');
       const left = deadline - clock.monotonic();
       if (left <= 0) return false;
-      // Changes of the folder wake it; the limit is for a shim that was killed and so writes nothing.
+      // Directory changes end the wait early. The timeout covers a shim that was killed and writes nothing.
       await this.#changed(Math.min(left, 500));
     }
   }
@@ -325,12 +325,12 @@ export class ProcessContainer implements Disposable {
     const exit = readExit(this.dir);
     if (exit === undefined && this.#mayRun && isAlive(started.identity)) return;
     if (exit !== undefined && !this.#isSwept) {
-      // As with the end of a PID namespace's init: nothing of the container outlives its main process.
+      // Kill the remaining processes, as happens when a PID namespace's init exits.
       this.#isSwept = true;
       this.#killAll();
     }
-    // The shim writes the status right after the process ends, and then that all output is there: what a container said
-    // last is in its log before it counts as ended. If it writes neither, it was killed too.
+    // The shim writes the exit status and then the `drained` marker. Wait for both, so that the log is complete before the
+    // container counts as exited. If neither appears, the shim was killed too.
     const now = this.#options.clock.monotonic();
     this.#goneSince ??= now;
     const mayCome = this.#mayRun && now - this.#goneSince < EXIT_TIMEOUT_MS;
@@ -347,7 +347,7 @@ export class ProcessContainer implements Disposable {
     for (const wake of this.#waiters.splice(0)) wake();
   }
 
-  /** Whether the pids that were recorded still mean its processes. */
+  /** Whether the recorded pids are still valid, which they are not after a reboot. */
   get #mayRun(): boolean {
     return isSamePidNamespace(this.#record.bootId, this.#options.bootId);
   }
@@ -358,7 +358,7 @@ export class ProcessContainer implements Disposable {
     if (this.#record.config.stdin === true) endInput(this.dir);
   }
 
-  /** In the environment of the shim and its helpers, and of the program's shell until it becomes the program. */
+  /** The environment entry that marks the shim, its helpers, and the run script until it execs the program. */
   get #shimMark(): string {
     return `NARU_SHIM=${this.dir}`;
   }
@@ -373,7 +373,7 @@ export class ProcessContainer implements Disposable {
       const result = this.#pump.pump();
       if (result === 'more') this.#scheduleCheck();
       const exit = this.#exit;
-      // A shim that was killed never says that all is drained.
+      // A shim that was killed never writes the `drained` marker.
       const overdue = exit !== undefined && this.#options.clock.now() - exit.at > EXIT_TIMEOUT_MS;
       if (result === 'ended' || (result === 'idle' && overdue)) {
         if (result === 'idle') this.#killShim();
@@ -386,7 +386,7 @@ export class ProcessContainer implements Disposable {
     }
   }
 
-  /** It has gone without a trace: the moment at which that was found stands for its end, from now on. */
+  /** Handles a container that vanished without an exit status. The detection time is persisted as its finish time. */
   #lost(): Exit {
     const lostAt = this.#options.clock.now();
     try {
@@ -416,7 +416,7 @@ export class ProcessContainer implements Disposable {
 
   #scheduleCheck(ms = SETTLE_MS): void {
     if (this.#isDisposed) return;
-    // The earlier one stands, so that a container that never stops writing does not put it off for ever.
+    // Keep an earlier pending check, so that continuous output cannot postpone it forever.
     const due = this.#options.clock.monotonic() + ms;
     if (this.#cancelCheck !== undefined && this.#checkDue <= due) return;
     this.#cancelCheck?.();
@@ -442,7 +442,7 @@ function unknownExit(at: number): Exit {
   };
 }
 
-/** Retries while the directory is refilled: the shim of a killed program may still write its last files. */
+/** Deletes a container's directory. Retries on ENOTEMPTY, since the shim of a killed program may still be writing files. */
 export async function removeContainerDir(dir: string): Promise<void> {
   for (let attempt = 1; ; attempt++) {
     try {

@@ -8,10 +8,7 @@ import type { Image, ImageService } from '../../runtime-service.ts';
 /** The file that the hello image runs. */
 const helloMain = fileURLToPath(import.meta.resolve('#kubelet/src/hello/main.ts'));
 
-/**
- * Images where there are none: the built-in one is always present, any other stands for the host's programs and so is
- * nothing that can be pulled.
- */
+/** The process runtime's image service. The built-in hello image is always present, and no other image can be pulled. */
 export class ProcessImages implements ImageService {
   async imageStatus(image: string): Promise<Image | undefined> {
     return parseImage(image).name === HELLO_IMAGE ? { id: image } : undefined;
@@ -26,7 +23,7 @@ export class ProcessImages implements ImageService {
   }
 }
 
-/** What the image runs when the container names no command, and the variables it sets. */
+/** An image's default entrypoint and environment. Only the built-in hello image has any. */
 export function imageDefaults(image: string): {
   readonly entrypoint: readonly string[];
   readonly env: Readonly<Record<string, string>>;
@@ -47,8 +44,9 @@ function isExecutableFile(path: string): boolean {
 }
 
 /**
- * The file of a program: an absolute path is looked for among the container's mounts first, then on the host; a relative
- * one in its working folder; a bare name in PATH. @throws RuntimeError start-failed with the container runtimes' message.
+ * Resolves a program to its executable. An absolute path is looked up in the container's mounts and then on the host, a relative
+ * path in the working directory, and a bare name in PATH.
+ * @throws RuntimeError `start-failed`, with the message that container runtimes use
  */
 export function resolveProgram(
   program: string,

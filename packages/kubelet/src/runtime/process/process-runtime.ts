@@ -29,7 +29,7 @@ import { ProcessContainer, removeContainerDir } from './process-container.ts';
 import { ProcessUsage } from './process-usage.ts';
 import { imageDefaults, resolveProgram } from './process-images.ts';
 
-/** Output of an exec that is kept; the rest is dropped, as upstream does for probes. */
+/** The limit on captured execSync output per stream. The rest is dropped, as upstream does for probes. */
 const EXEC_OUTPUT_BYTES_MAX = 16 * 1024 * 1024;
 
 interface ProcessRuntimeOptions {
@@ -40,7 +40,7 @@ interface ProcessRuntimeOptions {
   readonly nodeName: string;
   /** Address of pods with hostNetwork. */
   readonly nodeIP: string;
-  /** PATH of containers that set none. */
+  /** The default PATH of containers. */
   readonly path: string;
   /** ADDRESS:PORT of the cluster's DNS. */
   readonly dnsServer?: string | undefined;
@@ -49,8 +49,8 @@ interface ProcessRuntimeOptions {
 }
 
 /**
- * Containers as processes of the host. Everything that must outlive the kubelet is on disk or in the container's shim;
- * `start` takes it up again.
+ * Runs containers as host processes. All state that must survive a kubelet restart is on disk or in each container's shim, and
+ * `start` recovers it.
  */
 export class ProcessRuntime implements RuntimeService {
   readonly version: { readonly runtimeName: string; readonly runtimeVersion: string };
@@ -70,23 +70,23 @@ export class ProcessRuntime implements RuntimeService {
     this.#containersDir = join(options.dir, 'containers');
   }
 
-  /** Reads the state on disk and takes up what runs. */
+  /** Loads the state from disk, and adopts the containers that are still running. */
   async start(): Promise<void> {
     for (const dir of [this.#sandboxesDir, this.#containersDir]) mkdirSync(dir, { recursive: true });
     for (const file of readdirSync(this.#sandboxesDir)) {
       if (!file.endsWith('.json')) {
-        // Half written when the kubelet was killed.
+        // A temporary file left by an interrupted write.
         rmSync(join(this.#sandboxesDir, file), { force: true });
         continue;
       }
       const record = readJson(join(this.#sandboxesDir, file)) as SandboxRecord;
       this.#sandboxes.set(record.id, record);
-      // After a reboot nothing of it runs: the pod begins anew in another one, its init containers too.
+      // After a reboot the sandbox is dead. The pod restarts in a new one, and reruns its init containers.
       if (!isSamePidNamespace(record.bootId, this.#bootId)) await this.stopPodSandbox(record.id);
     }
     for (const id of readdirSync(this.#containersDir)) {
       const dir = join(this.#containersDir, id);
-      // Without a record it was being made or removed when the kubelet was killed; nothing of it runs.
+      // A directory without a record is left from an interrupted creation or removal, and has no running process.
       if (!existsSync(join(dir, 'container.json'))) await removeContainerDir(dir);
       else this.#containers.set(id, ProcessContainer.load(dir, this.#containerOptions(id)));
     }
@@ -238,7 +238,7 @@ export class ProcessRuntime implements RuntimeService {
     return () => this.#listeners.delete(listener);
   }
 
-  /** Lets go of all containers; they run on. */
+  /** Stops watching all containers, which keep running. */
   async [Symbol.asyncDispose](): Promise<void> {
     for (const container of this.#containers.values()) container[Symbol.dispose]();
     this.#listeners.clear();
@@ -305,7 +305,7 @@ export class ProcessRuntime implements RuntimeService {
       terminal: this.#findTerminal(),
       onEvent: (type: ContainerEvent['type']) => {
         const record = this.#containers.get(id)?.record;
-        // Now, since the pod's volumes are unmounted before its containers are removed.
+        // Unlink on exit, since the pod's volumes are unmounted before its containers are removed.
         if (type === 'CONTAINER_STOPPED_EVENT' && record !== undefined) this.#unlinkMounts(record);
         this.#emit({ containerId: id, type, podUid: podUid ?? record?.podUid ?? '' });
       },
@@ -322,7 +322,7 @@ export class ProcessRuntime implements RuntimeService {
         POD_NAMESPACE: metadata.namespace,
         NODE_NAME: this.#options.nodeName,
       });
-    // They have the machine's resolv.conf, and no port 53 of their own without root.
+    // Containers use the host's resolv.conf, and port 53 needs root, so the DNS address is passed in a variable.
     if (this.#options.dnsServer !== undefined) env['NARU_DNS'] = this.#options.dnsServer;
     for (const { key, value } of config.envs) env[key] = value;
     env['NARU_ROOT'] = where.root;
@@ -344,7 +344,7 @@ function matches(have: Readonly<Record<string, string>>, { labelSelector }: Labe
   return Object.entries(labelSelector).every(([key, value]) => have[key] === value);
 }
 
-/** Label selector of everything that belongs to a pod. */
+/** A filter for all sandboxes or containers of a pod. */
 export const podSelector = (uid: string): LabelFilter => ({ labelSelector: { [labels.podUid]: uid } });
 
 async function run(
@@ -374,7 +374,7 @@ async function run(
       try {
         if (child.pid !== undefined) process.kill(-child.pid, 'SIGKILL');
       } catch {
-        // Gone by itself.
+        // The process group has already exited.
       }
     };
     const timer =

@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { readProcStat, type ProcessIdentity } from './proc-stat.ts';
 
-/** USER_HZ, in which the kernel counts for user space on every architecture that Node runs on. */
+/** USER_HZ is 100 on every architecture that Node.js supports. */
 const NANOSECONDS_PER_TICK = 1e9 / 100;
 const PAGE_BYTES = 4096;
 
@@ -10,12 +10,14 @@ interface Usage {
   readonly workingSetBytes: number;
 }
 
-/** What the processes of containers use, found by the session that each container's first one began. */
+/** Measures containers' CPU and memory usage by summing over the processes in each container's session. */
 export class ProcessUsage {
-  /** What each has used at least: the time of a process that ends goes to the one that waits for it, which may be another's. */
+  /**
+   * The highest CPU ticks seen per container. This keeps the counter monotonic when a process is reaped from outside the session.
+   */
   #used = new Map<string, number>();
 
-  /** @param leaders by container id */
+  /** @param leaders session leaders by container id */
   read(leaders: ReadonlyMap<string, ProcessIdentity>): ReadonlyMap<string, Usage> {
     const idBySession = new Map([...leaders].map(([id, { pid }]) => [pid, id]));
     const found = new Map([...leaders.keys()].map((id) => [id, { ticks: 0, pages: 0 }]));
@@ -39,13 +41,13 @@ export class ProcessUsage {
   }
 }
 
-/** Memory that no file backs: programs and libraries are there once for all. */
+/** A process's anonymous resident pages. File-backed pages are excluded, since programs and libraries are shared. */
 function ownPages(pid: number): number {
   try {
     const [, resident = 0, shared = 0] = readFileSync(`/proc/${pid}/statm`, 'latin1').split(' ').map(Number);
     return resident - shared;
   } catch {
-    // It has ended.
+    // The process has exited.
     return 0;
   }
 }

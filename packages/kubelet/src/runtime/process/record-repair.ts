@@ -29,7 +29,7 @@ export async function repairRecords(runtimeDir: string, logger: Logger): Promise
       continue;
     }
     sandboxIds.add(record.id);
-    // Only its log directory, ROOT/pod-logs/POD, says where a sandbox was created.
+    // The log directory, ROOT/pod-logs/POD, is the only field that shows which root a sandbox was created in.
     const logs = dirname(record.config.logDirectory);
     if (record.bootId !== RELOCATED && basename(logs) === POD_LOGS_DIRECTORY && !isSameFile(dirname(logs), rootDir))
       writeJson(path, { ...record, bootId: RELOCATED });
@@ -47,7 +47,7 @@ export async function repairRecords(runtimeDir: string, logger: Logger): Promise
       killOwnProcesses(dir, recordedDir);
       // ROOT/runtime/containers/ID
       const roots = { from: dirname(dirname(dirname(recordedDir))), to: rootDir };
-      // Its links lead to the volumes of the other directory.
+      // The container's links point to volumes in the old root directory.
       unlinkRelocated(record.config.mounts, roots);
       await removeTree(join(dir, 'root'));
       writeJson(path, relocate(record, roots));
@@ -67,7 +67,7 @@ function isSameFile(a: string, b: string): boolean {
   }
 }
 
-/** Kills a container only if its shim runs in this very directory, as it does after a rename but not in a copy. */
+/** Kills a container only if its shim's working directory is `dir`, which holds after a rename but not for a copy. */
 function killOwnProcesses(dir: string, recordedDir: string): void {
   const shimMark = `NARU_SHIM=${recordedDir}`;
   const isOwnShim = (pid: number): boolean => isSameFile(`/proc/${pid}/cwd`, dir) && hasEnvironmentEntry(pid, shimMark);

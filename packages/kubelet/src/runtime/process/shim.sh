@@ -1,22 +1,23 @@
 #!/bin/sh
-# Runs one container: `sh shim.sh FOLDER [stdin|'' [SCRIPT]]` executes FOLDER/run in a session of its own, with an input
-# that can be attached to, and a terminal that script(1) at the path SCRIPT makes; writes its exit status to FOLDER/exit,
-# and keeps its output in FOLDER/stdout.N and FOLDER/stderr.N until the kubelet has moved it to the log.
-# It needs no kubelet to go on, so a kubelet may die and come back. Files appear in this order: pid (by run: its line of
-# /proc/PID/stat), exit (a line), drained (all output is in the segments).
+# Usage: sh shim.sh DIR [stdin|'' [SCRIPT]]
+#
+# Runs one container by executing DIR/run in a new session. With `stdin`, clients can attach to its input. With SCRIPT, the
+# path of script(1), it gets a TTY. Output is kept in DIR/stdout.N and DIR/stderr.N until the kubelet moves it to the log.
+# The shim does not depend on the kubelet, so the container survives kubelet restarts. Files appear in this order: pid (the
+# process's /proc/PID/stat line, written by run), exit (the exit status), drained (all output is in the segments).
 cd "$1" || exit 1
 umask 077
 
-# A pipe has both its ends here, before anybody uses it: whoever opened a named one would wait for the other side, for ever
-# if that is killed first. 3 and 5 are read, 4 and 6 written; 7 only keeps the openings from waiting.
+# Open both ends of each FIFO before forking: opening one end blocks until the other is opened, which is forever if that process
+# is killed first. Descriptors 3 and 5 are the read ends, 4 and 6 the write ends; 7 only keeps these opens from blocking.
 rm -f stdout.pipe stderr.pipe
 mkfifo stdout.pipe stderr.pipe || exit 1
 exec 7<>stdout.pipe 3<stdout.pipe 4>stdout.pipe
 exec 7<>stderr.pipe 5<stderr.pipe 6>stderr.pipe 7>&-
 rm -f stdout.pipe stderr.pipe
 
-# Copies each read to a segment at once; a new segment every 1024 reads, so that the kubelet can delete what it has moved.
-# `exec` and not a redirection of the call, for which the shell would keep copies of the written ends.
+# Copies each read to a segment file unbuffered. A new segment starts every 1024 reads, so that the kubelet can delete old ones.
+# Descriptors are closed with `exec`: with a redirection on the call, the shell would keep copies of the write ends.
 spool() {
   exec 3<&- 4>&- 5<&- 6>&-
   n=0
@@ -35,14 +36,14 @@ holder=
 if [ "$2" = stdin ]; then
   rm -f stdin.pipe
   mkfifo stdin.pipe || exit 1
-  # Holds the pipe open while nobody is attached: killing it ends the input.
+  # Keeps the pipe open while no client is attached. Killing this process closes the container's stdin.
   sleep 2147483647 >stdin.pipe 4>&- 6>&- &
   holder=$!
   echo "$holder" >holder
   input=stdin.pipe
 fi
 
-# In the foreground, as background commands of a shell ignore SIGINT and SIGQUIT.
+# Run in the foreground, because a shell's background commands ignore SIGINT and SIGQUIT.
 if [ -n "$3" ]; then
   "$3" -q -e -f -c 'exec /bin/sh ./run' /dev/null <"$input" >&4 2>&6 4>&- 6>&-
 else

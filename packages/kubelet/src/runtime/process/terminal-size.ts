@@ -3,11 +3,13 @@ import { readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { TerminalSize } from '../../runtime-service.ts';
 
-/** How often a size that came first looks for the terminal, and for how long: a busy machine is slow, and one without script(1) has none. */
+/**
+ * The polling interval and timeout for a TTY that does not exist yet. A busy machine is slow, and without script(1) none appears.
+ */
 const RETRY_MS = 20;
 const WAIT_MS = 30_000;
 
-/** Sets the size of a program's terminal, which is made after the program was started and then says its name in a file. */
+/** Resizes a program's TTY. The TTY is created after the program is spawned, and its path is then written to a file. */
 export class TerminalResizer {
   readonly #ttyFile: string;
   readonly #isOver: () => boolean;
@@ -19,7 +21,7 @@ export class TerminalResizer {
     this.#isOver = isOver;
   }
 
-  /** The newest size counts. */
+  /** Requests a resize. Only the latest pending size is applied. */
   resize(size: TerminalSize): void {
     this.#wanted = size;
     if (!this.#isResizing) void this.#apply();
@@ -33,7 +35,7 @@ export class TerminalResizer {
         const { width, height } = this.#wanted;
         this.#wanted = undefined;
         const args = ['-F', path, 'rows', String(height), 'cols', String(width)];
-        // A terminal that is gone by now needs no size.
+        // Errors are ignored, since the TTY may already be closed.
         await new Promise<void>((resolve) => execFile('stty', args, () => resolve()));
       }
     this.#isResizing = false;
@@ -45,7 +47,7 @@ export class TerminalResizer {
         const path = readFileSync(this.#ttyFile, 'utf8').trim();
         if (path.startsWith('/dev/')) return path;
       } catch {
-        // Not there yet.
+        // The file has not been written yet.
       }
       await delay(RETRY_MS);
     }

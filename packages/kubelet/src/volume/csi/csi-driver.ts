@@ -1,7 +1,7 @@
 import { GrpcStatusError } from '../../errors.ts';
 import { GrpcClient, type CallOptions } from '../../grpc/grpc-client.ts';
 
-/** What a driver may be able to do on nodes. */
+/** The optional capabilities of a CSI driver's Node service. */
 type NodeCapability =
   | 'STAGE_UNSTAGE_VOLUME'
   | 'GET_VOLUME_STATS'
@@ -14,27 +14,27 @@ interface Capabilities {
   readonly capabilities: readonly { readonly rpc?: { readonly type: NodeCapability } }[];
 }
 
-/** What a driver says of the node that it runs on. */
+/** A driver's NodeGetInfo response. */
 export interface CsiNodeInfo {
   readonly nodeId: string;
   readonly maxVolumesPerNode: number;
   readonly accessibleTopology?: { readonly segments: Readonly<Record<string, string>> };
 }
 
-/** gRPC's status codes by number, as Go programs print them. */
+/** gRPC status names, indexed by code, as Go programs print them. */
 const statusNames = (
   'OK Canceled Unknown InvalidArgument DeadlineExceeded NotFound AlreadyExists PermissionDenied ResourceExhausted ' +
   'FailedPrecondition Aborted OutOfRange Unimplemented Internal Unavailable DataLoss Unauthenticated'
 ).split(' ');
-/** After these the operation may still be in progress in the driver (upstream's isFinalError). */
+/** After these statuses, the operation may still be in progress in the driver (upstream's isFinalError). */
 const uncertain = new Set(['Canceled', 'DeadlineExceeded', 'Unavailable', 'ResourceExhausted', 'Aborted']);
 
-/** Whether the driver has said that a call failed for good, so that there is nothing to undo. */
+/** Whether the driver reported a definite failure, so that there is nothing to undo. */
 export function isFinalError(error: unknown): boolean {
   return error instanceof GrpcStatusError && !uncertain.has(statusNames[error.status] ?? '');
 }
 
-/** The part of a CSI driver that runs on this node. */
+/** A client for a CSI driver's Node service. */
 export class CsiDriver implements Disposable {
   readonly name: string;
   readonly #client: GrpcClient<'Node'>;
@@ -56,7 +56,7 @@ export class CsiDriver implements Disposable {
     }
   }
 
-  /** Asked once: another answer comes with another registration. */
+  /** Checks a node capability. Capabilities are cached, since a restarted driver registers again and gets a new client. */
   async hasCapability(capability: NodeCapability): Promise<boolean> {
     this.#capabilities ??= new Set(
       (await this.call<Capabilities>('NodeGetCapabilities')).capabilities.flatMap(({ rpc }) =>

@@ -13,7 +13,7 @@ export class CsiDrivers implements PluginHandler {
     this.#record = record;
   }
 
-  /** @throws Error in upstream's words when there is none of the name (yet) */
+  /** @throws Error with upstream's message if the driver is not registered */
   get(name: string): CsiDriver {
     const driver = this.#drivers.get(name);
     if (driver !== undefined) return driver;

@@ -8,7 +8,7 @@ const ATTEMPTS = 5;
 
 type Driver = CSINode['spec']['drivers'][number];
 
-/** What the API says of the CSI drivers on this node: the CSINode, the node's ids for them, the labels of where it is. */
+/** Records this node's CSI drivers in the API: the CSINode object, and the Node's node-id annotation and topology labels. */
 export class CsiNodeRecord {
   readonly #client: Client;
   readonly #nodeName: string;
@@ -18,7 +18,7 @@ export class CsiNodeRecord {
     this.#nodeName = options.nodeName;
   }
 
-  /** @throws Error when the driver says another thing than others do of where the node is */
+  /** Records a registered driver. @throws Error if its topology conflicts with an existing Node label */
   async install(name: string, info: CsiNodeInfo): Promise<void> {
     const segments = info.accessibleTopology?.segments ?? {};
     const node = await this.#updateNode((current) => {
@@ -89,7 +89,7 @@ function withNodeId(metadata: Node['metadata'], driver: string, id: string | und
   return { ...metadata, annotations };
 }
 
-/** Others write the same objects: then once more, from what is there now. */
+/** Retries a read-modify-write on a conflict, since other clients update the same objects. */
 async function retryOnConflict<T>(write: () => Promise<T>): Promise<T> {
   for (let attempt = 1; ; attempt++)
     try {

@@ -47,16 +47,16 @@ interface CsiPluginOptions {
   readonly tokens: ServiceAccountTokens;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Whether containers run as the groups that pods name. */
+  /** Whether containers run with the pod's security context, so that fsGroup applies. */
   readonly isolates: boolean;
   /** Resolves when the Node's status lists the volumes in use, which keeps the controller from detaching them. */
   readonly reportInUse: () => Promise<void>;
 }
 
-/** Where a pod has a volume. */
+/** Where a volume is published for one pod. */
 interface Target {
   readonly podUid: string;
-  /** Holds the record. */
+  /** The directory that holds `vol_data.json`. */
   readonly directory: string;
   readonly path: string;
 }
@@ -64,7 +64,7 @@ interface Target {
 /** One attempt to mount a volume. */
 interface Attempt extends MountRequest {
   readonly volume: CsiVolume;
-  /** Undefined if the driver has no CSIDriver object: the defaults apply. */
+  /** The driver's CSIDriver object; if undefined, the defaults apply. */
   readonly settings: CSIDriver | undefined;
   readonly driver: CsiDriver;
   /** The fields that the stage and the publish request share. */
@@ -117,7 +117,7 @@ export class CsiPlugin {
     });
   }
 
-  /** Adds what an earlier kubelet staged or published, or began to, to the actual state. */
+  /** Rebuilds the actual state from the records of volumes that an earlier kubelet staged or published, even partially. */
   #reconstruct(): void {
     const { podsDir, logger } = this.#options;
     for (const pod of directoriesIn(podsDir))
@@ -163,7 +163,7 @@ export class CsiPlugin {
     const attempt = { ...request, volume, settings, driver, common };
     if (isPersistent) await runStep(firstStep, specName, async () => await this.#stage(attempt));
     await this.#publish(attempt, target);
-    // Not on a republish, nor for a running pod after a kubelet restart.
+    // fsGroup is not applied again on a republish, or for a running pod after a kubelet restart.
     const isFirst = !this.#ready.has(target.path) && !request.isRunning;
     if (isFirst && fsGroup !== undefined && !driverSetsGroup && belongsToFsGroup(volume, settings))
       await applyFsGroup(target.path, request);
@@ -171,7 +171,7 @@ export class CsiPlugin {
     return target.path;
   }
 
-  /** Resolves with the attachment's metadata, which is the driver's publish context. */
+  /** Waits for the VolumeAttachment, and resolves with its metadata, which is the driver's publish context. */
   async #waitForAttach(volume: CsiVolume, signal: AbortSignal): Promise<Strings> {
     const { client, clock, nodeName, reportInUse } = this.#options;
     await reportInUse();
@@ -300,7 +300,7 @@ export class CsiPlugin {
     );
   }
 
-  /** Tokens of the pod's account, for drivers that act in its name. */
+  /** The volume context entry with the service account tokens that the CSIDriver's tokenRequests ask for. */
   async #tokensFor(pod: Stored<Pod>, settings: CSIDriver | undefined): Promise<Strings> {
     const { tokenRequests = [] } = settings?.spec ?? {};
     if (tokenRequests.length === 0) return {};
@@ -324,8 +324,8 @@ function pluginDirectory(podDirectory: string, { isBlock }: { readonly isBlock: 
 }
 
 /**
- * Removes the record of a first stage or publish call that the driver refused for good, as upstream: the driver may well refuse the
- * reverse call too, for ever. Returns false if the outcome is uncertain or the driver left something behind.
+ * Removes the record after a first stage or publish call has failed with a final error, as upstream, because the reverse call
+ * might fail forever too. Returns false if the outcome is uncertain or the driver left files behind.
  */
 function wasUndone(error: unknown, directory: string, mountPoint: string): boolean {
   if (!isFinalError(error)) return false;

@@ -1,4 +1,4 @@
-/** What the kubelet asks of a CSI driver for a volume (pkg/volume/csi). */
+/** Builds the parameters of CSI node calls from a pod's volumes (pkg/volume/csi). */
 import { createHash } from 'node:crypto';
 import { namespaceOf, type CSIDriver, type PersistentVolume, type Pod, type Stored, type Volume } from '@naru/api';
 import { specOf } from '../../plan/pod-spec.ts';
@@ -10,9 +10,9 @@ export interface SecretReference {
   readonly name: string;
 }
 
-/** A CSI volume of a pod: a PersistentVolume, or one that lives as long as the pod. */
+/** A pod's CSI volume: a PersistentVolume or an inline ephemeral volume. */
 export interface CsiVolume {
-  /** What its folders are named after: the PersistentVolume, or the volume's name in its pod. */
+  /** The name of the volume's directories: the PersistentVolume's name, or an inline volume's name in the pod spec. */
   readonly specName: string;
   readonly driver: string;
   readonly volumeHandle: string;
@@ -77,7 +77,7 @@ export function ephemeralCsiVolume(pod: Stored<Pod>, name: string, source: NonNu
   };
 }
 
-/** How the volume will be used, in the words of the protocol. */
+/** The volume's CSI VolumeCapability: access type and access mode. */
 export function volumeCapability(
   { accessModes, fsType, mountOptions, isBlock }: CsiVolume,
   options: { readonly supportsSingleNodeMultiWriter: boolean; readonly mountGroup?: string | undefined },
@@ -94,7 +94,7 @@ export function volumeCapability(
   return { mount: { fsType, mountFlags: mountOptions, volumeMountGroup: options.mountGroup ?? '' }, accessMode };
 }
 
-/** Whether the volume's files are to be given to the pod's group. */
+/** Whether the pod's fsGroup is applied to the volume, according to the driver's fsGroupPolicy. */
 export function belongsToFsGroup(volume: CsiVolume, driver: CSIDriver | undefined): boolean {
   const { fsGroupPolicy = 'ReadWriteOnceWithFSType' } = driver?.spec ?? {};
   if (fsGroupPolicy === 'None' || volume.readOnly || volume.isBlock) return false;
@@ -102,7 +102,7 @@ export function belongsToFsGroup(volume: CsiVolume, driver: CSIDriver | undefine
   return fsGroupPolicy === 'File' || (volume.fsType !== '' && isSingleNode);
 }
 
-/** What a driver is told of the pod, if it wants to know. */
+/** The pod's entries in the volume context; empty unless the CSIDriver sets podInfoOnMount. */
 export function podInfo(pod: Stored<Pod>, { lifecycle }: CsiVolume, driver: CSIDriver | undefined): Strings {
   if (driver?.spec.podInfoOnMount !== true) return {};
   const { name, uid } = pod.metadata;
@@ -116,7 +116,7 @@ export function podInfo(pod: Stored<Pod>, { lifecycle }: CsiVolume, driver: CSID
   };
 }
 
-/** @throws Error when the driver does not make volumes of this kind */
+/** @throws Error if the driver does not support the volume's lifecycle mode */
 export function checkLifecycle({ lifecycle, driver: name }: CsiVolume, driver: CSIDriver | undefined): void {
   const modes = driver?.spec.volumeLifecycleModes ?? ['Persistent'];
   if (!modes.includes(lifecycle))
