@@ -123,6 +123,7 @@ export class KubeApiserver implements Component {
     const store = new ObjectStore(this.#client, clock, config.encryption, toStoredJson);
     this.#allocation = createServiceAllocation({
       store,
+      etcdPrefix: config.etcdPrefix,
       clusterIpRange: config.serviceClusterIpRange,
       serviceCidrs: () => readyServiceCidrs(this.#stack.caches),
       nodePortRange: config.serviceNodePortRange,

@@ -47,6 +47,7 @@ function serverOn(
   const random = new SeededRandom(seed);
   return createServiceAllocation({
     store,
+    etcdPrefix: '/registry',
     clusterIpRange,
     serviceCidrs,
     nodePortRange: '30000-30031',
@@ -231,6 +232,7 @@ void t.test('ServiceCIDR objects extend the range, as long as they are there', a
 const preferring = (store: MemoryStore, preferredNodePortRange: string) =>
   createServiceAllocation({
     store,
+    etcdPrefix: '/registry',
     clusterIpRange: '127.101.0.0/24',
     nodePortRange: '30000-32767',
     preferredNodePortRange,

@@ -78,3 +78,33 @@ await t.test('the deprecated ApiServer and readConfig still start a server', asy
   await server.start();
   t.equal(await (await fetch(`http://127.0.0.1:${server.port}/readyz`)).text(), 'ok');
 });
+
+await t.test(
+  'clusters that share a store with different prefixes allocate Service addresses independently',
+  async (t) => {
+    await using store = await startStore();
+    const defaults = await toOptions(flagsFor(store.clientUrl));
+    const service = {
+      metadata: { name: 'web' },
+      spec: { type: 'NodePort', clusterIP: '10.0.0.77', ports: [{ port: 80, nodePort: 30_077 }] },
+    };
+    for (const etcdPrefix of ['/registry', '/second']) {
+      await using server = await start({ ...defaults, etcdPrefix, tokens: 'secret,admin,admin' }, testEnvironment());
+      const call = async (path: string, body?: object): Promise<number> => {
+        const response = await request(`http://127.0.0.1:${server.port}${path}`, {
+          headers: { authorization: 'Bearer secret', 'content-type': 'application/json' },
+          reset: true,
+          ...(body === undefined ? {} : { method: 'POST', body: JSON.stringify(body) }),
+        });
+        await response.body.dump();
+        return response.statusCode;
+      };
+      t.equal(await call('/api/v1/namespaces/default/services', service), 201, etcdPrefix);
+      t.equal(
+        await call('/apis/networking.k8s.io/v1/ipaddresses/10.0.0.77'),
+        200,
+        'the allocation is under the prefix',
+      );
+    }
+  },
+);

@@ -1,6 +1,6 @@
-import { namespaceOf, type Service, type Stored } from '@naru/api';
+import { namespaceOf, services, type Service, type Stored } from '@naru/api';
 import type { Clock, Logger } from '@naru/component';
-import { objectKey } from '../../storage/keys.ts';
+import { objectKey, resourcePrefix } from '../../storage/keys.ts';
 import { readObject } from '../../storage/object-codec.ts';
 import { scanRange } from '../../storage/range-scan.ts';
 import type { AllocationStore } from './allocation-store.ts';
@@ -12,12 +12,12 @@ interface AllocationRepairOptions {
   readonly addresses: NumberAllocator;
   readonly ports: NumberAllocator;
   readonly store: AllocationStore;
+  readonly etcdPrefix: string;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
 const REPAIR_INTERVAL_MS = 180_000;
-const servicePrefix = '/registry/services/specs/';
 
 /**
  * Repairs the effects of a crash between an allocation and the write of its Service. Allocations that no Service uses are
@@ -52,6 +52,7 @@ export class AllocationRepair {
   /** Runs one repair pass. */
   async repair(): Promise<void> {
     const { addresses, ports, store, logger } = this.#options;
+    const servicePrefix = resourcePrefix(services, this.#options.etcdPrefix);
     // List allocations before Services, so that an allocation newer than the Service list is not mistaken for a leak.
     const allocations = [...(await addresses.list()), ...(await ports.list())];
     const used = new Set<string>();

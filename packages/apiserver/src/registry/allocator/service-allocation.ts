@@ -9,6 +9,8 @@ import { ServiceHooks } from './service-hooks.ts';
 
 interface ServiceAllocationOptions {
   readonly store: AllocationStore;
+  /** `--etcd-prefix`. */
+  readonly etcdPrefix: string;
   /** `--service-cluster-ip-range`. */
   readonly clusterIpRange: string;
   /** CIDRs of the ready ServiceCIDR objects, from which addresses are also allocated. */
@@ -36,16 +38,16 @@ export interface ServiceAllocation {
 
 /** Sets up the allocation of ClusterIPs and node ports. @throws UsageError for an invalid range. */
 export function createServiceAllocation(options: ServiceAllocationOptions): ServiceAllocation {
-  const { store, random, uuid, clock, logger } = options;
+  const { store, etcdPrefix, random, uuid, clock, logger } = options;
   const ipRange = parseIpRange(options.clusterIpRange, 'service-cluster-ip-range');
   const portRange = parsePortRange(options.nodePortRange);
   const ipRanges = (): readonly IpRange[] => [ipRange, ...additionalRanges(options.serviceCidrs?.() ?? [], ipRange)];
-  const addresses = newIpAllocator({ store, ranges: ipRanges, random, uuid, clock });
+  const addresses = newIpAllocator({ store, etcdPrefix, ranges: ipRanges, random, uuid, clock });
   const preferred = parsePreferredPortRange(options.preferredNodePortRange, portRange);
-  const ports = newPortAllocator({ store, range: portRange, preferred, random });
+  const ports = newPortAllocator({ store, etcdPrefix, range: portRange, preferred, random });
   return {
     hooks: new ServiceHooks({ addresses, ports, ipRanges, portRange }),
-    repair: new AllocationRepair({ addresses, ports, store, clock, logger }),
+    repair: new AllocationRepair({ addresses, ports, store, etcdPrefix, clock, logger }),
     defaultCidr: defaultServiceCidr(ipRange.cidr),
     kubernetesServiceAddress: firstAddress(ipRange),
   };

@@ -1,5 +1,6 @@
-import { formatTime, type UnstructuredObject } from '@naru/api';
+import { formatTime, ipAddresses, type UnstructuredObject } from '@naru/api';
 import { UsageError, type Clock } from '@naru/component';
+import { resourcePrefix } from '../../storage/keys.ts';
 import type { AllocationStore } from './allocation-store.ts';
 import { numberToIp, type IpRange } from './ip-range.ts';
 import { NumberAllocator, type NumberRange, type Owner } from './number-allocator.ts';
@@ -34,6 +35,7 @@ export function parsePreferredPortRange(text: string | undefined, valid: PortRan
  */
 export function newIpAllocator(options: {
   readonly store: AllocationStore;
+  readonly etcdPrefix: string;
   readonly ranges: () => readonly IpRange[];
   readonly random: () => number;
   readonly uuid: () => string;
@@ -43,7 +45,7 @@ export function newIpAllocator(options: {
   return new NumberAllocator({
     store,
     ranges: () => ranges().map(({ base, size }) => ({ first: base + 1, size })),
-    prefix: '/registry/ipaddresses/',
+    prefix: resourcePrefix(ipAddresses, options.etcdPrefix),
     keyOf: numberToIp,
     encode: (number, owner) =>
       Buffer.from(JSON.stringify(newIpAddress(numberToIp(number), owner, uuid(), clock.now()))),
@@ -76,6 +78,7 @@ function newIpAddress(address: string, owner: Owner, uid: string, nowMs: number)
 /** The node port allocator. Each allocated port has a key whose value names the owning Service. */
 export function newPortAllocator(options: {
   readonly store: AllocationStore;
+  readonly etcdPrefix: string;
   readonly range: PortRange;
   readonly preferred?: PortRange | undefined;
   readonly random: () => number;
@@ -85,7 +88,7 @@ export function newPortAllocator(options: {
     store,
     ranges: () => [range],
     preferred,
-    prefix: '/registry/ranges/servicenodeports/',
+    prefix: `${options.etcdPrefix}/ranges/servicenodeports/`,
     keyOf: String,
     encode: (_number, { namespace, name }) => Buffer.from(JSON.stringify({ namespace, name })),
     ownerOf: (value) => JSON.parse(value.toString()) as Owner,
