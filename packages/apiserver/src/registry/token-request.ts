@@ -114,7 +114,7 @@ interface Bound {
 async function findBound(account: Stored, { boundObjectRef }: TokenRequestSpec, store: StoredObjects): Promise<Bound> {
   if (boundObjectRef === undefined) return {};
   const { kind: boundKind = '', apiVersion = '', name = '', uid = '' } = boundObjectRef;
-  const resource = apiVersion === 'v1' ? bindable[boundKind] : undefined;
+  const resource = apiVersion === 'v1' && Object.hasOwn(bindable, boundKind) ? bindable[boundKind] : undefined;
   if (resource === undefined)
     throw newBadRequest(
       `cannot bind token to object of type ${apiVersion === 'v1' ? '/v1' : apiVersion}, Kind=${boundKind}`,

@@ -173,6 +173,7 @@ void t.test('bad objects are refused with upstream’s errors', (t) => {
         "data[a/b]: Invalid value: \"a/b\": a valid config key must consist of alphanumeric characters, '-', '_' or '.' (e.g. 'key.name',  or 'KEY_NAME',  or 'key-name', regex used for validation is '[-._a-zA-Z0-9]+')",
       ],
     ],
+    ['Secret', { type: 'constructor' }, []],
     ['Secret', { type: 'kubernetes.io/tls', data: { 'tls.crt': '' } }, ['data[tls.key]: Required value']],
     ['Service', {}, ['spec.ports: Required value']],
     [

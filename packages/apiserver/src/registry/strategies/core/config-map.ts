@@ -84,7 +84,7 @@ function validateSecret(object: UnstructuredObject): FieldError[] {
     const account = object.metadata.annotations?.[wellKnownAnnotations.serviceAccountName] ?? '';
     if (account === '') errors.push(fieldRequired('metadata.annotations[kubernetes.io/service-account.name]'));
   }
-  for (const key of secretKeys[type] ?? []) {
+  for (const key of (Object.hasOwn(secretKeys, type) ? secretKeys[type] : undefined) ?? []) {
     const value = data[key];
     if (value === undefined) errors.push(fieldRequired(`data[${key}]`));
     else if (key.startsWith('.docker') && !isJson(value))
