@@ -66,7 +66,7 @@ export function isClaimBound({ metadata, spec }: PersistentVolumeClaim): boolean
 }
 
 /** Whether a node reaches the volume. */
-export function volumeIsAt({ spec }: PersistentVolume, node: Node): boolean {
+export function volumeMatchesNode({ spec }: PersistentVolume, node: Node): boolean {
   const required = spec?.nodeAffinity?.required;
   return required === undefined || required.nodeSelectorTerms.some((term) => nodeSelectorTermMatches(term, node));
 }
@@ -97,7 +97,7 @@ export function findMatchingVolume<T extends PersistentVolume>(
     const { metadata, spec } = volume;
     if (metadata.deletionTimestamp !== undefined || !hasVolumeMode(volume, claim)) continue;
     if (storageOf(spec?.capacity).compare(wanted) < 0) continue;
-    const isReached = node === undefined || volumeIsAt(volume, node);
+    const isReached = node === undefined || volumeMatchesNode(volume, node);
     if (isVolumeBoundToClaim(volume, claim)) return isReached ? volume : undefined;
     if (spec?.claimRef !== undefined || !isReached || !hasAccessModes(volume, claim)) continue;
     if ((storageClassNameOf(volume) ?? '') !== className || selector?.matches(metadata.labels ?? {}) === false)
@@ -144,8 +144,14 @@ export function claimReferencesOf(pod: Pod): readonly ClaimReference[] {
 }
 
 /** Why the claim is not the one of the pod's ephemeral volume, in upstream's words; undefined: it is. */
-export function notClaimOfPod(pod: Pod, claim: PersistentVolumeClaim): string | undefined {
+export function ephemeralClaimOwnerError(pod: Pod, claim: PersistentVolumeClaim): string | undefined {
   const { name = '', namespace = '', ownerReferences = [] } = claim.metadata;
   if (ownerReferences.some(({ uid, controller }) => controller === true && uid === pod.metadata.uid)) return undefined;
   return `PVC ${namespace}/${name} was not created for pod ${pod.metadata.namespace}/${pod.metadata.name} (pod is not owner)`;
 }
+
+/** @deprecated Use `volumeMatchesNode`. */
+export const volumeIsAt = volumeMatchesNode;
+
+/** @deprecated Use `ephemeralClaimOwnerError`. */
+export const notClaimOfPod = ephemeralClaimOwnerError;

@@ -126,10 +126,13 @@ function aggregate(spec: PodSpec | undefined, of: (container: Container) => Amou
 const isPodLevel = (name: string): boolean => podLevelResources.has(name) || name.startsWith('hugepages-');
 
 /** Whether the pod requests something as a whole, not by its containers alone. */
-export function requestsAsWhole(spec: PodSpec | undefined): boolean {
+export function hasPodLevelRequests(spec: PodSpec | undefined): boolean {
   return Object.keys(spec?.resources?.requests ?? {}).some(isPodLevel);
 }
 
 function setPodLevel(total: Map<string, Quantity>, list: ResourceList | undefined): void {
   for (const [name, amount] of amountsOf(list)) if (isPodLevel(name)) total.set(name, amount);
 }
+
+/** @deprecated Use `hasPodLevelRequests`. */
+export const requestsAsWhole = hasPodLevelRequests;

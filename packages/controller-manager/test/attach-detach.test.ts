@@ -15,7 +15,12 @@ import {
 } from '@naru/api';
 import { attachmentNameOf } from '@naru/node';
 import { AttachDetachController } from '../src/attachdetach/attach-detach-controller.ts';
-import { FORCE_MS, isPodTerminated, multiAttachMessage, planAttachments } from '../src/attachdetach/plan.ts';
+import {
+  MAX_WAIT_FOR_UNMOUNT_MS,
+  isPodTerminated,
+  multiAttachMessage,
+  planAttachments,
+} from '../src/attachdetach/plan.ts';
 import { Running } from './running.ts';
 
 const namespace = 'default';
@@ -62,7 +67,7 @@ await t.test('which nodes get the volume, and which give it back', (t) => {
     has: readonly string[],
     { modes = ['ReadWriteOnce'], all = [] as readonly Node[], unwantedMs = 0 } = {},
   ): unknown => {
-    const { attach, detach, blocked, againMs } = planAttachments({
+    const { attach, detach, blocked, requeueAfterMs } = planAttachments({
       volume: volume(modes),
       wanted,
       attachments: has.map(attachment),
@@ -70,9 +75,9 @@ await t.test('which nodes get the volume, and which give it back', (t) => {
       uniqueName,
       unwantedMs: () => unwantedMs,
     });
-    return { attach, detach: detach.map(({ spec }) => spec.nodeName), blocked, againMs };
+    return { attach, detach: detach.map(({ spec }) => spec.nodeName), blocked, requeueAfterMs };
   };
-  const nothing = { attach: [], detach: [], blocked: [], againMs: undefined };
+  const nothing = { attach: [], detach: [], blocked: [], requeueAfterMs: undefined };
   const inUse = { all: [node('n1', { inUse: true })] };
   const away = { all: [node('n1', { inUse: true, ready: false })] };
   t.strictSame(plan(['n1'], []), { ...nothing, attach: ['n1'] });
@@ -81,8 +86,8 @@ await t.test('which nodes get the volume, and which give it back', (t) => {
   t.strictSame(plan(['n1', 'n2'], ['n1'], { modes: ['ReadWriteMany'] }), { ...nothing, attach: ['n2'] });
   t.strictSame(plan([], ['n1'], { all: [node('n1')] }), { ...nothing, detach: ['n1'] });
   t.strictSame(plan(['n2'], ['n1'], inUse), { ...nothing, blocked: ['n2'] }, 'it has not let go');
-  t.strictSame(plan([], ['n1'], away), { ...nothing, againMs: FORCE_MS }, 'it may come back');
-  t.strictSame(plan([], ['n1'], { ...away, unwantedMs: FORCE_MS }), { ...nothing, detach: ['n1'] });
+  t.strictSame(plan([], ['n1'], away), { ...nothing, requeueAfterMs: MAX_WAIT_FOR_UNMOUNT_MS }, 'it may come back');
+  t.strictSame(plan([], ['n1'], { ...away, unwantedMs: MAX_WAIT_FOR_UNMOUNT_MS }), { ...nothing, detach: ['n1'] });
   const lost = node('n1', { inUse: true, ready: false, taints: ['node.kubernetes.io/out-of-service'] });
   t.strictSame(plan([], ['n1'], { all: [lost] }), { ...nothing, detach: ['n1'] }, 'somebody says that it will not');
   t.end();

@@ -148,7 +148,7 @@ await t.test('a uid that is given to another name, kind or namespace', async (t)
     const resource = namespaces;
     const reference = owner('rs');
     const seen = graph.observe({ resource, metadata: { name: 'n', uid: 'n', ownerReferences: [reference] } });
-    t.match(seen.strangers, [{ dependent: { uid: 'n' }, reference: { uid: 'rs' } }]);
+    t.match(seen.crossNamespaceReferences, [{ dependent: { uid: 'n' }, reference: { uid: 'rs' } }]);
     t.end();
   });
 });

@@ -2,7 +2,7 @@
 import { horizontalPodAutoscalers, pods, type HorizontalPodAutoscaler, type Pod, type Stored } from '@naru/api';
 import type { FakeReactor } from '@naru/testkit';
 import t from 'tap';
-import { decide, remember, type Behavior, type History } from '../src/podautoscaler/plan/behavior.ts';
+import { decide, recordScaleEvent, type Behavior, type History } from '../src/podautoscaler/plan/behavior.ts';
 import { HorizontalPodAutoscalerController } from '../src/podautoscaler/horizontal-pod-autoscaler-controller.ts';
 import {
   replicasForAverage,
@@ -120,7 +120,7 @@ void t.test('a target is scaled as fast as its behavior allows', (t) => {
   const cases: readonly [
     what: string,
     from: number,
-    wish: number,
+    request: number,
     behavior: Behavior | undefined,
     history: History,
     to: number,
@@ -135,12 +135,20 @@ void t.test('a target is scaled as fast as its behavior allows', (t) => {
     ['at least minReplicas', 5, 0, undefined, start(), 1, ['ReadyForNewScale', 'TooFewReplicas']],
     ['up once it was asked for a minute', 2, 6, fast, start([50, 3]), 3, ['ScaleUpStabilized', 'DesiredWithinRange']],
     ['two pods a minute fewer', 8, 1, fast, start(), 6, ['ReadyForNewScale', 'ScaleDownLimit']],
-    ['none after two', 6, 1, fast, remember(start(), 8, 6, nowMs - 30_000), 6, ['ReadyForNewScale', 'ScaleDownLimit']],
+    [
+      'none after two',
+      6,
+      1,
+      fast,
+      recordScaleEvent(start(), 8, 6, nowMs - 30_000),
+      6,
+      ['ReadyForNewScale', 'ScaleDownLimit'],
+    ],
     ['switched off', 2, 6, { scaleUp: { selectPolicy: 'Disabled' } }, start(), 2, ['ReadyForNewScale', 'ScaleUpLimit']],
   ];
   for (const [what, currentReplicas, desiredReplicas, behavior, history, to, reasons] of cases) {
-    const wish = { currentReplicas, desiredReplicas, minReplicas: 1, maxReplicas: 10 };
-    const { replicas, conditions } = decide(wish, behavior, history, { nowMs, downscaleStabilizationMs: 300_000 });
+    const request = { currentReplicas, desiredReplicas, minReplicas: 1, maxReplicas: 10 };
+    const { replicas, conditions } = decide(request, behavior, history, { nowMs, downscaleStabilizationMs: 300_000 });
     t.same({ replicas, reasons: conditions.map(({ reason }) => reason) }, { replicas: to, reasons }, what);
   }
   t.end();

@@ -4,7 +4,7 @@ import { backoffLeftMs, nextBackoff, noBackoff } from '../src/job/plan/backoff.t
 import { formatIndexes, indexOf, parseIndexes } from '../src/job/plan/indexes.ts';
 import { isFinished, TRACKING_FINALIZER, type JobSpec } from '../src/job/plan.ts';
 import { JobController } from '../src/job/job-controller.ts';
-import { judgeFailure } from '../src/job/plan/pod-failure-policy.ts';
+import { matchPodFailurePolicy } from '../src/job/plan/pod-failure-policy.ts';
 import { metSuccessRule } from '../src/job/plan/success-policy.ts';
 import { Running } from './running.ts';
 
@@ -365,8 +365,8 @@ void t.test('rules of policies', (t) => {
   const onPodConditions = [{ type: 'DisruptionTarget', status: 'True' }];
   const policy = jobOf({ podFailurePolicy: { rules: [{ action: 'Ignore', onPodConditions }] } });
   const disrupted = failed({ conditions: [{ type: 'DisruptionTarget', status: 'True' }] });
-  t.match(judgeFailure(policy, disrupted), { action: 'Ignore', counts: false });
-  t.match(judgeFailure(policy, failed({})), { action: undefined, counts: true });
+  t.match(matchPodFailurePolicy(policy, disrupted), { action: 'Ignore', counts: false });
+  t.match(matchPodFailurePolicy(policy, failed({})), { action: undefined, counts: true });
   const met = (rule: object, succeeded: number[]): number | undefined =>
     metSuccessRule(jobOf({ completions: 10, successPolicy: { rules: [rule] } }), new Set(succeeded));
   t.equal(met({ succeededIndexes: '0-2' }, [0, 1]), undefined);

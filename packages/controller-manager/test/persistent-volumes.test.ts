@@ -212,7 +212,7 @@ await t.test('what becomes of a volume', (t) => {
     ['its claim is gone', volume('v', taken), undefined, { kind: 'reclaim' }],
     ['its claim has another', volume('v', taken), elsewhere, { kind: 'unbind' }],
     ['it was made for a claim that has another', volume('v', ours), elsewhere, { kind: 'reclaim' }],
-    ['its claim has none yet', volume('v', taken), claim('c'), { kind: 'look-at-claim' }],
+    ['its claim has none yet', volume('v', taken), claim('c'), { kind: 'sync-claim' }],
   ];
   for (const [name, subject, owner, expected] of cases) t.match(planVolume(subject, owner), expected, name);
   t.equal(reclaimFailure(volume('v')), undefined, 'it is retained');

@@ -5,7 +5,7 @@ import {
   persistentVolumeClaims,
   persistentVolumes,
   volumeAnnotations,
-  volumeIsAt,
+  volumeMatchesNode,
   type Node,
   type PersistentVolume,
   type PersistentVolumeClaim,
@@ -115,7 +115,7 @@ export class VolumeBinder {
         throw fail(`provisioning failed for PVC "${name}"`);
       else if (isClaimBound(claim)) {
         const volume = cache.volumes.get('', claim.spec?.volumeName ?? '');
-        if (volume !== undefined && !volumeIsAt(volume, node))
+        if (volume !== undefined && !volumeMatchesNode(volume, node))
           throw fail(`pv "${volume.metadata.name}" node affinity doesn't match node "${node.metadata.name}"`);
       } else isBound = false;
     }

@@ -3,8 +3,17 @@ import type { UnstructuredObject } from '../object.ts';
 import { equalJson } from '../equality.ts';
 import { cloneJson } from '../json.ts';
 import { newStatusError, newUnknownError, type StatusCause, type StatusError } from '../status.ts';
-import { changesByVersion, changesIn, inVersion, withoutLost, type Versioned } from './changes.ts';
-import { type Application, isOf, metaOf, ownedPart, setEntries, storedEntries, typeIn, type Entry } from './entries.ts';
+import { changesByVersion, changesIn, inVersion, withoutOverwrittenFields, type Versioned } from './changes.ts';
+import {
+  type Application,
+  isEntryOf,
+  metaOf,
+  ownedPart,
+  setEntries,
+  storedEntries,
+  typeIn,
+  type Entry,
+} from './entries.ts';
 import { difference, intersection, pathsOf, type FieldSet } from './field-set.ts';
 import { fieldsOfLastApplied, withLastApplied } from './last-applied.ts';
 import { pruneFields } from './prune-fields.ts';
@@ -26,7 +35,7 @@ export function* applyConfiguration(
   checkConfiguration(config, type);
   const set = setOf(ownedPart(config, application), type);
   const entries = yield* entriesBeforeApply(live, application);
-  const own = entries.find((each) => isOf(each, 'Apply', application));
+  const own = entries.find((each) => isEntryOf(each, 'Apply', application));
   const others = entries.filter((each) => each !== own);
   const merged = mergeTyped(live, config, type) as UnstructuredObject;
   const pruned = yield* pruneFields(merged, { application, last: own, set, others });
@@ -42,7 +51,7 @@ export function* applyConfiguration(
       difference(intersection(entry.set, changesBy.get(entry.meta.apiVersion ?? '')?.changed), allowed),
     );
   }
-  const rest = others.flatMap((entry) => withoutLost(entry, changesBy));
+  const rest = others.flatMap((entry) => withoutOverwrittenFields(entry, changesBy));
   const isChanged = !equalJson(live, pruned);
   const { time: _now, ...meta } = metaOf('Apply', apiVersion, application);
   // The time is that of the last change: who only says what is so already has none.

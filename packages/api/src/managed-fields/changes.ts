@@ -57,7 +57,7 @@ export function* changesByVersion(
 }
 
 /** The entry without what another's write took from it; none where its version is no more. */
-export function withoutLost(entry: Entry, changesBy: ChangesByVersion): Entry[] {
+export function withoutOverwrittenFields(entry: Entry, changesBy: ChangesByVersion): Entry[] {
   const changes = changesBy.get(entry.meta.apiVersion ?? '');
   if (changes === undefined) return [];
   return [{ ...entry, set: difference(entry.set, union(changes.changed, changes.removed)) }];

@@ -172,7 +172,7 @@ export function setEntries(object: UnstructuredObject, entries: readonly Entry[]
   else object.metadata.managedFields = encoded;
 }
 
-export function isOf(
+export function isEntryOf(
   entry: Entry,
   operation: string,
   { manager, subresource }: FieldOwnership,

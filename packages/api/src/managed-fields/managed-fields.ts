@@ -4,10 +4,10 @@
  */
 import type { UnstructuredObject } from '../object.ts';
 import { equalJson } from '../equality.ts';
-import { changesByVersion, changesIn, withoutLost, type Versioned } from './changes.ts';
+import { changesByVersion, changesIn, withoutOverwrittenFields, type Versioned } from './changes.ts';
 import {
   decodeEntries,
-  isOf,
+  isEntryOf,
   isReset,
   metaOf,
   setEntries,
@@ -54,10 +54,10 @@ export function* trackUpdate(
   }
   // Schemas of built-in kinds change with releases only: what is in their entries waits until somebody applies.
   if (owner.modelOf(apiVersion)?.schema !== undefined) entries = reconcileEntries(entries, owner);
-  const own = entries.find((each) => isOf(each, 'Update', owner, apiVersion));
+  const own = entries.find((each) => isEntryOf(each, 'Update', owner, apiVersion));
   const others = changed === undefined ? entries : entries.filter((each) => each !== own);
   const changesBy = yield* changesByVersion([apiVersion, changes], old, object, { entries: others, owner });
-  const rest = others.flatMap((entry) => withoutLost(entry, changesBy));
+  const rest = others.flatMap((entry) => withoutOverwrittenFields(entry, changesBy));
   if (changed !== undefined) {
     const set = union(difference(own?.set, removed), changed);
     rest.push({ meta: metaOf('Update', apiVersion, owner), set });

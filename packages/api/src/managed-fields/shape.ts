@@ -239,8 +239,8 @@ export function zeroOf(type: Typed, name: string, like: unknown): unknown {
   if (type?.type === 'structural') return type.isResource && name === 'metadata' ? {} : undefined;
   if (type?.type !== 'ref') return undefined;
   const { required } = (fieldTypeOf(type, name) ?? {}) as Partial<FieldSchema>;
-  const isSaid = required === true && !omitted.has(`${type.ref}.${name}`);
-  if (!isSaid && !structs.has(name) && !structs.has(`${type.ref}.${name}`)) return undefined;
+  const isSerialized = required === true && !omitted.has(`${type.ref}.${name}`);
+  if (!isSerialized && !structs.has(name) && !structs.has(`${type.ref}.${name}`)) return undefined;
   if (Array.isArray(like)) return [];
   if (isJsonObject(like)) return {};
   switch (typeof like) {

@@ -227,7 +227,7 @@ export function withNamedFields(set: FieldSet | undefined, type: Typed): FieldSe
 
 /** What makes a configuration one that cannot be applied: elements without a key, or twice the same. */
 export function applyProblems(value: unknown, type: Typed, path = ''): string[] {
-  if (type?.type === 'structural' && value !== null && !isOfType(type, value)) return [misfit(type, value, path)];
+  if (type?.type === 'structural' && value !== null && !isOfType(type, value)) return [typeMismatch(type, value, path)];
   const shape = shapeOf(type, value);
   if (shape === 'leaf') return [];
   if (shape === 'map')
@@ -265,7 +265,7 @@ const expected: Readonly<Record<string, string>> = {
   number: 'numeric (int or float)',
 };
 
-function misfit({ schema, isResource }: StructuralType, value: unknown, path: string): string {
+function typeMismatch({ schema, isResource }: StructuralType, value: unknown, path: string): string {
   const type = isResource ? 'object' : (schema.type ?? '');
   return `${path}: expected ${expected[type] ?? type}, got ${JSON.stringify(value)}`;
 }

@@ -15,7 +15,7 @@ import {
 } from '../pod-resources.ts';
 import { newQuantity, parseQuantity, QuantityError, zeroQuantity, type Quantity } from '../quantity.ts';
 import type { Resource } from '../resource.ts';
-import { claimMeets, podMeets, scopesOf, type ScopeRequirement } from './quota-scopes.ts';
+import { claimMatchesScope, podMatchesScope, scopesOf, type ScopeRequirement } from './quota-scopes.ts';
 
 type GroupResource = Pick<Resource, 'group' | 'resource'>;
 
@@ -142,7 +142,7 @@ const podEvaluator: QuotaEvaluator = {
         name.startsWith(`${REQUESTS}${HUGE_PAGES}`) ||
         (name.startsWith(REQUESTS) && isExtendedResource(name.slice(REQUESTS.length))),
     ),
-  meets: (object, requirement) => podMeets(object, requirement),
+  meets: (object, requirement) => podMatchesScope(object, requirement),
   usage(object, nowMs) {
     const pod = object as Pod;
     const usage = usesResources(pod, nowMs)
@@ -218,7 +218,7 @@ const claimEvaluator: QuotaEvaluator = {
         name.endsWith(`${CLASS_SUFFIX}requests.storage`) ||
         name.endsWith(`${CLASS_SUFFIX}persistentvolumeclaims`),
     ),
-  meets: claimMeets,
+  meets: claimMatchesScope,
   usage(object) {
     const { spec, metadata, status } = object as PersistentVolumeClaim;
     const usage = new Map([

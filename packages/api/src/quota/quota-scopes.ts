@@ -17,7 +17,7 @@ export function scopesOf({ spec }: ResourceQuota): ScopeRequirement[] {
 }
 
 /** Whether a pod meets the requirement; scopes that are none of pods' are met by no pod. */
-export function podMeets(pod: Pod, { scopeName, operator, values = [] }: ScopeRequirement): boolean {
+export function podMatchesScope(pod: Pod, { scopeName, operator, values = [] }: ScopeRequirement): boolean {
   const spec = pod.spec;
   switch (scopeName) {
     case 'Terminating':
@@ -38,7 +38,7 @@ export function podMeets(pod: Pod, { scopeName, operator, values = [] }: ScopeRe
 }
 
 /** Whether a claim meets the requirement. */
-export function claimMeets(claim: KubeObject, { scopeName, operator, values = [] }: ScopeRequirement): boolean {
+export function claimMatchesScope(claim: KubeObject, { scopeName, operator, values = [] }: ScopeRequirement): boolean {
   if (scopeName !== 'VolumeAttributesClass') return false;
   const { spec, status } = claim as PersistentVolumeClaim;
   const names = [
@@ -79,3 +79,9 @@ function usesCrossNamespaceAffinity({ spec }: Pod): boolean {
     ].some((term) => (term.namespaces ?? []).length > 0 || term.namespaceSelector !== undefined),
   );
 }
+
+/** @deprecated Use `podMatchesScope`. */
+export const podMeets = podMatchesScope;
+
+/** @deprecated Use `claimMatchesScope`. */
+export const claimMeets = claimMatchesScope;

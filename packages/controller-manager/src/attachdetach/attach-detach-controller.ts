@@ -66,46 +66,46 @@ export class AttachDetachController extends KeyedLoop {
   }
 
   #watch(): void {
-    const lookAtVolume = ({ metadata, spec }: Stored<PersistentVolume>): void => {
+    const enqueueVolume = ({ metadata, spec }: Stored<PersistentVolume>): void => {
       if (spec?.csi !== undefined) this.queue.add(`volumes/${metadata.name}`);
     };
-    const lookAtClaim = ({ spec }: Stored<PersistentVolumeClaim>): void => {
+    const enqueueClaim = ({ spec }: Stored<PersistentVolumeClaim>): void => {
       const volume = this.#volumes.get('', spec?.volumeName ?? '');
-      if (volume !== undefined) lookAtVolume(volume);
+      if (volume !== undefined) enqueueVolume(volume);
     };
-    const lookAtPod = (pod: Stored<Pod>): void => {
+    const enqueuePod = (pod: Stored<Pod>): void => {
       if ((pod.spec?.nodeName ?? '') === '') return;
       for (const key of claimKeysOf(pod)) {
         const { namespace, name } = splitKey(key);
         const claim = this.#claims.get(namespace, name);
-        if (claim !== undefined) lookAtClaim(claim);
+        if (claim !== undefined) enqueueClaim(claim);
       }
     };
-    const lookAtAttachment = ({ spec }: Stored<VolumeAttachment>): void => {
+    const enqueueAttachment = ({ spec }: Stored<VolumeAttachment>): void => {
       this.queue.add(`volumes/${spec.source.persistentVolumeName}`);
       this.queue.add(`nodes/${spec.nodeName}`);
     };
-    this.#pods.addHandlers({ added: lookAtPod, updated: lookAtPod, deleted: lookAtPod });
-    this.#claims.addHandlers({ added: lookAtClaim, updated: lookAtClaim });
-    this.#volumes.addHandlers({ added: lookAtVolume, updated: lookAtVolume });
+    this.#pods.addHandlers({ added: enqueuePod, updated: enqueuePod, deleted: enqueuePod });
+    this.#claims.addHandlers({ added: enqueueClaim, updated: enqueueClaim });
+    this.#volumes.addHandlers({ added: enqueueVolume, updated: enqueueVolume });
     this.#attachments.addHandlers({
-      added: lookAtAttachment,
+      added: enqueueAttachment,
       updated: (attachment, old) => {
-        this.#tell(attachment, old);
-        lookAtAttachment(attachment);
+        this.#recordAttachResult(attachment, old);
+        enqueueAttachment(attachment);
       },
-      deleted: lookAtAttachment,
+      deleted: enqueueAttachment,
     });
-    const lookAtNode = ({ metadata }: Stored<Node>): void => {
-      for (const attachment of this.#attachments.byIndex(BY_NODE, metadata.name)) lookAtAttachment(attachment);
+    const enqueueNode = ({ metadata }: Stored<Node>): void => {
+      for (const attachment of this.#attachments.byIndex(BY_NODE, metadata.name)) enqueueAttachment(attachment);
     };
     this.#nodes.addHandlers({
       updated(node, old) {
         // Heartbeats say nothing of volumes.
         const facts = ({ spec, status }: Node): unknown => [spec?.taints, status?.volumesInUse, isReady(status)];
-        if (!equalJson(facts(node), facts(old))) lookAtNode(node);
+        if (!equalJson(facts(node), facts(old))) enqueueNode(node);
       },
-      deleted: lookAtNode,
+      deleted: enqueueNode,
     });
   }
 
@@ -142,9 +142,9 @@ export class AttachDetachController extends KeyedLoop {
       this.#unwantedSince.delete(metadata.name);
     }
     for (const node of wanted) if (!plan.blocked.includes(node)) this.#blocked.delete(`${name}/${node}`);
-    for (const node of plan.blocked) this.#tellBlocked(volume, node, users);
+    for (const node of plan.blocked) this.#recordMultiAttachError(volume, node, users);
     for (const node of plan.attach) await this.#attach(name, node, source, signal);
-    return plan.againMs === undefined ? undefined : { requeueAfterMs: plan.againMs };
+    return plan.requeueAfterMs === undefined ? undefined : { requeueAfterMs: plan.requeueAfterMs };
   }
 
   async #attach(
@@ -185,7 +185,7 @@ export class AttachDetachController extends KeyedLoop {
   }
 
   /** Once for each node: it may take long. */
-  #tellBlocked(volume: PersistentVolume, node: string, users: readonly Pod[]): void {
+  #recordMultiAttachError(volume: PersistentVolume, node: string, users: readonly Pod[]): void {
     const key = `${volume.metadata.name}/${node}`;
     if (this.#blocked.has(key)) return;
     this.#blocked.add(key);
@@ -200,14 +200,14 @@ export class AttachDetachController extends KeyedLoop {
   }
 
   /** Pods hear how the driver fares. */
-  #tell({ spec, status }: Stored<VolumeAttachment>, old: Stored<VolumeAttachment>): void {
+  #recordAttachResult({ spec, status }: Stored<VolumeAttachment>, old: Stored<VolumeAttachment>): void {
     const name = spec.source.persistentVolumeName ?? '';
     const volume = this.#volumes.get('', name);
     if (volume === undefined) return;
     const error = status?.attachError?.message;
-    const isNews =
+    const hasChanged =
       status?.attached === true ? old.status?.attached !== true : error !== old.status?.attachError?.message;
-    if (!isNews || (status?.attached !== true && error === undefined)) return;
+    if (!hasChanged || (status?.attached !== true && error === undefined)) return;
     const note =
       status?.attached === true
         ? {

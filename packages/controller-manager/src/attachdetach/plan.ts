@@ -9,7 +9,7 @@ import {
 } from '@naru/api';
 
 /** A node that is not ready keeps its volumes for so long: upstream's maxWaitForUnmountDuration. */
-export const FORCE_MS = 6 * 60_000;
+export const MAX_WAIT_FOR_UNMOUNT_MS = 6 * 60_000;
 
 interface AttachmentFacts {
   readonly volume: PersistentVolume;
@@ -29,7 +29,7 @@ interface AttachmentPlan {
   /** Nodes that must wait until others have given the volume back. */
   readonly blocked: readonly string[];
   /** When a node that is not ready has had its time. */
-  readonly againMs: number | undefined;
+  readonly requeueAfterMs: number | undefined;
 }
 
 /** Whether more than one node may have the volume. */
@@ -52,7 +52,7 @@ export function planAttachments(facts: AttachmentFacts): AttachmentPlan {
     attach,
     detach: waits.filter(({ ms }) => ms <= 0).map(({ attachment }) => attachment),
     blocked: missing.filter((name) => !attach.includes(name)),
-    againMs: later.length === 0 ? undefined : Math.min(...later),
+    requeueAfterMs: later.length === 0 ? undefined : Math.min(...later),
   };
 }
 
@@ -65,7 +65,7 @@ function untilDetached(facts: AttachmentFacts, attachment: Stored<VolumeAttachme
     if (node.status.conditions?.some(({ type, status }) => type === 'Ready' && status === 'True') === true)
       return Infinity;
   }
-  return FORCE_MS - facts.unwantedMs(attachment);
+  return MAX_WAIT_FOR_UNMOUNT_MS - facts.unwantedMs(attachment);
 }
 
 /** Whether a pod's volumes may be taken from its node: nothing of it runs any more. */

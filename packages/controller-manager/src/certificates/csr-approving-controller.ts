@@ -48,7 +48,7 @@ export class CsrApprovingController extends KeyedLoop {
     const { requested } = await parseCertificateRequest(request.spec.request);
     const recognized = recognize(request, requested, this.#nodes.list());
     for (const recognition of recognized) {
-      if (!(await this.#mayHave(request, recognition, signal))) continue;
+      if (!(await this.#isAuthorized(request, recognition, signal))) continue;
       const condition = { type: 'Approved', reason: 'AutoApproved', message: recognition.message } as const;
       const approved = withCondition(request, condition, formatTime(clock.now()));
       try {
@@ -63,7 +63,7 @@ export class CsrApprovingController extends KeyedLoop {
       throw new Error(`recognized csr ${JSON.stringify(name)} but subject access review was not approved`);
   }
 
-  async #mayHave(
+  async #isAuthorized(
     request: CertificateSigningRequest,
     { subresource }: Recognition,
     signal: AbortSignal,

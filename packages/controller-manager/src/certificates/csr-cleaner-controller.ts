@@ -26,7 +26,7 @@ export class CsrCleanerController extends KeyedLoop {
     const { client, clock } = this.context;
     const request = this.#requests.get('', name);
     if (request === undefined) return {};
-    const leftMs = deletionMs(request, certificateEndMs(request)) - clock.now();
+    const leftMs = deletionMs(request, certificateExpiryMs(request)) - clock.now();
     if (!Number.isFinite(leftMs)) return {};
     if (leftMs > 0) return { requeueAfterMs: leftMs };
     const preconditions = {
@@ -42,7 +42,7 @@ export class CsrCleanerController extends KeyedLoop {
   }
 }
 
-function certificateEndMs({ status }: CertificateSigningRequest): number | undefined {
+function certificateExpiryMs({ status }: CertificateSigningRequest): number | undefined {
   const pem = Buffer.from(status?.certificate ?? '', 'base64').toString();
   if (pem === '') return undefined;
   try {

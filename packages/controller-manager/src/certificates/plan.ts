@@ -159,11 +159,11 @@ const SHORT_MS = 8 * HOUR_MS;
 export function validity(
   lastingMs: number,
   nowMs: number,
-  signerEndMs: number,
+  signerExpiryMs: number,
 ): { readonly notBeforeMs: number; readonly notAfterMs: number } {
   const notBeforeMs = nowMs - BACKDATE_MS;
   const end = (lastingMs < SHORT_MS ? nowMs : notBeforeMs) + lastingMs;
-  return { notBeforeMs, notAfterMs: Math.min(end, signerEndMs) };
+  return { notBeforeMs, notAfterMs: Math.min(end, signerExpiryMs) };
 }
 
 const PENDING_MS = 24 * HOUR_MS;
@@ -173,13 +173,13 @@ const DECIDED_MS = HOUR_MS;
  * When a request is to be deleted: a day after it was made if nobody decided, an hour after it was denied, failed or was
  * issued; when its certificate is over, which is `certificateEndMs`.
  */
-export function deletionMs(request: CertificateSigningRequest, certificateEndMs: number | undefined): number {
+export function deletionMs(request: CertificateSigningRequest, certificateExpiryMs: number | undefined): number {
   const { conditions = [], certificate = '' } = request.status ?? {};
   const ends = conditions.flatMap(({ type, lastUpdateTime }) => {
     const isOver = type === 'Denied' || type === 'Failed' || (type === 'Approved' && certificate !== '');
     return isOver ? [parseTime(lastUpdateTime ?? request.metadata.creationTimestamp) + DECIDED_MS] : [];
   });
   if (conditions.length === 0) ends.push(parseTime(request.metadata.creationTimestamp) + PENDING_MS);
-  if (certificateEndMs !== undefined) ends.push(certificateEndMs);
+  if (certificateExpiryMs !== undefined) ends.push(certificateExpiryMs);
   return Math.min(...ends.filter((each) => !Number.isNaN(each)));
 }

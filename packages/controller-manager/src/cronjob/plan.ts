@@ -45,7 +45,7 @@ export interface CronJobPlan {
   readonly requeueAfterMs: number | undefined;
 }
 
-const endOf = (job: Stored<Job>): 'Complete' | 'Failed' =>
+const finishedConditionOf = (job: Stored<Job>): 'Complete' | 'Failed' =>
   findCondition(job.status?.conditions, 'Complete')?.status === 'True' ? 'Complete' : 'Failed';
 
 interface DueTimes {
@@ -90,7 +90,7 @@ export function planCronJob(observed: ObservedCronJob): CronJobPlan {
         : {
             type: 'Normal',
             reason: 'SawCompletedJob',
-            message: `Saw completed job: ${name}, condition: ${endOf(job)}`,
+            message: `Saw completed job: ${name}, condition: ${finishedConditionOf(job)}`,
           },
     );
     return false;
@@ -167,14 +167,16 @@ function surplus({ cronJob, jobs }: ObservedCronJob, end: 'Complete' | 'Failed')
   const limit = end === 'Complete' ? successfulJobsHistoryLimit : failedJobsHistoryLimit;
   if (limit === undefined) return [];
   const finished = jobs
-    .filter((job) => isFinished(job) && endOf(job) === end && job.metadata.deletionTimestamp === undefined)
+    .filter(
+      (job) => isFinished(job) && finishedConditionOf(job) === end && job.metadata.deletionTimestamp === undefined,
+    )
     .sort((a, b) => parseTime(a.status?.startTime) - parseTime(b.status?.startTime) || (keyOf(a) < keyOf(b) ? -1 : 1));
   return finished.slice(0, Math.max(0, finished.length - limit));
 }
 
 function lastSuccess({ cronJob, jobs }: ObservedCronJob): string | undefined {
   const times = jobs
-    .filter((job) => isFinished(job) && endOf(job) === 'Complete')
+    .filter((job) => isFinished(job) && finishedConditionOf(job) === 'Complete')
     .map(({ status }) => status?.completionTime);
   return [cronJob.status?.lastSuccessfulTime, ...times]
     .filter((time) => time !== undefined)

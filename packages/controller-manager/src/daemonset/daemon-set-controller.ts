@@ -100,7 +100,7 @@ export class DaemonSetController extends KeyedLoop {
     };
     const plan = planDaemonSet(observed);
     const failure =
-      satisfied && !isBeingDeleted(daemonSet) ? await this.#carryOut(key, observed, plan, signal) : undefined;
+      satisfied && !isBeingDeleted(daemonSet) ? await this.#applyPlan(key, observed, plan, signal) : undefined;
     const live = new Set(claimed.map(({ metadata }) => `${name}-${metadata.labels?.[HASH_LABEL]}`));
     live.add(revisions.update.metadata.name);
     await this.#history.truncate(daemonSet, revisions, live, signal);
@@ -118,7 +118,7 @@ export class DaemonSetController extends KeyedLoop {
   }
 
   /** Resolves with the first failure. */
-  async #carryOut(
+  async #applyPlan(
     key: string,
     { daemonSet, hash, nowMs }: ObservedDaemonSet,
     plan: DaemonSetPlan,
@@ -127,7 +127,7 @@ export class DaemonSetController extends KeyedLoop {
     const create = plan.create.slice(0, BURST_REPLICAS);
     const remove = plan.remove.slice(0, BURST_REPLICAS);
     if (create.length + remove.length === 0) return undefined;
-    for (const pod of remove) this.#tellOfEnd(daemonSet, pod, nowMs);
+    for (const pod of remove) this.#recordTerminalPod(daemonSet, pod, nowMs);
     this.#podControl.expect(key, { create: create.length, remove });
     const wanted = create.map((node) => podFromTemplate(templateForNode(daemonSet, node, hash), daemonSet, daemonSets));
     const [created, deleted] = await Promise.all([
@@ -137,7 +137,7 @@ export class DaemonSetController extends KeyedLoop {
     return created.error ?? deleted.error;
   }
 
-  #tellOfEnd(daemonSet: Stored<DaemonSet>, pod: Stored<Pod>, nowMs: number): void {
+  #recordTerminalPod(daemonSet: Stored<DaemonSet>, pod: Stored<Pod>, nowMs: number): void {
     const { namespace, name } = pod.metadata;
     const node = targetNodeOf(pod) ?? '';
     const what = `daemon pod ${namespace}/${name} on node ${node}`;

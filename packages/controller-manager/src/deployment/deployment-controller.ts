@@ -51,9 +51,9 @@ export class DeploymentController extends KeyedLoop {
     });
     this.#pods.addHandlers({
       updated: (pod, old) => {
-        if (isPodTerminal(pod) && !isPodTerminal(old)) this.#podEnded(pod);
+        if (isPodTerminal(pod) && !isPodTerminal(old)) this.#podTerminated(pod);
       },
-      deleted: (pod) => this.#podEnded(pod),
+      deleted: (pod) => this.#podTerminated(pod),
     });
   }
 
@@ -80,7 +80,7 @@ export class DeploymentController extends KeyedLoop {
   }
 
   /** A Recreate goes on when the last pod of the old template has ended. */
-  #podEnded(pod: Pod): void {
+  #podTerminated(pod: Pod): void {
     const reference = controllerOf(pod);
     if (reference?.kind !== replicaSets.kind) return;
     const replicaSet = this.#replicaSets.get(namespaceOf(pod), reference.name);
@@ -115,11 +115,11 @@ export class DeploymentController extends KeyedLoop {
     );
     const nowMs = clock.now();
     const plan = planDeployment({ deployment, replicaSets: claimed, withRunningPods, nowMs, now: formatTime(nowMs) });
-    await this.#carryOut(deployment, plan, signal);
+    await this.#applyPlan(deployment, plan, signal);
     return { requeueAfterMs: plan.requeueAfterMs };
   }
 
-  async #carryOut(deployment: Stored<Deployment>, plan: DeploymentPlan, signal: AbortSignal): Promise<void> {
+  async #applyPlan(deployment: Stored<Deployment>, plan: DeploymentPlan, signal: AbortSignal): Promise<void> {
     const { client } = this.context;
     const { namespace } = deployment.metadata;
     if (plan.create !== undefined && !(await this.#create(deployment, plan.create, signal))) return;

@@ -104,11 +104,11 @@ export class EndpointSliceController extends KeyedLoop {
       slices,
       maxEndpointsPerSlice: this.context.options.maxEndpointsPerSlice,
     });
-    await this.#carryOut(key, service, plan, signal);
+    await this.#applyPlan(key, service, plan, signal);
     return {};
   }
 
-  async #carryOut(
+  async #applyPlan(
     key: string,
     service: Stored<Service>,
     plan: ReturnType<typeof planEndpointSlices>,

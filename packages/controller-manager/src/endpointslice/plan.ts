@@ -59,12 +59,12 @@ export function planEndpointSlices(observed: ObservedService): EndpointSlicePlan
     update.push(...plan.update);
     remove.push(...plan.remove);
   }
-  const told = (slice: EndpointSlice): EndpointSlice => {
+  const annotated = (slice: EndpointSlice): EndpointSlice => {
     const { annotations: before, ...metadata } = slice.metadata;
     const annotations = withTriggerTime(before, observed.triggerTime);
     return { ...slice, metadata: Object.keys(annotations).length === 0 ? metadata : { ...metadata, annotations } };
   };
-  return { create: create.map(told), update: update.map(told), remove };
+  return { create: create.map(annotated), update: update.map(annotated), remove };
 }
 
 function addressTypes({ spec }: Stored<Service>): readonly AddressType[] {

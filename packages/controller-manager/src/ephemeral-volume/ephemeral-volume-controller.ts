@@ -3,7 +3,7 @@ import {
   keyOf,
   namespaceOf,
   newControllerRef,
-  notClaimOfPod,
+  ephemeralClaimOwnerError,
   persistentVolumeClaims,
   pods,
   splitKey,
@@ -62,7 +62,7 @@ export class EphemeralVolumeController extends KeyedLoop {
     const namespace = namespaceOf(pod);
     const present = this.#claims.get(namespace, name);
     if (present !== undefined) {
-      const foreign = notClaimOfPod(pod, present);
+      const foreign = ephemeralClaimOwnerError(pod, present);
       if (foreign !== undefined) throw new Error(foreign);
       return;
     }

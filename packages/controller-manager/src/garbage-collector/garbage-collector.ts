@@ -96,10 +96,10 @@ export class GarbageCollector implements ControlLoop {
     }
   }
 
-  #enqueue({ attemptToDelete, attemptToOrphan, strangers }: GraphChanges): void {
+  #enqueue({ attemptToDelete, attemptToOrphan, crossNamespaceReferences }: GraphChanges): void {
     for (const { uid } of attemptToDelete) this.#attemptToDelete.queue.add(uid);
     for (const { uid } of attemptToOrphan) this.#attemptToOrphan.queue.add(uid);
-    for (const { dependent, reference } of strangers) {
+    for (const { dependent, reference } of crossNamespaceReferences) {
       const { apiVersion, kind, namespace, name, uid } = dependent;
       const owner = formatIdentity(identityOf(reference, namespace));
       this.#recorder.event(

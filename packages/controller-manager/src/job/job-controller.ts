@@ -30,7 +30,7 @@ import { externalManagerOf, isFinished, isSuspended, TRACKING_FINALIZER, type Jo
 import { JobMetrics, type SyncAction } from './metrics.ts';
 import { OrphanPods, removeTrackingFinalizer } from './orphan-pods.ts';
 import { completionOf, deadlineLeftMs, outcomeOf, type Outcome } from './plan/outcome.ts';
-import { judgeFailure } from './plan/pod-failure-policy.ts';
+import { matchPodFailurePolicy } from './plan/pod-failure-policy.ts';
 import { podOf } from './plan/pod.ts';
 import { planPods } from './plan/pods.ts';
 import { planSettled, planStatus, type JobProgress } from './plan/status.ts';
@@ -243,8 +243,8 @@ export class JobController extends KeyedLoop {
       untrack.map(async (pod) => {
         await this.#untrack(pod, signal);
         tracked.delete(uidOf(pod));
-        const { action } = pod.status?.phase === 'Succeeded' ? {} : judgeFailure(job, pod);
-        if (action !== undefined) this.#metrics.judged(action);
+        const { action } = pod.status?.phase === 'Succeeded' ? {} : matchPodFailurePolicy(job, pod);
+        if (action !== undefined) this.#metrics.policyMatched(action);
       }),
     );
     const settled = planSettled(observed, status, tracked, progress);

@@ -96,7 +96,7 @@ export class JobMetrics {
     if (failedIndexes > 0) this.#indexesFinished.inc({ status: 'failed', backoffLimit }, failedIndexes);
   }
 
-  judged(action: string): void {
+  policyMatched(action: string): void {
     this.#policyActions.inc({ action });
   }
 

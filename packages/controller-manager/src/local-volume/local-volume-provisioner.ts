@@ -10,7 +10,7 @@ import {
   storageClasses,
   storageClassNameOf,
   volumeAnnotations,
-  volumeIsAt,
+  volumeMatchesNode,
   type Node,
   type PersistentVolume,
   type PersistentVolumeClaim,
@@ -87,10 +87,10 @@ export class LocalVolumeProvisioner extends KeyedLoop {
       volumeBindingMode: 'WaitForFirstConsumer',
       allowVolumeExpansion: true,
     };
-    await this.#unlessThere(this.context.client.create(storageClasses, storageClass, { signal }));
+    await this.#ignoreAlreadyExists(this.context.client.create(storageClasses, storageClass, { signal }));
   }
 
-  async #unlessThere(creation: Promise<unknown>): Promise<void> {
+  async #ignoreAlreadyExists(creation: Promise<unknown>): Promise<void> {
     try {
       await creation;
     } catch (error) {
@@ -125,14 +125,14 @@ export class LocalVolumeProvisioner extends KeyedLoop {
     const node = this.#nodes.get('', nodeName);
     try {
       if (node === undefined) throw new Error(`node "${nodeName}" not found`);
-      const { path } = (await this.#askNode('PUT', nodeName, volumeName, signal)) as { readonly path: string };
+      const { path } = (await this.#callKubelet('PUT', nodeName, volumeName, signal)) as { readonly path: string };
       const volume = newLocalVolume(claim, storageClass, { name: volumeName, path, node });
-      await this.#unlessThere(this.context.client.create(persistentVolumes, volume, { signal }));
+      await this.#ignoreAlreadyExists(this.context.client.create(persistentVolumes, volume, { signal }));
     } catch (error) {
       if (signal.aborted) throw error;
       const { name } = storageClass.metadata;
       this.#fail(claim, `failed to provision volume with StorageClass "${name}": ${messageOf(error)}`);
-      await this.#letSchedulerChoose(claim, signal);
+      await this.#clearSelectedNode(claim, signal);
       return;
     }
     const message = `Successfully provisioned volume ${volumeName}`;
@@ -140,13 +140,13 @@ export class LocalVolumeProvisioner extends KeyedLoop {
   }
 
   /** Takes back the choice of the node, by which the scheduler knows that it is to choose anew. */
-  async #letSchedulerChoose(claim: PersistentVolumeClaim, signal: AbortSignal): Promise<void> {
+  async #clearSelectedNode(claim: PersistentVolumeClaim, signal: AbortSignal): Promise<void> {
     const { [volumeAnnotations.selectedNode]: _node, ...annotations } = claim.metadata.annotations ?? {};
     const next = { ...claim, metadata: { ...claim.metadata, annotations } };
     await unlessGone(this.context.client.update(persistentVolumeClaims, next, { signal }));
   }
 
-  async #askNode(method: 'PUT' | 'DELETE', node: string, volume: string, signal: AbortSignal): Promise<unknown> {
+  async #callKubelet(method: 'PUT' | 'DELETE', node: string, volume: string, signal: AbortSignal): Promise<unknown> {
     return await this.context.client.raw(method, `/api/v1/nodes/${node}/proxy/localVolumes/${volume}`, {
       signal: AbortSignal.any([signal, AbortSignal.timeout(NODE_TIMEOUT_MS)]),
     });
@@ -157,10 +157,10 @@ export class LocalVolumeProvisioner extends KeyedLoop {
     const plan = volume === undefined ? 'none' : planDeletion(volume);
     if (volume === undefined || plan === 'none') return;
     // With a node that is gone for good went its data.
-    const node = this.#nodes.list().find((each) => volumeIsAt(volume, each))?.metadata.name;
+    const node = this.#nodes.list().find((each) => volumeMatchesNode(volume, each))?.metadata.name;
     if (plan === 'delete' && node !== undefined)
       try {
-        await this.#askNode('DELETE', node, name, signal);
+        await this.#callKubelet('DELETE', node, name, signal);
       } catch (error) {
         if (!signal.aborted)
           this.#recorder.event(volume, { type: 'Warning', reason: 'VolumeFailedDelete', message: messageOf(error) });
@@ -169,10 +169,10 @@ export class LocalVolumeProvisioner extends KeyedLoop {
     const { client } = this.context;
     if (volume.metadata.deletionTimestamp === undefined)
       await unlessGone(client.delete(persistentVolumes, name, { signal }));
-    await this.#letGo(name, signal);
+    await this.#removeFinalizer(name, signal);
   }
 
-  async #letGo(name: string, signal: AbortSignal): Promise<void> {
+  async #removeFinalizer(name: string, signal: AbortSignal): Promise<void> {
     const { client } = this.context;
     try {
       const volume = await client.get(persistentVolumes, name, { signal });

@@ -86,12 +86,12 @@ export const isLocalVolume = ({ metadata }: PersistentVolume): boolean =>
   metadata.annotations?.[volumeAnnotations.provisionedBy] === LOCAL_PROVISIONER;
 
 /** What is to be done about a volume of ours: its folder deleted and then itself, or only let go of. */
-export function planDeletion(volume: PersistentVolume): 'none' | 'delete' | 'let-go' {
+export function planDeletion(volume: PersistentVolume): 'none' | 'delete' | 'remove-finalizer' {
   const { metadata, spec, status } = volume;
   const isOver = metadata.deletionTimestamp !== undefined;
   if (!isLocalVolume(volume) || status?.phase === 'Bound') return 'none';
   if (isOver && metadata.finalizers?.includes(PROVISIONER_FINALIZER) !== true) return 'none';
-  if (spec?.persistentVolumeReclaimPolicy !== 'Delete') return isOver ? 'let-go' : 'none';
+  if (spec?.persistentVolumeReclaimPolicy !== 'Delete') return isOver ? 'remove-finalizer' : 'none';
   return isOver || status?.phase === 'Released' || status?.phase === 'Failed' ? 'delete' : 'none';
 }
 

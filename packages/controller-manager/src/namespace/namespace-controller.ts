@@ -18,7 +18,7 @@ import {
   deletableResources,
   KUBERNETES_FINALIZER,
   planConditions,
-  withoutTwins,
+  withoutAliases,
   type DeletionProgress,
   type Remaining,
 } from './plan.ts';
@@ -91,7 +91,7 @@ export class NamespaceController extends KeyedLoop {
   /** Deletes all there is; pods first, and the rest when they are gone, as they may need it until then. */
   async #deleteContent(namespace: string, signal: AbortSignal): Promise<DeletionProgress> {
     const { resources, failures } = await discover(this.context.client, { signal });
-    const deletable = withoutTwins(deletableResources(resources));
+    const deletable = withoutAliases(deletableResources(resources));
     const isPods = ({ group, resource }: Resource): boolean => group === '' && resource === pods.resource;
     const remaining: Remaining[] = [];
     const deletionFailures: string[] = [];

@@ -95,6 +95,6 @@ export function deletableResources(resources: readonly Resource[]): readonly Res
 }
 
 /** Events and their like are two names of the same objects: the second is left out. */
-export function withoutTwins(resources: readonly Resource[]): readonly Resource[] {
+export function withoutAliases(resources: readonly Resource[]): readonly Resource[] {
   return resources.filter(({ group, resource }) => !(group === 'events.k8s.io' && resource === 'events'));
 }

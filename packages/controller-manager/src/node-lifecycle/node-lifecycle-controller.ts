@@ -63,12 +63,12 @@ export class NodeLifecycleController implements ControlLoop {
     this.#nodes.addHandlers({
       added: (node) => {
         enqueue(node);
-        this.#tell(node, 'RegisteredNode', `Registered Node ${node.metadata.name} in Controller`);
+        this.#recordEvent(node, 'RegisteredNode', `Registered Node ${node.metadata.name} in Controller`);
       },
       updated: enqueue,
       deleted: (node) => {
         const { metadata } = node;
-        this.#tell(node, 'RemovingNode', `Removing Node ${metadata.name} from Controller`);
+        this.#recordEvent(node, 'RemovingNode', `Removing Node ${metadata.name} from Controller`);
         this.#health.delete(metadata.name);
         this.#renewTimes.delete(metadata.name);
         this.#evict.delete(metadata.name);
@@ -93,15 +93,15 @@ export class NodeLifecycleController implements ControlLoop {
     await this.#controller[Symbol.asyncDispose]();
   }
 
-  #tell(node: Node, reason: string, what: string): void {
+  #recordEvent(node: Node, reason: string, what: string): void {
     this.#recorder.event(node, { type: 'Normal', reason, message: `Node ${node.metadata.name} event: ${what}` });
   }
 
   #observe(node: Stored<Node>): void {
     const name = node.metadata.name;
     const cached = this.#leases.get(LEASE_NAMESPACE, name)?.spec?.renewTime ?? '';
-    const asked = this.#renewTimes.get(name) ?? '';
-    const renewTime = asked > cached ? asked : cached;
+    const fetched = this.#renewTimes.get(name) ?? '';
+    const renewTime = fetched > cached ? fetched : cached;
     this.#health.set(name, observeHealth(this.#health.get(name), node, renewTime, this.#context.clock.monotonic()));
   }
 
@@ -109,11 +109,11 @@ export class NodeLifecycleController implements ControlLoop {
   async #monitor(signal: AbortSignal): Promise<void> {
     const { clock, logger, options } = this.#context;
     while (!signal.aborted) {
-      let asked: Promise<void> | undefined;
-      const askLeases = async (): Promise<void> => await (asked ??= this.#askLeases(signal));
+      let fetched: Promise<void> | undefined;
+      const fetchLeases = async (): Promise<void> => await (fetched ??= this.#fetchLeases(signal));
       for (const node of this.#nodes.list()) {
         try {
-          await this.#checkHealth(node, askLeases, signal);
+          await this.#checkHealth(node, fetchLeases, signal);
         } catch (error) {
           if (!signal.aborted) logger.warn({ err: error, node: node.metadata.name }, 'failed to update node health');
         }
@@ -123,7 +123,7 @@ export class NodeLifecycleController implements ControlLoop {
     }
   }
 
-  async #checkHealth(node: Stored<Node>, askLeases: () => Promise<void>, signal: AbortSignal): Promise<void> {
+  async #checkHealth(node: Stored<Node>, fetchLeases: () => Promise<void>, signal: AbortSignal): Promise<void> {
     const { clock, client, options } = this.#context;
     const name = node.metadata.name;
     this.#observe(node);
@@ -138,7 +138,7 @@ export class NodeLifecycleController implements ControlLoop {
     if (conditions === undefined) return;
     const wasReady = findCondition(node.status?.conditions, 'Ready')?.status === 'True';
     if (wasReady) {
-      await askLeases();
+      await fetchLeases();
       this.#observe(node);
       if (this.#health.get(name) !== health) return;
     }
@@ -150,7 +150,7 @@ export class NodeLifecycleController implements ControlLoop {
   }
 
   /** Asks the API itself: a cache that stands still, as its server hangs, looks as if all nodes were silent. */
-  async #askLeases(signal: AbortSignal): Promise<void> {
+  async #fetchLeases(signal: AbortSignal): Promise<void> {
     const { items } = await listAll(this.#context.client, leases, { namespace: LEASE_NAMESPACE, signal });
     for (const { metadata, spec } of items) this.#renewTimes.set(metadata.name, spec?.renewTime ?? '');
   }

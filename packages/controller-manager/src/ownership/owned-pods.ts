@@ -44,7 +44,7 @@ export class OwnedPods<O extends KubeObject> {
     this.informer.addHandlers({
       added: (pod) => this.#added(pod),
       updated: (pod, old) => this.#updated(pod, old),
-      deleted: (pod) => this.#going(pod),
+      deleted: (pod) => this.#deleted(pod),
     });
   }
 
@@ -87,7 +87,7 @@ export class OwnedPods<O extends KubeObject> {
   #added(pod: Stored<Pod>): void {
     // After a restart of this process a pod may first be seen when it is on its way out.
     if (pod.metadata.deletionTimestamp !== undefined) {
-      this.#going(pod);
+      this.#deleted(pod);
       return;
     }
     const owner = this.ownerOf(pod);
@@ -103,12 +103,12 @@ export class OwnedPods<O extends KubeObject> {
     if (former !== undefined) this.#options.enqueue(keyOf(former));
     // Another pod of the same name: the end of the first went unseen.
     if (pod.metadata.uid !== old.metadata.uid) {
-      this.#going(old);
+      this.#deleted(old);
       this.#added(pod);
       return;
     }
     if (pod.metadata.deletionTimestamp !== undefined) {
-      this.#going(pod);
+      this.#deleted(pod);
       return;
     }
     const owner = this.#resolve(pod, reference);
@@ -119,7 +119,7 @@ export class OwnedPods<O extends KubeObject> {
   }
 
   /** The pod is gone, or on its way out. */
-  #going(pod: Stored<Pod>): void {
+  #deleted(pod: Stored<Pod>): void {
     const owner = this.ownerOf(pod);
     if (owner === undefined) return;
     this.#options.expectations.deletionObserved(keyOf(owner), pod.metadata.uid);

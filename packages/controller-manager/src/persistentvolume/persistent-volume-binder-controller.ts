@@ -69,55 +69,55 @@ export class PersistentVolumeBinderController extends KeyedLoop {
     this.#watchClaims();
     this.#watchVolumes();
     const classChanged = ({ metadata }: Stored<StorageClass>): void => {
-      this.#lookAtUnbound(metadata.name);
-      this.#lookAtUnbound('');
+      this.#enqueueUnbound(metadata.name);
+      this.#enqueueUnbound('');
     };
     this.#classes.addHandlers({ added: classChanged, updated: classChanged });
   }
 
-  #lookAtClaim(key: string): void {
+  #enqueueClaim(key: string): void {
     this.queue.add(`claims/${key}`);
   }
 
-  #lookAtVolume(name: string): void {
+  #enqueueVolume(name: string): void {
     this.queue.add(`volumes/${name}`);
   }
 
-  #lookAtUnbound(className: string): void {
-    for (const claim of this.#claims.byIndex(UNBOUND, className)) this.#lookAtClaim(keyOf(claim));
+  #enqueueUnbound(className: string): void {
+    for (const claim of this.#claims.byIndex(UNBOUND, className)) this.#enqueueClaim(keyOf(claim));
   }
 
   #watchClaims(): void {
-    const look = (claim: PersistentVolumeClaim): void => this.#lookAtClaim(keyOf(claim));
-    const lookAtVolumes = (claim: PersistentVolumeClaim): void => {
-      for (const { metadata } of this.#volumes.byIndex(BY_CLAIM_REF, keyOf(claim))) this.#lookAtVolume(metadata.name);
+    const enqueue = (claim: PersistentVolumeClaim): void => this.#enqueueClaim(keyOf(claim));
+    const enqueueVolumes = (claim: PersistentVolumeClaim): void => {
+      for (const { metadata } of this.#volumes.byIndex(BY_CLAIM_REF, keyOf(claim))) this.#enqueueVolume(metadata.name);
     };
     this.#claims.addHandlers({
-      added: look,
+      added: enqueue,
       updated(claim, old) {
         if (claim.metadata.uid !== old.metadata.uid || claim.spec?.volumeName !== old.spec?.volumeName)
-          lookAtVolumes(claim);
-        look(claim);
+          enqueueVolumes(claim);
+        enqueue(claim);
       },
-      deleted: lookAtVolumes,
+      deleted: enqueueVolumes,
     });
   }
 
   #watchVolumes(): void {
-    const look = (volume: Stored<PersistentVolume>): void => {
-      this.#lookAtVolume(volume.metadata.name);
+    const enqueue = (volume: Stored<PersistentVolume>): void => {
+      this.#enqueueVolume(volume.metadata.name);
       const keys = claimRefKeyOf(volume);
-      for (const key of keys) this.#lookAtClaim(key);
-      if (keys.length === 0) this.#lookAtUnbound(storageClassNameOf(volume) ?? '');
+      for (const key of keys) this.#enqueueClaim(key);
+      if (keys.length === 0) this.#enqueueUnbound(storageClassNameOf(volume) ?? '');
     };
     this.#volumes.addHandlers({
-      added: look,
-      updated: look,
+      added: enqueue,
+      updated: enqueue,
       deleted(volume) {
-        for (const key of claimRefKeyOf(volume)) lookAtClaim(key);
+        for (const key of claimRefKeyOf(volume)) enqueueClaim(key);
       },
     });
-    const lookAtClaim = (key: string): void => this.#lookAtClaim(key);
+    const enqueueClaim = (key: string): void => this.#enqueueClaim(key);
   }
 
   protected async reconcile(key: string, signal: AbortSignal): Promise<{ requeueAfterMs: number } | void> {
@@ -154,7 +154,7 @@ export class PersistentVolumeBinderController extends KeyedLoop {
         this.#recorder.event(claim, plan.event);
         return undefined;
       case 'provision':
-        await this.#askForVolume(claim, plan.provisioner, signal);
+        await this.#requestProvisioning(claim, plan.provisioner, signal);
         return 'waits';
       case 'assign-class': {
         const spec = { ...claim.spec, storageClassName: plan.storageClassName };
@@ -166,7 +166,7 @@ export class PersistentVolumeBinderController extends KeyedLoop {
     }
   }
 
-  async #askForVolume(claim: PersistentVolumeClaim, provisioner: string, signal: AbortSignal): Promise<void> {
+  async #requestProvisioning(claim: PersistentVolumeClaim, provisioner: string, signal: AbortSignal): Promise<void> {
     const { storageProvisioner, betaStorageProvisioner } = volumeAnnotations;
     if (claim.metadata.annotations?.[storageProvisioner] !== provisioner) {
       const annotations = {
@@ -257,10 +257,10 @@ export class PersistentVolumeBinderController extends KeyedLoop {
       case 'phase':
         await this.#setPhase(volume, plan.phase, signal);
         return;
-      case 'look-at-claim':
+      case 'sync-claim':
         if (claim === undefined) return;
-        if (plan.mismatch) this.#tellOfModes(volume, claim);
-        else this.#lookAtClaim(keyOf(claim));
+        if (plan.mismatch) this.#recordVolumeModeMismatch(volume, claim);
+        else this.#enqueueClaim(keyOf(claim));
         return;
       case 'unbind':
         await this.#unbind(volume, signal);
@@ -273,7 +273,7 @@ export class PersistentVolumeBinderController extends KeyedLoop {
     }
   }
 
-  #tellOfModes(volume: Stored<PersistentVolume>, claim: PersistentVolumeClaim): void {
+  #recordVolumeModeMismatch(volume: Stored<PersistentVolume>, claim: PersistentVolumeClaim): void {
     const note = (message: string): EventNote => ({ type: 'Warning', reason: 'VolumeMismatch', message });
     const why = 'due to incompatible volumeMode.';
     this.#recorder.event(

@@ -141,7 +141,7 @@ type VolumePlan =
   /** Its claim took another volume. */
   | { readonly kind: 'unbind' }
   /** The claim is looked at, which binds both. */
-  | { readonly kind: 'look-at-claim'; readonly mismatch?: boolean };
+  | { readonly kind: 'sync-claim'; readonly mismatch?: boolean };
 
 /** @param claim the one that the volume names; of another uid, or gone: undefined */
 export function planVolume(volume: Stored<PersistentVolume>, claim: PersistentVolumeClaim | undefined): VolumePlan {
@@ -149,7 +149,7 @@ export function planVolume(volume: Stored<PersistentVolume>, claim: PersistentVo
   if ((claimRef?.uid ?? '') === '') return { kind: 'phase', phase: 'Available' };
   if (claim === undefined) return { kind: 'reclaim' };
   const { volumeName = '' } = claim.spec ?? {};
-  if (volumeName === '') return { kind: 'look-at-claim', mismatch: !hasVolumeMode(volume, claim) };
+  if (volumeName === '') return { kind: 'sync-claim', mismatch: !hasVolumeMode(volume, claim) };
   if (volumeName === volume.metadata.name) return { kind: 'phase', phase: 'Bound' };
   const isMadeForClaim = volume.metadata.annotations?.[volumeAnnotations.provisionedBy] !== undefined;
   return isMadeForClaim && persistentVolumeReclaimPolicy === 'Delete' ? { kind: 'reclaim' } : { kind: 'unbind' };

@@ -4,7 +4,7 @@ import { isPodTerminal } from '../pod/plan/pod-state.ts';
 
 type PodGcReason = 'terminated' | 'orphaned' | 'unscheduled-terminating' | 'out-of-service';
 
-export interface DoomedPod {
+export interface GcCandidate {
   readonly pod: Stored<Pod>;
   readonly reason: PodGcReason;
 }
@@ -14,7 +14,7 @@ export function planPodGc(
   pods: readonly Stored<Pod>[],
   nodes: ReadonlyMap<string, Node>,
   terminatedThreshold: number,
-): readonly DoomedPod[] {
+): readonly GcCandidate[] {
   const doomed = new Map<Stored<Pod>, PodGcReason>();
   for (const pod of pods) {
     const nodeName = pod.spec?.nodeName ?? '';

@@ -2,7 +2,7 @@ import { formatTime, isNotFound, keyOf, nodes, pods, type Node, type Pod } from 
 import type { Informer } from '@naru/client';
 import type { ControllerContext, ControlLoop } from '../controller-context.ts';
 import { isPodTerminal } from '../pod/plan/pod-state.ts';
-import { planPodGc, type DoomedPod } from './plan.ts';
+import { planPodGc, type GcCandidate } from './plan.ts';
 
 /** Upstream's period: it is a net below other controllers, and nobody waits for it. */
 const GC_PERIOD_MS = 20_000;
@@ -57,7 +57,7 @@ export class PodGcController implements ControlLoop {
   }
 
   /** Of the nodes that the cache lacks, those that have been missing for long, and that the server does not have either. */
-  async #missingNodes(doomed: readonly DoomedPod[], signal: AbortSignal): Promise<ReadonlySet<string>> {
+  async #missingNodes(doomed: readonly GcCandidate[], signal: AbortSignal): Promise<ReadonlySet<string>> {
     const { client, clock } = this.#context;
     const nowMs = clock.monotonic();
     const candidates = new Set(
@@ -79,7 +79,7 @@ export class PodGcController implements ControlLoop {
     return missing;
   }
 
-  async #remove({ pod, reason }: DoomedPod, signal: AbortSignal): Promise<void> {
+  async #remove({ pod, reason }: GcCandidate, signal: AbortSignal): Promise<void> {
     const { client, clock, logger } = this.#context;
     const { name, namespace, uid } = pod.metadata;
     logger.info({ pod: keyOf(pod), reason }, 'garbage collecting a pod');

@@ -21,7 +21,7 @@ import { KeyedLoop } from '../keyed-loop.ts';
 import { messageOf } from '../message-of.ts';
 import { ScaleClient, type Scale } from '../scale-client.ts';
 import { unlessGone } from '../unless-gone.ts';
-import { decide, remember, type Condition, type History } from './plan/behavior.ts';
+import { decide, recordScaleEvent, type Condition, type History } from './plan/behavior.ts';
 import { MetricError, replicasForMetric, type MetricProposal, type MetricStatus } from './metric-replicas.ts';
 import { MetricsReader } from './metrics-reader.ts';
 
@@ -91,7 +91,7 @@ export class HorizontalPodAutoscalerController extends KeyedLoop {
         { conditions: [unable('FailedGetScale', `get the target's current scale: ${why}`)] },
         signal,
       );
-      return this.#later();
+      return this.#requeue();
     }
     const current = scale.spec.replicas ?? 0;
     // A target is not smaller than it was found until that was long enough ago, whether or not there were metrics meanwhile.
@@ -125,7 +125,7 @@ export class HorizontalPodAutoscalerController extends KeyedLoop {
     }
     const nowMs = this.context.clock.now();
     const { history = known } = outcome;
-    this.#histories.set(key, isScaled ? remember(history, current, replicas, nowMs) : history);
+    this.#histories.set(key, isScaled ? recordScaleEvent(history, current, replicas, nowMs) : history);
     // Where the metrics say nothing, or the target cannot be scaled, what was desired before stays.
     const desiredReplicas = isScaled || (replicas === current && outcome.isUndecided !== true) ? replicas : undefined;
     const { metrics = [] } = outcome;
@@ -134,10 +134,10 @@ export class HorizontalPodAutoscalerController extends KeyedLoop {
       { metrics, currentReplicas: current, desiredReplicas, isScaled, conditions },
       signal,
     );
-    return this.#later();
+    return this.#requeue();
   }
 
-  #later(): ReconcileResult {
+  #requeue(): ReconcileResult {
     return { requeueAfterMs: this.context.options.podAutoscaler.syncPeriodMs };
   }
 
@@ -159,7 +159,7 @@ export class HorizontalPodAutoscalerController extends KeyedLoop {
       return { replicas: maxReplicas, reason: 'Current number of replicas above Spec.MaxReplicas', conditions: [] };
     if (current < minReplicas)
       return { replicas: minReplicas, reason: 'Current number of replicas below Spec.MinReplicas', conditions: [] };
-    const asked = await this.#askMetrics(autoscaler, scale, signal);
+    const asked = await this.#evaluateMetrics(autoscaler, scale, signal);
     if (asked.proposal === undefined)
       return { isUndecided: true, conditions: [asked.condition], metrics: asked.statuses };
     const { clock, options } = this.context;
@@ -184,7 +184,7 @@ export class HorizontalPodAutoscalerController extends KeyedLoop {
   }
 
   /** The metric that asks for most. Where one fails, the target does not shrink. */
-  async #askMetrics(
+  async #evaluateMetrics(
     autoscaler: HorizontalPodAutoscaler,
     scale: Scale,
     signal: AbortSignal,

@@ -78,7 +78,7 @@ export async function replicasForMetric(
     const { name } = resource;
     const texts = {
       what: `${name} resource metric value`,
-      detail: `failed to get ${name} ${askedOf(resource.target)}: `,
+      detail: `failed to get ${name} ${targetTypeOf(resource.target)}: `,
     };
     return await attempt('FailedGetResourceMetric', texts, async () => {
       const found = await ofResource(resource, target, reader, options, signal);
@@ -87,7 +87,7 @@ export async function replicasForMetric(
   }
   if (containerResource !== undefined) {
     const { name, container } = containerResource;
-    const detail = `failed to get ${name} ${askedOf(containerResource.target)}: `;
+    const detail = `failed to get ${name} ${targetTypeOf(containerResource.target)}: `;
     const texts = { what: `${container} container metric value`, detail };
     return await attempt('FailedGetContainerResourceMetric', texts, async () => {
       const found = await ofResource(containerResource, target, reader, options, signal);
@@ -129,7 +129,7 @@ export async function replicasForMetric(
   throw new MetricError('InvalidMetricSourceType', `unknown metric source type ${JSON.stringify(spec.type)}`);
 }
 
-function askedOf({ averageValue }: MetricTarget): string {
+function targetTypeOf({ averageValue }: MetricTarget): string {
   return averageValue === undefined ? 'utilization' : 'usage';
 }
 

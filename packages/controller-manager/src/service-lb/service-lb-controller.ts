@@ -10,7 +10,7 @@ export class ServiceLbController extends KeyedLoop {
   readonly #services: Informer<Service>;
   readonly #recorder: EventRecorder;
   /** Addresses by who got them, until the cache shows them. */
-  readonly #given = new Map<string, string>();
+  readonly #allocated = new Map<string, string>();
 
   constructor(context: ControllerContext, pool: Cidr) {
     // One worker: an address is taken before the next Service is looked at.
@@ -19,8 +19,8 @@ export class ServiceLbController extends KeyedLoop {
     this.#recorder = context.recorder('service-controller');
     this.#services = context.informers.informer(services);
     const changed = (service: Service): void => {
-      if (balancerAddresses(service).includes(this.#given.get(keyOf(service)) ?? ''))
-        this.#given.delete(keyOf(service));
+      if (balancerAddresses(service).includes(this.#allocated.get(keyOf(service)) ?? ''))
+        this.#allocated.delete(keyOf(service));
       this.queue.add(keyOf(service));
     };
     const released = (): void => {
@@ -35,7 +35,7 @@ export class ServiceLbController extends KeyedLoop {
         if (balancerAddresses(old).length > balancerAddresses(service).length) released();
       },
       deleted: (service) => {
-        this.#given.delete(keyOf(service));
+        this.#allocated.delete(keyOf(service));
         released();
       },
     });
@@ -44,16 +44,16 @@ export class ServiceLbController extends KeyedLoop {
   protected async reconcile(key: string, signal: AbortSignal): Promise<void> {
     const { namespace, name } = splitKey(key);
     const service = this.#services.get(namespace, name);
-    if (service === undefined || this.#given.has(key)) return;
+    if (service === undefined || this.#allocated.has(key)) return;
     const others = this.#services.list().filter((each) => keyOf(each) !== key);
-    const taken = new Set([...others.flatMap(balancerAddresses), ...this.#given.values()]);
+    const taken = new Set([...others.flatMap(balancerAddresses), ...this.#allocated.values()]);
     const plan = planLoadBalancer(service, taken, this.#pool);
     switch (plan.kind) {
       case 'none':
         return;
       case 'set':
         await this.#setIngress(service, [{ ip: plan.address, ipMode: 'VIP' }], signal);
-        this.#given.set(key, plan.address);
+        this.#allocated.set(key, plan.address);
         this.#recorder.event(service, {
           type: 'Normal',
           reason: 'EnsuredLoadBalancer',

@@ -8,7 +8,7 @@ const DESCRIPTION = 'kubernetes.io/description';
 const DESCRIPTION_TEXT =
   'Contains a CA bundle that can be used to verify the kube-apiserver when using internal endpoints such as the internal service IP or kubernetes.default.svc. No other usage is guaranteed across distributions of Kubernetes clusters.';
 
-function isGoing({ metadata, status }: Namespace): boolean {
+function isTerminating({ metadata, status }: Namespace): boolean {
   return metadata.deletionTimestamp !== undefined || status?.phase === 'Terminating';
 }
 
@@ -17,7 +17,7 @@ export function planServiceAccount(
   namespace: Stored<Namespace> | undefined,
   present: Stored<ServiceAccount> | undefined,
 ): ServiceAccount | undefined {
-  if (namespace === undefined || isGoing(namespace) || present !== undefined) return undefined;
+  if (namespace === undefined || isTerminating(namespace) || present !== undefined) return undefined;
   const metadata = { name: DEFAULT_SERVICE_ACCOUNT, namespace: namespace.metadata.name };
   return { apiVersion: 'v1', kind: 'ServiceAccount', metadata };
 }
@@ -30,7 +30,7 @@ export function planRootCa(
   present: ConfigMap | undefined,
   rootCa: string,
 ): RootCaPlan {
-  if (namespace === undefined || isGoing(namespace)) return { type: 'none' };
+  if (namespace === undefined || isTerminating(namespace)) return { type: 'none' };
   const annotations = { [DESCRIPTION]: DESCRIPTION_TEXT };
   const data = { [ROOT_CA_KEY]: rootCa };
   if (present === undefined) {

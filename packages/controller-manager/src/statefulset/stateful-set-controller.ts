@@ -100,7 +100,7 @@ export class StatefulSetController extends KeyedLoop {
     if (satisfied && !isBeingDeleted(statefulSet)) {
       // Before any pod goes: its claims may be to go with it.
       for (const pod of claimed) await this.#syncClaimOwners(statefulSet, pod, signal);
-      failure = await this.#carryOut(key, statefulSet, planActions(observed), signal);
+      failure = await this.#applyPlan(key, statefulSet, planActions(observed), signal);
     }
     if (!semanticDeepEqual(status, statefulSet.status ?? {})) {
       const options = { namespace, subresource: 'status', signal };
@@ -131,7 +131,7 @@ export class StatefulSetController extends KeyedLoop {
   }
 
   /** Resolves with the first failure. */
-  async #carryOut(
+  async #applyPlan(
     key: string,
     statefulSet: Stored<StatefulSet>,
     actions: readonly StatefulSetAction[],

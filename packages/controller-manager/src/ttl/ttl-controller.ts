@@ -22,9 +22,11 @@ export class TtlController extends KeyedLoop {
   protected async reconcile(name: string, signal: AbortSignal): Promise<ReconcileResult> {
     const node = this.#nodes.get('', name);
     if (node === undefined) return {};
-    const told = node.metadata.annotations?.[TTL];
-    const seconds = String(ttlSeconds(this.#nodes.list().length, told === undefined ? undefined : Number(told)));
-    if (told === seconds) return {};
+    const annotated = node.metadata.annotations?.[TTL];
+    const seconds = String(
+      ttlSeconds(this.#nodes.list().length, annotated === undefined ? undefined : Number(annotated)),
+    );
+    if (annotated === seconds) return {};
     const metadata = { uid: node.metadata.uid, annotations: { [TTL]: seconds } };
     await unlessGone(this.context.client.patch(nodes, name, 'merge', { metadata }, { signal }));
     return {};

@@ -1,7 +1,7 @@
 import {
   allContainers,
   namespaceOf,
-  notClaimOfPod,
+  ephemeralClaimOwnerError,
   persistentVolumeClaims,
   persistentVolumes,
   storageOf,
@@ -46,7 +46,7 @@ export async function findClaimedVolume(
     }
   };
   const claim = await fetched('PVC', client.get(persistentVolumeClaims, claimName, { namespace, ...options }));
-  const foreign = isEphemeral ? notClaimOfPod(pod, claim) : undefined;
+  const foreign = isEphemeral ? ephemeralClaimOwnerError(pod, claim) : undefined;
   if (foreign !== undefined) throw new Error(foreign);
   const volumeName = boundVolumeName(claim);
   const found = await fetched(`PV ${volumeName}`, client.get(persistentVolumes, volumeName, options));

@@ -1,6 +1,6 @@
 import {
   claimReferencesOf,
-  volumeIsAt,
+  volumeMatchesNode,
   type Node,
   type PersistentVolume,
   type Pod,
@@ -103,7 +103,7 @@ export class VolumeResolver {
   #checkNodeAffinity(volume: Stored<PersistentVolume>): void {
     if (volume.spec?.nodeAffinity?.required === undefined) return;
     const node = this.#options.node();
-    if (node !== undefined && volumeIsAt(volume, node)) return;
+    if (node !== undefined && volumeMatchesNode(volume, node)) return;
     const problem = node === undefined ? 'the node is not registered yet' : 'no matching NodeSelectorTerms';
     throw new VolumeError('MountVolume.NodeAffinity check', volume.metadata.name, problem);
   }

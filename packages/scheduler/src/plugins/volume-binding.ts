@@ -3,11 +3,11 @@ import {
   isClaimBound,
   labelSelectorFrom,
   NO_PROVISIONER,
-  notClaimOfPod,
+  ephemeralClaimOwnerError,
   storageClassNameOf,
   storageOf,
   volumeAnnotations,
-  volumeIsAt,
+  volumeMatchesNode,
   type Node,
   type PersistentVolume,
   type PersistentVolumeClaim,
@@ -54,7 +54,7 @@ function claimsOf(pod: PodInfo, volumes: VolumeSnapshot): PodClaims | string {
     if (claim.status?.phase === 'Lost')
       return `persistentvolumeclaim "${claimName}" bound to non-existent persistentvolume "${volumeName}"`;
     if (claim.metadata.deletionTimestamp !== undefined) return `persistentvolumeclaim "${claimName}" is being deleted`;
-    const foreign = isEphemeral ? notClaimOfPod(pod.pod, claim) : undefined;
+    const foreign = isEphemeral ? ephemeralClaimOwnerError(pod.pod, claim) : undefined;
     if (foreign !== undefined) return foreign;
     if (isClaimBound(claim)) bound.push(claim);
     else if (volumeName === '' && classOf(claim, volumes)?.volumeBindingMode === 'WaitForFirstConsumer')
@@ -72,7 +72,7 @@ function findPodVolumes({ bound, toBind, volumes }: PodClaims, node: Stored<Node
   for (const claim of bound) {
     const volume = volumes.volume(claim.spec?.volumeName ?? '');
     if (volume === undefined) return [reasons.gone];
-    if (!volumeIsAt(volume, node)) return [reasons.elsewhere];
+    if (!volumeMatchesNode(volume, node)) return [reasons.elsewhere];
   }
   const bindings: { claim: PersistentVolumeClaim; volume: PersistentVolume }[] = [];
   const provisions: PersistentVolumeClaim[] = [];

@@ -31,10 +31,10 @@ export interface GraphChanges {
   readonly attemptToDelete: readonly GraphNode[];
   readonly attemptToOrphan: readonly GraphNode[];
   /** Objects that name an owner of a namespace which is not theirs. */
-  readonly strangers: readonly Stranger[];
+  readonly crossNamespaceReferences: readonly CrossNamespaceReference[];
 }
 
-interface Stranger {
+interface CrossNamespaceReference {
   readonly dependent: GraphNode;
   readonly reference: OwnerReference;
 }
@@ -48,7 +48,7 @@ interface ObservedObject {
 class Changes implements GraphChanges {
   readonly #delete = new Set<GraphNode>();
   readonly #orphan = new Set<GraphNode>();
-  readonly strangers: Stranger[] = [];
+  readonly crossNamespaceReferences: CrossNamespaceReference[] = [];
 
   get attemptToDelete(): readonly GraphNode[] {
     return [...this.#delete];
@@ -213,7 +213,7 @@ function checkReferences(dependent: GraphNode, owner: GraphNode, changes: Change
     if (owner.virtual ? identityKey(meant) === identityKey(owner) : refersTo(reference, namespace, owner)) continue;
     changes.delete(dependent);
     if (!owner.virtual && owner.namespace !== '' && owner.namespace !== namespace)
-      changes.strangers.push({ dependent, reference });
+      changes.crossNamespaceReferences.push({ dependent, reference });
   }
 }
 

@@ -4,7 +4,7 @@ import { isPodActive, isPodReady, isPodTerminating } from '../../pod/plan/pod-st
 import { finishedMs, nextBackoff, type Backoff } from './backoff.ts';
 import { indexOf, parseIndexes } from './indexes.ts';
 import { completionsOf, countsPerIndex, isIndexed, replacesFailedOnly, TRACKING_FINALIZER } from '../plan.ts';
-import { judgeFailure } from './pod-failure-policy.ts';
+import { matchPodFailurePolicy } from './pod-failure-policy.ts';
 
 /** Failures of an index so far, on its pods. */
 export const INDEX_FAILURES = 'batch.kubernetes.io/job-index-failure-count';
@@ -52,7 +52,7 @@ export function hasValidIndex(job: Stored<Job>, pod: Stored<Pod>): boolean {
 }
 
 /** An annotation that counts; anybody may have written it. */
-export function failuresNoted(pod: Stored<Pod>, annotation: string): number {
+export function annotatedFailures(pod: Stored<Pod>, annotation: string): number {
   const text = pod.metadata.annotations?.[annotation] ?? '';
   return /^\d{1,10}$/u.test(text) && Number(text) < 2 ** 31 ? Number(text) : 0;
 }
@@ -71,7 +71,7 @@ export function countPods({ job, pods, untracked, backoff }: ObservedJob): JobCo
   };
   const succeeded = fresh('succeeded', ({ status }) => status?.phase === 'Succeeded');
   const failed = fresh('failed', (pod) => isPodFailed(job, pod));
-  const counted = failed.filter((pod) => judgeFailure(job, pod).counts);
+  const counted = failed.filter((pod) => matchPodFailurePolicy(job, pod).counts);
   const succeededIndexes = isIndexed(job)
     ? parseIndexes(status.completedIndexes, completionsOf(job))
     : new Set<number>();
@@ -103,8 +103,8 @@ function failedIndexesOf(job: Stored<Job>, failed: readonly Stored<Pod>[]): Read
   const indexes = parseIndexes(job.status?.failedIndexes, completionsOf(job));
   const limit = job.spec?.backoffLimitPerIndex ?? 0;
   for (const pod of failed) {
-    const { action, counts } = judgeFailure(job, pod);
-    if (action === 'FailIndex' || (counts && failuresNoted(pod, INDEX_FAILURES) >= limit))
+    const { action, counts } = matchPodFailurePolicy(job, pod);
+    if (action === 'FailIndex' || (counts && annotatedFailures(pod, INDEX_FAILURES) >= limit))
       indexes.add(indexOf(pod) ?? 0);
   }
   return indexes;
@@ -126,5 +126,5 @@ function awaitingReplacement(
 
 /** Failures of the index before this pod, those that do not count too. */
 export function allFailures(pod: Stored<Pod>): number {
-  return failuresNoted(pod, INDEX_FAILURES) + failuresNoted(pod, IGNORED_INDEX_FAILURES);
+  return annotatedFailures(pod, INDEX_FAILURES) + annotatedFailures(pod, IGNORED_INDEX_FAILURES);
 }

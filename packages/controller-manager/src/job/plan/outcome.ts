@@ -3,7 +3,7 @@ import { findCondition, parseTime, type Job, type Pod, type Stored } from '@naru
 import { isPodActive } from '../../pod/plan/pod-state.ts';
 import { isPodFailed, type JobCount, type ObservedJob } from './counting.ts';
 import { completionsOf, isIndexed, isSuspended } from '../plan.ts';
-import { judgeFailure } from './pod-failure-policy.ts';
+import { matchPodFailurePolicy } from './pod-failure-policy.ts';
 import { metSuccessRule } from './success-policy.ts';
 
 export interface Outcome {
@@ -53,7 +53,7 @@ export function completionOf({ spec }: Stored<Job>, { succeeded }: JobCount, act
 
 function failureByPolicy(job: Stored<Job>, pods: readonly Stored<Pod>[]): string | undefined {
   for (const pod of pods) {
-    const failsJob = isPodFailed(job, pod) ? judgeFailure(job, pod).failsJob : undefined;
+    const failsJob = isPodFailed(job, pod) ? matchPodFailurePolicy(job, pod).failsJob : undefined;
     if (failsJob !== undefined) return failsJob;
   }
   return undefined;

@@ -15,7 +15,7 @@ interface FailureVerdict {
   readonly failsJob: string | undefined;
 }
 
-export function judgeFailure({ spec }: Job, pod: Pod): FailureVerdict {
+export function matchPodFailurePolicy({ spec }: Job, pod: Pod): FailureVerdict {
   for (const [index, rule] of (spec?.podFailurePolicy?.rules ?? []).entries()) {
     const match = describeMatch(pod, rule);
     if (match === undefined) continue;

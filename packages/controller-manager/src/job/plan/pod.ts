@@ -1,10 +1,10 @@
 /** The pod of a Job. */
 import { jobs, type Job, type Pod, type Stored } from '@naru/api';
 import { podFromTemplate } from '../../pod/plan/pod-from-template.ts';
-import { failuresNoted, IGNORED_INDEX_FAILURES, INDEX_FAILURES } from './counting.ts';
+import { annotatedFailures, IGNORED_INDEX_FAILURES, INDEX_FAILURES } from './counting.ts';
 import { INDEX } from './indexes.ts';
 import { countsPerIndex, TRACKING_FINALIZER } from '../plan.ts';
-import { judgeFailure } from './pod-failure-policy.ts';
+import { matchPodFailurePolicy } from './pod-failure-policy.ts';
 
 /** Longest prefix to which the server adds a random end: upstream's. */
 const GENERATE_NAME_MAX = 58;
@@ -45,10 +45,10 @@ export function podOf(job: Stored<Job>, index: number | undefined, failed?: Stor
 function failureCounts(job: Stored<Job>, failed: Stored<Pod> | undefined): Record<string, string> {
   if (!countsPerIndex(job)) return {};
   if (failed === undefined) return { [INDEX_FAILURES]: '0' };
-  const { counts } = judgeFailure(job, failed);
-  const ignored = failuresNoted(failed, IGNORED_INDEX_FAILURES) + (counts ? 0 : 1);
+  const { counts } = matchPodFailurePolicy(job, failed);
+  const ignored = annotatedFailures(failed, IGNORED_INDEX_FAILURES) + (counts ? 0 : 1);
   return {
-    [INDEX_FAILURES]: String(failuresNoted(failed, INDEX_FAILURES) + (counts ? 1 : 0)),
+    [INDEX_FAILURES]: String(annotatedFailures(failed, INDEX_FAILURES) + (counts ? 1 : 0)),
     ...(ignored === 0 ? {} : { [IGNORED_INDEX_FAILURES]: String(ignored) }),
   };
 }

@@ -8,7 +8,7 @@ import { hasValidIndex, isPodFailed, uidOf, type JobCount, type ObservedJob } fr
 import { formatIndexes, indexOf } from './indexes.ts';
 import { isIndexed, isSuspended, type JobCondition, type JobStatus } from '../plan.ts';
 import type { Outcome } from './outcome.ts';
-import { judgeFailure } from './pod-failure-policy.ts';
+import { matchPodFailurePolicy } from './pod-failure-policy.ts';
 
 /** Uids that a status notes at most: upstream's. */
 const UNCOUNTED_MAX = 500;
@@ -44,9 +44,9 @@ export function planStatus(observed: ObservedJob, count: JobCount, progress: Job
   const untrack: Stored<Pod>[] = [];
   for (const pod of count.tracked) {
     if (untrack.length >= UNCOUNTED_MAX) break;
-    if (!mayGo(job, pod, count, progress)) continue;
+    if (!canRemoveFinalizer(job, pod, count, progress)) continue;
     untrack.push(pod);
-    const kind = known.has(uidOf(pod)) ? undefined : endOf(job, pod, progress);
+    const kind = known.has(uidOf(pod)) ? undefined : countedAs(job, pod, progress);
     if (kind !== undefined) noted[kind].push(uidOf(pod));
   }
   const { failedIndexes, succeededIndexes } = count;
@@ -122,14 +122,19 @@ function uncounted({ succeeded, failed }: { readonly succeeded: string[]; readon
 }
 
 /** Whether the pod's end is known. One that failed is kept until its successor has taken over the count of its index. */
-function mayGo(job: Stored<Job>, pod: Stored<Pod>, { awaitingReplacement }: JobCount, { ended }: JobProgress): boolean {
+function canRemoveFinalizer(
+  job: Stored<Job>,
+  pod: Stored<Pod>,
+  { awaitingReplacement }: JobCount,
+  { ended }: JobProgress,
+): boolean {
   if (isBeingDeleted(job) || ended || pod.status?.phase === 'Succeeded') return true;
   const index = indexOf(pod);
   const kept = index !== undefined && awaitingReplacement.get(index) === pod;
   return isPodFailed(job, pod) && !kept;
 }
 
-function endOf(
+function countedAs(
   job: Stored<Job>,
   pod: Stored<Pod>,
   { outcome, ended }: JobProgress,
@@ -138,7 +143,7 @@ function endOf(
   if (pod.status?.phase === 'Succeeded') return isIndexed(job) ? undefined : 'succeeded';
   // What still ran when the Job failed has failed with it.
   const failed = isPodFailed(job, pod) || (ended && outcome?.type === 'Failed');
-  return failed && hasValidIndex(job, pod) && judgeFailure(job, pod).counts ? 'failed' : undefined;
+  return failed && hasValidIndex(job, pod) && matchPodFailurePolicy(job, pod).counts ? 'failed' : undefined;
 }
 
 function withSuspension(job: Stored<Job>, conditions: JobCondition[], now: string): JobCondition[] {

@@ -36,7 +36,7 @@ interface Decision {
   readonly recommendations: readonly Recommendation[];
 }
 
-interface Wish {
+interface ScaleRequest {
   readonly currentReplicas: number;
   readonly desiredReplicas: number;
   readonly minReplicas: number;
@@ -44,7 +44,7 @@ interface Wish {
 }
 
 /** Longest period and window that the API takes. */
-const REMEMBERED_MS = 3_600_000;
+const HISTORY_RETENTION_MS = 3_600_000;
 
 /** Upstream's defaults, which the API server fills in as well. */
 const scaleUpDefaults: Rules = {
@@ -109,14 +109,14 @@ const tooFast = (replicas: number, direction: 'Up' | 'Down'): Limited => ({
 
 /** What becomes of a wish. `downscaleStabilizationMs`: the window for scaling down where the behavior names none. */
 export function decide(
-  wish: Wish,
+  request: ScaleRequest,
   behavior: Behavior | undefined,
   history: History,
   { nowMs, downscaleStabilizationMs }: { readonly nowMs: number; readonly downscaleStabilizationMs: number },
 ): Decision {
   const recommendations = [
-    ...since(history.recommendations, nowMs - REMEMBERED_MS),
-    { replicas: wish.desiredReplicas, at: nowMs },
+    ...since(history.recommendations, nowMs - HISTORY_RETENTION_MS),
+    { replicas: request.desiredReplicas, at: nowMs },
   ];
   const rules = {
     up: withDefaults(behavior?.scaleUp, scaleUpDefaults),
@@ -125,21 +125,21 @@ export function decide(
   const stable =
     behavior === undefined
       ? Math.max(...since(recommendations, nowMs - downscaleStabilizationMs).map(({ replicas }) => replicas))
-      : stabilize(wish, recommendations, {
+      : stabilize(request, recommendations, {
           upSince: nowMs - (rules.up.stabilizationWindowSeconds ?? 0) * 1000,
           downSince: nowMs - (rules.down.stabilizationWindowSeconds ?? downscaleStabilizationMs / 1000) * 1000,
         });
   const limited =
     behavior === undefined
-      ? limitByDefault({ ...wish, desiredReplicas: stable })
-      : limitByRules({ ...wish, desiredReplicas: stable }, rules, history, nowMs);
-  const isUp = behavior !== undefined && wish.desiredReplicas >= wish.currentReplicas;
+      ? limitByDefault({ ...request, desiredReplicas: stable })
+      : limitByRules({ ...request, desiredReplicas: stable }, rules, history, nowMs);
+  const isUp = behavior !== undefined && request.desiredReplicas >= request.currentReplicas;
   const { replicas, reason, message } = limited;
   return {
     replicas,
     recommendations,
     conditions: [
-      stable === wish.desiredReplicas ? readyForNewScale : isUp ? scaleUpStabilized : scaleDownStabilized,
+      stable === request.desiredReplicas ? readyForNewScale : isUp ? scaleUpStabilized : scaleDownStabilized,
       { type: 'ScalingLimited', status: replicas === stable ? 'False' : 'True', reason, message },
     ],
   };
@@ -147,7 +147,7 @@ export function decide(
 
 /** The current size, as far as recent recommendations allow it. */
 function stabilize(
-  { currentReplicas, desiredReplicas }: Wish,
+  { currentReplicas, desiredReplicas }: ScaleRequest,
   recommendations: readonly Recommendation[],
   { upSince, downSince }: { readonly upSince: number; readonly downSince: number },
 ): number {
@@ -157,7 +157,7 @@ function stabilize(
   return Math.min(Math.max(currentReplicas, least), most);
 }
 
-function limitByDefault({ currentReplicas, desiredReplicas, minReplicas, maxReplicas }: Wish): Limited {
+function limitByDefault({ currentReplicas, desiredReplicas, minReplicas, maxReplicas }: ScaleRequest): Limited {
   const fastest = Math.max(2 * currentReplicas, 4);
   if (desiredReplicas < minReplicas) return tooFew(minReplicas);
   if (desiredReplicas > Math.min(maxReplicas, fastest))
@@ -166,7 +166,7 @@ function limitByDefault({ currentReplicas, desiredReplicas, minReplicas, maxRepl
 }
 
 function limitByRules(
-  { currentReplicas, desiredReplicas, minReplicas, maxReplicas }: Wish,
+  { currentReplicas, desiredReplicas, minReplicas, maxReplicas }: ScaleRequest,
   rules: { readonly up: Rules; readonly down: Rules },
   history: History,
   nowMs: number,
@@ -206,9 +206,9 @@ function limitOf(
 }
 
 /** With a change that was carried out. */
-export function remember(history: History, from: number, to: number, nowMs: number): History {
+export function recordScaleEvent(history: History, from: number, to: number, nowMs: number): History {
   const add = (changes: readonly Change[], by: number): readonly Change[] => [
-    ...since(changes, nowMs - REMEMBERED_MS),
+    ...since(changes, nowMs - HISTORY_RETENTION_MS),
     ...(by > 0 ? [{ by, at: nowMs }] : []),
   ];
   return { ...history, ups: add(history.ups, to - from), downs: add(history.downs, from - to) };

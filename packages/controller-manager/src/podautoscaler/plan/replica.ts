@@ -4,7 +4,7 @@ import {
   parseQuantity,
   parseTime,
   podRequests,
-  requestsAsWhole,
+  hasPodLevelRequests,
   type Pod,
   type Stored,
 } from '@naru/api';
@@ -108,7 +108,7 @@ export function replicasForUtilization(
 }
 
 function requestOf(pod: Stored<Pod>, resource: string, container: string | undefined): number {
-  if (container === undefined && requestsAsWhole(pod.spec)) {
+  if (container === undefined && hasPodLevelRequests(pod.spec)) {
     const request = podRequests(pod.spec).get(resource);
     if (request === undefined) throw new Error(`missing pod-level request for ${resource} in Pod ${pod.metadata.name}`);
     return request.milliValue();
