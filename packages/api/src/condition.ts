@@ -1,6 +1,6 @@
-/** Conditions of a status: a list keyed by `type`. */
+/** Helpers for status conditions, which form a list keyed by `type`. */
 
-/** What the conditions of all kinds share. */
+/** The condition fields common to all kinds. */
 export interface ConditionLike {
   type: string;
   status: string;
@@ -22,8 +22,8 @@ export function isConditionTrue(conditions: readonly ConditionLike[] | undefined
 }
 
 /**
- * The conditions with this one set. lastTransitionTime becomes `now` when the status changes and stays otherwise; returns
- * the same array when nothing else changes, so that identity tells whether to write.
+ * Returns the conditions with this one added or replaced. lastTransitionTime becomes `now` only if the status changes. Returns
+ * the same array if nothing changes, so callers can compare by identity to skip a write.
  */
 export function setCondition<C extends ConditionLike>(
   conditions: readonly C[] | undefined,

@@ -1,6 +1,6 @@
 /**
- * Kinds that are served in two shapes out of one stored object: events of core and of events.k8s.io, and
- * HorizontalPodAutoscalers of autoscaling/v2 and v1. Field names and annotations are upstream's.
+ * Conversion for kinds that are served in two versions from one stored object: Events (core and events.k8s.io) and
+ * HorizontalPodAutoscalers (autoscaling/v2 and v1). Field names and annotations are upstream's.
  */
 import { autoscalerFromHub, autoscalerToHub } from './convert-autoscaler.ts';
 import type { UnstructuredObject } from './object.ts';
@@ -8,17 +8,17 @@ import { apiVersionOf, type Resource } from './resource.ts';
 import { events, eventsEvents, horizontalPodAutoscalers, horizontalPodAutoscalersV1 } from './resources.ts';
 
 interface Conversion {
-  /** The resource in whose shape the objects are stored. */
+  /** The resource whose version is used for storage. */
   readonly hub: Resource;
-  /** The object in the stored shape. The argument is not changed. */
+  /** Converts an object to the storage version without modifying the argument. */
   toHub(object: UnstructuredObject): UnstructuredObject;
-  /** A stored object in this resource's shape. The argument is not changed. */
+  /** Converts a stored object to this resource's version without modifying the argument. */
   fromHub(object: UnstructuredObject): UnstructuredObject;
-  /** The stored shape's name of a field that a field selector names in this one; undefined: it cannot be selected by. */
+  /** Translates a field selector path to the storage version. Returns undefined if the field is not selectable. */
   hubField?(field: string): string | undefined;
 }
 
-/** Fields of a core Event and what events.k8s.io calls them; the others have the same name. */
+/** Event fields whose names differ between core and events.k8s.io. */
 const eventFields: readonly (readonly [core: string, events: string])[] = [
   ['involvedObject', 'regarding'],
   ['message', 'note'],
@@ -31,7 +31,7 @@ const eventFields: readonly (readonly [core: string, events: string])[] = [
 const eventsName = new Map(eventFields);
 const coreName = new Map(eventFields.map(([core, name]) => [name, core]));
 
-/** Where the fields are that events.k8s.io selects by, and where in a core Event. */
+/** Maps the selectable top-level fields of events.k8s.io Events to those of core Events. */
 const eventSelectors: ReadonlyMap<string, string> = new Map([
   ['metadata', 'metadata'],
   ['reason', 'reason'],
@@ -64,7 +64,7 @@ const conversions: ReadonlyMap<Resource, Conversion> = new Map<Resource, Convers
   [horizontalPodAutoscalersV1, { hub: horizontalPodAutoscalers, toHub: autoscalerToHub, fromHub: autoscalerFromHub }],
 ]);
 
-/** How objects of this resource are stored in another's shape; undefined where they are stored as they are. */
+/** The conversion between this resource and its storage version, or undefined if it needs none. */
 export function conversionOf(resource: Resource): Conversion | undefined {
   return conversions.get(resource);
 }

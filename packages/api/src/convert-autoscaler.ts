@@ -1,6 +1,6 @@
 /**
- * HorizontalPodAutoscaler of autoscaling/v1 and v2. v1 knows one target, the average utilization of cpu; what else v2 says
- * is kept in annotations, in v1's shape of a metric.
+ * Converts HorizontalPodAutoscalers between autoscaling/v1 and v2. v1 supports only a CPU utilization target, so the other v2
+ * fields round-trip through annotations, with metrics in their v1 format.
  */
 import type { UnstructuredObject } from './object.ts';
 import { isJsonObject, type JsonObject } from './json.ts';
@@ -14,12 +14,12 @@ const allAnnotations: readonly string[] = [METRICS, CURRENT_METRICS, CONDITIONS,
 const object = (value: unknown): JsonObject => (isJsonObject(value) ? value : {});
 const list = (value: unknown): JsonObject[] => (Array.isArray(value) ? value.filter(isJsonObject) : []);
 
-/** The entries whose value is there. */
+/** Drops the fields whose value is undefined. */
 function defined(fields: JsonObject): JsonObject {
   return Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined));
 }
 
-/** Names of a metric source's amounts in v1: of specs with `target`, of statuses with `current`. */
+/** Prefix of a v1 metric's value fields: `target` in the spec, `current` in the status. */
 type Amounts = 'target' | 'current';
 
 function amountsToV1(source: unknown, of: Amounts): JsonObject {
@@ -42,7 +42,7 @@ function amountsToV2(source: JsonObject, of: Amounts): JsonObject {
   return defined({ type: of === 'target' ? type : undefined, averageUtilization, averageValue, value });
 }
 
-/** One metric of v2 in v1's shape. */
+/** Converts a v2 metric to the v1 format. */
 function metricToV1(metric: JsonObject, of: Amounts): JsonObject {
   const type = String(metric['type']);
   const key = type.charAt(0).toLowerCase() + type.slice(1);
@@ -68,7 +68,7 @@ function metricToV1(metric: JsonObject, of: Amounts): JsonObject {
   }
 }
 
-/** One metric in v1's shape in v2's. */
+/** Converts a metric from the v1 format to v2. */
 function metricToV2(metric: JsonObject, of: Amounts): JsonObject {
   const type = String(metric['type']);
   const key = type.charAt(0).toLowerCase() + type.slice(1);
@@ -97,7 +97,7 @@ function isCpuStatus(metric: JsonObject): boolean {
   return metric['type'] === 'Resource' && name === 'cpu' && object(current)['averageUtilization'] !== undefined;
 }
 
-/** Metadata with these annotations; those of the conversion that are undefined are taken away. */
+/** Replaces the metadata's round-trip annotations with `values`, as JSON. Undefined values and empty lists are omitted. */
 function withAnnotations(
   metadata: UnstructuredObject['metadata'],
   values: Readonly<Record<string, unknown>>,
@@ -111,7 +111,7 @@ function withAnnotations(
   return Object.keys(annotations).length === 0 ? rest : { ...rest, annotations };
 }
 
-/** A stored autoscaler (v2) in v1's shape. */
+/** Converts a stored (v2) autoscaler to v1. */
 export function autoscalerFromHub(stored: UnstructuredObject): UnstructuredObject {
   const { metrics, behavior, ...spec } = object(stored['spec']);
   const { currentMetrics, conditions, ...status } = object(stored['status']);
@@ -139,7 +139,7 @@ export function autoscalerFromHub(stored: UnstructuredObject): UnstructuredObjec
   };
 }
 
-/** What an annotation of the conversion holds; undefined where it is missing or no JSON. */
+/** Parses a round-trip annotation. Returns undefined if it is missing or is not valid JSON. */
 function parsed(annotations: Readonly<Record<string, string>>, key: string): unknown {
   try {
     return JSON.parse(annotations[key] ?? '') as unknown;
@@ -148,7 +148,7 @@ function parsed(annotations: Readonly<Record<string, string>>, key: string): unk
   }
 }
 
-/** An autoscaler of v1 in the stored shape, v2. */
+/** Converts a v1 autoscaler to the storage version, v2. */
 export function autoscalerToHub(given: UnstructuredObject): UnstructuredObject {
   const { targetCPUUtilizationPercentage: target, ...spec } = object(given['spec']);
   const { currentCPUUtilizationPercentage: current, ...status } = object(given['status']);

@@ -1,12 +1,12 @@
 /**
- * Schedules of CronJobs, as upstream's cron library reads them:
+ * Parses CronJob schedules with the grammar of upstream's cron library:
  *
  *     MINUTE HOUR DAY-OF-MONTH MONTH DAY-OF-WEEK     each: RANGE[,RANGE…]
- *     RANGE = (* | ? | N | N-N)[/STEP]               N/STEP goes on to the field's end
+ *     RANGE = (* | ? | N | N-N)[/STEP]               N/STEP runs from N to the field's maximum
  *     @yearly @annually @monthly @weekly @daily @midnight @hourly, @every DURATION
  */
 
-/** A schedule that cannot be read; its message says why, in upstream's words. */
+/** An invalid schedule. The message matches upstream's. */
 export class CronScheduleError extends Error {
   override readonly name = 'CronScheduleError';
 }
@@ -22,10 +22,10 @@ interface Field {
   readonly names?: readonly string[];
 }
 
-/** The values of a field at which a schedule is due. */
+/** The values that one schedule field matches. */
 interface Values {
   readonly values: ReadonlySet<number>;
-  /** Whether it was left open with `*` or `?`. */
+  /** Whether the field is a wildcard (`*` or `?`). */
   readonly any: boolean;
 }
 
@@ -69,7 +69,7 @@ const DAY_MS = 86_400_000;
 const YEARS_MAX = 5;
 
 /**
- * Reads a schedule. `timeZone` is a name of the tz database; without one the clocks of this process count.
+ * Parses a schedule. `timeZone` is a tz database name and defaults to the process's local time zone.
  * @throws CronScheduleError
  */
 export function parseCronSchedule(text: string, timeZone?: string): CronSchedule {
@@ -100,7 +100,7 @@ export function parseCronSchedule(text: string, timeZone?: string): CronSchedule
   );
 }
 
-/** Counts from the time that it is asked for, to the full second. */
+/** Parses `@every DURATION`. The interval counts from the time passed to `next`, truncated to whole seconds. */
 function everySchedule(text: string): CronSchedule {
   const duration = text.slice('@every '.length);
   if (!durationPattern.test(duration))
@@ -145,7 +145,7 @@ function numberOf(text: string, { min, names }: Field): number {
   );
 }
 
-/** What the clocks on the wall show. */
+/** A wall-clock time in the schedule's time zone. */
 interface WallTime {
   readonly year: number;
   readonly month: number;
@@ -187,8 +187,8 @@ function wallClock(timeZone: string | undefined): (ms: number) => WallTime {
 }
 
 /**
- * Due when the clocks on the wall show one of its times: a time that a change of the clocks leaves out is skipped, one that
- * comes twice is due twice.
+ * A schedule that matches wall-clock times. Across a daylight saving change, a skipped time does not fire and a repeated time
+ * fires twice.
  */
 class WallClockSchedule implements CronSchedule {
   readonly #fields: Readonly<Record<'minute' | 'hour' | 'dayOfMonth' | 'month' | 'dayOfWeek', Values>>;
@@ -209,7 +209,7 @@ class WallClockSchedule implements CronSchedule {
     for (;;) {
       const wall = this.#wallTime(at);
       if (wall.year > lastYear) return undefined;
-      // Hours and days are not always of one length: what is skipped ends a little before the time that is looked for.
+      // Hours and days vary in length around daylight saving changes, so each jump stops short of the next candidate.
       if (!month.values.has(wall.month) && wall.day < 27) at += (27 - wall.day) * DAY_MS;
       else if (!month.values.has(wall.month) || !this.#matchesDay(wall))
         at += wall.hour < 21 ? (21 - wall.hour) * HOUR_MS : (60 - wall.minute) * MINUTE_MS;
@@ -219,7 +219,7 @@ class WallClockSchedule implements CronSchedule {
     }
   }
 
-  /** Of two restricted days either counts. */
+  /** If both day of month and day of week are restricted, matching either one is enough. */
   #matchesDay({ year, month, day }: WallTime): boolean {
     const { dayOfMonth, dayOfWeek } = this.#fields;
     const byMonth = dayOfMonth.values.has(day);

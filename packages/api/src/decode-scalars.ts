@@ -1,7 +1,7 @@
-/** What Go says of times and base64 that it cannot parse. */
+/** Reproduces Go's error messages for invalid timestamps and base64. */
 
 interface Element {
-  /** As it stands in the layout. */
+  /** The element's text in Go's time layout. */
   readonly layout: string;
   readonly pattern: RegExp;
   readonly range?: { readonly name: string; readonly min: number; readonly max: number };
@@ -25,7 +25,7 @@ const date: readonly Element[] = [
 const zone: Element = { layout: 'Z07:00', pattern: /^(?:Z|[+-]\d{2}:\d{2})/u };
 const second = { name: 'second', min: 0, max: 59 } as const;
 const layouts: Readonly<Record<'Time' | 'MicroTime', readonly Element[]>> = {
-  // Go takes a fraction after seconds even where the layout has none.
+  // Go accepts fractional seconds even if the layout has none.
   Time: [...date, { layout: '05', pattern: /^\d{2}(?:[.,]\d+)?/u, range: second }, zone],
   MicroTime: [
     ...date,
@@ -36,7 +36,7 @@ const layouts: Readonly<Record<'Time' | 'MicroTime', readonly Element[]>> = {
 };
 const valid = /^\d{4}-(?:0[1-9]|1[0-2])-(?:0[1-9]|1\d|2[0-8])T(?:[01]\d|2[0-3]):[0-5]\d:[0-5]\d(\.\d{6})?Z$/u;
 
-/** time.Parse's error for metav1.Time (RFC 3339) or metav1.MicroTime (exactly six digits of a second). */
+/** time.Parse's error for a metav1.Time (RFC 3339) or metav1.MicroTime (six fractional digits), or undefined if valid. */
 export function timeError(text: string, type: 'Time' | 'MicroTime'): string | undefined {
   const plain = valid.exec(text);
   if (plain !== null && (type === 'Time' || plain[1] !== undefined)) return undefined;
@@ -64,7 +64,7 @@ export function timeError(text: string, type: 'Time' | 'MicroTime'): string | un
 
 const base64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/u;
 
-/** encoding/base64's error for standard base64 with padding: where the first thing wrong stands. */
+/** encoding/base64's error for padded standard base64, with the offset of the first bad byte. Undefined if valid. */
 export function base64Error(text: string): string | undefined {
   if (base64.test(text)) return undefined;
   return `illegal base64 data at input byte ${corruptByte(text)}`;

@@ -1,9 +1,9 @@
 /**
- * Decodes a JSON value as upstream's Go types would: wrong types are refused with encoding/json's messages, unknown
- * fields are dropped and named, null is absent, empty optional lists and maps are left out, quantities and times become
- * canonical. `required` is not checked here: a missing field is a matter of validation.
+ * Decodes a JSON value as upstream's Go types would. Wrong types are rejected with encoding/json's messages, and unknown fields
+ * are dropped and reported. Nulls and empty optional lists and maps are removed. Quantities and times are canonicalized.
+ * `required` is left to validation.
  *
- * Runs on every write: decoders are compiled per model at first use, and the value is changed in place.
+ * This runs on every write, so decoders are compiled once per model and modify the value in place.
  */
 import { base64Error, timeError } from './decode-scalars.ts';
 import { canonicalQuantity, QuantityError } from './quantity.ts';
@@ -11,19 +11,18 @@ import type { FieldSchema, FieldType, ModelSchema } from './schema.ts';
 import { schemaOf } from './schemas.ts';
 import { canonicalMicroTimeOf, canonicalTimeOf } from './time.ts';
 
-/** What decoding found. */
 interface DecodeResult {
-  /** Why the value cannot be decoded, in encoding/json's words; undefined if it can. */
+  /** The decoding error as encoding/json reports it, or undefined on success. */
   readonly error: string | undefined;
-  /** Paths such as `spec.containers[0].foo` of the fields that the model does not have, in document order. They are dropped. */
+  /** Paths of the dropped unknown fields, such as `spec.containers[0].foo`, in document order. */
   readonly unknownFields: readonly string[];
 }
 
-/** In place of a value that is to be left out. */
+/** Returned by a decoder to remove the field. */
 const absent = Symbol('absent');
-/** Marks map keys in paths: they are part of strict errors' paths but not of encoding/json's. */
+/** Prefix that marks map keys in a path. They appear in strict decoding errors but not in encoding/json's. */
 const MAP_KEY = '\u0000';
-/** As upstream, no more unknown fields than these are told. */
+/** Maximum number of unknown fields reported, as upstream. */
 const UNKNOWN_FIELDS_MAX = 100;
 
 class Context {
@@ -36,7 +35,7 @@ class Context {
     this.error ??= error;
   }
 
-  /** A value of the wrong JSON type for `field` of `owner`; without `field` the path already ends with it. */
+  /** Records a type mismatch in `field` of the struct `owner`. Omit `field` if the path already ends with it. */
   failType(value: unknown, goType: string, owner: string, field?: string): void {
     if (this.error !== undefined) return;
     const fields = this.path.filter((each) => typeof each === 'string' && !each.startsWith(MAP_KEY));
@@ -60,7 +59,7 @@ type Decode = (value: unknown, context: Context) => unknown;
 
 interface CompiledField {
   readonly decode: Decode;
-  /** Whether the value has parts, so that the path has to name the field while they are decoded. */
+  /** Whether the field is a list, map or struct. Its name is then pushed onto the path while its contents are decoded. */
   readonly composite: boolean;
 }
 
@@ -69,7 +68,7 @@ interface CompiledModel {
   readonly fields: ReadonlyMap<string, CompiledField>;
 }
 
-/** How encoding/json calls the type of a value; numbers that do not fit an integer are shown. */
+/** The name of a value's JSON type in encoding/json's errors. */
 function describe(value: unknown): string {
   if (Array.isArray(value)) return 'array';
   if (typeof value === 'boolean') return 'bool';
@@ -84,7 +83,7 @@ function isEmpty(value: object): boolean {
   return true;
 }
 
-/** `v1.PodSpec`: the Go type of a definition. */
+/** The Go type name of a definition, such as `v1.PodSpec`. */
 const goTypeOfModel = (name: string): string => name.split('.').slice(-2).join('.');
 
 function goTypeOf(type: FieldType, named: string | undefined): string {
@@ -123,7 +122,7 @@ function goTypeOf(type: FieldType, named: string | undefined): string {
 interface Place {
   /** Go name of the struct that holds the field. */
   readonly owner: string;
-  /** Its name, where the path does not end with it yet. */
+  /** The field's name, unless the path already ends with it. */
   readonly field: string | undefined;
   /** Go name of the field's (or its elements') type. */
   readonly goType: string | undefined;
@@ -309,7 +308,7 @@ function compileType(type: FieldType, place: Place): Decode {
 
 const composites: ReadonlySet<string> = new Set(['array', 'map', 'ref']);
 
-/** ObjectMeta's strings are left out when empty; elsewhere an empty string can mean something. */
+/** Empty strings are dropped only in ObjectMeta. Elsewhere an empty string can be meaningful. */
 function leavesOutEmptyStrings(name: string, field: FieldSchema): boolean {
   return name.endsWith('.meta.v1.ObjectMeta') && field.type === 'string';
 }
@@ -323,7 +322,7 @@ function compileModel({ name, fields }: ModelSchema): CompiledModel {
       owner: goName,
       field: composite ? undefined : key,
       goType: field.goType,
-      // An empty list of managedFields takes them away, where none leaves them.
+      // Keep an empty managedFields list: it clears the entries, whereas an absent one preserves them.
       required: field.required === true || key === 'managedFields',
     });
     compiled.set(key, {
@@ -336,7 +335,7 @@ function compileModel({ name, fields }: ModelSchema): CompiledModel {
   return { goName, fields: compiled };
 }
 
-/** Filled as models are first decoded; what it holds depends on nothing but the generated schemas. */
+/** Lazily filled cache. Its contents depend only on the generated schemas. */
 const compiledModels = new Map<string, CompiledModel>();
 
 function compiledModel(model: string): CompiledModel {
@@ -371,8 +370,8 @@ function decodeFields({ fields }: CompiledModel, object: Record<string, unknown>
 }
 
 /**
- * Decodes `value` as the model (such as `V1Pod`), changing it in place; what is left of it is meaningless after an error.
- * Throws an Error where there is no such model.
+ * Decodes `value` in place as the model, such as `V1Pod`. After a decoding error, `value` must not be used. Throws an Error if
+ * the model is unknown.
  */
 export function validateSchema(model: string, value: unknown): DecodeResult {
   const compiled = compiledModel(model);

@@ -1,16 +1,16 @@
 /**
- * Discovery documents: which groups, versions and resources there are, in the legacy form (APIVersions, APIGroupList,
- * APIResourceList) and the aggregated one (apidiscovery.k8s.io/v2).
+ * Builds the discovery documents in the legacy format (APIVersions, APIGroupList, APIResourceList) and the aggregated format
+ * (apidiscovery.k8s.io/v2).
  */
 import { apiVersionOf, type Resource } from './resource.ts';
 
 interface ApiGroup {
   readonly name: string;
-  /** The preferred one first. */
+  /** The group's versions, the preferred one first. */
   readonly versions: readonly string[];
 }
 
-/** Upstream's order of its groups; others follow in the order of their names. */
+/** Upstream's order of the built-in groups. Other groups follow alphabetically. */
 const groupOrder: readonly string[] = [
   '',
   'apiregistration.k8s.io',
@@ -40,7 +40,7 @@ function groupRank(group: string): number {
   return at === -1 ? groupOrder.length : at;
 }
 
-/** GA before beta before alpha, then the higher number; what is no version of Kubernetes comes last. */
+/** Orders versions by priority: GA, beta, then alpha, with higher numbers first. Non-Kubernetes-style versions come last. */
 export function compareVersions(a: string, b: string): number {
   const rank = (text: string): readonly [number, number, number] => {
     const match = /^v(\d+)(?:(alpha|beta)(\d+))?$/u.exec(text);
@@ -137,7 +137,7 @@ export function apiResourceListDocument(
   };
 }
 
-/** Group and version are told only where they are not those of the list. */
+/** The group and version are empty unless they differ from those of the enclosing list. */
 function responseKind(kind: string, group = '', version = ''): object {
   return { group, version, kind };
 }
@@ -163,7 +163,7 @@ function resourceDiscovery(resource: Resource): object {
   };
 }
 
-/** The aggregated document: at `/api` of the core group, at `/apis` of all others. */
+/** The aggregated discovery document: the core group at `/api`, all other groups at `/apis`. */
 export function aggregatedDiscoveryDocument(resources: Iterable<Resource>, at: '/api' | '/apis'): object {
   const all = [...resources];
   const groups = apiGroupsOf(all).filter(({ name }) => (name === '') === (at === '/api'));

@@ -1,4 +1,4 @@
-/** Finds keys that stand twice in one JSON object: JSON.parse keeps the last and tells nothing. */
+/** Finds duplicate keys in JSON objects. JSON.parse silently keeps the last one. */
 
 const QUOTE = 0x22;
 const BACKSLASH = 0x5c;
@@ -6,7 +6,7 @@ const BACKSLASH = 0x5c;
 interface Frame {
   /** Keys seen in an object; undefined in a list. */
   readonly keys: Set<string> | undefined;
-  /** Key or index of the part that is being read. */
+  /** Key or index of the value being scanned. */
   at: string | number;
   expectsKey: boolean;
 }
@@ -17,7 +17,7 @@ function pathOf(frames: readonly Frame[]): string {
   return path;
 }
 
-/** Index of the quote that ends the string whose opening quote stands at `start`. */
+/** Index of the closing quote of the string that opens at `start`. */
 function endOfString(json: string, start: number): number {
   let end = json.indexOf('"', start + 1);
   for (;;) {

@@ -2,7 +2,7 @@ import { isJsonObject, type JsonObject } from './json.ts';
 
 const own = (object: JsonObject, key: string): unknown => (Object.hasOwn(object, key) ? object[key] : undefined);
 
-/** Whether two values are the same JSON: the order of fields does not count, and a field that is undefined is none. */
+/** Whether two JSON values are deeply equal. Field order is ignored, and undefined fields count as absent. */
 export function equalJson(a: unknown, b: unknown): boolean {
   if (a === b) return true;
   if (Array.isArray(a)) return Array.isArray(b) && a.length === b.length && a.every((each, i) => equalJson(each, b[i]));
@@ -14,8 +14,8 @@ export function equalJson(a: unknown, b: unknown): boolean {
 }
 
 /**
- * Whether two values mean the same to the API, as upstream's `apiequality.Semantic.DeepEqual`: a field that is absent,
- * null, an empty list or an empty map is the same as one that is another of these.
+ * Deep equality like upstream's `apiequality.Semantic.DeepEqual`. Absent fields, nulls, empty lists and empty maps are all equal
+ * to each other.
  */
 export function semanticDeepEqual(a: unknown, b: unknown): boolean {
   if (a === b || (isEmpty(a) && isEmpty(b))) return true;

@@ -1,5 +1,5 @@
 /**
- * Errors of single fields and the 422 that gathers them; types, wording and formats are upstream's
+ * Field validation errors and the 422 Invalid status that aggregates them. Types, wording and formats are upstream's
  * (k8s.io/apimachinery/pkg/util/validation/field).
  */
 import { newStatusError, type StatusError } from './status.ts';
@@ -72,7 +72,7 @@ export const fieldTooLong = (field: string, maxLength: number): FieldError => ({
   detail: `may not be more than ${maxLength} bytes`,
 });
 
-/** `Required value: must be set`: the error without its path. */
+/** Formats the error without its path, such as `Required value: must be set`. */
 export function fieldErrorBody(error: FieldError): string {
   const type = fieldErrorTypes[error.type];
   const shown =
@@ -84,7 +84,7 @@ export function formatFieldError(error: FieldError): string {
   return `${error.field}: ${fieldErrorBody(error)}`;
 }
 
-/** The 422 of an object that fails validation. */
+/** Builds the 422 Invalid error for an object that fails validation. */
 export function newInvalid(
   kind: { readonly group: string; readonly kind: string },
   name: string,

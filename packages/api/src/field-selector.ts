@@ -15,9 +15,9 @@ export interface FieldSelector {
   readonly requirements: readonly FieldRequirement[];
   /** Whether it selects everything. */
   readonly empty: boolean;
-  /** `valueOf` gives an object's value of a field, '' where it has none. */
+  /** `valueOf` returns the object's value for a field, or '' if it is unset. */
   matches(valueOf: (field: string) => string): boolean;
-  /** The value that this field must equal, where the selector demands one. */
+  /** The value that the selector requires this field to equal, if any. */
   requiresExactMatch(field: string): string | undefined;
   toString(): string;
 }
@@ -53,7 +53,7 @@ class FieldRequirements implements FieldSelector {
 /** Selects every object. */
 export const everyField: FieldSelector = new FieldRequirements([]);
 
-/** A selector of all these requirements. */
+/** Builds a selector that matches when all the requirements do. */
 export function newFieldSelector(requirements: readonly FieldRequirement[]): FieldSelector {
   return requirements.length === 0 ? everyField : new FieldRequirements(requirements);
 }
@@ -81,7 +81,7 @@ function unescapeFieldValue(text: string): string {
   return value;
 }
 
-/** Parses a field selector; throws BadRequest with upstream's message. Which fields a kind knows is not checked here. */
+/** Parses a field selector; throws BadRequest with upstream's message. Does not check that a kind supports the fields. */
 export function parseFieldSelector(text: string): FieldSelector {
   const requirements: FieldRequirement[] = [];
   for (const [term] of text.matchAll(/(?:\\.|[^,\\]|\\$)+/gsu)) {

@@ -1,28 +1,28 @@
-/** `fieldValidation`: what becomes of unknown and duplicate fields, in upstream's words. */
+/** Implements the `fieldValidation` parameter, which controls the handling of unknown and duplicate fields. */
 import { validateSchema } from './decode.ts';
 import type { GroupVersionKind } from './schema.ts';
 import { newBadRequest, type StatusError } from './status.ts';
 
 export type FieldValidation = 'Ignore' | 'Warn' | 'Strict';
 
-/** `Pod in version "v1" cannot be handled as a Pod: …`: the 400 of a body that cannot be decoded. */
+/** Builds the 400 error for an undecodable body: `Pod in version "v1" cannot be handled as a Pod: …`. */
 export function newDecodeError({ version, kind }: GroupVersionKind, why: string): StatusError {
   return newBadRequest(`${kind} in version ${JSON.stringify(version)} cannot be handled as a ${kind}: ${why}`);
 }
 
-/** A body and what it is to be. */
+/** The expected type of a request body, and how strictly to decode it. */
 export interface DecodeRequest {
   readonly gvk: GroupVersionKind;
   /** Name of the model, such as `V1Pod`. */
   readonly model: string;
   readonly fieldValidation: FieldValidation;
-  /** What was wrong with the body as it came in, such as duplicate fields: the decoded object no longer shows it. */
+  /** Errors found in the raw body, such as duplicate fields, that the parsed object cannot reveal. */
   readonly strictErrors?: readonly string[];
 }
 
 /**
- * Decodes the object in place (see `validateSchema`) and returns the warnings that the client gets; throws BadRequest where
- * it cannot be decoded, or has unknown or duplicate fields that `Strict` refuses. Unknown fields are dropped in any case.
+ * Decodes the object in place (see `validateSchema`) and returns the warnings for the client. Unknown fields are always dropped.
+ * Throws BadRequest if decoding fails, or if `Strict` finds unknown or duplicate fields.
  */
 export function decodeObject(object: unknown, request: DecodeRequest): string[] {
   const { gvk, model, fieldValidation } = request;

@@ -6,8 +6,8 @@ export class IntOrStringError extends Error {
 }
 
 /**
- * Resolves a count or a percentage of `total`; percentages are rounded as told. Throws IntOrStringError with upstream's
- * message where the string is no percentage.
+ * Resolves an integer, or a percentage of `total` rounded according to `roundUp`. Throws IntOrStringError with upstream's message
+ * if a string is not a percentage.
  */
 export function scaledValueFromIntOrPercent(
   value: IntOrString,

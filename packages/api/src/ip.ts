@@ -1,4 +1,4 @@
-/** IP addresses and ranges of them: how all components read and write them. */
+/** Parsing and formatting of IP addresses and CIDRs, shared by all components. */
 
 type IpFamily = 4 | 6;
 
@@ -7,7 +7,7 @@ export interface IpAddress {
   readonly number: bigint;
 }
 
-/** A range in CIDR notation. Its address is as it was written: `10.1.2.3/8` is a range too. */
+/** A CIDR whose address keeps its host bits as written, so `10.1.2.3/8` is valid. */
 export interface Cidr extends IpAddress {
   readonly prefixLength: number;
 }
@@ -15,7 +15,7 @@ export interface Cidr extends IpAddress {
 export const ipBits = { 4: 32, 6: 128 } as const satisfies Record<IpFamily, number>;
 const GROUPS = 8;
 
-/** Undefined: the text is no address. Numbers have no leading zeros, and an IPv6 address no zone. */
+/** Parses an IP address, or returns undefined. Rejects leading zeros in IPv4 octets, and IPv6 zones. */
 export function parseIp(text: string): IpAddress | undefined {
   const number = text.includes(':') ? ipv6Number(text) : ipv4Number(text);
   return number === undefined ? undefined : { family: text.includes(':') ? 6 : 4, number };
@@ -45,20 +45,20 @@ function ipv6Number(text: string): bigint | undefined {
   return groups.reduce((sum, group) => sum * 0x10000n + BigInt(`0x${group}`), 0n);
 }
 
-/** The one canonical text of an address (RFC 5952). */
+/** Formats an address in canonical form (RFC 5952). */
 export function formatIp({ family, number }: IpAddress): string {
   if (family === 4) return [24n, 16n, 8n, 0n].map((shift) => (number >> shift) & 0xffn).join('.');
   if (number >> 32n === 0xffffn) return `::ffff:${formatIp({ family: 4, number: number & 0xffff_ffffn })}`;
   const groups = Array.from({ length: GROUPS }, (_, i) => ((number >> BigInt(112 - 16 * i)) & 0xffffn).toString(16));
   const text = groups.join(':');
-  // The longest run of zeros, the first of several, if it is more than one.
+  // Compress the longest run of two or more zero groups, the first one on a tie.
   const [longest = ''] = (text.match(/\b0(?::0)+\b/gu) ?? []).toSorted((a, b) => b.length - a.length);
   if (longest === '') return text;
   const at = text.search(new RegExp(`(?<![^:])${longest}(?![^:])`, 'u'));
   return `${text.slice(0, at).replace(/:$/u, '')}::${text.slice(at + longest.length).replace(/^:/u, '')}`;
 }
 
-/** Undefined: the text is no range. */
+/** Parses a CIDR, or returns undefined if it is invalid. */
 export function parseCidr(text: string): Cidr | undefined {
   const slash = text.indexOf('/');
   const [address, bits] = [parseIp(text.slice(0, Math.max(slash, 0))), text.slice(slash + 1)];
@@ -71,12 +71,12 @@ export const formatCidr = (cidr: Cidr): string => `${formatIp(cidr)}/${cidr.pref
 
 const hostBits = ({ family, prefixLength }: Cidr): bigint => BigInt(ipBits[family] - prefixLength);
 
-/** The range by its first address. */
+/** Returns the CIDR with its host bits cleared. */
 export function maskedCidr(cidr: Cidr): Cidr {
   return { ...cidr, number: (cidr.number >> hostBits(cidr)) << hostBits(cidr) };
 }
 
-/** How many addresses there are in it. */
+/** The number of addresses in the CIDR. */
 export const cidrSize = (cidr: Cidr): bigint => 1n << hostBits(cidr);
 
 export function cidrContains(cidr: Cidr, { family, number }: IpAddress): boolean {

@@ -1,4 +1,4 @@
-/** kubectl's JSONPath, as far as it is one path: columns, selectable fields and scale paths of custom resources. */
+/** The single-path subset of kubectl's JSONPath, for printer columns, selectable fields and scale paths of custom resources. */
 import { isJsonObject } from './json.ts';
 
 type Step =
@@ -6,9 +6,9 @@ type Step =
   | { readonly type: 'index'; readonly index: number }
   | { readonly type: 'slice'; readonly start: number; readonly end: number | undefined; readonly step: number }
   | { readonly type: 'all' }
-  /** What is found by any of the paths. */
+  /** Matches the results of all the paths. */
   | { readonly type: 'union'; readonly paths: readonly JsonPath[] }
-  /** The value and all that holds something within it. */
+  /** Recursive descent (`..`): matches the value and every non-empty list or object nested in it. */
   | { readonly type: 'recursive' }
   | { readonly type: 'filter'; readonly path: JsonPath; readonly operator: string; readonly operand: Operand };
 
@@ -84,7 +84,7 @@ function literal(text: string): unknown {
   return text === '' || Number.isNaN(Number(text)) ? text : Number(text);
 }
 
-/** Every value at the path, in the order of the document. */
+/** Returns every value that the path matches, in document order. */
 export function findJsonPath(root: unknown, path: JsonPath): unknown[] {
   let found: unknown[] = [root];
   for (const step of path.steps) found = found.flatMap((each) => apply(each, step));
@@ -117,7 +117,7 @@ function apply(value: unknown, step: Step): unknown[] {
   }
 }
 
-/** The value, if it holds anything, and those within it. */
+/** The value and all its descendants that are non-empty lists or objects. */
 function containersOf(value: unknown): unknown[] {
   const elements = elementsOf(value);
   return elements.length === 0 ? [] : [value, ...elements.flatMap(containersOf)];
@@ -149,7 +149,7 @@ function passes(left: unknown, operator: string, right: unknown): boolean {
   }
 }
 
-/** Sets the value at a path of plain fields, in place, with the objects on the way. */
+/** Sets the value at a path of plain fields, in place, creating intermediate objects as needed. */
 export function setAtJsonPath(root: Record<string, unknown>, path: JsonPath, value: unknown): void {
   let at = root;
   for (const [i, step] of path.steps.entries()) {

@@ -1,4 +1,3 @@
-/** An object of JSON. */
 export type JsonObject = { [key: string]: unknown };
 
 export function isJsonObject(value: unknown): value is JsonObject {
@@ -14,7 +13,7 @@ export function cloneJson<T>(value: T): T {
   return copy as T;
 }
 
-/** Sets a property even where its name is `__proto__`, which plain assignment would take for the prototype. */
+/** Sets an own property, even one named `__proto__`, for which plain assignment would change the prototype. */
 export function setOwn(object: JsonObject, key: string, value: unknown): void {
   if (key === '__proto__')
     Object.defineProperty(object, key, { value, writable: true, enumerable: true, configurable: true });

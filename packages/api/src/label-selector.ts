@@ -29,7 +29,7 @@ export interface Selector {
   /** Whether it selects everything. */
   readonly empty: boolean;
   matches(labels: Labels | undefined): boolean;
-  /** Upstream's text form: requirements by key, values sorted. */
+  /** Formats the selector as upstream does, with requirements ordered by key and values sorted. */
   toString(): string;
 }
 
@@ -154,14 +154,14 @@ function aggregate(errors: readonly FieldError[]): string {
   return texts.length === 1 ? (texts[0] ?? '') : `[${texts.join(', ')}]`;
 }
 
-/** A requirement that upstream would accept; throws BadRequest with its message otherwise. */
+/** Validates the requirement and returns it. Throws BadRequest with upstream's message if it is invalid. */
 export function newLabelRequirement(requirement: LabelRequirement): LabelRequirement {
   const errors = requirementErrors(requirement);
   if (errors.length !== 0) throw newBadRequest(aggregate(errors));
   return requirement;
 }
 
-/** A selector of all these requirements. */
+/** Builds a selector that matches when all the requirements do. */
 export function newSelector(requirements: readonly LabelRequirement[]): Selector {
   return requirements.length === 0 ? everything : new Requirements(requirements);
 }
@@ -371,7 +371,7 @@ export function labelSelectorFrom(selector: LabelSelector | undefined): Selector
   return newSelector(requirements.toSorted(byKey));
 }
 
-/** The selector of a plain map, such as Service's `spec.selector`: equality of each, not validated. */
+/** Builds an equality selector from a label map, such as a Service's `spec.selector`, without validating it. */
 export function selectorFromSet(labels: Labels | undefined): Selector {
   const entries = Object.entries(labels ?? {});
   return newSelector(
@@ -379,7 +379,7 @@ export function selectorFromSet(labels: Labels | undefined): Selector {
   );
 }
 
-/** How kubectl shows a metav1.LabelSelector. */
+/** Formats a metav1.LabelSelector as kubectl displays it. */
 export function formatLabelSelector(selector: LabelSelector | undefined): string {
   try {
     const text = labelSelectorFrom(selector).toString();

@@ -1,4 +1,7 @@
-/** Which nodes a pod's nodeSelector and required node affinity let it run on (k8s.io/component-helpers/scheduling/corev1/nodeaffinity). */
+/**
+ * Matches nodes against a pod's nodeSelector and required node affinity
+ * (k8s.io/component-helpers/scheduling/corev1/nodeaffinity).
+ */
 import type { Labels } from './label-selector.ts';
 import type { Node, NodeSelectorTerm, PodSpec } from './object.ts';
 
@@ -38,7 +41,7 @@ export function nodeSelectorTermMatches(term: NodeSelectorTerm, node: Node): boo
   return matchExpressions.every((each) => holds(each, labels)) && matchFields.every((each) => holds(each, fields));
 }
 
-/** Whether the node has what the nodeSelector and the required node affinity ask for; one of its terms is enough. */
+/** Whether the node matches the nodeSelector and at least one term of the required node affinity. */
 export function matchesNodeAffinity(
   spec: Partial<Pick<PodSpec, 'nodeSelector' | 'affinity'>> | undefined,
   node: Node,

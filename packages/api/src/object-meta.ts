@@ -1,4 +1,4 @@
-/** Functions of ObjectMeta: controller references, keys, names, finalizers. */
+/** ObjectMeta helpers: controller references, keys, generated names and finalizers. */
 import type { KubeObject, OwnerReference } from './object.ts';
 import { apiVersionOf, type Resource } from './resource.ts';
 
@@ -15,7 +15,7 @@ export function isControlledBy(object: WithMetadata, owner: WithMetadata): boole
   return reference !== undefined && reference.uid === owner.metadata.uid;
 }
 
-/** The reference with which `owner` of this resource controls what it makes. */
+/** Builds the controller reference that points to `owner`, an object of `resource`. */
 export function newControllerRef(
   owner: WithMetadata,
   resource: Pick<Resource, 'group' | 'version' | 'kind'>,
@@ -42,7 +42,7 @@ export function splitKey(key: string): { readonly namespace: string; readonly na
   return slash === -1 ? { namespace: '', name: key } : { namespace: key.slice(0, slash), name: key.slice(slash + 1) };
 }
 
-/** Whether deletion was asked for and waits for finalizers or the grace period. */
+/** Whether the object has a deletionTimestamp, and so is waiting for finalizers or its grace period. */
 export function isBeingDeleted(object: WithMetadata): boolean {
   return object.metadata.deletionTimestamp !== undefined;
 }
@@ -51,19 +51,19 @@ export function hasFinalizer(object: WithMetadata, finalizer: string): boolean {
   return object.metadata.finalizers?.includes(finalizer) === true;
 }
 
-/** Letters of generated names: no vowels and nothing that looks like another letter. */
+/** Alphabet of generated names. It has no vowels or easily confused characters. */
 const alphanumerics = 'bcdfghjklmnpqrstvwxz2456789';
 const GENERATED_SUFFIX_LENGTH = 5;
 const GENERATED_NAME_LENGTH_MAX = 63;
 
-/** A string of upstream's safe letters; `random` gives numbers in [0, 1). */
+/** A random string from upstream's name alphabet. `random` returns numbers in [0, 1). */
 export function randomName(length: number, random: () => number): string {
   let text = '';
   while (text.length < length) text += alphanumerics.charAt(Math.floor(random() * alphanumerics.length));
   return text;
 }
 
-/** A name from metadata.generateName; the base is cut so that the name stays a DNS label. */
+/** Appends a random suffix to metadata.generateName, truncating the base so that the name fits in a DNS label. */
 export function generateName(base: string, random: () => number): string {
   const cut = base.slice(0, GENERATED_NAME_LENGTH_MAX - GENERATED_SUFFIX_LENGTH);
   return `${cut}${randomName(GENERATED_SUFFIX_LENGTH, random)}`;

@@ -4,7 +4,7 @@
  */
 import type * as models from '@kubernetes/client-node';
 
-/** A model of client-node as JSON: dates are strings, methods are gone. */
+/** The JSON form of a client-node model, in which dates are strings. */
 export type Wire<T> = T extends Date
   ? string
   : T extends readonly (infer E)[]
@@ -13,7 +13,7 @@ export type Wire<T> = T extends Date
       ? { [K in keyof T]: Wire<T[K]> }
       : T;
 
-/** An object of a built-in kind whose type meta and name metadata are known to be there. */
+/** The JSON form of a built-in kind, with apiVersion, kind and metadata required. */
 export type Typed<T> = Omit<Wire<T>, 'apiVersion' | 'kind' | 'metadata'> & KubeObject;
 
 export type ObjectMeta = Wire<models.V1ObjectMeta>;
@@ -32,7 +32,7 @@ export type Stored<T extends KubeObject = KubeObject> = T & { metadata: { name: 
 /** An object that has a name but may not have been created yet, and so may lack a UID. */
 export type Named<T extends KubeObject> = T & { metadata: { name: string } };
 
-/** An object whose other fields are reached by name: what generic code works on. */
+/** An object of any kind, with untyped fields, for generic code. */
 export type UnstructuredObject = KubeObject & { [field: string]: unknown };
 
 export interface ListMeta {

@@ -1,4 +1,4 @@
-/** How claims and volumes find each other: what the binder and the scheduler have in common (component-helpers/storage/volume). */
+/** PV and PVC matching, shared by the binder and the scheduler (component-helpers/storage/volume). */
 import { labelSelectorFrom } from './label-selector.ts';
 import { nodeSelectorTermMatches } from './node-selector.ts';
 import type { Node, PersistentVolume, PersistentVolumeClaim, Pod, StorageClass, Volume } from './object.ts';
@@ -9,15 +9,15 @@ import { parseQuantity, type Quantity } from './quantity.ts';
 export const LOCAL_PROVISIONER = 'naru.dev/local';
 
 export const volumeAnnotations = {
-  /** On a claim: it was bound once. */
+  /** On a claim: its binding was completed at some point. */
   bindCompleted: 'pv.kubernetes.io/bind-completed',
-  /** The controller chose the other side, not the user: it may take that back. */
+  /** The controller, not the user, made the binding, and so may undo it. */
   boundByController: 'pv.kubernetes.io/bound-by-controller',
-  /** On a volume: who made it, and will delete it. */
+  /** On a volume: the provisioner that created it and is responsible for deleting it. */
   provisionedBy: 'pv.kubernetes.io/provisioned-by',
   /** On a claim: the node that the scheduler chose for its first pod. */
   selectedNode: 'volume.kubernetes.io/selected-node',
-  /** On a claim: who is to make a volume for it. */
+  /** On a claim: the provisioner that should create its volume. */
   storageProvisioner: 'volume.kubernetes.io/storage-provisioner',
   betaStorageProvisioner: 'volume.beta.kubernetes.io/storage-provisioner',
   isDefaultClass: 'storageclass.kubernetes.io/is-default-class',
@@ -25,15 +25,15 @@ export const volumeAnnotations = {
   betaStorageClass: 'volume.beta.kubernetes.io/storage-class',
 } as const;
 
-/** A StorageClass with this provisioner has only volumes that somebody makes by hand. */
+/** The provisioner of a StorageClass that has only statically provisioned volumes. */
 export const NO_PROVISIONER = 'kubernetes.io/no-provisioner';
 
-/** The class of a claim or a volume: '' for none, undefined for a claim that says nothing of it. */
+/** The storage class of a claim or volume. '' explicitly requests no class; undefined means that it is unset. */
 export function storageClassNameOf({ metadata, spec }: PersistentVolumeClaim | PersistentVolume): string | undefined {
   return metadata.annotations?.[volumeAnnotations.betaStorageClass] ?? spec?.storageClassName;
 }
 
-/** Of several default classes the newest counts; of as new ones, the first by name. */
+/** The default StorageClass. If there are several, the newest wins, and ties are broken by name. */
 export function defaultStorageClassOf<T extends StorageClass>(classes: readonly T[]): T | undefined {
   const created = ({ metadata }: StorageClass): string => metadata.creationTimestamp ?? '';
   return classes
@@ -49,7 +49,7 @@ export function storageOf(amounts: Readonly<Record<string, string>> | undefined)
   return parseQuantity(amounts?.['storage'] ?? 0);
 }
 
-/** Whether the volume is kept for this claim: by its name, and by its uid if the volume says one. */
+/** Whether the volume's claimRef matches the claim's namespace and name, and also its UID if the reference has one. */
 export function isVolumeBoundToClaim({ spec }: PersistentVolume, { metadata }: PersistentVolumeClaim): boolean {
   const claimRef = spec?.claimRef;
   return (
@@ -60,12 +60,12 @@ export function isVolumeBoundToClaim({ spec }: PersistentVolume, { metadata }: P
   );
 }
 
-/** Whether claim and volume have found each other for good. */
+/** Whether the claim's binding is complete. */
 export function isClaimBound({ metadata, spec }: PersistentVolumeClaim): boolean {
   return (spec?.volumeName ?? '') !== '' && metadata.annotations?.[volumeAnnotations.bindCompleted] !== undefined;
 }
 
-/** Whether a node reaches the volume. */
+/** Whether the node satisfies the volume's node affinity. */
 export function volumeMatchesNode({ spec }: PersistentVolume, node: Node): boolean {
   const required = spec?.nodeAffinity?.required;
   return required === undefined || required.nodeSelectorTerms.some((term) => nodeSelectorTermMatches(term, node));
@@ -80,8 +80,8 @@ export function hasAccessModes({ spec }: PersistentVolume, claim: PersistentVolu
 }
 
 /**
- * The volume that suits a claim best: one that is kept for it, else the smallest of those with the fewest access modes.
- * @param options.node only volumes that this node reaches
+ * Finds the best volume for a claim: one that is pre-bound to it, or else the smallest of those with the fewest access modes.
+ * @param options.node considers only volumes whose node affinity this node satisfies
  */
 export function findMatchingVolume<T extends PersistentVolume>(
   claim: PersistentVolumeClaim,
@@ -112,7 +112,7 @@ function compareVolumes(a: PersistentVolume, b: PersistentVolume): number {
   return modes(a) - modes(b) || storageOf(a.spec?.capacity).compare(storageOf(b.spec?.capacity));
 }
 
-/** The volume as it is when it is kept for the claim; the same object if it is already. */
+/** Returns a copy of the volume with its claimRef set to the claim, or the same object if it is already bound to it. */
 export function boundToClaim(volume: PersistentVolume, claim: PersistentVolumeClaim): PersistentVolume {
   const { claimRef } = volume.spec ?? {};
   const { name = '', namespace = '', uid = '', resourceVersion = '' } = claim.metadata;
@@ -129,7 +129,7 @@ export function boundToClaim(volume: PersistentVolume, claim: PersistentVolumeCl
   };
 }
 
-/** What a volume of a pod stands for: the claim's name, and whether the claim must be the pod's own. */
+/** A pod volume's reference to a PVC. The PVC of an ephemeral volume must be owned by the pod. */
 export interface ClaimReference {
   readonly volume: Volume;
   readonly claimName: string;
@@ -143,7 +143,7 @@ export function claimReferencesOf(pod: Pod): readonly ClaimReference[] {
   });
 }
 
-/** Why the claim is not the one of the pod's ephemeral volume, in upstream's words; undefined: it is. */
+/** Returns upstream's error message if the pod does not own its ephemeral volume's PVC, and otherwise undefined. */
 export function ephemeralClaimOwnerError(pod: Pod, claim: PersistentVolumeClaim): string | undefined {
   const { name = '', namespace = '', ownerReferences = [] } = claim.metadata;
   if (ownerReferences.some(({ uid, controller }) => controller === true && uid === pod.metadata.uid)) return undefined;

@@ -7,7 +7,7 @@ const DEFAULT_TERMINATION_GRACE_PERIOD_SECONDS = 30;
 const SERVICE_ACCOUNT_TOKEN_EXPIRATION_SECONDS = 3600;
 
 interface PodDefaultsOptions {
-  /** Host ports of host networking, requests from limits and service links are filled in for pods, not for templates. */
+  /** False for templates. Only pods get defaults for host network ports, requests (from limits) and enableServiceLinks. */
   readonly isPod: boolean;
 }
 
@@ -19,7 +19,7 @@ export function setPodSpecDefaults(spec: PodSpec, { isPod }: PodDefaultsOptions)
   if (isPod) spec.enableServiceLinks ??= true;
   spec.securityContext ??= {};
   spec.schedulerName ??= 'default-scheduler';
-  // The deprecated alias and the field are one and the same on the wire.
+  // Keep the deprecated `serviceAccount` alias in sync with `serviceAccountName`.
   if (spec.serviceAccountName === undefined && spec.serviceAccount !== undefined)
     spec.serviceAccountName = spec.serviceAccount;
   if (spec.serviceAccountName !== undefined) spec.serviceAccount = spec.serviceAccountName;
@@ -57,7 +57,7 @@ function setContainerDefaults(container: Container, { hostPorts }: { readonly ho
     setHttpGetDefaults(handler?.httpGet);
 }
 
-/** Always for the tag latest or none, IfNotPresent for other tags and digests. */
+/** The default pull policy: Always for the `latest` tag or no tag, IfNotPresent for other tags and digests. */
 function pullPolicyOf(image: string): 'Always' | 'IfNotPresent' {
   if (image.includes('@')) return 'IfNotPresent';
   const tag = /:([^:/]+)$/u.exec(image)?.[1];
@@ -68,7 +68,7 @@ function setProbeDefaults(probe: Probe | undefined): void {
   if (probe === undefined) return;
   setHttpGetDefaults(probe.httpGet);
   if (probe.grpc !== undefined) probe.grpc.service ??= '';
-  // Zero means unset for these: the fields are plain numbers upstream.
+  // Zero means unset, because these fields are not pointers upstream.
   probe.timeoutSeconds ||= 1;
   probe.periodSeconds ||= 10;
   probe.successThreshold ||= 1;

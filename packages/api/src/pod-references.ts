@@ -1,9 +1,9 @@
-/** What objects of the API a pod needs on its node (k8s.io/kubernetes/pkg/api/v1/pod). */
+/** Finds the API objects that a pod references and its node must read (k8s.io/kubernetes/pkg/api/v1/pod). */
 import { namespaceOf } from './object-meta.ts';
 import type { PersistentVolume, Pod, PodSpec, Volume } from './object.ts';
 import { allContainers } from './pod-containers.ts';
 
-/** Marks the pods by which a kubelet shows what it runs on its own account. */
+/** Marks mirror pods, which represent a kubelet's static pods in the API. */
 export const mirrorAnnotation = 'kubernetes.io/config.mirror';
 
 export function isMirrorPod({ metadata }: Pod): boolean {
@@ -47,7 +47,7 @@ function configMapsOf(spec: PodSpec): readonly Name[] {
   ];
 }
 
-/** The claim that a volume of a pod stands for. */
+/** The name of the PVC behind a pod's persistentVolumeClaim or ephemeral volume. */
 export function claimNameOf(pod: Pod, { name, ephemeral, persistentVolumeClaim }: Volume): Name {
   return ephemeral === undefined ? persistentVolumeClaim?.claimName : `${pod.metadata.name ?? ''}-${name}`;
 }
@@ -60,7 +60,10 @@ function resourceClaimsOf({ spec, status }: Pod): readonly Name[] {
   ];
 }
 
-/** All of them, as `resource/namespace/name`. A mirror pod gives its node nothing: the node made it. */
+/**
+ * The objects that a pod references, as `resource/namespace/name`. Empty for a mirror pod: its node created it, so it must not
+ * grant that node any access.
+ */
 export function referencesOf(pod: Pod): string[] {
   const { spec } = pod;
   if (spec === undefined || isMirrorPod(pod)) return [];
@@ -84,7 +87,7 @@ export function refersToSecrets(spec: PodSpec): boolean {
   return secretsOf(spec).some(isNamed);
 }
 
-/** The first kind of object that a pod refers to, in upstream's words; undefined: it needs nothing of the API. */
+/** The first kind of API object that a pod references, as upstream's messages name it. Undefined if it references none. */
 export function referencedKind({ spec }: Pod): string | undefined {
   if (spec === undefined) return undefined;
   if (isNamed(spec.serviceAccountName)) return 'serviceaccounts';
@@ -111,13 +114,13 @@ function kindBehind(volume: Volume): string | undefined {
     if (source.secret !== undefined) return 'secrets (via projected volumes)';
     if (source.serviceAccountToken !== undefined) return 'serviceaccounts (via projected volumes)';
     if (source.clusterTrustBundle !== undefined) return 'clustertrustbundles';
-    // Whatever else has come since, such as a certificate, is asked of the API, too.
+    // Assume that any other source, such as a pod certificate, also references the API.
     if (source.downwardAPI === undefined) return Object.keys(source)[0] ?? 'an unknown source';
   }
   return undefined;
 }
 
-/** Secrets by which a node mounts a volume, as `namespace/name`; those of controllers are not for nodes. */
+/** The Secrets that a node needs to mount the volume, as `namespace/name`. Controller-side Secrets are excluded. */
 export function volumeSecretsOf({ spec }: PersistentVolume): string[] {
   if (spec === undefined) return [];
   const claimNamespace = spec.claimRef?.namespace ?? '';

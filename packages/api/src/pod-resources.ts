@@ -1,16 +1,16 @@
-/** What a pod asks for and may use as a whole (k8s.io/component-helpers/resource; KEP-753 sidecars, KEP-2837 pod level). */
+/** Computes a pod's total requests and limits (k8s.io/component-helpers/resource; KEP-753 sidecars, KEP-2837 pod level). */
 import type { Pod, PodSpec } from './object.ts';
 import { isSidecar } from './pod-containers.ts';
 import { parseQuantity, QuantityError, zeroQuantity, type Quantity } from './quantity.ts';
 
-/** Amounts by name of the resource, exact. */
+/** Exact quantities by resource name. */
 export type Amounts = ReadonlyMap<string, Quantity>;
 export type ResourceList = Readonly<Record<string, string | number>>;
 
-/** Resources that a pod can ask for as a whole. */
+/** Resources that can be set at pod level, in addition to huge pages. */
 const podLevelResources: ReadonlySet<string> = new Set(['cpu', 'memory']);
 
-/** The quantity; zero for what is none (validation admits no such thing). */
+/** Parses a quantity. An invalid one, which validation would have rejected, counts as zero. */
 function quantityOf(text: string | number): Quantity {
   try {
     return parseQuantity(text);
@@ -24,7 +24,7 @@ export function amountsOf(list: ResourceList | undefined): Map<string, Quantity>
   return new Map(Object.entries(list ?? {}).map(([name, text]) => [name, quantityOf(text)]));
 }
 
-/** Whether it is neither Kubernetes' own nor a quota's name for one: `example.com/gpu`. */
+/** Whether the name is an extended resource, such as `example.com/gpu`, rather than a native or `requests.` quota name. */
 export function isExtendedResource(name: string): boolean {
   return name.includes('/') && !name.includes('kubernetes.io/') && !name.startsWith('requests.');
 }
@@ -42,9 +42,9 @@ function raiseAmounts(total: Map<string, Quantity>, floor: Amounts): void {
 }
 
 /**
- * Requests of the pod: the larger of all its containers with the sidecars, and of each init container with the sidecars
- * started before it; what the pod asks for as a whole takes precedence; plus overhead. `defaults` are the requests of
- * containers that do not say theirs.
+ * The pod's effective requests: the larger of the sum of its containers and sidecars, and of any init container plus the sidecars
+ * started before it. Pod-level requests take precedence, and overhead is added. `defaults` supplies the requests that a container
+ * omits.
  */
 export function podRequests(
   spec: PodSpec | undefined,
@@ -60,7 +60,7 @@ export function podRequests(
   return total;
 }
 
-/** Limits of the pod, summed as its requests; overhead counts where there is a limit. */
+/** The pod's effective limits, aggregated like its requests. Overhead is added only to nonzero limits. */
 export function podLimits(spec: PodSpec | undefined): Map<string, Quantity> {
   const total = aggregate(spec, (container) => amountsOf(container.resources?.limits));
   setPodLevel(total, spec?.resources?.limits);
@@ -74,8 +74,8 @@ export function podLimits(spec: PodSpec | undefined): Map<string, Quantity> {
 type Container = PodSpec['containers'][number];
 
 /**
- * The spec with what the pod's node sets aside for it: of what a container asks for and what it holds the larger, while it
- * is resized; what it holds, if the node can never give more. The pod's own spec when that is the same.
+ * Returns the spec with the requests that the node reserves during an in-place resize: the larger of each container's desired and
+ * allocated requests, or only the allocated ones if the resize is infeasible. Returns the pod's own spec if they agree.
  */
 export function reservedSpec({ spec, status }: Pod): PodSpec | undefined {
   if (spec === undefined || status?.containerStatuses === undefined) return spec;
@@ -125,7 +125,7 @@ function aggregate(spec: PodSpec | undefined, of: (container: Container) => Amou
 
 const isPodLevel = (name: string): boolean => podLevelResources.has(name) || name.startsWith('hugepages-');
 
-/** Whether the pod requests something as a whole, not by its containers alone. */
+/** Whether the pod sets pod-level requests in `spec.resources`. */
 export function hasPodLevelRequests(spec: PodSpec | undefined): boolean {
   return Object.keys(spec?.resources?.requests ?? {}).some(isPodLevel);
 }

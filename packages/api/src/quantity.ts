@@ -10,7 +10,7 @@ type QuantityFormat = 'DecimalSI' | 'BinarySI' | 'DecimalExponent';
 const NANO = 1_000_000_000n;
 const MILLI_IN_NANO = 1_000_000n;
 const INT64_MAX_IN_NANO = (2n ** 63n - 1n) * NANO;
-/** Digits that upstream keeps in an int64: larger numbers are capped at the largest int64. */
+/** The number of digits that upstream parses into an int64. Longer values are capped at the largest int64. */
 const INT64_DIGITS = 18;
 
 const formatError = "quantities must match the regular expression '^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$'";
@@ -51,7 +51,7 @@ function divideUp(value: bigint, by: bigint): bigint {
 
 const shape = /^([+-]?)0*([0-9]*)(?:\.([0-9]*))?([eEinumkKMGTP]*[-+]?[0-9]*)$/u;
 
-/** Value in nano units, rounded away from zero, or what is wrong with the text. */
+/** Parses a quantity into nano-units, rounded away from zero. Returns an error message if the text is invalid. */
 function parseNanos(text: string): { readonly nanos: bigint; readonly format: QuantityFormat } | string {
   const match = text === '' ? null : shape.exec(text);
   if (match === null) return formatError;
@@ -64,7 +64,7 @@ function parseNanos(text: string): { readonly nanos: bigint; readonly format: Qu
     nanos = divideUp(digits * NANO * 2n ** BigInt(suffix.exponent), 10n ** BigInt(fraction.length));
   } else {
     const exponent = suffix.exponent - fraction.length + 9;
-    // Beyond this nothing but zero or the cap is left, and powers of ten get expensive.
+    // Avoid huge powers of ten. Beyond these exponents, the result is zero, one nano-unit or the cap.
     if (exponent > 200) nanos = digits === 0n ? 0n : INT64_MAX_IN_NANO;
     else if (exponent >= 0) nanos = digits * 10n ** BigInt(exponent);
     else if (exponent > -200) nanos = divideUp(digits, 10n ** BigInt(-exponent));
@@ -92,7 +92,7 @@ function canonical(nanos: bigint, format: QuantityFormat): string {
   if (nanos === 0n) return '0';
   if (format !== 'BinarySI') return canonicalDecimal(nanos, format);
   const whole = nanos / NANO;
-  // Small and fractional amounts keep their precision by the decimal form.
+  // Small and fractional amounts use the decimal format, to avoid losing precision.
   if (nanos % NANO !== 0n || (whole > -1024n && whole < 1024n)) return canonicalDecimal(nanos, 'DecimalSI');
   let mantissa = whole;
   let power = 0;
@@ -103,7 +103,7 @@ function canonical(nanos: bigint, format: QuantityFormat): string {
   return `${mantissa}${binarySuffixes[power] ?? ''}`;
 }
 
-/** An exact amount. Immutable; sums keep the format of the left side, as upstream. */
+/** An exact, immutable quantity. As upstream, a sum keeps the format of its left operand unless that is zero. */
 export class Quantity {
   readonly nanos: bigint;
   readonly format: QuantityFormat;
@@ -113,7 +113,7 @@ export class Quantity {
     this.format = format;
   }
 
-  /** Less than 0, 0, more than 0. */
+  /** Returns -1, 0 or 1 if this quantity is less than, equal to or greater than `other`. */
   compare(other: Quantity): number {
     return this.nanos < other.nanos ? -1 : this.nanos > other.nanos ? 1 : 0;
   }
@@ -142,12 +142,12 @@ export class Quantity {
     return this.nanos === 0n ? 0 : this.nanos < 0n ? -1 : 1;
   }
 
-  /** Units, rounded away from zero. Exact up to 2^53. */
+  /** The value in whole units, rounded away from zero. Exact up to 2^53. */
   value(): number {
     return Number(divideUp(this.nanos, NANO));
   }
 
-  /** Thousandths, rounded away from zero. Exact up to 2^53. */
+  /** The value in milli-units, rounded away from zero. Exact up to 2^53. */
   milliValue(): number {
     return Number(divideUp(this.nanos, MILLI_IN_NANO));
   }
@@ -156,7 +156,7 @@ export class Quantity {
     return Number(this.nanos / NANO) + Number(this.nanos % NANO) / 1e9;
   }
 
-  /** The canonical text: no fraction, the largest suffix that loses nothing. */
+  /** The canonical form: an integer with the largest suffix that loses no precision. */
   toString(): string {
     return canonical(this.nanos, this.format);
   }
@@ -179,17 +179,17 @@ export function parseQuantity(value: string | number): Quantity {
 
 export const zeroQuantity = new Quantity(0n);
 
-/** An amount of whole units. */
+/** Builds a quantity from whole units. */
 export function newQuantity(value: number, format: QuantityFormat = 'DecimalSI'): Quantity {
   return new Quantity(BigInt(value) * NANO, format);
 }
 
-/** An amount of thousandths. */
+/** Builds a quantity from milli-units. */
 export function newMilliQuantity(milliValue: number, format: QuantityFormat = 'DecimalSI'): Quantity {
   return new Quantity(BigInt(milliValue) * MILLI_IN_NANO, format);
 }
 
-/** Texts that already are canonical and need no arithmetic to be told so. */
+/** Fast path: matches common strings that are already canonical and need no parsing. */
 const plainlyCanonical = /^(?:0|[1-9][0-9]{0,2}(?:m|k|M|G|Ki|Mi|Gi)?)$/u;
 
 /** The canonical text of a quantity; throws QuantityError with upstream's message. */

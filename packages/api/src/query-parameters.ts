@@ -1,13 +1,13 @@
-/** Query parameters as upstream converts them to options (apimachinery's runtime/conversion.go): the first value counts. */
+/** Parses query parameters as upstream does (apimachinery's runtime/conversion.go). If one is repeated, the first value wins. */
 import { newBadRequest } from './status.ts';
 
-/** False are only `false`, in any case, and `0`; an empty value is true. Undefined: it is not there. */
+/** Only `0` and case-insensitive `false` are false; even an empty value is true. Returns undefined if the parameter is absent. */
 export function booleanParameter(query: URLSearchParams, name: string): boolean | undefined {
   const text = query.get(name);
   return text === null ? undefined : text !== '0' && text.toLowerCase() !== 'false';
 }
 
-/** Undefined: it is not there. @throws StatusError BadRequest for what is no integer, as an empty value. */
+/** Returns undefined if the parameter is absent. @throws StatusError BadRequest if it is empty or not an integer. */
 export function integerParameter(query: URLSearchParams, name: string): number | undefined {
   const text = query.get(name);
   if (text === null) return undefined;

@@ -17,7 +17,7 @@ export const allVerbs: readonly Verb[] = [
 /** A subresource as discovery lists it. */
 export interface SubresourceDefinition {
   readonly name: string;
-  /** Kind of its body where that is not the parent's, such as Scale of autoscaling/v1. */
+  /** The kind of the subresource's body if it differs from the parent's, such as Scale of autoscaling/v1. */
   readonly kind?: string;
   readonly group?: string;
   readonly version?: string;
@@ -25,8 +25,8 @@ export interface SubresourceDefinition {
 }
 
 /**
- * A resource of the API: what discovery says of it, and a typed handle for clients and registries.
- * `T` is the type of its objects; it exists for the compiler only.
+ * An API resource: its discovery information, and a typed handle for clients and registries. `T` is the type of its objects and
+ * exists only at compile time.
  */
 export interface Resource<T extends KubeObject = KubeObject> {
   /** API group, '' for core. */
@@ -45,13 +45,13 @@ export interface Resource<T extends KubeObject = KubeObject> {
   readonly stored: boolean;
   /** Name of the model in @kubernetes/client-node, such as `V1Pod`: the key into the generated schemas. */
   readonly model: string;
-  /** Of custom resources: what their objects are, instead of a model; `model` is then only the name of the schema. */
+  /** The schema of a custom resource. If it is set, `model` only names the OpenAPI definition. */
   readonly schema?: JsonSchema;
-  /** Where it is not the kind with `List`. */
+  /** The kind of the resource's lists. Default: `kind` followed by `List`. */
   readonly listKind?: string;
-  /** What whoever uses it is warned of. */
+  /** The deprecation warning sent to clients that use the resource. */
   readonly deprecation?: string;
-  /** Tells clients whether its objects may still be stored in an older version. */
+  /** A hash of the storage version, with which clients detect that stored objects may need migration. */
   readonly storageVersionHash?: string;
   /** Never set. Makes `Resource<Pod>` and `Resource<Node>` different types. */
   readonly objectType?: T;
@@ -85,7 +85,7 @@ type Definition = Pick<Resource, 'resource' | 'kind' | 'model' | 'namespaced'> &
     >
   >;
 
-/** Defines a resource; group '' and version v1 unless told. */
+/** Defines a resource. The group defaults to core ('') and the version to v1. */
 export function defineResource<T extends KubeObject>(definition: Definition): Resource<T> {
   return {
     group: '',
@@ -100,12 +100,12 @@ export function defineResource<T extends KubeObject>(definition: Definition): Re
   };
 }
 
-/** `v1`, `apps/v1`. */
+/** Formats a group and version as an apiVersion, such as `v1` or `apps/v1`. */
 export function apiVersionOf({ group, version }: { readonly group: string; readonly version: string }): string {
   return group === '' ? version : `${group}/${version}`;
 }
 
-/** Splits `apps/v1`; a bare version is core's. */
+/** Splits an apiVersion such as `apps/v1`. A bare version belongs to the core group. */
 export function parseApiVersion(apiVersion: string): { readonly group: string; readonly version: string } {
   const slash = apiVersion.indexOf('/');
   return slash === -1

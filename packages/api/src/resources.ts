@@ -1,4 +1,4 @@
-/** The built-in resources. Data: names, scope, short names, categories and subresources are upstream's. */
+/** The built-in resources. Their names, scopes, short names, categories and subresources are upstream's. */
 import type * as objects from './object.ts';
 import { allVerbs, defineResource, scaleSubresource, statusSubresource, type Resource } from './resource.ts';
 
@@ -336,7 +336,7 @@ export const horizontalPodAutoscalers = defineResource<objects.HorizontalPodAuto
   categories: ['all'],
   subresources: [statusSubresource],
 });
-/** The older shape of `horizontalPodAutoscalers`: the same stored objects. */
+/** The autoscaling/v1 view of the objects stored as `horizontalPodAutoscalers`. */
 export const horizontalPodAutoscalersV1 = defineResource<objects.HorizontalPodAutoscalerV1>({
   group: 'autoscaling',
   resource: 'horizontalpodautoscalers',
@@ -389,7 +389,7 @@ export const endpointSlices = defineResource<objects.EndpointSlice>({
   model: 'V1EndpointSlice',
   namespaced: true,
 });
-/** Events in the shape of group events.k8s.io: the same stored objects as `events`. */
+/** The events.k8s.io view of the objects stored as core `events`. */
 export const eventsEvents = defineResource<objects.EventsEvent>({
   group: 'events.k8s.io',
   resource: 'events',

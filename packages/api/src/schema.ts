@@ -1,22 +1,22 @@
 /**
- * Schemas of the built-in kinds: what `scripts/generate.ts` compiles out of the models of @kubernetes/client-node and the
- * facts in packages/api/data.
+ * Types for the schemas of the built-in kinds. `scripts/generate.ts` compiles those schemas from the models of
+ * `@kubernetes/client-node` and the data in packages/api/data.
  */
 
-/** How a value of a type is written in JSON, and what else is known of it. */
+/** A field's JSON type, plus its validation and merge attributes. */
 export type FieldSchema = FieldType & {
   /** OpenAPI's `required`. Decoding does not check it; validation may. */
   readonly required?: true;
-  /** Upstream's values of a string type; some of these types are open. */
+  /** Upstream's known values for a string type. Some of these types also accept other values. */
   readonly enum?: readonly string[];
   readonly default?: unknown;
   readonly listType?: 'atomic' | 'set' | 'map';
   readonly listMapKeys?: readonly string[];
   readonly mapType?: 'atomic' | 'granular';
-  /** Of strategic merge patch: `merge`, `replace`, `retainKeys`, `merge,retainKeys`. */
+  /** The strategic merge patch strategy: `merge`, `replace`, `retainKeys` or `merge,retainKeys`. */
   readonly patchStrategy?: string;
   readonly patchMergeKey?: string;
-  /** Name of its Go type, or of its elements' type, where that is a named one: it stands in decoding errors. */
+  /** The named Go type of the field or its elements, if any. It appears in decoding errors. */
   readonly goType?: string;
 };
 
@@ -51,5 +51,5 @@ export interface ModelSchema {
 /** All schemas by the name of their model, such as `V1Pod`. */
 export type Schemas = Readonly<Record<string, ModelSchema>>;
 
-/** Descriptions by model and field; the model's own is under ''. */
+/** Descriptions by model and field name. The key '' holds the model's own description. */
 export type SchemaDocs = Readonly<Record<string, Readonly<Record<string, string>>>>;

@@ -1,6 +1,6 @@
 /**
- * Loads the generated schemas. The one module of this package that does I/O: it reads two files of its own package, at
- * first use, and never again.
+ * Loads the generated schemas. This is the package's only module that does I/O: it reads two bundled files, once each, on first
+ * use.
  */
 import { readFileSync } from 'node:fs';
 import type { ModelSchema, SchemaDocs, Schemas } from './schema.ts';
@@ -9,7 +9,7 @@ function load(file: string): unknown {
   return JSON.parse(readFileSync(new URL(import.meta.resolve(`#api/generated/${file}`)), 'utf8'));
 }
 
-/** The value of a function that is called once, when it is first needed. */
+/** Memoizes `make`, calling it on first use. */
 function once<T>(make: () => T): () => T {
   let made: { readonly value: T } | undefined;
   return () => (made ??= { value: make() }).value;
@@ -18,7 +18,7 @@ function once<T>(make: () => T): () => T {
 /** All schemas, by model. */
 export const builtInSchemas: () => Schemas = once(() => load('schemas.json') as Schemas);
 
-/** All descriptions: only documentation needs them, so they are a file of their own. */
+/** All model and field descriptions. They are in a separate file because only documentation needs them. */
 export const builtInDocs: () => SchemaDocs = once(() => load('docs.json') as SchemaDocs);
 
 /** The schema of a model of client-node, such as `V1Pod`. */

@@ -64,7 +64,7 @@ export function formatGroupResource({ group, resource }: GroupResource): string 
   return group === '' ? resource : `${resource}.${group}`;
 }
 
-/** A failure that is told to the client as a metav1.Status. */
+/** An error that is returned to the client as a metav1.Status. */
 export class StatusError extends Error {
   override readonly name = 'StatusError';
   readonly status: Status;
@@ -83,7 +83,7 @@ export class StatusError extends Error {
   }
 }
 
-/** Builds a failure; `details` that are empty are left out. */
+/** Builds a StatusError with the reason's HTTP code. `details` is omitted if undefined. */
 export function newStatusError(
   reason: StatusReason,
   message: string,
@@ -105,7 +105,7 @@ export function newStatusError(
   );
 }
 
-/** A failure that has no reason, as upstream tells errors that are no API errors. */
+/** A 500 error without a reason, which is how upstream reports errors that are not API errors. */
 export function newUnknownError(message: string): StatusError {
   return new StatusError({ kind: 'Status', apiVersion: 'v1', metadata: {}, status: 'Failure', message, code: 500 });
 }
@@ -134,7 +134,7 @@ export function newConflict(resource: GroupResource, name: string, why: string):
   );
 }
 
-/** The conflict of an update whose resourceVersion is no longer the object's. */
+/** The Conflict error for an update with a stale resourceVersion. */
 export function newModifiedConflict(resource: GroupResource, name: string): StatusError {
   return newConflict(
     resource,
@@ -168,7 +168,7 @@ export function newGone(message: string): StatusError {
   return newStatusError('Gone', message);
 }
 
-/** The revision asked for is compacted: list again. */
+/** The error for a resourceVersion that has been compacted. The client must relist. */
 export function newExpired(message: string): StatusError {
   return newStatusError('Expired', message);
 }

@@ -1,7 +1,7 @@
 /** Taints and tolerations (k8s.io/component-helpers/scheduling/corev1). */
 import type { Taint, Toleration } from './object.ts';
 
-/** Whether the toleration lets its pod live with the taint. */
+/** Whether the toleration matches the taint. */
 export function tolerates({ effect, key, operator, value }: Toleration, taint: Taint): boolean {
   if (effect !== undefined && effect !== '' && effect !== taint.effect) return false;
   if (key !== undefined && key !== '' && key !== taint.key) return false;

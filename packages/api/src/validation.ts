@@ -1,6 +1,6 @@
 /**
- * Formats of names and values (k8s.io/apimachinery/pkg/util/validation). Each function returns the messages of what is
- * wrong, upstream's wording; none means valid. Lengths are in bytes of UTF-8.
+ * Validators for names and values (k8s.io/apimachinery/pkg/util/validation). Each returns a list of upstream's error messages,
+ * which is empty if the value is valid. Lengths are in UTF-8 bytes.
  */
 const bytesOf = (text: string): number => Buffer.byteLength(text);
 
@@ -10,11 +10,11 @@ const QUALIFIED_NAME_BYTES_MAX = 63;
 const PORT_NAME_BYTES_MAX = 15;
 
 const maxLenError = (length: number): string => `must be no more than ${length} bytes`;
-/** What older checks say of the same: upstream has both wordings. */
+/** The older wording of `maxLenError`, which some upstream validators still use. */
 const maxLenInCharacters = (length: number): string => `must be no more than ${length} characters`;
 const emptyError = 'must be non-empty';
 
-/** What a value that does not match is told: the rule, examples, the pattern. */
+/** Builds the message for a pattern mismatch from the rule, examples and the pattern. */
 function regexError(message: string, pattern: string, ...examples: readonly string[]): string {
   if (examples.length === 0) return `${message} (regex used for validation is '${pattern}')`;
   return `${message} (e.g. ${examples.map((each) => `'${each}', `).join(' or ')}regex used for validation is '${pattern}')`;
@@ -53,7 +53,7 @@ const patterns = {
 const subdomainMessage =
   "a lowercase RFC 1123 subdomain must consist of lower case alphanumeric characters, '-' or '.', and must start and end with an alphanumeric character";
 
-/** A label or annotation key, a finalizer: `name` or `example.com/name`. */
+/** Validates a label key, annotation key or finalizer: `name` or `example.com/name`. */
 export function isQualifiedName(value: string): string[] {
   const message =
     "must consist of alphanumeric characters, '-', '_' or '.', and must start and end with an alphanumeric character";
@@ -158,7 +158,7 @@ export function isCIdentifier(value: string): string[] {
       ];
 }
 
-/** A key of a ConfigMap or Secret: it becomes a file name. */
+/** Validates a ConfigMap or Secret key, which must be usable as a file name. */
 export function isConfigMapKey(value: string): string[] {
   const errors: string[] = [];
   if (bytesOf(value) > DNS_SUBDOMAIN_BYTES_MAX) errors.push(maxLenInCharacters(DNS_SUBDOMAIN_BYTES_MAX));
@@ -175,7 +175,7 @@ export function isConfigMapKey(value: string): string[] {
   return [...errors, ...dotPrefixErrors(value)];
 }
 
-/** Names that would be read as a relative path. */
+/** Rejects names that would be interpreted as a relative path. */
 function dotPrefixErrors(value: string): string[] {
   if (value === '.' || value === '..') return [`must not be '${value}'`];
   return value.startsWith('..') ? ["must not start with '..'"] : [];
@@ -197,7 +197,7 @@ export function isEnvVarName(value: string): string[] {
   return [...errors, ...dotPrefixErrors(value)];
 }
 
-/** Relaxed as upstream since 1.32: printable ASCII without `=`. */
+/** The relaxed rule for environment variable names, which upstream applies since 1.32: printable ASCII except `=`. */
 export function isRelaxedEnvVarName(value: string): string[] {
   if (value === '') return [`environment variable name ${emptyError}`];
   return /^[ -<>-~]+$/u.test(value)
@@ -227,7 +227,7 @@ export function isValidPortNum(port: number): string[] {
   return Number.isInteger(port) && port >= 1 && port <= 65535 ? [] : ['must be between 1 and 65535, inclusive'];
 }
 
-/** An IANA service name: what a container port may be called. */
+/** Validates a container port name, which must be an IANA service name. */
 export function isValidPortName(value: string): string[] {
   const errors: string[] = [];
   if (bytesOf(value) > PORT_NAME_BYTES_MAX) errors.push(maxLenInCharacters(PORT_NAME_BYTES_MAX));
@@ -241,7 +241,7 @@ export function isValidPortName(value: string): string[] {
 
 export const isNegativeErrorMessage = 'must be greater than or equal to 0';
 
-/** A name that stands in a path as one segment, such as a Role's. */
+/** Validates a name that only has to be safe as a URL path segment, such as a Role's. */
 export function isValidPathSegmentName(name: string): string[] {
   if (name === '.' || name === '..') return [`may not be '${name}'`];
   return ['/', '%'].filter((each) => name.includes(each)).map((each) => `may not contain '${each}'`);

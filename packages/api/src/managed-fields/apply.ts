@@ -22,9 +22,9 @@ import type { Typed } from './shape.ts';
 import { applyProblems, changedFields, mergeTyped, setOf } from './typed-value.ts';
 
 /**
- * Server-side apply: the object that a configuration makes out of the live one (undefined: there is none), with its
- * managedFields. Neither is changed.
- * @throws StatusError Conflict when it changes fields of others, BadRequest or InternalError for what cannot be applied.
+ * Applies a configuration to the live object (undefined on create) and returns the result with updated managedFields. Neither
+ * input is modified.
+ * @throws StatusError Conflict if it changes fields of other managers; BadRequest or InternalError if it cannot be applied.
  */
 export function* applyConfiguration(
   live: UnstructuredObject | undefined,
@@ -54,7 +54,7 @@ export function* applyConfiguration(
   const rest = others.flatMap((entry) => withoutOverwrittenFields(entry, changesBy));
   const isChanged = !equalJson(live, pruned);
   const { time: _now, ...meta } = metaOf('Apply', apiVersion, application);
-  // The time is that of the last change: who only says what is so already has none.
+  // The entry's time is that of its last change, so a no-op apply does not set it.
   const time = isChanged ? application.now : own?.meta.time;
   setEntries(object, [...rest, { meta: time === undefined ? meta : { ...meta, time }, set }]);
   return withLastApplied(object, application);
@@ -65,7 +65,7 @@ function checkConfiguration(config: UnstructuredObject, type: Typed): void {
   if (problems.length > 0) throw newTypedPatchError(config, problems);
 }
 
-/** The refusal of a configuration that does not fit the kind's schema: upstream’s, which is of no class. */
+/** The error for a configuration that does not match the kind's schema. As upstream, it is a 500 without a reason. */
 export function newTypedPatchError(
   { apiVersion, kind, metadata: { namespace = '', name = '' } }: UnstructuredObject,
   problems: readonly string[],
@@ -77,8 +77,8 @@ export function newTypedPatchError(
 }
 
 /**
- * Entries of the live object as its schemas have its fields today. An object that nobody owns was made before anybody
- * applied: all of it is an earlier manager's.
+ * The live object's entries, reconciled with the current schema. If it has none, all of its fields are attributed to the manager
+ * `before-first-apply`.
  */
 function* entriesBeforeApply(live: UnstructuredObject | undefined, application: Application): Versioned<Entry[]> {
   const entries = storedEntries(live).filter((each) => typeIn(application, each.meta.apiVersion) !== undefined);

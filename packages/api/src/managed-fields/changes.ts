@@ -1,17 +1,17 @@
-/** What a write changes, as each version of the kind has it: owners of fields own them in the version in which they set them. */
+/** Computes a write's field changes per API version, because each manager owns fields in the version that it wrote. */
 import type { UnstructuredObject } from '../object.ts';
 import { equalJson } from '../equality.ts';
 import { ownedPart, typeIn, type Entry, type FieldOwnership } from './entries.ts';
 import { difference, union, type FieldSet } from './field-set.ts';
 import { changedFields, removedFields } from './typed-value.ts';
 
-/** An object, and the version that it is wanted in. The object must not be changed. */
+/** A request to convert an object to `apiVersion`. The converter must not modify the object. */
 export interface VersionRequest {
   readonly object: UnstructuredObject;
   readonly apiVersion: string;
 }
 
-/** Work that asks for objects in other versions as it goes: how they are got is its caller's. */
+/** A computation that yields conversion requests. The caller performs each one and resumes it with the converted object. */
 export type Versioned<T> = Generator<VersionRequest, T, UnstructuredObject>;
 
 export function* inVersion(object: UnstructuredObject, apiVersion: string): Versioned<UnstructuredObject> {
@@ -19,12 +19,12 @@ export function* inVersion(object: UnstructuredObject, apiVersion: string): Vers
 }
 
 interface Changes {
-  /** Fields that are new, or not as they were. */
+  /** Added or modified fields. */
   readonly changed: FieldSet | undefined;
   readonly removed: FieldSet | undefined;
 }
 
-/** By version; of versions that are no more, there is nothing. */
+/** Changes by API version. Versions that do not exist anymore have no entry. */
 type ChangesByVersion = ReadonlyMap<string, Changes>;
 
 export function* changesIn(
@@ -40,7 +40,7 @@ export function* changesIn(
   return { changed: changedFields(before, after, type), removed: removedFields(before, after, type) };
 }
 
-/** The changes in the versions of entries, beginning with those that are known. */
+/** Computes the changes in each API version that the entries use. `known` supplies one version's precomputed changes. */
 export function* changesByVersion(
   known: readonly [apiVersion: string, changes: Changes],
   old: UnstructuredObject | undefined,
@@ -56,14 +56,14 @@ export function* changesByVersion(
   return changesBy;
 }
 
-/** The entry without what another's write took from it; none where its version is no more. */
+/** Removes from the entry the fields that another manager changed or removed. Drops the entry if its version is gone. */
 export function withoutOverwrittenFields(entry: Entry, changesBy: ChangesByVersion): Entry[] {
   const changes = changesBy.get(entry.meta.apiVersion ?? '');
   if (changes === undefined) return [];
   return [{ ...entry, set: difference(entry.set, union(changes.changed, changes.removed)) }];
 }
 
-/** Most writes leave most of an object as it is: that is compared once. */
+/** Removes equal top-level fields from both objects. Most writes change little, so this avoids comparing them twice. */
 function dropEqual(before: Record<string, unknown>, after: Record<string, unknown>): void {
   for (const field of Object.keys(before))
     if (equalJson(before[field], after[field])) {

@@ -1,4 +1,6 @@
-/** Entries of metadata.managedFields, and what of an object they are about (k8s.io/apimachinery/pkg/util/managedfields). */
+/**
+ * Encodes and decodes metadata.managedFields, and defines which fields are tracked (k8s.io/apimachinery/pkg/util/managedfields).
+ */
 import type { ObjectMeta, UnstructuredObject } from '../object.ts';
 import { isJsonObject, type JsonObject } from '../json.ts';
 import type { JsonSchema } from '../structural/structural-schema.ts';
@@ -7,40 +9,40 @@ import { structuralType, type Typed } from './shape.ts';
 
 export type ManagedFieldsEntry = NonNullable<ObjectMeta['managedFields']>[number];
 
-/** What is known of the fields of a kind; where nothing is, they are owned field by field. */
+/** The schema of a kind. Without a known schema, each field is owned individually. */
 export interface KindModel {
-  /** Key of the kind's schema. */
+  /** The key of the kind's built-in schema, such as `V1Pod`. */
   readonly model: string;
-  /** Of custom resources. */
+  /** The structural schema, for custom resources. */
   readonly schema?: JsonSchema | undefined;
 }
 
-/** Who writes what, as far as ownership is concerned. */
+/** The attributes of a write that determine field ownership. */
 export interface FieldOwnership {
   readonly manager: string;
-  /** '' for the object itself. */
+  /** The subresource being written, or '' for the main resource. */
   readonly subresource: string;
-  /** The version in which the write is made. */
+  /** The API version of the write. */
   readonly apiVersion: string;
-  /** The kind's fields in a version; undefined: there is no such version, and who owned fields of it owns none. */
+  /** The kind's schema in an API version. Undefined if that version does not exist, in which case its entries are dropped. */
   modelOf(apiVersion: string): KindModel | undefined;
-  /** Fields that the write cannot set, such as `status` or `metadata.labels`: nobody owns them by it. */
+  /** Fields that this write cannot set, such as `status` or `metadata.labels`. It never takes ownership of them. */
   readonly resetFields: readonly string[];
-  /** RFC 3339. */
+  /** The time of the write, in RFC 3339. */
   readonly now: string;
 }
 
 export interface Application extends FieldOwnership {
   /** The applied configuration: decoded, without defaults. */
   readonly config: UnstructuredObject;
-  /** Takes fields that others own. */
+  /** Whether to take ownership of conflicting fields from other managers. */
   readonly force: boolean;
 }
 
-/** Entries of updates that are kept; older ones become one of `ancient-changes`. */
+/** Maximum number of Update entries. Older ones are merged into an `ancient-changes` entry. */
 const UPDATE_ENTRIES_MAX = 10;
 
-/** Nobody owns these, of whatever object (upstream's stripMeta). */
+/** Fields that no manager ever owns (upstream's stripMeta). */
 export const ignored: FieldSet = {
   'f:apiVersion': LEAF,
   'f:kind': LEAF,
@@ -63,7 +65,7 @@ export const ignored: FieldSet = {
 };
 export const ignoredMeta = new Set(Object.keys(ignored['f:metadata'] ?? {}).map((element) => element.slice(2)));
 
-/** The part of an object that a write to it, or to its subresource, can set. */
+/** The fields of an object that this write can own: all except the ignored metadata and `resetFields`. */
 export function ownedPart(object: UnstructuredObject, { resetFields }: FieldOwnership): Record<string, unknown> {
   const { apiVersion: _apiVersion, kind: _kind, metadata, ...rest } = object;
   const meta: Record<string, unknown> = {};
@@ -82,7 +84,7 @@ function without(object: JsonObject, field: string): JsonObject {
   return rest;
 }
 
-/** Undefined: there is no such version. */
+/** The kind's type in an API version, or undefined if that version does not exist. */
 export function typeIn({ modelOf }: FieldOwnership, apiVersion: string | undefined): Typed {
   const kind = apiVersion === undefined ? undefined : modelOf(apiVersion);
   return kind === undefined ? undefined : typeOf(kind);
@@ -97,7 +99,7 @@ export interface Entry {
   readonly set: FieldSet | undefined;
 }
 
-/** Entries of a stored object, which were checked when they were stored. */
+/** Reads a stored object's entries. They were validated on write, so they are not checked again. */
 export function storedEntries(object: UnstructuredObject | undefined): Entry[] {
   return (object?.metadata.managedFields ?? []).map(({ fieldsV1, ...meta }) => ({
     meta,
@@ -105,7 +107,7 @@ export function storedEntries(object: UnstructuredObject | undefined): Entry[] {
   }));
 }
 
-/** Entries that a client sends; undefined: one of them cannot be read. */
+/** Decodes client-supplied entries. Returns undefined if any of them is invalid. */
 export function decodeEntries(entries: readonly ManagedFieldsEntry[] | undefined): Entry[] | undefined {
   try {
     return (entries ?? []).map(({ fieldsV1, ...meta }) => {
@@ -118,13 +120,13 @@ export function decodeEntries(entries: readonly ManagedFieldsEntry[] | undefined
   }
 }
 
-/** Whether a client takes all entries away: by an empty list, or by an empty entry. */
+/** Whether the client is clearing managedFields, by sending `[]` or `[{}]`. */
 export function isReset(entries: readonly ManagedFieldsEntry[] | undefined): boolean {
   if (entries === undefined || entries.length > 1) return false;
   return Object.keys(entries[0] ?? {}).length === 0;
 }
 
-/** Upstream's order: appliers first, then by time, manager, version and subresource. */
+/** Upstream's order: Apply entries first, then by time, manager, version and subresource. */
 function compareEntries({ meta: a }: Entry, { meta: b }: Entry): number {
   const keys = ['operation', 'time', 'manager', 'apiVersion', 'subresource'] as const;
   for (const key of keys) {
@@ -141,7 +143,7 @@ function encodeEntries(entries: readonly Entry[]): ManagedFieldsEntry[] {
 
 const ANCIENT = 'ancient-changes';
 
-/** Where there are too many updates, the oldest of a version are merged two by two, until there are not. */
+/** Merges the oldest Update entries of the same API version until their number is within the limit. */
 function mergeOldest(entries: Entry[]): Entry[] {
   const updates = entries.filter((each) => each.meta.operation === 'Update');
   let surplus = updates.length - UPDATE_ENTRIES_MAX;

@@ -1,17 +1,17 @@
 /**
- * Sets of fields, in the very form in which `fieldsV1` writes them (sigs.k8s.io/structured-merge-diff, fieldpath):
+ * Field sets, represented directly in the `fieldsV1` wire format (sigs.k8s.io/structured-merge-diff, fieldpath):
  *
- *     set  = { ELEMENT: set, … }      `{}` is a field that is in the set, with nothing below it
- *     `.`                             the field itself is in the set, as well as what is below it
- *     f:NAME  k:{KEYS}  v:VALUE       a field, an element of a list by its keys, an element of a set
+ *     set  = { ELEMENT: set, … }      `{}` is a member without children
+ *     `.`                             the parent field is itself a member, besides its children
+ *     f:NAME  k:{KEYS}  v:VALUE       a field, an associative list item, a set item
  *
- * The empty set is `undefined`. Sets are never changed: operations share what they keep.
+ * The empty set is `undefined`. Sets are immutable, and operations share unchanged subtrees.
  */
 export interface FieldSet {
   readonly [element: string]: FieldSet;
 }
 
-/** A field with nothing below it. */
+/** A set member without children. */
 export const LEAF: FieldSet = Object.freeze({});
 export const SELF = '.';
 
@@ -20,7 +20,7 @@ function isEmptyObject(set: FieldSet): boolean {
   return true;
 }
 
-/** Whether the field that the set stands under is itself in it. */
+/** Whether the set's parent field is itself a member, rather than only its descendants. */
 export function hasSelf(set: FieldSet): boolean {
   return Object.hasOwn(set, SELF) || isEmptyObject(set);
 }
@@ -34,7 +34,7 @@ function build(self: boolean, children: Record<string, FieldSet>): FieldSet | un
   return self ? { [SELF]: LEAF, ...children } : children;
 }
 
-/** What is in either; `a` itself when it has all of `b`. */
+/** Set union. Returns `a` itself if it already contains `b`. */
 export function union(a: FieldSet | undefined, b: FieldSet | undefined): FieldSet | undefined {
   if (a === undefined || a === b) return b;
   if (b === undefined) return a;
@@ -62,7 +62,7 @@ export function intersection(a: FieldSet | undefined, b: FieldSet | undefined): 
   return build(hasSelf(a) && hasSelf(b), children);
 }
 
-/** What is in `a` and not in `b`; `a` itself when they have nothing in common. */
+/** Set difference. Returns `a` itself if the sets are disjoint. */
 export function difference(a: FieldSet | undefined, b: FieldSet | undefined): FieldSet | undefined {
   if (a === undefined || b === undefined) return a;
   let rest: Record<string, FieldSet | undefined> | undefined;
@@ -84,7 +84,7 @@ export function difference(a: FieldSet | undefined, b: FieldSet | undefined): Fi
   return build(self && !losesSelf, children);
 }
 
-/** How upstream prints an element: `.name`, `[name="a"]`, `[=1]`. */
+/** Formats a path element as upstream does: `.name`, `[name="a"]`, `[=1]`. */
 function formatElement(element: string): string {
   const text = element.slice(2);
   if (element.startsWith('f:')) return `.${text}`;
@@ -105,7 +105,7 @@ export function pathsOf(set: FieldSet | undefined, prefix = ''): string[] {
 
 const ELEMENT = /^(?:[fvk]:|i:\d)/u;
 
-/** The set that `fieldsV1` of an entry writes. @throws Error for what is not one. */
+/** Parses an entry's `fieldsV1`. @throws Error if it is malformed. */
 export function parseFieldsV1(value: unknown): FieldSet | undefined {
   if (typeof value !== 'object' || value === null || Array.isArray(value))
     throw new Error('fieldsV1 must be an object');

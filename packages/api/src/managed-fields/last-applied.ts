@@ -1,4 +1,4 @@
-/** The annotation of `kubectl apply` on the client: who goes over to server-side apply owns what it says. */
+/** Supports migrating from client-side to server-side apply through kubectl's last-applied-configuration annotation. */
 import { isJsonObject } from '../json.ts';
 import type { UnstructuredObject } from '../object.ts';
 import { type Application, typeIn } from './entries.ts';
@@ -7,15 +7,15 @@ import { changedFields, removedFields, setOf } from './typed-value.ts';
 import { wellKnownAnnotations } from '../well-known-names.ts';
 
 const LAST_APPLIED = wellKnownAnnotations.lastApplied;
-/** Bytes of all annotations of an object, keys and values. */
+/** Maximum total size of an object's annotation keys and values, in bytes. */
 const ANNOTATIONS_BYTES_MAX = 256 * 1024;
 
-/** kubectl's own; who does not want any of this applies by another name. */
+/** The migration applies only to kubectl's default field manager. Using another manager name opts out. */
 function isKubectl({ manager }: Application): boolean {
   return manager === 'kubectl';
 }
 
-/** Fields that kubectl may take from others: those that are as it last applied them on the client. */
+/** Fields that kubectl may take over without a conflict, because their live values match its last client-side apply. */
 export function fieldsOfLastApplied(live: UnstructuredObject, application: Application): FieldSet | undefined {
   const text = live.metadata.annotations?.[LAST_APPLIED];
   if (!isKubectl(application) || text === undefined) return undefined;
@@ -33,7 +33,7 @@ export function fieldsOfLastApplied(live: UnstructuredObject, application: Appli
   return difference(setOf(applied, type), differs);
 }
 
-/** With fields in the order in which kubectl has them. */
+/** Sorts object keys recursively, as kubectl serializes them. */
 function sorted(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(sorted);
   if (!isJsonObject(value)) return value;
@@ -41,7 +41,7 @@ function sorted(value: unknown): unknown {
   return Object.fromEntries(names.map((name) => [name, sorted(value[name])]));
 }
 
-/** Keeps the annotation, where there is one, as what is applied. */
+/** Updates an existing last-applied-configuration annotation to the configuration that kubectl is applying. */
 export function withLastApplied(object: UnstructuredObject, application: Application): UnstructuredObject {
   const { annotations } = object.metadata;
   if (!isKubectl(application) || annotations?.[LAST_APPLIED] === undefined) return object;

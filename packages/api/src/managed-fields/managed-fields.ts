@@ -1,5 +1,5 @@
 /**
- * metadata.managedFields: who set which field of an object, by updates and by server-side apply
+ * Maintains metadata.managedFields, which records the manager of each field across updates and server-side apply
  * (k8s.io/apimachinery/pkg/util/managedfields, sigs.k8s.io/structured-merge-diff/merge).
  */
 import type { UnstructuredObject } from '../object.ts';
@@ -20,9 +20,8 @@ import { difference, intersection, union } from './field-set.ts';
 import { reconcileEntries } from './reconcile.ts';
 
 /**
- * Sets metadata.managedFields of an object that is about to replace `old` (undefined: it is new) by anything but apply: the
- * manager owns what it changed, and nobody else does. A client may write the entries itself; `[]` and `[{}]` take them all
- * away.
+ * Sets metadata.managedFields for a write other than apply; `old` is undefined on create. The manager becomes the sole owner of
+ * the fields that it changed. A client may supply the entries itself, and `[]` or `[{}]` clears them.
  */
 export function* trackUpdate(
   object: UnstructuredObject,
@@ -36,7 +35,7 @@ export function* trackUpdate(
   const isLive = entries === undefined || (entries.length === 0 && !isReset(given));
   if (isLive) entries = storedEntries(old);
   entries ??= [];
-  // Who took the entries away does not want them, and with a version that is none, upstream does not know what to do.
+  // An existing object without entries has opted out of tracking. As upstream, an unparsable apiVersion also clears them.
   if ((entries.length === 0 && old !== undefined) || entries.some(hasNoVersion)) {
     delete object.metadata.managedFields;
     return;
@@ -44,7 +43,7 @@ export function* trackUpdate(
   const { apiVersion } = owner;
   const changes = yield* changesIn(apiVersion, old, object, owner);
   const { removed } = changes;
-  // Replicas that were nobody's are nobody's when a Scale has changed them.
+  // If the replicas field had no owner, a write through the scale subresource leaves it unowned.
   const isForeign = owner.subresource === 'scale' && !entries.some(({ set }) => intersection(set, changes.changed));
   const changed = isForeign ? undefined : changes.changed;
   if (changed === undefined && removed === undefined && isLive) {
@@ -52,7 +51,7 @@ export function* trackUpdate(
     else object.metadata.managedFields = live;
     return;
   }
-  // Schemas of built-in kinds change with releases only: what is in their entries waits until somebody applies.
+  // Reconcile only custom resources here. Built-in schemas change only between releases, so they can wait for the next apply.
   if (owner.modelOf(apiVersion)?.schema !== undefined) entries = reconcileEntries(entries, owner);
   const own = entries.find((each) => isEntryOf(each, 'Update', owner, apiVersion));
   const others = changed === undefined ? entries : entries.filter((each) => each !== own);
@@ -69,7 +68,10 @@ function hasNoVersion({ meta: { apiVersion = '' } }: Entry): boolean {
   return apiVersion.split('/').length > 2;
 }
 
-/** A write that changes nothing but the times of entries changes nothing: defaults may undo what a client sent. */
+/**
+ * Restores the old entries if only their timestamps changed, so that the write is a no-op. This happens when defaulting undoes
+ * the client's change.
+ */
 export function ignoreTimestamps(object: UnstructuredObject, old: UnstructuredObject): void {
   const { managedFields: entries } = object.metadata;
   const { managedFields: before } = old.metadata;

@@ -1,11 +1,11 @@
-/** What an admission policy configures of an object, merged into it as server-side apply does, but owned by nobody. */
+/** Merges a mutating admission policy's apply configuration into an object, like server-side apply but without ownership. */
 import type { UnstructuredObject } from '../object.ts';
 import { isJsonObject } from '../json.ts';
 import { typeOf, type KindModel } from './entries.ts';
 import { fieldTypeOf, itemsOf, shapeOf, type Typed } from './shape.ts';
 import { mergeTyped } from './typed-value.ts';
 
-/** The object with all that the configuration says; neither is changed. @throws Error for what is atomic. */
+/** Returns the merged object without modifying either input. @throws Error if the configuration sets an atomic value. */
 export function mergeConfiguration(
   object: UnstructuredObject,
   configuration: Readonly<Record<string, unknown>>,
@@ -18,7 +18,7 @@ export function mergeConfiguration(
   return mergeTyped(object, configuration, type) as UnstructuredObject;
 }
 
-/** Where a value has lists, maps or structs that are only replaced as a whole. */
+/** The paths of the atomic lists, maps and structs in a value. */
 function atomsOf(value: unknown, type: Typed, path: string): string[] {
   const isList = Array.isArray(value);
   if (!isList && !isJsonObject(value)) return [];

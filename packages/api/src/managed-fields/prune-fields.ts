@@ -1,4 +1,4 @@
-/** Taking out of an object what its applier applies no longer. */
+/** Prunes the fields that a manager has dropped from its applied configuration. */
 import type { ObjectMeta, UnstructuredObject } from '../object.ts';
 import { isJsonObject } from '../json.ts';
 import { inVersion, type Versioned } from './changes.ts';
@@ -9,14 +9,16 @@ import { setOf, withNamedFields, withoutFields } from './typed-value.ts';
 
 interface PruneOptions {
   readonly application: FieldOwnership;
-  /** What the manager applied before. */
+  /** The manager's entry from its previous apply. */
   readonly last: Entry | undefined;
-  /** What it applies now. */
+  /** The fields in the manager's new configuration. */
   readonly set: FieldSet | undefined;
   readonly others: readonly Entry[];
 }
 
-/** Takes out what the manager applied before, applies no longer, and nobody else owns, in whatever version. */
+/**
+ * Removes the fields that the manager applied previously but omits this time, unless another manager owns them in any version.
+ */
 export function* pruneFields(merged: UnstructuredObject, options: PruneOptions): Versioned<UnstructuredObject> {
   const { application, last, set, others } = options;
   const { apiVersion } = application;
@@ -31,7 +33,7 @@ export function* pruneFields(merged: UnstructuredObject, options: PruneOptions):
   const type = typeIn(application, lastVersion);
   const owned = withNamedFields(last?.set, type);
   let pruned = take(before, owned, type);
-  // Conversion may need what is owned in the version in which it was taken out: that comes back first.
+  // Restore owned fields in the pruned version first, because conversion to other versions may need them.
   const versions = new Set([...(managed.has(lastVersion) ? [lastVersion] : []), ...managed.keys()]);
   for (const version of versions)
     pruned = yield* addBack(merged, pruned, { version, fields: managed.get(version), application });
@@ -40,7 +42,7 @@ export function* pruneFields(merged: UnstructuredObject, options: PruneOptions):
   return yield* inVersion(take(before, difference(gone, ignored), type), apiVersion);
 }
 
-/** Of what has been taken out, what is owned in a version. */
+/** Restores the pruned fields that are still owned in the given version. */
 function* addBack(
   merged: UnstructuredObject,
   pruned: UnstructuredObject,
@@ -57,7 +59,7 @@ function allFields(object: UnstructuredObject, type: Typed): FieldSet | undefine
   return withNamedFields(setOf(object, type), type);
 }
 
-/** The object without fields; names and the like are nobody's: they stay. */
+/** Returns the object without the fields in `set`. Unowned metadata, such as the name, is always kept. */
 function take(object: UnstructuredObject, set: FieldSet | undefined, type: Typed): UnstructuredObject {
   if (set === undefined) return object;
   const { metadata = {}, ...rest } = withoutFields(object, set, type) as Record<string, unknown>;

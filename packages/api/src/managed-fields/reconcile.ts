@@ -1,7 +1,7 @@
 /**
- * Entries of objects whose schema has become another: what was owned by its parts, and is owned as a whole now, is owned so
- * (structured-merge-diff's ReconcileFieldSetWithSchema). Not the other way round: who owned the whole keeps that, without
- * what is in it.
+ * Adapts entries to a changed schema (structured-merge-diff's ReconcileFieldSetWithSchema). If a granular field became atomic,
+ * the owners of its parts own the whole field. If an atomic field became granular, its owner keeps the field itself but none of
+ * its children.
  */
 import { typeIn, type Entry, type FieldOwnership } from './entries.ts';
 import { LEAF, SELF, type FieldSet } from './field-set.ts';
@@ -15,7 +15,7 @@ export function reconcileEntries(entries: readonly Entry[], owner: FieldOwnershi
   });
 }
 
-/** The set itself where nothing in it changes. */
+/** Collapses the children of atomic fields. Returns the same set if nothing changes. */
 function reconcile(set: FieldSet, type: Typed): FieldSet {
   let changed: Record<string, FieldSet> | undefined;
   for (const element of Object.keys(set)) {

@@ -1,26 +1,26 @@
 /**
- * What a schema says of ownership (structured-merge-diff's schema): which values are owned as a whole and which by their
- * parts, and how the elements of a list are named.
+ * Schema queries for field ownership (structured-merge-diff's schema): which values are atomic or granular, and how list elements
+ * are keyed.
  */
 import { isJsonObject, type JsonObject } from '../json.ts';
 import type { FieldSchema, FieldType } from '../schema.ts';
 import { schemaOf } from '../schemas.ts';
 import { additionalOf, propertyOf, type JsonSchema } from '../structural/structural-schema.ts';
 
-/** What a custom resource's schema says. */
+/** A type defined by a custom resource's structural schema. */
 export interface StructuralType {
   readonly type: 'structural';
   readonly schema: JsonSchema;
-  /** The schema, or one around it, preserves unknown fields. */
+  /** Whether this schema or an enclosing one preserves unknown fields. */
   readonly preserves: boolean;
-  /** The value is an object with type meta and metadata, whatever its schema says. */
+  /** Whether the value is a root or embedded resource, which implicitly has apiVersion, kind and metadata. */
   readonly isResource: boolean;
 }
 
-/** Nothing is known of `undefined`: its maps are granular and its lists atomic. */
+/** A value's type. `undefined` means unknown: maps are then granular and lists atomic. */
 export type Typed = FieldSchema | FieldType | StructuralType | undefined;
 
-/** The type of the objects of a custom resource. */
+/** Wraps a structural schema as a type. By default it is the root of a custom resource. */
 export function structuralType(schema: JsonSchema, isResource = true, preserves = false): StructuralType {
   return {
     type: 'structural',
@@ -40,14 +40,14 @@ const resourceFields: Readonly<Record<string, FieldType>> = {
   metadata: { type: 'ref', ref: 'V1ObjectMeta' },
 };
 
-/** The type of a property; undefined: it is none. */
+/** The type of a declared property, or undefined if the schema does not declare it. */
 function propertyTypeOf(type: StructuralType, name: string): Typed {
   if (type.isResource && Object.hasOwn(resourceFields, name)) return resourceFields[name];
   const property = propertyOf(type.schema, name);
   return property === undefined ? undefined : within(type, property);
 }
 
-/** Whether there may be such a field. */
+/** Whether the type allows a field of this name. */
 export function isDeclared(type: Typed, name: string): boolean {
   if (type?.type === 'ref') return schemaOf(type.ref) === undefined || fieldTypeOf(type, name) !== undefined;
   if (type?.type !== 'structural' || propertyTypeOf(type, name) !== undefined) return true;
@@ -67,7 +67,7 @@ export function isAtomic(type: Typed): boolean {
     case 'array':
       return !['set', 'map'].includes((type as FieldSchema).listType ?? '');
     case 'ref':
-      // A field may say otherwise than its type.
+      // A field's mapType overrides that of its type.
       return ((type as FieldSchema).mapType ?? schemaOf(type.ref)?.mapType) === 'atomic';
     case 'map':
       return (type as FieldSchema).mapType === 'atomic';
@@ -76,7 +76,7 @@ export function isAtomic(type: Typed): boolean {
   }
 }
 
-/** Of custom resources: whether the value is what the type says. */
+/** Whether a value in a custom resource has the JSON type that its schema declares. */
 export function isOfType({ schema, isResource }: StructuralType, value: unknown): boolean {
   switch (isResource ? 'object' : schema.type) {
     case 'array':
@@ -123,7 +123,7 @@ export function shapeOf(type: Typed, value: unknown): Shape {
   }
 }
 
-/** Type of a map's or struct's field; undefined: unknown. */
+/** The type of a struct field or map value, or undefined if it is unknown. */
 export function fieldTypeOf(type: Typed, name: string): Typed {
   if (type?.type === 'map') return type.items;
   if (type?.type === 'structural') {
@@ -132,12 +132,12 @@ export function fieldTypeOf(type: Typed, name: string): Typed {
   }
   if (type?.type !== 'ref') return undefined;
   const fields = schemaOf(type.ref)?.fields;
-  // Of kinds without a schema, metadata is known.
+  // Even a kind without a schema has standard ObjectMeta.
   if (fields === undefined) return name === 'metadata' ? { type: 'ref', ref: 'V1ObjectMeta' } : undefined;
   return Object.hasOwn(fields, name) ? fields[name] : undefined;
 }
 
-/** Whether it is a struct's field rather than a map's key: the fields of a custom resource are the former. */
+/** Whether `name` is a struct field rather than a map key. A custom resource's declared properties are struct fields. */
 export function isNamedField(type: Typed, name: string): boolean {
   if (type?.type === 'structural') return propertyTypeOf(type, name) !== undefined;
   return type?.type === 'ref' && (fieldTypeOf(type, name) !== undefined || schemaOf(type.ref) === undefined);
@@ -149,7 +149,7 @@ export function itemsOf(type: Typed): Typed {
   return items === undefined || type?.type !== 'structural' ? undefined : within(type, items);
 }
 
-/** `k:{…}` of an element of a list that is a map: by the keys that it has, which may be none. */
+/** The path element `k:{…}` of an associative list item. Missing keys take their default, or are omitted if they have none. */
 function keyElement(type: Typed, item: JsonObject): string {
   const listMapKeys = mapKeysOf(type);
   const keys: JsonObject = {};
@@ -161,7 +161,7 @@ function keyElement(type: Typed, item: JsonObject): string {
   return `k:${JSON.stringify(keys)}`;
 }
 
-/** The name of an element without any of its keys. */
+/** The path element of an associative list item that has none of its key fields. */
 export const KEYLESS = 'k:{}';
 
 export function mapKeysOf(type: Typed): readonly string[] {
@@ -169,7 +169,7 @@ export function mapKeysOf(type: Typed): readonly string[] {
   return (type as Partial<FieldSchema> | undefined)?.listMapKeys ?? [];
 }
 
-/** Of built-in kinds, what is required is nothing of its type where it lacks: validation finds that. */
+/** The default of a missing key field. Required fields of built-in kinds get their zero value, which validation catches later. */
 function defaultOf(type: Typed, field: string): unknown {
   if (type?.type === 'structural') return propertyOf(type.schema, field)?.default;
   const fieldType = fieldTypeOf(type, field) as Partial<FieldSchema> | undefined;
@@ -177,20 +177,20 @@ function defaultOf(type: Typed, field: string): unknown {
   return fieldType.type === 'integer' ? 0 : '';
 }
 
-/** How the element of a set or of a list that is a map is named. */
+/** The path element of an item in a set (`v:…`) or an associative list (`k:…`). */
 export function elementOf(shape: Shape, type: Typed, item: unknown): string {
   return shape === 'list-map' && isJsonObject(item) ? keyElement(type, item) : `v:${JSON.stringify(item)}`;
 }
 
-/** Required, but not said by Go where nobody sets them. */
+/** Required fields that Go nevertheless omits when they are unset. */
 const omitted: ReadonlySet<string> = new Set([
   'V1IPAddressSpec.parentRef',
   'V1ValidatingAdmissionPolicyBindingSpec.validationActions',
 ]);
 
 /**
- * Fields that are structs rather than pointers in Go, as `field` or `Model.field`: they are always there, so that nobody
- * adds or removes them, only what is in them.
+ * Fields that are struct values rather than pointers in Go, as `field` or `Model.field`. They are always present, so a write can
+ * add or remove only their contents.
  */
 const structs: ReadonlySet<string> = new Set([
   'metadata',
@@ -215,7 +215,7 @@ const structs: ReadonlySet<string> = new Set([
     (model) => `V1${model}.template`,
   ),
   'V1PodTemplate.template',
-  // Texts and numbers that are said though their schema requires none.
+  // Optional strings and numbers that Go always serializes.
   'CoreV1Event.reportingComponent',
   'CoreV1Event.reportingInstance',
   'V1PriorityClass.value',
@@ -232,8 +232,8 @@ const structs: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * What is in place of a field that nobody has set, where its kind is there: Go writes structs, and what it never omits, as
- * nothing of their type.
+ * The implicit value of an unset field: its zero value if Go always serializes the field, and otherwise undefined. `like` is a
+ * sample value that determines the JSON type.
  */
 export function zeroOf(type: Typed, name: string, like: unknown): unknown {
   if (type?.type === 'structural') return type.isResource && name === 'metadata' ? {} : undefined;

@@ -1,4 +1,4 @@
-/** Values with a schema: the set of their fields, what differs between two, merging and taking fields out. */
+/** Schema-aware operations on values: field sets, diffing, merging and field removal. */
 import { equalJson } from '../equality.ts';
 import { isJsonObject, setOwn, type JsonObject } from '../json.ts';
 import { childOf, hasSelf, LEAF, SELF, type FieldSet } from './field-set.ts';
@@ -20,7 +20,7 @@ import {
 type Children = Record<string, FieldSet>;
 type List = readonly unknown[];
 
-/** The set of the fields of a value, as an applied configuration owns them. */
+/** The set of fields that applying this value would own. */
 export function setOf(value: unknown, type: Typed): FieldSet | undefined {
   const shape = shapeOf(type, value);
   if (shape === 'leaf') return LEAF;
@@ -51,7 +51,7 @@ function withSelf(set: FieldSet | undefined): FieldSet {
   return hasSelf(set) ? set : { [SELF]: LEAF, ...set };
 }
 
-/** The fields that `value` has and `old` has not, or has otherwise; what is new is itself in the set. */
+/** The fields added or modified from `old` to `value`. An added list or map is itself a member, along with its contents. */
 export function changedFields(old: unknown, value: unknown, type: Typed): FieldSet | undefined {
   if (old === value || value === undefined) return undefined;
   const shape = shapeOf(type, value);
@@ -76,7 +76,7 @@ function changedMap(old: unknown, map: JsonObject, type: Typed): FieldSet | unde
 }
 
 function changedList(old: unknown, list: List, type: Typed): FieldSet | undefined {
-  // Naming elements costs more than comparing them.
+  // Fast path: comparing the lists is cheaper than computing their path elements.
   if (old !== undefined && equalJson(old, list)) return undefined;
   const before = elementsOf(old, type);
   const itemType = itemsOf(type);
@@ -92,8 +92,8 @@ function changedList(old: unknown, list: List, type: Typed): FieldSet | undefine
 }
 
 /**
- * Elements of a list by name. Updates, unlike configurations, may bring several of one name: those are owned together, as a
- * whole, and another number of them is another thing.
+ * Groups list items by path element. Unlike an apply, an update may contain duplicate keys. Duplicates are owned together as one
+ * atomic value, so a change in their number counts as a modification.
  */
 function elementsOf(list: unknown, type: Typed): Map<string, unknown[]> {
   const elements = new Map<string, unknown[]>();
@@ -112,7 +112,7 @@ function onlyOf(items: List): unknown {
   return items.length === 1 ? items[0] : undefined;
 }
 
-/** The fields that `old` has and `value` has not. */
+/** The fields that are in `old` but not in `value`. */
 export function removedFields(old: unknown, value: unknown, type: Typed): FieldSet | undefined {
   if (old === undefined || old === value) return undefined;
   if (value === undefined) return changedFields(undefined, old, type);
@@ -143,7 +143,7 @@ export function removedFields(old: unknown, value: unknown, type: Typed): FieldS
   return children;
 }
 
-/** `live` with everything that `config` says. Neither is changed; the result may share parts of both. */
+/** Merges `config` into `live`. Neither is modified, but the result may share structure with both. */
 export function mergeTyped(live: unknown, config: unknown, type: Typed): unknown {
   if (config === undefined) return live;
   const shape = shapeOf(type, config);
@@ -161,7 +161,7 @@ export function mergeTyped(live: unknown, config: unknown, type: Typed): unknown
   return mergeList(live as List, config as List, type);
 }
 
-/** The configuration's elements in its order; those that only the live list has stay where they were before them. */
+/** Merges lists. Items in the configuration follow its order; live-only items keep their position relative to them. */
 function mergeList(live: List, config: List, type: Typed): unknown[] {
   const shape = shapeOf(type, live);
   const wanted = new Set(config.map((item) => elementOf(shape, type, item)));
@@ -184,7 +184,7 @@ function mergeList(live: List, config: List, type: Typed): unknown[] {
   return merged;
 }
 
-/** The value without the fields of a set. What held nothing else is left empty. */
+/** Returns the value without the fields in `set`. Lists and maps that become empty are kept. */
 export function withoutFields(value: unknown, set: FieldSet, type: Typed): unknown {
   const shape = shapeOf(type, value);
   if (shape === 'leaf') return value;
@@ -208,7 +208,7 @@ export function withoutFields(value: unknown, set: FieldSet, type: Typed): unkno
     .filter((item) => item !== undefined);
 }
 
-/** The set with every struct's field in it of which something below is in it. */
+/** Adds to the set every struct field that has a descendant in it. */
 export function withNamedFields(set: FieldSet | undefined, type: Typed): FieldSet | undefined {
   if (set === undefined) return undefined;
   const children: Children = {};
@@ -225,7 +225,7 @@ export function withNamedFields(set: FieldSet | undefined, type: Typed): FieldSe
   return children;
 }
 
-/** What makes a configuration one that cannot be applied: elements without a key, or twice the same. */
+/** Returns the errors that prevent applying a configuration: wrong types, undeclared fields, missing or duplicate list keys. */
 export function applyProblems(value: unknown, type: Typed, path = ''): string[] {
   if (type?.type === 'structural' && value !== null && !isOfType(type, value)) return [typeMismatch(type, value, path)];
   const shape = shapeOf(type, value);

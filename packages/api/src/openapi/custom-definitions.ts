@@ -4,7 +4,7 @@ import { builtInDocs } from '../schemas.ts';
 import type { JsonSchema } from '../structural/structural-schema.ts';
 import type { OpenApiSchema, OpenApiVersion } from './openapi-schema.ts';
 
-/** In upstream’s words, which clients look for. */
+/** Upstream's wording, which clients match on. */
 const METADATA = "Standard object's metadata.";
 /** Keywords of JSON schema that upstream's OpenAPI v2 does not have. */
 const onlyV3: ReadonlySet<string> = new Set(['allOf', 'anyOf', 'oneOf', 'not', 'nullable', 'default']);
@@ -13,7 +13,7 @@ function gvkOf({ group, version }: Resource, kind: string): object[] {
   return [{ group, version, kind }];
 }
 
-/** apiVersion and kind, which are described alike in all kinds. */
+/** The apiVersion and kind properties, whose descriptions are the same for all kinds. */
 function typeMeta(): Record<'apiVersion' | 'kind', JsonSchema> {
   const { apiVersion = '', kind = '' } = builtInDocs()['V1ConfigMap'] ?? {};
   return { apiVersion: { description: apiVersion, type: 'string' }, kind: { description: kind, type: 'string' } };
@@ -26,9 +26,9 @@ export function customDefinition(
 ): OpenApiSchema {
   const { schema = {}, kind } = resource;
   const gvk = { 'x-kubernetes-group-version-kind': gvkOf(resource, kind) };
-  // Beside any property kubectl takes no field that it is not told of.
+  // If a schema lists any property, kubectl rejects all unlisted fields, so publish none.
   if (version === 'v2' && schema['x-kubernetes-preserve-unknown-fields'] === true) return { type: 'object', ...gvk };
-  // Beside a $ref nothing counts in v3, hence allOf.
+  // OpenAPI v3 ignores the siblings of a $ref, so wrap it in allOf.
   const reference = version === 'v3' ? { allOf: [objectMeta] } : objectMeta;
   const ownFields = { ...typeMeta(), metadata: { description: METADATA, ...reference } };
   const rendered = new Renderer(version, ownFields).render(schema);
@@ -52,7 +52,7 @@ function propertiesOf(schema: OpenApiSchema): OpenApiSchema {
 
 class Renderer {
   readonly #version: OpenApiVersion;
-  /** apiVersion, kind and metadata. */
+  /** The schemas of apiVersion, kind and metadata, which are added to embedded resources. */
   readonly #objectFields: OpenApiSchema;
 
   constructor(version: OpenApiVersion, objectFields: OpenApiSchema) {
@@ -67,7 +67,7 @@ class Renderer {
     const out: Record<string, unknown> = {};
     for (const [key, value] of Object.entries(schema)) {
       if (isV2 && onlyV3.has(key)) continue;
-      // In v2 a type would contradict what is more than that type.
+      // v2 cannot express nullable or open-ended values, so omit the keywords that would reject them.
       if (isV2 && isOpen && ['type', 'properties', 'items'].includes(key)) continue;
       if (isV2 && key === 'required') {
         const required = schema.required?.filter((name) => schema.properties?.[name]?.nullable !== true) ?? [];

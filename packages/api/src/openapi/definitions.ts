@@ -14,7 +14,7 @@ export const PATCH = 'io.k8s.apimachinery.pkg.apis.meta.v1.Patch';
 
 const APIEXTENSIONS = 'io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1';
 
-/** What fields are that take any value but are no RawExtension. kubectl before 1.27 validates by them. */
+/** Definitions of the free-form fields that are not RawExtensions. kubectl before 1.27 validates against them. */
 const anyDefinitions: Readonly<Record<string, string>> = {
   'V1CustomResourceSubresources.status': `${APIEXTENSIONS}.CustomResourceSubresourceStatus`,
   'V1JSONSchemaProps.additionalItems': `${APIEXTENSIONS}.JSONSchemaPropsOrBool`,
@@ -27,7 +27,7 @@ const anyDefinitions: Readonly<Record<string, string>> = {
   'V1ManagedFieldsEntry.fieldsV1': 'io.k8s.apimachinery.pkg.apis.meta.v1.FieldsV1',
 };
 
-/** Definitions that are no models of their own. */
+/** Definitions that have no generated model. */
 const scalarDefinitions: Readonly<Record<string, (version: OpenApiVersion) => OpenApiSchema>> = {
   [TIME]: () => ({ description: 'An RFC 3339 timestamp with second precision.', format: 'date-time', type: 'string' }),
   [MICRO_TIME]: () => ({
@@ -69,7 +69,7 @@ function isScalarReference(type: FieldType['type']): type is keyof typeof defini
   return Object.hasOwn(definitionOfScalar, type);
 }
 
-/** Collects the definitions that are referred to while schemas are made. */
+/** Collects the definitions referenced while a document is built. */
 class Definitions {
   readonly #version: OpenApiVersion;
   readonly #made = new Map<string, OpenApiSchema>();
@@ -80,19 +80,19 @@ class Definitions {
     this.#custom = new Map(resources.filter((each) => each.schema !== undefined).map((each) => [each.model, each]));
   }
 
-  /** The definitions so far, by name in order. */
+  /** The definitions collected so far, sorted by name. */
   all(): Record<string, OpenApiSchema> {
     return Object.fromEntries([...this.#made].toSorted(([a], [b]) => (a < b ? -1 : 1)));
   }
 
-  /** A reference to a model's definition, which is made if it was not yet. */
+  /** Returns a $ref to a model's definition, building the definition on first use. */
   model(model: string): OpenApiSchema {
     const custom = this.#custom.get(model) ?? this.#custom.get(model.replace(/List$/u, ''));
     if (custom !== undefined) return this.#customModel(model, custom);
     const schema = schemaOf(model);
     if (schema === undefined) throw new Error(`no schema of model ${model}`);
     if (!this.#made.has(schema.name)) {
-      // Recursive models find themselves already there.
+      // Insert a placeholder first, so that recursive models terminate.
       this.#made.set(schema.name, {});
       this.#made.set(schema.name, this.#definition(model, schema));
     }
@@ -145,10 +145,10 @@ class Definitions {
     };
   }
 
-  /** `any` is the definition of what takes any value. */
+  /** `any` names the definition to use for free-form values. */
   #field(field: FieldSchema, description: string | undefined, any: string): OpenApiSchema {
     const type = this.#type(field, any);
-    // Beside a $ref nothing counts in v3, hence allOf.
+    // OpenAPI v3 ignores the siblings of a $ref, so wrap it in allOf.
     const wrapped = Object.hasOwn(type, '$ref') && this.#version === 'v3' ? { allOf: [type] } : type;
     return {
       ...(description === undefined ? {} : { description }),
@@ -188,13 +188,13 @@ class Definitions {
   }
 }
 
-/** Upstream's values stand at the string, or at the elements of a list of strings. */
+/** Places the enum on a string field itself, or on the items of a string list. */
 function enumOf(field: FieldType, values: readonly string[], schema: OpenApiSchema): OpenApiSchema {
   if (field.type !== 'array') return { enum: values };
   return { items: { ...(schema['items'] as object), enum: values } };
 }
 
-/** `resources` are those whose schemas are their own. */
+/** `resources` supplies the schemas of custom resources. */
 export function newDefinitions(version: OpenApiVersion, resources: readonly Resource[]): Definitions {
   return new Definitions(version, resources);
 }

@@ -1,4 +1,4 @@
-/** OpenAPI documents: v3 by group version, and v2 in one. */
+/** Builds the OpenAPI documents: one per group version for v3, and a single one for v2. */
 import { patchTypes } from '../patch/patch-types.ts';
 import type { Resource } from '../resource.ts';
 import { listModelOf, newDefinitions, PATCH, type Definitions } from './definitions.ts';
@@ -12,12 +12,12 @@ interface OpenApiInfo {
 
 const bodyTypes = ['application/json', 'application/yaml'] as const;
 
-/** `api/v1`, `apis/apps/v1`: how `/openapi/v3` names a group version's document. */
+/** The path of a group version's document under `/openapi/v3`, such as `api/v1` or `apis/apps/v1`. */
 export function openApiV3Path({ group, version }: Pick<Resource, 'group' | 'version'>): string {
   return group === '' ? `api/${version}` : `apis/${group}/${version}`;
 }
 
-/** The document at `/openapi/v3`: where each group version's is, with a hash of its content so that it can be kept. */
+/** The index at `/openapi/v3`. Each document's URL includes a content hash, so that clients can cache it. */
 export function openApiV3Index(documents: readonly { readonly path: string; readonly hash: string }[]): OpenApiSchema {
   return {
     paths: Object.fromEntries(
@@ -50,7 +50,7 @@ function headOf({ description, id, tag, gvk, action }: Operation): OpenApiSchema
 
 const patchTypesOf = (operation: Operation): readonly string[] => operation.patchTypes ?? Object.values(patchTypes);
 
-/** The operation writes an object, so that 201 can be its answer too. */
+/** Whether the operation writes an object, and so may also respond with 201. */
 const creates = ({ method, request }: Operation): boolean =>
   request !== undefined && (method === 'post' || method === 'put' || method === 'patch');
 

@@ -1,4 +1,4 @@
-/** OpenAPI paths and operations of resources, in the words that v2 and v3 share. */
+/** Describes the operations of resources in a form common to OpenAPI v2 and v3. */
 import { patchTypes } from '../patch/patch-types.ts';
 import type { Resource, SubresourceDefinition } from '../resource.ts';
 import type { GroupVersionKind } from '../schema.ts';
@@ -10,7 +10,7 @@ export interface Parameter {
   readonly description: string;
 }
 
-/** What an operation takes or gives: a model, text, any patch. */
+/** The type of a request or response body: a model, a patch or plain text. */
 export type Body = { readonly model: string } | 'patch' | 'text';
 
 export interface Operation {
@@ -24,7 +24,7 @@ export interface Operation {
   readonly parameters: readonly Parameter[];
   readonly request?: Body;
   readonly response: Body;
-  /** Media types of the patches that it takes; clients choose by them. */
+  /** The accepted patch media types. Clients use them to choose a patch format. */
   readonly patchTypes?: readonly string[];
 }
 
@@ -85,7 +85,7 @@ const writing: readonly Parameter[] = [dryRun, fieldManager, fieldValidation];
 
 const pascal = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1);
 
-/** `RbacAuthorization` of `rbac.authorization.k8s.io`. */
+/** The group's name in operation IDs, such as `RbacAuthorization` for `rbac.authorization.k8s.io`. */
 function groupName(group: string): string {
   if (group === '') return 'Core';
   return group
@@ -98,7 +98,7 @@ function groupName(group: string): string {
 interface Naming {
   readonly resource: Resource;
   readonly gvk: GroupVersionKind;
-  /** Path of the collection of one namespace, or of all for cluster-scoped kinds. */
+  /** The collection's path, which includes `{namespace}` for namespaced kinds. */
   readonly collection: string;
   readonly scopeParameters: readonly Parameter[];
   readonly tag: string;
@@ -176,7 +176,7 @@ function collectionOperations(naming: Naming, listModel: string | undefined): Op
   return operations;
 }
 
-/** get, update and patch of an object, or of its status or scale. */
+/** The get, update, patch and delete operations of an object or one of its subresources. */
 function objectOperations(
   { resource, scopeParameters, tag, collection, id }: Naming,
   what: {
@@ -244,7 +244,7 @@ const methodOfVerb: Readonly<Record<string, Operation['method']>> = {
   delete: 'delete',
 };
 
-/** Models of the bodies of subresources that are not their parent's kind. */
+/** Models of the subresource bodies whose kind differs from the parent's. */
 const subresourceModels: Readonly<Record<string, string>> = {
   Binding: 'V1Binding',
   Eviction: 'V1Eviction',
@@ -311,7 +311,7 @@ export function operationsOf(resource: Resource, listModel: string | undefined):
   ].map((each) => ({
     ...each,
     description: each.description.replaceAll('  ', ' '),
-    // Without a model there are no merge keys.
+    // Custom resources have no merge keys, so they do not support strategic merge patch.
     ...(resource.schema === undefined ? {} : { patchTypes: [patchTypes.json, patchTypes.merge] }),
   }));
 }

@@ -6,10 +6,10 @@ import { cloneJson, isJsonObject, type JsonObject } from '../json.ts';
 /** A patch with more operations is refused with 413. */
 export const JSON_PATCH_OPERATIONS_MAX = 10_000;
 
-/** Characters of JSON that all `copy` operations of a patch together may add: each can double the document. */
+/** Limit on the JSON characters that a patch's `copy` operations add in total. Each copy could double the document. */
 export const JSON_PATCH_COPIED_MAX = 3 * 1024 * 1024;
 
-/** What upstream answers, whatever does not apply; the cause stays in the log. */
+/** Upstream's generic error for a patch that cannot be applied. The cause is not sent to the client. */
 function newNotApplicable(cause: unknown): StatusError {
   const message = 'the server rejected our request due to an error in our request';
   return newStatusError('Invalid', message, {}, { cause });
@@ -34,7 +34,7 @@ function applyAll(document: JsonObject, patch: readonly Operation[]): unknown {
   return patched;
 }
 
-/** What is replaced need not be there, as upstream has it, where it is the member of an object. */
+/** Turns `replace` of an object member into `add`, because upstream allows replacing a missing member. */
 function withoutReplace(document: unknown, operation: Operation): Operation {
   if (operation.op !== 'replace' || !operation.path.includes('/')) return operation;
   const parent: unknown = jsonpatch.getValueByPointer(
@@ -45,8 +45,8 @@ function withoutReplace(document: unknown, operation: Operation): Operation {
 }
 
 /**
- * The document with the patch applied; the document is not changed. Throws BadRequest where the patch is no list of
- * operations, RequestEntityTooLarge where there are too many, Invalid where one does not apply.
+ * Returns the patched document without modifying the original. Throws BadRequest if the patch is not a list of operations,
+ * RequestEntityTooLarge if it has too many, and Invalid if one cannot be applied.
  */
 export function applyJsonPatch(document: JsonObject, patch: unknown): JsonObject {
   if (!Array.isArray(patch))

@@ -1,12 +1,12 @@
-/** Order of merged lists in strategic merge patch: the patch's order for what it names, the server's for the rest. */
+/** Orders merged lists in a strategic merge patch. Elements in the patch follow its order; the rest keep the server's. */
 import { formatGoValue, isJsonObject } from '../json.ts';
 import { newNoMergeKey, newPlainError } from './patch-errors.ts';
 
 export type List = unknown[];
 
 /**
- * What tells elements of a list apart: the value of their merge key, or the value itself in lists of scalars (merge key '').
- * Undefined for an object without the merge key.
+ * The identity of a list element: its merge key's value, or the value itself in a list of scalars (merge key ''). Undefined for
+ * an object that lacks the merge key.
  */
 export function identityOf(element: unknown, mergeKey: string): string | undefined {
   if (mergeKey === '' || !isJsonObject(element)) return JSON.stringify(element);
@@ -26,12 +26,12 @@ export function positionsOf(list: readonly unknown[], mergeKey: string): Map<str
 
 interface Placed {
   readonly element: unknown;
-  /** Position in the server's list; -1 where it was not there. */
+  /** Position in the server's list, or -1 if the element is new. */
   readonly server: number;
   readonly patch: number;
 }
 
-/** Elements of the server alone stay where they were relative to those of the patch that the server had too. */
+/** Sorts a merged list. Server-only elements keep their position relative to the elements that are in both lists. */
 export function enforceOrder(
   merged: List,
   orders: {

@@ -16,8 +16,8 @@ function merge(target: unknown, patch: unknown): unknown {
 }
 
 /**
- * The document with the patch applied; the document is not changed, and parts that the patch does not touch are shared.
- * Throws BadRequest where the patch is no object.
+ * Returns the patched document without modifying the original; untouched parts are shared. Throws BadRequest if the patch is not
+ * an object.
  */
 export function applyMergePatch(document: JsonObject, patch: unknown): JsonObject {
   if (!isJsonObject(patch))
@@ -27,7 +27,7 @@ export function applyMergePatch(document: JsonObject, patch: unknown): JsonObjec
   return merge(document, patch) as JsonObject;
 }
 
-/** The smallest merge patch that makes `modified` of `original`; neither may hold a null. */
+/** Computes the minimal merge patch from `original` to `modified`. Neither may contain nulls. */
 export function createMergePatch(original: JsonObject, modified: JsonObject): JsonObject {
   const patch: JsonObject = {};
   for (const key of Object.keys(original)) if (!Object.hasOwn(modified, key)) setOwn(patch, key, null);

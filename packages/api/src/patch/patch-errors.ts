@@ -2,7 +2,7 @@
 import { newBadRequest, StatusError } from '../status.ts';
 import { formatGoValue, type JsonObject } from '../json.ts';
 
-/** What upstream does not classify: a 500 without a reason. */
+/** A 500 error without a reason, which upstream returns for unclassified patch errors. */
 export function newPlainError(message: string): StatusError {
   return new StatusError({ kind: 'Status', apiVersion: 'v1', metadata: {}, status: 'Failure', message, code: 500 });
 }

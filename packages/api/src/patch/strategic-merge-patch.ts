@@ -1,11 +1,11 @@
 /**
- * Strategic merge patch (k8s.io/apimachinery/pkg/util/strategicpatch): a merge patch that knows the schema. Lists whose
- * patch strategy is `merge` are merged by their merge key, lists of scalars as sets; directives steer it:
+ * Strategic merge patch (k8s.io/apimachinery/pkg/util/strategicpatch): a schema-aware merge patch. Lists whose
+ * patch strategy is `merge` are merged by their merge key, or as sets if they hold scalars. The directives are:
  *
- *     $patch: replace | delete | merge       of the map it stands in, or of the list whose element it is
+ *     $patch: replace | delete | merge       applies to the enclosing map, or to the list if in a list element
  *     $retainKeys: [FIELD…]                  drops the other fields of the map
- *     $deleteFromPrimitiveList/FIELD: […]    takes scalars out of a list
- *     $setElementOrder/FIELD: […]            order of a merged list
+ *     $deleteFromPrimitiveList/FIELD: […]    removes scalars from a list
+ *     $setElementOrder/FIELD: […]            sets the order of a merged list
  */
 import type { FieldSchema, FieldType } from '../schema.ts';
 import { schemaOf } from '../schemas.ts';
@@ -19,7 +19,7 @@ const RETAIN_KEYS = '$retainKeys';
 const DELETE_FROM_PRIMITIVE_LIST = '$deleteFromPrimitiveList/';
 const SET_ELEMENT_ORDER = '$setElementOrder/';
 
-/** What the schema says of the values under a key; undefined where nothing is known, as inside maps and any. */
+/** The schema of a value. Undefined if it is unknown, such as inside a free-form field. */
 type Schema = FieldSchema | FieldType | undefined;
 
 function fieldOf(schema: Schema, key: string): FieldSchema | FieldType | undefined {
@@ -29,7 +29,7 @@ function fieldOf(schema: Schema, key: string): FieldSchema | FieldType | undefin
   return fields !== undefined && Object.hasOwn(fields, key) ? fields[key] : undefined;
 }
 
-/** Merge key and whether the list is merged; other lists are replaced. */
+/** A list field's merge key, and whether the list is merged rather than replaced. */
 function listStrategy(field: Schema): { readonly merge: boolean; readonly mergeKey: string } {
   const { patchStrategy = '', patchMergeKey = '' } = (field ?? {}) as Partial<FieldSchema>;
   return { merge: patchStrategy.split(',').includes('merge'), mergeKey: patchMergeKey };
@@ -46,7 +46,7 @@ const isDirective = (key: string): boolean =>
   key.startsWith(DELETE_FROM_PRIMITIVE_LIST) ||
   key.startsWith(SET_ELEMENT_ORDER);
 
-/** A patch's value where the original has none: without directives, nulls and what they delete. */
+/** Strips directives and nulls from a patch value that is inserted rather than merged. List items with `$patch` are dropped. */
 function withoutDirectives(value: unknown): unknown {
   if (Array.isArray(value))
     return value.filter((each) => !isJsonObject(each) || !Object.hasOwn(each, DIRECTIVE)).map(withoutDirectives);
@@ -75,7 +75,7 @@ function listUnder(object: JsonObject, key: string): List | undefined {
   return value;
 }
 
-/** Merges each list that has a `$setElementOrder` and takes both out of the patch. */
+/** Merges each list that has a `$setElementOrder`, then removes the list and the directive from the patch. */
 function applySetElementOrder(original: JsonObject, patch: JsonObject, schema: Schema): void {
   for (const directive of Object.keys(patch)) {
     if (!directive.startsWith(SET_ELEMENT_ORDER)) continue;
@@ -105,7 +105,7 @@ function newUnknownField(schema: Schema, key: string): Error {
   return newPlainError(`unable to find api field in struct ${name} for the json field ${JSON.stringify(key)}`);
 }
 
-/** Deletes, merges and appends what a patch says of a list of objects. */
+/** Patches a list of objects, deleting, merging or appending elements by merge key. */
 function mergeObjects(original: List, patch: List, items: FieldType, mergeKey: string): List {
   const deleted = new Set<string>();
   let replace = false;
@@ -209,8 +209,8 @@ function mergeMap(original: JsonObject, patch: JsonObject, schema: Schema): Json
 }
 
 /**
- * The document with the patch applied by the schema of `model`, such as `V1Pod`; neither is changed. Throws BadRequest for
- * malformed directives, and as upstream a 500 without reason for a list element without its merge key.
+ * Returns the document patched according to the schema of `model`, such as `V1Pod`. Neither input is modified. Throws BadRequest
+ * for malformed directives and, as upstream, a 500 without a reason for a list element that lacks its merge key.
  */
 export function applyStrategicMergePatch(document: JsonObject, patch: unknown, model: string): JsonObject {
   if (!isJsonObject(patch)) throw newBadRequest('invalid JSON document');

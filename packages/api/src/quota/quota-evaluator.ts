@@ -1,6 +1,6 @@
 /**
- * What objects use of a ResourceQuota, by kind (k8s.io/kubernetes/pkg/quota/v1/evaluator/core and generic). Pods, Services
- * and PersistentVolumeClaims use resources of their own; of every kind the number of objects can be limited.
+ * Computes the ResourceQuota usage of objects (k8s.io/kubernetes/pkg/quota/v1/evaluator/core and generic). Pods, Services and
+ * PersistentVolumeClaims have dedicated evaluators. All other kinds support only object counts.
  */
 import type { KubeObject, PersistentVolumeClaim, Pod, ResourceQuota, Service } from '../object.ts';
 import { volumeAnnotations } from '../persistent-volume.ts';
@@ -20,23 +20,23 @@ import { claimMatchesScope, podMatchesScope, scopesOf, type ScopeRequirement } f
 type GroupResource = Pick<Resource, 'group' | 'resource'>;
 
 export interface QuotaEvaluator {
-  /** Usage does not depend on what an object holds beyond its metadata. */
+  /** Whether usage can be computed from metadata alone. */
   readonly countsOnly?: boolean;
   readonly resource: GroupResource;
-  /** Whether quota must be asked before this write. */
+  /** Whether this write is subject to quota admission. */
   handles(operation: string, subresource: string): boolean;
-  /** Which of these names of a quota's resources the kind's objects use. */
+  /** Filters quota resource names to those that this kind consumes. */
   matchingResources(names: Iterable<string>): string[];
   meets(object: KubeObject, requirement: ScopeRequirement): boolean;
-  /** What the object uses; `nowMs` tells pods that are past their grace period. */
+  /** The object's usage. `nowMs` is needed to exclude terminating pods that are past their grace period. */
   usage(object: KubeObject, nowMs: number): Map<string, Quantity>;
-  /** Why an object cannot be counted: it does not say what these resources need to know. */
+  /** Returns an error message if the object omits a request or limit that the `required` quota resources depend on. */
   constraintProblem?(required: readonly string[], object: KubeObject): string | undefined;
 }
 
 const one = newQuantity(1);
 
-/** Kinds whose number had a name before `count/`. */
+/** Legacy object count names, which predate the `count/` syntax. */
 const plainNames: Readonly<Record<string, string>> = {
   'configmaps.': 'configmaps',
   'persistentvolumeclaims.': 'persistentvolumeclaims',
@@ -51,7 +51,7 @@ export function countName({ group, resource }: GroupResource): string {
   return `count/${resource}${group === '' ? '' : `.${group}`}`;
 }
 
-/** The resource that a quota's name counts objects of; undefined for names that count something else. */
+/** The API resource behind an object count quota name, or undefined if the name is not an object count. */
 export function countedResource(name: string): GroupResource | undefined {
   if (name.startsWith('count/')) {
     const [resource = '', ...group] = name.slice('count/'.length).split('.');
@@ -94,7 +94,7 @@ const podResources: ReadonlySet<string> = new Set([
   'limits.ephemeral-storage',
 ]);
 
-/** Containers of pods in a namespace with a quota of these must say how much they want. */
+/** If a quota limits one of these resources, every container must specify it explicitly. */
 const explicitResources: ReadonlySet<string> = new Set([
   'cpu',
   'memory',
@@ -122,7 +122,7 @@ function computeUsage(requests: Amounts, limits: Amounts): Map<string, Quantity>
   return usage;
 }
 
-/** A pod that has ended, or should have by now, uses nothing but its place in the store. */
+/** False for pods that are terminal or past their deletion grace period. They count only toward `count/pods`. */
 function usesResources({ metadata, status }: Pod, nowMs: number): boolean {
   if (status?.phase === 'Failed' || status?.phase === 'Succeeded') return false;
   const { deletionTimestamp, deletionGracePeriodSeconds } = metadata;
@@ -153,7 +153,7 @@ const podEvaluator: QuotaEvaluator = {
   constraintProblem(required, object) {
     const wanted = required.filter((name) => explicitResources.has(name));
     const { spec } = object as Pod;
-    // Requests and limits of the pod as a whole are as good as those of each container.
+    // Pod-level requests and limits satisfy the requirement for all containers.
     const podLevel = computeUsage(amounts(spec?.resources?.requests), amounts(spec?.resources?.limits));
     const missing = new Map<string, Set<string>>();
     for (const { name, resources } of initAndRegularContainers(spec)) {
@@ -230,7 +230,7 @@ const claimEvaluator: QuotaEvaluator = {
     const requested = storageOf(spec?.resources?.requests);
     const allocated = storageOf(status?.allocatedResources);
     if (requested === undefined) return usage;
-    // A claim that shrinks back after a failed expansion still has what was allocated.
+    // A claim whose request was lowered after a failed expansion is still charged for its allocated size.
     const storage = allocated !== undefined && allocated.compare(requested) > 0 ? allocated : requested;
     usage.set('requests.storage', storage);
     if (storageClass !== '') usage.set(`${storageClass}${CLASS_SUFFIX}requests.storage`, storage);
@@ -247,13 +247,13 @@ function storageOf(list: Readonly<Record<string, string>> | undefined): Quantity
   }
 }
 
-/** Whether a quota counts an object: it limits what the object uses, and all its scopes are met. */
+/** Whether a quota applies to an object: it limits a resource of that kind, and the object matches all of its scopes. */
 export function quotaMatches(quota: ResourceQuota, evaluator: QuotaEvaluator, object: KubeObject): boolean {
   if (evaluator.matchingResources(Object.keys(quota.status?.hard ?? quota.spec?.hard ?? {})).length === 0) return false;
   return scopesOf(quota).every((requirement) => evaluator.meets(object, requirement));
 }
 
-/** What objects of one kind use of the quota. */
+/** Sums the quota usage of objects of one kind. */
 export function quotaUsage(
   quota: ResourceQuota,
   evaluator: QuotaEvaluator,

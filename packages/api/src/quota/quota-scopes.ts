@@ -1,4 +1,4 @@
-/** Which pods and claims a ResourceQuota speaks of (k8s.io/kubernetes/pkg/quota/v1/evaluator/core). */
+/** Matches pods and PVCs against ResourceQuota scopes (k8s.io/kubernetes/pkg/quota/v1/evaluator/core). */
 import type { KubeObject, PersistentVolumeClaim, Pod, ResourceQuota } from '../object.ts';
 import { podQosClass } from '../pod-qos.ts';
 
@@ -8,7 +8,7 @@ export interface ScopeRequirement {
   readonly values?: readonly string[];
 }
 
-/** All that must hold of an object for the quota to count it: `scopes`, and the terms of `scopeSelector`. */
+/** The quota's `scopes` and `scopeSelector` as one list of requirements, all of which an object must match. */
 export function scopesOf({ spec }: ResourceQuota): ScopeRequirement[] {
   return [
     ...(spec?.scopes ?? []).map((scopeName) => ({ scopeName, operator: 'Exists' })),
@@ -16,7 +16,7 @@ export function scopesOf({ spec }: ResourceQuota): ScopeRequirement[] {
   ];
 }
 
-/** Whether a pod meets the requirement; scopes that are none of pods' are met by no pod. */
+/** Whether a pod matches the scope requirement. Scopes that do not apply to pods never match. */
 export function podMatchesScope(pod: Pod, { scopeName, operator, values = [] }: ScopeRequirement): boolean {
   const spec = pod.spec;
   switch (scopeName) {
@@ -37,7 +37,7 @@ export function podMatchesScope(pod: Pod, { scopeName, operator, values = [] }: 
   }
 }
 
-/** Whether a claim meets the requirement. */
+/** Whether a PVC matches the scope requirement. Only the VolumeAttributesClass scope applies to PVCs. */
 export function claimMatchesScope(claim: KubeObject, { scopeName, operator, values = [] }: ScopeRequirement): boolean {
   if (scopeName !== 'VolumeAttributesClass') return false;
   const { spec, status } = claim as PersistentVolumeClaim;

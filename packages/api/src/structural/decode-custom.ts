@@ -1,4 +1,4 @@
-/** Decodes objects of custom resources: ObjectMeta as everywhere, the rest by the structural schema. */
+/** Decodes custom resources: metadata as standard ObjectMeta, everything else by the structural schema. */
 import { validateSchema } from '../decode.ts';
 import { newDecodeError, type DecodeRequest } from '../field-validation.ts';
 import { isJsonObject, type JsonObject } from '../json.ts';
@@ -7,8 +7,9 @@ import { pruneObject } from './prune.ts';
 import type { JsonSchema } from './structural-schema.ts';
 
 /**
- * Decodes the object in place: metadata is checked, unknown fields are pruned, defaults set. Returns the warnings that the
- * client gets. @throws StatusError BadRequest where it cannot be decoded, or where `Strict` refuses its fields.
+ * Decodes the object in place: checks its metadata, prunes unknown fields and applies defaults. Returns the warnings for the
+ * client.
+ * @throws StatusError BadRequest if decoding fails, or if `Strict` finds unknown or duplicate fields.
  */
 export function decodeCustomObject(
   object: JsonObject,
@@ -32,7 +33,7 @@ export function decodeCustomObject(
   return strict;
 }
 
-/** A stored object as a version of it is read: without what its schema does not know, and with the defaults of today. */
+/** Prunes and defaults a stored object in place on read, using the version's current schema. */
 export function readCustomObject(object: unknown, schema: JsonSchema): void {
   if (!isJsonObject(object)) return;
   pruneObject(object, schema);

@@ -2,7 +2,7 @@
 import { cloneJson, isJsonObject, setOwn } from '../json.ts';
 import { additionalOf, propertyOf, type JsonSchema } from './structural-schema.ts';
 
-/** Sets defaults in place; a null that its schema does not allow counts as absent, and goes away without a default. */
+/** Applies defaults in place. A null in a non-nullable property counts as absent: it is defaulted, or else removed. */
 export function applySchemaDefaults(value: unknown, schema: JsonSchema): void {
   if (Array.isArray(value)) {
     const { items } = schema;

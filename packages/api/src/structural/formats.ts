@@ -1,4 +1,4 @@
-/** Formats of strings that schemas may name (k8s.io/kube-openapi/pkg/validation/strfmt). Unknown formats are not checked. */
+/** The string formats that schemas can specify (k8s.io/kube-openapi/pkg/validation/strfmt). */
 import { parseCidr, parseIp } from '../ip.ts';
 
 const dateTime =
@@ -35,7 +35,7 @@ const formats: Readonly<Record<string, (text: string) => boolean>> = {
   'k8s-long-name': matches(/^(?=.{1,253}$)[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$/u),
 };
 
-/** Whether a string is of the format; a format that is not known is not checked. */
+/** Whether the string matches the format. Unknown formats match any string. */
 export function hasFormat(format: string, text: string): boolean {
   return !Object.hasOwn(formats, format) || (formats[format]?.(text) ?? true);
 }

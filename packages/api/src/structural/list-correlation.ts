@@ -2,7 +2,7 @@ import { isJsonObject } from '../json.ts';
 import { mapKeyOf } from './list-uniqueness.ts';
 import type { JsonSchema } from './structural-schema.ts';
 
-/** Finds what an item of a list was in the old list; only lists that are maps can tell. */
+/** Returns a function that finds an item's counterpart in the old list. Only lists of type `map` can be correlated. */
 export function listCorrelation(old: unknown, schema: JsonSchema): (item: unknown) => unknown {
   if (schema['x-kubernetes-list-type'] !== 'map' || !Array.isArray(old)) return () => undefined;
   const byKey = new Map<string, unknown>();

@@ -1,9 +1,9 @@
-/** Lists that are sets, or maps by keys of their items: nothing may be in them twice. */
+/** Validates that lists of type `set` have unique items, and that lists of type `map` have unique keys. */
 import { fieldDuplicate, type FieldError } from '../field-error.ts';
 import { isJsonObject, type JsonObject } from '../json.ts';
 import { additionalOf, propertyOf, type JsonSchema } from './structural-schema.ts';
 
-/** What makes an item of a map list the one it is, as text; keys that are left out are those of the schema's defaults. */
+/** Serializes the key fields that identify an item of a `map` list. Defaults must already have been applied. */
 export function mapKeyOf(item: JsonObject, schema: JsonSchema): string {
   return JSON.stringify(keysOf(item, schema));
 }

@@ -1,13 +1,12 @@
 import { RE2JS } from 're2js';
 
 const compiled = new Map<string, RE2JS>();
-/** Patterns come with definitions and policies, so there are few; whoever makes more compiles them anew. */
+/** Cache capacity. Patterns come from CRDs and policies, so there are few. The cache is cleared when it is full. */
 const COMPILED_MAX = 1000;
 
 /**
- * A pattern of a user's in Go's syntax. Matching takes time linear in the text, however the pattern is made. Compiled patterns
- * are kept.
- * @throws Error where it is no pattern.
+ * Compiles and caches a user-supplied regular expression in Go's (RE2) syntax. Matching takes linear time for any pattern.
+ * @throws Error if the pattern is invalid.
  */
 export function compilePattern(pattern: string): RE2JS {
   const known = compiled.get(pattern);

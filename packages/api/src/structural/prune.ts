@@ -1,11 +1,11 @@
-/** Pruning: fields that a structural schema does not name are dropped (k8s.io/apiextensions-apiserver/pkg/apiserver/schema/pruning). */
+/** Prunes fields that a structural schema does not declare (k8s.io/apiextensions-apiserver/pkg/apiserver/schema/pruning). */
 import { isJsonObject, type JsonObject } from '../json.ts';
 import { additionalOf, propertyOf, type JsonSchema } from './structural-schema.ts';
 
-/** Fields that every resource has, whatever its schema says. */
+/** Fields that every resource has implicitly. They are never pruned. */
 const resourceFields: ReadonlySet<string> = new Set(['apiVersion', 'kind', 'metadata']);
 
-/** Drops unknown fields in place and returns their paths in the order of the document. The value is a whole resource. */
+/** Prunes the unknown fields of a whole resource in place, and returns their paths in document order. */
 export function pruneObject(value: JsonObject, schema: JsonSchema): string[] {
   const pruned: string[] = [];
   pruneFields(value, schema, { path: '', isResource: true, pruned });

@@ -1,6 +1,6 @@
 /** Schemas of custom resources: `openAPIV3Schema` of a CustomResourceDefinition's version, as JSON. */
 
-/** A JSON schema as far as CustomResourceDefinitions allow it (apiextensions.k8s.io/v1 JSONSchemaProps). */
+/** The subset of JSON Schema that CustomResourceDefinitions allow (apiextensions.k8s.io/v1 JSONSchemaProps). */
 export interface JsonSchema {
   readonly description?: string;
   readonly title?: string;
@@ -39,13 +39,13 @@ export interface JsonSchema {
   readonly 'x-kubernetes-validations'?: readonly unknown[];
 }
 
-/** The schema of a property, whatever the property is called. */
+/** The schema of a declared property. Safe for names such as `constructor` and `__proto__`. */
 export function propertyOf(schema: JsonSchema, name: string): JsonSchema | undefined {
   const { properties } = schema;
   return properties !== undefined && Object.hasOwn(properties, name) ? properties[name] : undefined;
 }
 
-/** The schema of the values of a map; undefined where the schema is none of a map, or says nothing of them. */
+/** The schema of a map's values, or undefined if `additionalProperties` is absent or a boolean. */
 export function additionalOf(schema: JsonSchema): JsonSchema | undefined {
   const { additionalProperties } = schema;
   return typeof additionalProperties === 'object' ? additionalProperties : undefined;

@@ -18,8 +18,8 @@ import { compilePattern, isPattern } from './pattern.ts';
 import { additionalOf, propertyOf, type JsonSchema } from './structural-schema.ts';
 
 /**
- * What is wrong with a value; `path` is '' for the whole object. What is as it was in `old` need not be better than it was:
- * a definition may be stricter by now.
+ * Validates a value against its schema; `path` is '' for the root object. Validation ratcheting: values unchanged from `old` are
+ * not revalidated, because the CRD may have become stricter since they were stored.
  */
 export function validateValue(value: unknown, schema: JsonSchema, path = '', old?: unknown): FieldError[] {
   if (old !== undefined && equalJson(value, old)) return [];
@@ -97,7 +97,7 @@ function stringErrors(value: unknown, schema: JsonSchema, path: string): FieldEr
   const { maxLength, minLength, pattern, format } = schema;
   const length = maxLength === undefined && minLength === undefined ? 0 : Array.from(value).length;
   const errors: FieldError[] = [];
-  // What is too long is not matched any more.
+  // A string that is too long is not matched against the pattern.
   if (maxLength !== undefined && length > maxLength) errors.push(fieldTooLong(path, maxLength));
   else if (minLength !== undefined && length < minLength)
     errors.push(fieldInvalid(path, value, `${inBody(path)} should be at least ${minLength} chars long`));
@@ -169,7 +169,7 @@ function propertyErrors(
   });
 }
 
-/** An object within an object must say what it is. */
+/** An embedded resource must have an apiVersion and a kind. */
 function embeddedErrors(value: JsonObject, at: (key: string) => string): FieldError[] {
   return ['apiVersion', 'kind'].flatMap((name) => {
     const text = value[name];
@@ -178,7 +178,7 @@ function embeddedErrors(value: JsonObject, at: (key: string) => string): FieldEr
   });
 }
 
-/** Upstream tells these without a path of their own. */
+/** Upstream reports allOf, anyOf, oneOf and not failures without a field path. */
 const composition = (detail: string): FieldError => fieldInvalid('<nil>', '', detail);
 
 function compositionErrors(value: unknown, schema: JsonSchema, path: string): FieldError[] {
