@@ -1,6 +1,6 @@
 /**
- * JSON with sorted keys, without nulls and empty lists: one text for a template or an endpoint, however it was written, to
- * hash it or look it up by. An empty object stays, as an empty selector is not a missing one.
+ * Serializes with sorted keys and without nulls or empty lists, so that equivalent templates or endpoints give the same hash or
+ * map key. Empty objects are kept, because an empty selector differs from a missing one.
  */
 export function canonicalJson(value: unknown): string {
   return JSON.stringify(prune(value)) ?? 'null';

@@ -3,22 +3,22 @@ import type { Clock, Logger } from '@naru/component';
 import type { Registry } from 'prom-client';
 import type { ControllerManagerOptions } from './options.ts';
 
-/** What controllers are made from. */
+/** The dependencies passed to every controller's constructor. */
 export interface ControllerContext {
   readonly client: Client;
   readonly informers: InformerFactory;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Numbers in [0, 1). */
+  /** Returns a random number in [0, 1). */
   readonly random: () => number;
-  /** A recorder of events that come from this component. */
+  /** Returns the event recorder with this source component. */
   recorder(component: string): EventRecorder;
-  /** Where controllers register their metrics. */
+  /** The registry for the controllers' metrics. */
   readonly registry: Registry;
   readonly options: ControllerManagerOptions;
 }
 
-/** One control loop. It asks for its informers when it is made; it starts when their caches are filled. */
+/** A controller. Its constructor requests its informers, and `start` is called once their caches have synced. */
 export interface ControlLoop extends AsyncDisposable {
   start(signal: AbortSignal): void;
 }

@@ -42,7 +42,7 @@ import { ServiceAccountController } from './serviceaccount/service-account-contr
 
 type MakeControlLoop = (context: ControllerContext) => ControlLoop | undefined;
 
-/** The controllers by upstream's names. One that its options leave without work is undefined. */
+/** Controller factories by upstream's names. A factory returns undefined if the options disable its controller. */
 const controllers: Readonly<Record<string, MakeControlLoop>> = {
   'serviceaccount-controller': (context) => new ServiceAccountController(context),
   'serviceaccount-token-controller': (context) =>
@@ -73,7 +73,7 @@ const controllers: Readonly<Record<string, MakeControlLoop>> = {
   'persistentvolume-expander-controller': (context) => new PersistentVolumeExpanderController(context),
   'persistentvolume-attach-detach-controller': (context) => new AttachDetachController(context),
   'ephemeral-volume-controller': (context) => new EphemeralVolumeController(context),
-  // Not upstream's, where each cluster installs its own provisioner.
+  // Not an upstream controller: upstream clusters install their own provisioner.
   'local-volume-provisioner': (context) =>
     context.options.localStorageClass === ''
       ? undefined
@@ -97,11 +97,11 @@ const controllers: Readonly<Record<string, MakeControlLoop>> = {
   'bootstrap-signer-controller': (context) => new BootstrapSignerController(context),
   'token-cleaner-controller': (context) => new TokenCleanerController(context),
   'clusterrole-aggregation-controller': (context) => new ClusterRoleAggregationController(context),
-  // Last: it shares the informers that the others have asked for.
+  // Must be last, so that it can reuse the informers that the other controllers requested.
   'garbage-collector-controller': (context) => new GarbageCollector(context),
 };
 
-/** Upstream's other controllers: their names are taken, and nothing runs for them. */
+/** Upstream controllers that are not implemented. `--controllers` accepts their names and ignores them. */
 const absent: ReadonlySet<string> = new Set(
   `node-route-controller cloud-node-lifecycle-controller storageversion-garbage-collector-controller
   storage-version-migrator-controller resourceclaim-controller device-taint-eviction-controller
@@ -110,10 +110,10 @@ const absent: ReadonlySet<string> = new Set(
   volumeattributesclass-protection-controller`.split(/\s+/u),
 );
 
-/** Those that run only where they are named, as upstream. */
+/** Controllers that `*` does not enable, as upstream. */
 const offByDefault: ReadonlySet<string> = new Set(['bootstrap-signer-controller', 'token-cleaner-controller']);
 
-/** Names before 1.28, which `--controllers` still takes. */
+/** Controller names from before Kubernetes 1.28, which `--controllers` still accepts. */
 const aliases: Readonly<Record<string, string>> = {
   bootstrapsigner: 'bootstrap-signer-controller',
   tokencleaner: 'token-cleaner-controller',
@@ -159,8 +159,8 @@ const aliases: Readonly<Record<string, string>> = {
 };
 
 /**
- * The controllers that `--controllers` names.
- * @throws UsageError for a name that is none.
+ * Returns the factories of the controllers that `--controllers` selects.
+ * @throws UsageError for an unknown controller name.
  */
 export function selectControllers(selection: readonly string[]): readonly MakeControlLoop[] {
   const all = selection.includes('*');

@@ -23,13 +23,13 @@ interface ApiGroupList {
 }
 
 interface Discovered {
-  /** Resources of the server, in their group's preferred version; without subresources. */
+  /** The served resources in each group's preferred version, without subresources. */
   readonly resources: readonly Resource[];
-  /** Why some groups could not be asked: their resources are missing above. */
+  /** One message per group whose discovery failed. Its resources are missing from `resources`. */
   readonly failures: readonly string[];
 }
 
-/** Asks the server which resources it has. @throws Error when it does not even tell its groups. */
+/** Discovers the API server's resources. @throws Error if the list of groups cannot be fetched. */
 export async function discover(client: Client, options: { readonly signal: AbortSignal }): Promise<Discovered> {
   const groups = (await client.raw('GET', '/apis', options)) as ApiGroupList;
   const versions = groups.groups.map(

@@ -1,6 +1,6 @@
 import type { Clock } from '@naru/component';
 
-/** After this long an expectation that was not met is taken for lost: upstream's. */
+/** Unfulfilled expectations expire after this time (upstream's value). */
 const EXPECTATIONS_TIMEOUT_MS = 300_000;
 
 interface Expectation {
@@ -10,8 +10,8 @@ interface Expectation {
 }
 
 /**
- * What a controller has asked the server for and not yet seen in its caches. Until everything is seen the caches do not
- * tell how many there are, and acting on them would create or delete a second time.
+ * Tracks the creations and deletions that a controller has requested but not yet observed in its caches. Until all are observed,
+ * the caches are stale, and acting on them would repeat those writes.
  */
 export class Expectations {
   readonly #clock: Clock;
@@ -21,7 +21,7 @@ export class Expectations {
     this.#clock = clock;
   }
 
-  /** Whether the caches show all that the owner's last sync did. True when nothing is expected. */
+  /** Whether all of the owner's expected writes were observed, or the expectations have expired. True if there are none. */
   satisfied(owner: string): boolean {
     const expectation = this.#byOwner.get(owner);
     if (expectation === undefined) return true;
@@ -33,7 +33,7 @@ export class Expectations {
     this.#byOwner.set(owner, { creations: count, deletions: new Set(), setMs: this.#clock.monotonic() });
   }
 
-  /** Deletions are expected by key: an object that is being deleted may be seen more than once. */
+  /** Deletions are tracked by key rather than counted, because a terminating object may be observed several times. */
   expectDeletions(owner: string, keys: readonly string[]): void {
     this.#byOwner.set(owner, { creations: 0, deletions: new Set(keys), setMs: this.#clock.monotonic() });
   }
@@ -42,7 +42,7 @@ export class Expectations {
     this.#byOwner.set(owner, { creations, deletions: new Set(deletions), setMs: this.#clock.monotonic() });
   }
 
-  /** One was seen, or its creation failed. */
+  /** Lowers the expected creations. Also called when a creation fails. */
   creationObserved(owner: string, count = 1): void {
     const expectation = this.#byOwner.get(owner);
     if (expectation !== undefined) expectation.creations -= count;

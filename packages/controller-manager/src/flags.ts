@@ -16,7 +16,7 @@ import { messageOf } from './message-of.ts';
 import type { ControllerManagerOptions } from './options.ts';
 import type { ServerOptions } from './server.ts';
 
-/** Upstream's flags, as far as they mean something here. */
+/** The subset of upstream's flags that applies here, plus naru's own. */
 export const controllerManagerFlags = {
   kubeconfig: { type: 'string', required: true, description: 'Kubeconfig file for connecting to the API server.' },
   controllers: {
@@ -257,7 +257,7 @@ async function controllerOptionsOf(values: Values): Promise<ControllerManagerOpt
   };
 }
 
-/** @throws UsageError when it is none, or negative */
+/** @throws UsageError if the value is not a non-negative number. */
 function numberOf(values: Values, flag: 'horizontal-pod-autoscaler-tolerance' | 'node-eviction-rate'): number {
   const number = values[flag].trim() === '' ? Number.NaN : Number(values[flag]);
   if (!(number >= 0)) throw new UsageError(`invalid argument for "--${flag}" flag: must be a number`);
@@ -273,7 +273,7 @@ async function readKey(file: string): Promise<KeyObject | undefined> {
   }
 }
 
-/** Whether a feature is on; the last word counts. Features that are not there are accepted. */
+/** Whether a feature gate is enabled. The last setting wins, and unknown gates are accepted. */
 function gateOf(gates: readonly string[], name: string, byDefault: boolean): boolean {
   let on = byDefault;
   for (const gate of gates) {

@@ -2,7 +2,7 @@ import { Controller, type ReconcileResult } from '@naru/client';
 import type { WorkQueue } from '@naru/component';
 import type { ControllerContext, ControlLoop } from './controller-context.ts';
 
-/** A control loop that brings the objects of a queue of keys, one by one, closer to what they ask for. */
+/** Base class for controllers that reconcile keys from a single work queue. */
 export abstract class KeyedLoop implements ControlLoop {
   protected readonly context: ControllerContext;
   readonly #controller: Controller;
@@ -29,6 +29,6 @@ export abstract class KeyedLoop implements ControlLoop {
     await this.#controller[Symbol.asyncDispose]();
   }
 
-  /** Level-based: why the key came is not told. When it rejects, the key comes again, later each time. */
+  /** Level-based: the triggering event is not passed. If the promise rejects, the key is requeued with backoff. */
   protected abstract reconcile(key: string, signal: AbortSignal): Promise<ReconcileResult | void>;
 }

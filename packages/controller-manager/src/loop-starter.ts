@@ -2,10 +2,10 @@ import type { Informer, InformerFactory } from '@naru/client';
 import type { KubeObject } from '@naru/api';
 import type { ControlLoop, ControllerContext } from './controller-context.ts';
 
-/** How long all controllers wait for all caches. After that, each waits for its own only. */
+/** How long controllers wait for all caches to sync. After that, each waits only for its own. */
 export const SYNC_WAIT_MS = 10_000;
 
-/** Starts control loops when their caches are filled, so that a resource that cannot be listed stops only its own controllers. */
+/** Starts controllers once their caches have synced. A resource that cannot be listed blocks only the controllers that use it. */
 export class LoopStarter {
   readonly #context: ControllerContext;
   readonly #loops = new Map<ControlLoop, readonly Informer<KubeObject>[]>();
@@ -14,7 +14,7 @@ export class LoopStarter {
     this.#context = context;
   }
 
-  /** Makes a loop and notes the informers that it asks for. */
+  /** Constructs a controller and records the informers that it requests. */
   add(make: (context: ControllerContext) => ControlLoop | undefined): ControlLoop | undefined {
     const shared = this.#context.informers;
     const used: Informer<KubeObject>[] = [];

@@ -3,7 +3,7 @@ import type { Cidr } from '@naru/api';
 import type { DynamicTls } from '@naru/component';
 import type { SigningOptions } from './certificates/signing-flags.ts';
 
-/** What the controllers can be told: the values of upstream's flags, with times in milliseconds. */
+/** Controller settings, corresponding to the flags. Durations are in milliseconds. */
 export interface ControllerManagerOptions {
   readonly concurrentSyncs: {
     readonly cronJob: number;
@@ -29,14 +29,14 @@ export interface ControllerManagerOptions {
   readonly allocateNodeCidrs: boolean;
   readonly clusterCidr: string;
   readonly nodeCidrMaskSize: number;
-  /** Addresses for Services of type LoadBalancer; undefined: somebody else gives them. */
+  /** Address pool for LoadBalancer Services. Undefined leaves them to another controller. */
   readonly loadBalancerCidr: Cidr | undefined;
-  /** Of volumes that are folders of nodes; '' for none. */
+  /** StorageClass whose volumes are provisioned as directories on nodes. '' disables the provisioner. */
   readonly localStorageClass: string;
   readonly podAutoscaler: {
     readonly syncPeriodMs: number;
     readonly downscaleStabilizationMs: number;
-    /** How far from its target a metric may be without consequence, as a share of it. */
+    /** Fraction by which a metric may deviate from its target without causing scaling. */
     readonly tolerance: number;
     readonly cpuInitializationPeriodMs: number;
     readonly initialReadinessDelayMs: number;
@@ -47,11 +47,11 @@ export interface ControllerManagerOptions {
   readonly nodeEvictionRatePerSecond: number;
   readonly terminatedPodGcThreshold: number;
   readonly resourceQuotaSyncPeriodMs: number;
-  /** `ca` is the cluster's, published as kube-root-ca.crt; undefined publishes nothing. */
+  /** Its `ca` is published as kube-root-ca.crt in every namespace. Undefined disables publishing. */
   readonly rootCa: DynamicTls | undefined;
-  /** Signs the tokens of ServiceAccounts' Secrets; undefined: there are none. */
+  /** Private key that signs the tokens in ServiceAccount Secrets. Undefined disables the token controller. */
   readonly serviceAccountKey: KeyObject | undefined;
-  /** Who signs CertificateSigningRequests; undefined: nobody. */
+  /** The signers of CertificateSigningRequests. Undefined disables signing. */
   readonly signing: SigningOptions | undefined;
   /** Every ServiceAccount gets a Secret with a token, as before 1.24. */
   readonly legacyServiceAccountTokens: boolean;

@@ -18,17 +18,17 @@ interface ResourceList {
   readonly resources?: readonly { readonly name: string; readonly kind: string }[];
 }
 
-/** The size of any object that has a `scale` subresource, as custom resources may. */
+/** Client for the `scale` subresource of any kind, including custom resources. */
 export class ScaleClient {
   readonly #client: Client;
-  /** What is served of an API version, while it is known to have a kind. */
+  /** Cached discovery documents by API version. An entry is refetched if it lacks a requested kind. */
   readonly #served = new Map<string, ResourceList>();
 
   constructor(client: Client) {
     this.#client = client;
   }
 
-  /** @throws Error when its kind has no scale; a StatusError when the object is gone. */
+  /** @throws Error if the kind has no scale subresource, or StatusError if the object does not exist. */
   async get(namespace: string, target: ScaleTarget, signal: AbortSignal): Promise<Scale> {
     return (await this.#client.raw('GET', await this.#pathOf(namespace, target, signal), { signal })) as Scale;
   }
@@ -37,7 +37,7 @@ export class ScaleClient {
     await this.#client.raw('PUT', await this.#pathOf(namespace, target, signal), { body: scale, signal });
   }
 
-  /** The name by which a kind is served. @throws Error when it is not. */
+  /** Resolves a kind to its plural resource name. @throws Error if the kind is not served. */
   async resourceOf(apiVersion: string, kind: string, signal: AbortSignal): Promise<string> {
     const { resources } = await this.#listOf(apiVersion, kind, signal);
     const found = nameOf(resources, kind);

@@ -124,7 +124,7 @@ function withDefaults({
   };
 }
 
-/** A lost Lease ends what was led, not the process: it stands again, and waits for an API server that is gone. */
+/** Rejoins the election after losing the Lease. Only the controllers stop, so the process survives an API server outage. */
 async function leadWheneverElected(
   elector: LeaderElector,
   run: (leading: AbortSignal) => Promise<void>,
@@ -133,7 +133,7 @@ async function leadWheneverElected(
   while ((await elector.run(run, signal)) === 'lost');
 }
 
-/** Runs the controllers until `signal` aborts, then waits for what they are doing. */
+/** Runs the controllers until `signal` aborts, then waits for in-flight work to finish. */
 async function runControllers(
   make: ReturnType<typeof selectControllers>,
   base: Omit<ControllerContext, 'informers' | 'recorder'>,

@@ -1,7 +1,7 @@
 /**
- * Calls `fn` `count` times in batches of 1, 2, 4…: when the server refuses (a quota, a bad template) it is asked a few
- * times, not `count` times. Stops after a batch in which a call failed. Resolves with the number of calls that succeeded,
- * the number that were not made, and the first failure.
+ * Calls `fn` `count` times in batches of 1, 2, 4…, and stops after the first batch with a failure. If the API server rejects
+ * every request (a quota, an invalid template), it gets only a few of them. Resolves with the numbers of successful and skipped
+ * calls, and the first error.
  */
 export async function slowStartBatch(
   count: number,

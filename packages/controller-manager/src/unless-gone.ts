@@ -1,6 +1,6 @@
 import { isNotFound } from '@naru/api';
 
-/** The answer to a write; undefined when its object is gone, which leaves nothing to be done. */
+/** Resolves with the request's result, or with undefined if it fails with NotFound. */
 export async function unlessGone<T>(write: Promise<T>): Promise<T | undefined> {
   try {
     return await write;

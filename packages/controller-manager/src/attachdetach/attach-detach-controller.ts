@@ -30,8 +30,8 @@ const BY_VOLUME = 'volume';
 const BY_NODE = 'node';
 
 /**
- * Keeps a VolumeAttachment for each node whose pods use a volume of a CSI driver that attaches; the driver's attacher does the rest.
- * Keys are `volumes/NAME` and `nodes/NAME`.
+ * Maintains a VolumeAttachment for each node whose pods use a CSI volume that requires attachment. The driver's external attacher
+ * performs the attach. Queue keys are `volumes/NAME` and `nodes/NAME`.
  */
 export class AttachDetachController extends KeyedLoop {
   readonly #pods: Informer<Pod>;
@@ -41,13 +41,13 @@ export class AttachDetachController extends KeyedLoop {
   readonly #drivers: Informer<CSIDriver>;
   readonly #nodes: Informer<Node>;
   readonly #recorder: EventRecorder;
-  /** Since when nobody wants an attachment, by its name. */
+  /** Monotonic time since which no pod has needed an attachment, by attachment name. */
   readonly #unwantedSince = new Map<string, number>();
-  /** Who has been told that a node has the volume: `volume/node`. */
+  /** `volume/node` pairs for which a Multi-Attach error was already reported. */
   readonly #blocked = new Set<string>();
 
   constructor(context: ControllerContext) {
-    // One worker, so that a volume that only one node may have is not given to two.
+    // A single worker, so that a single-node volume is never attached to two nodes.
     super(context, { name: 'attachdetach' });
     const { informers } = context;
     this.#recorder = context.recorder('attachdetach-controller');
@@ -101,7 +101,7 @@ export class AttachDetachController extends KeyedLoop {
     };
     this.#nodes.addHandlers({
       updated(node, old) {
-        // Heartbeats say nothing of volumes.
+        // Ignore heartbeats: only these fields affect detaching.
         const facts = ({ spec, status }: Node): unknown => [spec?.taints, status?.volumesInUse, isReady(status)];
         if (!equalJson(facts(node), facts(old))) enqueueNode(node);
       },
@@ -166,7 +166,7 @@ export class AttachDetachController extends KeyedLoop {
     }
   }
 
-  /** Pods on nodes that leave attaching to this controller, as long as something of them runs, the oldest first. */
+  /** The non-terminated pods that use the volume on nodes with controller-managed attachment, oldest first. */
   #usersOf({ spec }: PersistentVolume): readonly Pod[] {
     const { namespace = '', name = '' } = spec?.claimRef ?? {};
     const created = ({ metadata }: Pod): string => metadata.creationTimestamp ?? '';
@@ -184,7 +184,7 @@ export class AttachDetachController extends KeyedLoop {
     );
   }
 
-  /** Once for each node: it may take long. */
+  /** Records a Multi-Attach error on the waiting pods. It is reported once per node, because the wait can be long. */
   #recordMultiAttachError(volume: PersistentVolume, node: string, users: readonly Pod[]): void {
     const key = `${volume.metadata.name}/${node}`;
     if (this.#blocked.has(key)) return;
@@ -199,7 +199,7 @@ export class AttachDetachController extends KeyedLoop {
         });
   }
 
-  /** Pods hear how the driver fares. */
+  /** Records an event on the volume's pods when the attach succeeds or its error changes. */
   #recordAttachResult({ spec, status }: Stored<VolumeAttachment>, old: Stored<VolumeAttachment>): void {
     const name = spec.source.persistentVolumeName ?? '';
     const volume = this.#volumes.get('', name);
@@ -223,7 +223,7 @@ export class AttachDetachController extends KeyedLoop {
     for (const pod of this.#usersOf(volume)) if (pod.spec?.nodeName === spec.nodeName) this.#recorder.event(pod, note);
   }
 
-  /** The Node says what is attached to it. */
+  /** Updates the node's `status.volumesAttached`. */
   async #syncNode(name: string, signal: AbortSignal): Promise<void> {
     const node = this.#nodes.get('', name);
     if (node === undefined) return;

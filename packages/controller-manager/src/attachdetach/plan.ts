@@ -1,4 +1,4 @@
-/** Which nodes a volume is to be attached to (pkg/controller/volume/attachdetach). */
+/** Decides which nodes a volume is attached to and detached from (pkg/controller/volume/attachdetach). */
 import {
   wellKnownTaints,
   type Node,
@@ -8,31 +8,31 @@ import {
   type VolumeAttachment,
 } from '@naru/api';
 
-/** A node that is not ready keeps its volumes for so long: upstream's maxWaitForUnmountDuration. */
+/** How long to wait for an unready node to unmount before force-detaching (upstream's maxWaitForUnmountDuration). */
 export const MAX_WAIT_FOR_UNMOUNT_MS = 6 * 60_000;
 
 interface AttachmentFacts {
   readonly volume: PersistentVolume;
-  /** Nodes with pods that use the volume, the one that was first at first. */
+  /** Nodes with pods that use the volume, ordered by their oldest pod. */
   readonly wanted: readonly string[];
   readonly attachments: readonly Stored<VolumeAttachment>[];
   node(name: string): Node | undefined;
-  /** As the nodes' statuses name the volume. */
+  /** The volume's name in `node.status.volumesInUse`. */
   readonly uniqueName: string;
-  /** For how long nobody has wanted an attachment. */
+  /** How long no pod has needed the attachment. */
   unwantedMs(attachment: Stored<VolumeAttachment>): number;
 }
 
 interface AttachmentPlan {
   readonly attach: readonly string[];
   readonly detach: readonly Stored<VolumeAttachment>[];
-  /** Nodes that must wait until others have given the volume back. */
+  /** Nodes that must wait until the volume is detached from another node. */
   readonly blocked: readonly string[];
-  /** When a node that is not ready has had its time. */
+  /** Time until the next forced detach is due. */
   readonly requeueAfterMs: number | undefined;
 }
 
-/** Whether more than one node may have the volume. */
+/** Whether the volume can be attached to several nodes. */
 function mayMultiAttach({ spec }: PersistentVolume): boolean {
   const { accessModes = [] } = spec ?? {};
   return accessModes.length === 0 || accessModes.some((mode) => mode === 'ReadWriteMany' || mode === 'ReadOnlyMany');
@@ -56,7 +56,10 @@ export function planAttachments(facts: AttachmentFacts): AttachmentPlan {
   };
 }
 
-/** How long a node that needs the volume no more may keep it: until it says that it has let go, if it can. */
+/**
+ * Milliseconds until an unneeded attachment may be detached. A ready node must first report the volume unmounted, unless it is
+ * tainted out-of-service. An unready or deleted node is force-detached after a timeout.
+ */
 function untilDetached(facts: AttachmentFacts, attachment: Stored<VolumeAttachment>): number {
   const node = facts.node(attachment.spec.nodeName);
   if (node !== undefined) {
@@ -68,7 +71,7 @@ function untilDetached(facts: AttachmentFacts, attachment: Stored<VolumeAttachme
   return MAX_WAIT_FOR_UNMOUNT_MS - facts.unwantedMs(attachment);
 }
 
-/** Whether a pod's volumes may be taken from its node: nothing of it runs any more. */
+/** Whether the pod has stopped running for good, so that its volumes can be detached. */
 export function isPodTerminated({ metadata, status }: Pod): boolean {
   if (status?.phase === 'Succeeded' || status?.phase === 'Failed') return true;
   const runs = status?.containerStatuses?.some(
@@ -77,7 +80,7 @@ export function isPodTerminated({ metadata, status }: Pod): boolean {
   return metadata.deletionTimestamp !== undefined && runs !== true;
 }
 
-/** What the pod that must wait is told: who has the volume, of those that it may know. */
+/** The Multi-Attach event message. It names only the blocking pods in the waiting pod's own namespace. */
 export function multiAttachMessage(volume: PersistentVolume, pod: Pod, holders: readonly Pod[]): string {
   const names = holders
     .filter(({ metadata }) => metadata.namespace === pod.metadata.namespace)

@@ -8,7 +8,7 @@ import { planSignatures, tokenOf, type BootstrapToken } from './plan.ts';
 const NAMESPACE = 'kube-public';
 const NAME = 'cluster-info';
 
-/** Signs the kubeconfig of the ConfigMap `cluster-info` with bootstrap tokens, so that who has one can trust it. */
+/** Signs the kubeconfig in the `cluster-info` ConfigMap with each bootstrap token, so that token holders can verify it. */
 export class BootstrapSignerController extends KeyedLoop {
   readonly #secrets: Informer<Secret>;
   readonly #configMaps: Informer<ConfigMap>;
@@ -43,7 +43,7 @@ export class BootstrapSignerController extends KeyedLoop {
   }
 }
 
-/** A JWS whose payload is left out (RFC 7515, appendix F). */
+/** A JWS with detached payload (RFC 7515, appendix F). */
 export function detachedSignature(content: string, { id, secret }: BootstrapToken): string {
   const header = Buffer.from(JSON.stringify({ alg: 'HS256', kid: id })).toString('base64url');
   const payload = Buffer.from(content).toString('base64url');

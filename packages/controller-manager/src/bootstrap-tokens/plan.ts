@@ -1,4 +1,4 @@
-/** Bootstrap tokens: which sign the cluster-info, and when they are over. */
+/** Parses bootstrap tokens and plans the signatures of the `cluster-info` ConfigMap. */
 import { parseTime, secretTypes, type ConfigMap, type Secret } from '@naru/api';
 
 const TOKEN_NAMESPACE = 'kube-system';
@@ -10,11 +10,11 @@ export interface BootstrapToken {
   readonly id: string;
   readonly secret: string;
   readonly signs: boolean;
-  /** NaN: never. */
+  /** NaN if the token never expires. */
   readonly expirationMs: number;
 }
 
-/** The token of a Secret; undefined if it is none. */
+/** Parses a bootstrap token Secret. Returns undefined for any other Secret. */
 export function tokenOf({ metadata, type, data = {} }: Secret): BootstrapToken | undefined {
   if (type !== secretTypes.bootstrapToken || metadata.namespace !== TOKEN_NAMESPACE) return undefined;
   const textOf = (field: string): string => Buffer.from(data[field] ?? '', 'base64').toString('utf8');
@@ -25,14 +25,14 @@ export function tokenOf({ metadata, type, data = {} }: Secret): BootstrapToken |
     id,
     secret: textOf('token-secret'),
     signs: textOf('usage-bootstrap-signing') === 'true',
-    // What cannot be read has expired.
+    // An unparsable expiration counts as expired.
     expirationMs: expiration === '' ? Number.NaN : parseTime(expiration) || 0,
   };
 }
 
 /**
- * The ConfigMap as it should be: its kubeconfig signed by every token that is good, and by no other. `sign` makes a
- * signature. Undefined: it is so already, or there is nothing to sign.
+ * Returns the ConfigMap with exactly one kubeconfig signature per unexpired signing token. Returns undefined if it is up to date
+ * or has no kubeconfig.
  */
 export function planSignatures(
   configMap: ConfigMap,

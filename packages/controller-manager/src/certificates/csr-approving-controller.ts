@@ -17,7 +17,7 @@ import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { isUndecided, NODE_PREFIX, recognize, withCondition, type Recognition } from './plan.ts';
 
-/** Approves kubelets' requests for certificates, for those whom RBAC lets have them. */
+/** Auto-approves kubelet CSRs if a SubjectAccessReview authorizes the requester. */
 export class CsrApprovingController extends KeyedLoop {
   readonly #requests: Informer<CertificateSigningRequest>;
   readonly #nodes: Informer<Node>;
@@ -32,7 +32,7 @@ export class CsrApprovingController extends KeyedLoop {
       if (isKubelets && isUndecided(request)) this.queue.add(request.metadata.name);
     };
     this.#requests.addHandlers({ added: enqueue, updated: enqueue });
-    // A new node may ask before its addresses are known.
+    // A new node may submit its CSR before it has reported its addresses.
     const enqueueOf = (node: Node, old?: Node): void => {
       if (isDeepStrictEqual(node.status?.addresses, old?.status?.addresses)) return;
       for (const request of this.#requests.list())
@@ -58,7 +58,8 @@ export class CsrApprovingController extends KeyedLoop {
       }
       return;
     }
-    // Asked again with backoff: it may be allowed later. Serving certificates are by default left to people.
+    // Retry with backoff, since the permission may be granted later. Serving CSRs are not retried: by default they need manual
+    // approval.
     if (recognized.some(({ subresource }) => subresource !== 'selfnodeserver'))
       throw new Error(`recognized csr ${JSON.stringify(name)} but subject access review was not approved`);
   }

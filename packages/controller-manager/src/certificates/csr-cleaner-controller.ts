@@ -11,7 +11,7 @@ import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { deletionMs } from './plan.ts';
 
-/** Deletes requests that are over: denied, failed, issued, or never decided. */
+/** Deletes old CSRs that are denied, failed, issued or still pending. */
 export class CsrCleanerController extends KeyedLoop {
   readonly #requests: Informer<CertificateSigningRequest>;
 
@@ -48,7 +48,7 @@ function certificateExpiryMs({ status }: CertificateSigningRequest): number | un
   try {
     return Date.parse(new X509Certificate(pem).validTo);
   } catch {
-    // Another signer's affair; its request is deleted an hour after it was decided.
+    // A third-party signer may write an unparsable certificate. The CSR is still deleted an hour after approval.
     return undefined;
   }
 }

@@ -12,10 +12,10 @@ import { KeyedLoop } from '../keyed-loop.ts';
 import { awaitsSignature, durationMs, signerRefusal, validity, withCondition } from './plan.ts';
 import type { SigningOptions } from './signing-flags.ts';
 
-/** Issues the certificates of approved requests to the built-in signers. */
+/** Issues certificates for approved CSRs addressed to the built-in signers. */
 export class CsrSigningController extends KeyedLoop {
   readonly #options: SigningOptions;
-  /** By what they were made of. */
+  /** Loaded signers, cached by their CA certificate and key. */
   readonly #signers = new WeakMap<TlsMaterial, Promise<CertificateSigner>>();
   readonly #requests: Informer<CertificateSigningRequest>;
 

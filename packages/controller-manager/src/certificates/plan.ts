@@ -1,8 +1,8 @@
-/** Which CertificateSigningRequests are approved, signed and deleted: upstream's rules of the built-in signers. */
+/** Upstream's rules for approving, signing and deleting the CertificateSigningRequests of the built-in signers. */
 import { parseTime, signerNames, type CertificateSigningRequest, type Node, type Stored } from '@naru/api';
 import type { RequestedCertificate } from '@naru/component';
 
-/** Of nodes' user names. */
+/** Prefix of node user names. */
 export const NODE_PREFIX = 'system:node:';
 const NODES_GROUP = 'system:nodes';
 
@@ -12,7 +12,7 @@ function conditionOf({ status }: CertificateSigningRequest, type: string): Condi
   return (status?.conditions ?? []).find((each) => each.type === type);
 }
 
-/** The request with one more condition. */
+/** Returns a copy of the CSR with the condition appended. */
 export function withCondition(
   request: CertificateSigningRequest,
   condition: { readonly type: 'Approved' | 'Failed'; readonly reason: string; readonly message: string },
@@ -37,7 +37,7 @@ function nodeErrors({ commonName, organizations, emailAddresses, uris }: Request
   return errors;
 }
 
-/** Why a signer must not sign; undefined where it may. */
+/** Returns the reason why the CSR violates the signer's rules, or undefined if it may be signed. */
 export function signerRefusal(
   signerName: string,
   requested: RequestedCertificate,
@@ -69,7 +69,7 @@ export function signerRefusal(
   }
 }
 
-/** A kubelet's request for a certificate, with what its sender must be allowed to, and what is then said. */
+/** A recognized kubelet CSR: the subresource that the requester must be authorized to create, and the approval message. */
 export interface Recognition {
   readonly subresource: 'selfnodeclient' | 'nodeclient' | 'selfnodeserver';
   readonly message: string;
@@ -83,7 +83,7 @@ export function isUndecided(request: CertificateSigningRequest): boolean {
   );
 }
 
-/** Whether the names are the node's own: its addresses, which no other node has, and its name. */
+/** Whether every requested SAN is the node's own name or address and belongs to no other node. */
 function isForItself(
   { commonName, dnsNames, ipAddresses }: RequestedCertificate,
   nodes: readonly Stored<Node>[],
@@ -100,8 +100,9 @@ function isForItself(
 }
 
 /**
- * What may be approved by itself, in the order in which that is asked. Serving certificates are approved by nobody upstream, and here for
- * those alone who may create `certificatesigningrequests/selfnodeserver`, which by default nobody may.
+ * Returns the ways in which a CSR may be auto-approved, in the order to check them. Upstream never auto-approves serving
+ * certificates. Here they require permission to create `certificatesigningrequests/selfnodeserver`, which is not granted by
+ * default.
  */
 export function recognize(
   request: CertificateSigningRequest,
@@ -131,7 +132,7 @@ export function recognize(
   return username === requested.commonName ? [own, any] : [any];
 }
 
-/** Whether a certificate is due. */
+/** Whether the CSR is approved and still needs its certificate. */
 export function awaitsSignature(request: CertificateSigningRequest): boolean {
   return (
     (request.status?.certificate ?? '') === '' &&
@@ -143,19 +144,19 @@ export function awaitsSignature(request: CertificateSigningRequest): boolean {
 
 const DURATION_MS_MIN = 600_000;
 
-/** How long a certificate is good: what is asked for, between ten minutes and what the signer gives. */
+/** The certificate's lifetime: the requested duration, clamped between ten minutes and the signer's maximum. */
 export function durationMs(request: CertificateSigningRequest, maxMs: number): number {
   const { expirationSeconds } = request.spec;
   return expirationSeconds === undefined ? maxMs : Math.min(maxMs, Math.max(DURATION_MS_MIN, expirationSeconds * 1000));
 }
 
 const HOUR_MS = 3_600_000;
-/** Certificates are valid from a little earlier, for clocks that differ. */
+/** Certificates are backdated to tolerate clock skew. */
 const BACKDATE_MS = 300_000;
-/** Certificates for less than this are good for all of it from now on. */
+/** For certificates shorter than this, backdating does not count against the lifetime. */
 const SHORT_MS = 8 * HOUR_MS;
 
-/** From when until when; no longer than the signer's own certificate. */
+/** The certificate's validity period, capped at the expiry of the signer's own certificate. */
 export function validity(
   lastingMs: number,
   nowMs: number,
@@ -170,8 +171,8 @@ const PENDING_MS = 24 * HOUR_MS;
 const DECIDED_MS = HOUR_MS;
 
 /**
- * When a request is to be deleted: a day after it was made if nobody decided, an hour after it was denied, failed or was
- * issued; when its certificate is over, which is `certificateEndMs`.
+ * The time at which to delete a CSR: a day after creation if it is pending, an hour after it was denied, failed or issued, or
+ * when its certificate expires, whichever comes first.
  */
 export function deletionMs(request: CertificateSigningRequest, certificateExpiryMs: number | undefined): number {
   const { conditions = [], certificate = '' } = request.status ?? {};

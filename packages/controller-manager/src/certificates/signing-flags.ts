@@ -1,12 +1,12 @@
-/** From `--cluster-signing-*` to signers: files are read and checked. */
+/** Loads and validates the signers that the `--cluster-signing-*` flags configure. */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { signerNames } from '@naru/api';
 import { DynamicTls, UsageError, type FlagTable, type FlagValues } from '@naru/component';
 
 export interface SigningOptions {
-  /** Certificates and keys of the authorities by the name of the signer. */
+  /** CA certificate and key by signer name. */
   readonly signers: ReadonlyMap<string, DynamicTls>;
-  /** How long a certificate is good at most. */
+  /** Maximum validity period of issued certificates. */
   readonly durationMs: number;
 }
 
@@ -42,7 +42,7 @@ export const signingFlags = {
 
 type Values = FlagValues<typeof signingFlags>;
 
-/** Undefined: nothing is signed. @throws UsageError with the flag's name. */
+/** Returns undefined if no signer is configured. @throws UsageError naming the invalid flag. */
 export async function readSigningOptions(values: Values): Promise<SigningOptions | undefined> {
   const all = await readPair(
     'cluster-signing',

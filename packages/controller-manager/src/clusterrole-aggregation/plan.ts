@@ -1,8 +1,11 @@
-/** Rules of a ClusterRole that is made of others. */
+/** Computes the rules of an aggregated ClusterRole. */
 import { labelSelectorFrom, semanticDeepEqual, type ClusterRole, type PolicyRule, type Stored } from '@naru/api';
 import { canonicalJson } from '../canonical-json.ts';
 
-/** The rules of all that the role's selectors match, each once; undefined when it has them, or aggregates nothing. */
+/**
+ * Returns the deduplicated rules of all ClusterRoles that the aggregation rule selects. Returns undefined if the role is up to
+ * date or has no aggregation rule.
+ */
 export function planRules(role: Stored<ClusterRole>, all: readonly Stored<ClusterRole>[]): PolicyRule[] | undefined {
   if (role.aggregationRule === undefined) return undefined;
   const rules = new Map<string, PolicyRule>();

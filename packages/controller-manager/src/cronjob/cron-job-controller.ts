@@ -29,7 +29,7 @@ export class CronJobController extends KeyedLoop {
   readonly #cronJobs: Informer<CronJob>;
   readonly #jobs: Informer<Job>;
   readonly #recorder: EventRecorder;
-  /** By uid, when a schedule or time zone was changed. */
+  /** When each CronJob's schedule or time zone last changed, by UID. */
   readonly #scheduleChangedMs = new Map<string, number>();
 
   constructor(context: ControllerContext) {
@@ -101,7 +101,7 @@ export class CronJobController extends KeyedLoop {
     return { requeueAfterMs: plan.requeueAfterMs };
   }
 
-  /** The Job that was started, also when that was in an earlier sync; undefined when it cannot be. */
+  /** Creates the Job, or returns it if an earlier sync created it. Returns undefined if the namespace is terminating. */
   async #start(cronJob: Stored<CronJob>, job: Named<Job>, signal: AbortSignal): Promise<Stored<Job> | undefined> {
     const { client } = this.context;
     const { name, namespace } = job.metadata;

@@ -1,4 +1,4 @@
-/** When a CronJob starts Jobs, and which of them it keeps. */
+/** Decides when a CronJob creates Jobs and which finished Jobs it keeps. */
 import {
   cronJobs,
   findCondition,
@@ -18,17 +18,17 @@ import { isFinished } from '../job/plan.ts';
 export type CronJobStatus = NonNullable<CronJob['status']>;
 
 const SCHEDULED_TIMESTAMP = 'batch.kubernetes.io/cronjob-scheduled-timestamp';
-/** More missed times than these are not counted: upstream's bound. */
+/** More missed start times than this cause a TooManyMissedTimes warning (upstream's limit). */
 const MISSED_MAX = 100;
-/** A timer may be early by a little. */
+/** Added to the requeue delay, because a timer may fire slightly early. */
 const REQUEUE_DELTA_MS = 100;
 
 interface ObservedCronJob {
   readonly cronJob: Stored<CronJob>;
   readonly schedule: CronSchedule;
-  /** When its schedule or time zone was changed, if that was seen: what was due before is not missed. */
+  /** When the schedule or time zone was last seen to change. Earlier start times do not count as missed. */
   readonly scheduleChangedMs?: number | undefined;
-  /** Those that it controls. */
+  /** The Jobs that the CronJob controls. */
   readonly jobs: readonly Stored<Job>[];
   readonly nowMs: number;
 }
@@ -49,9 +49,9 @@ const finishedConditionOf = (job: Stored<Job>): 'Complete' | 'Failed' =>
   findCondition(job.status?.conditions, 'Complete')?.status === 'True' ? 'Complete' : 'Failed';
 
 interface DueTimes {
-  /** The last due time that no Job was started for yet; undefined when there is none. */
+  /** The most recent scheduled time for which no Job was created yet, if any. */
   readonly last: number | undefined;
-  /** How many there were, roughly. */
+  /** Approximate number of scheduled times without a Job. */
   readonly missed: number;
   readonly next: number | undefined;
 }
@@ -64,7 +64,7 @@ function dueTimes({ cronJob, schedule, scheduleChangedMs = 0, nowMs }: ObservedC
   if (first === undefined || first > nowMs) return { last: undefined, missed: 0, next: first };
   const second = schedule.next(first);
   if (second === undefined || second > nowMs) return { last: first, missed: 1, next: second };
-  // Of many only the last counts: as the times are about equally far apart, it is looked for shortly before now.
+  // Only the most recent missed time matters. Intervals are roughly equal, so start the search shortly before now.
   const intervalMs = second - first;
   const missed = Math.floor((nowMs - first) / intervalMs) + 1;
   let last = first;
@@ -150,7 +150,7 @@ function jobAt(cronJob: Stored<CronJob>, scheduledMs: number): Named<Job> {
     apiVersion: 'batch/v1',
     kind: jobs.kind,
     metadata: {
-      // One name per time: two schedulers cannot start it twice.
+      // The name is derived from the scheduled time, so two controllers cannot create the same run twice.
       name: `${name}-${Math.floor(scheduledMs / 60_000)}`,
       ...(namespace === undefined ? {} : { namespace }),
       ...(metadata?.labels === undefined ? {} : { labels: metadata.labels }),

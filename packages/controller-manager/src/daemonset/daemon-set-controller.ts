@@ -28,10 +28,10 @@ import { targetNodeOf, templateForNode } from './plan/placement.ts';
 import { planDaemonSet, type DaemonSetPlan } from './plan.ts';
 import { planStatus } from './plan/status.ts';
 
-/** Pods created or deleted in one sync: upstream's. */
+/** Maximum number of pod creations, and of deletions, per sync (upstream's value). */
 const BURST_REPLICAS = 250;
 
-/** Keeps one pod of each DaemonSet on every node that it is for. */
+/** Runs one pod of each DaemonSet on every eligible node. */
 export class DaemonSetController extends KeyedLoop {
   readonly #daemonSets: Informer<DaemonSet>;
   readonly #nodes: Informer<Node>;
@@ -80,7 +80,7 @@ export class DaemonSetController extends KeyedLoop {
     const { namespace, name } = splitKey(key);
     const daemonSet = this.#daemonSets.get(namespace, name);
     if (daemonSet === undefined) return {};
-    // A selector that is empty selects all pods: a mistake that would take over the whole namespace.
+    // An empty selector would adopt every pod in the namespace.
     if (labelSelectorFrom(daemonSet.spec?.selector).empty) {
       const message = 'This daemon set is selecting all pods. A non-empty selector is required.';
       this.#recorder.event(daemonSet, { type: 'Warning', reason: 'SelectingAll', message });
@@ -109,7 +109,7 @@ export class DaemonSetController extends KeyedLoop {
       const options = { namespace, subresource: 'status', signal };
       await unlessGone(client.update(daemonSets, { ...daemonSet, status }, options));
     }
-    // Where pods are refused, the status tells all the same how many there are.
+    // Thrown only here, so that the status is updated even if pod writes failed.
     if (failure !== undefined) throw failure;
     const minReadySeconds = daemonSet.spec?.minReadySeconds ?? 0;
     const availableMs = minReadySeconds === 0 ? undefined : nextAvailableMs(claimed, minReadySeconds, nowMs);
@@ -117,7 +117,7 @@ export class DaemonSetController extends KeyedLoop {
     return { requeueAfterMs: next === Infinity ? undefined : next };
   }
 
-  /** Resolves with the first failure. */
+  /** Creates and deletes the planned pods. Resolves with the first error, if any. */
   async #applyPlan(
     key: string,
     { daemonSet, hash, nowMs }: ObservedDaemonSet,
@@ -152,12 +152,12 @@ export class DaemonSetController extends KeyedLoop {
   }
 }
 
-/** A changed DaemonSet may be one that the kubelet takes. */
+/** Includes the generation, so that editing the DaemonSet resets the backoff: the kubelet may admit the new pod. */
 function backoffKey({ metadata }: Stored<DaemonSet>, node: string): string {
   return `${metadata.uid}/${metadata.generation}/${node}`;
 }
 
-/** What of a node decides whether daemons belong there. */
+/** Serializes the node fields that affect daemon pod placement. */
 function placementFacts({ metadata, spec }: Stored<Node>): string {
   return JSON.stringify([metadata.labels, spec?.taints, spec?.unschedulable]);
 }

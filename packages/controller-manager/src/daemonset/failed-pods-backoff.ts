@@ -1,8 +1,8 @@
-/** A kubelet that refuses a pod will likely refuse the next: upstream's delays. */
+/** Upstream's delays for replacing failed pods. A kubelet that rejects one pod will probably reject the next. */
 const BACKOFF_MS = 1000;
 const BACKOFF_MS_MAX = 900_000;
 
-/** When failed pods were replaced, by a key for their node and DaemonSet: the next waits twice as long. */
+/** Exponential backoff for replacing failed daemon pods, keyed by DaemonSet and node. */
 export class FailedPodsBackoff {
   readonly #entries = new Map<string, { readonly atMs: number; readonly delayMs: number }>();
 
@@ -11,9 +11,9 @@ export class FailedPodsBackoff {
     return entry === undefined ? 0 : Math.max(0, entry.atMs + entry.delayMs - nowMs);
   }
 
-  /** A failed pod is replaced now. */
+  /** Records the replacement of a failed pod, which doubles the next delay. */
   replaced(key: string, nowMs: number): void {
-    // What has been well for long begins anew.
+    // Reset the backoff of keys without a recent failure.
     for (const [each, { atMs }] of this.#entries) if (nowMs - atMs > 2 * BACKOFF_MS_MAX) this.#entries.delete(each);
     const before = this.#entries.get(key);
     const delayMs = before === undefined ? BACKOFF_MS : Math.min(BACKOFF_MS_MAX, before.delayMs * 2);

@@ -1,4 +1,4 @@
-/** One pod of a DaemonSet on every node that it is for; two for a while where an update surges. */
+/** Plans one daemon pod per eligible node, or temporarily two during a surge update. */
 import { isBeingDeleted, type Node, type Pod, type Stored } from '@naru/api';
 import { HASH_LABEL } from '../history/plan.ts';
 import { isPodAvailable, isPodReady, isPodTerminal } from '../pod/plan/pod-state.ts';
@@ -7,13 +7,13 @@ import { placementOn } from './plan/placement.ts';
 import { maxSurgeOf, planUpdate } from './plan/update.ts';
 
 export interface DaemonSetPlan {
-  /** Names of nodes that lack their pod. */
+  /** Names of the nodes on which to create a pod. */
   readonly create: readonly string[];
   readonly remove: readonly Stored<Pod>[];
   readonly requeueAfterMs: number | undefined;
 }
 
-/** What becomes of the pods on one node. */
+/** The pod creation and deletions planned for one node. */
 interface NodePlan {
   readonly create: boolean;
   readonly remove: readonly Stored<Pod>[];
@@ -35,12 +35,12 @@ export function planDaemonSet(observed: ObservedDaemonSet): DaemonSetPlan {
     for (const pod of plan.remove) remove.add(pod);
     if (plan.requeueAfterMs !== undefined) requeueAfterMs = Math.min(requeueAfterMs ?? Infinity, plan.requeueAfterMs);
   }
-  // Pods for nodes that are gone and that were never bound: nobody else removes them.
+  // Delete unscheduled pods whose target node is gone. No other controller removes them.
   const names = new Set(nodes.map(({ metadata }) => metadata.name));
   for (const [name, pods] of byNode)
     if (!names.has(name))
       for (const pod of pods) if ((pod.spec?.nodeName ?? '') === '' && !isBeingDeleted(pod)) remove.add(pod);
-  // Nodes on which something is done already count as they will be.
+  // Plan the rolling update as if the deletions above had already happened.
   const left = new Map(
     desired.map(({ metadata: { name } }) => [
       name,
@@ -71,12 +71,12 @@ function planNode(
   const remove = waitMs > 0 ? ended.filter(({ status }) => status?.phase === 'Succeeded') : ended;
   const wait = waitMs > 0 ? { requeueAfterMs: waitMs } : {};
   if (!surges) return { create: false, remove: [...remove, ...running.slice(1)], ...wait };
-  // While it surges, a node need not wait for the last pod's end. One that failed is not replaced before its time.
+  // With surge, a new pod need not wait for the old one to terminate. The backoff for failed pods still applies.
   const create = running.length === 0 && shouldRun && waitMs <= 0;
   return { create, remove: [...remove, ...surplusOf(observed, running)], ...wait };
 }
 
-/** Two pods may run only while the old one is ready and the new one is not available yet. */
+/** Returns a node's excess pods. Two may run only while the old one is ready and the new one is not yet available. */
 function surplusOf(
   { daemonSet, hash, nowMs }: ObservedDaemonSet,
   running: readonly Stored<Pod>[],

@@ -26,7 +26,7 @@ import { hasProgressDeadline, newCondition, reasons, withCondition, type Deploym
 import { planDeployment, type DeploymentPlan } from './plan.ts';
 import { equalIgnoreHash, REVISION } from './plan/revision.ts';
 
-/** Rolls Deployments out: makes, scales and removes their ReplicaSets. */
+/** Rolls out Deployments by creating, scaling and deleting their ReplicaSets. */
 export class DeploymentController extends KeyedLoop {
   readonly #deployments: Informer<Deployment>;
   readonly #replicaSets: Informer<ReplicaSet>;
@@ -79,7 +79,7 @@ export class DeploymentController extends KeyedLoop {
     if (owner !== undefined) this.queue.add(keyOf(owner));
   }
 
-  /** A Recreate goes on when the last pod of the old template has ended. */
+  /** Enqueues the pod's Deployment if it uses the Recreate strategy, which waits for all old pods to terminate. */
   #podTerminated(pod: Pod): void {
     const reference = controllerOf(pod);
     if (reference?.kind !== replicaSets.kind) return;
@@ -140,7 +140,7 @@ export class DeploymentController extends KeyedLoop {
     if (revision === undefined && status === undefined) return;
     const { metadata } = deployment;
     const annotations = { ...metadata.annotations, ...(revision === undefined ? {} : { [REVISION]: revision }) };
-    // Annotations can be written with the status, which spares a write, and a generation that nobody has asked for.
+    // Write the annotation through the status subresource. This saves a request and does not bump the generation.
     const current = { ...deployment, metadata: { ...metadata, annotations } };
     await this.#updateStatus(current, status ?? deployment.status ?? {}, signal);
   }
@@ -155,7 +155,7 @@ export class DeploymentController extends KeyedLoop {
     }
   }
 
-  /** False when there is nothing more to do in this sync. */
+  /** Creates the ReplicaSet. Returns false if the namespace is terminating, which ends the sync. */
   async #create(deployment: Stored<Deployment>, replicaSet: Named<ReplicaSet>, signal: AbortSignal): Promise<boolean> {
     const { client, clock } = this.context;
     const { namespace, uid } = deployment.metadata;
@@ -167,10 +167,10 @@ export class DeploymentController extends KeyedLoop {
       const status = deployment.status ?? {};
       if (isAlreadyExists(error)) {
         const present = await client.get(replicaSets, replicaSet.metadata.name, { namespace, signal });
-        // Our own of an earlier sync that the cache does not show yet: it will.
+        // An earlier sync created this ReplicaSet and the cache is stale. Retry.
         if (controllerOf(present)?.uid === uid && equalIgnoreHash(present.spec?.template, deployment.spec?.template))
           throw error;
-        // Another template with the same hash: the next sync takes another name.
+        // Hash collision. Incrementing collisionCount gives the next sync a different name.
         const collisionCount = (status.collisionCount ?? 0) + 1;
         await this.#updateStatus(deployment, { ...status, collisionCount }, signal);
         throw error;

@@ -1,4 +1,4 @@
-/** One step of a Deployment towards its pod template and size: from what there is to what is to be written. */
+/** Plans the writes for one step of a Deployment's rollout or scaling. */
 import {
   deployments,
   findCondition,
@@ -45,26 +45,26 @@ import { isScalingEvent, planScaling } from './plan/scaling.ts';
 
 interface ObservedDeployment {
   readonly deployment: Stored<Deployment>;
-  /** Those that the Deployment controls. */
+  /** The ReplicaSets that the Deployment controls. */
   readonly replicaSets: readonly Stored<ReplicaSet>[];
-  /** Uids of ReplicaSets that have pods which have not ended: a Recreate waits for them. */
+  /** UIDs of ReplicaSets with non-terminal pods. The Recreate strategy waits for those pods. */
   readonly withRunningPods: ReadonlySet<string>;
   readonly nowMs: number;
-  /** The same moment as metav1.Time. */
+  /** `nowMs` formatted as metav1.Time. */
   readonly now: string;
 }
 
 export interface DeploymentPlan {
-  /** To be created, before anything else. */
+  /** The ReplicaSet to create before any other write. */
   readonly create: Named<ReplicaSet> | undefined;
-  /** To be updated, in this order. */
+  /** ReplicaSets to update, in order. */
   readonly update: readonly Named<ReplicaSet>[];
-  /** What to tell of it, in this order. */
+  /** Events to record, in order. */
   readonly events: readonly { readonly reason: string; readonly message: string }[];
   readonly remove: readonly Stored<ReplicaSet>[];
-  /** To be set as the Deployment's revision annotation. */
+  /** The new value of the Deployment's revision annotation, if it changes. */
   readonly revision: string | undefined;
-  /** Undefined when the present one is right. */
+  /** Undefined if the status is up to date. */
   readonly status: DeploymentStatus | undefined;
   readonly requeueAfterMs: number | undefined;
 }
@@ -73,7 +73,7 @@ export function planDeployment(observed: ObservedDeployment): DeploymentPlan {
   return new Planner(observed).plan();
 }
 
-/** Works on copies, so that each step sees what the steps before have planned. */
+/** Updates copies of the ReplicaSets, so that each planning step sees the effect of the previous ones. */
 class Planner {
   readonly #observed: ObservedDeployment;
   readonly #deployment: Stored<Deployment>;
@@ -133,7 +133,7 @@ class Planner {
     this.#status = { ...this.#status, conditions: withCondition(this.#status.conditions ?? [], condition) };
   }
 
-  /** Pausing stops the deadline's clock, resuming starts it anew. */
+  /** Sets the Progressing condition on pause and resume. Pausing suspends the progress deadline; resuming restarts it. */
   #checkPaused(): void {
     if (!hasProgressDeadline(this.#deployment)) return;
     const condition = findCondition(this.#status.conditions, 'Progressing');
@@ -182,7 +182,7 @@ class Planner {
     this.#status = rolloutStatus(this.#deployment, this.#status, this.#all, this.#new, { ms: nowMs, now });
   }
 
-  /** Gives the ReplicaSet of the present template, if there is one, its revision and the Deployment's annotations. */
+  /** Syncs the revision, annotations and minReadySeconds of the new ReplicaSet, if it exists. */
   #syncRevision(): void {
     const found = this.#new;
     if (found === undefined) return;
@@ -250,7 +250,7 @@ class Planner {
     return this.#resize(found, next);
   }
 
-  /** Scales old ReplicaSets down as far as availability allows: pods that are not healthy first, as nobody misses them. */
+  /** Scales down old ReplicaSets as far as maxUnavailable allows. Unhealthy replicas go first, as they cost no availability. */
   #reconcileOld(): boolean {
     if (totalSize(this.#old) === 0) return false;
     const minAvailable = replicasOf(this.#deployment) - maxUnavailableOf(this.#deployment);
@@ -278,7 +278,7 @@ class Planner {
     return scaledDown > 0;
   }
 
-  /** Plans the size and the annotations that go with it; true if the size changes. */
+  /** Plans a ReplicaSet's replica count and the matching annotations. Returns true if the count changes. */
   #resize(replicaSet: Named<ReplicaSet>, size: number): boolean {
     const replicas = replicasOf(this.#deployment);
     const annotations = withReplicasAnnotations(
@@ -311,7 +311,7 @@ class Planner {
     else this.#updated.add(target.metadata.name);
   }
 
-  /** Drops the oldest revisions beyond the history limit, if nothing of them is left. */
+  /** Deletes the oldest ReplicaSets beyond revisionHistoryLimit, provided that they are fully scaled down. */
   #cleanUp(): void {
     const limit = this.#deployment.spec?.revisionHistoryLimit;
     if (limit === undefined || limit === NO_HISTORY_LIMIT) return;

@@ -38,7 +38,7 @@ interface Scale {
 
 type Scaled = Pick<KubeObject, 'metadata'> & { spec?: { replicas?: number } };
 
-/** Keeps the status of PodDisruptionBudgets, by which the API server grants evictions. */
+/** Maintains the status of PodDisruptionBudgets, which the API server uses to admit evictions. */
 export class DisruptionController extends KeyedLoop {
   readonly #budgets: Informer<PodDisruptionBudget>;
   readonly #pods: Informer<Pod>;
@@ -74,7 +74,7 @@ export class DisruptionController extends KeyedLoop {
       },
       deleted: podChanged,
     });
-    // A change of scale changes what is expected.
+    // Scaling a workload changes the expected pod count of its budgets.
     const scaleChanged = (object: Scaled, old: Scaled): void => {
       const { metadata } = object;
       if (object.spec?.replicas === old.spec?.replicas) return;
@@ -124,11 +124,11 @@ export class DisruptionController extends KeyedLoop {
     this.#recorder.event(budget, { type: 'Warning', reason: 'UnmanagedPods', message });
   }
 
-  /** Sum of the sizes of all controllers of these pods. @throws Error when one of them has none. */
+  /** Sums the desired replicas of the pods' controllers. @throws Error if a controller's scale cannot be found. */
   async #expectedScale(namespace: string, selected: readonly Pod[], signal: AbortSignal): Promise<number> {
     const owners = new Map<string, OwnerReference>();
     for (const pod of selected) {
-      // A pod of its own counts for nothing: nobody would replace it.
+      // Unmanaged pods do not count, because no controller would replace them.
       const reference = controllerOf(pod);
       if (reference !== undefined) owners.set(reference.uid, reference);
     }
@@ -150,7 +150,7 @@ export class DisruptionController extends KeyedLoop {
       case 'apps/ReplicaSet': {
         const replicaSet = this.#replicaSets.get(namespace, name);
         const owner = replicaSet === undefined ? undefined : controllerOf(replicaSet);
-        // Its own size changes while its owner rolls out.
+        // Prefer the owner's scale: a ReplicaSet's own replica count changes during a rollout.
         return owner === undefined ? scale(replicaSet) : await this.#scaleOf(namespace, owner, signal);
       }
       case 'apps/Deployment':
@@ -167,7 +167,7 @@ export class DisruptionController extends KeyedLoop {
   }
 }
 
-/** What of a pod counts for a budget. */
+/** Serializes the pod fields that affect a budget's status. */
 function facts(pod: Pod): string {
   const { labels, deletionTimestamp, ownerReferences } = pod.metadata;
   return JSON.stringify([labels, deletionTimestamp, ownerReferences, pod.status?.phase, isPodReady(pod)]);

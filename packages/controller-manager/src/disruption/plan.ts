@@ -1,4 +1,4 @@
-/** How many pods of a PodDisruptionBudget may be evicted now. */
+/** Computes how many disruptions a PodDisruptionBudget currently allows. */
 import {
   parseTime,
   scaledValueFromIntOrPercent,
@@ -11,16 +11,16 @@ import { isPodActive, isPodReady } from '../pod/plan/pod-state.ts';
 
 type DisruptionStatus = NonNullable<PodDisruptionBudget['status']>;
 
-/** An eviction whose deletion is not seen after this long did not happen: upstream's. */
+/** An eviction is assumed to have failed if its pod is not deleted within this time (upstream's value). */
 const DISRUPTED_TIMEOUT_MS = 120_000;
 
 interface ObservedBudget {
   readonly budget: PodDisruptionBudget;
-  /** Those that it selects. */
+  /** The pods that the budget selects. */
   readonly pods: readonly Stored<Pod>[];
-  /** Replicas that the controllers of these pods ask for; undefined when that is not known. */
+  /** Total desired replicas of the pods' controllers, if known. */
   readonly expectedScale?: number | undefined;
-  /** Why it is not known. */
+  /** The error that prevented computing `expectedScale`. */
   readonly problem?: string;
   readonly nowMs: number;
   readonly now: string;
@@ -31,7 +31,7 @@ interface DisruptionPlan {
   readonly requeueAfterMs: number | undefined;
 }
 
-/** Whether the budget depends on how many pods the controllers of its pods ask for. */
+/** Whether the budget is relative to the desired replicas of its pods' controllers. */
 export function dependsOnScale({ spec }: PodDisruptionBudget): boolean {
   return spec?.maxUnavailable !== undefined || typeof spec?.minAvailable === 'string';
 }
@@ -39,7 +39,7 @@ export function dependsOnScale({ spec }: PodDisruptionBudget): boolean {
 export function planDisruption(observed: ObservedBudget): DisruptionPlan {
   const { budget, now } = observed;
   const { disruptedPods, requeueAfterMs } = stillDisrupted(observed);
-  // An ended pod can neither be healthy nor be disrupted.
+  // Terminal and terminating pods do not count as healthy.
   const pods = observed.pods.filter((pod) => isPodActive(pod));
   const currentHealthy = pods.filter(
     (pod) => isPodReady(pod) && !Object.hasOwn(disruptedPods, pod.metadata.name),
@@ -58,7 +58,7 @@ export function planDisruption(observed: ObservedBudget): DisruptionPlan {
     ),
   ];
   if (counts === undefined) {
-    // The counts stay, and the generation for which they were right: the API server grants no eviction by older ones.
+    // Keep the old counts and their observedGeneration. The API server denies evictions while that generation is stale.
     const { observedGeneration } = budget.status ?? {};
     const status = {
       currentHealthy: 0,
@@ -118,7 +118,7 @@ function expectedCounts(
   return { expectedPods: expectedScale, desiredHealthy };
 }
 
-/** Evictions that were granted and whose pods are still there, not yet being deleted. */
+/** The unexpired entries of `status.disruptedPods` whose pods exist and are not yet being deleted. */
 function stillDisrupted({ budget, pods, nowMs }: ObservedBudget): {
   readonly disruptedPods: Record<string, string>;
   readonly requeueAfterMs: number | undefined;

@@ -21,7 +21,7 @@ import { TriggerTimes } from '../endpointslice/trigger-times.ts';
 import { isNamespaceTerminating } from '../namespace/terminating.ts';
 import { planEndpoints } from './plan.ts';
 
-/** Keeps the Endpoints of Services with a selector in step with their pods. */
+/** Syncs the Endpoints of each Service that has a selector with its pods. */
 export class EndpointsController implements ControlLoop {
   readonly #context: ControllerContext;
   readonly #services: Informer<Service>;
@@ -44,7 +44,7 @@ export class EndpointsController implements ControlLoop {
     });
     const { queue } = this.#controller;
     enqueueAffectedServices(this.#services, this.#pods, (key) => queue.add(key));
-    // Also what a Service left behind that was deleted while nobody looked.
+    // Restore Endpoints that another client changed or deleted. `start` handles those of Services deleted during downtime.
     const present = (each: Stored<Endpoints>): void => {
       if (this.#services.get(namespaceOf(each), each.metadata.name)?.spec?.selector !== undefined)
         queue.add(keyOf(each));
@@ -84,13 +84,13 @@ export class EndpointsController implements ControlLoop {
       else if (plan.type === 'update') await client.update(endpoints, plan.endpoints, { signal });
     } catch (error) {
       if (isNamespaceTerminating(error)) return;
-      // It is there, but not yet in the cache: its event brings the key back.
+      // The cache is stale. The object's watch event will requeue the key.
       if (!isAlreadyExists(error)) throw error;
     }
   }
 }
 
-/** Old leader election keeps its records in Endpoints without a Service. */
+/** Legacy leader election stores its lock in Endpoints that have no Service. */
 function isLeaderElectionRecord({ metadata }: Endpoints): boolean {
   return metadata.annotations?.[wellKnownAnnotations.leader] !== undefined;
 }

@@ -17,7 +17,7 @@ import { isPodReady, isPodTerminal } from '../pod/plan/pod-state.ts';
 const MANAGED_BY = 'endpoints.kubernetes.io/managed-by';
 const CONTROLLER_NAME = 'endpoint-controller';
 const OVER_CAPACITY = 'endpoints.kubernetes.io/over-capacity';
-/** Addresses that one Endpoints object holds at most; more are left out and an annotation says so. */
+/** Maximum number of addresses in an Endpoints object. Beyond it, the list is truncated and annotated as over capacity. */
 const ADDRESSES_MAX = 1000;
 
 type Subset = NonNullable<Endpoints['subsets']>[number];
@@ -31,7 +31,7 @@ interface Entry {
 
 type EndpointsPlan = { readonly type: 'none' } | { readonly type: 'create' | 'update'; readonly endpoints: Endpoints };
 
-/** What to write so that the Endpoints tell of these pods; `triggerTime`: since when they do not, if that is known. */
+/** Plans the write that makes the Endpoints match the pods. `triggerTime` is the time of the triggering change, if known. */
 export function planEndpoints(
   service: Stored<Service>,
   pods: readonly Stored<Pod>[],
@@ -65,7 +65,7 @@ export function planEndpoints(
   return facts(endpoints) === facts(present) ? { type: 'none' } : { type: 'update', endpoints };
 }
 
-/** Servers and other writers may have another order. */
+/** Normalizes subsets for comparison, since the API server and other writers may order them differently. */
 function sorted(subsets: readonly Subset[]): string[] {
   return subsets.map((each) => canonicalJson(each)).sort();
 }
@@ -89,7 +89,7 @@ function entryOf(service: Stored<Service>, pod: Stored<Pod>): Entry | undefined 
   };
 }
 
-/** The pod's address of the Service's first family. */
+/** The pod's IP in the Service's primary IP family. */
 function addressOf({ spec }: Service, pod: Pod): string | undefined {
   const v6 = (spec?.ipFamilies?.[0] ?? (spec?.clusterIP?.includes(':') === true ? 'IPv6' : 'IPv4')) === 'IPv6';
   const ips = [...(pod.status?.podIPs?.map(({ ip }) => ip) ?? []), pod.status?.podIP ?? ''];
@@ -101,7 +101,7 @@ function subsetsOf(service: Stored<Service>, pods: readonly Stored<Pod>[]): { su
   const all = pods
     .map((pod) => ({ pod, entry: entryOf(service, pod) }))
     .filter((each): each is { pod: Stored<Pod>; entry: Entry } => each.entry !== undefined)
-    // Ready ones are kept when there are too many.
+    // Ready addresses come first, so that truncation keeps them.
     .sort((a, b) => Number(b.entry.ready) - Number(a.entry.ready) || byIp(a.entry, b.entry));
   const byPort = new Map<string, { readonly port: EndpointPort | undefined; readonly entries: Entry[] }>();
   for (const { pod, entry } of all.slice(0, ADDRESSES_MAX)) {
@@ -114,7 +114,7 @@ function subsetsOf(service: Stored<Service>, pods: readonly Stored<Pod>[]): { su
       else group.entries.push(entry);
     }
   }
-  // Ports that the same pods have make one subset.
+  // Ports served by the same set of pods share a subset.
   const subsets = Map.groupBy(byPort.values(), ({ entries }) =>
     entries.map(({ address }) => address.targetRef?.uid ?? '').join(),
   );

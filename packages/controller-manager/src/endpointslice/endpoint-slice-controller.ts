@@ -25,7 +25,7 @@ import { writeSlices } from './write-slices.ts';
 const BY_SERVICE = 'service';
 const BY_NODE = 'node';
 
-/** Keeps the EndpointSlices of Services with a selector in step with their pods. */
+/** Syncs the EndpointSlices of each Service that has a selector with its pods. */
 export class EndpointSliceController extends KeyedLoop {
   readonly #services: Informer<Service>;
   readonly #pods: Informer<Pod>;
@@ -60,7 +60,7 @@ export class EndpointSliceController extends KeyedLoop {
     });
   }
 
-  /** A node's zone is part of the endpoints of its pods. */
+  /** Enqueues the Services of the node's pods, because endpoints include the node's zone. */
   #nodeChanged(node: Stored<Node>, podChanged: (pod: Stored<Pod>) => void): void {
     if (!this.#pods.hasSynced) return;
     for (const pod of this.#pods.byIndex(BY_NODE, node.metadata.name)) podChanged(pod);
@@ -80,7 +80,7 @@ export class EndpointSliceController extends KeyedLoop {
     const { namespace, name } = splitKey(key);
     const service = this.#services.get(namespace, name);
     if (service === undefined || service.metadata.deletionTimestamp !== undefined) {
-      // Its slices have an owner reference: the garbage collector removes them.
+      // The garbage collector deletes the Service's slices through their owner references.
       if (service === undefined) {
         this.#tracker.forget(key);
         this.#triggerTimes.forget(key);
@@ -92,7 +92,7 @@ export class EndpointSliceController extends KeyedLoop {
     const slices = this.#slices
       .byIndex(BY_SERVICE, key)
       .filter(({ metadata }) => metadata.deletionTimestamp === undefined);
-    // The cache does not show yet what was written last: its event brings the key back.
+    // The cache does not reflect the last write yet. The write's watch event will requeue the key.
     if (this.#tracker.isStale(key, slices)) return {};
     const matching = selectorFromSet(selector);
     const selected = this.#pods.list(namespace).filter(({ metadata }) => matching.matches(metadata.labels));

@@ -1,4 +1,4 @@
-/** The EndpointSlices of a Service: which endpoints its pods make, and how they fit into slices with few writes. */
+/** Computes a Service's endpoints from its pods and packs them into EndpointSlices with few writes. */
 import {
   clusterIPsOf,
   longRunningContainers,
@@ -17,7 +17,7 @@ import { isPodReady, isPodTerminal } from '../pod/plan/pod-state.ts';
 import { withTriggerTime } from './trigger-times.ts';
 
 export const CONTROLLER_NAME = 'endpointslice-controller.k8s.io';
-/** Labels of slices that say what they are, and which no Service can give them. */
+/** Slice labels that the controller sets itself and never copies from the Service. */
 const reserved: ReadonlySet<string> = new Set([
   wellKnownLabels.headless,
   wellKnownLabels.endpointSliceManagedBy,
@@ -36,7 +36,7 @@ interface ObservedService {
   /** The Service's slices that this controller manages. */
   readonly slices: readonly Stored<EndpointSlice>[];
   readonly maxEndpointsPerSlice: number;
-  /** Since when they are not up to date, if that is known. */
+  /** Time of the change that triggered this sync, if known. */
   readonly triggerTime?: string | undefined;
 }
 
@@ -104,7 +104,7 @@ function planAddressType(
     remove.push(...plan.remove);
   }
   for (const [key, present] of byPorts) if (!groups.has(key)) remove.push(...present);
-  // A Service without any endpoint keeps an empty slice, as a place for its mere existence.
+  // A Service without endpoints keeps one empty placeholder slice.
   const left = slices.length - remove.length + create.length;
   if (left > 0) return { create, update, remove };
   const placeholder = remove.find(({ ports = [], endpoints }) => ports.length === 0 && (endpoints ?? []).length === 0);
@@ -112,7 +112,7 @@ function planAddressType(
   return { create: [newSlice(observed.service, type, [], [])], update, remove };
 }
 
-/** Fits one group of endpoints into slices of its ports: those that changed in place, new ones where there is room. */
+/** Packs endpoints with the same ports into slices. Existing endpoints are updated in place; new ones fill free capacity. */
 function planPorts(
   observed: ObservedService,
   type: AddressType,
@@ -143,9 +143,9 @@ function planPorts(
     else unchanged.push(slice);
   }
   const left = [...desired.values()];
-  // Slices that are written anyway are filled first.
+  // First fill the slices that need an update anyway.
   for (const kept of changed.values()) if (kept.length < max) kept.push(...left.splice(0, max - kept.length));
-  // What is left over goes into one slice with just enough room, rather than into a new one.
+  // Put the remainder into the fullest slice that can hold it, rather than into a new one.
   if (left.length > 0 && left.length < max) {
     const count = ({ endpoints: present = [] }: Stored<EndpointSlice>): number => present.length;
     const fitting = unchanged
@@ -156,7 +156,7 @@ function planPorts(
   const create: EndpointSlice[] = [];
   while (left.length > 0) {
     const part = left.splice(0, max);
-    // A slice that would be removed is written anew instead.
+    // Reuse a slice that would otherwise be deleted.
     const reused = remove.pop();
     if (reused === undefined) create.push(newSlice(observed.service, type, ports, part));
     else changed.set(reused, part);
@@ -191,7 +191,7 @@ function newSlice(
   };
 }
 
-/** The Service's labels and those by which its slices are found. */
+/** The Service's labels, plus the reserved labels that identify its slices. */
 function sliceLabels(service: Stored<Service>): Record<string, string> {
   const own = Object.entries(service.metadata.labels ?? {}).filter(([name]) => !reserved.has(name));
   return {
@@ -202,7 +202,7 @@ function sliceLabels(service: Stored<Service>): Record<string, string> {
   };
 }
 
-/** An endpoint is the same as long as its pod is. */
+/** Identifies an endpoint by its pod's UID, or else by its addresses. */
 function endpointKey({ targetRef, addresses }: Endpoint): string {
   return targetRef?.uid ?? addresses.join(',');
 }
@@ -222,7 +222,7 @@ function podAddress(pod: Stored<Pod>, type: AddressType): string | undefined {
   return all.find((ip) => ip !== '' && ip.includes(':') === (type === 'IPv6'));
 }
 
-/** The pod as an endpoint; undefined when it has no address (yet) or has ended. */
+/** The pod's endpoint, or undefined if the pod is terminal or has no IP of this family. */
 function endpointOf({ service, nodeOf }: ObservedService, pod: Stored<Pod>, type: AddressType): Endpoint | undefined {
   const address = podAddress(pod, type);
   if (address === undefined || isPodTerminal(pod)) return undefined;
@@ -250,7 +250,7 @@ function endpointOf({ service, nodeOf }: ObservedService, pod: Stored<Pod>, type
   };
 }
 
-/** Who should use an endpoint, by the Service's `trafficDistribution`: its zone, and its node where that is preferred. */
+/** Topology hints for the Service's `trafficDistribution`: the endpoint's zone and, for PreferSameNode, its node. */
 function hintsOf(
   { spec }: Stored<Service>,
   { nodeName, zone }: { readonly nodeName: string | undefined; readonly zone: string | undefined },
@@ -264,7 +264,7 @@ function hintsOf(
     : undefined;
 }
 
-/** The Service's ports as numbers of this pod; a named target port that the pod has not is left out. */
+/** Resolves the Service's target ports for this pod. Named ports that the pod lacks are omitted. */
 export function endpointPorts(service: Stored<Service>, pod: Stored<Pod>): EndpointPort[] {
   const ports: EndpointPort[] = [];
   for (const servicePort of service.spec?.ports ?? []) {
@@ -276,7 +276,7 @@ export function endpointPorts(service: Stored<Service>, pod: Stored<Pod>): Endpo
   return ports;
 }
 
-/** The number of a Service port's target in this pod. */
+/** Resolves a Service port's `targetPort` to a port number of this pod. */
 function targetPort({ targetPort, port, protocol = 'TCP' }: ServicePort, pod: Stored<Pod>): number | undefined {
   if (targetPort === undefined || targetPort === 0 || targetPort === '') return port;
   if (typeof targetPort === 'number') return targetPort;

@@ -35,7 +35,7 @@ export function enqueueAffectedServices(
   return podChanged;
 }
 
-/** Finds, for pods, the Services that select them. Selectors are kept, parsed, per Service and namespace. */
+/** Finds the Services that select a pod. Caches the parsed selectors by namespace and Service. */
 class ServiceSelection {
   readonly #byNamespace = new Map<string, Map<string, Selector>>();
 
@@ -54,7 +54,7 @@ class ServiceSelection {
     return found;
   }
 
-  /** Keys of the Services that a pod's change concerns. */
+  /** Keys of the Services that select the pod before or after an update. */
   affectedBy(pod: Pod, old: Pod): string[] {
     const namespace = namespaceOf(pod);
     const now = this.servicesOf(namespace, pod.metadata.labels);
@@ -65,7 +65,7 @@ class ServiceSelection {
   #set(service: Service): void {
     const key = keyOf(service);
     const selector = service.spec?.selector;
-    // Services without a selector have endpoints that others make.
+    // The endpoints of Services without a selector are managed externally.
     if (selector === undefined || Object.keys(selector).length === 0 || service.spec?.type === 'ExternalName') {
       this.#delete(key);
       return;
@@ -83,7 +83,7 @@ class ServiceSelection {
   }
 }
 
-/** Whether a pod's change can change its endpoint. */
+/** Whether a pod update touches a field that its endpoint depends on. */
 export function endpointChanged(pod: Pod, old: Pod): boolean {
   return endpointFacts(pod) !== endpointFacts(old);
 }

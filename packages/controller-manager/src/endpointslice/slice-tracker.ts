@@ -1,11 +1,11 @@
 import type { EndpointSlice, Stored } from '@naru/api';
 
 /**
- * Remembers, per Service, the slices that were written last, so that a cache which does not show them yet is not taken
- * for the truth: a second slice would be created for the same endpoints.
+ * Tracks the latest slice writes of each Service to detect a stale informer cache. Acting on a stale cache would create a second
+ * slice for the same endpoints.
  */
 export class SliceTracker {
-  /** By Service, the generation written of each slice, by uid. */
+  /** The last written generation, by Service key and slice UID. */
   readonly #written = new Map<string, Map<string, number>>();
   readonly #deleting = new Map<string, Set<string>>();
 
@@ -22,7 +22,9 @@ export class SliceTracker {
     this.#deleting.get(service)?.delete(uid);
   }
 
-  /** The cache shows a slice. True when it is not what was written here: someone else changed it, or it was waited for. */
+  /**
+   * Records a slice seen by the informer. Returns whether to sync its Service: false only if the slice predates the last write.
+   */
   observed(service: string, { metadata }: Stored<EndpointSlice>): boolean {
     const generations = this.#written.get(service);
     const written = generations?.get(metadata.uid);
@@ -38,7 +40,7 @@ export class SliceTracker {
     this.#deleting.get(service)?.delete(metadata.uid);
   }
 
-  /** Whether the cache is behind what was written and deleted. */
+  /** Whether the cached slices do not yet reflect a tracked write or deletion. */
   isStale(service: string, slices: readonly Stored<EndpointSlice>[]): boolean {
     const present = new Map(slices.map(({ metadata }) => [metadata.uid, metadata.generation ?? 0]));
     for (const [uid, generation] of this.#written.get(service) ?? [])

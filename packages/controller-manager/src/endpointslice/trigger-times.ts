@@ -2,15 +2,15 @@ import { findCondition, keyOf, wellKnownAnnotations, type Pod, type Service, typ
 
 interface Seen {
   readonly service: string;
-  /** When pods became ready or ceased to be, by their names. */
+  /** The last transition time of each pod's Ready condition, by pod name. */
   readonly pods: ReadonlyMap<string, string>;
 }
 
-/** Remembers of each Service which changes its endpoints have been written for. Times are those of the API, which sort as texts. */
+/** Computes each Service's last-change-trigger-time annotation. Times are RFC 3339 strings, which sort chronologically. */
 export class TriggerTimes {
   readonly #seen = new Map<string, Seen>();
 
-  /** The first change since this was asked last; undefined: none that has a time. */
+  /** Returns the time of the earliest change since the previous call, or undefined if no change has a timestamp. */
   next(service: Stored<Service>, pods: readonly Stored<Pod>[]): string | undefined {
     const key = keyOf(service);
     const created = service.metadata.creationTimestamp ?? '';
@@ -33,7 +33,7 @@ export class TriggerTimes {
   }
 }
 
-/** Annotations of what is written now. */
+/** Returns the annotations with last-change-trigger-time set, or removed if `triggerTime` is undefined. */
 export function withTriggerTime(
   { [wellKnownAnnotations.lastChangeTriggerTime]: _before, ...others }: Readonly<Record<string, string>> = {},
   triggerTime: string | undefined,

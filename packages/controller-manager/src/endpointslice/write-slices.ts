@@ -3,7 +3,7 @@ import type { Client } from '@naru/client';
 import type { EndpointSlicePlan } from './plan.ts';
 import type { SliceTracker } from './slice-tracker.ts';
 
-/** Carries a plan out for the Service `key`, and remembers what the cache has to show from then on. */
+/** Applies the slice plan of the Service `key` and records each write in the tracker. */
 export async function writeSlices(
   client: Client,
   tracker: SliceTracker,

@@ -20,7 +20,7 @@ import { CONTROLLER_NAME, isMirrored, planMirroring } from './plan.ts';
 
 const BY_SERVICE = 'mirrored-service';
 
-/** Mirrors Endpoints of Services without a selector, which somebody else writes, to EndpointSlices. */
+/** Mirrors the user-managed Endpoints of Services without a selector to EndpointSlices. */
 export class EndpointSliceMirroringController extends KeyedLoop {
   readonly #services: Informer<Service>;
   readonly #endpoints: Informer<Endpoints>;
@@ -75,7 +75,7 @@ export class EndpointSliceMirroringController extends KeyedLoop {
       await writeSlices(client, this.#tracker, { key, plan: { create: [], update: [], remove: slices }, signal });
       return;
     }
-    // Its slices go with it.
+    // The garbage collector deletes the slices along with their Endpoints.
     if (present.metadata.deletionTimestamp !== undefined) return;
     const max = options.mirroringMaxEndpointsPerSubset;
     const plan = planMirroring(present, slices, max);

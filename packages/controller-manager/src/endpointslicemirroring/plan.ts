@@ -1,4 +1,4 @@
-/** EndpointSlices that say what Endpoints say which somebody wrote by hand: one for each of their subsets and address types. */
+/** Plans the EndpointSlices that mirror user-managed Endpoints: one per set of ports and address type. */
 import {
   endpoints as endpointsResource,
   newControllerRef,
@@ -13,16 +13,16 @@ import { canonicalJson } from '../canonical-json.ts';
 import { portsKey, type Endpoint, type EndpointPort, type EndpointSlicePlan } from '../endpointslice/plan.ts';
 
 export const CONTROLLER_NAME = 'endpointslicemirroring-controller.k8s.io';
-/** Annotations that are about the Endpoints themselves. */
+/** Annotations that are not copied from Endpoints to their slices. */
 const ownAnnotations: ReadonlySet<string> = new Set([
   wellKnownAnnotations.lastChangeTriggerTime,
   wellKnownAnnotations.lastApplied,
 ]);
 
 interface MirrorPlan extends EndpointSlicePlan {
-  /** Addresses that are none. */
+  /** Number of addresses skipped because they are not valid IPs. */
   readonly invalid: number;
-  /** Addresses beyond what a slice may hold. */
+  /** Number of addresses skipped because their subset exceeds the limit. */
   readonly tooMany: number;
 }
 
@@ -40,7 +40,7 @@ interface Group {
   readonly endpoints: Map<string, Endpoint>;
 }
 
-/** `slices`: those that mirror these Endpoints already. */
+/** `slices` are the existing mirrors of these Endpoints. */
 export function planMirroring(
   endpoints: Stored<Endpoints>,
   slices: readonly Stored<EndpointSlice>[],
@@ -59,7 +59,7 @@ export function planMirroring(
     else if (facts(first) !== facts(wanted)) update.push(inPlaceOf(first, wanted));
   }
   for (const [key, each] of present) if (!groups.has(key)) remove.push(...each);
-  // What would be deleted is written anew instead; its type of addresses cannot change.
+  // Reuse slices that would otherwise be deleted. The address type must match, because it is immutable.
   const left = create.filter((wanted) => {
     const at = remove.findIndex(({ addressType }) => addressType === wanted.addressType);
     const [reused] = at === -1 ? [] : remove.splice(at, 1);
@@ -147,7 +147,7 @@ function inPlaceOf({ metadata }: EndpointSlice, wanted: EndpointSlice): Endpoint
   };
 }
 
-/** What a slice says, whatever the order of its endpoints. */
+/** Serializes a slice for comparison, ignoring the order of its endpoints. */
 function facts({ metadata, ports, endpoints }: EndpointSlice): string {
   const list = (endpoints ?? []).map((each) => canonicalJson(each)).sort();
   return canonicalJson([metadata.labels ?? {}, metadata.annotations ?? {}, ports ?? [], list]);

@@ -16,7 +16,7 @@ import { KeyedLoop } from '../keyed-loop.ts';
 import { messageOf } from '../message-of.ts';
 import { BY_CLAIM, claimIndex } from '../persistentvolume/claim-index.ts';
 
-/** Makes the claims that pods' ephemeral volumes stand for. They go with their pod: it owns them. */
+/** Creates the PVCs of generic ephemeral volumes. The pod owns each PVC, so they are garbage collected together. */
 export class EphemeralVolumeController extends KeyedLoop {
   readonly #pods: Informer<Pod>;
   readonly #claims: Informer<PersistentVolumeClaim>;

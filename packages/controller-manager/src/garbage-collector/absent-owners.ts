@@ -1,11 +1,11 @@
 import { identityKey, type Identity } from './plan/identity.ts';
 
-/** Owners that are remembered: upstream's. */
+/** Cache capacity (upstream's value). */
 const ABSENT_MAX = 500;
 
 /**
- * Owners that are known to be gone for good, as a uid never comes back: the last few, least recently used first. A uid
- * alone says nothing: a reference that gives it to another name, kind or namespace leads nowhere, while its owner lives.
+ * LRU cache of owners confirmed absent. Entries never go stale, because UIDs are not reused. The key is the full identity: a
+ * reference with a wrong name, kind or namespace is dangling even though an object with its UID exists.
  */
 export class AbsentOwners {
   readonly #keys = new Set<string>();

@@ -3,11 +3,11 @@ import { SharedInformer, type Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { discover } from '../discovery.ts';
 
-/** After a change of the served resources, others may follow at once. */
+/** Delay before rediscovery after a CRD change, to batch changes that arrive together. */
 const REDISCOVER_DELAY_MS = 1000;
 const REDISCOVER_RETRY_MS = 30_000;
 
-/** Never watched: Events are many, and owned by nothing that outlives them. */
+/** Resources that are never watched. Events are numerous and expire without garbage collection. */
 const ignored: ReadonlySet<string> = new Set(['/events', 'events.k8s.io/events']);
 
 interface DependencyHandlers {
@@ -16,13 +16,13 @@ interface DependencyHandlers {
 }
 
 /**
- * Watches all resources that can be deleted, as discovery lists them; of those that no other controller watches it keeps
- * the metadata only.
+ * Watches every deletable resource that discovery lists. Reuses other controllers' informers where they exist, and otherwise
+ * caches only metadata.
  */
 export class DependencyWatcher implements AsyncDisposable {
   readonly #context: ControllerContext;
   readonly #handlers: DependencyHandlers;
-  /** By group and kind. */
+  /** Discovered resources by `group/kind`. */
   readonly #byKind = new Map<string, Resource>();
   readonly #own = new Map<string, SharedInformer<KubeObject>>();
   readonly #shared = new Map<string, Informer<KubeObject>>();
@@ -38,26 +38,26 @@ export class DependencyWatcher implements AsyncDisposable {
     this.#definitions.addHandlers({ added: changed, updated: changed, deleted: changed });
   }
 
-  /** Starts to watch all resources. */
+  /** Runs discovery and starts the informers. */
   async start(signal: AbortSignal): Promise<void> {
     this.#signal = signal;
     await this.#discover(signal);
   }
 
-  /** Resolves when all watched resources are listed. */
+  /** Resolves when the informers of all watched resources have synced. */
   async synced(signal: AbortSignal): Promise<void> {
-    // An informer rejects when it is disposed of because its resource is gone.
+    // Ignore rejections: an informer rejects if it is disposed because its resource was removed.
     const informers = [...this.#own.values(), ...this.#shared.values()];
     await Promise.allSettled(informers.map(async (informer) => await informer.synced({ signal })));
     signal.throwIfAborted();
   }
 
-  /** The resource of an owner reference's kind, whatever the version that it names. */
+  /** The resource for an owner reference's group and kind. The version is ignored. */
   resourceOf(apiVersion: string, kind: string): Resource | undefined {
     return this.#byKind.get(`${parseApiVersion(apiVersion).group}/${kind}`);
   }
 
-  /** Asks again which resources there are: an owner of an unknown kind may be of a new one. */
+  /** Schedules rediscovery, for when an owner has an unknown kind that may have been added recently. */
   refresh(): void {
     this.#scheduleDiscovery(REDISCOVER_RETRY_MS);
   }
@@ -112,7 +112,7 @@ export class DependencyWatcher implements AsyncDisposable {
       this.#watch(resource, informer);
       informer.start(signal);
     }
-    // What is no longer served is no longer watched, unless its group could just not be asked.
+    // Stop watching removed resources. Skip this after a partial discovery failure, when they may only appear to be missing.
     if (failures.length === 0)
       for (const [name, informer] of this.#own)
         if (!wanted.has(name)) {
@@ -125,7 +125,7 @@ export class DependencyWatcher implements AsyncDisposable {
     informer.addHandlers({
       added: (object) => this.#handlers.observed(resource, object),
       updated: (object, old) => {
-        // Another object of the same name: the first went unseen.
+        // The object was recreated under the same name, and the watch missed the deletion.
         if (object.metadata.uid !== old.metadata.uid) this.#handlers.removed(resource, old);
         this.#handlers.observed(resource, object);
       },
@@ -134,7 +134,7 @@ export class DependencyWatcher implements AsyncDisposable {
   }
 }
 
-/** The metadata that the graph is made of. */
+/** Strips an object to the metadata that the dependency graph needs. */
 function metadataOnly({ apiVersion, kind, metadata }: Stored): Stored {
   const { name, namespace, uid, resourceVersion, ownerReferences, finalizers, deletionTimestamp } = metadata;
   return {

@@ -14,14 +14,14 @@ import {
 } from './plan/graph.ts';
 import { planDependent, type OwnerState } from './plan.ts';
 
-/** Time between two tries to start while the server cannot be asked for its resources. */
+/** Delay between start attempts while discovery fails. */
 const START_RETRY_MS = 2000;
 /** How long deletion waits for resources that cannot be listed, as upstream. */
 const INITIAL_SYNC_MS = 30_000;
 
 /**
- * Deletes objects whose owners are gone, finishes deletions in the foreground, and orphans dependents where that was
- * asked for. What the caches say is only a reason to look: whether an owner is absent is asked of the server, by uid.
+ * Deletes objects whose owners are gone, and implements foreground and orphan deletion. The caches only trigger checks: an
+ * owner's absence is always confirmed with the API server, by UID.
  */
 export class GarbageCollector implements ControlLoop {
   readonly #context: ControllerContext;
@@ -72,8 +72,8 @@ export class GarbageCollector implements ControlLoop {
   }
 
   /**
-   * Until all resources are listed, dependents may be missing in the graph. Deletion goes ahead after a while, since it confirms
-   * each owner's absence. Orphaning does not: a dependent that it missed would be deleted later.
+   * Starts the workers. The graph may lack dependents until all informers have synced. Deletion starts after a timeout anyway,
+   * since it confirms each owner's absence. Orphaning must wait, because a missed dependent would be deleted later.
    */
   async #start(signal: AbortSignal): Promise<void> {
     const { clock, logger } = this.#context;
@@ -120,7 +120,7 @@ export class GarbageCollector implements ControlLoop {
     this.#enqueue(this.#graph.remove(uid));
   }
 
-  /** The server says that there is no such object. */
+  /** Records that the API server confirmed the object's absence. */
   #notFound(identity: Identity): void {
     this.#absent.add(identity);
     this.#enqueue(this.#graph.absent(identity));
@@ -129,9 +129,9 @@ export class GarbageCollector implements ControlLoop {
   async #deleteItem(uid: string, signal: AbortSignal): Promise<void> {
     const node = this.#graph.get(uid);
     if (node === undefined) return;
-    // It goes already, and need not wait for anything.
+    // Already being deleted, and not waiting for dependents.
     if (node.beingDeleted && !node.deletingDependents) return;
-    // As it is asked for: the watch may bring another name meanwhile.
+    // Copy the identity before the request, because a watch event may change the node meanwhile.
     const identity = this.#identityOf(node);
     if (identity === undefined) return;
     const live = await this.#getNode(node, signal);
@@ -160,7 +160,7 @@ export class GarbageCollector implements ControlLoop {
       case 'delete': {
         if (plan.unblock !== undefined)
           await this.#patchMetadata(resource, live, { ownerReferences: plan.unblock }, signal);
-        // Of the version that was looked at: somebody may just have adopted it.
+        // The resourceVersion precondition guards against a concurrent adoption.
         const preconditions =
           plan.unblock === undefined && resourceVersion !== undefined ? { uid, resourceVersion } : { uid };
         const body = { preconditions, propagationPolicy: plan.propagationPolicy };
@@ -177,7 +177,7 @@ export class GarbageCollector implements ControlLoop {
     }
   }
 
-  /** Removes the finalizer when no dependent blocks any more; else sees to it that those that block go. */
+  /** Enqueues the dependents that block a foreground deletion, or removes the finalizer if there are none. */
   async #finishForeground(node: GraphNode, live: Stored, signal: AbortSignal): Promise<void> {
     const blocking = blockingDependents(node);
     if (blocking.length > 0) {
@@ -215,7 +215,7 @@ export class GarbageCollector implements ControlLoop {
     await this.#patchMetadata(node.resource, live, { finalizers }, signal);
   }
 
-  /** Changes lists as a whole; of the very version that was read. */
+  /** Replaces ownerReferences or finalizers, on condition that the object has not changed since it was read. */
   async #patchMetadata(
     resource: Resource,
     live: Stored,
@@ -231,7 +231,7 @@ export class GarbageCollector implements ControlLoop {
     }
   }
 
-  /** The object as the server has it; undefined when it is gone or another one has its name. */
+  /** Fetches the node's object from the API server. Returns undefined if it is gone or has a different UID. */
   async #getNode(node: GraphNode, signal: AbortSignal): Promise<Stored | undefined> {
     const resource = node.resource ?? this.#watcher.resourceOf(node.apiVersion, node.kind);
     if (resource === undefined) return this.#unknownKind(node.apiVersion, node.kind);
@@ -256,8 +256,8 @@ export class GarbageCollector implements ControlLoop {
   }
 
   /**
-   * What the object's owner references lead to. Undefined for a cluster-scoped object that names an owner of a namespace:
-   * such a reference can never be resolved, so that nothing is decided by it.
+   * Classifies each of the object's owner references. Returns undefined if a cluster-scoped object names a namespaced owner: such
+   * a reference cannot be resolved, so the object is left alone.
    */
   async #ownerStates(
     { metadata }: Stored,
@@ -266,7 +266,7 @@ export class GarbageCollector implements ControlLoop {
     const states = new Map<OwnerReference, OwnerState>();
     const namespace = namespaceOf({ metadata });
     for (const reference of metadata.ownerReferences ?? []) {
-      // Also where its kind is no longer served, which is then no reason to keep what it owned.
+      // Check the cache first, so that an owner counts as absent even after its kind has stopped being served.
       if ([namespace, ''].some((each) => this.#absent.has(identityOf(reference, each)))) {
         states.set(reference, 'dangling');
         continue;
@@ -288,7 +288,7 @@ export class GarbageCollector implements ControlLoop {
     return states;
   }
 
-  /** What is to be asked for; undefined for a virtual owner that no server could have: in no namespace, though it needs one. */
+  /** The identity to look up. Undefined for a virtual node that has a namespaced kind but no namespace, and so cannot exist. */
   #identityOf(node: GraphNode): Identity | undefined {
     const { uid, apiVersion, kind, name } = node;
     const resource = node.resource ?? this.#watcher.resourceOf(apiVersion, kind);
@@ -297,7 +297,7 @@ export class GarbageCollector implements ControlLoop {
     return { uid, apiVersion, kind, name, namespace: resource.namespaced ? node.namespace : '' };
   }
 
-  /** Nothing is deleted for an owner whose kind the server does not know (yet). */
+  /** Schedules rediscovery and fails the sync. Dependents of an owner of unknown kind are never deleted. */
   #unknownKind(apiVersion: string, kind: string): never {
     this.#watcher.refresh();
     throw new Error(`no matches for kind ${JSON.stringify(kind)} in version ${JSON.stringify(apiVersion)}`);

@@ -1,23 +1,23 @@
-/** What becomes of an object, given what is known of its owners. */
+/** Decides whether to keep, update or delete a dependent, given the state of its owners. */
 import type { ObjectMeta, OwnerReference } from '@naru/api';
 import { FOREGROUND_FINALIZER, ORPHAN_FINALIZER, type GraphNode } from './plan/graph.ts';
 
-/** What an owner reference leads to. */
+/** The classification of an owner reference, in upstream's terms. */
 export type OwnerState =
-  /** The owner is there. */
+  /** The owner exists. */
   | 'solid'
-  /** No such object, or another one of that name. */
+  /** No object has that name and UID. */
   | 'dangling'
-  /** The owner is deleted in the foreground and waits for its dependents. */
+  /** The owner is in foreground deletion and waits for its dependents. */
   | 'waiting';
 
 type PropagationPolicy = 'Background' | 'Foreground' | 'Orphan';
 
 type DependentPlan =
   | { readonly type: 'keep' }
-  /** Somebody still owns it: only the others are struck out. */
+  /** At least one owner still exists, so only the other references are removed. */
   | { readonly type: 'dropOwners'; readonly ownerReferences: readonly OwnerReference[] }
-  /** A circle of owners that wait for each other is broken before the deletion. */
+  /** `unblock` holds non-blocking owner references to write first, which breaks a cycle of foreground deletions. */
   | {
       readonly type: 'delete';
       readonly propagationPolicy: PropagationPolicy;

@@ -1,4 +1,4 @@
-/** ControllerRevisions: the pod templates that a DaemonSet or StatefulSet has had. */
+/** Plans ControllerRevisions, the pod template history of a DaemonSet or StatefulSet. */
 import {
   newControllerRef,
   parseTime,
@@ -19,21 +19,21 @@ export interface RevisionOwner {
   readonly resource: Resource;
   readonly template: PodTemplateSpec;
   readonly collisionCount: number | undefined;
-  /** Where its revisions say their hash. */
+  /** The label that holds the hash on this owner's revisions. */
   readonly hashLabel: typeof HASH_LABEL | typeof REVISION_HASH_LABEL;
 }
 
 export interface HistoryPlan {
-  /** The revision of the present template, with its number; to be created or updated when told so. */
+  /** The revision of the current template. `write` indicates whether it must be created or updated. */
   readonly update: Named<ControllerRevision>;
   readonly write: 'create' | 'update' | 'none';
-  /** In ascending order, with the present one last. */
+  /** All revisions in ascending order, ending with `update`. */
   readonly all: readonly Named<ControllerRevision>[];
 }
 
 /**
- * The strategic merge patch that brings an owner to a template: what a revision holds. Controllers of upstream before 1.34 know their
- * revisions again by the bytes that they write themselves: keys in order, and a time that is not set.
+ * A revision's data: the strategic merge patch that restores the template. Upstream controllers before 1.34 match revisions byte
+ * for byte, so the keys are sorted and creationTimestamp is null, as they write it.
  */
 function dataOf({ metadata, ...template }: PodTemplateSpec): Record<string, unknown> {
   return sortKeys({
@@ -75,7 +75,7 @@ function ascending(a: Named<ControllerRevision>, b: Named<ControllerRevision>): 
   return parseTime(a.metadata.creationTimestamp) - parseTime(b.metadata.creationTimestamp);
 }
 
-/** Finds or makes the revision of the present template; one that is gone back to becomes the latest again. */
+/** Finds or builds the revision of the current template. After a rollback, the old revision is renumbered as the latest. */
 export function planHistory(owner: RevisionOwner, present: readonly Named<ControllerRevision>[]): HistoryPlan {
   const revisions = present.toSorted(ascending);
   const last = revisions.at(-1);
@@ -95,7 +95,7 @@ export function planHistory(owner: RevisionOwner, present: readonly Named<Contro
       name: `${name}-${hash}`,
       ...(namespace === undefined ? {} : { namespace }),
       labels: { ...owner.template.metadata?.labels, [owner.hashLabel]: hash },
-      // Among them why the change was made, which `kubectl rollout history` shows.
+      // Includes the change-cause annotation, which `kubectl rollout history` shows.
       ...(annotations === undefined ? {} : { annotations }),
       ownerReferences: [newControllerRef(owner.object, owner.resource)],
     },
@@ -105,7 +105,7 @@ export function planHistory(owner: RevisionOwner, present: readonly Named<Contro
   return { update, write: 'create', all: [...revisions, update] };
 }
 
-/** Revisions beyond the limit that no pod is of: the oldest. */
+/** Returns the oldest revisions that are not `live` and exceed the history limit. */
 export function planTruncation(
   all: readonly Named<ControllerRevision>[],
   live: ReadonlySet<string>,

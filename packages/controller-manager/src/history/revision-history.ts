@@ -14,10 +14,10 @@ import { controlledBy, controllerIndex } from '../ownership/claim.ts';
 import { unlessGone } from '../unless-gone.ts';
 import { planHistory, planTruncation, sameTemplate, templateOf, type HistoryPlan, type RevisionOwner } from './plan.ts';
 
-/** Revisions that are kept beyond those in use, unless the owner says otherwise: upstream's. */
+/** Upstream's default revisionHistoryLimit: the number of unused revisions to keep. */
 const HISTORY_LIMIT = 10;
 
-/** What has a pod template and remembers those that it had: DaemonSets and StatefulSets. */
+/** A workload with a revision history: a DaemonSet or StatefulSet. */
 interface Versioned extends KubeObject {
   readonly spec?: { readonly template?: PodTemplateSpec; readonly revisionHistoryLimit?: number };
   readonly status?: { readonly collisionCount?: number };
@@ -38,9 +38,8 @@ export class RevisionHistory<O extends Versioned> {
   }
 
   /**
-   * Sees to it that the owner's present template has its revision.
-   * @throws Error when the revision's name is taken by another template: the owner then counts a collision, which gives
-   *   the next try another name.
+   * Ensures that the owner's current template has a ControllerRevision.
+   * @throws Error on a hash collision, after incrementing the owner's collisionCount so that the retry uses another name.
    */
   async sync(object: Stored<O>, signal: AbortSignal): Promise<HistoryPlan> {
     const owner: RevisionOwner = {
@@ -72,7 +71,7 @@ export class RevisionHistory<O extends Versioned> {
     }
   }
 
-  /** Removes the oldest revisions beyond the owner's limit; those whose names are `live` stay. */
+  /** Deletes the oldest revisions beyond the owner's history limit, except those named in `live`. */
   async truncate(
     object: Stored<O>,
     { all }: HistoryPlan,

@@ -35,10 +35,10 @@ import { podOf } from './plan/pod.ts';
 import { planPods } from './plan/pods.ts';
 import { planSettled, planStatus, type JobProgress } from './plan/status.ts';
 
-/** Changes of pods that come within this time are looked at together: upstream's. */
+/** Pod events within this period are batched into one sync (upstream's value). */
 const BATCH_MS = 1000;
 
-/** What a sync did to the pods. */
+/** The pod creations and deletions of one sync. */
 interface PodChanges {
   readonly action: SyncAction;
   readonly created: number;
@@ -56,10 +56,10 @@ export class JobController extends KeyedLoop {
   readonly #orphans: OrphanPods;
   readonly #expectations: Expectations;
   readonly #podControl: PodControl;
-  /** Uids of pods whose finalizer was removed, until the cache shows it. */
+  /** UIDs of pods whose tracking finalizer was removed but may still appear in the cache. */
   readonly #untracked = new Set<string>();
   readonly #backoffs = new Map<string, Backoff>();
-  /** Jobs for which the creation of a pod has failed. It may be there all the same, if only the answer was lost. */
+  /** Keys of Jobs whose last pod creation failed. The pod may exist anyway, if only the response was lost. */
   readonly #inDoubt = new Set<string>();
   readonly #recorder: EventRecorder;
   readonly #metrics: JobMetrics;
@@ -144,7 +144,7 @@ export class JobController extends KeyedLoop {
     job: Stored<Job>,
     signal: AbortSignal,
   ): Promise<{ readonly changes: PodChanges; readonly requeueAfterMs: number | undefined }> {
-    // Before the pods are counted: one that is seen in between would be missing.
+    // Check expectations before listing pods. Otherwise a pod observed in between would be missed.
     const satisfied = this.#expectations.satisfied(key);
     const pods = await this.#owned.claim(job, signal);
     const nowMs = this.context.clock.now();
@@ -178,7 +178,7 @@ export class JobController extends KeyedLoop {
     return { changes, requeueAfterMs: next === Infinity ? undefined : next };
   }
 
-  /** The pods of a Job whose end is decided keep their finalizer: their end is still counted. */
+  /** Deletes the active pods of a Job whose outcome is decided. They keep their finalizer, so they are still counted. */
   async #deleteActive(key: string, job: Stored<Job>, { active }: JobCount, signal: AbortSignal): Promise<PodChanges> {
     const { done, error } = await this.#podControl.delete(job, key, active, signal);
     return { action: 'pods_deleted', created: 0, deleted: done, error };
@@ -192,7 +192,7 @@ export class JobController extends KeyedLoop {
       return { ...unchanged, requeueAfterMs: BATCH_MS };
     this.#podControl.expect(key, { create: create.length, remove });
     if (remove.length > 0) {
-      // Without a finalizer they are not counted: nothing failed.
+      // Remove the finalizer first, so that these deletions do not count as failures.
       const untrack = async (pod: Stored<Pod>): Promise<void> =>
         await removeTrackingFinalizer(this.context, pod, signal);
       const { done, error } = await this.#podControl.delete(job, key, remove, signal, untrack);
@@ -210,8 +210,8 @@ export class JobController extends KeyedLoop {
   }
 
   /**
-   * Whether the caches lack something that makes a pod seem to be missing: its work would be done twice. A pod without its finalizer
-   * is counted by the Job's status alone, and the watch of Jobs may be behind that of pods.
+   * Checks with the API server whether stale caches make a pod appear to be missing, which would run its work twice. Once a pod
+   * loses its finalizer, only the Job's status counts it, and the Job watch may lag behind the pod watch.
    */
   async #isOutdated(key: string, { job, pods: known }: ObservedJob, signal: AbortSignal): Promise<boolean> {
     const { client } = this.context;
@@ -225,7 +225,7 @@ export class JobController extends KeyedLoop {
     return items.some((pod) => controllerOf(pod)?.uid === job.metadata.uid && !uids.has(uidOf(pod)));
   }
 
-  /** Counts the pods that have ended, and tells the Job's end when all are counted. */
+  /** Counts finished pods in the status and removes their finalizers. Marks the Job finished once all are counted. */
   async #track(
     key: string,
     observed: ObservedJob,
@@ -263,13 +263,13 @@ export class JobController extends KeyedLoop {
       this.#untracked.delete(uid);
       throw error;
     }
-    // Gone from the cache meanwhile: nobody would forget it.
+    // If the pod has already left the cache, no event will clear its entry.
     const { name } = pod.metadata;
     const namespace = namespaceOf(pod);
     if (this.#owned.informer.get(namespace, name)?.metadata.uid !== uid) this.#untracked.delete(uid);
   }
 
-  /** The Job with this status; undefined when it is gone. */
+  /** Writes the status if it changed. Returns the resulting Job, or undefined if it was deleted. */
   async #updateStatus(job: Stored<Job>, status: JobStatus, signal: AbortSignal): Promise<Stored<Job> | undefined> {
     const old = job.status ?? {};
     if (semanticDeepEqual(status, old)) return job;

@@ -4,7 +4,7 @@ import { parseIndexes } from './plan/indexes.ts';
 import { completionsOf, countsPerIndex, isIndexed, type JobStatus } from './plan.ts';
 import type { Outcome } from './plan/outcome.ts';
 
-/** What a sync mostly did. */
+/** The `action` label of the sync metrics: the main work that a sync did. */
 export type SyncAction = 'reconciling' | 'tracking' | 'pods_created' | 'pods_deleted';
 
 /** The Job controller's metrics; names and labels are upstream's. */
@@ -81,7 +81,7 @@ export class JobMetrics {
     this.#finished.inc({ completion_mode: modeOf(job), ...labels });
   }
 
-  /** The stored counts went from those of `old` to those of `next`. */
+  /** Records the pods and indexes that finished between two stored statuses. */
   counted(job: Stored<Job>, old: JobStatus, next: JobStatus): void {
     const completion_mode = modeOf(job);
     const succeeded = (next.succeeded ?? 0) - (old.succeeded ?? 0);

@@ -17,7 +17,10 @@ import { KeyedLoop } from '../keyed-loop.ts';
 import { unlessGone } from '../unless-gone.ts';
 import { externalManagerOf, isFinished, TRACKING_FINALIZER } from './plan.ts';
 
-/** Takes the finalizer from pods whose Job is gone, let them go or has ended: nobody counts them, and they could never go. */
+/**
+ * Removes the tracking finalizer from pods whose Job is deleted, is finished or has released them. No Job counts these pods, so
+ * the finalizer would block their deletion forever.
+ */
 export class OrphanPods extends KeyedLoop {
   readonly #jobs: Lister<Job>;
   readonly #pods: Informer<Pod>;
@@ -30,7 +33,7 @@ export class OrphanPods extends KeyedLoop {
     informer.addHandlers({ added: changed, updated: changed });
   }
 
-  /** To be called when the pod's Job has changed so that it may be an orphan now. */
+  /** Enqueues the pod if it is an orphan. Call this when its Job finishes or is deleted. */
   check(pod: Stored<Pod>): void {
     if (this.#isOrphan(pod)) this.queue.add(keyOf(pod));
   }
@@ -61,7 +64,7 @@ export async function removeTrackingFinalizer(
   try {
     await unlessGone(client.patch(pods, name, 'strategic', patch, { namespace, signal }));
   } catch (error) {
-    // Another pod has the name by now.
+    // Invalid means a UID mismatch: the pod was replaced by another of the same name.
     if (!isInvalid(error)) throw error;
   }
 }

@@ -32,12 +32,12 @@ import {
 } from './plan.ts';
 
 const WORKERS = 4;
-/** A node that says nothing for so long gets no volume. */
+/** Timeout for a request to a kubelet. */
 const NODE_TIMEOUT_MS = 10_000;
 
 /**
- * The provisioner of a StorageClass whose volumes are folders of nodes. Kubelets make and delete the folders; they are asked through
- * the API server.
+ * Provisions volumes as directories on nodes. It calls the kubelets through the API server's node proxy to create and delete the
+ * directories.
  */
 export class LocalVolumeProvisioner extends KeyedLoop {
   readonly #className: string;
@@ -75,7 +75,7 @@ export class LocalVolumeProvisioner extends KeyedLoop {
     else await this.#syncClaim(name, signal);
   }
 
-  /** The class is the user's once it is there. */
+  /** Creates the StorageClass if it is missing. An existing one belongs to the user and is never changed. */
   async #ensureClass(signal: AbortSignal): Promise<void> {
     if (this.#classes.get('', this.#className) !== undefined) return;
     const storageClass: StorageClass = {
@@ -139,7 +139,7 @@ export class LocalVolumeProvisioner extends KeyedLoop {
     this.#recorder.event(claim, { type: 'Normal', reason: 'ProvisioningSucceeded', message });
   }
 
-  /** Takes back the choice of the node, by which the scheduler knows that it is to choose anew. */
+  /** Removes the selected-node annotation, which signals the scheduler to choose a node again. */
   async #clearSelectedNode(claim: PersistentVolumeClaim, signal: AbortSignal): Promise<void> {
     const { [volumeAnnotations.selectedNode]: _node, ...annotations } = claim.metadata.annotations ?? {};
     const next = { ...claim, metadata: { ...claim.metadata, annotations } };
@@ -156,7 +156,7 @@ export class LocalVolumeProvisioner extends KeyedLoop {
     const volume = this.#volumes.get('', name);
     const plan = volume === undefined ? 'none' : planDeletion(volume);
     if (volume === undefined || plan === 'none') return;
-    // With a node that is gone for good went its data.
+    // If the node was deleted, its data is considered gone too.
     const node = this.#nodes.list().find((each) => volumeMatchesNode(volume, each))?.metadata.name;
     if (plan === 'delete' && node !== undefined)
       try {
@@ -186,7 +186,7 @@ export class LocalVolumeProvisioner extends KeyedLoop {
     }
   }
 
-  /** A folder has no size of its own: what the claim asks for is what it has. */
+  /** A directory has no size limit, so expansion only updates the recorded capacity. */
   async #expand(claim: PersistentVolumeClaim, volume: PersistentVolume, signal: AbortSignal): Promise<void> {
     const storage = planExpansion(claim, volume);
     if (storage === undefined) return;

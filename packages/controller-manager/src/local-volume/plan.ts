@@ -1,4 +1,4 @@
-/** Volumes that are folders of a node: who gets one, and what it looks like. */
+/** Plans the provisioning, expansion and deletion of volumes that are directories on nodes. */
 import {
   LOCAL_PROVISIONER,
   namespaceOf,
@@ -13,7 +13,7 @@ import {
   type Stored,
 } from '@naru/api';
 
-/** Keeps a volume until its data is gone: the name that upstream's library for provisioners gives it. */
+/** Blocks a volume's removal until its data is deleted. The name is that of upstream's external provisioner library. */
 export const PROVISIONER_FINALIZER = 'external-provisioner.volume.kubernetes.io/finalizer';
 
 type ProvisionPlan =
@@ -21,7 +21,7 @@ type ProvisionPlan =
   | { readonly kind: 'refuse'; readonly message: string }
   | { readonly kind: 'provision'; readonly nodeName: string; readonly volumeName: string };
 
-/** Whether a claim wants a folder of a node, and of which. */
+/** Decides whether to provision a local volume for the claim, and on which node. */
 export function planProvision(claim: PersistentVolumeClaim, storageClass: StorageClass | undefined): ProvisionPlan {
   const { metadata, spec } = claim;
   const { storageProvisioner, selectedNode } = volumeAnnotations;
@@ -85,7 +85,7 @@ export function newLocalVolume(
 export const isLocalVolume = ({ metadata }: PersistentVolume): boolean =>
   metadata.annotations?.[volumeAnnotations.provisionedBy] === LOCAL_PROVISIONER;
 
-/** What is to be done about a volume of ours: its folder deleted and then itself, or only let go of. */
+/** Decides whether to delete a local volume along with its directory, or only to remove its finalizer. */
 export function planDeletion(volume: PersistentVolume): 'none' | 'delete' | 'remove-finalizer' {
   const { metadata, spec, status } = volume;
   const isOver = metadata.deletionTimestamp !== undefined;
@@ -95,7 +95,7 @@ export function planDeletion(volume: PersistentVolume): 'none' | 'delete' | 'rem
   return isOver || status?.phase === 'Released' || status?.phase === 'Failed' ? 'delete' : 'none';
 }
 
-/** How large a bound volume is to be, when its claim asks for more than it is. */
+/** The new size of a bound volume, or undefined if it already satisfies the claim's request. */
 export function planExpansion(claim: PersistentVolumeClaim, volume: PersistentVolume): string | undefined {
   const wanted = storageOf(claim.spec?.resources?.requests);
   const present = storageOf(claim.status?.capacity);

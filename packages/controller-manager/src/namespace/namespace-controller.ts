@@ -23,11 +23,11 @@ import {
   type Remaining,
 } from './plan.ts';
 
-/** Content that waits for its finalizers or grace is looked at again after this long, twice as long each time. */
+/** Initial delay before rechecking objects that wait for finalizers or a grace period. It doubles with each check. */
 const RECHECK_MS = 500;
 const RECHECK_MS_MAX = 15_000;
 
-/** Empties namespaces that are being deleted, then lets them go. */
+/** Deletes the contents of terminating namespaces, then removes their `kubernetes` finalizer. */
 export class NamespaceController extends KeyedLoop {
   readonly #namespaces: Informer<Namespace>;
   readonly #pods: Informer<Pod>;
@@ -46,7 +46,7 @@ export class NamespaceController extends KeyedLoop {
       updated: changed,
       deleted: ({ metadata }) => this.#rechecks.delete(metadata.name),
     });
-    // Pods go last, and need not be polled for.
+    // Pods are the slowest to go, so react to their deletion instead of waiting for the next recheck.
     this.#pods.addHandlers({
       deleted: ({ metadata }) => {
         const namespace = this.#namespaces.get('', namespaceOf({ metadata }));
@@ -88,7 +88,7 @@ export class NamespaceController extends KeyedLoop {
     return {};
   }
 
-  /** Deletes all there is; pods first, and the rest when they are gone, as they may need it until then. */
+  /** Deletes the namespace's pods, and all other objects only once the pods are gone, since pods may depend on them. */
   async #deleteContent(namespace: string, signal: AbortSignal): Promise<DeletionProgress> {
     const { resources, failures } = await discover(this.context.client, { signal });
     const deletable = withoutAliases(deletableResources(resources));
@@ -110,7 +110,7 @@ export class NamespaceController extends KeyedLoop {
     return { discoveryFailures: failures, deletionFailures, remaining };
   }
 
-  /** Deletes the objects of one resource; resolves with what is left, or undefined. */
+  /** Deletes the objects of one resource. Resolves with a summary of those that remain, or undefined if none do. */
   async #deleteAll(resource: Resource, namespace: string, signal: AbortSignal): Promise<Remaining | undefined> {
     const { client } = this.context;
     const body = { propagationPolicy: 'Background' };
@@ -145,7 +145,7 @@ export class NamespaceController extends KeyedLoop {
     try {
       return await client.update(namespaces, { ...namespace, status }, { subresource: 'status', signal });
     } catch (error) {
-      // What it tells is not worth stopping for.
+      // The conditions are only informational, so a conflict need not hold up the deletion.
       if (!isConflict(error) && !isNotFound(error)) throw error;
       return namespace;
     }

@@ -1,15 +1,15 @@
-/** What is told of a namespace's deletion while it is under way. */
+/** Computes the conditions that report the progress of a namespace's deletion. */
 import { setCondition, type Namespace, type Resource } from '@naru/api';
 
 export const KUBERNETES_FINALIZER = 'kubernetes';
 
 type NamespaceCondition = NonNullable<NonNullable<Namespace['status']>['conditions']>[number];
 
-/** What is left of one resource in the namespace. */
+/** The objects of one resource that remain in the namespace. */
 export interface Remaining {
   readonly resource: Pick<Resource, 'group' | 'resource'>;
   readonly count: number;
-  /** By finalizer, how many objects wait for it. */
+  /** The number of objects that have each finalizer. */
   readonly finalizers: ReadonlyMap<string, number>;
 }
 
@@ -23,7 +23,7 @@ function qualified({ group, resource }: Pick<Resource, 'group' | 'resource'>): s
   return `${resource}.${group}`;
 }
 
-/** The conditions that tell how far the deletion is; the same array when nothing changes. */
+/** Returns the conditions for the deletion's progress, or the same array if they are unchanged. */
 export function planConditions(
   present: readonly NamespaceCondition[] | undefined,
   { discoveryFailures, deletionFailures, remaining }: DeletionProgress,
@@ -89,12 +89,12 @@ function condition(
     : { type, status: 'False', reason: otherReason, message: otherMessage };
 }
 
-/** Resources whose objects a namespace's deletion deletes. */
+/** The resources whose objects are deleted along with a namespace. */
 export function deletableResources(resources: readonly Resource[]): readonly Resource[] {
   return resources.filter(({ namespaced, verbs }) => namespaced && verbs.includes('delete') && verbs.includes('list'));
 }
 
-/** Events and their like are two names of the same objects: the second is left out. */
+/** Omits `events.k8s.io` Events, which are the same objects as core Events. */
 export function withoutAliases(resources: readonly Resource[]): readonly Resource[] {
   return resources.filter(({ group, resource }) => !(group === 'events.k8s.io' && resource === 'events'));
 }

@@ -5,7 +5,7 @@ import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { CidrSet } from './plan.ts';
 
-/** Gives each node a range of pod addresses. */
+/** Allocates a pod CIDR to each node. */
 export class NodeIpamController extends KeyedLoop {
   readonly #nodes: Informer<Node>;
   readonly #cidrs: CidrSet;
@@ -23,7 +23,7 @@ export class NodeIpamController extends KeyedLoop {
     }
     this.#recorder = context.recorder('cidrAllocator');
     this.#nodes = context.informers.informer(nodes);
-    // One worker: a range is taken before the next node is looked at.
+    // The controller has a single worker, so each CIDR is allocated before the next node is processed.
     const changed = (node: Stored<Node>): void => {
       const cidrs = cidrsOf(node);
       for (const cidr of cidrs) this.#cidrs.occupy(cidr);
@@ -34,7 +34,7 @@ export class NodeIpamController extends KeyedLoop {
       updated: changed,
       deleted: (node) => {
         for (const cidr of cidrsOf(node)) this.#cidrs.release(cidr);
-        // A range is free: those that had to wait may have it.
+        // A CIDR was released, so retry the nodes that have none.
         for (const each of this.#nodes.list()) if (cidrsOf(each).length === 0) this.queue.add(each.metadata.name);
       },
     });
@@ -52,7 +52,7 @@ export class NodeIpamController extends KeyedLoop {
     const patch = { metadata: { uid: node.metadata.uid }, spec: { podCIDR: cidr, podCIDRs: [cidr] } };
     try {
       const patched = await this.context.client.patch(nodes, name, 'merge', patch, { signal });
-      // The server may have had one that the cache did not show; that one stays.
+      // The node may already have had a CIDR that the cache did not show. That one stays.
       if (!cidrsOf(patched).includes(cidr)) this.#cidrs.release(cidr);
     } catch (error) {
       this.#cidrs.release(cidr);

@@ -1,4 +1,4 @@
-/** Ranges of pod addresses for nodes, cut out of the cluster's. */
+/** Allocates per-node pod CIDRs from the cluster CIDR. */
 import { formatCidr, maskedCidr, parseCidr } from '@naru/api';
 
 interface Range {
@@ -6,13 +6,13 @@ interface Range {
   readonly bits: number;
 }
 
-/** An IPv4 range as numbers; undefined when the text is none. */
+/** Parses an IPv4 CIDR. Returns undefined for anything else. */
 function rangeOf(text: string): Range | undefined {
   const cidr = parseCidr(text);
   return cidr?.family === 4 ? { base: Number(maskedCidr(cidr).number), bits: cidr.prefixLength } : undefined;
 }
 
-/** The node ranges of one cluster range: which are taken, and the next that is free. */
+/** Tracks which node CIDRs within the cluster CIDR are allocated. */
 export class CidrSet {
   readonly #cluster: Range;
   readonly #maskSize: number;
@@ -20,7 +20,7 @@ export class CidrSet {
   readonly #taken = new Set<number>();
   #next = 0;
 
-  /** @throws RangeError when the cluster's range is no IPv4 range or smaller than a node's. */
+  /** @throws RangeError if the cluster CIDR is not IPv4 or is smaller than one node CIDR. */
   constructor(clusterCidr: string, maskSize: number) {
     const cluster = rangeOf(clusterCidr);
     if (cluster === undefined) throw new RangeError(`${JSON.stringify(clusterCidr)} is not an IPv4 CIDR`);
@@ -33,7 +33,7 @@ export class CidrSet {
     this.#count = 2 ** (maskSize - cluster.bits);
   }
 
-  /** Takes the ranges that overlap with `cidr`; what is outside of the cluster's range is nobody's business. */
+  /** Marks the node CIDRs that overlap `cidr` as allocated. Any part outside the cluster CIDR is ignored. */
   occupy(cidr: string): void {
     for (const index of this.#indexesOf(cidr)) this.#taken.add(index);
   }
@@ -42,7 +42,7 @@ export class CidrSet {
     for (const index of this.#indexesOf(cidr)) this.#taken.delete(index);
   }
 
-  /** Takes the next free range, so that one which was given back is not given out again at once; undefined if there is none. */
+  /** Allocates round-robin, so that a released CIDR is not reused immediately. Returns undefined if none is free. */
   allocate(): string | undefined {
     for (let tried = 0; tried < this.#count; tried++) {
       const index = (this.#next + tried) % this.#count;

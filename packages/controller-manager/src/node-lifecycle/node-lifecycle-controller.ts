@@ -20,13 +20,13 @@ import { evictionTaintKey, isManagedEvictionTaint, planTaints } from './plan/tai
 const LEASE_NAMESPACE = 'kube-node-lease';
 const BY_NODE = 'node';
 
-/** A budget of evictions that refills with time; never more than one at a time is saved up. */
+/** A token bucket with a burst of 1 that limits a zone's eviction rate. */
 interface Bucket {
   readonly tokens: number;
   readonly atMs: number;
 }
 
-/** Notices nodes that fell silent, and taints nodes by their conditions. */
+/** Detects nodes that miss their heartbeats, and taints nodes according to their conditions. */
 export class NodeLifecycleController implements ControlLoop {
   readonly #context: ControllerContext;
   readonly #nodes: Informer<Node>;
@@ -35,10 +35,10 @@ export class NodeLifecycleController implements ControlLoop {
   readonly #recorder: EventRecorder;
   readonly #controller: Controller;
   readonly #health = new Map<string, NodeHealth>();
-  /** When nodes renewed their Leases last, where that had to be asked for. */
+  /** Lease renew times read directly from the API server, by node name. */
   readonly #renewTimes = new Map<string, string>();
   readonly #buckets = new Map<string, Bucket>();
-  /** Nodes that have been cleared for eviction and not been ready since. */
+  /** Nodes that passed the eviction rate limiter and have not been ready since. */
   readonly #evict = new Set<string>();
   readonly #stop = new AbortController();
   #monitoring: Promise<void> | undefined;
@@ -74,7 +74,7 @@ export class NodeLifecycleController implements ControlLoop {
         this.#evict.delete(metadata.name);
       },
     });
-    // Seen when it happens, so that the grace period counts from the heartbeat and not from the next look at it.
+    // Observe renewals immediately, so that the grace period counts from the heartbeat rather than from the next poll.
     const renewed = ({ metadata }: Stored<Lease>): void => {
       const node = this.#nodes.get('', metadata.name);
       if (node !== undefined) this.#observe(node);
@@ -105,7 +105,7 @@ export class NodeLifecycleController implements ControlLoop {
     this.#health.set(name, observeHealth(this.#health.get(name), node, renewTime, this.#context.clock.monotonic()));
   }
 
-  /** Silence makes no event: it has to be looked for. */
+  /** Polls node health, because a missed heartbeat produces no watch event. */
   async #monitor(signal: AbortSignal): Promise<void> {
     const { clock, logger, options } = this.#context;
     while (!signal.aborted) {
@@ -149,13 +149,13 @@ export class NodeLifecycleController implements ControlLoop {
     this.#recorder.event(node, { type: 'Normal', reason: 'NodeNotReady', message });
   }
 
-  /** Asks the API itself: a cache that stands still, as its server hangs, looks as if all nodes were silent. */
+  /** Lists Leases from the API server. If the watch has stalled, the cache makes every node appear to miss heartbeats. */
   async #fetchLeases(signal: AbortSignal): Promise<void> {
     const { items } = await listAll(this.#context.client, leases, { namespace: LEASE_NAMESPACE, signal });
     for (const { metadata, spec } of items) this.#renewTimes.set(metadata.name, spec?.renewTime ?? '');
   }
 
-  /** Lets as many nodes that are not ready be tainted with NoExecute as their zones' rates allow. */
+  /** Admits unready nodes for NoExecute tainting, as far as each zone's eviction rate allows. */
   #clearForEviction(): void {
     const nowMs = this.#context.clock.monotonic();
     const all = this.#nodes.list();
@@ -201,7 +201,7 @@ export class NodeLifecycleController implements ControlLoop {
     if (ready !== undefined && ready !== 'True') await this.#markPodsNotReady(name, signal);
   }
 
-  /** The kubelet cannot tell that its pods are not to be reached: it is told for it, so that Services leave them out. */
+  /** Sets Ready=False on the node's pods, which its kubelet may be unable to do, so that Services stop routing to them. */
   async #markPodsNotReady(node: string, signal: AbortSignal): Promise<void> {
     const { clock, client } = this.#context;
     for (const pod of this.#pods.byIndex(BY_NODE, node)) {

@@ -1,15 +1,15 @@
-/** Whether a node is alive, by its heartbeats, and how fast the pods of dead nodes may be driven away. */
+/** Derives node health from heartbeats, and computes the eviction rate of each zone. */
 import { findCondition, wellKnownLabels, type Node } from '@naru/api';
 
 type NodeCondition = NonNullable<NonNullable<Node['status']>['conditions']>[number];
 
-/** When a sign of life of a node was last seen, on this process's own clock. */
+/** A node's last heartbeat, and when it was observed on this process's monotonic clock. */
 export interface NodeHealth {
   readonly heartbeat: string;
   readonly probedMs: number;
 }
 
-/** The health after a look at the node and its Lease: `probedMs` is when either of them was last seen to change. */
+/** Updates a node's health. `probedMs` advances only when the status heartbeat or the Lease's renew time changes. */
 export function observeHealth(
   old: NodeHealth | undefined,
   node: Node,
@@ -21,10 +21,10 @@ export function observeHealth(
   return old !== undefined && old.heartbeat === heartbeat ? old : { heartbeat, probedMs: nowMs };
 }
 
-/** Conditions that nobody knows any more when the kubelet is silent. */
+/** Conditions that become Unknown when the kubelet stops reporting. */
 const kubeletConditions = ['Ready', 'MemoryPressure', 'DiskPressure', 'PIDPressure'] as const;
 
-/** The conditions of a node that was silent for too long; undefined when they say so already, or it was not. */
+/** Sets the kubelet's conditions to Unknown once the grace period has expired. Returns undefined if nothing changes. */
 export function planConditions(
   node: Node,
   health: NodeHealth,
@@ -62,9 +62,11 @@ export function planConditions(
 
 type ZoneState = 'Initial' | 'Normal' | 'PartialDisruption' | 'FullDisruption';
 
-/** Share of nodes that must be not ready for a zone to count as disrupted: upstream's default. */
+/** Fraction of unready nodes at which a zone counts as partially disrupted (upstream's default). */
 const UNHEALTHY_ZONE_THRESHOLD = 0.55;
-/** Zones larger than this are evicted from, slowly, even when disrupted: upstream's defaults. */
+/**
+ * A partially disrupted zone is evicted at the secondary rate if it is larger than this, else not at all (upstream's defaults).
+ */
 const LARGE_CLUSTER_SIZE = 50;
 const SECONDARY_EVICTION_RATE = 0.01;
 
@@ -83,8 +85,8 @@ function zoneState(nodes: readonly Node[]): ZoneState {
 }
 
 /**
- * Nodes per second that may be tainted for eviction, by zone. When no node of the whole cluster is ready, more likely this
- * process is cut off than all nodes dead: then none.
+ * The eviction rate of each zone, in nodes per second. If no node in the cluster is ready, all rates are 0: a partitioned control
+ * plane is more likely than the failure of every node.
  */
 export function planEvictionRates(nodes: readonly Node[], rate: number): ReadonlyMap<string, number> {
   const zones = Map.groupBy(nodes, zoneOf);

@@ -17,12 +17,12 @@ import { tolerationSeconds } from './plan/taints.ts';
 
 const BY_NODE = 'node';
 
-/** Deletes pods from nodes with NoExecute taints that they do not tolerate, or no longer. */
+/** Deletes pods that do not tolerate their node's NoExecute taints, or whose tolerationSeconds have expired. */
 export class TaintEvictionController extends KeyedLoop {
   readonly #nodes: Informer<Node>;
   readonly #pods: Informer<Pod>;
   readonly #recorder: EventRecorder;
-  /** When the time of pods on tainted nodes began, by pod uid, on this process's own clock. */
+  /** Monotonic time at which each pod's toleration period started, by pod UID. */
   readonly #since = new Map<string, number>();
 
   constructor(context: ControllerContext) {
@@ -66,7 +66,7 @@ export class TaintEvictionController extends KeyedLoop {
     const node = this.#nodes.get('', pod?.spec?.nodeName ?? '');
     if (pod === undefined || node === undefined) return {};
     const { uid, deletionTimestamp } = pod.metadata;
-    // Those that have ended go, too: nobody reads their logs there any more.
+    // Terminal pods are evicted too; only pods that are already being deleted are skipped.
     if (deletionTimestamp !== undefined) return {};
     const seconds = tolerationSeconds(node.spec?.taints, pod.spec?.tolerations);
     const since = this.#since.get(uid);

@@ -18,19 +18,19 @@ function orphansOf(namespace: string): string {
   return `orphans of ${namespace}`;
 }
 
-/** The index by which owners find what they control: the controller's uid, or one value per namespace for orphans. */
+/** Indexes objects by their controller's UID. Orphans are indexed by namespace. */
 export const controllerIndex = {
   [CONTROLLER]: (object: KubeObject): readonly string[] => [
     controllerOf(object)?.uid ?? orphansOf(namespaceOf(object)),
   ],
 };
 
-/** What `owner` controls. The informer must have the `controllerIndex`. */
+/** The objects that `owner` controls. The informer must have the `controllerIndex`. */
 export function controlledBy<T extends KubeObject>(lister: Lister<T>, owner: Stored): readonly Stored<T>[] {
   return lister.byIndex(CONTROLLER, owner.metadata.uid);
 }
 
-/** What `owner` controls or could adopt: the candidates of `claim`. */
+/** The objects that `owner` controls, plus the orphans in its namespace. */
 export function claimCandidates<T extends KubeObject>(lister: Lister<T>, owner: Stored): readonly Stored<T>[] {
   return [...controlledBy(lister, owner), ...lister.byIndex(CONTROLLER, orphansOf(namespaceOf(owner)))];
 }
@@ -43,13 +43,13 @@ interface ClaimOptions<O extends KubeObject, T extends KubeObject> {
   readonly selector: Selector;
   readonly candidates: readonly Stored<T>[];
   readonly signal: AbortSignal;
-  /** Set on what is adopted, and taken from what is let go. */
+  /** Finalizers to add on adoption and remove on release. */
   readonly finalizers?: readonly string[];
 }
 
 /**
- * Adopts the orphans that the owner selects, releases what it no longer selects, and resolves with what it then has.
- * @throws Error when the owner, read from the server, is being deleted or another one of that name: it must not adopt.
+ * Adopts matching orphans and releases owned objects that do not match the selector. Resolves with the objects then owned.
+ * @throws Error if a live read before adopting shows that the owner is being deleted or has been replaced.
  */
 export async function claim<O extends KubeObject, T extends KubeObject>(
   options: ClaimOptions<O, T>,
@@ -90,7 +90,7 @@ export async function claim<O extends KubeObject, T extends KubeObject>(
     try {
       return await client.patch(resource, name, 'strategic', patch, { namespace, signal });
     } catch (error) {
-      // Invalid: another object has its name by now (the uid differs), or it has no such reference.
+      // Invalid means that the object was replaced (its UID differs) or lacks the owner reference.
       if (isNotFound(error) || isInvalid(error)) return undefined;
       throw error;
     }

@@ -20,17 +20,17 @@ interface OwnedPodsOptions<O extends KubeObject> {
   readonly owners: Informer<O>;
   readonly ownerResource: Resource<O>;
   readonly selectorOf: (owner: Stored<O>) => Selector;
-  /** Told of the creations and deletions that are seen, by the owner's key. */
+  /** Receives the observed pod creations and deletions, by owner key. */
   readonly expectations: Expectations;
-  /** Called with the key of each owner that a change of a pod concerns. */
+  /** Called with the key of each owner affected by a pod event. */
   readonly enqueue: (key: string) => void;
-  /** Set on the pods that are adopted, and taken from those that are let go. */
+  /** Finalizers to add to adopted pods and remove from released ones. */
   readonly finalizers?: readonly string[];
 }
 
 /**
- * The pods of one kind of owner: tells owners of what happens to theirs, and to those that they could adopt. Handlers are
- * added when it is made.
+ * Maps pod events to the owners of one kind: a pod's controller, or the owners that could adopt an orphan. The constructor
+ * registers the event handlers.
  */
 export class OwnedPods<O extends KubeObject> {
   readonly informer: Informer<Pod>;
@@ -48,17 +48,17 @@ export class OwnedPods<O extends KubeObject> {
     });
   }
 
-  /** The owner that a pod's controller reference means: of this kind, and the same object still. */
+  /** Resolves a pod's controller reference. Returns undefined unless the kind and UID match. */
   ownerOf(pod: Stored<Pod>): Stored<O> | undefined {
     return this.#resolve(pod, controllerOf(pod));
   }
 
-  /** What the owner controls, as the cache knows it. */
+  /** The cached pods that the owner controls. */
   of(owner: Stored<O>): readonly Stored<Pod>[] {
     return controlledBy(this.informer, owner);
   }
 
-  /** What the owner has after it took the orphans that it selects and let go what it no longer selects. */
+  /** Adopts and releases pods according to the owner's selector. Resolves with the pods then owned. */
   async claim(
     owner: Stored<O>,
     signal: AbortSignal,
@@ -85,7 +85,7 @@ export class OwnedPods<O extends KubeObject> {
   }
 
   #added(pod: Stored<Pod>): void {
-    // After a restart of this process a pod may first be seen when it is on its way out.
+    // After a controller restart, a pod may already be terminating when it is first observed.
     if (pod.metadata.deletionTimestamp !== undefined) {
       this.#deleted(pod);
       return;
@@ -101,7 +101,7 @@ export class OwnedPods<O extends KubeObject> {
     const [reference, oldReference] = [controllerOf(pod), controllerOf(old)];
     const former = oldReference?.uid === reference?.uid ? undefined : this.#resolve(old, oldReference);
     if (former !== undefined) this.#options.enqueue(keyOf(former));
-    // Another pod of the same name: the end of the first went unseen.
+    // The pod was recreated under the same name, and the watch missed the deletion.
     if (pod.metadata.uid !== old.metadata.uid) {
       this.#deleted(old);
       this.#added(pod);
@@ -118,7 +118,7 @@ export class OwnedPods<O extends KubeObject> {
         this.#enqueueSelecting(pod);
   }
 
-  /** The pod is gone, or on its way out. */
+  /** Handles a deleted or terminating pod. */
   #deleted(pod: Stored<Pod>): void {
     const owner = this.ownerOf(pod);
     if (owner === undefined) return;
@@ -126,7 +126,7 @@ export class OwnedPods<O extends KubeObject> {
     this.#options.enqueue(keyOf(owner));
   }
 
-  /** Whoever selects an orphan may adopt it. */
+  /** Enqueues every owner whose selector matches the orphan, so that one can adopt it. */
   #enqueueSelecting(pod: Stored<Pod>): void {
     const { owners, selectorOf, enqueue } = this.#options;
     for (const owner of owners.list(pod.metadata.namespace))

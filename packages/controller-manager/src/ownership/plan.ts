@@ -1,15 +1,15 @@
 import { controllerOf, type KubeObject, type Selector } from '@naru/api';
 
 interface ClaimPlan<T> {
-  /** Owned already, and selected. */
+  /** Owned objects that match the selector. */
   readonly owned: readonly T[];
-  /** Selected and nobody's: to be taken. */
+  /** Orphans that match the selector. */
   readonly adopt: readonly T[];
-  /** Owned, but no longer selected: to be let go. */
+  /** Owned objects that do not match the selector. */
   readonly release: readonly T[];
 }
 
-/** Which of `candidates` an owner has, takes and lets go, by its selector: upstream's controller reference rules. */
+/** Sorts the candidates into owned, adopted and released objects, following upstream's ControllerRef rules. */
 export function planClaims<T extends KubeObject>(
   owner: KubeObject,
   selector: Selector,

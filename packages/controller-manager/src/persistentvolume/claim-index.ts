@@ -7,5 +7,5 @@ export function claimKeysOf(pod: Pod): readonly string[] {
   return claimReferencesOf(pod).map(({ claimName }) => `${namespaceOf(pod)}/${claimName}`);
 }
 
-/** Finds pods by a claim that they use. */
+/** Indexes pods by the keys of the PVCs that they use. */
 export const claimIndex = { [BY_CLAIM]: claimKeysOf } as const;

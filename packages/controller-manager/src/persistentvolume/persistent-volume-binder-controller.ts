@@ -23,13 +23,13 @@ import { unlessGone } from '../unless-gone.ts';
 import { BY_CLAIM, claimIndex } from './claim-index.ts';
 import { planClaim, planVolume, reclaimFailure } from './plan.ts';
 
-/** Volumes by the claim that they name. */
+/** Index of volumes by claimRef. */
 const BY_CLAIM_REF = 'claimRef';
-/** Volumes that name no claim, by their class. */
+/** Index of volumes without a claimRef, by storage class. */
 const AVAILABLE = 'available';
-/** Claims without a volume, by their class. */
+/** Index of unbound claims by storage class. */
 const UNBOUND = 'unbound';
-/** What waits for somebody else is looked at again, and said again, after this: upstream's resync. */
+/** Interval at which pending claims are resynced and their events repeated (upstream's resync period). */
 const RESYNC_MS = 15_000;
 
 const claimRefKeyOf = ({ spec }: Stored<PersistentVolume>): string[] =>
@@ -38,8 +38,8 @@ const claimRefKeyOf = ({ spec }: Stored<PersistentVolume>): string[] =>
 type VolumePhase = 'Available' | 'Bound' | 'Released' | 'Failed';
 
 /**
- * Binds claims and volumes to each other. The volume is written first, then the claim; whatever ends it in between is taken up
- * from what is written.
+ * Binds PersistentVolumeClaims to PersistentVolumes. The volume is written first, then the claim. A binding that is interrupted
+ * in between resumes from the stored state.
  */
 export class PersistentVolumeBinderController extends KeyedLoop {
   readonly #claims: Informer<PersistentVolumeClaim>;
@@ -49,7 +49,7 @@ export class PersistentVolumeBinderController extends KeyedLoop {
   readonly #recorder: EventRecorder;
 
   constructor(context: ControllerContext) {
-    // One worker: two could give one volume to two claims, and would have to take it back.
+    // A single worker, because two could pick the same volume for different claims.
     super(context, { name: 'persistentvolume-binder' });
     const { informers } = context;
     this.#recorder = context.recorder('persistentvolume-controller');
@@ -202,7 +202,7 @@ export class PersistentVolumeBinderController extends KeyedLoop {
     }
     const { accessModes, capacity, volumeAttributesClassName } = volume.spec ?? {};
     const isNew = current.status?.phase !== 'Bound';
-    // Once bound, a claim's capacity is what its file system has, which follows the volume's later.
+    // A bound claim keeps its capacity: it reports the file system's size, which lags behind the volume's during a resize.
     const amounts = isNew ? capacity : current.status?.capacity;
     const attributes = isNew ? volumeAttributesClassName : current.status?.currentVolumeAttributesClassName;
     await this.#setClaimStatus(
@@ -217,7 +217,7 @@ export class PersistentVolumeBinderController extends KeyedLoop {
     );
   }
 
-  /** What the status says of its binding is replaced; what it says of resizing stays. */
+  /** Replaces the binding fields of the claim's status and keeps the others, such as the resize state. */
   async #setClaimStatus(
     claim: PersistentVolumeClaim,
     binding: NonNullable<PersistentVolumeClaim['status']>,
@@ -286,7 +286,7 @@ export class PersistentVolumeBinderController extends KeyedLoop {
     );
   }
 
-  /** The claim that the volume names. That it is gone is asked of the server: the cache may not have it yet. */
+  /** The claim that the volume's claimRef points to. A cache miss is confirmed with the API server, as the cache may be stale. */
   async #claimOf(
     { spec, status }: Stored<PersistentVolume>,
     signal: AbortSignal,
@@ -305,7 +305,7 @@ export class PersistentVolumeBinderController extends KeyedLoop {
     }
   }
 
-  /** One that this controller gave away is free again; one that its maker meant for a claim goes on waiting for that. */
+  /** Clears a claimRef that this controller set. A volume that the user pre-bound loses only the UID, and stays reserved. */
   async #unbind(volume: Stored<PersistentVolume>, signal: AbortSignal): Promise<void> {
     const { [volumeAnnotations.boundByController]: wasOurs, ...annotations } = volume.metadata.annotations ?? {};
     const { claimRef, ...spec } = volume.spec ?? {};

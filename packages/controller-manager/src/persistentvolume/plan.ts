@@ -1,4 +1,4 @@
-/** What becomes of claims and volumes (pkg/controller/volume/persistentvolume). */
+/** Plans the binding of claims and the reclaiming of volumes (pkg/controller/volume/persistentvolume). */
 import {
   defaultStorageClassOf,
   findMatchingVolume,
@@ -20,22 +20,22 @@ const normal = (reason: string, message: string): EventNote => ({ type: 'Normal'
 const warning = (reason: string, message: string): EventNote => ({ type: 'Warning', reason, message });
 
 type ClaimPlan =
-  /** Each is to name the other, and both are Bound. */
+  /** Make the claim and the volume refer to each other, and set both to Bound. */
   | { readonly kind: 'bind'; readonly volume: Stored<PersistentVolume> }
   | { readonly kind: 'pending'; readonly event?: EventNote }
   | { readonly kind: 'lost'; readonly event: EventNote }
-  /** Somebody is asked to make a volume. */
+  /** Request a volume from an external provisioner. */
   | { readonly kind: 'provision'; readonly provisioner: string }
-  /** A default class has come since the claim was made. */
+  /** Assign a default StorageClass that was added after the claim was created. */
   | { readonly kind: 'assign-class'; readonly storageClassName: string };
 
-/** What a claim is judged by. */
+/** The cluster state needed to plan a claim. */
 interface ClaimFacts {
   readonly claim: PersistentVolumeClaim;
   volume(name: string): Stored<PersistentVolume> | undefined;
-  /** Volumes that name the claim. */
+  /** Volumes whose claimRef names the claim. */
   readonly reserved: readonly Stored<PersistentVolume>[];
-  /** Volumes of a class that name no claim. */
+  /** Volumes of the class that have no claimRef. */
   available(className: string): readonly Stored<PersistentVolume>[];
   storageClass(name: string): Stored<StorageClass> | undefined;
   storageClasses(): readonly Stored<StorageClass>[];
@@ -67,7 +67,7 @@ function planUnboundClaim(facts: ClaimFacts): ClaimPlan {
   const { claim, reserved } = facts;
   const className = storageClassNameOf(claim);
   const storageClass = className === undefined ? undefined : facts.storageClass(className);
-  // Then the node of the first pod decides which volume is right: the scheduler chooses.
+  // With delayed binding, the scheduler chooses the volume to suit the first pod's node.
   const isDelayed = storageClass?.volumeBindingMode === 'WaitForFirstConsumer';
   const volume = findMatchingVolume(claim, [...reserved, ...(isDelayed ? [] : facts.available(className ?? ''))]);
   if (volume !== undefined) return { kind: 'bind', volume };
@@ -104,7 +104,7 @@ function waitingEvent(pods: readonly Pod[]): EventNote {
 
 const isOver = (phase: string | undefined): boolean => phase === 'Succeeded' || phase === 'Failed';
 
-/** The claim names a volume, which does not belong to it yet. */
+/** Plans an unbound claim that requests a specific volume through `spec.volumeName`. */
 function planClaimOfVolume({ claim, volume: find }: ClaimFacts): ClaimPlan {
   const { volumeName = '' } = claim.spec ?? {};
   const volume = find(volumeName);
@@ -120,7 +120,7 @@ function planClaimOfVolume({ claim, volume: find }: ClaimFacts): ClaimPlan {
   return { kind: 'pending', event: warning('FailedBinding', message) };
 }
 
-/** Why a volume is not what the claim that names it asks for. */
+/** Returns the reason why the volume does not satisfy the claim, or undefined if it does. */
 function mismatchOf(volume: Stored<PersistentVolume>, claim: PersistentVolumeClaim): string | undefined {
   const { metadata, spec } = volume;
   if (metadata.deletionTimestamp !== undefined) return `the volume is marked for deletion "${metadata.name}"`;
@@ -136,14 +136,14 @@ function mismatchOf(volume: Stored<PersistentVolume>, claim: PersistentVolumeCla
 
 type VolumePlan =
   | { readonly kind: 'phase'; readonly phase: 'Available' | 'Bound' }
-  /** Nobody has it any more: it is Released, and its reclaim policy says what comes next. */
+  /** The volume has lost its claim. Set it to Released and apply its reclaim policy. */
   | { readonly kind: 'reclaim' }
-  /** Its claim took another volume. */
+  /** The volume's claim is bound to a different volume. */
   | { readonly kind: 'unbind' }
-  /** The claim is looked at, which binds both. */
+  /** Enqueue the claim, whose sync completes the binding. */
   | { readonly kind: 'sync-claim'; readonly mismatch?: boolean };
 
-/** @param claim the one that the volume names; of another uid, or gone: undefined */
+/** @param claim the claim that the volume's claimRef points to; undefined if it is gone or has a different UID */
 export function planVolume(volume: Stored<PersistentVolume>, claim: PersistentVolumeClaim | undefined): VolumePlan {
   const { claimRef, persistentVolumeReclaimPolicy } = volume.spec ?? {};
   if ((claimRef?.uid ?? '') === '') return { kind: 'phase', phase: 'Available' };
@@ -155,14 +155,14 @@ export function planVolume(volume: Stored<PersistentVolume>, claim: PersistentVo
   return isMadeForClaim && persistentVolumeReclaimPolicy === 'Delete' ? { kind: 'reclaim' } : { kind: 'unbind' };
 }
 
-/** Why a volume that nobody has any more cannot be dealt with as its policy says; undefined: it can, or others do it. */
+/** The warning for a released volume whose reclaim policy cannot be applied. Undefined if this controller need not act. */
 export function reclaimFailure({ metadata, spec }: Stored<PersistentVolume>): EventNote | undefined {
   switch (spec?.persistentVolumeReclaimPolicy) {
     case 'Recycle':
       return warning('VolumeFailedRecycle', 'No recycler plugin found for the volume!');
     case 'Delete': {
       const provisioner = metadata.annotations?.[volumeAnnotations.provisionedBy] ?? '';
-      // Whoever made it deletes it.
+      // The CSI driver or external provisioner deletes the volume.
       if (spec.csi !== undefined || (provisioner !== '' && !provisioner.startsWith('kubernetes.io/'))) return undefined;
       const message = `error getting deleter volume plugin for volume "${metadata.name}": no deletable volume plugin matched`;
       return warning('VolumeFailedDelete', message);

@@ -1,4 +1,4 @@
-/** Pods that nobody else will ever remove. */
+/** Selects the pods to garbage collect. */
 import { parseTime, wellKnownTaints, type Node, type Pod, type Stored } from '@naru/api';
 import { isPodTerminal } from '../pod/plan/pod-state.ts';
 
@@ -9,7 +9,7 @@ export interface GcCandidate {
   readonly reason: PodGcReason;
 }
 
-/** `nodes` by name. Pods on nodes that are not among them are candidates: the caller must ask the server. */
+/** `nodes` is keyed by name. Pods on other nodes are returned as orphaned; the caller must confirm that with the API server. */
 export function planPodGc(
   pods: readonly Stored<Pod>[],
   nodes: ReadonlyMap<string, Node>,

@@ -4,12 +4,15 @@ import type { ControllerContext, ControlLoop } from '../controller-context.ts';
 import { isPodTerminal } from '../pod/plan/pod-state.ts';
 import { planPodGc, type GcCandidate } from './plan.ts';
 
-/** Upstream's period: it is a net below other controllers, and nobody waits for it. */
+/** Upstream's period. Pod GC is only a safety net behind other controllers, so its latency does not matter. */
 const GC_PERIOD_MS = 20_000;
-/** How long a node must be missing before its pods go: it may only be slow to register. */
+/** How long a node must be missing before its pods are deleted. It may only be slow to register. */
 const QUARANTINE_MS = 40_000;
 
-/** Removes pods of nodes that are gone, pods deleted before they were scheduled, and the oldest of too many ended ones. */
+/**
+ * Deletes pods of deleted nodes, terminating pods that are unscheduled or on out-of-service nodes, and the oldest terminated pods
+ * beyond the threshold.
+ */
 export class PodGcController implements ControlLoop {
   readonly #context: ControllerContext;
   readonly #nodes: Informer<Node>;
@@ -56,7 +59,7 @@ export class PodGcController implements ControlLoop {
     }
   }
 
-  /** Of the nodes that the cache lacks, those that have been missing for long, and that the server does not have either. */
+  /** The nodes of orphaned pods that have been missing for the quarantine period and that the API server confirms absent. */
   async #missingNodes(doomed: readonly GcCandidate[], signal: AbortSignal): Promise<ReadonlySet<string>> {
     const { client, clock } = this.#context;
     const nowMs = clock.monotonic();

@@ -5,17 +5,17 @@ import { messageOf } from '../message-of.ts';
 import { isNamespaceTerminating } from '../namespace/terminating.ts';
 import { slowStartBatch } from '../slow-start.ts';
 
-/** What came of a number of writes. */
+/** The result of a batch of pod creations or deletions. */
 interface PodWrites {
-  /** Pods for which it was done. */
+  /** The pods that were created or deleted. */
   readonly done: readonly Stored<Pod>[];
   /** The first failure; undefined when there was none. */
   readonly error: unknown;
 }
 
 /**
- * Creates and deletes the pods of owners, with the events that tell of it. Each write is expected to be seen in the cache
- * before the owner counts its pods again, by the owner's key.
+ * Creates and deletes pods for their owners and records the events. Maintains expectations by owner key, so that an owner does
+ * not act again until the cache reflects each write.
  */
 export class PodControl {
   readonly #client: Client;
@@ -28,7 +28,7 @@ export class PodControl {
     this.#expectations = expectations;
   }
 
-  /** Expects all of both: what is then not created or deleted is no longer expected. */
+  /** Sets the expectations for a sync. `create` and `delete` lower them again for writes that fail or are skipped. */
   expect(key: string, work: { readonly create: number; readonly remove: readonly Stored<Pod>[] }): void {
     this.#expectations.expect(
       key,
@@ -37,7 +37,7 @@ export class PodControl {
     );
   }
 
-  /** Creates the pods in batches that grow, so that a server which refuses them is asked a few times only. */
+  /** Creates the pods in slow-start batches, which limits the number of requests if the API server rejects them. */
   async create(owner: KubeObject, key: string, wanted: readonly Pod[], signal: AbortSignal): Promise<PodWrites> {
     const done: Stored<Pod>[] = [];
     let next = 0;
@@ -51,7 +51,7 @@ export class PodControl {
         this.#recorder.event(owner, { type: 'Normal', reason: 'SuccessfulCreate', message });
       } catch (error) {
         this.#expectations.creationObserved(key);
-        // The pods will not be missed: the owner goes with its namespace.
+        // Not an error: the owner is being deleted along with its namespace.
         if (isNamespaceTerminating(error)) return;
         const message = `Error creating: ${messageOf(error)}`;
         this.#recorder.event(owner, { type: 'Warning', reason: 'FailedCreate', message });
@@ -62,7 +62,7 @@ export class PodControl {
     return { done, error };
   }
 
-  /** Deletes the pods; `prepare` is called before each, and what is gone already counts as deleted. */
+  /** Deletes the pods, calling `prepare` before each. A pod that is already gone counts as deleted. */
   async delete(
     owner: Stored,
     key: string,

@@ -27,11 +27,11 @@ import { MetricsReader } from './metrics-reader.ts';
 
 type Status = NonNullable<HorizontalPodAutoscaler['status']>;
 
-/** What a look at the metrics led to. */
+/** The result of evaluating an autoscaler. */
 interface Outcome {
-  /** Undefined: the target stays as it is. */
+  /** The replica count to scale to. Undefined leaves the target unchanged. */
   readonly replicas?: number | undefined;
-  /** No metric could be used. */
+  /** The metrics gave no usable recommendation. */
   readonly isUndecided?: true;
   readonly reason?: string;
   readonly conditions: readonly Condition[];
@@ -39,16 +39,16 @@ interface Outcome {
   readonly history?: History;
 }
 
-/** Gives targets as many pods as the metrics of their HorizontalPodAutoscalers ask for. */
+/** Scales the target of each HorizontalPodAutoscaler according to its metrics. */
 export class HorizontalPodAutoscalerController extends KeyedLoop {
   readonly #autoscalers: Informer<HorizontalPodAutoscaler>;
   readonly #pods: Informer<Pod>;
   readonly #scales: ScaleClient;
   readonly #metrics: MetricsReader;
   readonly #recorder: EventRecorder;
-  /** Of each autoscaler, since this process leads. */
+  /** Each autoscaler's recommendations and scale events during this leadership term. */
   readonly #histories = new Map<string, History>();
-  /** Which pods each autoscaler counts, as it last did. */
+  /** The pod selector that each autoscaler last used. */
   readonly #selectors = new Map<string, Selector>();
 
   constructor(context: ControllerContext) {
@@ -94,7 +94,8 @@ export class HorizontalPodAutoscalerController extends KeyedLoop {
       return this.#requeue();
     }
     const current = scale.spec.replicas ?? 0;
-    // A target is not smaller than it was found until that was long enough ago, whether or not there were metrics meanwhile.
+    // Seed the history with the current size, so that the target is not scaled down within the first stabilization window, even
+    // if metrics are unavailable at first.
     const known = this.#histories.get(key) ?? {
       recommendations: [{ replicas: current, at: this.context.clock.now() }],
       ups: [],
@@ -116,7 +117,7 @@ export class HorizontalPodAutoscalerController extends KeyedLoop {
         });
       } catch (error) {
         signal.throwIfAborted();
-        // It was changed meanwhile, perhaps just made: look again soon.
+        // The target changed concurrently, perhaps because it was just created. Retry with backoff.
         if (isConflict(error)) throw error;
         const why = messageOf(error);
         this.#warn(autoscaler, 'FailedRescale', `New size: ${replicas}; reason: ${reason}; error: ${why}`);
@@ -126,7 +127,7 @@ export class HorizontalPodAutoscalerController extends KeyedLoop {
     const nowMs = this.context.clock.now();
     const { history = known } = outcome;
     this.#histories.set(key, isScaled ? recordScaleEvent(history, current, replicas, nowMs) : history);
-    // Where the metrics say nothing, or the target cannot be scaled, what was desired before stays.
+    // Keep the previous desiredReplicas if the metrics were unusable or scaling failed.
     const desiredReplicas = isScaled || (replicas === current && outcome.isUndecided !== true) ? replicas : undefined;
     const { metrics = [] } = outcome;
     await this.#writeStatus(
@@ -183,7 +184,7 @@ export class HorizontalPodAutoscalerController extends KeyedLoop {
     };
   }
 
-  /** The metric that asks for most. Where one fails, the target does not shrink. */
+  /** Returns the highest replica count that any metric proposes. If a metric fails, scaling down is not proposed. */
   async #evaluateMetrics(
     autoscaler: HorizontalPodAutoscaler,
     scale: Scale,
@@ -228,7 +229,7 @@ export class HorizontalPodAutoscalerController extends KeyedLoop {
       } catch (error) {
         if (!(error instanceof MetricError)) throw error;
         failures.push(error);
-        // Readers find a metric's status where the metric is in the spec.
+        // Add a placeholder, because clients match `status.currentMetrics` to `spec.metrics` by index.
         statuses.push({ type: '' });
         this.#warn(autoscaler, error.reason, error.message);
       }
@@ -247,7 +248,7 @@ export class HorizontalPodAutoscalerController extends KeyedLoop {
     return { proposal, condition: active(proposal?.name ?? ''), statuses };
   }
 
-  /** The autoscalers that count any of these pods: two would pull in two directions. */
+  /** Keys of the autoscalers that select any of these pods. More than one would conflict. */
   #countedBy(counted: readonly Stored<Pod>[], namespace: string): readonly string[] {
     return [...this.#selectors]
       .filter(([key, selector]) => {

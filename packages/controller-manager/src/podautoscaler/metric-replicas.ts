@@ -15,7 +15,7 @@ type MetricSpec = NonNullable<Spec['metrics']>[number];
 export type MetricStatus = NonNullable<NonNullable<HorizontalPodAutoscaler['status']>['currentMetrics']>[number];
 type MetricTarget = NonNullable<MetricSpec['resource']>['target'];
 
-/** What is to be scaled, as it is. */
+/** The current state of the scale target. */
 interface Target {
   readonly namespace: string;
   readonly selector: string;
@@ -24,18 +24,18 @@ interface Target {
   readonly pods: readonly Stored<Pod>[];
 }
 
-/** What one metric asks for. */
+/** The replica count that one metric proposes. */
 export interface MetricProposal {
   readonly replicas: number;
   readonly name: string;
   readonly status: MetricStatus;
 }
 
-/** Why one metric says nothing; reason and message are those of the event and the condition. */
+/** A metric could not be evaluated. `reason` and `message` go into the event and the condition. */
 export class MetricError extends Error {
   override readonly name = 'MetricError';
   readonly reason: string;
-  /** What a look at all metrics tells of it. */
+  /** The text for the FailedComputeMetricsReplicas event, which covers all metrics. */
   readonly summary: string;
 
   constructor(reason: string, message: string, options: ErrorOptions & { readonly summary?: string } = {}) {
@@ -47,11 +47,11 @@ export class MetricError extends Error {
 
 const milli = (quantity: string | undefined): number => parseQuantity(quantity ?? 0).milliValue();
 const quantity = (milliValue: number): string => newMilliQuantity(Math.trunc(milliValue)).toString();
-/** Memory is told as metrics-server tells it. */
+/** Formats a resource amount. Memory uses binary suffixes, as in metrics-server. */
 const amountOf = (resource: string, milliValue: number): string =>
   newMilliQuantity(Math.trunc(milliValue), resource === 'memory' ? 'BinarySI' : 'DecimalSI').toString();
 
-/** Asks for a metric and says how many pods it wants. @throws MetricError */
+/** Fetches a metric and computes its replica proposal. @throws MetricError */
 export async function replicasForMetric(
   spec: MetricSpec,
   target: Target,
@@ -59,7 +59,7 @@ export async function replicasForMetric(
   options: CalculatorOptions,
   signal: AbortSignal,
 ): Promise<MetricProposal> {
-  /** `what`: how the metric is called when it fails; `detail`: what is said before the cause. */
+  /** Wraps failures in a MetricError. `what` names the metric in the summary; `detail` prefixes the cause. */
   const attempt = async (
     reason: string,
     { what, detail = '' }: { readonly what: string; readonly detail?: string },
@@ -165,7 +165,7 @@ async function ofResource(
   };
 }
 
-/** One value, for all pods or for each of them. */
+/** Computes the replicas for an Object or External metric, with either a Value or an AverageValue target. */
 function ofValue(
   value: number,
   { averageValue, value: total }: MetricTarget,

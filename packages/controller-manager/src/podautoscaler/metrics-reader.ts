@@ -34,10 +34,10 @@ interface MetricName {
   readonly selector?: LabelSelector;
 }
 
-/** How long custom metrics are averages of, where they do not say. */
+/** The window assumed for custom metrics that do not report one. */
 const CUSTOM_WINDOW_MS = 60_000;
 
-/** The metrics APIs, whoever serves them; amounts are thousandths. */
+/** Client for the resource, custom and external metrics APIs. Values are in milli-units. */
 export class MetricsReader {
   readonly #client: Client;
   readonly #scales: ScaleClient;
@@ -47,7 +47,7 @@ export class MetricsReader {
     this.#scales = scales;
   }
 
-  /** Use of a resource by pods, or by one container of each. */
+  /** Fetches the resource usage of each pod, or of one container in each. */
   async resource(
     { resource, container }: { readonly resource: string; readonly container?: string | undefined },
     { namespace, selector }: { readonly namespace: string; readonly selector: string },
@@ -70,7 +70,7 @@ export class MetricsReader {
     );
   }
 
-  /** A metric that each pod has. */
+  /** Fetches a custom metric for each selected pod. */
   async pods(
     metric: MetricName,
     { namespace, selector }: { readonly namespace: string; readonly selector: string },
@@ -91,7 +91,7 @@ export class MetricsReader {
     );
   }
 
-  /** A metric of any object. */
+  /** Fetches a custom metric of a single object. */
   async object(
     metric: MetricName,
     namespace: string,
@@ -112,7 +112,7 @@ export class MetricsReader {
     return parseQuantity(item?.value ?? 0).milliValue();
   }
 
-  /** A metric of something outside of the cluster: the sum of all that it has. */
+  /** Fetches an external metric and sums all of its series. */
   async external(metric: MetricName, namespace: string, signal: AbortSignal): Promise<number> {
     const path = `/apis/external.metrics.k8s.io/v1beta1/namespaces/${namespace}/${encodeURIComponent(metric.name)}`;
     const items = await found(
@@ -148,7 +148,7 @@ export class MetricsReader {
   }
 }
 
-/** @throws Error that says, before the cause, what was wanted */
+/** Awaits `asked`. @throws Error whose message is the cause's, prefixed with `what`. */
 async function found<T>(what: string, asked: Promise<T>): Promise<T> {
   try {
     return await asked;
@@ -161,7 +161,7 @@ function unavailable(what: string, why: string, cause: unknown): Error {
   return new Error(`unable to fetch metrics from ${what}: ${why}`, { cause });
 }
 
-/** As Go prints it, which is how messages of upstream have it. */
+/** Formats a selector as Go prints the struct, to match upstream's messages. */
 export function selectorAsStruct(selector: LabelSelector | undefined): string {
   if (selector === undefined) return 'nil';
   const { matchLabels = {}, matchExpressions = [] } = selector;

@@ -1,4 +1,4 @@
-/** What a ReplicaSet's (or ReplicationController's) pods call for. */
+/** Plans the pod creations, deletions and status of a ReplicaSet or ReplicationController. */
 import {
   findCondition,
   parseTime,
@@ -12,12 +12,12 @@ import {
 import { withoutZeros } from '../without-zeros.ts';
 import { isPodAvailable, isPodReady, nextAvailableMs, readySinceMs } from '../pod/plan/pod-state.ts';
 
-/** Pods created or deleted in one sync: upstream's. */
+/** Maximum number of pods created or deleted per sync (upstream's value). */
 export const BURST_REPLICAS = 500;
 
 export type ReplicaSetStatus = NonNullable<ReplicaSet['status']>;
 
-/** What ReplicaSets and ReplicationControllers have in common. */
+/** The fields common to ReplicaSets and ReplicationControllers. */
 export interface ReplicaOwnerView {
   readonly replicas: number;
   readonly minReadySeconds: number;
@@ -33,8 +33,8 @@ type ReplicaSetPlan =
   | { readonly type: 'none' };
 
 /**
- * How many pods to create, or which to delete. `active` are the owner's active pods; `relatedByNode` is called where it is needed: it counts, per node,
- * the active pods of all ReplicaSets that have the same owner as this one.
+ * Decides how many pods to create, or which to delete. `active` are the owner's active pods. `relatedByNode` is called only for
+ * ranking; it counts, per node, the active pods of all ReplicaSets with the same controller as this one.
  */
 export function planReplicas(
   view: ReplicaOwnerView,
@@ -52,7 +52,7 @@ export function planReplicas(
 
 const phaseRank: Readonly<Record<string, number>> = { Pending: 0, Unknown: 1, Running: 2 };
 
-/** `controller.kubernetes.io/pod-deletion-cost`: an int32, else 0. */
+/** Parses the pod-deletion-cost annotation as an int32. Returns 0 if it is missing or invalid. */
 function deletionCost(pod: Stored<Pod>): number {
   const text = pod.metadata.annotations?.['controller.kubernetes.io/pod-deletion-cost'];
   if (text === undefined || !/^(0|[+-]?[1-9]\d*)$/u.test(text)) return 0;
@@ -60,7 +60,7 @@ function deletionCost(pod: Stored<Pod>): number {
   return cost >= -(2 ** 31) && cost < 2 ** 31 ? cost : 0;
 }
 
-/** Ages on a logarithmic scale: of about equally old pods none is preferred. */
+/** Buckets ages logarithmically, so that pods of similar age rank equally. */
 function logarithmicAge(sinceMs: number, nowMs: number): number {
   const ageNs = (nowMs - sinceMs) * 1e6;
   return ageNs > 0 ? Math.floor(Math.log2(ageNs)) : -1;
@@ -78,8 +78,8 @@ function maxRestarts(pod: Stored<Pod>): number {
 }
 
 /**
- * The pods, those to be deleted first first: unassigned, pending, not ready, of low deletion cost, on nodes with many of
- * the kind, ready for a short time, often restarted, young.
+ * Sorts pods by deletion priority. The criteria, in order: unscheduled, pending, not ready, lower deletion cost, more related
+ * pods on the same node, ready for less time, more restarts, newer.
  */
 export function rankForDeletion(
   pods: readonly Stored<Pod>[],
@@ -117,7 +117,7 @@ export interface ReplicaFailure {
   readonly error: unknown;
 }
 
-/** The status that tells of these pods; the same object when nothing has changed. Not all kinds count terminating ones. */
+/** Computes the status, or returns the same object if it is unchanged. `terminating` is undefined for ReplicationControllers. */
 export function planStatus(
   view: ReplicaOwnerView,
   { active, terminating }: { readonly active: readonly Stored<Pod>[]; readonly terminating: number | undefined },
@@ -154,14 +154,14 @@ type Conditions = NonNullable<ReplicaSetStatus['conditions']>;
 function planConditions(old: Conditions, failure: ReplicaFailure | undefined, time: string): Conditions {
   const present = findCondition(old, 'ReplicaFailure');
   if (failure === undefined) return present === undefined ? old : old.filter((each) => each !== present);
-  // A failure that goes on keeps its time and first message.
+  // An ongoing failure keeps its transition time and first message.
   if (present?.status === 'True' && present.reason === failure.reason) return old;
   const { reason, message } = failure;
   const condition = { type: 'ReplicaFailure', status: 'True', reason, message, lastTransitionTime: time };
   return [...old.filter((each) => each !== present), condition];
 }
 
-/** When to look again because a ready pod becomes available by time alone. */
+/** Delay until the next ready pod passes minReadySeconds. No watch event signals that. */
 export function availabilityRequeueMs(
   view: ReplicaOwnerView,
   pods: readonly Stored<Pod>[],

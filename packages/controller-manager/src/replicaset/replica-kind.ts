@@ -11,12 +11,12 @@ import {
 } from '@naru/api';
 import type { ReplicaOwnerView, ReplicaSetStatus } from './plan.ts';
 
-/** Makes one controller serve ReplicaSets and ReplicationControllers. */
+/** Adapts ReplicaSets and ReplicationControllers to a single controller implementation. */
 export interface ReplicaKind<T extends KubeObject> {
   readonly resource: Resource<T>;
   /** Reported as the source of events. */
   readonly component: string;
-  /** Its status tells how many pods are on their way out. */
+  /** Whether the kind's status has `terminatingReplicas`. */
   readonly countsTerminating: boolean;
   view(object: T): ReplicaOwnerView;
   withStatus(object: T, status: Partial<ReplicaSetStatus>): T;

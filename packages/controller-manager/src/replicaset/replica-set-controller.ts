@@ -22,7 +22,7 @@ import { unlessGone } from '../unless-gone.ts';
 import { availabilityRequeueMs, planReplicas, planStatus, type ReplicaFailure, type ReplicaOwnerView } from './plan.ts';
 import type { ReplicaKind } from './replica-kind.ts';
 
-/** Keeps as many pods as each ReplicaSet, or ReplicationController, asks for. */
+/** Maintains the desired number of pods for each ReplicaSet or ReplicationController. */
 export class ReplicaSetController<T extends KubeObject> extends KeyedLoop {
   readonly #kind: ReplicaKind<T>;
   readonly #owners: Informer<T>;
@@ -102,7 +102,7 @@ export class ReplicaSetController<T extends KubeObject> extends KeyedLoop {
     }
   }
 
-  /** Active pods per node of all owners of this kind that have the same controller: a Deployment's old and new. */
+  /** Counts, per node, the active pods of this owner and its siblings, such as a Deployment's old and new ReplicaSets. */
   #relatedByNode(owner: Stored<T>, active: readonly Stored<Pod>[]): ReadonlyMap<string, number> {
     const uid = controllerOf(owner)?.uid;
     const related =

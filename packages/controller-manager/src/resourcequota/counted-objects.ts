@@ -10,7 +10,7 @@ interface CountedObjectsHandlers {
   deleted(resource: GroupResource, object: KubeObject): void;
 }
 
-/** Caches of the kinds that quotas count, each from the first quota that wants it on. */
+/** Informers for the resources that quotas count. Each is started when a quota first needs it. */
 export class CountedObjects implements AsyncDisposable {
   readonly #context: ControllerContext;
   readonly #handlers: CountedObjectsHandlers;
@@ -22,7 +22,7 @@ export class CountedObjects implements AsyncDisposable {
     this.#handlers = handlers;
   }
 
-  /** The objects of a namespace; none of a kind that is not served. */
+  /** Lists a resource's objects in a namespace. Returns none if the resource is not served. */
   async list(kind: GroupResource, namespace: string, signal: AbortSignal): Promise<readonly KubeObject[]> {
     const informer = await this.#informerOf(kind, signal);
     if (informer === undefined) return [];
@@ -36,7 +36,7 @@ export class CountedObjects implements AsyncDisposable {
     if (known !== undefined) return known;
     const resource = await this.#resourceOf(kind, signal);
     if (resource?.namespaced !== true || !resource.verbs.includes('watch')) return undefined;
-    // Another reconcile may have been faster.
+    // A concurrent reconcile may have created the informer during the await.
     const made =
       this.#informers.get(key) ?? this.#context.informers.find(resource) ?? this.#newInformer(resource, signal);
     if (!this.#informers.has(key)) {

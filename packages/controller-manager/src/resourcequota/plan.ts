@@ -1,4 +1,4 @@
-/** What a ResourceQuota's status should say. */
+/** Computes a ResourceQuota's status. */
 import {
   countedResource,
   quotaEvaluator,
@@ -11,13 +11,13 @@ import {
 
 type GroupResource = Pick<Resource, 'group' | 'resource'>;
 
-/** Kinds with resources of their own; the others only count. */
+/** Kinds with dedicated quota evaluators. All other kinds support only object counts. */
 const ownKinds: readonly GroupResource[] = ['pods', 'services', 'persistentvolumeclaims'].map((resource) => ({
   group: '',
   resource,
 }));
 
-/** The kinds whose objects use what the quota limits. */
+/** The kinds whose objects consume the resources that the quota limits. */
 export function countedKinds(quota: ResourceQuota): GroupResource[] {
   const names = Object.keys(quota.spec?.hard ?? {});
   const kinds = ownKinds.filter((each) => quotaEvaluator(each).matchingResources(names).length > 0);
@@ -29,7 +29,7 @@ export function countedKinds(quota: ResourceQuota): GroupResource[] {
   return kinds;
 }
 
-/** The status that the quota should have, where it has another. `usage` is by name of the resource. */
+/** Returns the quota's new status, or undefined if it is up to date. `usage` is keyed by resource name. */
 export function planStatus(quota: ResourceQuota, usage: Amounts): NonNullable<ResourceQuota['status']> | undefined {
   const hard = quota.spec?.hard ?? {};
   const used = Object.fromEntries(
@@ -44,7 +44,7 @@ export function planStatus(quota: ResourceQuota, usage: Amounts): NonNullable<Re
   return isSame ? undefined : { hard, used };
 }
 
-/** Whether something is used less than the status says: what a count may get wrong, as caches lag. */
+/** Whether the new status lowers any usage. A decrease may be wrong, because the caches lag. */
 export function lowers(quota: ResourceQuota, status: NonNullable<ResourceQuota['status']>): boolean {
   return Object.entries(status.used ?? {}).some(([name, text]) => {
     const before = quota.status?.used?.[name];

@@ -20,10 +20,10 @@ import { countedKinds, lowers, planStatus } from './plan.ts';
 
 type GroupResource = Pick<Resource, 'group' | 'resource'>;
 
-/** A count that gave something back is checked again after this long: caches may have missed what was just created. */
+/** Delay before recounting after usage decreased, in case the caches missed a newly created object. */
 const RECOUNT_MS = 3000;
 
-/** Counts what the objects of a namespace use of its ResourceQuotas; admission adds what is created in between. */
+/** Recalculates the usage of ResourceQuotas. Between recalculations, quota admission adds newly created objects. */
 export class ResourceQuotaController implements ControlLoop {
   readonly #context: ControllerContext;
   readonly #quotas: Informer<ResourceQuota>;
@@ -51,7 +51,7 @@ export class ResourceQuotaController implements ControlLoop {
     this.#quotas.addHandlers({
       added: (quota) => queue.add(keyOf(quota)),
       updated: (quota, old) => {
-        // What admission adds to the status is none of its business.
+        // Ignore status updates, such as those made by quota admission.
         if (!equalJson(quota.spec, old.spec) || quota.metadata.uid !== old.metadata.uid) queue.add(keyOf(quota));
       },
     });
@@ -73,7 +73,7 @@ export class ResourceQuotaController implements ControlLoop {
         this.#controller.queue.add(keyOf(quota));
   }
 
-  /** Pods that end, Services and claims that change. */
+  /** Whether an update may have freed quota: a pod finished, or the usage of a Service or PVC changed. */
   #usesLess(kind: GroupResource, object: KubeObject, old: KubeObject): boolean {
     if (kind.group !== '') return false;
     switch (kind.resource) {
@@ -91,7 +91,7 @@ export class ResourceQuotaController implements ControlLoop {
   }
 
   async #reconcile(key: string): Promise<ReconcileResult> {
-    // Informers outlive the reconcile that makes them.
+    // Use the controller's signal, because informers outlive the reconcile that starts them.
     const signal = this.#signal;
     if (signal === undefined) return {};
     const { namespace, name } = splitKey(key);

@@ -1,14 +1,14 @@
-/** Addresses for Services of type LoadBalancer, out of one range. */
+/** Allocates the IPs of LoadBalancer Services from a single pool. */
 import { cidrContains, cidrSize, formatIp, maskedCidr, parseIp, type Cidr, type Service } from '@naru/api';
 
 type LoadBalancerPlan =
   | { readonly kind: 'none' }
   | { readonly kind: 'set'; readonly address: string }
-  /** It has an address of ours that it does not want any more. */
+  /** Release a pool address that the Service does not need anymore. */
   | { readonly kind: 'clear' }
   | { readonly kind: 'unavailable'; readonly message: string };
 
-/** Services with a class are another controller's. */
+/** Whether this controller handles the Service. Services with a loadBalancerClass belong to another controller. */
 export function isOurs({ spec, metadata }: Service): boolean {
   return (
     spec?.type === 'LoadBalancer' && (spec.loadBalancerClass ?? '') === '' && metadata.deletionTimestamp === undefined
@@ -19,7 +19,7 @@ export function balancerAddresses({ status }: Service): readonly string[] {
   return (status?.loadBalancer?.ingress ?? []).flatMap(({ ip }) => (ip === undefined ? [] : [ip]));
 }
 
-/** What becomes of a Service's address; `taken` are those of all others. */
+/** Plans a Service's load balancer IP. `taken` holds the IPs of all other Services. */
 export function planLoadBalancer(service: Service, taken: ReadonlySet<string>, pool: Cidr): LoadBalancerPlan {
   const inPool = (address: string): boolean => {
     const ip = parseIp(address);
@@ -49,7 +49,7 @@ export function planLoadBalancer(service: Service, taken: ReadonlySet<string>, p
     : { kind: 'set', address };
 }
 
-/** Without the first and the last, which some networks keep for themselves. */
+/** The lowest free IP in the pool. Skips the network and broadcast addresses, which some networks reserve. */
 function firstFree(taken: ReadonlySet<string>, pool: Cidr): string | undefined {
   const { family, number } = maskedCidr(pool);
   for (let i = 1n; i < cidrSize(pool) - 1n; i++) {

@@ -4,16 +4,16 @@ import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { balancerAddresses, isOurs, planLoadBalancer } from './plan.ts';
 
-/** Gives each Service of type LoadBalancer an address of its own, which the proxies of the cluster serve. */
+/** Allocates a unique IP to each LoadBalancer Service. kube-proxy serves these IPs. */
 export class ServiceLbController extends KeyedLoop {
   readonly #pool: Cidr;
   readonly #services: Informer<Service>;
   readonly #recorder: EventRecorder;
-  /** Addresses by who got them, until the cache shows them. */
+  /** Allocated IPs that the cache does not show yet, by Service key. */
   readonly #allocated = new Map<string, string>();
 
   constructor(context: ControllerContext, pool: Cidr) {
-    // One worker: an address is taken before the next Service is looked at.
+    // A single worker, so that each IP is allocated before the next Service is processed.
     super(context, { name: 'service-lb' });
     this.#pool = pool;
     this.#recorder = context.recorder('service-controller');
@@ -24,7 +24,7 @@ export class ServiceLbController extends KeyedLoop {
       this.queue.add(keyOf(service));
     };
     const released = (): void => {
-      // An address may be free: those that had to wait may have it.
+      // An IP may have been released, so retry the Services that have none.
       for (const each of this.#services.list())
         if (isOurs(each) && balancerAddresses(each).length === 0) this.queue.add(keyOf(each));
     };

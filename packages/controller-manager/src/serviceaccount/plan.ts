@@ -1,4 +1,4 @@
-/** What every namespace is given: the default ServiceAccount and the cluster's CA. */
+/** Plans the default ServiceAccount and the root CA ConfigMap of a namespace. */
 import type { ConfigMap, Namespace, ServiceAccount, Stored } from '@naru/api';
 
 export const DEFAULT_SERVICE_ACCOUNT = 'default';
@@ -24,7 +24,7 @@ export function planServiceAccount(
 
 type RootCaPlan = { readonly type: 'none' } | { readonly type: 'create' | 'update'; readonly configMap: ConfigMap };
 
-/** Publishes the CA in the namespace, and restores what somebody changed. */
+/** Plans the creation of the root CA ConfigMap, or an update that reverts changes to it. */
 export function planRootCa(
   namespace: Stored<Namespace> | undefined,
   present: ConfigMap | undefined,

@@ -13,7 +13,7 @@ import { KeyedLoop } from '../keyed-loop.ts';
 import { isNamespaceTerminating } from '../namespace/terminating.ts';
 import { DEFAULT_SERVICE_ACCOUNT, planServiceAccount } from './plan.ts';
 
-/** Gives every namespace the ServiceAccount `default`, again when it is deleted. */
+/** Creates the `default` ServiceAccount in every namespace, and recreates it if it is deleted. */
 export class ServiceAccountController extends KeyedLoop {
   readonly #namespaces: Informer<Namespace>;
   readonly #serviceAccounts: Informer<ServiceAccount>;

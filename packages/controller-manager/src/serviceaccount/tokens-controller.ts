@@ -18,8 +18,8 @@ import { isNamespaceTerminating } from '../namespace/terminating.ts';
 import { isTokenOf, newTokenSecret, planTokenSecret, withToken } from './plan/token.ts';
 
 /**
- * Fills Secrets of type kubernetes.io/service-account-token, and deletes those whose ServiceAccount is gone. Where the feature
- * gate LegacyServiceAccountTokenNoAutoGeneration is off, each ServiceAccount gets one.
+ * Populates Secrets of type kubernetes.io/service-account-token, and deletes those whose ServiceAccount is gone. If the feature
+ * gate LegacyServiceAccountTokenNoAutoGeneration is off, also creates one for each ServiceAccount.
  */
 export class TokensController implements ControlLoop {
   readonly #context: ControllerContext;
@@ -84,7 +84,7 @@ export class TokensController implements ControlLoop {
     const accountName = secret.metadata.annotations?.[wellKnownAnnotations.serviceAccountName] ?? '';
     let account = this.#accounts.get(namespace, accountName);
     try {
-      // What the cache does not know may just be new.
+      // Confirm a cache miss with the API server: the ServiceAccount may have just been created.
       account ??= await client.get(serviceAccounts, accountName, { namespace, signal });
     } catch (error) {
       if (!isNotFound(error)) throw error;
@@ -104,7 +104,7 @@ export class TokensController implements ControlLoop {
     }
   }
 
-  /** Gives an account a Secret that it refers to. */
+  /** Ensures that the ServiceAccount has a token Secret and lists it in `secrets`. */
   async #reconcileAccount(key: string, signal: AbortSignal): Promise<void> {
     const { client, random } = this.#context;
     const { namespace, name } = splitKey(key);

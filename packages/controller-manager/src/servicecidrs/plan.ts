@@ -1,4 +1,4 @@
-/** When a ServiceCIDR is ready, and when it may go: not while Services have addresses that only it has (KEP-1880). */
+/** Plans a ServiceCIDR's Ready condition and finalizer. Deletion is blocked while it alone covers an allocated IP (KEP-1880). */
 import {
   cidrContains,
   cidrCovers,
@@ -14,7 +14,7 @@ import {
 import { planFinalizer } from '../storage-protection/plan.ts';
 
 export const FINALIZER = 'networking.k8s.io/service-cidr-finalizer';
-/** API servers see late that a range is being deleted, and may take addresses from it until then. */
+/** API servers may keep allocating from a deleted ServiceCIDR until they observe the deletion, so wait this long. */
 const DELETION_GRACE_MS = 10_000;
 
 interface ReadyCondition {
@@ -47,7 +47,7 @@ const terminating: ReadyCondition = {
 const rangesOf = ({ spec }: ServiceCIDR): readonly Cidr[] =>
   (spec?.cidrs ?? []).map(parseCidr).filter((cidr) => cidr !== undefined);
 
-/** `others`: all ServiceCIDRs. */
+/** `others` holds all ServiceCIDRs and may include `object`. */
 export function planServiceCidr(
   object: Stored<ServiceCIDR>,
   others: readonly Stored<ServiceCIDR>[],

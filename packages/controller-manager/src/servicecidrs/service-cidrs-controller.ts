@@ -13,7 +13,7 @@ import { KeyedLoop } from '../keyed-loop.ts';
 import { withFinalizer, withoutFinalizer } from '../storage-protection/plan.ts';
 import { FINALIZER, planServiceCidr } from './plan.ts';
 
-/** Says which ServiceCIDRs are ready, and keeps those that Services have addresses of. */
+/** Sets the Ready condition of ServiceCIDRs, and blocks the deletion of those whose IPs are still in use. */
 export class ServiceCidrsController extends KeyedLoop {
   readonly #cidrs: Informer<ServiceCIDR>;
   readonly #addresses: Informer<IPAddress>;
@@ -25,7 +25,7 @@ export class ServiceCidrsController extends KeyedLoop {
     const enqueueAll = (): void => {
       for (const { metadata } of this.#cidrs.list()) this.queue.add(metadata.name);
     };
-    // What one range has to wait for may depend on another.
+    // A change to one ServiceCIDR can unblock the deletion of an overlapping one.
     this.#cidrs.addHandlers({
       added: ({ metadata }) => this.queue.add(metadata.name),
       updated: enqueueAll,

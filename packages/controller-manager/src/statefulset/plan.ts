@@ -1,4 +1,4 @@
-/** The pods of a StatefulSet: each ordinal has one, of a name and claims of its own, made and replaced in order. */
+/** Plans the ordered creation, deletion and replacement of a StatefulSet's pods. Each ordinal has a stable name and PVCs. */
 import {
   isBeingDeleted,
   scaledValueFromIntOrPercent,
@@ -14,7 +14,7 @@ import { podOf } from './plan/pod.ts';
 
 export interface ObservedStatefulSet {
   readonly statefulSet: Stored<StatefulSet>;
-  /** Those that it controls. */
+  /** The pods that the StatefulSet controls. */
   readonly pods: readonly Stored<Pod>[];
   readonly currentRevision: Named<ControllerRevision>;
   readonly updateRevision: Named<ControllerRevision>;
@@ -24,7 +24,7 @@ export interface ObservedStatefulSet {
 export type StatefulSetAction =
   | { readonly type: 'create'; readonly pod: Named<Pod> }
   | { readonly type: 'delete'; readonly pod: Stored<Pod> }
-  /** By its labels Services and people find the one pod that they mean. */
+  /** Restore the pod's identity labels, with which Services and users select a single pod. */
   | { readonly type: 'label'; readonly pod: Stored<Pod>; readonly labels: Readonly<Record<string, string>> };
 
 export function planActions(observed: ObservedStatefulSet): StatefulSetAction[] {
@@ -52,7 +52,7 @@ export function planActions(observed: ObservedStatefulSet): StatefulSetAction[] 
       continue;
     }
     if (isPodTerminal(pod)) {
-      // An ended pod makes room for its successor of the same name.
+      // Delete a terminal pod, so that it can be recreated under the same name.
       if (!isBeingDeleted(pod)) actions.push({ type: 'delete', pod });
       if (ordered) return actions;
       continue;
@@ -60,7 +60,7 @@ export function planActions(observed: ObservedStatefulSet): StatefulSetAction[] 
     const labels = identityLabels(pod.metadata.name, ordinal);
     if (Object.entries(labels).some(([name, value]) => pod.metadata.labels?.[name] !== value))
       actions.push({ type: 'label', pod, labels });
-    // In order, a pod that is not available holds all others up, even one of an outdated template: upstream's rule.
+    // With OrderedReady, an unavailable pod blocks all progress, even if it has an outdated template (as upstream).
     if (ordered && !isAvailable(pod)) return actions;
   }
   condemned.sort((a, b) => b.ordinal - a.ordinal);
@@ -68,7 +68,7 @@ export function planActions(observed: ObservedStatefulSet): StatefulSetAction[] 
     pod.status?.phase === 'Running' && !isBeingDeleted(pod) && isPodReady(pod);
   const firstUnhealthy = condemned.findLast(({ pod }) => !isHealthy(pod))?.pod;
   for (const { pod } of condemned) {
-    // In order, scaling down halts while a pod below this one is broken too: upstream's rule.
+    // With OrderedReady, an unavailable pod is not scaled down while a lower condemned pod is also unhealthy (as upstream).
     if (ordered && !isAvailable(pod) && pod !== firstUnhealthy) return actions;
     if (!isBeingDeleted(pod)) actions.push({ type: 'delete', pod });
     if (ordered) return actions;
@@ -76,7 +76,10 @@ export function planActions(observed: ObservedStatefulSet): StatefulSetAction[] 
   return [...actions, ...planUpdate(observed, byOrdinal, isAvailable)];
 }
 
-/** Outdated pods from the last ordinal down to the partition, as many as may be missing; broken ones are missing already. */
+/**
+ * Deletes outdated pods from the highest ordinal down to the partition, within maxUnavailable. Pods that are already unavailable
+ * use no further budget.
+ */
 function planUpdate(
   { statefulSet, updateRevision }: ObservedStatefulSet,
   byOrdinal: ReadonlyMap<number, Stored<Pod>>,
@@ -101,7 +104,7 @@ function planUpdate(
   return actions;
 }
 
-/** Below the partition, pods are of the revision that was there before the update. */
+/** The revision for a new pod: the current revision below the partition, and otherwise the update revision. */
 function revisionFor(
   { statefulSet, currentRevision, updateRevision }: ObservedStatefulSet,
   ordinal: number,

@@ -34,7 +34,7 @@ import { ordinalOf, parsePodName } from './plan/identity.ts';
 import { planActions, type StatefulSetAction } from './plan.ts';
 import { planStatus } from './plan/status.ts';
 
-/** Keeps the pods of StatefulSets: named, in order, with claims that stay. */
+/** Manages the pods of StatefulSets, which have stable names, ordered rollout and persistent claims. */
 export class StatefulSetController extends KeyedLoop {
   readonly #statefulSets: Informer<StatefulSet>;
   readonly #claims: Informer<PersistentVolumeClaim>;
@@ -63,7 +63,7 @@ export class StatefulSetController extends KeyedLoop {
       expectations: this.#expectations,
       enqueue: (key) => this.queue.add(key),
     });
-    // A name that is free again is what a set may wait for, whoever had it.
+    // A StatefulSet may be waiting for a pod name to become free, even if it did not own the deleted pod.
     this.#owned.informer.addHandlers({
       deleted: (pod) => {
         const statefulSet = this.#statefulSets.get(namespaceOf(pod), parsePodName(pod.metadata.name)?.set ?? '');
@@ -84,7 +84,7 @@ export class StatefulSetController extends KeyedLoop {
     const { namespace, name } = splitKey(key);
     const statefulSet = this.#statefulSets.get(namespace, name);
     if (statefulSet === undefined) return {};
-    // Names are unique, so nothing is made twice; but a pod whose deletion is not seen yet is not to be waited for wrongly.
+    // Fixed names already prevent duplicate pods. Expectations prevent acting on a pod whose deletion is not yet cached.
     const satisfied = this.#expectations.satisfied(key);
     const claimed = await this.#owned.claim(statefulSet, signal, (pod) => ordinalOf(statefulSet, pod) !== undefined);
     const revisions = await this.#history.sync(statefulSet, signal);
@@ -98,7 +98,7 @@ export class StatefulSetController extends KeyedLoop {
     const status = planStatus(observed);
     let failure: unknown;
     if (satisfied && !isBeingDeleted(statefulSet)) {
-      // Before any pod goes: its claims may be to go with it.
+      // Update PVC owners before deleting any pod, since a PVC may have to be garbage collected with its pod.
       for (const pod of claimed) await this.#syncClaimOwners(statefulSet, pod, signal);
       failure = await this.#applyPlan(key, statefulSet, planActions(observed), signal);
     }
@@ -106,7 +106,7 @@ export class StatefulSetController extends KeyedLoop {
       const options = { namespace, subresource: 'status', signal };
       await unlessGone(client.update(statefulSets, { ...statefulSet, status }, options));
     }
-    // Where pods are refused, the status tells all the same how many there are.
+    // Thrown only here, so that the status is updated even if pod writes failed.
     if (failure !== undefined) throw failure;
     const live = new Set(claimed.map(({ metadata }) => metadata.labels?.[HASH_LABEL] ?? ''));
     for (const each of [status.currentRevision, status.updateRevision]) live.add(each ?? '');
@@ -130,7 +130,7 @@ export class StatefulSetController extends KeyedLoop {
     }
   }
 
-  /** Resolves with the first failure. */
+  /** Applies the actions in slow-start batches. Resolves with the first error, if any. */
   async #applyPlan(
     key: string,
     statefulSet: Stored<StatefulSet>,
@@ -179,7 +179,7 @@ export class StatefulSetController extends KeyedLoop {
     const { name } = pod.metadata;
     const set = statefulSet.metadata.name;
     try {
-      // Its end brings the key back.
+      // A stale PVC is in the way. Its deletion will requeue the StatefulSet.
       if (!(await this.#createClaims(statefulSet, name, signal))) {
         this.#expectations.creationObserved(key);
         return;
@@ -189,7 +189,7 @@ export class StatefulSetController extends KeyedLoop {
       this.#recorder.event(statefulSet, { type: 'Normal', reason: 'SuccessfulCreate', message });
     } catch (error) {
       this.#expectations.creationObserved(key);
-      // Of an earlier sync, not in the cache yet; or somebody else has the name: the event of either brings the key back.
+      // An existing pod is from an earlier sync and not cached yet, or has another owner. Its events will requeue the key.
       if (isNamespaceTerminating(error) || isAlreadyExists(error)) return;
       const message = `create Pod ${name} in StatefulSet ${set} failed error: ${messageOf(error)}`;
       this.#recorder.event(statefulSet, { type: 'Warning', reason: 'FailedCreate', message });
@@ -197,7 +197,7 @@ export class StatefulSetController extends KeyedLoop {
     }
   }
 
-  /** False when a claim of the name is still on its way out. */
+  /** Creates the pod's missing PVCs. Returns false if a stale PVC of the same name still exists. */
   async #createClaims(statefulSet: Stored<StatefulSet>, podName: string, signal: AbortSignal): Promise<boolean> {
     for (const claim of claimsFor(statefulSet, podName)) {
       const { name } = claim.metadata;
@@ -239,7 +239,7 @@ export class StatefulSetController extends KeyedLoop {
   }
 }
 
-/** The revision that the update started from, as the status names it; a new set's is the present one. */
+/** The revision named by `status.currentRevision`. Falls back to the update revision, as for a new StatefulSet. */
 function currentOf({ status }: Stored<StatefulSet>, { all, update }: HistoryPlan): Named<ControllerRevision> {
   return all.find(({ metadata }) => metadata.name === status?.currentRevision) ?? update;
 }

@@ -1,7 +1,7 @@
-/** Volumes and claims in use stay until they are not (pkg/controller/volume/{pvc,pv}protection). */
+/** Protects PVs and PVCs from deletion while they are in use (pkg/controller/volume/{pvc,pv}protection). */
 import type { KubeObject, PersistentVolume, PersistentVolumeClaim, Pod } from '@naru/api';
 
-/** What is to be done about the finalizer: put on what lacks it, or taken off what is being deleted, once nobody uses it. */
+/** Add the finalizer to an object that lacks it, or remove it from a terminating object once that is unused. */
 type FinalizerStep = 'add' | 'remove-if-unused';
 
 export function planFinalizer({ metadata }: KubeObject, finalizer: string): FinalizerStep | undefined {
@@ -20,7 +20,7 @@ export function withoutFinalizer<T extends KubeObject>(object: T, finalizer: str
   return { ...object, metadata: { ...object.metadata, finalizers } };
 }
 
-/** A pod that is on no node does not count: no kubelet will start it on a claim that is being deleted. */
+/** Whether the pod uses the PVC. Unscheduled pods do not count, because no kubelet starts a pod with a terminating PVC. */
 export function podUsesClaim(pod: Pod, claim: PersistentVolumeClaim): boolean {
   const { metadata, spec } = pod;
   if ((spec?.nodeName ?? '') === '') return false;
@@ -33,7 +33,7 @@ export function podUsesClaim(pod: Pod, claim: PersistentVolumeClaim): boolean {
   );
 }
 
-/** Whether the kubelet is done with a pod, or nobody waits for it. */
+/** Whether the pod was deleted with a zero grace period, either by the kubelet after shutdown or by force. */
 export function isShutDown({ metadata }: Pod): boolean {
   return metadata.deletionTimestamp !== undefined && metadata.deletionGracePeriodSeconds === 0;
 }

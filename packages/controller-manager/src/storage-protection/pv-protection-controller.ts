@@ -4,7 +4,7 @@ import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { isVolumeBound, planFinalizer, withFinalizer, withoutFinalizer } from './plan.ts';
 
-/** Lets go of a volume that is being deleted when no claim is bound to it any more. */
+/** Adds the protection finalizer to PVs, and removes it from a terminating PV once it is not bound. */
 export class PvProtectionController extends KeyedLoop {
   readonly #volumes: Informer<PersistentVolume>;
 

@@ -15,7 +15,7 @@ import { KeyedLoop } from '../keyed-loop.ts';
 import { BY_CLAIM, claimIndex, claimKeysOf } from '../persistentvolume/claim-index.ts';
 import { isShutDown, planFinalizer, podUsesClaim, withFinalizer, withoutFinalizer } from './plan.ts';
 
-/** Lets go of a claim that is being deleted when no pod uses it any more. */
+/** Adds the protection finalizer to PVCs, and removes it from a terminating PVC once no pod uses it. */
 export class PvcProtectionController extends KeyedLoop {
   readonly #claims: Informer<PersistentVolumeClaim>;
   readonly #pods: Informer<Pod>;
@@ -34,7 +34,7 @@ export class PvcProtectionController extends KeyedLoop {
     };
     this.#pods.addHandlers({
       updated: (pod, old) => {
-        // Another pod of the same name: the end of the old one was not seen.
+        // The pod was recreated under the same name, and the watch missed the deletion.
         if (pod.metadata.uid !== old.metadata.uid) podGone(old);
         if (isShutDown(pod)) podGone(pod);
       },
@@ -58,7 +58,7 @@ export class PvcProtectionController extends KeyedLoop {
     }
   }
 
-  /** The cache may lack a pod that is there: that there is none is asked of the server. */
+  /** Whether any pod uses the PVC. A negative answer from the cache is confirmed with a live list, as the cache may be stale. */
   async #isUsed(claim: PersistentVolumeClaim, signal: AbortSignal): Promise<boolean> {
     const uses = (pod: Pod): boolean => podUsesClaim(pod, claim);
     if (this.#pods.byIndex(BY_CLAIM, keyOf(claim)).some(uses)) return true;

@@ -1,7 +1,10 @@
-/** When a finished Job has outlived its time. */
+/** Computes when a finished Job's TTL expires. */
 import { parseTime, type Job } from '@naru/api';
 
-/** Milliseconds until the Job is to be deleted, 0 or less when it is now; undefined for one that stays. */
+/**
+ * Milliseconds until the Job's TTL expires, or at most 0 if it has. Undefined if it has no TTL, is unfinished or is being
+ * deleted.
+ */
 export function ttlLeftMs({ metadata, spec, status }: Job, nowMs: number): number | undefined {
   const seconds = spec?.ttlSecondsAfterFinished;
   if (seconds === undefined || metadata.deletionTimestamp !== undefined) return undefined;

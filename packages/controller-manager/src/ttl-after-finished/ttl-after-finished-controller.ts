@@ -4,7 +4,7 @@ import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { ttlLeftMs } from './plan.ts';
 
-/** Deletes finished Jobs when their `ttlSecondsAfterFinished` is over. */
+/** Deletes finished Jobs once their `ttlSecondsAfterFinished` has elapsed. */
 export class TtlAfterFinishedController extends KeyedLoop {
   readonly #jobs: Informer<Job>;
 
@@ -25,7 +25,7 @@ export class TtlAfterFinishedController extends KeyedLoop {
     if (leftMs === undefined) return {};
     if (leftMs > 0) return { requeueAfterMs: leftMs };
     try {
-      // The time may have been changed since: what the server has now counts.
+      // Recheck against the live object, since the TTL may have been changed.
       const live = await client.get(jobs, name, { namespace, signal });
       const left = ttlLeftMs(live, clock.now());
       if (left === undefined) return {};

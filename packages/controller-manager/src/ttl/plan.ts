@@ -1,4 +1,4 @@
-/** How long kubelets may keep Secrets and ConfigMaps before they ask again: upstream's steps, by the number of nodes. */
+/** How long kubelets may cache Secrets and ConfigMaps, by cluster size (upstream's boundaries). */
 const steps: readonly { readonly nodesMin: number; readonly nodesMax: number; readonly seconds: number }[] = [
   { nodesMin: 0, nodesMax: 100, seconds: 0 },
   { nodesMin: 90, nodesMax: 500, seconds: 15 },
@@ -7,7 +7,7 @@ const steps: readonly { readonly nodesMin: number; readonly nodesMax: number; re
   { nodesMin: 1800, nodesMax: Infinity, seconds: 300 },
 ];
 
-/** `present`: what nodes have been told; it stays while the cluster's size is in its step, since steps overlap. */
+/** The TTL for a cluster size. The steps overlap for hysteresis: the `present` TTL is kept while the size is within its step. */
 export function ttlSeconds(nodes: number, present: number | undefined): number {
   const fitting = steps.filter(({ nodesMin, nodesMax }) => nodes >= nodesMin && nodes <= nodesMax);
   return (fitting.find(({ seconds }) => seconds === present) ?? fitting[0])?.seconds ?? 0;

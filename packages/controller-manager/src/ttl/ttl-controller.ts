@@ -7,7 +7,7 @@ import { ttlSeconds } from './plan.ts';
 
 const TTL = 'node.alpha.kubernetes.io/ttl';
 
-/** Tells kubelets, by an annotation of their nodes, how long they may keep Secrets and ConfigMaps. */
+/** Annotates nodes with the TTL for which kubelets may cache Secrets and ConfigMaps. */
 export class TtlController extends KeyedLoop {
   readonly #nodes: Informer<Node>;
 
@@ -15,7 +15,7 @@ export class TtlController extends KeyedLoop {
     super(context, { name: 'ttl' });
     this.#nodes = context.informers.informer(nodes);
     const enqueue = ({ metadata }: Stored<Node>): void => this.queue.add(metadata.name);
-    // Nodes change every few seconds: a new size of the cluster reaches them soon enough.
+    // Nodes are updated regularly, so a change in cluster size reaches all of them without a full resync.
     this.#nodes.addHandlers({ added: enqueue, updated: enqueue });
   }
 

@@ -3,7 +3,7 @@ import type { EventRecorder, Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 
-/** Tells who waits for a larger volume that its provisioner enlarges it: no kind of volume is enlarged from here. */
+/** Records an ExternalExpanding event on PVCs that request more storage. The resize itself is left to the provisioner. */
 export class PersistentVolumeExpanderController extends KeyedLoop {
   readonly #claims: Informer<PersistentVolumeClaim>;
   readonly #recorder: EventRecorder;

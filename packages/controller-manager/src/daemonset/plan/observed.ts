@@ -4,12 +4,12 @@ import { targetNodeOf } from './placement.ts';
 export interface ObservedDaemonSet {
   readonly daemonSet: Stored<DaemonSet>;
   readonly nodes: readonly Stored<Node>[];
-  /** All that it controls, those being deleted too. */
+  /** All pods that the DaemonSet controls, including terminating ones. */
   readonly pods: readonly Stored<Pod>[];
-  /** Hash of the present template's revision. */
+  /** Revision hash of the current template. */
   readonly hash: string;
   readonly nowMs: number;
-  /** How long a failed pod on this node is not replaced yet: its kubelet may refuse the next one as well. */
+  /** Remaining backoff before a failed pod on this node is replaced. The kubelet may reject the next pod too. */
   readonly backoffLeftMs: (node: string) => number;
 }
 

@@ -1,4 +1,4 @@
-/** On which nodes the pods of a DaemonSet belong, and how they are bound to them. */
+/** Decides which nodes run a DaemonSet's pods, and pins each pod to its node. */
 import {
   isTolerated,
   matchesNodeAffinity,
@@ -11,7 +11,7 @@ import {
 } from '@naru/api';
 import { HASH_LABEL } from '../../history/plan.ts';
 
-/** Daemons stay on nodes that are not well, and start on those that are cordoned. */
+/** Tolerations that keep daemon pods on unhealthy nodes and let them start on cordoned ones. */
 function daemonTolerations(hostNetwork: boolean): readonly Toleration[] {
   const exists = (key: string, effect: string): Toleration => ({
     key: `node.kubernetes.io/${key}`,
@@ -29,20 +29,20 @@ function daemonTolerations(hostNetwork: boolean): readonly Toleration[] {
   ];
 }
 
-/** Counts the templates of a DaemonSet; the API server keeps it. */
+/** Annotation in which the API server counts a DaemonSet's template changes. */
 const TEMPLATE_GENERATION = 'deprecated.daemonset.template.generation';
 
-/** The template of the pod for one node: with the daemons' tolerations, the revision's hash, and bound by affinity. */
+/** The pod template for one node, with the daemon tolerations, the revision hash and a node affinity for that node. */
 export function templateForNode(daemonSet: Stored<DaemonSet>, node: string, hash: string): PodTemplateSpec {
   const { metadata, spec } = daemonSet.spec?.template ?? {};
   const generation = daemonSet.metadata.annotations?.[TEMPLATE_GENERATION];
   const ours = daemonTolerations(spec?.hostNetwork === true);
   const isSame = (a: Toleration, b: Toleration): boolean =>
     a.key === b.key && a.operator === b.operator && a.effect === b.effect && (a.value ?? '') === (b.value ?? '');
-  // Those of the template that end after a time are replaced by ours, which do not.
+  // Replace matching tolerations of the template, so that their `tolerationSeconds` cannot evict the pod.
   const present = (spec?.tolerations ?? []).map((each) => ours.find((own) => isSame(own, each)) ?? each);
   const added = ours.filter((own) => !present.includes(own));
-  // The template's own terms have chosen the node already.
+  // The template's own terms can be replaced: they were already evaluated to choose this node.
   const nodeSelectorTerms = [{ matchFields: [{ key: 'metadata.name', operator: 'In', values: [node] }] }];
   const nodeAffinity = spec?.affinity?.nodeAffinity;
   return {
@@ -65,7 +65,7 @@ export function templateForNode(daemonSet: Stored<DaemonSet>, node: string, hash
   };
 }
 
-/** The node that a daemon pod is on, or bound for. */
+/** The node that a daemon pod runs on, or that its node affinity pins it to. */
 export function targetNodeOf({ spec }: Stored<Pod>): string | undefined {
   if (spec?.nodeName !== undefined && spec.nodeName !== '') return spec.nodeName;
   const terms = spec?.affinity?.nodeAffinity?.requiredDuringSchedulingIgnoredDuringExecution?.nodeSelectorTerms;

@@ -7,7 +7,7 @@ import { placementOn } from './placement.ts';
 
 type DaemonSetStatus = NonNullable<DaemonSet['status']>;
 
-/** The status that tells of these pods. */
+/** Computes the DaemonSet's status from its pods and the nodes. */
 export function planStatus({ daemonSet, nodes, pods, hash, nowMs }: ObservedDaemonSet): DaemonSetStatus {
   const byNode = byNodeOf(pods);
   const minReadySeconds = daemonSet.spec?.minReadySeconds ?? 0;

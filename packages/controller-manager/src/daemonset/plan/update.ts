@@ -1,16 +1,16 @@
-/** How a DaemonSet's pods of an old template are replaced, a few nodes at a time. */
+/** Plans the rolling update of a DaemonSet. */
 import { scaledValueFromIntOrPercent, type DaemonSet, type Pod, type Stored } from '@naru/api';
 import { HASH_LABEL } from '../../history/plan.ts';
 import { isPodAvailable } from '../../pod/plan/pod-state.ts';
 import type { ObservedDaemonSet } from './observed.ts';
 
 interface UpdatePlan {
-  /** Nodes that get their new pod beside the old one. */
+  /** Nodes on which to create a surge pod next to the old one. */
   readonly create: readonly string[];
   readonly remove: readonly Stored<Pod>[];
 }
 
-/** Nodes on which a new pod may start before the old one ends. */
+/** Maximum number of nodes that may run a new pod before the old one is deleted. */
 export function maxSurgeOf({ spec }: Stored<DaemonSet>, total: number): number {
   const { type, rollingUpdate } = spec?.updateStrategy ?? {};
   if (type === 'OnDelete') return 0;
@@ -19,11 +19,11 @@ export function maxSurgeOf({ spec }: Stored<DaemonSet>, total: number): number {
 
 function maxUnavailableOf({ spec }: Stored<DaemonSet>, total: number): number {
   const max = spec?.updateStrategy?.rollingUpdate?.maxUnavailable ?? 1;
-  // With neither surge nor a missing pod nothing could be updated.
+  // At least 1: if both maxSurge and maxUnavailable were 0, the update could not progress.
   return Math.max(1, scaledValueFromIntOrPercent(max, { total, roundUp: true }));
 }
 
-/** `running` are, by the names of the nodes that are to have one, the pods that are neither ended nor on their way out. */
+/** `running` maps each node that should run a pod to its pods that are neither terminal nor terminating. */
 export function planUpdate(
   { daemonSet, hash, nowMs }: ObservedDaemonSet,
   running: ReadonlyMap<string, readonly Stored<Pod>[]>,
@@ -32,7 +32,7 @@ export function planUpdate(
   const minReadySeconds = daemonSet.spec?.minReadySeconds ?? 0;
   const maxSurge = maxSurgeOf(daemonSet, running.size);
   let left = maxSurge > 0 ? maxSurge : maxUnavailableOf(daemonSet, running.size);
-  /** Whoever is not available already is replaced at once: nobody misses it. */
+  /** Old pods that are already unavailable. They are replaced immediately, regardless of the limit. */
   const broken: [string, Stored<Pod>][] = [];
   const candidates: [string, Stored<Pod>][] = [];
   for (const [node, pods] of running) {

@@ -1,4 +1,4 @@
-/** Conditions of Deployments, with upstream's reasons: `kubectl rollout status` reads them. */
+/** Deployment conditions. The reasons are upstream's, because `kubectl rollout status` reads them. */
 import { findCondition, parseTime, type Deployment, type ReplicaSet } from '@naru/api';
 import { withoutZeros } from '../../without-zeros.ts';
 import { maxUnavailableOf, replicasOf, totalOf, totalSize } from './fenceposts.ts';
@@ -6,7 +6,7 @@ import { maxUnavailableOf, replicasOf, totalOf, totalSize } from './fenceposts.t
 export type DeploymentStatus = NonNullable<Deployment['status']>;
 type DeploymentCondition = NonNullable<DeploymentStatus['conditions']>[number];
 
-/** A deadline of this many seconds is none. */
+/** This value of progressDeadlineSeconds (the largest int32) disables the deadline. */
 const NO_DEADLINE = 2_147_483_647;
 
 export const reasons = {
@@ -36,7 +36,7 @@ export function newCondition(
   return { type, status, reason, message, lastUpdateTime: now, lastTransitionTime: now };
 }
 
-/** Sets the condition; one of the same status and reason stays as it is. */
+/** Sets the condition, unless one with the same type, status and reason already exists. */
 export function withCondition(
   conditions: readonly DeploymentCondition[],
   condition: DeploymentCondition,
@@ -54,7 +54,7 @@ function withoutCondition(conditions: readonly DeploymentCondition[], type: stri
   return conditions.filter((each) => each.type !== type);
 }
 
-/** Counts, and whether enough pods are available; the other conditions as they are. */
+/** Computes the replica counts and the Available condition. Other conditions are kept. */
 export function calculateStatus(
   deployment: Deployment,
   status: DeploymentStatus,
@@ -82,7 +82,7 @@ export function calculateStatus(
       availableReplicas,
       unavailableReplicas: Math.max(0, totalSize(all) - availableReplicas),
     }),
-    // Unknown as long as one of them does not tell.
+    // Omitted unless every ReplicaSet reports it.
     ...(all.every(({ status }) => status?.terminatingReplicas !== undefined)
       ? { terminatingReplicas: totalOf(all, 'terminatingReplicas') }
       : {}),
@@ -91,7 +91,7 @@ export function calculateStatus(
   };
 }
 
-/** All pods are of the new template, available, and no others are left. */
+/** Whether the rollout is complete: all replicas are updated and available, and no old ones remain. */
 export function isComplete(deployment: Deployment, status: DeploymentStatus): boolean {
   const replicas = replicasOf(deployment);
   return (
@@ -136,7 +136,7 @@ export function rolloutStatus(
     newReplicaSet === undefined
       ? `Deployment "${deployment.metadata.name}"`
       : `ReplicaSet "${newReplicaSet.metadata.name}"`;
-  // A Deployment that was complete stays so while its pods come and go.
+  // A completed rollout stays complete when its pods later fail or are replaced.
   const wasComplete =
     (status.replicas ?? 0) === (status.updatedReplicas ?? 0) && current?.reason === reasons.newReplicaSetAvailable;
   if (!hasProgressDeadline(deployment)) conditions = withoutCondition(conditions, 'Progressing');
@@ -155,7 +155,7 @@ export function rolloutStatus(
         `${subject} is progressing.`,
         now,
       );
-      // Set anew even if nothing but the time changes: the deadline counts from lastUpdateTime.
+      // Replace the condition even if only its time changes, because the deadline counts from lastUpdateTime.
       const since = current?.status === 'True' ? (current.lastTransitionTime ?? now) : now;
       conditions = [...withoutCondition(conditions, 'Progressing'), { ...condition, lastTransitionTime: since }];
     } else if (isTimedOut(deployment, status, time.ms)) {
@@ -171,7 +171,7 @@ export function rolloutStatus(
   return { ...status, conditions };
 }
 
-/** The new ReplicaSet's failure, else any other's. */
+/** The ReplicaFailure condition of the new ReplicaSet, or else of any other. */
 function replicaFailure(
   all: readonly ReplicaSet[],
   newReplicaSet: ReplicaSet | undefined,
@@ -185,7 +185,7 @@ function replicaFailure(
   return undefined;
 }
 
-/** When to look again whether a rollout that stands still has exceeded its deadline. */
+/** Delay until a stalled rollout must be checked against its progress deadline. */
 export function deadlineRequeueMs(deployment: Deployment, status: DeploymentStatus, nowMs: number): number | undefined {
   const current = findCondition(status.conditions, 'Progressing');
   if (!hasProgressDeadline(deployment) || current === undefined) return undefined;
@@ -193,6 +193,6 @@ export function deadlineRequeueMs(deployment: Deployment, status: DeploymentStat
   if (current.reason === reasons.newReplicaSetAvailable) return undefined;
   const deadlineMs = (deployment.spec?.progressDeadlineSeconds ?? 0) * 1000;
   const leftMs = parseTime(current.lastUpdateTime) + deadlineMs - nowMs;
-  // Times are kept in whole seconds: a second later it is over for certain.
+  // Timestamps have second precision, so add a second to be sure that the deadline has passed.
   return Math.max(0, leftMs) + 1000;
 }

@@ -1,4 +1,4 @@
-/** How many pods a Deployment may have too many or too few of while it rolls out. */
+/** Resolves maxSurge and maxUnavailable, the bounds on a Deployment's pod count during a rollout. */
 import { scaledValueFromIntOrPercent, type Deployment, type ReplicaSet } from '@naru/api';
 
 export function replicasOf(deployment: Deployment): number {
@@ -9,7 +9,9 @@ export function isRollingUpdate(deployment: Deployment): boolean {
   return (deployment.spec?.strategy?.type ?? 'RollingUpdate') === 'RollingUpdate';
 }
 
-/** maxSurge rounds up and maxUnavailable down; if both come to nothing, one pod may be unavailable, or nothing could move. */
+/**
+ * maxSurge rounds up and maxUnavailable rounds down. If both are 0, maxUnavailable becomes 1 so that the rollout can progress.
+ */
 function resolveFenceposts(deployment: Deployment): {
   readonly maxSurge: number;
   readonly maxUnavailable: number;
@@ -44,7 +46,7 @@ export function totalSize(replicaSets: readonly ReplicaSet[]): number {
   return replicaSets.reduce((sum, each) => sum + sizeOf(each), 0);
 }
 
-/** Sum of a count in the status of these ReplicaSets. */
+/** Sums a status field over the ReplicaSets. */
 export function totalOf(
   replicaSets: readonly ReplicaSet[],
   field: 'replicas' | 'readyReplicas' | 'availableReplicas' | 'terminatingReplicas',
@@ -52,7 +54,7 @@ export function totalOf(
   return replicaSets.reduce((sum, { status }) => sum + (status?.[field] ?? 0), 0);
 }
 
-/** Size that the new ReplicaSet may have now, next to all others. */
+/** The replica count to which the new ReplicaSet can scale without exceeding maxSurge. */
 export function newReplicaSetSize(deployment: Deployment, all: readonly ReplicaSet[], newSize: number): number {
   const replicas = replicasOf(deployment);
   if (!isRollingUpdate(deployment)) return replicas;

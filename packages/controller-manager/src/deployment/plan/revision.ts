@@ -1,4 +1,4 @@
-/** Which ReplicaSet is of which revision of a Deployment's pod template, and the annotations that say so. */
+/** Template hashes and revision annotations of a Deployment's ReplicaSets. */
 import {
   parseTime,
   safeEncodeString,
@@ -16,10 +16,10 @@ export const REVISION = 'deployment.kubernetes.io/revision';
 const REVISION_HISTORY = 'deployment.kubernetes.io/revision-history';
 export const DESIRED_REPLICAS = 'deployment.kubernetes.io/desired-replicas';
 export const MAX_REPLICAS = 'deployment.kubernetes.io/max-replicas';
-/** Longest revision history annotation, in characters: upstream's. */
+/** Maximum length of the revision history annotation, in characters (upstream's value). */
 const REVISION_HISTORY_LENGTH_MAX = 2000;
 
-/** Annotations that a Deployment does not hand on to its ReplicaSets. */
+/** Annotations that are not copied from a Deployment to its ReplicaSets. */
 const notCopied: ReadonlySet<string> = new Set([
   wellKnownAnnotations.lastApplied,
   REVISION,
@@ -36,7 +36,7 @@ function fnv32a(text: string): number {
   return hash;
 }
 
-/** Value of the pod-template-hash label: the same for equal templates; another one for each collision count. */
+/** The value of the pod-template-hash label. It depends only on the template and the collision count. */
 export function templateHash(template: PodTemplateSpec, collisionCount: number | undefined): string {
   const text = canonicalJson(withoutHash(template)) + (collisionCount === undefined ? '' : String(collisionCount));
   return safeEncodeString(String(fnv32a(text)));
@@ -62,7 +62,7 @@ export function byCreation(a: Named<ReplicaSet>, b: Named<ReplicaSet>): number {
   return a.metadata.name < b.metadata.name ? -1 : 1;
 }
 
-/** The oldest ReplicaSet of the present template: should there be several, all syncs agree on one. */
+/** The ReplicaSet that matches the current template. If several match, the oldest wins, so that all syncs agree. */
 export function findNewReplicaSet(
   deployment: Stored<Deployment>,
   replicaSets: readonly Named<ReplicaSet>[],
@@ -72,7 +72,7 @@ export function findNewReplicaSet(
     .find(({ spec }) => equalIgnoreHash(spec?.template, deployment.spec?.template));
 }
 
-/** An annotated revision, which has 64 bits; undefined: it is none. */
+/** Parses a revision annotation as an int64. Returns undefined if it is invalid. */
 function parseRevision(text: string): bigint | undefined {
   if (!/^[+-]?\d{1,19}$/u.test(text)) return undefined;
   const revision = BigInt(text.replace('+', ''));
@@ -92,8 +92,8 @@ export function maxRevision(replicaSets: readonly Named<ReplicaSet>[]): bigint {
 }
 
 /**
- * The annotations of the new ReplicaSet at `revision`: the Deployment's own, its revision, and the revisions that it had
- * before it was rolled back to.
+ * The new ReplicaSet's annotations: those copied from the Deployment, the revision and, after a rollback, the ReplicaSet's
+ * earlier revisions.
  */
 export function newReplicaSetAnnotations(
   deployment: Stored<Deployment>,
@@ -117,7 +117,7 @@ export function newReplicaSetAnnotations(
   return next;
 }
 
-/** The annotations with the sizes that proportional scaling starts from. */
+/** Adds the desired-replicas and max-replicas annotations, on which proportional scaling is based. */
 export function withReplicasAnnotations(
   present: Readonly<Record<string, string>>,
   desired: number,

@@ -1,4 +1,4 @@
-/** Changes of size that the user asks for, spread over the ReplicaSets of a rollout that is under way or paused. */
+/** Proportional scaling: distributes a change of `spec.replicas` over the ReplicaSets of an ongoing or paused rollout. */
 import type { Deployment, Named, ReplicaSet, Stored } from '@naru/api';
 import { isRollingUpdate, maxSurgeOf, replicasOf, sizeOf, totalSize } from './fenceposts.ts';
 import { byCreation, DESIRED_REPLICAS, MAX_REPLICAS } from './revision.ts';
@@ -8,7 +8,7 @@ function annotatedNumber({ metadata }: Named<ReplicaSet>, annotation: string): n
   return text !== undefined && /^\d+$/u.test(text) ? Number(text) : undefined;
 }
 
-/** Whether the Deployment's size is no longer the one that its ReplicaSets were scaled for. */
+/** Whether `spec.replicas` differs from the desired-replicas annotation of an active ReplicaSet. */
 export function isScalingEvent(deployment: Stored<Deployment>, all: readonly Named<ReplicaSet>[]): boolean {
   return all.some((each) => {
     if (sizeOf(each) === 0) return false;
@@ -27,7 +27,7 @@ function isSaturated(deployment: Stored<Deployment>, newReplicaSet: Named<Replic
   );
 }
 
-/** The sizes that ReplicaSets shall have, of those to be touched. */
+/** Returns the new replica counts of the ReplicaSets to scale. */
 export function planScaling(
   deployment: Stored<Deployment>,
   newReplicaSet: Named<ReplicaSet> | undefined,
@@ -49,14 +49,14 @@ export function planScaling(
     added += share;
     return { replicaSet, size: sizeOf(replicaSet) + share };
   });
-  // What rounding leaves over is the largest one's.
+  // The largest ReplicaSet takes the rounding remainder.
   return sizes.map(({ replicaSet, size }, i) => ({
     replicaSet,
     size: i === 0 ? Math.max(0, size + toAdd - added) : size,
   }));
 }
 
-/** The only ReplicaSet with pods; or, when none has any, the new one, else the latest. */
+/** The only active ReplicaSet, or undefined if there are several. If none is active, the new one or else the latest. */
 function activeOrLatest(
   newReplicaSet: Named<ReplicaSet> | undefined,
   old: readonly Named<ReplicaSet>[],
@@ -80,7 +80,7 @@ function proportion(
   return toAdd > 0 ? Math.min(share, allowed) : Math.max(share, allowed);
 }
 
-/** By how much this ReplicaSet's size should change to keep its part of the whole. */
+/** The change in replicas that preserves this ReplicaSet's share of the Deployment. */
 function fraction(deployment: Stored<Deployment>, replicaSet: Named<ReplicaSet>): number {
   const size = sizeOf(replicaSet);
   const replicas = replicasOf(deployment);

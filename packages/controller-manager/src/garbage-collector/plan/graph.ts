@@ -1,15 +1,15 @@
-/** Who owns whom: the graph by which the garbage collector finds what to delete. */
+/** The garbage collector's graph of owners and dependents. */
 import { apiVersionOf, namespaceOf, type OwnerReference, type Resource, type Stored } from '@naru/api';
 import { identityKey, identityOf, refersTo, type Identity } from './identity.ts';
 
 export const ORPHAN_FINALIZER = 'orphan';
 export const FOREGROUND_FINALIZER = 'foregroundDeletion';
 
-/** An object, or an owner that is only known from references to it. */
+/** An observed object, or a virtual node: an owner known only from references to it. */
 export interface GraphNode extends Identity {
-  /** Undefined for a virtual node whose kind is not (yet) known to the server. */
+  /** Undefined while the node is virtual. */
   resource: Resource | undefined;
-  /** Of a virtual node: as the first reference to it says. */
+  /** A virtual node takes its apiVersion, kind, namespace and name from the first reference to it. */
   apiVersion: string;
   kind: string;
   namespace: string;
@@ -17,20 +17,20 @@ export interface GraphNode extends Identity {
   owners: readonly OwnerReference[];
   readonly dependents: Set<GraphNode>;
   beingDeleted: boolean;
-  /** Deleted in the foreground: waits for its dependents. */
+  /** The object is in foreground deletion and waits for its dependents. */
   deletingDependents: boolean;
-  /** Deleted with its dependents to be left alone. */
+  /** The object is being deleted with the Orphan propagation policy. */
   orphaning: boolean;
-  /** Never seen itself: it may not exist. */
+  /** The object has only been referenced, never observed, and may not exist. */
   virtual: boolean;
 }
 
-/** Nodes that a change gives reason to look at. */
+/** The nodes to enqueue after a graph update. */
 export interface GraphChanges {
-  /** Perhaps to be deleted, or finished with being deleted. */
+  /** Nodes that may need to be deleted, or whose foreground deletion may be complete. */
   readonly attemptToDelete: readonly GraphNode[];
   readonly attemptToOrphan: readonly GraphNode[];
-  /** Objects that name an owner of a namespace which is not theirs. */
+  /** Invalid references to an owner in another namespace. */
   readonly crossNamespaceReferences: readonly CrossNamespaceReference[];
 }
 
@@ -44,7 +44,7 @@ interface ObservedObject {
   readonly metadata: Stored['metadata'];
 }
 
-/** Collects what a change gives reason to. */
+/** Accumulates the nodes to enqueue during one graph update. */
 class Changes implements GraphChanges {
   readonly #delete = new Set<GraphNode>();
   readonly #orphan = new Set<GraphNode>();
@@ -68,8 +68,8 @@ class Changes implements GraphChanges {
 }
 
 /**
- * Objects and owner references as they are seen. Invariant: `a.dependents` has `b` exactly if `b.owners` has the uid of `a`,
- * but for references to a virtual `a` that were found to lead nowhere.
+ * The observed objects and their owner references. Invariant: `a.dependents` contains `b` if and only if `b.owners` contains the
+ * UID of `a`, except for references to a virtual `a` that were confirmed dangling.
  */
 export class ObjectGraph {
   readonly #nodes = new Map<string, GraphNode>();
@@ -86,7 +86,7 @@ export class ObjectGraph {
     return this.#nodes.values();
   }
 
-  /** An object was added or changed. */
+  /** Records an added or updated object. */
   observe({ resource, metadata }: ObservedObject): GraphChanges {
     const changes = new Changes();
     const { uid } = metadata;
@@ -113,7 +113,7 @@ export class ObjectGraph {
     return changes;
   }
 
-  /** An object is gone. */
+  /** Records a deleted object. */
   remove(uid: string): GraphChanges {
     const changes = new Changes();
     const node = this.#nodes.get(uid);
@@ -121,7 +121,10 @@ export class ObjectGraph {
     return changes;
   }
 
-  /** The server has no such object: what names it so may go. Others may name the same uid rightly. */
+  /**
+   * Records that no object has this identity, and enqueues the dependents that refer to it. Other references to the same UID may
+   * still be valid.
+   */
   absent(identity: Identity): GraphChanges {
     const changes = new Changes();
     const node = this.#nodes.get(identity.uid);
@@ -190,26 +193,26 @@ export class ObjectGraph {
       const known = this.#nodes.get(reference.uid);
       const owner = known ?? Object.assign(this.#insert(reference.uid), identityOf(reference, node.namespace));
       owner.dependents.add(node);
-      // Whether an owner that was never seen exists must be asked.
+      // The existence of an unobserved owner must be checked with the API server.
       if (owner.virtual) changes.delete(owner);
       const renamed = old === undefined || !refersTo(old, node.namespace, identityOf(reference, node.namespace));
       if (known !== undefined && renamed) checkReferences(node, owner, changes);
       const unblocked = old?.blockOwnerDeletion === true && reference.blockOwnerDeletion !== true;
       if (unblocked && owner.deletingDependents) changes.delete(owner);
-      // New dependents of an owner that is on its way out go with it.
+      // A new dependent of an owner in foreground deletion must be deleted too.
       if (old === undefined && owner.deletingDependents) changes.delete(node);
     }
     for (const { uid } of before.values()) this.#detach(node, uid, changes);
   }
 }
 
-/** A reference whose uid is that of an object of another name, kind or namespace may lead nowhere: that is to be asked. */
+/** Enqueues the dependent if its reference has the owner's UID but another name, kind or namespace, and so may be dangling. */
 function checkReferences(dependent: GraphNode, owner: GraphNode, changes: Changes): void {
   const { namespace, owners } = dependent;
   for (const reference of owners) {
     if (reference.uid !== owner.uid) continue;
     const meant = identityOf(reference, namespace);
-    // Whether a virtual owner is of the cluster or of a namespace is not known.
+    // A virtual owner's scope is unknown, so compare its identity exactly.
     if (owner.virtual ? identityKey(meant) === identityKey(owner) : refersTo(reference, namespace, owner)) continue;
     changes.delete(dependent);
     if (!owner.virtual && owner.namespace !== '' && owner.namespace !== namespace)
@@ -217,7 +220,7 @@ function checkReferences(dependent: GraphNode, owner: GraphNode, changes: Change
   }
 }
 
-/** Dependents that keep an owner which is deleted in the foreground. */
+/** The dependents whose `blockOwnerDeletion` blocks the node's foreground deletion. */
 export function blockingDependents(node: GraphNode): GraphNode[] {
   return [...node.dependents].filter(({ owners }) =>
     owners.some(({ uid, blockOwnerDeletion }) => uid === node.uid && blockOwnerDeletion === true),

@@ -1,7 +1,7 @@
-/** Failed pods of a Job are replaced later and later, until one succeeds. */
+/** Exponential backoff for replacing a Job's failed pods. A successful pod resets it. */
 import { findCondition, parseTime, type Pod } from '@naru/api';
 
-/** Delay after the first failure; it doubles with each: upstream's. */
+/** Delay after the first failure, doubled for each further one (upstream's value). */
 const BACKOFF_MS = 10_000;
 const BACKOFF_MS_MAX = 600_000;
 
@@ -13,7 +13,7 @@ export interface Backoff {
 
 export const noBackoff: Backoff = { failures: 0, lastFailureMs: 0 };
 
-/** The backoff after these pods have ended, too. */
+/** Updates the backoff with newly finished pods. */
 export function nextBackoff(backoff: Backoff, succeeded: readonly Pod[], failed: readonly Pod[]): Backoff {
   const lastSuccessMs = Math.max(-Infinity, ...succeeded.map(finishedMs));
   const failures = failed.map(finishedMs).filter((ms) => ms > lastSuccessMs);
@@ -22,13 +22,13 @@ export function nextBackoff(backoff: Backoff, succeeded: readonly Pod[], failed:
   return { failures: before.failures + failures.length, lastFailureMs: Math.max(...failures) };
 }
 
-/** How long no pod is to be created yet. */
+/** Remaining delay before the next pod may be created. */
 export function backoffLeftMs({ failures, lastFailureMs }: Backoff, nowMs: number): number {
   if (failures === 0) return 0;
   return Math.max(0, lastFailureMs + Math.min(BACKOFF_MS_MAX, BACKOFF_MS * 2 ** (failures - 1)) - nowMs);
 }
 
-/** When the pod ended: by its containers, else by the time at which it was no longer ready, else by its deletion. */
+/** The pod's finish time: from its container statuses, else from when it became unready, else from its deletion. */
 export function finishedMs({ metadata, status }: Pod): number {
   const ends = (status?.containerStatuses ?? []).map(({ state }) => parseTime(state?.terminated?.finishedAt));
   if (ends.length > 0 && ends.every((ms) => !Number.isNaN(ms))) return Math.max(...ends);

@@ -1,4 +1,4 @@
-/** What the pods of a Job say: how many run, succeeded and failed, and which of them the status does not count yet. */
+/** Counts a Job's active, succeeded and failed pods, including those that its status does not count yet. */
 import { hasFinalizer, isBeingDeleted, type Job, type Pod, type Stored } from '@naru/api';
 import { isPodActive, isPodReady, isPodTerminating } from '../../pod/plan/pod-state.ts';
 import { finishedMs, nextBackoff, type Backoff } from './backoff.ts';
@@ -6,15 +6,15 @@ import { indexOf, parseIndexes } from './indexes.ts';
 import { completionsOf, countsPerIndex, isIndexed, replacesFailedOnly, TRACKING_FINALIZER } from '../plan.ts';
 import { matchPodFailurePolicy } from './pod-failure-policy.ts';
 
-/** Failures of an index so far, on its pods. */
+/** Pod annotation with the number of earlier failures of the pod's index. */
 export const INDEX_FAILURES = 'batch.kubernetes.io/job-index-failure-count';
 export const IGNORED_INDEX_FAILURES = 'batch.kubernetes.io/job-index-ignored-failure-count';
 
 export interface ObservedJob {
   readonly job: Stored<Job>;
-  /** All that it controls. */
+  /** All pods that the Job controls. */
   readonly pods: readonly Stored<Pod>[];
-  /** Uids of pods whose finalizer was removed already, whatever the cache still shows. */
+  /** UIDs of pods whose tracking finalizer was already removed, even if the cache still shows it. */
   readonly untracked: ReadonlySet<string>;
   readonly backoff: Backoff;
   readonly nowMs: number;
@@ -24,34 +24,34 @@ export interface ObservedJob {
 export interface JobCount {
   readonly active: readonly Stored<Pod>[];
   readonly ready: number;
-  /** On their way out, and not ended yet. */
+  /** Pods that are being deleted but have not reached a terminal phase. */
   readonly terminating: readonly Stored<Pod>[];
-  /** Those that still have their finalizer: their end is not counted. */
+  /** Pods that still have the tracking finalizer, and so are not in the status counters yet. */
   readonly tracked: readonly Stored<Pod>[];
   readonly succeeded: number;
   readonly failed: number;
   readonly succeededIndexes: ReadonlySet<number>;
-  /** Undefined where failures are not counted per index. */
+  /** Undefined unless the Job sets backoffLimitPerIndex. */
   readonly failedIndexes: ReadonlySet<number> | undefined;
-  /** By index, the last pod that failed and is not replaced yet: it tells its successor how often the index failed. */
+  /** The last failed pod of each index that has no replacement yet. The replacement inherits its failure count. */
   readonly awaitingReplacement: ReadonlyMap<number, Stored<Pod>>;
   readonly backoff: Backoff;
 }
 
 export const uidOf = ({ metadata }: Stored<Pod>): string => metadata.uid;
 
-/** Deleted pods count as failed, as some never get to say that they have; unless the Job waits for their end. */
+/** Deleted pods count as failed, because some never reach the Failed phase, unless the Job replaces only Failed pods. */
 export function isPodFailed(job: Stored<Job>, pod: Stored<Pod>): boolean {
   if (pod.status?.phase === 'Failed') return true;
   return !replacesFailedOnly(job) && isBeingDeleted(pod) && pod.status?.phase !== 'Succeeded';
 }
 
-/** Pods of an indexed Job count only with an index that it has. */
+/** False if the Job is Indexed and the pod's index is missing or out of range. Such pods are not counted. */
 export function hasValidIndex(job: Stored<Job>, pod: Stored<Pod>): boolean {
   return !isIndexed(job) || (indexOf(pod) ?? Infinity) < completionsOf(job);
 }
 
-/** An annotation that counts; anybody may have written it. */
+/** Parses a failure count annotation. Any client can write it, so an invalid value counts as 0. */
 export function annotatedFailures(pod: Stored<Pod>, annotation: string): number {
   const text = pod.metadata.annotations?.[annotation] ?? '';
   return /^\d{1,10}$/u.test(text) && Number(text) < 2 ** 31 ? Number(text) : 0;
@@ -124,7 +124,7 @@ function awaitingReplacement(
   return last;
 }
 
-/** Failures of the index before this pod, those that do not count too. */
+/** The number of earlier failures of the pod's index, including ignored ones. */
 export function allFailures(pod: Stored<Pod>): number {
   return annotatedFailures(pod, INDEX_FAILURES) + annotatedFailures(pod, IGNORED_INDEX_FAILURES);
 }

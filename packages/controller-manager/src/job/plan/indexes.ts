@@ -1,4 +1,4 @@
-/** Completion indexes of indexed Jobs, in text `1,3-5,7`. */
+/** Parses and formats the completion indexes of Indexed Jobs, such as `1,3-5,7`. */
 import type { Pod } from '@naru/api';
 
 export const INDEX = 'batch.kubernetes.io/job-completion-index';
@@ -8,7 +8,7 @@ export function indexOf({ metadata }: Pod): number | undefined {
   return text !== undefined && /^\d+$/u.test(text) ? Number(text) : undefined;
 }
 
-/** The indexes below `completions`, in ascending order; parts that cannot be read are left out. */
+/** Returns the listed indexes that are below `completions`. Malformed parts are skipped. */
 export function parseIndexes(text: string | undefined, completions: number): Set<number> {
   const indexes = new Set<number>();
   for (const part of (text ?? '').split(',')) {
@@ -21,7 +21,7 @@ export function parseIndexes(text: string | undefined, completions: number): Set
   return indexes;
 }
 
-/** In ascending order; three or more in a row are a range, two are named. */
+/** Formats indexes in ascending order. Runs of three or more become a range. */
 export function formatIndexes(indexes: Iterable<number>): string {
   const parts: string[] = [];
   let first: number | undefined;

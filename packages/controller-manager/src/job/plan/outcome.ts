@@ -1,4 +1,4 @@
-/** How a Job ends, and why. */
+/** Decides whether a Job completes or fails, and with which reason. */
 import { findCondition, parseTime, type Job, type Pod, type Stored } from '@naru/api';
 import { isPodActive } from '../../pod/plan/pod-state.ts';
 import { isPodFailed, type JobCount, type ObservedJob } from './counting.ts';
@@ -14,10 +14,10 @@ export interface Outcome {
 
 const failed = (reason: string, message: string): Outcome => ({ type: 'Failed', reason, message });
 
-/** The end that is decided, though pods may still run; undefined while the Job goes on. */
+/** The outcome that failure limits or the success policy dictate, even if pods still run. Undefined if there is none yet. */
 export function outcomeOf(observed: ObservedJob, count: JobCount, startTime: string | undefined): Outcome | undefined {
   const { job, pods, nowMs } = observed;
-  // What was decided once stays, whatever becomes of the pods by which it was.
+  // An outcome recorded in an interim condition is final, even if the pods that caused it change.
   for (const [target, type] of [
     ['SuccessCriteriaMet', 'Complete'],
     ['FailureTarget', 'Failed'],
@@ -44,7 +44,7 @@ export function outcomeOf(observed: ObservedJob, count: JobCount, startTime: str
   return { type: 'Complete', reason: 'SuccessPolicy', message: `Matched rules at index ${rule}` };
 }
 
-/** The end of a Job that has done what it was asked for, when no pod runs any more. */
+/** Returns Complete once the Job has reached its completions and has no active pods. */
 export function completionOf({ spec }: Stored<Job>, { succeeded }: JobCount, active: number): Outcome | undefined {
   const enough = spec?.completions === undefined ? succeeded > 0 : succeeded >= spec.completions;
   if (!enough || active > 0) return undefined;
@@ -59,7 +59,7 @@ function failureByPolicy(job: Stored<Job>, pods: readonly Stored<Pod>[]): string
   return undefined;
 }
 
-/** Containers that are restarted in place fail without their pod's failing. */
+/** With restartPolicy OnFailure, containers fail without failing the pod, so restarts count against the backoff limit. */
 function restartsExceed({ spec }: Stored<Job>, pods: readonly Stored<Pod>[], backoffLimit: number): boolean {
   if (spec?.template.spec?.restartPolicy !== 'OnFailure') return false;
   const restarts = pods.filter(isPodActive).reduce((sum, pod) => sum + restartsOf(pod), 0);
@@ -71,7 +71,7 @@ function restartsOf({ status }: Stored<Pod>): number {
   return all.reduce((sum, { restartCount }) => sum + restartCount, 0);
 }
 
-/** Until the Job's deadline; undefined when it has none, or does not run. */
+/** Time left until activeDeadlineSeconds. Undefined if the Job has no deadline, has not started or is suspended. */
 export function deadlineLeftMs(job: Stored<Job>, startTime: string | undefined, nowMs: number): number | undefined {
   const seconds = job.spec?.activeDeadlineSeconds;
   if (seconds === undefined || startTime === undefined || isSuspended(job)) return undefined;

@@ -1,4 +1,4 @@
-/** What a Job's podFailurePolicy makes of a failed pod. */
+/** Evaluates a Job's podFailurePolicy for a failed pod. */
 import type { Job, Pod } from '@naru/api';
 import type { JobSpec } from '../plan.ts';
 
@@ -7,11 +7,11 @@ type ExitCodes = NonNullable<Rule['onExitCodes']>;
 type ContainerStatus = NonNullable<NonNullable<Pod['status']>['containerStatuses']>[number];
 
 interface FailureVerdict {
-  /** Of the first rule that matches; undefined when none does. */
+  /** The action of the first matching rule, if any. */
   readonly action: string | undefined;
-  /** Whether the failure counts towards the backoff limits. */
+  /** Whether the failure counts toward the backoff limits. */
   readonly counts: boolean;
-  /** Why the whole Job fails; undefined when it does not. */
+  /** The failure message for the Job, if a FailJob rule matched. */
   readonly failsJob: string | undefined;
 }
 

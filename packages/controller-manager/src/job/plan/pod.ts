@@ -1,4 +1,4 @@
-/** The pod of a Job. */
+/** Builds a Job's pods from its template. */
 import { jobs, type Job, type Pod, type Stored } from '@naru/api';
 import { podFromTemplate } from '../../pod/plan/pod-from-template.ts';
 import { annotatedFailures, IGNORED_INDEX_FAILURES, INDEX_FAILURES } from './counting.ts';
@@ -6,10 +6,10 @@ import { INDEX } from './indexes.ts';
 import { countsPerIndex, TRACKING_FINALIZER } from '../plan.ts';
 import { matchPodFailurePolicy } from './pod-failure-policy.ts';
 
-/** Longest prefix to which the server adds a random end: upstream's. */
+/** Maximum length of a generateName prefix (upstream's value). */
 const GENERATE_NAME_MAX = 58;
 
-/** `failed` is the last pod of the index, where the Job counts failures per index. */
+/** `failed` is the index's previous pod, if the Job sets backoffLimitPerIndex. */
 export function podOf(job: Stored<Job>, index: number | undefined, failed?: Stored<Pod>): Pod {
   const pod = podFromTemplate(job.spec?.template ?? {}, job, jobs);
   const { metadata, spec } = pod;

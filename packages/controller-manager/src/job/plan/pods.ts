@@ -1,4 +1,4 @@
-/** Which pods a Job creates and deletes now. */
+/** Decides which pods a Job creates and deletes in one sync. */
 import type { Job, Pod, Stored } from '@naru/api';
 import { rankForDeletion } from '../../replicaset/plan.ts';
 import { backoffLeftMs, finishedMs } from './backoff.ts';
@@ -6,13 +6,13 @@ import { allFailures, type JobCount, type ObservedJob } from './counting.ts';
 import { indexOf } from './indexes.ts';
 import { completionsOf, countsPerIndex, isIndexed, isSuspended, replacesFailedOnly } from '../plan.ts';
 
-/** Pods created or deleted in one sync: upstream's. */
+/** Maximum number of pods created or deleted per sync (upstream's value). */
 const PODS_MAX = 500;
 
 interface PodWork {
   /** Completion indexes of pods to be created; undefined for each pod of a Job that is not indexed. */
   readonly create: readonly (number | undefined)[];
-  /** Not needed, and not failed: their end does not count. */
+  /** Excess pods. Their deletion does not count as a failure. */
   readonly remove: readonly Stored<Pod>[];
   readonly requeueAfterMs?: number;
 }
@@ -40,11 +40,11 @@ export function planPods({ job, nowMs }: ObservedJob, count: JobCount): PodWork 
 function wantedPods({ spec }: Stored<Job>, { active, succeeded }: JobCount): number {
   const { parallelism = 1, completions } = spec ?? {};
   if (completions !== undefined) return Math.max(0, Math.min(parallelism, completions - succeeded));
-  // After a first success the others finish, and none is added.
+  // In a work queue Job, no pods are added after the first success; the running ones finish.
   return succeeded > 0 ? active.length : parallelism;
 }
 
-/** At least `count` pods, and all whose index the Job has not or has twice. */
+/** Picks at least `count` pods to delete, including all whose index is invalid or duplicated. */
 function surplusPods(
   job: Stored<Job>,
   active: readonly Stored<Pod>[],
@@ -56,7 +56,7 @@ function surplusPods(
   const kept = new Map<number, Stored<Pod>>();
   for (const pod of ranked) {
     const index = indexOf(pod);
-    // Of two pods of an index the one that is ranked last stays.
+    // Among pods with the same index, keep the one ranked last for deletion.
     if (index !== undefined && index < completionsOf(job)) kept.set(index, pod);
   }
   const useful = new Set(kept.values());
@@ -65,7 +65,7 @@ function surplusPods(
   return [...surplus, ...more];
 }
 
-/** The first indexes that have neither ended nor a pod. */
+/** The lowest indexes that are unfinished and have no pod, up to `most` of them. */
 function pendingIndexes(job: Stored<Job>, count: JobCount, most: number): number[] {
   const taken = new Set(count.active.map(indexOf));
   if (replacesFailedOnly(job)) for (const pod of count.terminating) taken.add(indexOf(pod));
@@ -76,7 +76,7 @@ function pendingIndexes(job: Stored<Job>, count: JobCount, most: number): number
   return pending;
 }
 
-/** Each index waits for its own failures only. */
+/** Plans pods for a Job with backoffLimitPerIndex, where each index has its own backoff. */
 function planIndependentIndexes(job: Stored<Job>, count: JobCount, most: number, nowMs: number): PodWork {
   const create: number[] = [];
   let requeueAfterMs = Infinity;

@@ -1,6 +1,7 @@
 /**
- * The status of a Job. The end of a pod is counted in three steps: its uid is noted, then its finalizer goes, then the number
- * goes up and the uid is dropped. Whatever is lost in between, each end is counted exactly once.
+ * Computes a Job's status. A finished pod is counted in three steps: its UID is added to uncountedTerminatedPods, its finalizer
+ * is removed, and then the UID is replaced by a counter increment. Each pod is counted exactly once, even if the controller is
+ * interrupted between steps.
  */
 import { findCondition, isBeingDeleted, type Job, type Pod, type Stored } from '@naru/api';
 import { withoutZeros } from '../../without-zeros.ts';
@@ -10,25 +11,25 @@ import { isIndexed, isSuspended, type JobCondition, type JobStatus } from '../pl
 import type { Outcome } from './outcome.ts';
 import { matchPodFailurePolicy } from './pod-failure-policy.ts';
 
-/** Uids that a status notes at most: upstream's. */
+/** Maximum number of finished pods processed per status update (upstream's value). */
 const UNCOUNTED_MAX = 500;
 
 export interface JobProgress {
   readonly startTime: string | undefined;
-  /** Pods after what was created and deleted now. */
+  /** The number of active pods after this sync's creations and deletions. */
   readonly active: number;
   readonly ready: number;
   readonly terminating: number;
   readonly outcome: Outcome | undefined;
-  /** The outcome is decided and no pod is left that could run on. */
+  /** The outcome is decided and no active pods remain. */
   readonly ended: boolean;
-  /** Pods were created and deleted as the Job asks for, so that it is suspended, or resumed. */
+  /** This sync managed the Job's pods, so the Suspended condition may be updated. */
   readonly managed: boolean;
 }
 
 interface StatusPlan {
   readonly status: JobStatus;
-  /** Their end is noted in this status: once it is written they may lose their finalizer. */
+  /** Pods whose finalizer may be removed once `status` is written. */
   readonly untrack: readonly Stored<Pod>[];
 }
 
@@ -59,7 +60,7 @@ export function planStatus(observed: ObservedJob, count: JobCount, progress: Job
   const resumed =
     findCondition(stored.conditions, 'Suspended')?.status === 'True' &&
     findCondition(conditions, 'Suspended')?.status === 'False';
-  // The deadline counts the time since the Job runs without a break.
+  // Resuming a Job restarts activeDeadlineSeconds.
   const startTime = resumed ? now : progress.startTime;
   const succeeded = isIndexed(job) ? succeededIndexes.size : (stored.succeeded ?? 0);
   return {
@@ -77,7 +78,10 @@ export function planStatus(observed: ObservedJob, count: JobCount, progress: Job
   };
 }
 
-/** The status once only the pods of `tracked` still have their finalizer; it tells the Job's end when all is counted. */
+/**
+ * The status after finalizer removal, when only the `tracked` pods still have one. Adds the Complete or Failed condition once all
+ * pods are counted.
+ */
 export function planSettled(
   { job, now }: ObservedJob,
   status: JobStatus,
@@ -95,7 +99,7 @@ export function planSettled(
   };
 }
 
-/** Counts the noted ends of pods that have lost their finalizer. */
+/** Moves pods that have lost their finalizer from uncountedTerminatedPods into the counters. */
 function settle(job: Stored<Job>, status: JobStatus, tracked: ReadonlySet<string>): JobStatus {
   const { succeeded = [], failed = [] } = status.uncountedTerminatedPods ?? {};
   const left = {
@@ -121,7 +125,7 @@ function uncounted({ succeeded, failed }: { readonly succeeded: string[]; readon
   return { ...(succeeded.length === 0 ? {} : { succeeded }), ...(failed.length === 0 ? {} : { failed }) };
 }
 
-/** Whether the pod's end is known. One that failed is kept until its successor has taken over the count of its index. */
+/** Whether the pod is ready to be counted. A failed pod stays until its replacement inherits the index's failure count. */
 function canRemoveFinalizer(
   job: Stored<Job>,
   pod: Stored<Pod>,
@@ -139,9 +143,9 @@ function countedAs(
   pod: Stored<Pod>,
   { outcome, ended }: JobProgress,
 ): 'succeeded' | 'failed' | undefined {
-  // Indexes are counted themselves.
+  // Indexed Jobs count successes through completedIndexes instead.
   if (pod.status?.phase === 'Succeeded') return isIndexed(job) ? undefined : 'succeeded';
-  // What still ran when the Job failed has failed with it.
+  // Pods that were still running when the Job failed count as failed.
   const failed = isPodFailed(job, pod) || (ended && outcome?.type === 'Failed');
   return failed && hasValidIndex(job, pod) && matchPodFailurePolicy(job, pod).counts ? 'failed' : undefined;
 }

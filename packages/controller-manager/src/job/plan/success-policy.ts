@@ -1,4 +1,4 @@
-/** Whether an indexed Job has succeeded before all its indexes have, by its successPolicy. */
+/** Evaluates an Indexed Job's successPolicy, which lets it succeed before all of its indexes have. */
 import type { Job } from '@naru/api';
 import { parseIndexes } from './indexes.ts';
 import { completionsOf } from '../plan.ts';

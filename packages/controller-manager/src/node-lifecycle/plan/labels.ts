@@ -1,12 +1,12 @@
 import { wellKnownLabels, type Node } from '@naru/api';
 
-/** Labels that older manifests choose nodes by, and those that they say the same as. */
+/** Maps the beta labels that older manifests select on to their stable equivalents. */
 const stableLabelOf: Readonly<Record<string, string>> = {
   [wellKnownLabels.betaOs]: wellKnownLabels.os,
   [wellKnownLabels.betaArch]: wellKnownLabels.arch,
 };
 
-/** Labels that the node lacks or has wrong; undefined: none. */
+/** Returns the beta labels that are missing or differ from the stable ones, or undefined if all are in sync. */
 export function planLabels({ metadata }: Node): Readonly<Record<string, string>> | undefined {
   const { labels = {} } = metadata;
   const wrong = Object.entries(stableLabelOf).flatMap(([beta, stable]) => {

@@ -1,7 +1,7 @@
-/** Taints that tell of a node's conditions, and which pods they drive away. */
+/** Derives taints from node conditions, and computes how long pods tolerate them. */
 import { findCondition, tolerates, wellKnownTaints, type Node, type Taint, type Toleration } from '@naru/api';
 
-/** By condition type and status. */
+/** The taint key for each condition type and status. */
 const conditionTaints: readonly (readonly [type: string, status: string, key: string])[] = [
   ['Ready', 'False', wellKnownTaints.notReady],
   ['Ready', 'Unknown', wellKnownTaints.unreachable],
@@ -33,8 +33,8 @@ export function evictionTaintKey({ status }: Node): string | undefined {
 }
 
 /**
- * The node's taints with those of its conditions; the same array when they are right. `evict` allows a NoExecute taint
- * where there is none yet; one that is there follows the conditions in any case.
+ * Returns the node's taints synced with its conditions, or the same array if they are up to date. A NoExecute taint is added only
+ * if `evict` is set, but an existing one always follows the Ready condition.
  */
 export function planTaints(node: Node, options: { readonly evict: boolean; readonly now: string }): readonly Taint[] {
   const present = node.spec?.taints ?? [];
@@ -58,8 +58,8 @@ export function isManagedEvictionTaint(taint: Taint): boolean {
 }
 
 /**
- * How long a pod may stay on a node with these taints, in seconds: undefined for ever, 0 when one of the NoExecute taints
- * is not tolerated.
+ * How many seconds a pod may stay on a node with these taints. Returns undefined for no limit, and 0 if a NoExecute taint is not
+ * tolerated.
  */
 export function tolerationSeconds(
   taints: readonly Taint[] | undefined,

@@ -1,6 +1,6 @@
 import { newControllerRef, type KubeObject, type Pod, type PodTemplateSpec, type Resource } from '@naru/api';
 
-/** The pod that an owner makes from a template; it gets its name from the server. */
+/** Builds an owner's pod from a template. The API server generates its name. */
 export function podFromTemplate(template: PodTemplateSpec, owner: KubeObject, ownerResource: Resource): Pod {
   const { labels, annotations, finalizers } = template.metadata ?? {};
   return {

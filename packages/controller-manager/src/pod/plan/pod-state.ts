@@ -1,16 +1,16 @@
 import { findCondition, parseTime, type Pod } from '@naru/api';
 
-/** Pods in which all containers have ended for good. */
+/** Whether the pod's phase is Succeeded or Failed. */
 export function isPodTerminal(pod: Pod): boolean {
   return pod.status?.phase === 'Succeeded' || pod.status?.phase === 'Failed';
 }
 
-/** Neither ended nor being deleted. */
+/** Whether the pod is neither terminal nor being deleted. */
 export function isPodActive(pod: Pod): boolean {
   return !isPodTerminal(pod) && pod.metadata.deletionTimestamp === undefined;
 }
 
-/** On its way out, and not ended yet. */
+/** Whether the pod is being deleted but has not reached a terminal phase. */
 export function isPodTerminating(pod: Pod): boolean {
   return !isPodTerminal(pod) && pod.metadata.deletionTimestamp !== undefined;
 }
@@ -27,7 +27,7 @@ export function readySinceMs(pod: Pod): number | undefined {
   return Number.isNaN(ms) ? 0 : ms;
 }
 
-/** Ready for at least `minReadySeconds`. */
+/** Whether the pod has been ready for at least `minReadySeconds`. */
 export function isPodAvailable(pod: Pod, minReadySeconds: number, nowMs: number): boolean {
   const sinceMs = readySinceMs(pod);
   if (sinceMs === undefined) return false;
@@ -35,8 +35,8 @@ export function isPodAvailable(pod: Pod, minReadySeconds: number, nowMs: number)
 }
 
 /**
- * Milliseconds until the first of these ready pods becomes available; undefined when none waits for that. To be asked
- * with the time that the status was made for: a pod that becomes available in between would never be counted.
+ * Milliseconds until the next ready pod becomes available, or undefined if none is waiting. Pass the same `nowMs` as for the
+ * status; otherwise a pod that becomes available in between is never counted.
  */
 export function nextAvailableMs(pods: readonly Pod[], minReadySeconds: number, nowMs: number): number | undefined {
   let next: number | undefined;

@@ -1,22 +1,22 @@
-/** How fast and how far a target may be scaled: its limits, the stabilization windows, the policies of its behavior. */
+/** Applies an autoscaler's replica bounds, stabilization windows and scaling policies. */
 import type { HorizontalPodAutoscaler } from '@naru/api';
 
 export type Behavior = NonNullable<NonNullable<HorizontalPodAutoscaler['spec']>['behavior']>;
 type Rules = NonNullable<Behavior['scaleUp']>;
 
-/** Since when a size was right, without any limit. */
+/** A replica count that the metrics proposed, before stabilization and limits. */
 interface Recommendation {
   readonly replicas: number;
   readonly at: number;
 }
 
-/** By how many pods a target was changed. */
+/** A scale event: the number of replicas added or removed, and when. */
 interface Change {
   readonly by: number;
   readonly at: number;
 }
 
-/** What is remembered of a target. */
+/** The recent recommendations and scale events of one target. */
 export interface History {
   readonly recommendations: readonly Recommendation[];
   readonly ups: readonly Change[];
@@ -43,7 +43,7 @@ interface ScaleRequest {
   readonly maxReplicas: number;
 }
 
-/** Longest period and window that the API takes. */
+/** The longest policy period or stabilization window that the API allows. */
 const HISTORY_RETENTION_MS = 3_600_000;
 
 /** Upstream's defaults, which the API server fills in as well. */
@@ -107,7 +107,7 @@ const tooFast = (replicas: number, direction: 'Up' | 'Down'): Limited => ({
   message: `the desired replica count is ${direction === 'Up' ? 'increasing' : 'decreasing'} faster than the maximum scale rate`,
 });
 
-/** What becomes of a wish. `downscaleStabilizationMs`: the window for scaling down where the behavior names none. */
+/** Stabilizes and limits the desired replica count. `downscaleStabilizationMs` is the default scale-down window. */
 export function decide(
   request: ScaleRequest,
   behavior: Behavior | undefined,
@@ -145,7 +145,7 @@ export function decide(
   };
 }
 
-/** The current size, as far as recent recommendations allow it. */
+/** Clamps the current replica count between the scale-up window's lowest and the scale-down window's highest recommendation. */
 function stabilize(
   { currentReplicas, desiredReplicas }: ScaleRequest,
   recommendations: readonly Recommendation[],
@@ -183,7 +183,7 @@ function limitByRules(
   return withinRange(desiredReplicas);
 }
 
-/** How far the policies let the target go from where it was when their periods began. */
+/** The furthest replica count that the policies allow, each relative to the count at the start of its period. */
 function limitOf(
   { selectPolicy, policies = [] }: Rules,
   sign: 1 | -1,
@@ -201,11 +201,11 @@ function limitOf(
     const scaled = start * (1 + (sign * value) / 100);
     return sign === 1 ? Math.ceil(scaled) : Math.trunc(scaled);
   });
-  // The largest change is the highest number of pods on the way up and the lowest on the way down.
+  // The largest change is the highest limit when scaling up, and the lowest when scaling down.
   return (selectPolicy === 'Min') === (sign === 1) ? Math.min(...limits) : Math.max(...limits);
 }
 
-/** With a change that was carried out. */
+/** Returns the history with a completed scale event added and expired events dropped. */
 export function recordScaleEvent(history: History, from: number, to: number, nowMs: number): History {
   const add = (changes: readonly Change[], by: number): readonly Change[] => [
     ...since(changes, nowMs - HISTORY_RETENTION_MS),

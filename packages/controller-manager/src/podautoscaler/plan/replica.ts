@@ -1,4 +1,4 @@
-/** How many pods a metric asks for (upstream's replica calculator). Amounts are thousandths, as metrics have them. */
+/** Computes the replica count for a metric (upstream's replica calculator). Values are in milli-units. */
 import {
   longRunningContainers,
   parseQuantity,
@@ -12,15 +12,15 @@ import { isPodReady } from '../../pod/plan/pod-state.ts';
 
 export interface PodMetric {
   readonly value: number;
-  /** End of the time that it is an average of. */
+  /** End of the sample's averaging window. */
   readonly timestamp: number;
   readonly windowMs: number;
 }
 
-/** By the pod's name. */
+/** Metric samples by pod name. */
 export type PodMetrics = ReadonlyMap<string, PodMetric>;
 
-/** How far from its target a metric may be without consequence, as a share of it. */
+/** Fraction by which a metric may deviate from its target without causing scaling. */
 interface Tolerance {
   readonly scaleUp: number;
   readonly scaleDown: number;
@@ -29,29 +29,29 @@ interface Tolerance {
 export interface CalculatorOptions {
   readonly nowMs: number;
   readonly tolerance: Tolerance;
-  /** For so long after a pod's start its CPU counts only once it was ready for a while. */
+  /** For this long after a pod starts, its CPU samples count only if it was ready throughout their window. */
   readonly cpuInitializationPeriodMs: number;
-  /** A pod that became unready this soon after its start is taken for one that was never ready. */
+  /** A pod that became unready within this time of its start is treated as never having been ready. */
   readonly initialReadinessDelayMs: number;
 }
 
 export interface Proposal {
   readonly replicas: number;
-  /** In the target's terms: thousandths on average, or percent of the requests. */
+  /** The current value in the target's unit: an average in milli-units, or a percentage of requests. */
   readonly current: number;
-  /** Of utilization: the average amount behind it. */
+  /** The average raw value per pod, also for utilization targets. */
   readonly average: number;
 }
 
 interface Target {
-  /** Empty for other metrics than resources. */
+  /** The resource name, or '' for a custom metric. */
   readonly resource: string;
   readonly ratio: (values: ReadonlyMap<string, number>) => {
     readonly ratio: number;
     readonly current: number;
     readonly average: number;
   };
-  /** What a pod without metrics is taken to use where pods are to go. */
+  /** The usage assumed for a pod without metrics when scaling down. */
   readonly fallback: (pod: string) => number;
 }
 
@@ -60,7 +60,7 @@ const isWithin = ({ scaleUp, scaleDown }: Tolerance, ratio: number): boolean =>
 
 const sum = (values: Iterable<number>): number => Iterator.from(values).reduce((total, value) => total + value, 0);
 
-/** For an average amount per pod. @throws Error with the reason why nothing can be said. */
+/** Computes the replicas for a target average value per pod. @throws Error if the metrics are insufficient. */
 export function replicasForAverage(
   input: { readonly currentReplicas: number; readonly pods: readonly Stored<Pod>[]; readonly metrics: PodMetrics },
   target: { readonly average: number; readonly resource?: string },
@@ -81,7 +81,7 @@ export function replicasForAverage(
   );
 }
 
-/** For a percentage of what pods request. @throws Error with the reason why nothing can be said. */
+/** Computes the replicas for a target percentage of pod requests. @throws Error if metrics or requests are missing. */
 export function replicasForUtilization(
   input: { readonly currentReplicas: number; readonly pods: readonly Stored<Pod>[]; readonly metrics: PodMetrics },
   target: { readonly percent: number; readonly resource: string; readonly container?: string | undefined },
@@ -143,7 +143,7 @@ function replicasFor(
   const countsUnready = unready.length > 0 && first.ratio > 1;
   if (!countsUnready && missing.length === 0)
     return proposal(isWithin(options.tolerance, first.ratio) ? currentReplicas : Math.ceil(first.ratio * ready.length));
-  // What is not known is taken for what keeps the change small.
+  // Fill in missing and unready pods with conservative values that dampen the change.
   if (first.ratio !== 1) for (const pod of missing) values.set(pod, first.ratio < 1 ? target.fallback(pod) : 0);
   if (countsUnready) for (const pod of unready) values.set(pod, 0);
   const { ratio } = target.ratio(values);
@@ -172,7 +172,7 @@ function groupPods(
   return groups;
 }
 
-/** What a pod's start costs says nothing about its load. */
+/** Whether to ignore the pod's CPU sample because startup usage does not reflect its load. */
 function isStarting(pod: Stored<Pod>, metric: PodMetric, options: CalculatorOptions): boolean {
   const { nowMs, cpuInitializationPeriodMs, initialReadinessDelayMs } = options;
   const startedAt = parseTime(pod.status?.startTime);
@@ -185,7 +185,7 @@ function isStarting(pod: Stored<Pod>, metric: PodMetric, options: CalculatorOpti
     : isUnready && startedAt + initialReadinessDelayMs > changedAt;
 }
 
-/** For one value for all pods together. */
+/** Computes the replicas for a Value target, which is compared with the metric's total. */
 export function replicasForTotal(
   { currentReplicas, pods }: { readonly currentReplicas: number; readonly pods: readonly Stored<Pod>[] },
   { value, target }: { readonly value: number; readonly target: number },
@@ -201,7 +201,7 @@ export function replicasForTotal(
   return proposal(Math.ceil(ratio * ready));
 }
 
-/** For one value that all pods share. */
+/** Computes the replicas for an AverageValue target, which is compared with the metric divided by the replica count. */
 export function replicasForShare(
   statusReplicas: number,
   { value, target }: { readonly value: number; readonly target: number },

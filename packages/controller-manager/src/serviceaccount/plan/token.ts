@@ -15,10 +15,10 @@ const CLAIMS = 'kubernetes.io/serviceaccount';
 type TokenSecretPlan =
   | { readonly type: 'none' }
   | { readonly type: 'delete' }
-  /** Write what it lacks; the token is to be signed from the claims. */
+  /** Populate the Secret. If `claims` is set, the caller must sign a token from them. */
   | { readonly type: 'fill'; readonly secret: Secret; readonly claims: Readonly<Record<string, string>> | undefined };
 
-/** What becomes of a token Secret, given the account that it names. */
+/** Decides whether to populate or delete a token Secret, given the ServiceAccount that it names. */
 export function planTokenSecret(
   secret: Stored<Secret>,
   account: Stored<ServiceAccount> | undefined,
@@ -59,7 +59,7 @@ export function withToken(secret: Secret, token: string): Secret {
   return { ...secret, data: { ...secret.data, token: encode(token) } };
 }
 
-/** Whether a Secret is the account's. */
+/** Whether the Secret is a token Secret of this ServiceAccount. */
 export function isTokenOf(secret: Secret, { metadata }: ServiceAccount): boolean {
   const { annotations = {} } = secret.metadata;
   return (
@@ -69,7 +69,7 @@ export function isTokenOf(secret: Secret, { metadata }: ServiceAccount): boolean
   );
 }
 
-/** The Secret that an account without a token gets, its token still missing. */
+/** Builds an empty token Secret for the ServiceAccount. The token is populated later. */
 export function newTokenSecret({ metadata }: Stored<ServiceAccount>, name: string): Secret {
   const annotations = {
     [wellKnownAnnotations.serviceAccountName]: metadata.name,

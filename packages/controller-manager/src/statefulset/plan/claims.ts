@@ -1,4 +1,4 @@
-/** The claims of a StatefulSet's pods, and who owns them: that decides what becomes of them, by the retention policy. */
+/** Builds the PVCs of a StatefulSet's pods, and sets the owner references that implement the PVC retention policy. */
 import {
   controllerOf,
   equalJson,
@@ -20,7 +20,7 @@ type ClaimTemplate = NonNullable<NonNullable<StatefulSet['spec']>['volumeClaimTe
 
 const templatesOf = ({ spec }: Stored<StatefulSet>): readonly ClaimTemplate[] => spec?.volumeClaimTemplates ?? [];
 
-/** The claims of the set's pod of this name, by the names of its volumes. */
+/** The PVC names of the given pod, by volume name. */
 export function claimNames(statefulSet: Stored<StatefulSet>, podName: string): ReadonlyMap<string, string> {
   return new Map(
     templatesOf(statefulSet).map(({ metadata }) => [metadata?.name ?? '', `${metadata?.name}-${podName}`]),
@@ -51,8 +51,9 @@ function deletesWith({ spec }: Stored<StatefulSet>, event: 'whenDeleted' | 'when
 }
 
 /**
- * The owner references that a claim of the pod is to have; undefined when it has them. A claim goes with its owner: the pod
- * when that is scaled away, else the set. One that somebody else controls is theirs.
+ * Returns the owner references that a pod's PVC should have, or undefined if they are up to date. Under a Delete policy, the PVC
+ * is owned by the pod if that is being scaled down, and otherwise by the StatefulSet. A PVC that has another controller gets
+ * neither owner.
  */
 export function planClaimOwners(
   statefulSet: Stored<StatefulSet>,
@@ -74,7 +75,7 @@ export function planClaimOwners(
   return equalJson(owners, present) ? undefined : owners;
 }
 
-/** A claim that goes with a pod that was scaled away, or is going: a new pod of that name waits for a new claim. */
+/** Whether the PVC is being deleted or is owned by a scaled-down pod. A new pod of that name must wait for a fresh PVC. */
 export function isStale(claim: PersistentVolumeClaim): boolean {
   return isBeingDeleted(claim) || controllerOf(claim)?.kind === pods.kind;
 }

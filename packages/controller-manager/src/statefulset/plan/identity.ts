@@ -1,4 +1,4 @@
-/** Names, ordinals and labels by which a StatefulSet's pods are told apart. */
+/** The names, ordinals and labels that identify a StatefulSet's pods. */
 import type { Pod, StatefulSet, Stored } from '@naru/api';
 import { HASH_LABEL } from '../../history/plan.ts';
 
@@ -9,19 +9,19 @@ export const replicasOf = ({ spec }: Stored<StatefulSet>): number => spec?.repli
 export const startOf = ({ spec }: Stored<StatefulSet>): number => spec?.ordinals?.start ?? 0;
 export const revisionOf = ({ metadata }: Stored<Pod>): string => metadata.labels?.[HASH_LABEL] ?? '';
 
-/** The name of the set that a pod of this name would be of, and its ordinal; undefined for names without one. */
+/** Splits a pod name into StatefulSet name and ordinal. Returns undefined if it does not end in an ordinal. */
 export function parsePodName(name: string): { readonly set: string; readonly ordinal: number } | undefined {
   const match = /^(.*)-(\d+)$/u.exec(name);
   return match === null ? undefined : { set: match[1] ?? '', ordinal: Number(match[2]) };
 }
 
-/** Ordinal of a pod's name; undefined for a name that is not of this set. */
+/** The pod's ordinal, or undefined if its name does not belong to this StatefulSet. */
 export function ordinalOf(statefulSet: Stored<StatefulSet>, pod: Stored<Pod>): number | undefined {
   const parsed = parsePodName(pod.metadata.name);
   return parsed?.set === statefulSet.metadata.name ? parsed?.ordinal : undefined;
 }
 
-/** Whether the set is to have a pod of this ordinal. */
+/** Whether the ordinal is within the StatefulSet's desired range. */
 export function hasOrdinal(statefulSet: Stored<StatefulSet>, ordinal: number): boolean {
   const start = startOf(statefulSet);
   return ordinal >= start && ordinal < start + replicasOf(statefulSet);

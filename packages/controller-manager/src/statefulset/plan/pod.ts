@@ -1,4 +1,4 @@
-/** The pod of a StatefulSet's ordinal. */
+/** Builds the pod for a StatefulSet ordinal. */
 import {
   namespaceOf,
   newControllerRef,
@@ -36,7 +36,7 @@ export function podOf(
     kind: 'Pod',
     metadata: {
       name,
-      // Names nothing where there is a `name`, but tells readers whose pods these are.
+      // The API server ignores this when `name` is set, but clients use it to identify the pod's StatefulSet.
       generateName: `${setName}-`,
       namespace,
       labels: { ...labels, ...identityLabels(name, ordinal), [HASH_LABEL]: revision.metadata.name },

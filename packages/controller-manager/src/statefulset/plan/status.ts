@@ -1,4 +1,4 @@
-/** What the status of a StatefulSet tells of its pods, and when an update is complete. */
+/** Computes a StatefulSet's status and detects the completion of a rolling update. */
 import { isBeingDeleted, type StatefulSet } from '@naru/api';
 import { isPodAvailable, isPodReady, isPodTerminal } from '../../pod/plan/pod-state.ts';
 import { withoutZeros } from '../../without-zeros.ts';
@@ -42,7 +42,7 @@ export function planStatus({
       currentReplicas: complete ? counts.updatedReplicas : counts.currentReplicas,
       observedGeneration: statefulSet.metadata.generation ?? 0,
     }),
-    // kubectl counts on it being there.
+    // Set even when zero, because kubectl expects the field.
     availableReplicas: counts.availableReplicas,
     currentRevision: complete ? update : current,
     updateRevision: update,
