@@ -151,6 +151,8 @@ void t.test('a target is scaled as fast as its behavior allows', (t) => {
     const { replicas, conditions } = decide(request, behavior, history, { nowMs, downscaleStabilizationMs: 300_000 });
     t.same({ replicas, reasons: conditions.map(({ reason }) => reason) }, { replicas: to, reasons }, what);
   }
+  const request = { currentReplicas: 4, desiredReplicas: 8, minReplicas: 1, maxReplicas: 10 };
+  t.equal(decide(request, undefined, start(), { nowMs, downscaleStabilizationMs: 0 }).replicas, 8, 'no stabilization');
   t.end();
 });
 

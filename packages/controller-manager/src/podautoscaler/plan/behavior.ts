@@ -124,7 +124,10 @@ export function decide(
   };
   const stable =
     behavior === undefined
-      ? Math.max(...since(recommendations, nowMs - downscaleStabilizationMs).map(({ replicas }) => replicas))
+      ? Math.max(
+          request.desiredReplicas,
+          ...since(recommendations, nowMs - downscaleStabilizationMs).map(({ replicas }) => replicas),
+        )
       : stabilize(request, recommendations, {
           upSince: nowMs - (rules.up.stabilizationWindowSeconds ?? 0) * 1000,
           downSince: nowMs - (rules.down.stabilizationWindowSeconds ?? downscaleStabilizationMs / 1000) * 1000,
