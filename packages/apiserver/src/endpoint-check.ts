@@ -7,7 +7,7 @@ const RECHECK_MS = 5000;
 
 /** Causes that only another URL or a change to etcd removes. Certificates are reloaded, and users can be added at any time. */
 const fatalCauses: ReadonlySet<EndpointProblem['cause']> = new Set(['certificateUsers', 'grpcOnly', 'noGateway']);
-const passingCauses: ReadonlySet<EndpointProblem['cause']> = new Set(['unreachable', 'unavailable', 'learner']);
+const transientCauses: ReadonlySet<EndpointProblem['cause']> = new Set(['unreachable', 'unavailable', 'learner']);
 
 interface EndpointCheckOptions {
   readonly config: Pick<ApiserverConfig, 'etcdServers' | 'etcdTls' | 'etcdPrefix'>;
@@ -33,7 +33,10 @@ async function follow(url: string, options: EndpointCheckOptions, signal: AbortS
     if (problem === undefined) return undefined;
     const { cause, message } = problem;
     if (message !== logged)
-      logger[passingCauses.has(cause) ? 'warn' : 'error']({ cause, problem: message }, 'store endpoint cannot be used');
+      logger[transientCauses.has(cause) ? 'warn' : 'error'](
+        { cause, problem: message },
+        'store endpoint cannot be used',
+      );
     logged = message;
     if (fatalCauses.has(cause)) return message;
     await clock.sleep(RECHECK_MS, { signal });

@@ -94,7 +94,7 @@ export class KubeApiserver implements Component {
   readonly #policyTypes: PolicyTypeChecks;
   readonly #aggregator: Aggregator;
   readonly #webhooks: WebhookClient;
-  readonly #followConfiguration: (signal: AbortSignal) => Promise<void>;
+  readonly #watchConfiguration: (signal: AbortSignal) => Promise<void>;
   readonly #allocation: ServiceAllocation;
   readonly #handler: ResourceHandler;
   readonly #kubelets: KubeletProxy;
@@ -109,7 +109,7 @@ export class KubeApiserver implements Component {
   /** Aborts when watches are to end, and nothing is begun any more: after the delay. */
   readonly #draining = new AbortController();
   /** Nobody new comes; whoever is answered is asked to go elsewhere. */
-  #leaving = false;
+  #closing = false;
   /** What runs beside the requests until `#stop`. */
   readonly #running: Promise<void>[] = [];
   #bootstrapped = false;
@@ -159,7 +159,7 @@ export class KubeApiserver implements Component {
     const { etcdServers, etcdTls } = config;
     const statuses = createComponentStatuses({ etcdServers, etcdTls, store: this.#stack.caches, clock, random });
     const resources = serveResources(this.#stack, identity, clock, [statuses]);
-    this.#followConfiguration = async (signal) => {
+    this.#watchConfiguration = async (signal) => {
       await Promise.all([follow(signal), identity.follow(signal)]);
     };
     this.#custom = this.#newCustomResources(resources);
@@ -170,11 +170,11 @@ export class KubeApiserver implements Component {
       remotes: () => this.#aggregator.groupVersions(),
       version: kubernetesVersion,
     });
-    resources.onChange(() => this.#documents.forget());
+    resources.onChange(() => this.#documents.invalidate());
     this.#kubelets = new KubeletProxy({
       store: this.#stack.caches,
       random,
-      isIdentity: identityHeaders(config.requestHeader),
+      isIdentityHeader: identityHeaders(config.requestHeader),
       ...config.kubelet,
     });
     const reads = new CacheReads(this.#stack.feed, store);
@@ -215,7 +215,7 @@ export class KubeApiserver implements Component {
       metrics: this.#metrics,
       auditor: this.#newAuditor(),
       requestTimeoutMs: config.requestTimeoutMs,
-      isLeaving: () => this.#leaving,
+      isClosing: () => this.#closing,
       isDraining: () => this.#draining.signal.aborted,
       limiter: this.#flowControl.limiter,
       whenReady: () => (this.#bootstrapped ? undefined : this.#untilReady()),
@@ -230,9 +230,9 @@ export class KubeApiserver implements Component {
     const { config, logger, clock, random } = this.#options;
     const { endpointRouting, certificate = new DynamicTls({}) } = config.aggregator;
     const resolver = new ServiceResolver({ store: this.#stack.caches, endpointRouting, random });
-    const onChange = (): void => this.#documents.forget();
-    const isIdentity = identityHeaders(config.requestHeader);
-    return new Aggregator({ stack: this.#stack, clock, logger, certificate, resolver, isIdentity, onChange });
+    const onChange = (): void => this.#documents.invalidate();
+    const isIdentityHeader = identityHeaders(config.requestHeader);
+    return new Aggregator({ stack: this.#stack, clock, logger, certificate, resolver, isIdentityHeader, onChange });
   }
 
   /** What follows objects but is made after the caches. */
@@ -290,8 +290,8 @@ export class KubeApiserver implements Component {
     this.#running.push(
       this.#stack.run(signal),
       this.#custom.run(signal),
-      this.#followConfiguration(signal),
-      this.#tendCaches(signal),
+      this.#watchConfiguration(signal),
+      this.#maintainCaches(signal),
       runCompactor({ client: this.#client, clock, logger, intervalMs: config.compactionIntervalMs }, signal),
       ...tlsCredentialsOf(config).map(async (each) => await each.follow({ clock, logger }, signal)),
     );
@@ -388,13 +388,13 @@ export class KubeApiserver implements Component {
     await service.run(this.#shutdown.signal);
   }
 
-  async #tendCaches(signal: AbortSignal): Promise<void> {
+  async #maintainCaches(signal: AbortSignal): Promise<void> {
     const { clock } = this.#options;
     while (!signal.aborted) {
       await clock.sleep(BOOKMARK_INTERVAL_MS, { signal }).catch(() => undefined);
       for (const { cache } of this.#stack.registries()) {
         cache.bookmark(this.#stack.feed.revision);
-        cache.age(clock.monotonic());
+        cache.evictStale(clock.monotonic());
       }
     }
   }
@@ -433,7 +433,7 @@ export class KubeApiserver implements Component {
     this.#shutdown.abort();
     if (config.shutdownDelayMs > 0 && this.#bootstrapped) await clock.sleep(config.shutdownDelayMs);
     // Nobody new is let in, to be refused: another server that shares the port takes them.
-    this.#leaving = true;
+    this.#closing = true;
     // Connections that wait to be accepted would be reset: a turn of the loop accepts them.
     await new Promise(setImmediate);
     const closed = this.#listeners.close();

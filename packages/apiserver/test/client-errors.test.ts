@@ -2,11 +2,11 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { connect, type AddressInfo } from 'node:net';
 import t from 'tap';
-import { answerClientError } from '../src/server/client-errors.ts';
+import { handleClientError } from '../src/server/client-errors.ts';
 
 await t.test('what is no request is told so; a connection whose request does not come ends silently', async (t) => {
   const server = createServer({ headersTimeout: 100, requestTimeout: 100, connectionsCheckingInterval: 50 });
-  server.on('clientError', answerClientError);
+  server.on('clientError', handleClientError);
   await once(server.listen(0, '127.0.0.1'), 'listening');
   t.teardown(() => server.close());
   const exchange = async (sent: string): Promise<string> => {

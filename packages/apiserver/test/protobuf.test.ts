@@ -47,7 +47,7 @@ await t.test('every built-in kind is the same after JSON, protobuf, JSON', (t) =
   for (const resource of builtInResources) {
     const { kind, model } = resource;
     const apiVersion = apiVersionOf(resource);
-    t.equal(protobufCodec.knows(apiVersion, kind), !withoutMessage.has(kind), `${apiVersion} ${kind}`);
+    t.equal(protobufCodec.supports(apiVersion, kind), !withoutMessage.has(kind), `${apiVersion} ${kind}`);
     if (withoutMessage.has(kind)) continue;
     const schema = schemaOf(model);
     const arbitrary = schema === undefined ? undefined : schemaArbitrary.objectOf(schema);
@@ -184,7 +184,7 @@ await t.test('a server speaks protobuf', async (t) => {
       { kind: 'ConfigMap', metadata: { annotations: { 'k8s.io/initial-events-end': 'true' } } },
     ]);
     const encoder = protobufEncoder({ resource: configMapResource, view: undefined, as: 'object' });
-    const error = encoder.encodeOther?.('ERROR', { ...newExpired('too old').status });
+    const error = encoder.encodeControlFrame?.('ERROR', { ...newExpired('too old').status });
     t.match(error === undefined ? undefined : readEvent(error.subarray(4)), ['ERROR', { kind: 'Status', code: 410 }]);
   });
 });

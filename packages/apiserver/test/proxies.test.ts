@@ -11,14 +11,19 @@ import t from 'tap';
 import { WebSocket } from 'ws';
 import { identityHeaders } from '../src/authentication/request-header-authenticator.ts';
 import { userHeaders } from '../src/aggregation/remote-client.ts';
-import { answerHeaders, forwardedBody, forwardedHeaders, proxiedUrl } from '../src/server/proxy/forwarded-headers.ts';
+import {
+  forwardedResponseHeaders,
+  forwardedBody,
+  forwardedHeaders,
+  proxiedUrl,
+} from '../src/server/proxy/forwarded-headers.ts';
 import { HtmlLinks, MARKUP_CHARS_MAX } from '../src/server/proxy/html-links.ts';
 import { KubeletProxy } from '../src/server/proxy/kubelet-proxy.ts';
 import { ProxyTargets } from '../src/server/proxy/proxy-target.ts';
 import { acceptUpgrades } from '../src/server/proxy/upgrade-tunnels.ts';
 import { asStored, MemoryObjects, refusalOf } from './object-fixture.ts';
 
-const isIdentity = identityHeaders({
+const isIdentityHeader = identityHeaders({
   usernameHeaders: ['X-Remote-User', 'Remote-Name'],
   uidHeaders: [],
   groupHeaders: ['Remote-Groups'],
@@ -48,7 +53,7 @@ void t.test('headers of one connection, and of who one is, end here', (t) => {
     'x-forwarded-for': '1.2.3.4',
     accept: 'text/html',
   });
-  t.same(forwardedHeaders(raw, { uri: '/here', isIdentity }), {
+  t.same(forwardedHeaders(raw, { uri: '/here', isIdentityHeader }), {
     'proxy-to': ['kept'],
     accept: ['text/html'],
     'x-forwarded-uri': ['/here'],
@@ -66,7 +71,7 @@ void t.test('headers of one connection, and of who one is, end here', (t) => {
     'set-cookie': ['a', 'b'],
     location: '/next',
   };
-  t.same(answerHeaders(answer), { 'set-cookie': ['a', 'b'], location: '/next' });
+  t.same(forwardedResponseHeaders(answer), { 'set-cookie': ['a', 'b'], location: '/next' });
   t.end();
 });
 
@@ -174,7 +179,7 @@ void t.test('logs can be read through a WebSocket, in bytes and in base64', asyn
     addressTypes: ['InternalIP'],
     connectTimeoutMs: 5000,
     random: () => 0,
-    isIdentity: () => false,
+    isIdentityHeader: () => false,
   });
   const pod = asStored<Pod>({
     apiVersion: 'v1',

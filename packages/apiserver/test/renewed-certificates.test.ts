@@ -55,7 +55,7 @@ void t.test('kubelets are shown the newest certificate, and asked for what upstr
     addressTypes: ['InternalIP'],
     connectTimeoutMs: 5000,
     random: () => 0,
-    isIdentity: () => false,
+    isIdentityHeader: () => false,
   });
   const pod = asStored<Pod>({
     apiVersion: 'v1',

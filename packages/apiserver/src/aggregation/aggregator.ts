@@ -27,7 +27,7 @@ import type { ObjectChange, ObjectObserver } from '../cache/object-observer.ts';
 import type { ResourceStack } from '../registry/resource-stack.ts';
 import { loopbackContext } from '../request/request-context.ts';
 import {
-  answerHeaders,
+  forwardedResponseHeaders,
   forwardedBody,
   forwardedHeaders,
   type ForwardOptions,
@@ -46,7 +46,7 @@ const RESYNC_MS = 30_000;
 const RETRY = { baseDelayMs: 5, maxDelayMs: 30_000 } as const;
 const CONNECT_TIMEOUT_MS = 30_000;
 
-interface AggregatorOptions extends Pick<ForwardOptions, 'isIdentity'> {
+interface AggregatorOptions extends Pick<ForwardOptions, 'isIdentityHeader'> {
   readonly stack: ResourceStack;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -98,13 +98,13 @@ export class Aggregator {
     const namespace = namespaceOf(object);
     switch (resource.resource) {
       case 'apiservices':
-        this.#follow(name, type === 'DELETED' ? undefined : object);
-        this.#registration.mark(name);
+        this.#updateRemote(name, type === 'DELETED' ? undefined : object);
+        this.#registration.enqueue(name);
         this.#queue.add(name);
         return;
       case 'customresourcedefinitions': {
         const { group, versions } = (object as CustomResourceDefinition).spec;
-        for (const version of versions) this.#registration.mark(apiServiceName({ group, version: version.name }));
+        for (const version of versions) this.#registration.enqueue(apiServiceName({ group, version: version.name }));
         return;
       }
       case 'services':
@@ -122,7 +122,7 @@ export class Aggregator {
     }
   }
 
-  #follow(name: string, apiService: APIService | undefined): void {
+  #updateRemote(name: string, apiService: APIService | undefined): void {
     const before = this.#remotes.get(name);
     if (apiService === undefined || remoteServiceOf(apiService) === undefined) {
       if (before === undefined) return;
@@ -245,7 +245,7 @@ export class Aggregator {
       refuse(response, 502, 'the backend attempted to redirect this request, which is not permitted');
       return;
     }
-    response.writeHead(answer.statusCode, answerHeaders(answer.headers));
+    response.writeHead(answer.statusCode, forwardedResponseHeaders(answer.headers));
     // Watches tell that they have begun before anything happens.
     response.flushHeaders();
     await pipeline(answer.body, response).catch(() => response.destroy());

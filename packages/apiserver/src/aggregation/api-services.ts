@@ -54,7 +54,7 @@ function newApiService(groupVersion: GroupVersion, priority: Priority, managed: 
 }
 
 /** The APIServices of what is built in and of what is defined, by name. */
-export function wantedApiServices(
+export function desiredApiServices(
   builtIn: Iterable<GroupVersion>,
   definitions: Iterable<CustomResourceDefinition>,
 ): Map<string, APIService> {

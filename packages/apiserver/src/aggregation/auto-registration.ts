@@ -13,7 +13,7 @@ import { WorkQueue, type Clock, type Logger } from '@naru/component';
 import { deleteObject } from '../registry/deletion.ts';
 import type { ResourceStack } from '../registry/resource-stack.ts';
 import { loopbackContext } from '../request/request-context.ts';
-import { isAutoManaged, wantedApiServices } from './api-services.ts';
+import { isAutoManaged, desiredApiServices } from './api-services.ts';
 
 interface AutoRegistrationOptions {
   readonly stack: ResourceStack;
@@ -31,15 +31,15 @@ export class AutoRegistration {
   }
 
   /** Something may have changed of this APIService, or of what it stands for. */
-  mark(name: string): void {
+  enqueue(name: string): void {
     this.#queue.add(name);
   }
 
   /** Works until the signal aborts; the definitions that there are must be known by then. */
   async run(signal: AbortSignal): Promise<void> {
     const { caches } = this.#options.stack;
-    for (const name of this.#wanted().keys()) this.mark(name);
-    for (const { metadata } of caches.list(apiServices)) this.mark(metadata.name);
+    for (const name of this.#desired().keys()) this.enqueue(name);
+    for (const { metadata } of caches.list(apiServices)) this.enqueue(metadata.name);
     await this.#queue.run(
       {
         workers: 5,
@@ -50,24 +50,24 @@ export class AutoRegistration {
     );
   }
 
-  #wanted(): ReturnType<typeof wantedApiServices> {
-    return wantedApiServices(builtInResources, this.#options.stack.caches.list(customResourceDefinitions));
+  #desired(): ReturnType<typeof desiredApiServices> {
+    return desiredApiServices(builtInResources, this.#options.stack.caches.list(customResourceDefinitions));
   }
 
   async #reconcile(name: string): Promise<void> {
     const { stack, clock } = this.#options;
     const registry = stack.registryOf(apiServices);
     if (registry === undefined) return;
-    const wanted = this.#wanted().get(name) as unknown as UnstructuredObject | undefined;
+    const desired = this.#desired().get(name) as unknown as UnstructuredObject | undefined;
     const current = stack.caches.get(apiServices, '', name) as unknown as UnstructuredObject | undefined;
     const context = loopbackContext('', clock.now());
     try {
       if (current === undefined) {
-        if (wanted !== undefined) await registry.create(structuredClone(wanted), context);
+        if (desired !== undefined) await registry.create(structuredClone(desired), context);
       } else if (!isAutoManaged(current)) return;
-      else if (wanted === undefined) await deleteObject(registry, name, {}, context);
-      else if (!equalJson(current['spec'], wanted['spec']))
-        await registry.update(name, '', (old) => ({ ...old, spec: wanted['spec'] }), context);
+      else if (desired === undefined) await deleteObject(registry, name, {}, context);
+      else if (!equalJson(current['spec'], desired['spec']))
+        await registry.update(name, '', (old) => ({ ...old, spec: desired['spec'] }), context);
     } catch (error) {
       if (!isAlreadyExists(error) && !isNotFound(error) && !isConflict(error)) throw error;
     }

@@ -23,12 +23,12 @@ export interface AuditedRequest {
 export interface AuditEntry {
   annotate(key: string, value: string): void;
   /** Tells for whom the request is taken. */
-  impersonates(user: UserInfo): void;
+  setImpersonatedUser(user: UserInfo): void;
   /**
    * Tells that the request is about objects of this server, with the body as JSON: they belong to the log. What
    * passes through to others does not: it may be anything.
    */
-  concernsObject(body: Buffer | undefined): void;
+  recordBodies(body: Buffer | undefined): void;
 }
 
 interface Bodies {
@@ -78,10 +78,10 @@ export class Auditor {
       annotate: (key, value) => {
         annotations[key] = value;
       },
-      impersonates: (other) => {
+      setImpersonatedUser: (other) => {
         impersonated = other;
       },
-      concernsObject: (body) => {
+      recordBodies: (body) => {
         if (decision.level === 'Metadata') return;
         if (body !== undefined && body.length <= BODY_BYTES_MAX) bodies.requestObject = parsed(body);
         if (decision.level === 'RequestResponse')
@@ -91,11 +91,11 @@ export class Auditor {
   }
 
   /** Logs a request that is refused before it is known who sends it: once, when it is answered. */
-  refused(request: AuditedRequest, message: string): void {
+  logRejected(request: AuditedRequest, message: string): void {
     const { info, response } = request;
-    const decision = this.#policy.decide(info, nobody);
+    const decision = this.#policy.decide(info, unknownUser);
     if (decision.level === 'None') return;
-    const write = this.#writer(request, decision, nobody);
+    const write = this.#writer(request, decision, unknownUser);
     onceStarted(response, () =>
       write('ResponseStarted', { responseStatus: { ...statusOf(response, undefined), message } }),
     );
@@ -133,7 +133,7 @@ export class Auditor {
 }
 
 /** Who has not shown who they are. */
-const nobody: UserInfo = { name: '', groups: [] };
+const unknownUser: UserInfo = { name: '', groups: [] };
 
 /** Where proxies say that the request comes from, and the last of them. */
 function sourcesOf({ headers, socket }: IncomingMessage): string[] {
@@ -214,13 +214,13 @@ function captureResponse(response: ServerResponse, keep: (body: unknown) => void
   }) as typeof response.end;
 }
 
-function onceStarted(response: ServerResponse, tell: () => void): void {
+function onceStarted(response: ServerResponse, onStart: () => void): void {
   const writeHead = response.writeHead.bind(response) as (...args: unknown[]) => ServerResponse;
-  let told = false;
+  let notified = false;
   response.writeHead = (...args: unknown[]) => {
     const result = writeHead(...args);
-    if (!told) tell();
-    told = true;
+    if (!notified) onStart();
+    notified = true;
     return result;
   };
 }

@@ -44,7 +44,7 @@ const TOKENS_MAX = 4096;
 /** How often keys are asked for at most when tokens name others. */
 const REFRESH_INTERVAL_MS = 10_000;
 const TIMEOUT_MS = 30_000;
-const ANSWER_BYTES_MAX = 1024 * 1024;
+const RESPONSE_BYTES_MAX = 1024 * 1024;
 
 interface IssuerKey {
   readonly kid: string | undefined;
@@ -147,7 +147,7 @@ export class OidcAuthenticator {
     let bytes = 0;
     for await (const chunk of body as AsyncIterable<Buffer>) {
       bytes += chunk.length;
-      if (bytes > ANSWER_BYTES_MAX) throw new Error(`the response from ${url} is too large`);
+      if (bytes > RESPONSE_BYTES_MAX) throw new Error(`the response from ${url} is too large`);
       chunks.push(chunk);
     }
     if (statusCode !== 200) throw new Error(`${url} returned status ${statusCode}`);

@@ -117,12 +117,12 @@ export class ServiceAccountTokens {
     if (!isLegacy && !this.issuers.includes(String(claims['iss']))) return undefined;
     if (!this.#verified.has(token) && !(await this.#verify(token))) return undefined;
     if (isLegacy) return await this.#authenticateLegacy(token, claims, audiences);
-    if (!this.#isTimely(claims)) return undefined;
+    if (!this.#isWithinValidity(claims)) return undefined;
     const wanted = audiences.length === 0 ? this.audiences : audiences;
     const given = [claims['aud'] ?? []].flat() as unknown[];
     if (!wanted.some((each) => given.includes(each))) return undefined;
     const kubernetes = claims['kubernetes.io'] as KubernetesClaims | undefined;
-    if (kubernetes === undefined || !(await this.#isBacked(kubernetes))) return undefined;
+    if (kubernetes === undefined || !(await this.#boundObjectsExist(kubernetes))) return undefined;
     return userOf(kubernetes, claims['jti']);
   }
 
@@ -147,17 +147,17 @@ export class ServiceAccountTokens {
     if (secret === undefined || secret.metadata.deletionTimestamp !== undefined) return undefined;
     if (Buffer.from(secret.data?.['token'] ?? '', 'base64').toString() !== token) return undefined;
     if (claims['sub'] !== `system:serviceaccount:${namespace}:${serviceaccount.name}`) return undefined;
-    if (!(await this.#isBacked({ namespace, serviceaccount }))) return undefined;
+    if (!(await this.#boundObjectsExist({ namespace, serviceaccount }))) return undefined;
     return userOf({ namespace, serviceaccount }, undefined);
   }
 
-  #isTimely(claims: Claims): boolean {
+  #isWithinValidity(claims: Claims): boolean {
     const now = this.#options.clock.now() / 1000;
     const { exp, nbf } = claims;
     return typeof exp === 'number' && now < exp && (typeof nbf !== 'number' || now >= nbf - 60);
   }
 
-  async #isBacked({ namespace, serviceaccount, pod, secret, node }: KubernetesClaims): Promise<boolean> {
+  async #boundObjectsExist({ namespace, serviceaccount, pod, secret, node }: KubernetesClaims): Promise<boolean> {
     if (!(await this.#isAlive(serviceAccounts, namespace, serviceaccount))) return false;
     if (secret !== undefined && !(await this.#isAlive(secrets, namespace, secret))) return false;
     if (pod !== undefined) return await this.#isAlive(pods, namespace, pod);

@@ -31,7 +31,7 @@ class ClusterAuthorizer implements ObservingAuthorizer {
   readonly resources: readonly GroupResource[];
   readonly #node = new NodeAuthorizer();
   #authorizers: readonly Authorizer[] = [];
-  #asks = false;
+  #hasWebhooks = false;
 
   constructor(modes: readonly (LocalMode | Authorizer)[]) {
     this.resources = [...this.rbac.resources, ...this.#node.resources];
@@ -46,7 +46,7 @@ class ClusterAuthorizer implements ObservingAuthorizer {
       AlwaysDeny: { authorize: () => ({ decision: 'no-opinion', reason: 'Everything is forbidden.' }) },
     };
     this.#authorizers = modes.map((mode) => (typeof mode === 'string' ? byMode[mode] : mode));
-    this.#asks = this.#authorizers.some((each) => each.decide !== undefined);
+    this.#hasWebhooks = this.#authorizers.some((each) => each.decide !== undefined);
   }
 
   observe(change: ObjectChange): void {
@@ -66,10 +66,10 @@ class ClusterAuthorizer implements ObservingAuthorizer {
   }
 
   decide(attributes: AuthorizationAttributes): Verdict | Promise<Verdict> {
-    return this.#asks ? this.#ask(attributes) : this.authorize(attributes);
+    return this.#hasWebhooks ? this.#decideWithWebhooks(attributes) : this.authorize(attributes);
   }
 
-  async #ask(attributes: AuthorizationAttributes): Promise<Verdict> {
+  async #decideWithWebhooks(attributes: AuthorizationAttributes): Promise<Verdict> {
     if (attributes.user.groups.includes('system:masters')) return { decision: 'allow', reason: '' };
     const reasons: string[] = [];
     for (const authorizer of this.#authorizers) {

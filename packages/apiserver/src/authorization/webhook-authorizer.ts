@@ -21,9 +21,9 @@ export interface WebhookAuthorizerOptions {
 }
 
 /** Questions whose answers are remembered. */
-const QUESTIONS_MAX = 8192;
+const CACHE_ENTRIES_MAX = 8192;
 /** Longest question that is remembered, in characters. */
-const QUESTION_LENGTH_MAX = 10_000;
+const CACHE_KEY_LENGTH_MAX = 10_000;
 
 interface ReviewStatus {
   readonly allowed?: boolean;
@@ -46,7 +46,7 @@ export class WebhookAuthorizer implements Authorizer {
     this.#options = options;
     this.#logger = logger;
     this.#webhook = new ReviewWebhook(options.webhook, clock, options.timeoutMs);
-    this.#cache = new ExpiringCache(clock, QUESTIONS_MAX);
+    this.#cache = new ExpiringCache(clock, CACHE_ENTRIES_MAX);
   }
 
   /** From memory, it is not known what another service says. */
@@ -60,10 +60,10 @@ export class WebhookAuthorizer implements Authorizer {
     try {
       if (!conditionsHold(conditions, () => ({ request: toCel(conditionSpecOf(attributes)) }))) return noOpinion;
       const spec = this.#specOf(attributes);
-      const question = JSON.stringify(spec);
-      const ask = async (): Promise<Verdict> => await this.#ask(spec);
-      if (question.length > QUESTION_LENGTH_MAX) return await ask();
-      return await this.#cache.get(question, ask, ({ decision }) =>
+      const key = JSON.stringify(spec);
+      const review = async (): Promise<Verdict> => await this.#review(spec);
+      if (key.length > CACHE_KEY_LENGTH_MAX) return await review();
+      return await this.#cache.get(key, review, ({ decision }) =>
         decision === 'allow' ? authorizedTtlMs : unauthorizedTtlMs,
       );
     } catch (error) {
@@ -75,7 +75,7 @@ export class WebhookAuthorizer implements Authorizer {
     }
   }
 
-  async #ask(spec: object): Promise<Verdict> {
+  async #review(spec: object): Promise<Verdict> {
     const review = {
       apiVersion: `authorization.k8s.io/${this.#options.version}`,
       kind: 'SubjectAccessReview',

@@ -10,15 +10,19 @@ export interface FrameEncoder {
   /** The whole frame, line end included, for `object` whose bytes have the event's resourceVersion. */
   encode(type: CacheEventType, object: CachedObject): Buffer;
   /** Encodes what follows a watch's first frame, where that says more than the others. */
-  readonly following?: FrameEncoder;
+  readonly subsequent?: FrameEncoder;
   /** The frame of a bookmark or an error; absent: as JSON. */
-  encodeOther?(type: 'BOOKMARK' | 'ERROR', object: Readonly<Record<string, unknown>>): Buffer;
+  encodeControlFrame?(type: 'BOOKMARK' | 'ERROR', object: Readonly<Record<string, unknown>>): Buffer;
 }
 
 /** The frame of what is no change of an object, in the form that the watch's client wants. */
-export function encodeOther(type: 'BOOKMARK' | 'ERROR', object: object, encoder: FrameEncoder | undefined): Buffer {
+export function encodeControlFrame(
+  type: 'BOOKMARK' | 'ERROR',
+  object: object,
+  encoder: FrameEncoder | undefined,
+): Buffer {
   return (
-    encoder?.encodeOther?.(type, object as Record<string, unknown>) ??
+    encoder?.encodeControlFrame?.(type, object as Record<string, unknown>) ??
     encodeFrame(type, Buffer.from(JSON.stringify(object)))
   );
 }

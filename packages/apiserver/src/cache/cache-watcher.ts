@@ -1,6 +1,12 @@
 import type { Writable } from 'node:stream';
 import { newExpired, type StatusError } from '@naru/api';
-import { encodeFrame, encodeOther, type CacheEvent, type CacheEventType, type FrameEncoder } from './cache-event.ts';
+import {
+  encodeFrame,
+  encodeControlFrame,
+  type CacheEvent,
+  type CacheEventType,
+  type FrameEncoder,
+} from './cache-event.ts';
 import type { CachedObject } from './cached-object.ts';
 import { FrameJoiner } from './frame-joiner.ts';
 
@@ -115,7 +121,7 @@ export class CacheWatcher {
 
   #nextEncoder(): FrameEncoder | undefined {
     const encoder = this.#encoder;
-    this.#encoder = encoder?.following ?? encoder;
+    this.#encoder = encoder?.subsequent ?? encoder;
     return encoder;
   }
 
@@ -147,7 +153,7 @@ export class CacheWatcher {
 
   /** Ends the watch with an ERROR event. */
   fail({ status }: StatusError): void {
-    this.end(encodeOther('ERROR', status, this.#options.encoder));
+    this.end(encodeControlFrame('ERROR', status, this.#options.encoder));
   }
 
   /** Writes what is queued as far as the client takes it; `joiner` is of all watchers that are flushed together. */

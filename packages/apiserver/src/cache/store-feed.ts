@@ -310,7 +310,7 @@ export class StoreFeed {
       revision = event.kv.modRevision;
       if (revision <= this.#revision) continue;
       const key = event.kv.key.toString();
-      if (this.#filling.size > 0) this.#keep(key, event);
+      if (this.#filling.size > 0) this.#bufferForFilling(key, event);
       const cache = this.#cacheOf(key);
       if (cache === undefined) continue;
       this.#applyTo(cache, event, key);
@@ -339,17 +339,17 @@ export class StoreFeed {
     for (const cache of this.#touched) watchers += cache.flush();
     this.#touched.clear();
     if (watchers < PAUSE_WATCHERS_MIN) return;
-    const goOn = (): void => {
+    const resume = (): void => {
       this.#cancelPause = undefined;
       this.#flush();
     };
     // What was written goes out at the end of this turn.
     this.#cancelPause = clock.after(0, () => {
-      this.#cancelPause = clock.after(Math.min(clock.monotonic() - begun, PAUSE_MS_MAX), goOn);
+      this.#cancelPause = clock.after(Math.min(clock.monotonic() - begun, PAUSE_MS_MAX), resume);
     });
   }
 
-  #keep(key: string, event: WatchEvent): void {
+  #bufferForFilling(key: string, event: WatchEvent): void {
     for (const [prefix, events] of this.#filling) if (key.startsWith(prefix)) events.push(event);
   }
 

@@ -132,7 +132,7 @@ export class WatchCache {
 
   /** The unreadable objects in a scope. */
   readErrors(scope: WatchScope): CorruptObjectError[] {
-    return [...this.#unreadable.values()].filter(({ key }) => covers(scope, placeOf(this.prefix, key)));
+    return [...this.#unreadable.values()].filter(({ key }) => covers(scope, parseKey(this.prefix, key)));
   }
 
   /** The object parsed, kept as long as the object is: for kinds that the server itself reads often. Never change it. */
@@ -231,7 +231,7 @@ export class WatchCache {
     });
     if (object instanceof CorruptObjectError) {
       this.#changedRevision = revision;
-      const place = placeOf(this.prefix, key);
+      const place = parseKey(this.prefix, key);
       this.#watchers.fail(newStorageReadError([object]), (scope) => covers(scope, place));
     } else if (wasUnreadable) this.#clearHistory(revision);
     else this.#publish(new CacheEvent(type, object, previous, frame));
@@ -252,24 +252,24 @@ export class WatchCache {
       this.#history.length - this.#historyStart > this.#historyEventsMax ||
       this.#historyBytes > this.#historyBytesMax
     )
-      this.#forgetOldest();
+      this.#evictOldest();
     this.#watchers.deliver(event);
   }
 
   /** To be called now and then: forgets the changes that were already there at a call long ago, and the snapshots unused since. */
-  age(nowMs: number): void {
+  evictStale(nowMs: number): void {
     const at = this.#marks.findLastIndex(({ ms }) => nowMs - ms >= HISTORY_FRESH_MS);
     const fresh = this.#firstAfter(this.#marks[at]?.revision ?? 0);
     this.#marks = [...this.#marks.slice(at + 1), { ms: nowMs, revision: this.#changedRevision }];
     const count = Math.min(fresh, this.#history.length - HISTORY_EVENTS_MIN) - this.#historyStart;
-    for (let i = 0; i < count; i++) this.#forgetOldest();
+    for (let i = 0; i < count; i++) this.#evictOldest();
     for (const [revision, snapshot] of this.#snapshots) {
       snapshot.unusedSinceMs ??= nowMs;
       if (nowMs - snapshot.unusedSinceMs >= HISTORY_FRESH_MS) this.#snapshots.delete(revision);
     }
   }
 
-  #forgetOldest(): void {
+  #evictOldest(): void {
     const oldest = this.#history[this.#historyStart];
     if (oldest === undefined) return;
     this.#windowStart = oldest.revision;
@@ -366,7 +366,7 @@ function parseBytes(object: CachedObject): Stored<UnstructuredObject> {
 }
 
 /** The namespace and name in a key below `prefix`. */
-export function placeOf(prefix: string, key: string): { readonly namespace: string; readonly name: string } {
+export function parseKey(prefix: string, key: string): { readonly namespace: string; readonly name: string } {
   const slash = key.indexOf('/', prefix.length);
   if (slash === -1) return { namespace: '', name: key.slice(prefix.length) };
   return { namespace: key.slice(prefix.length, slash), name: key.slice(slash + 1) };

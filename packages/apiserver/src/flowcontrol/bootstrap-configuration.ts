@@ -76,19 +76,19 @@ export class BootstrapConfiguration implements ObjectObserver {
 
   /** Creates what is missing, and brings back what was changed and is the server's to keep. */
   async reconcile(): Promise<void> {
-    const keep = async (resource: Resource, objects: readonly KubeObject[], mandatory: boolean): Promise<void> => {
-      await Promise.all(objects.map(async (each) => await this.#keep(resource, each as Configuration, mandatory)));
+    const ensure = async (resource: Resource, objects: readonly KubeObject[], mandatory: boolean): Promise<void> => {
+      await Promise.all(objects.map(async (each) => await this.#ensure(resource, each as Configuration, mandatory)));
     };
-    await keep(priorityLevelConfigurations, mandatoryPriorityLevels, true);
-    await keep(priorityLevelConfigurations, suggestedPriorityLevels, false);
-    await keep(flowSchemas, mandatoryFlowSchemas, true);
-    await keep(flowSchemas, suggestedFlowSchemas, false);
+    await ensure(priorityLevelConfigurations, mandatoryPriorityLevels, true);
+    await ensure(priorityLevelConfigurations, suggestedPriorityLevels, false);
+    await ensure(flowSchemas, mandatoryFlowSchemas, true);
+    await ensure(flowSchemas, suggestedFlowSchemas, false);
     const { feed, store, caches } = this.#options.stack();
     await feed.waitFor(await store.currentRevision());
     await Promise.all(caches.list(flowSchemas).map(async (schema) => await this.#writeStatus(schema)));
   }
 
-  async #keep(resource: Resource, wanted: Configuration, mandatory: boolean): Promise<void> {
+  async #ensure(resource: Resource, wanted: Configuration, mandatory: boolean): Promise<void> {
     const { name = '' } = wanted.metadata;
     const { caches } = this.#options.stack();
     const registry = this.#registryOf(resource);
@@ -100,11 +100,11 @@ export class BootstrapConfiguration implements ObjectObserver {
         await registry.create(structuredClone({ ...wanted, metadata }) as UnstructuredObject, context);
         return;
       }
-      const keeps = mandatory || isKept(current);
+      const autoUpdate = mandatory || isAutoUpdated(current);
       const make = (old: UnstructuredObject): UnstructuredObject => {
         const object = structuredClone(old);
-        object.metadata.annotations = { ...object.metadata.annotations, [AUTO_UPDATE]: String(keeps) };
-        if (keeps) object['spec'] = keptSpec(wanted, old);
+        object.metadata.annotations = { ...object.metadata.annotations, [AUTO_UPDATE]: String(autoUpdate) };
+        if (autoUpdate) object['spec'] = desiredSpec(wanted, old);
         return object;
       };
       const old = current as unknown as UnstructuredObject;
@@ -121,9 +121,9 @@ export class BootstrapConfiguration implements ObjectObserver {
     const { clock } = this.#options;
     const { caches } = this.#options.stack();
     const level = schema.spec?.priorityLevelConfiguration.name ?? '';
-    const isThere = caches.get(priorityLevelConfigurations, '', level) !== undefined;
+    const exists = caches.get(priorityLevelConfigurations, '', level) !== undefined;
     const subject = `This FlowSchema references the PriorityLevelConfiguration object named ${JSON.stringify(level)}`;
-    const wanted = isThere
+    const wanted = exists
       ? { status: 'False', reason: 'Found', message: `${subject} and it exists` }
       : { status: 'True', reason: 'NotFound', message: `${subject} but there is no such object` };
     const conditions = schema.status?.conditions ?? [];
@@ -155,13 +155,13 @@ export class BootstrapConfiguration implements ObjectObserver {
 }
 
 /** Suggested objects are kept until somebody changes them or says that they are not to be. */
-function isKept({ metadata }: KubeObject): boolean {
+function isAutoUpdated({ metadata }: KubeObject): boolean {
   const annotation = metadata.annotations?.[AUTO_UPDATE];
   return annotation === 'true' || (annotation !== 'false' && (metadata.generation ?? 1) === 1);
 }
 
 /** Of `exempt`, what it lends is the administrator's. */
-function keptSpec({ spec }: Configuration, old: UnstructuredObject): unknown {
+function desiredSpec({ spec }: Configuration, old: UnstructuredObject): unknown {
   const exempt = (old['spec'] as { exempt?: unknown } | undefined)?.exempt;
   const isExempt = (spec as { type?: string } | undefined)?.type === 'Exempt';
   return structuredClone(isExempt && exempt !== undefined ? { ...(spec as object), exempt } : spec);

@@ -11,7 +11,7 @@ const rejectionReasons = ['queue-full', 'concurrency-limit', 'time-out', 'cancel
 export type RejectionReason = (typeof rejectionReasons)[number];
 
 /** A histogram that is only counted in. */
-class TallyHistogram {
+class PlainHistogram {
   readonly buckets: readonly number[];
   readonly counts: number[];
   sum = 0;
@@ -35,7 +35,7 @@ class TallyHistogram {
 }
 
 /** Of one FlowSchema at one priority level. */
-export class FlowTally {
+export class FlowStats {
   readonly labels: { readonly priority_level: string; readonly flow_schema: string };
   readonly rejected: Record<RejectionReason, number> = {
     'queue-full': 0,
@@ -43,8 +43,8 @@ export class FlowTally {
     'time-out': 0,
     cancelled: 0,
   };
-  readonly waits = { true: new TallyHistogram(durationBuckets), false: new TallyHistogram(durationBuckets) };
-  readonly executions = { regular: new TallyHistogram(durationBuckets), watch: new TallyHistogram(durationBuckets) };
+  readonly waits = { true: new PlainHistogram(durationBuckets), false: new PlainHistogram(durationBuckets) };
+  readonly executions = { regular: new PlainHistogram(durationBuckets), watch: new PlainHistogram(durationBuckets) };
   dispatched = 0;
   waiting = 0;
   executing = 0;
@@ -55,7 +55,7 @@ export class FlowTally {
   }
 }
 
-export interface LevelFigures {
+export interface LevelStats {
   readonly name: string;
   readonly nominal: number;
   readonly min: number;
@@ -65,15 +65,15 @@ export interface LevelFigures {
   readonly demandSmoothed: number;
 }
 
-interface FlowControlFigures {
-  tallies(): Iterable<FlowTally>;
-  levels(): Iterable<LevelFigures>;
+interface FlowControlStats {
+  flowStats(): Iterable<FlowStats>;
+  levels(): Iterable<LevelStats>;
 }
 
 const flowLabels = ['priority_level', 'flow_schema'] as const;
 
 /** Registers upstream's metrics of priority and fairness; `figures` are read when metrics are asked for. */
-export function registerFlowControlMetrics(registry: Registry, figures: FlowControlFigures): void {
+export function registerFlowControlMetrics(registry: Registry, source: FlowControlStats): void {
   const prefix = 'apiserver_flowcontrol';
   registry.registerMetric(
     new Counter({
@@ -83,7 +83,7 @@ export function registerFlowControlMetrics(registry: Registry, figures: FlowCont
       registers: [],
       collect(): void {
         this.reset();
-        for (const { labels, rejected } of figures.tallies())
+        for (const { labels, rejected } of source.flowStats())
           for (const reason of rejectionReasons)
             if (rejected[reason] > 0) this.inc({ ...labels, reason }, rejected[reason]);
       },
@@ -97,30 +97,30 @@ export function registerFlowControlMetrics(registry: Registry, figures: FlowCont
       registers: [],
       collect(): void {
         this.reset();
-        for (const { labels, dispatched } of figures.tallies()) this.inc(labels, dispatched);
+        for (const { labels, dispatched } of source.flowStats()) this.inc(labels, dispatched);
       },
     }),
   );
-  registerGauges(registry, prefix, figures);
-  registerHistograms(registry, prefix, figures);
+  registerGauges(registry, prefix, source);
+  registerHistograms(registry, prefix, source);
 }
 
-function registerGauges(registry: Registry, prefix: string, figures: FlowControlFigures): void {
-  const flowGauges: readonly (readonly [string, string, (tally: FlowTally) => number])[] = [
+function registerGauges(registry: Registry, prefix: string, source: FlowControlStats): void {
+  const flowGauges: readonly (readonly [string, string, (stats: FlowStats) => number])[] = [
     [
       'current_inqueue_requests',
       'Number of requests currently pending in queues of the API Priority and Fairness subsystem',
-      (tally) => tally.waiting,
+      (stats) => stats.waiting,
     ],
     [
       'current_executing_requests',
       'Number of requests in initial (for a WATCH) or any (for a non-WATCH) execution stage in the API Priority and Fairness subsystem',
-      (tally) => tally.executing,
+      (stats) => stats.executing,
     ],
     [
       'current_executing_seats',
       'Concurrency (number of seats) occupied by the currently executing (initial stage for a WATCH, any stage otherwise) requests in the API Priority and Fairness subsystem',
-      (tally) => tally.seatsInUse,
+      (stats) => stats.seatsInUse,
     ],
   ];
   for (const [name, help, value] of flowGauges)
@@ -132,11 +132,11 @@ function registerGauges(registry: Registry, prefix: string, figures: FlowControl
         registers: [],
         collect(): void {
           this.reset();
-          for (const tally of figures.tallies()) this.set(tally.labels, value(tally));
+          for (const stats of source.flowStats()) this.set(stats.labels, value(stats));
         },
       }),
     );
-  const levelGauges: readonly (readonly [string, string, (level: LevelFigures) => number])[] = [
+  const levelGauges: readonly (readonly [string, string, (level: LevelStats) => number])[] = [
     ['nominal_limit_seats', 'Nominal number of execution seats configured for each priority level', (l) => l.nominal],
     [
       'lower_limit_seats',
@@ -169,17 +169,17 @@ function registerGauges(registry: Registry, prefix: string, figures: FlowControl
         registers: [],
         collect(): void {
           this.reset();
-          for (const level of figures.levels()) this.set({ priority_level: level.name }, value(level));
+          for (const level of source.levels()) this.set({ priority_level: level.name }, value(level));
         },
       }),
     );
 }
 
-function registerHistograms(registry: Registry, prefix: string, figures: FlowControlFigures): void {
+function registerHistograms(registry: Registry, prefix: string, source: FlowControlStats): void {
   const register = (
     name: string,
     help: string,
-    of: (tally: FlowTally) => readonly (readonly [Readonly<Record<string, string>>, TallyHistogram])[],
+    of: (stats: FlowStats) => readonly (readonly [Readonly<Record<string, string>>, PlainHistogram])[],
   ): void => {
     const metric = {
       name: `${prefix}_${name}`,
@@ -188,9 +188,9 @@ function registerHistograms(registry: Registry, prefix: string, figures: FlowCon
         help,
         type: 'histogram',
         aggregator: 'sum',
-        values: [...figures.tallies()].flatMap((tally) =>
-          of(tally).flatMap(([labels, histogram]) =>
-            histogramValues(`${prefix}_${name}`, { ...tally.labels, ...labels }, histogram),
+        values: [...source.flowStats()].flatMap((stats) =>
+          of(stats).flatMap(([labels, histogram]) =>
+            histogramValues(`${prefix}_${name}`, { ...stats.labels, ...labels }, histogram),
           ),
         ),
       }),
@@ -216,7 +216,7 @@ function registerHistograms(registry: Registry, prefix: string, figures: FlowCon
 function histogramValues(
   name: string,
   labels: Readonly<Record<string, string>>,
-  { buckets, counts, sum, count }: TallyHistogram,
+  { buckets, counts, sum, count }: PlainHistogram,
 ): { readonly metricName: string; readonly labels: Record<string, string | number>; readonly value: number }[] {
   if (count === 0) return [];
   let total = 0;

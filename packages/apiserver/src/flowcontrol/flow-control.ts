@@ -9,7 +9,7 @@ import { BootstrapConfiguration } from './bootstrap-configuration.ts';
 import { PriorityAndFairness } from './priority-and-fairness.ts';
 
 /** Share of the request timeout that may be spent queued, as upstream: a quarter. */
-const WAIT_PART = 4;
+const QUEUE_WAIT_DIVISOR = 4;
 
 interface FlowControlOptions {
   readonly config: {
@@ -38,7 +38,7 @@ export class FlowControl {
     if (config.priorityAndFairness) {
       this.#fairness = new PriorityAndFairness({
         serverLimit: maxRequestsInflight + maxMutatingRequestsInflight,
-        requestWaitLimitMs: config.requestTimeoutMs / WAIT_PART,
+        requestWaitLimitMs: config.requestTimeoutMs / QUEUE_WAIT_DIVISOR,
         clock,
         metrics,
         countOf,

@@ -24,7 +24,7 @@ export class InflightLimits implements RequestLimiter {
     this.#options = options;
   }
 
-  take({ info, user, longRunning }: LimitedRequest): () => void {
+  acquire({ info, user, longRunning }: LimitedRequest): () => void {
     if (longRunning) return () => undefined;
     const { maxRequestsInflight, maxMutatingRequestsInflight, metrics } = this.#options;
     const kind = requestKindOf(info.verb);

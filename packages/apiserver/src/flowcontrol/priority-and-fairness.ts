@@ -27,9 +27,9 @@ import {
   mandatoryPriorityLevels,
 } from '../registry/strategies/flowcontrol/bootstrap-configuration-data.ts';
 import {
-  FlowTally,
+  FlowStats,
   registerFlowControlMetrics,
-  type LevelFigures,
+  type LevelStats,
   type RejectionReason,
 } from './flow-control-metrics.ts';
 import {
@@ -75,7 +75,7 @@ interface Level {
   readonly queues: QueueSet;
   /** Of flows, by schema and what tells its flows apart. */
   readonly hands: Map<string, Map<string, readonly number[]>>;
-  readonly tallies: Map<string, FlowTally>;
+  readonly flowStats: Map<string, FlowStats>;
 }
 
 export class PriorityAndFairness implements RequestLimiter, ObjectObserver {
@@ -93,22 +93,22 @@ export class PriorityAndFairness implements RequestLimiter, ObjectObserver {
     for (const schema of mandatoryFlowSchemas) this.#schemas.set(schema.metadata.name ?? '', schema);
     for (const level of mandatoryPriorityLevels) this.#configs.set(level.metadata.name ?? '', level);
     registerFlowControlMetrics(options.metrics.registry, {
-      tallies: () => [...this.#levels.values()].flatMap((level) => [...level.tallies.values()]),
-      levels: () => [...this.#levels.values()].map(figuresOf),
+      flowStats: () => [...this.#levels.values()].flatMap((level) => [...level.flowStats.values()]),
+      levels: () => [...this.#levels.values()].map(levelStatsOf),
     });
   }
 
   observe({ type, resource, object }: ObjectChange): void {
-    if (resource.resource === flowSchemas.resource) keep(this.#schemas, type, object, mandatoryFlowSchemas);
-    else keep(this.#configs, type, object, mandatoryPriorityLevels);
+    if (resource.resource === flowSchemas.resource) applyChange(this.#schemas, type, object, mandatoryFlowSchemas);
+    else applyChange(this.#configs, type, object, mandatoryPriorityLevels);
     this.#isStale = true;
   }
 
-  take(request: LimitedRequest): (() => void) | Promise<() => void> {
+  acquire(request: LimitedRequest): (() => void) | Promise<() => void> {
     const { info, user, query, response } = request;
     const isWatch = info.verb === 'watch';
     if (request.longRunning && !isWatch) return () => undefined;
-    if (this.#isStale) this.#digest();
+    if (this.#isStale) this.#applyConfiguration();
     const compiled = this.#classifier.classify(user, info);
     const levelName = compiled?.schema.spec?.priorityLevelConfiguration.name ?? '';
     const level = this.#levels.get(levelName);
@@ -120,12 +120,18 @@ export class PriorityAndFairness implements RequestLimiter, ObjectObserver {
     const { queuing, seatsMax } = level;
     const hand = queuing === undefined ? onlyHand : handOf(level, schemaName, distinguisherValue(compiled, user, info));
     const ticket = newTicket(estimateSeats(info, query, this.#options.countOf, seatsMax), hand);
-    let tally = level.tallies.get(schemaName);
-    if (tally === undefined) level.tallies.set(schemaName, (tally = new FlowTally(levelName, schemaName)));
-    const refusal = level.queues.arrive(ticket, this.#options.clock.monotonic());
-    if (refusal !== undefined) throw reject(tally, refusal);
-    const stay: Stay = { level, tally, ticket, type: isWatch ? 'watch' : 'regular', kind: requestKindOf(info.verb) };
-    return ticket.state === 'executing' ? this.#begin(stay) : this.#wait(stay, request);
+    let stats = level.flowStats.get(schemaName);
+    if (stats === undefined) level.flowStats.set(schemaName, (stats = new FlowStats(levelName, schemaName)));
+    const refusal = level.queues.enqueue(ticket, this.#options.clock.monotonic());
+    if (refusal !== undefined) throw reject(stats, refusal);
+    const tracked: TrackedRequest = {
+      level,
+      stats,
+      ticket,
+      type: isWatch ? 'watch' : 'regular',
+      kind: requestKindOf(info.verb),
+    };
+    return ticket.state === 'executing' ? this.#begin(tracked) : this.#wait(tracked, request);
   }
 
   /** Lends seats anew from time to time, until the signal aborts. */
@@ -159,14 +165,14 @@ export class PriorityAndFairness implements RequestLimiter, ObjectObserver {
   }
 
   /** The figures of a level, for tests and whoever looks. */
-  level(name: string): LevelFigures | undefined {
-    if (this.#isStale) this.#digest();
+  level(name: string): LevelStats | undefined {
+    if (this.#isStale) this.#applyConfiguration();
     const level = this.#levels.get(name);
-    return level === undefined ? undefined : figuresOf(level);
+    return level === undefined ? undefined : levelStatsOf(level);
   }
 
   /** Brings levels and schemas to what the objects say. A level that is gone serves those that are in it to the end. */
-  #digest(): void {
+  #applyConfiguration(): void {
     this.#isStale = false;
     const { clock, serverLimit } = this.#options;
     const nowMs = clock.monotonic();
@@ -188,7 +194,7 @@ export class PriorityAndFairness implements RequestLimiter, ObjectObserver {
           highDemand: 0,
           queues: new QueueSet(seats, queuing, nowMs),
           hands: new Map(),
-          tallies: new Map(),
+          flowStats: new Map(),
         });
       else if (level.config !== config || level.limits.nominal !== limits.nominal) {
         level.config = config;
@@ -207,31 +213,31 @@ export class PriorityAndFairness implements RequestLimiter, ObjectObserver {
     );
   }
 
-  #begin({ level, tally, ticket, type, kind }: Stay): () => void {
+  #begin({ level, stats, ticket, type, kind }: TrackedRequest): () => void {
     const { clock, metrics } = this.#options;
     metrics.setInflight(kind, ++this.#inflight[kind]);
-    tally.dispatched++;
-    tally.executing++;
-    tally.seatsInUse += ticket.seats;
-    tally.waits.true.observe((ticket.startedMs - ticket.arrivedMs) / 1000);
+    stats.dispatched++;
+    stats.executing++;
+    stats.seatsInUse += ticket.seats;
+    stats.waits.true.observe((ticket.startedMs - ticket.arrivedMs) / 1000);
     return () => {
       if (ticket.state !== 'executing') return;
       const nowMs = clock.monotonic();
       metrics.setInflight(kind, --this.#inflight[kind]);
-      tally.executing--;
-      tally.seatsInUse -= ticket.seats;
-      tally.executions[type].observe((nowMs - ticket.startedMs) / 1000);
+      stats.executing--;
+      stats.seatsInUse -= ticket.seats;
+      stats.executions[type].observe((nowMs - ticket.startedMs) / 1000);
       level.queues.finish(ticket, nowMs);
     };
   }
 
-  async #wait(stay: Stay, { response }: LimitedRequest): Promise<() => void> {
-    const { level, tally, ticket } = stay;
+  async #wait(tracked: TrackedRequest, { response }: LimitedRequest): Promise<() => void> {
+    const { level, stats, ticket } = tracked;
     const { clock, requestWaitLimitMs } = this.#options;
-    tally.waiting++;
+    stats.waiting++;
     const turn = Promise.withResolvers<RejectionReason | undefined>();
     const giveUp = (reason: RejectionReason): void => {
-      level.queues.abandon(ticket, clock.monotonic());
+      level.queues.cancel(ticket, clock.monotonic());
       turn.resolve(reason);
     };
     const leave = (): void => giveUp('cancelled');
@@ -241,35 +247,35 @@ export class PriorityAndFairness implements RequestLimiter, ObjectObserver {
     const reason = await turn.promise;
     cancel();
     response.off('close', leave);
-    tally.waiting--;
-    if (reason === undefined) return this.#begin(stay);
-    tally.waits.false.observe((clock.monotonic() - ticket.arrivedMs) / 1000);
-    throw reject(tally, reason);
+    stats.waiting--;
+    if (reason === undefined) return this.#begin(tracked);
+    stats.waits.false.observe((clock.monotonic() - ticket.arrivedMs) / 1000);
+    throw reject(stats, reason);
   }
 }
 
-interface Stay {
+interface TrackedRequest {
   readonly level: Level;
-  readonly tally: FlowTally;
+  readonly stats: FlowStats;
   readonly ticket: Ticket;
   readonly type: 'regular' | 'watch';
   readonly kind: RequestKind;
 }
 
-function keep<T extends KubeObject>(
-  kept: Map<string, T>,
+function applyChange<T extends KubeObject>(
+  byName: Map<string, T>,
   type: ObjectChange['type'],
   object: Stored,
   mandatory: readonly T[],
 ): void {
   const { name } = object.metadata;
   if (type !== 'DELETED') {
-    kept.set(name, object as T);
+    byName.set(name, object as T);
     return;
   }
   const own = mandatory.find((each) => each.metadata.name === name);
-  if (own === undefined) kept.delete(name);
-  else kept.set(name, own);
+  if (own === undefined) byName.delete(name);
+  else byName.set(name, own);
 }
 
 function isExempt({ spec }: PriorityLevelConfiguration): boolean {
@@ -303,7 +309,7 @@ function handOf(level: Level, schema: string, distinguisher: string): readonly n
   return hand;
 }
 
-function figuresOf({ config, limits, queues, smoothedDemand, highDemand }: Level): LevelFigures {
+function levelStatsOf({ config, limits, queues, smoothedDemand, highDemand }: Level): LevelStats {
   const { nominal, min, max } = limits;
   const current = isExempt(config) ? nominal : queues.limit;
   return {
@@ -317,7 +323,7 @@ function figuresOf({ config, limits, queues, smoothedDemand, highDemand }: Level
   };
 }
 
-function reject(tally: FlowTally, reason: RejectionReason): TooManyRequests {
-  tally.rejected[reason]++;
+function reject(stats: FlowStats, reason: RejectionReason): TooManyRequests {
+  stats.rejected[reason]++;
   return new TooManyRequests();
 }

@@ -16,7 +16,7 @@ export interface LimitedRequest {
 /** Bounds how many requests are worked on at a time. */
 export interface RequestLimiter {
   /** Takes a place, now or when there is one; returns what gives it back, once. @throws TooManyRequests. */
-  take(request: LimitedRequest): (() => void) | Promise<() => void>;
+  acquire(request: LimitedRequest): (() => void) | Promise<() => void>;
 }
 
 export type RequestKind = 'mutating' | 'readOnly';

@@ -44,10 +44,10 @@ export class ProtobufMessages {
 
   static load(): { readonly messages: ProtobufMessages; readonly protobuf: typeof Protobuf } {
     const protobuf = createRequire(import.meta.url)('#protobufjs') as typeof Protobuf;
-    const folder = fileURLToPath(import.meta.resolve('#apiserver/proto'));
+    const dir = fileURLToPath(import.meta.resolve('#apiserver/proto'));
     const root = new protobuf.Root();
-    root.resolvePath = (_origin, target) => join(folder, target);
-    const files = readdirSync(join(folder, 'k8s.io'), { recursive: true, encoding: 'utf8' });
+    root.resolvePath = (_origin, target) => join(dir, target);
+    const files = readdirSync(join(dir, 'k8s.io'), { recursive: true, encoding: 'utf8' });
     root.loadSync(
       files.filter((each) => each.endsWith('.proto')).map((each) => join('k8s.io', each)),
       { keepCase: true },

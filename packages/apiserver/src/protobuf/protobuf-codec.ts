@@ -48,7 +48,7 @@ class ProtobufCodec {
   }
 
   /** Whether a kind has a message. */
-  knows(apiVersion: string, kind: string): boolean {
+  supports(apiVersion: string, kind: string): boolean {
     return this.#load().messages.ofKind(apiVersion, kind) !== undefined;
   }
 

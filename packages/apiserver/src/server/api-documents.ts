@@ -25,7 +25,7 @@ import { encodeOpenApiV2 } from '../protobuf/openapi-v2-document.ts';
 import { acceptClauses } from './negotiation/negotiation.ts';
 
 /** Bytes of a document and their hash. */
-interface KeptDocument {
+interface CachedDocument {
   readonly bytes: Buffer;
   readonly hash: string;
 }
@@ -49,7 +49,7 @@ interface ApiDocumentsOptions {
 
 export class ApiDocuments {
   readonly #options: ApiDocumentsOptions;
-  readonly #kept = new Map<string, KeptDocument>();
+  readonly #cache = new Map<string, CachedDocument>();
   #resources: readonly Resource[] | undefined;
 
   constructor(options: ApiDocumentsOptions) {
@@ -57,8 +57,8 @@ export class ApiDocuments {
   }
 
   /** Makes all documents anew when they are asked for: the resources are others now. */
-  forget(): void {
-    this.#kept.clear();
+  invalidate(): void {
+    this.#cache.clear();
     this.#resources = undefined;
   }
 
@@ -92,25 +92,25 @@ export class ApiDocuments {
   }
 
   /** Answers `/api` or `/apis` in the aggregated form if the client wants that; false: it does not. */
-  answerAggregated(path: string, request: IncomingMessage, response: ServerResponse): boolean {
+  serveAggregated(path: string, request: IncomingMessage, response: ServerResponse): boolean {
     const at = path.replace(/\/$/u, '');
     if ((at !== '/api' && at !== '/apis') || !wantsAggregated(request)) return false;
-    const kept = this.#keep(`aggregated ${at}`, () => {
+    const cached = this.#cached(`aggregated ${at}`, () => {
       const own = aggregatedDiscoveryDocument(this.#all(), at);
       return at === '/api' ? own : mergeAggregated(own, this.#options.remotes());
     });
     response.setHeader('cache-control', 'public');
-    send(request, response, kept, aggregatedMediaType);
+    send(request, response, cached, aggregatedMediaType);
     return true;
   }
 
   /** Answers `/openapi/v2`, `/openapi/v3` and what is below; false: there is no such document. */
-  answerOpenApi(path: string, request: IncomingMessage, response: ServerResponse): boolean {
+  serveOpenApi(path: string, request: IncomingMessage, response: ServerResponse): boolean {
     const { version } = this.#options;
     const resources = this.#all();
     const [, , kind = '', ...rest] = path.split('/');
     if (kind === 'v2' && rest.length === 0) {
-      this.#answerOpenApiV2(request, response);
+      this.#serveOpenApiV2(request, response);
       return true;
     }
     if (kind !== 'v3') return false;
@@ -119,19 +119,19 @@ export class ApiDocuments {
       send(
         request,
         response,
-        this.#keep('v3', () => this.#index()),
+        this.#cached('v3', () => this.#index()),
         'application/json',
       );
       return true;
     }
     const own = resources.filter((each) => openApiV3Path(each) === below);
     if (own.length === 0) return false;
-    const kept = this.#keep(`v3 ${below}`, () => openApiV3Document(own, { version }));
-    send(request, response, kept, 'application/json');
+    const cached = this.#cached(`v3 ${below}`, () => openApiV3Document(own, { version }));
+    send(request, response, cached, 'application/json');
     return true;
   }
 
-  #answerOpenApiV2(request: IncomingMessage, response: ServerResponse): void {
+  #serveOpenApiV2(request: IncomingMessage, response: ServerResponse): void {
     const type = openApiV2TypeOf(request);
     if (type === undefined) {
       response.writeHead(406, { vary: 'Accept', 'content-length': 0 });
@@ -140,8 +140,8 @@ export class ApiDocuments {
     }
     const { remotes, version } = this.#options;
     const make = (): object => mergeOpenApiV2(openApiV2Document(this.#all(), { version }), remotes());
-    const kept = this.#keep(`v2 ${type}`, make, type === openApiV2Protobuf ? encodeOpenApiV2 : encodeJson);
-    send(request, response, kept, type);
+    const cached = this.#cached(`v2 ${type}`, make, type === openApiV2Protobuf ? encodeOpenApiV2 : encodeJson);
+    send(request, response, cached, type);
   }
 
   #index(): object {
@@ -154,14 +154,14 @@ export class ApiDocuments {
     return mergeOpenApiV3Index(openApiV3Index(documents), this.#options.remotes());
   }
 
-  #keep(key: string, make: () => object, encode: (document: object) => Buffer = encodeJson): KeptDocument {
-    let kept = this.#kept.get(key);
-    if (kept === undefined) {
+  #cached(key: string, make: () => object, encode: (document: object) => Buffer = encodeJson): CachedDocument {
+    let cached = this.#cache.get(key);
+    if (cached === undefined) {
       const bytes = encode(make());
-      kept = { bytes, hash: hashOf(bytes) };
-      this.#kept.set(key, kept);
+      cached = { bytes, hash: hashOf(bytes) };
+      this.#cache.set(key, cached);
     }
-    return kept;
+    return cached;
   }
 }
 
@@ -173,8 +173,8 @@ function hashOf(content: Buffer | string): string {
   return createHash('sha256').update(content).digest('hex').toUpperCase();
 }
 
-function send(request: IncomingMessage, response: ServerResponse, kept: KeptDocument, contentType: string): void {
-  const etag = JSON.stringify(kept.hash);
+function send(request: IncomingMessage, response: ServerResponse, cached: CachedDocument, contentType: string): void {
+  const etag = JSON.stringify(cached.hash);
   response.setHeader('etag', etag);
   response.setHeader('vary', 'Accept');
   if (request.headers['if-none-match'] === etag) {
@@ -182,8 +182,8 @@ function send(request: IncomingMessage, response: ServerResponse, kept: KeptDocu
     response.end();
     return;
   }
-  response.writeHead(200, { 'content-type': contentType, 'content-length': kept.bytes.length });
-  response.end(kept.bytes);
+  response.writeHead(200, { 'content-type': contentType, 'content-length': cached.bytes.length });
+  response.end(cached.bytes);
 }
 
 /** The form of `/openapi/v2` that the client wants; undefined: none that there is. */

@@ -66,10 +66,10 @@ const contentTypes: Readonly<Record<MediaType['encoding'], string>> = {
 
 /** What the client takes of a kind, which may have no protobuf. @throws StatusError NotAcceptable. */
 export function mediaTypeFor(mediaType: MediaType, apiVersion: string, kind: string): MediaType {
-  if (mediaType.encoding !== 'protobuf' || mediaType.as !== 'object' || protobufCodec.knows(apiVersion, kind))
+  if (mediaType.encoding !== 'protobuf' || mediaType.as !== 'object' || protobufCodec.supports(apiVersion, kind))
     return mediaType;
-  if (mediaType.otherwise === undefined) throw newNotAcceptable();
-  return mediaType.otherwise;
+  if (mediaType.fallback === undefined) throw newNotAcceptable();
+  return mediaType.fallback;
 }
 
 function writeBody(

@@ -6,7 +6,7 @@ const statusByCode: Readonly<Record<string, string>> = {
 };
 
 /** Says what was wrong, where the client still listens, and ends the connection. */
-export function answerClientError(error: Error, socket: Socket): void {
+export function handleClientError(error: Error, socket: Socket): void {
   const { code = '' } = error as NodeJS.ErrnoException;
   if (code === 'ECONNRESET' || socket.destroyed) return;
   // As Go's server: a connection whose request does not come ends silently. The client may send one just now, and would take what

@@ -4,18 +4,18 @@ export type HealthCheck = () => void | Promise<void>;
 export const healthEndpoints = ['healthz', 'livez', 'readyz'] as const;
 export type HealthEndpoint = (typeof healthEndpoints)[number];
 
-interface HealthAnswer {
+interface HealthResponse {
   readonly code: number;
   readonly text: string;
 }
 
 /** Answers `/readyz` (check `''`) or `/readyz/CHECK`; undefined: there is no such check. */
-export async function answerHealth(
+export async function runHealthChecks(
   endpoint: string,
   check: string,
   checks: ReadonlyMap<string, HealthCheck>,
   query: URLSearchParams,
-): Promise<HealthAnswer | undefined> {
+): Promise<HealthResponse | undefined> {
   if (check !== '') {
     const one = checks.get(check);
     if (one === undefined) return undefined;

@@ -19,7 +19,7 @@ import { newForbiddenRequest } from '../authorization/forbidden.ts';
 import type { ApiRequest, ApiResponse } from './api-request.ts';
 import { writeApiResponse, writeError } from './api-responder.ts';
 import { impersonatedUser } from './filters/impersonation.ts';
-import { answerClientError } from './client-errors.ts';
+import { handleClientError } from './client-errors.ts';
 import { isTooDeep } from './negotiation/json-depth.ts';
 import { streamSubresources } from './proxy/kubelet-proxy.ts';
 import type { ServerMetrics } from './metrics.ts';
@@ -63,7 +63,7 @@ interface HttpServerOptions {
   /** `--request-timeout`. */
   readonly requestTimeoutMs: number;
   /** The server takes no new connections, and those that there are end with their next answer. */
-  readonly isLeaving: () => boolean;
+  readonly isClosing: () => boolean;
   /** The server is about to go: what has not begun is refused. */
   readonly isDraining: () => boolean;
   /** Resolves when the API can be served: before that not even authorization has what it decides from. */
@@ -130,7 +130,7 @@ export function createHttpServer(options: HttpServerOptions): FastifyInstance {
   const app = fastify({
     logger: false,
     bodyLimit: BODY_BYTES_MAX,
-    clientErrorHandler: answerClientError,
+    clientErrorHandler: handleClientError,
     keepAliveTimeout: KEEP_ALIVE_TIMEOUT_MS,
     forceCloseConnections: 'idle',
     exposeHeadRoutes: false,
@@ -177,25 +177,25 @@ export function createHttpServer(options: HttpServerOptions): FastifyInstance {
   acceptUpgrades(app);
   if (tls !== undefined) {
     refusePlainHttp(app.server);
-    renewServer(app.server, [tls.certificate, ...authoritiesOf(tls)], () => secureContext(tls));
+    renewServer(app.server, [tls.certificate, ...clientCasOf(tls)], () => secureContext(tls));
   }
   return app;
 }
 
-function authoritiesOf({ clientCa, requestHeaderCa }: TlsOptions): DynamicTls[] {
+function clientCasOf({ clientCa, requestHeaderCa }: TlsOptions): DynamicTls[] {
   return [clientCa, requestHeaderCa].filter((each) => each !== undefined);
 }
 
 function secureContext(tls: TlsOptions): SecureContextOptions {
   const { cert, key } = tls.certificate.current;
-  const ca = new Set(authoritiesOf(tls).map(({ current }) => current.ca ?? ''));
+  const ca = new Set(clientCasOf(tls).map(({ current }) => current.ca ?? ''));
   return { cert, key, minVersion: 'TLSv1.2', ...(ca.size === 0 ? {} : { ca: [...ca] }) };
 }
 
 function clientCertificates(tls: TlsOptions): object {
-  const isAsked = authoritiesOf(tls).length > 0;
+  const requestsCert = clientCasOf(tls).length > 0;
   // Whoever has no certificate, or none that this CA signed, is the authenticators' affair: 401, not a broken handshake.
-  return { ...(isAsked ? { requestCert: true, rejectUnauthorized: false } : {}), ALPNProtocols: ['http/1.1'] };
+  return { ...(requestsCert ? { requestCert: true, rejectUnauthorized: false } : {}), ALPNProtocols: ['http/1.1'] };
 }
 
 function notFound(_request: FastifyRequest, reply: FastifyReply): void {
@@ -249,12 +249,12 @@ class RequestFilters {
 
   /** Runs before the body is read; the order is upstream's (k8s.io/apiserver/pkg/server, DefaultBuildHandlerChain). */
   async pass(request: FastifyRequest, reply: FastifyReply): Promise<void> {
-    const { authorizer, metrics, clock, auditor, limiter, isLeaving, isDraining, delegate } = this.#options;
+    const { authorizer, metrics, clock, auditor, limiter, isClosing, isDraining, delegate } = this.#options;
     const { raw } = request;
     const response = reply.raw;
     response.setMaxListeners(LISTENERS_MAX);
     response.setHeader('cache-control', 'no-cache, private');
-    if (isLeaving()) response.shouldKeepAlive = false;
+    if (isClosing()) response.shouldKeepAlive = false;
     const { path, query } = splitUrl(raw.url ?? '/');
     let info: RequestInfo;
     try {
@@ -279,9 +279,9 @@ class RequestFilters {
     if (isApiPath(info.path)) await this.#options.whenReady();
     const impersonation = impersonatedUser(raw, caller, authorizer);
     const impersonated = impersonation === undefined ? undefined : await impersonation;
-    if (impersonated !== undefined) audit?.impersonates(impersonated);
+    if (impersonated !== undefined) audit?.setImpersonatedUser(impersonated);
     const user = impersonated ?? caller;
-    const release = await limiter.take({ info, user, query, response, longRunning });
+    const release = await limiter.acquire({ info, user, query, response, longRunning });
     if (response.closed) release();
     else response.once('close', release);
     const attributes: AuthorizationAttributes = { user, ...info };
@@ -301,7 +301,7 @@ class RequestFilters {
     try {
       beginDeadline(request.response, { path: request.info.path, query }, this.#options);
     } catch (error) {
-      this.#options.auditor?.refused(request, (error as Error).message);
+      this.#options.auditor?.logRejected(request, (error as Error).message);
       throw error;
     }
   }
@@ -314,7 +314,7 @@ class RequestFilters {
       if (caller === undefined) throw newUnauthorized();
       return caller;
     } catch (error) {
-      auditor?.refused(request, attemptedAuthentication(request.raw));
+      auditor?.logRejected(request, attemptedAuthentication(request.raw));
       throw error;
     }
   }
@@ -349,14 +349,14 @@ class RequestFilters {
         // Discovery has forms of its own, and falls back to JSON.
         const mediaType = info.isResourceRequest
           ? this.#negotiator.choose(raw.headers.accept)
-          : this.#negotiator.chooseAny(raw.headers.accept);
+          : this.#negotiator.chooseOrJson(raw.headers.accept);
         encoding = mediaType.encoding;
-        const concernsObject = info.isResourceRequest && !connects.has(info.subresource);
+        const isObjectRequest = info.isResourceRequest && !connects.has(info.subresource);
         const body =
-          concernsObject && request.body instanceof Buffer
+          isObjectRequest && request.body instanceof Buffer
             ? await readRequestBody(request.body, raw.headers['content-type'], { pool: this.#yamlPool, response })
             : undefined;
-        if (concernsObject) audit?.concernsObject(body === undefined ? undefined : jsonBytesOf(body));
+        if (isObjectRequest) audit?.recordBodies(body === undefined ? undefined : jsonBytesOf(body));
         const authorize = async (verb: string): Promise<void> => await this.#authorize({ user, ...info, verb });
         const nowMs = clock.now();
         const api = {

@@ -31,7 +31,7 @@ const TIMEOUT_MS = 30_000;
 /** How long certificates that were read are used, as upstream's client has it. */
 const REFRESH_MS = 300_000;
 /** Longest answer that is read. */
-const ANSWER_BYTES_MAX = 3 * 1024 * 1024;
+const RESPONSE_BYTES_MAX = 3 * 1024 * 1024;
 /** Calls for one question, as upstream tries. */
 const TRIES_MAX = 5;
 const RETRY = { baseMs: 500, maxMs: 5000 };
@@ -97,7 +97,7 @@ export class ReviewWebhook {
   async review(review: object): Promise<Readonly<Record<string, unknown>>> {
     for (let tries = 1; ; tries++) {
       try {
-        return await this.#ask(review);
+        return await this.#post(review);
       } catch (error) {
         if (tries === TRIES_MAX || (error as { isFinal?: boolean }).isFinal === true) throw error;
         await this.#clock.sleep(backoffMs(tries - 1, RETRY));
@@ -105,7 +105,7 @@ export class ReviewWebhook {
     }
   }
 
-  async #ask(review: object): Promise<Readonly<Record<string, unknown>>> {
+  async #post(review: object): Promise<Readonly<Record<string, unknown>>> {
     const { server } = this.#config;
     await this.#refresh();
     const token = (await this.#tokenFile?.read()) ?? this.#config.token;
@@ -124,7 +124,7 @@ export class ReviewWebhook {
     let bytes = 0;
     for await (const chunk of body as AsyncIterable<Buffer>) {
       bytes += chunk.length;
-      if (bytes > ANSWER_BYTES_MAX) throw new Error('the webhook response is too large');
+      if (bytes > RESPONSE_BYTES_MAX) throw new Error('the webhook response is too large');
       chunks.push(chunk);
     }
     if (statusCode < 200 || statusCode > 299) {

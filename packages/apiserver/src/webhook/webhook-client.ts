@@ -19,7 +19,7 @@ export interface WebhookClientConfig {
 /** Connection pools that are kept: one per authority and server name. */
 const AGENTS_MAX = 64;
 /** Longest answer that is read. */
-const ANSWER_BYTES_MAX = 3 * 1024 * 1024;
+const RESPONSE_BYTES_MAX = 3 * 1024 * 1024;
 const DEFAULT_PORT = 443;
 
 interface Target {
@@ -122,7 +122,7 @@ async function readText(body: AsyncIterable<unknown>): Promise<string> {
   for await (const chunk of body) {
     const bytes = chunk as Buffer;
     size += bytes.length;
-    if (size > ANSWER_BYTES_MAX) throw new Error('the response is too large');
+    if (size > RESPONSE_BYTES_MAX) throw new Error('the response is too large');
     chunks.push(bytes);
   }
   return Buffer.concat(chunks).toString();

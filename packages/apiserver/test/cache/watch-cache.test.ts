@@ -151,13 +151,13 @@ await t.test('changes leave the window after 75 s, but for the last hundred', as
   cache.replace([], 1);
   for (let revision = 2; revision <= 600; revision++) {
     cache.put(`${prefix}a/p`, pod('a', 'p'), revision);
-    if (revision === 300) cache.age(0);
+    if (revision === 300) cache.evictStale(0);
   }
-  cache.age(74_000);
+  cache.evictStale(74_000);
   t.doesNotThrow(() => new Client(cache, 1));
-  cache.age(75_000);
+  cache.evictStale(75_000);
   t.throws(() => new Client(cache, 1), { message: 'too old resource version: 1 (300)' });
-  cache.age(150_000);
+  cache.evictStale(150_000);
   t.throws(() => new Client(cache, 1), { message: 'too old resource version: 1 (500)' });
 });
 
@@ -168,7 +168,7 @@ await t.test('the snapshot of a paged list goes 75 s after its last page', async
   cache.keepSnapshot(2);
   cache.delete(`${prefix}a/p`, 3);
   const objectsAfter = (...times: readonly number[]): number | undefined => {
-    for (const ms of times) cache.age(ms);
+    for (const ms of times) cache.evictStale(ms);
     return cache.snapshotPage(2, { namespace: '', limit: 1 })?.objects.length;
   };
   t.equal(objectsAfter(0, 74_000), 1);

@@ -188,14 +188,14 @@ void t.test('a level queues, refuses and forgets', async (t) => {
   const set = new QueueSet(2, { queueLengthLimit: 1 }, 0);
   const [a, b, c, d] = [newTicket(1, [0]), newTicket(1, [0]), newTicket(1, [0]), newTicket(1, [0])];
   t.same(
-    [a, b, c].map((each) => set.arrive(each, 0)),
+    [a, b, c].map((each) => set.enqueue(each, 0)),
     [undefined, undefined, undefined],
   );
   t.same([a.state, b.state, c.state], ['executing', 'executing', 'waiting']);
-  t.equal(set.arrive(d, 1), 'queue-full');
+  t.equal(set.enqueue(d, 1), 'queue-full');
   const e = newTicket(1, [0, 1]);
-  t.equal(set.arrive(e, 1), undefined, 'another queue of its hand has room');
-  set.abandon(c, 2);
+  t.equal(set.enqueue(e, 1), undefined, 'another queue of its hand has room');
+  set.cancel(c, 2);
   t.equal(c.state, 'over');
   set.finish(a, 3);
   set.finish(a, 3);
@@ -205,16 +205,16 @@ void t.test('a level queues, refuses and forgets', async (t) => {
   set.finish(e, 5);
   t.same([set.seatsInUse, set.waiting, set.executing, set.activeQueues], [0, 0, 0, 0]);
   const wide = newTicket(10, [0]);
-  set.arrive(wide, 6);
+  set.enqueue(wide, 6);
   t.equal(wide.state, 'executing', 'one that is too wide gets all');
   const narrow = newTicket(1, [1]);
-  set.arrive(narrow, 6);
+  set.enqueue(narrow, 6);
   t.equal(narrow.state, 'waiting');
   set.configure(100, { queueLengthLimit: 1 }, 7);
   t.equal(narrow.state, 'executing', 'a higher limit counts at once');
   const rejecting = new QueueSet(1, undefined, 0);
-  t.equal(rejecting.arrive(newTicket(1, [0]), 0), undefined);
-  t.equal(rejecting.arrive(newTicket(1, [0]), 0), 'concurrency-limit');
+  t.equal(rejecting.enqueue(newTicket(1, [0]), 0), undefined);
+  t.equal(rejecting.enqueue(newTicket(1, [0]), 0), 'concurrency-limit');
 });
 
 /** Flows that always have `backlog` requests waiting, each lasting `serviceMs`; answers how many of each were served. */
@@ -232,7 +232,7 @@ function serve(
     const ticket = newTicket(seats, [flow]);
     const begin = (): void => void executing.set(ticket, { flow, endMs: now + serviceMs });
     ticket.start = begin;
-    set.arrive(ticket, now);
+    set.enqueue(ticket, now);
     if (ticket.state === 'executing' && !executing.has(ticket)) begin();
   };
   for (const [flow, { backlog }] of flows.entries()) for (let i = 0; i < backlog; i++) send(flow);
@@ -293,14 +293,14 @@ void t.test('whatever comes and goes, seats are never overdrawn, nor left free w
         };
         if (kind === 'arrive') {
           const ticket = newTicket(seats, hand);
-          if (set.arrive(ticket, now) === undefined) tickets.push(ticket);
+          if (set.enqueue(ticket, now) === undefined) tickets.push(ticket);
         } else if (kind === 'limit') set.configure((limit = 1 + (pick % 8)), queuing, now);
         else if (kind === 'finish') {
           const ticket = of('executing');
           if (ticket !== undefined) set.finish(ticket, now);
         } else {
           const ticket = of('waiting');
-          if (ticket !== undefined) set.abandon(ticket, now);
+          if (ticket !== undefined) set.cancel(ticket, now);
         }
         tickets = tickets.filter((each) => each.state !== 'over');
         const sum = (state: Ticket['state']): number =>

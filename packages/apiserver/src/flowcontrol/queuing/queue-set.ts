@@ -38,7 +38,7 @@ interface Queue {
   nextDispatchR: number;
 }
 
-type Refusal = 'queue-full' | 'concurrency-limit';
+type Rejection = 'queue-full' | 'concurrency-limit';
 
 /** How many seats were wanted over a period: what borrowing goes by. */
 export interface SeatDemand {
@@ -113,7 +113,7 @@ export class QueueSet {
   }
 
   /** A request comes. Unless refused, it executes or waits, as its state says. */
-  arrive(ticket: Ticket, nowMs: number): Refusal | undefined {
+  enqueue(ticket: Ticket, nowMs: number): Rejection | undefined {
     this.#advance(nowMs);
     ticket.arrivedMs = nowMs;
     ticket.arrivalR = this.#virtualMs;
@@ -155,7 +155,7 @@ export class QueueSet {
   }
 
   /** A request waits no more. */
-  abandon(ticket: Ticket, nowMs: number): void {
+  cancel(ticket: Ticket, nowMs: number): void {
     const { queue } = ticket;
     if (ticket.state !== 'waiting' || queue === undefined) return;
     this.#advance(nowMs);

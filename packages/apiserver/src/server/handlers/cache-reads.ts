@@ -4,7 +4,7 @@ import { isEtcdError } from '@naru/etcd';
 import type { CachedObject, SelectableFields } from '../../cache/cached-object.ts';
 import { newCachedObject } from '../../cache/cached-object.ts';
 import type { StoreFeed } from '../../cache/store-feed.ts';
-import { placeOf, type CachePage, type PageOptions, type WatchCache } from '../../cache/watch-cache.ts';
+import { parseKey, type CachePage, type PageOptions, type WatchCache } from '../../cache/watch-cache.ts';
 import { CorruptObjectError, newStorageReadError } from '../../storage/corrupt-object.ts';
 import { readObject, spliceRevision } from '../../storage/object-codec.ts';
 import type { ObjectStore } from '../../storage/object-store.ts';
@@ -151,7 +151,7 @@ export class CacheReads {
     try {
       for await (const { items, count } of scanRange(this.#store, scope, { start, revision })) {
         for (const [i, item] of items.entries()) {
-          if (options.name !== undefined && placeOf(cache.prefix, item.key).name !== options.name) continue;
+          if (options.name !== undefined && parseKey(cache.prefix, item.key).name !== options.name) continue;
           const object = pastObject(cache, item, selectable);
           if (options.matches !== undefined && !options.matches(object)) continue;
           objects.push(object);

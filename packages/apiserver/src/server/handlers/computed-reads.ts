@@ -3,7 +3,7 @@ import { apiVersionOf, newNotFound, parseLabelSelector, type Resource, type Unst
 import { tableFor } from '../../registry/tables/tables.ts';
 import type { VirtualResource } from '../../registry/virtual-resource.ts';
 import type { ApiRequest, ApiResponse } from '../api-request.ts';
-import { verbNotAllowed } from './refusals.ts';
+import { verbNotAllowed } from './request-checks.ts';
 import { includeObjectOf, tableHead, tableRow, tableTail } from '../negotiation/table.ts';
 
 /** @throws StatusError NotFound or MethodNotAllowed. */

@@ -2,10 +2,10 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Registry } from 'prom-client';
 import type { ApiDocuments } from '../api-documents.ts';
 import type { ApiRequest, ApiResponse } from '../api-request.ts';
-import { answerHealth, healthEndpoints, type HealthCheck, type HealthEndpoint } from '../health.ts';
+import { runHealthChecks, healthEndpoints, type HealthCheck, type HealthEndpoint } from '../health.ts';
 import { plainText, writeNotFound } from '../http-server.ts';
 import { versionDocument } from '../version.ts';
-import { noSuchResource, verbNotAllowed } from './refusals.ts';
+import { noSuchResource, verbNotAllowed } from './request-checks.ts';
 
 const ISSUER_PATH = '/.well-known/openid-configuration';
 const KEYS_PATH = '/openid/v1/jwks';
@@ -36,7 +36,7 @@ export class NonResourceHandler {
   discover({ info, raw, response }: ApiRequest): ApiResponse {
     const { documents, address } = this.#options;
     if (info.verb !== 'get' && info.verb !== 'head') throw verbNotAllowed();
-    if (documents.answerAggregated(info.path, raw, response)) return { type: 'streamed' };
+    if (documents.serveAggregated(info.path, raw, response)) return { type: 'streamed' };
     const value = documents.discovery(info.path, address());
     if (value === undefined) {
       const [, root = '', group = ''] = info.path.split('/');
@@ -62,7 +62,7 @@ export class NonResourceHandler {
       case 'healthz':
       case 'livez':
       case 'readyz': {
-        const answer = await answerHealth(root, rest.join('/'), checks(root), query);
+        const answer = await runHealthChecks(root, rest.join('/'), checks(root), query);
         if (answer === undefined) return false;
         response.writeHead(answer.code, plainText);
         response.end(answer.text);
@@ -70,9 +70,9 @@ export class NonResourceHandler {
       }
       case '.well-known':
       case 'openid':
-        return this.#answerIssuer(path, response);
+        return this.#serveIssuer(path, response);
       case 'openapi':
-        return await this.#answerOpenApi(path, raw, response);
+        return await this.#serveOpenApi(path, raw, response);
       case 'metrics':
         response.setHeader('content-type', metrics.contentType);
         response.end(await metrics.metrics());
@@ -97,17 +97,17 @@ export class NonResourceHandler {
     return [...this.#options.documents.paths(), ...health, ...issuer, ...others].toSorted();
   }
 
-  async #answerOpenApi(path: string, raw: IncomingMessage, response: ServerResponse): Promise<boolean> {
+  async #serveOpenApi(path: string, raw: IncomingMessage, response: ServerResponse): Promise<boolean> {
     const remote = /^\/openapi\/v3(\/apis\/.+)$/u.exec(path)?.[1];
     const document = remote === undefined ? undefined : await this.#options.remoteOpenApiV3(remote);
-    if (document === undefined) return this.#options.documents.answerOpenApi(path, raw, response);
+    if (document === undefined) return this.#options.documents.serveOpenApi(path, raw, response);
     response.setHeader('content-type', 'application/json');
     response.end(JSON.stringify(document));
     return true;
   }
 
   /** What others need to check ServiceAccount tokens. */
-  #answerIssuer(path: string, response: ServerResponse): boolean {
+  #serveIssuer(path: string, response: ServerResponse): boolean {
     const discovery = this.#options.issuerDiscovery?.(`https://${this.#options.address()}${KEYS_PATH}`);
     const isKeys = path === KEYS_PATH;
     if (discovery === undefined || (!isKeys && path !== ISSUER_PATH)) return false;

@@ -56,7 +56,7 @@ export function isApply(context: RequestContext): boolean {
  * Server-side apply: makes the new object out of the stored one, or of nothing.
  * @throws StatusError BadRequest or Invalid, now; Conflict when it is called.
  */
-export function newApplication(
+export function newApplyPatch(
   request: ApiRequest,
   kind: BodyKind & Partial<Pick<Resource, 'subresources'>>,
   context: RequestContext,
@@ -133,7 +133,7 @@ function checkFields(given: Record<string, unknown>, kind: BodyKind, context: Re
 }
 
 /** The same of a Scale: the configuration that is applied to the object has its name and replicas. */
-export function newScaleApplication(
+export function newScaleApplyPatch(
   request: ApiRequest,
   { resource, registry }: StoredResource,
   context: RequestContext,

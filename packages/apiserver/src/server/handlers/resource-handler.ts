@@ -46,9 +46,9 @@ import {
 } from './list-response.ts';
 import { decodeObjectBody, parseBody, protobufType } from '../negotiation/object-body.ts';
 import { protobufEncoder, protobufListBody } from '../negotiation/protobuf-response.ts';
-import { isApply, newApplication, newPatch } from './patch.ts';
+import { isApply, newApplyPatch, newPatch } from './patch.ts';
 import { readComputed } from './computed-reads.ts';
-import { checkName, inScope, noSuchResource, verbNotAllowed } from './refusals.ts';
+import { checkName, inScope, noSuchResource, verbNotAllowed } from './request-checks.ts';
 import { readObject, type ServedResource, type ServedResources, type StoredResource } from './served-resource.ts';
 import type { SubresourceHandler } from './subresource-handler.ts';
 import { includeObjectOf, metadataEncoder, tableEncoder } from '../negotiation/table.ts';
@@ -283,7 +283,7 @@ export class ResourceHandler {
   async #apply(request: ApiRequest, served: StoredResource, context: RequestContext): Promise<ApiResponse> {
     const { name } = request.info;
     const { registry, view, resource } = served;
-    const apply = newApplication(request, resource, context, registry);
+    const apply = newApplyPatch(request, resource, context, registry);
     const make = async (old: UnstructuredObject | undefined): Promise<UnstructuredObject> => {
       const live = old === undefined ? undefined : (view?.fromStored(cloneJson(old)) ?? old);
       const applied = checkName(await apply(live), name);

@@ -21,8 +21,8 @@ import { decodeObjectBody, parseBody } from '../negotiation/object-body.ts';
 import type { CacheReads } from './cache-reads.ts';
 import type { KubeletProxy, StreamSubresource } from '../proxy/kubelet-proxy.ts';
 import { parseResourceVersion } from './list-options.ts';
-import { isApply, newApplication, newPatch, newScaleApplication } from './patch.ts';
-import { checkName, inScope, noSuchResource, verbNotAllowed } from './refusals.ts';
+import { isApply, newApplyPatch, newPatch, newScaleApplyPatch } from './patch.ts';
+import { checkName, inScope, noSuchResource, verbNotAllowed } from './request-checks.ts';
 import { builtInScale, scaleKind } from './scale.ts';
 import { readObject, type ServedResource, type StoredResource } from './served-resource.ts';
 
@@ -159,7 +159,7 @@ export class SubresourceHandler {
     }
     const context = inScope(requestContextOf(request), resource);
     let change: (old: UnstructuredObject) => UnstructuredObject | Promise<UnstructuredObject>;
-    if (isApply(context)) change = newApplication(request, resource, context, registry);
+    if (isApply(context)) change = newApplyPatch(request, resource, context, registry);
     else if (info.verb === 'patch') change = newPatch(request, resource, context);
     else {
       const body = requiredBody(request);
@@ -208,7 +208,7 @@ export class SubresourceHandler {
     const { registry, view, resource } = served;
     const { scaleOf, withScale } = served.scale ?? builtInScale;
     const context = inScope(requestContextOf(request), resource);
-    const apply = newScaleApplication(request, served, context, withScale);
+    const apply = newScaleApplyPatch(request, served, context, withScale);
     const { object } = await registry.update(
       info.name,
       '',

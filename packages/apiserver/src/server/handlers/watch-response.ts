@@ -4,7 +4,7 @@ import { apiVersionOf, isStatusError, type Resource } from '@naru/api';
 import type { Clock } from '@naru/component';
 import { CacheWatcher, type CacheWatcherOptions } from '../../cache/cache-watcher.ts';
 import { ConvertingWatcher } from '../../cache/converting-watcher.ts';
-import { encodeOther, type FrameEncoder } from '../../cache/cache-event.ts';
+import { encodeControlFrame, type FrameEncoder } from '../../cache/cache-event.ts';
 import type { CachedObject } from '../../cache/cached-object.ts';
 import type { WatchCache } from '../../cache/watch-cache.ts';
 import type { WatchScope } from '../../cache/watcher-index.ts';
@@ -120,6 +120,6 @@ function bookmarkEncoder({
     const typeMeta = asMetadata
       ? { kind: 'PartialObjectMetadata', apiVersion: 'meta.k8s.io/v1' }
       : { kind: resource.kind, apiVersion: apiVersionOf(resource) };
-    return encodeOther('BOOKMARK', { ...typeMeta, metadata }, encoder);
+    return encodeControlFrame('BOOKMARK', { ...typeMeta, metadata }, encoder);
   };
 }

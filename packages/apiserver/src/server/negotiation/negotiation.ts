@@ -7,7 +7,7 @@ export interface MediaType {
   readonly encoding: 'json' | 'yaml' | 'protobuf';
   readonly as: 'object' | 'table' | 'metadata';
   /** What the client takes of kinds that have no protobuf, or no table; undefined: nothing. Set with these only. */
-  readonly otherwise?: MediaType | undefined;
+  readonly fallback?: MediaType | undefined;
 }
 
 const defaultMediaType: MediaType = { encoding: 'json', as: 'object' };
@@ -38,7 +38,7 @@ export class Negotiator {
   }
 
   /** The same of documents that have forms of their own: JSON for who takes any JSON. @throws StatusError NotAcceptable. */
-  chooseAny(accept: string | undefined): MediaType {
+  chooseOrJson(accept: string | undefined): MediaType {
     try {
       return this.choose(accept);
     } catch (error) {
@@ -79,14 +79,14 @@ function parseAccept(accept: string): MediaType {
     .filter((each) => each !== undefined);
   if (first === undefined) throw newNotAcceptable();
   if (first.encoding === 'protobuf')
-    return { ...first, otherwise: others.find(({ encoding }) => encoding !== 'protobuf') };
-  if (first.as === 'table') return { ...first, otherwise: others.find(({ as }) => as !== 'table') };
+    return { ...first, fallback: others.find(({ encoding }) => encoding !== 'protobuf') };
+  if (first.as === 'table') return { ...first, fallback: others.find(({ as }) => as !== 'table') };
   return first;
 }
 
 /** The client takes nothing but a table. */
-export function isTableOnly({ as, otherwise }: MediaType): boolean {
-  return as === 'table' && otherwise === undefined;
+export function isTableOnly({ as, fallback }: MediaType): boolean {
+  return as === 'table' && fallback === undefined;
 }
 
 /** The 406 of a client that takes nothing that there is. */

@@ -66,7 +66,7 @@ function naming<T>(kind: string, body: Buffer, parse: () => T): T {
 
 /** The value in JSON bytes. @throws Error in the words of Go's decoder. */
 export function parseJson(body: Buffer): unknown {
-  if (beginsWithMark(body))
+  if (hasByteOrderMark(body))
     throw new Error("invalid character '\\ufeff' looking for beginning of value: JSON has no byte-order mark");
   try {
     return JSON.parse(body.toString());
@@ -76,7 +76,7 @@ export function parseJson(body: Buffer): unknown {
 }
 
 /** Of UTF-8 or UTF-16. */
-function beginsWithMark([first, second]: Buffer): boolean {
+function hasByteOrderMark([first, second]: Buffer): boolean {
   return (
     (first === 0xef && second === 0xbb) || (first === 0xff && second === 0xfe) || (first === 0xfe && second === 0xff)
   );

@@ -66,6 +66,6 @@ export function protobufEncoder(form: ProtobufForm): FrameEncoder {
   return {
     key: `protobuf ${as === 'metadata' ? as : apiVersionOf(resource)}`,
     encode: (type, { bytes }) => protobufCodec.frame(type, protobufCodec.encode(shownObject(form, bytes))),
-    encodeOther: (type, object) => protobufCodec.frame(type, protobufCodec.encode(object)),
+    encodeControlFrame: (type, object) => protobufCodec.frame(type, protobufCodec.encode(object)),
   };
 }

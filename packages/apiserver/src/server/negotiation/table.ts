@@ -147,7 +147,7 @@ export function tableEncoder(
   return {
     key,
     encode: (type, object) => encode(type, object),
-    following: { key: `${key} without columns`, encode: (type, object) => encode(type, object, null) },
+    subsequent: { key: `${key} without columns`, encode: (type, object) => encode(type, object, null) },
   };
 }
 

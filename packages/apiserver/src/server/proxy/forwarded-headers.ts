@@ -20,18 +20,19 @@ export interface ForwardOptions {
   /** Where the request came to, where paths are not the same there. */
   readonly uri?: string;
   /** Other headers by which front proxies say who asks, in lower case (`--requestheader-username-headers` and the like). */
-  readonly isIdentity: (header: string) => boolean;
+  readonly isIdentityHeader: (header: string) => boolean;
 }
 
 /** Headers of a request that is passed on. */
 export function forwardedHeaders(
   raw: IncomingMessage,
-  { uri, isIdentity }: ForwardOptions,
+  { uri, isIdentityHeader }: ForwardOptions,
 ): Record<string, string | string[]> {
   const own = connectionHeaders(raw.headers);
   const headers: Record<string, string | string[]> = {};
   for (const [name, values] of Object.entries(raw.headersDistinct))
-    if (values !== undefined && !own.has(name) && !credential.test(name) && !isIdentity(name)) headers[name] = values;
+    if (values !== undefined && !own.has(name) && !credential.test(name) && !isIdentityHeader(name))
+      headers[name] = values;
   // The client that passes it on takes no list for it.
   const { 'content-length': length } = raw.headers;
   if (length !== undefined) headers['content-length'] = length;
@@ -53,7 +54,7 @@ export function forwardedBody(raw: IncomingMessage): IncomingMessage | null {
 }
 
 /** Where paths are not the same there as here. */
-export interface ProxiedPlace {
+export interface ProxyMapping {
   /** What stands here before all paths of the target. */
   readonly prefix: string;
   /** The target. */
@@ -63,16 +64,16 @@ export interface ProxiedPlace {
 }
 
 /** Headers of an answer that is passed on. */
-export function answerHeaders(
+export function forwardedResponseHeaders(
   headers: Dispatcher.ResponseData['headers'],
-  place?: ProxiedPlace,
+  mapping?: ProxyMapping,
 ): Record<string, string | string[]> {
   const own = connectionHeaders(headers);
   const kept: Record<string, string | string[]> = {};
   for (const [name, value] of Object.entries(headers)) {
     if (value === undefined || own.has(name) || crossOrigin.test(name)) continue;
-    const isRedirect = place !== undefined && name === 'location' && typeof value === 'string';
-    kept[name] = isRedirect ? proxiedUrl(value, place) : value;
+    const isRedirect = mapping !== undefined && name === 'location' && typeof value === 'string';
+    kept[name] = isRedirect ? proxiedUrl(value, mapping) : value;
   }
   return kept;
 }
@@ -81,7 +82,7 @@ export function answerHeaders(
  * What a redirect or a link of the target is to clients: one within the target leads through this server; others, and those
  * that are relative, are left alone.
  */
-export function proxiedUrl(url: string, { prefix, origin, host }: ProxiedPlace): string {
+export function proxiedUrl(url: string, { prefix, origin, host }: ProxyMapping): string {
   const [, before = '', authority = '', rest = ''] = /^((?:[a-z][a-z\d+.-]*:)?\/\/([^/?#]*))?(.*)$/isu.exec(url) ?? [];
   const target = new URL(origin);
   const isTarget =

@@ -23,7 +23,7 @@ import { isUpgrade, UpgradeTunnels } from './upgrade-tunnels.ts';
 export const streamSubresources = ['attach', 'exec', 'portforward'] as const;
 export type StreamSubresource = (typeof streamSubresources)[number];
 
-interface KubeletProxyOptions extends Pick<ResourceProxyOptions, 'isIdentity'> {
+interface KubeletProxyOptions extends Pick<ResourceProxyOptions, 'isIdentityHeader'> {
   readonly store: StoredObjects;
   /** `--kubelet-client-certificate`, `--kubelet-client-key`, `--kubelet-certificate-authority`. */
   readonly tls: DynamicTls;

@@ -8,18 +8,18 @@ import { RenewedConnections, type DynamicTls } from '@naru/component';
 import { Agent, type Dispatcher } from 'undici';
 import type { ApiRequest } from '../api-request.ts';
 import {
-  answerHeaders,
+  forwardedResponseHeaders,
   forwardedBody,
   forwardedHeaders,
   proxiedUrl,
   type ForwardOptions,
-  type ProxiedPlace,
+  type ProxyMapping,
 } from './forwarded-headers.ts';
 import { HtmlLinks } from './html-links.ts';
 import { ProxyTargets, type ProxyTarget, type ProxyTargetsOptions } from './proxy-target.ts';
 import type { UpgradeTunnels } from './upgrade-tunnels.ts';
 
-export interface ResourceProxyOptions extends ProxyTargetsOptions, Pick<ForwardOptions, 'isIdentity'> {
+export interface ResourceProxyOptions extends ProxyTargetsOptions, Pick<ForwardOptions, 'isIdentityHeader'> {
   /** Of the server, for kubelets only. */
   readonly tls: DynamicTls;
   readonly connectTimeoutMs: number;
@@ -30,16 +30,16 @@ const proxiedPath =
   /^(?<prefix>\/api\/v1\/(?:namespaces\/[^/]+\/)?(?:pods|services|nodes)\/[^/]+\/proxy)(?<rest>\/[^?]*)?(?<query>\?.*)?$/u;
 
 /** What passes through has no time limit. */
-const forever = { headersTimeout: 0, bodyTimeout: 0 };
+const noTimeouts = { headersTimeout: 0, bodyTimeout: 0 };
 
 /** What a page goes through so that its links lead through this server too; nothing for other answers. */
 function linkFilters(
   headers: Readonly<Record<string, string | string[]>>,
-  place: ProxiedPlace,
+  mapping: ProxyMapping,
 ): readonly NodeJS.ReadWriteStream[] {
   const encoding = headers['content-encoding'] ?? '';
   if (!/^text\/html\s*(?:;|$)/iu.test(String(headers['content-type'])) || headers['location'] !== undefined) return [];
-  const links = new HtmlLinks((url) => proxiedUrl(url, place));
+  const links = new HtmlLinks((url) => proxiedUrl(url, mapping));
   // As latin1, so that bytes of any encoding come out as they went in.
   const filter = new Transform({
     transform: (chunk: Buffer, _encoding, done) =>
@@ -55,7 +55,7 @@ export function kubeletConnections(tls: DynamicTls, timeout: number): RenewedCon
   return new RenewedConnections(
     tls,
     (current) =>
-      new Agent({ connect: { ...current, rejectUnauthorized: current.ca !== undefined, timeout }, ...forever }),
+      new Agent({ connect: { ...current, rejectUnauthorized: current.ca !== undefined, timeout }, ...noTimeouts }),
   );
 }
 
@@ -71,7 +71,7 @@ export class ResourceProxy implements AsyncDisposable {
     this.#targets = new ProxyTargets(options);
     const { tls, connectTimeoutMs } = options;
     this.#kubelets = kubeletConnections(tls, connectTimeoutMs);
-    this.#others = new Agent({ connect: { rejectUnauthorized: false, timeout: connectTimeoutMs }, ...forever });
+    this.#others = new Agent({ connect: { rejectUnauthorized: false, timeout: connectTimeoutMs }, ...noTimeouts });
   }
 
   /** Answers with what the target says. @throws StatusError before anything is written. */
@@ -84,7 +84,10 @@ export class ResourceProxy implements AsyncDisposable {
     const target = await this.#targets.find(info.resource, info.namespace, info.name);
     const origin = `${target.scheme}://${target.host.includes(':') ? `[${target.host}]` : target.host}:${target.port}`;
     const path = `${rest === '' ? '/' : rest}${query}`;
-    const headers = forwardedHeaders(raw, { uri: `${prefix}${rest}`, isIdentity: this.#options.isIdentity });
+    const headers = forwardedHeaders(raw, {
+      uri: `${prefix}${rest}`,
+      isIdentityHeader: this.#options.isIdentityHeader,
+    });
     if (raw.headers.upgrade !== undefined) {
       const { tls } = this.#options;
       const refusal = await this.#options.tunnels.join(`${origin}${path}`, raw, response, {
@@ -96,12 +99,12 @@ export class ResourceProxy implements AsyncDisposable {
       return;
     }
     const answer = await this.#request(target, { origin, path, headers, body: forwardedBody(raw) }, raw, response);
-    const place = { prefix, origin, host: raw.headers.host ?? '' };
-    const answered = answerHeaders(answer.headers, place);
-    const filters = raw.method === 'HEAD' ? [] : linkFilters(answered, place);
+    const mapping = { prefix, origin, host: raw.headers.host ?? '' };
+    const responseHeaders = forwardedResponseHeaders(answer.headers, mapping);
+    const filters = raw.method === 'HEAD' ? [] : linkFilters(responseHeaders, mapping);
     // Of the page as it was.
-    if (filters.length > 0) delete answered['content-length'];
-    response.writeHead(answer.statusCode, answered);
+    if (filters.length > 0) delete responseHeaders['content-length'];
+    response.writeHead(answer.statusCode, responseHeaders);
     // A client that goes away, or a target that does, ends the answer: there is nothing to tell any more.
     await pipeline([answer.body, ...filters, response]).catch(() => response.destroy());
   }

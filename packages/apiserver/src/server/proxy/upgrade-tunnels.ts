@@ -81,7 +81,7 @@ export class UpgradeTunnels {
     options?: TunnelOptions,
   ): Promise<UpgradeRefusal | undefined> {
     const socket = this.#take(raw, response);
-    const answer = await this.#ask(url, raw, socket, options);
+    const answer = await this.#requestUpgrade(url, raw, socket, options);
     if (!('socket' in answer)) {
       // Least of all a redirect: it would lead the client elsewhere with its credentials.
       if (answer.code < 400) throw newInternalError(`invalid upgrade response: status code ${answer.code}`);
@@ -147,7 +147,7 @@ export class UpgradeTunnels {
     for (const socket of this.#sockets) socket.destroy();
   }
 
-  async #ask(
+  async #requestUpgrade(
     url: string,
     raw: IncomingMessage,
     client: Duplex,
