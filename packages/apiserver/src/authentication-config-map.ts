@@ -1,4 +1,7 @@
-/** kube-system/extension-apiserver-authentication: by which authorities servers that extend the API know callers. */
+/**
+ * Publishes kube-system/extension-apiserver-authentication, from which extension API servers read the client CAs and front proxy
+ * settings.
+ */
 import { configMaps, equalJson, isAlreadyExists, type KubeObject, type UnstructuredObject } from '@naru/api';
 import type { ApiserverConfig } from './config.ts';
 import type { ResourceStack } from './registry/resource-stack.ts';
@@ -7,7 +10,7 @@ import { loopbackContext } from './request/request-context.ts';
 const namespace = 'kube-system';
 const name = 'extension-apiserver-authentication';
 
-/** What is to stand there; undefined: this server asks nobody for certificates. */
+/** The desired ConfigMap data, or undefined if neither a client CA nor a front proxy CA is configured. */
 function authenticationData({ tls, requestHeader }: ApiserverConfig): Record<string, string> | undefined {
   const data: Record<string, string> = {};
   const clientCa = tls?.clientCa?.current.ca;
@@ -23,7 +26,7 @@ function authenticationData({ tls, requestHeader }: ApiserverConfig): Record<str
   return Object.keys(data).length === 0 ? undefined : data;
 }
 
-/** Makes the ConfigMap say what this server's flags say; other keys in it are left alone. */
+/** Creates or updates the ConfigMap from this server's flags. Other keys are preserved. */
 export async function publishAuthentication(
   stack: ResourceStack,
   config: ApiserverConfig,

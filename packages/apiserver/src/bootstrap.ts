@@ -1,4 +1,4 @@
-/** What a cluster must hold before it serves: system namespaces, roles and the like. */
+/** Creates the objects that must exist before the API is served, such as system namespaces and RBAC roles. */
 import {
   cloneJson,
   findResourceByKind,
@@ -15,7 +15,7 @@ import { deleteObject } from './registry/deletion.ts';
 import type { GenericRegistry } from './registry/generic-registry.ts';
 import type { ResourceStack } from './registry/resource-stack.ts';
 
-/** Creates what is missing and reconciles roles and bindings; several servers may do so at the same time. */
+/** Creates missing objects and reconciles existing roles and bindings. Several API servers may run this concurrently. */
 export async function createBootstrapObjects(
   stack: ResourceStack,
   objects: readonly KubeObject[],
@@ -32,7 +32,7 @@ export async function createBootstrapObjects(
     const cached = registry.cache.get(registry.keyOf(namespace, name));
     if (cached !== undefined) {
       if (resource?.group !== 'rbac.authorization.k8s.io') continue;
-      // Most lack nothing, which needs no question to the store: they are many, and the server waits for them.
+      // Check the cached copy first. Most of these many objects are up to date, and a store read for each would slow startup.
       const present = JSON.parse(cached.bytes.toString()) as UnstructuredObject;
       if (reconcilePolicy(object, present).type === 'none') continue;
       const action = await reconcile(registry, object, context);
@@ -41,7 +41,7 @@ export async function createBootstrapObjects(
     }
     try {
       const { object: stored } = await registry.create(structuredClone(object) as UnstructuredObject, context);
-      // What follows may need it: admission looks for the namespace in the cache.
+      // Later objects may depend on this one. For example, admission looks up the namespace in the cache.
       await stack.feed.waitFor(Number(stored.metadata.resourceVersion));
       created++;
     } catch (error) {
@@ -52,7 +52,9 @@ export async function createBootstrapObjects(
   options.logger.info({ created, reconciled }, 'bootstrap objects reconciled');
 }
 
-/** What became of a role or binding that was there; one to be made anew is deleted. */
+/**
+ * Reconciles an existing role or binding and returns the action. For `recreate` it only deletes; the caller creates the object.
+ */
 async function reconcile(
   registry: GenericRegistry,
   expected: KubeObject,
@@ -72,7 +74,7 @@ async function reconcile(
     );
     if ((result as Reconciliation).type === 'recreate') await deleteObject(registry, name, {}, context);
   } catch (error) {
-    // Somebody else has deleted it.
+    // The object was deleted concurrently.
     if (!isNotFound(error)) throw error;
     return 'recreate';
   }

@@ -14,11 +14,11 @@ export interface ApiserverConfig<Tls = DynamicTls> {
   readonly etcdServers: readonly string[];
   readonly etcdTls: Tls | undefined;
   readonly etcdPrefix: string;
-  /** Of values in the store. */
+  /** Encryption at rest (`--encryption-provider-config`). */
   readonly encryption: Encryption | undefined;
   readonly compactionIntervalMs: number;
   readonly eventTtlMs: number;
-  /** At least one. */
+  /** IP addresses to listen on; at least one. */
   readonly bindAddresses: readonly string[];
   readonly port: number;
   readonly advertiseAddress: string;
@@ -26,10 +26,10 @@ export interface ApiserverConfig<Tls = DynamicTls> {
   readonly tls: { readonly certificate: Tls; readonly clientCa?: Tls | undefined } | undefined;
   /** Static bearer tokens, as CSV lines: `token,user,uid,"group1,group2"`. */
   readonly tokens: string | undefined;
-  /** Or on which paths; undefined: on health and version paths only. */
+  /** Whether anonymous requests are allowed, or the paths that allow them. Default: health, version and cluster-info. */
   readonly anonymous: boolean | readonly string[] | undefined;
   readonly authenticationConfig: AuthenticationConfig | undefined;
-  /** Undefined: no front proxy is believed. */
+  /** Front proxy authentication; undefined disables it. */
   readonly requestHeader:
     | {
         readonly clientCa: Tls;
@@ -40,11 +40,11 @@ export interface ApiserverConfig<Tls = DynamicTls> {
         readonly extraHeadersPrefix: readonly string[];
       }
     | undefined;
-  /** Tokens other than ServiceAccounts' and those of a file. */
+  /** Bootstrap token, OIDC and webhook token authentication. */
   readonly otherTokens: TokenConfig;
   readonly authorizationModes: readonly string[];
   readonly authorizationWebhook: WebhookAuthorizerOptions | undefined;
-  /** Instead of modes and webhook. */
+  /** If set, replaces `authorizationModes` and `authorizationWebhook`. */
   readonly authorizationConfig: AuthorizationConfig | undefined;
   readonly enableAdmissionPlugins: readonly string[];
   readonly disableAdmissionPlugins: readonly string[];
@@ -64,14 +64,14 @@ export interface ApiserverConfig<Tls = DynamicTls> {
     readonly addressTypes: readonly string[];
     readonly connectTimeoutMs: number;
   };
-  /** How servers that extend the API are reached, and by what they know this one. */
+  /** The client certificate for extension API servers, and whether Services are reached at their endpoints. */
   readonly aggregator: {
     readonly certificate?: Tls | undefined;
     readonly endpointRouting: boolean;
   };
-  /** Undefined: nothing is logged. */
+  /** Audit policy and log; undefined disables auditing. */
   readonly audit: { readonly policy: AuditPolicy; readonly log: Omit<AuditLogOptions, 'clock' | 'logger'> } | undefined;
-  /** Whether requests wait by priority and fairness; without, the two limits count for themselves. */
+  /** Enables API Priority and Fairness. Without it, the two in-flight limits apply separately. */
   readonly priorityAndFairness: boolean;
   readonly maxRequestsInflight: number;
   readonly maxMutatingRequestsInflight: number;

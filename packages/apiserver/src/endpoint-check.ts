@@ -5,7 +5,10 @@ import type { ApiserverConfig } from './config.ts';
 /** The pause between checks of an endpoint that is not up yet. */
 const RECHECK_MS = 5000;
 
-/** Causes that only another URL or a change to etcd removes. Certificates are reloaded, and users can be added at any time. */
+/**
+ * Problems that only a different URL or a change to etcd can fix. Others may clear: certificates are reloaded, and users can be
+ * added.
+ */
 const fatalCauses: ReadonlySet<EndpointProblem['cause']> = new Set(['certificateUsers', 'grpcOnly', 'noGateway']);
 const transientCauses: ReadonlySet<EndpointProblem['cause']> = new Set(['unreachable', 'unavailable', 'learner']);
 
@@ -16,8 +19,8 @@ interface EndpointCheckOptions {
 }
 
 /**
- * Logs why an endpoint of `--etcd-servers` cannot be used, with the remedy. Each is checked until it works or never will.
- * @throws UsageError if none has a usable JSON gateway; the signal's reason
+ * Logs why an endpoint of `--etcd-servers` is unusable, with the remedy. Each is rechecked until it works or has a fatal problem.
+ * @throws UsageError if no endpoint has a usable JSON gateway, or the signal's reason.
  */
 export async function checkStoreEndpoints(options: EndpointCheckOptions, signal: AbortSignal): Promise<void> {
   const fatal = await Promise.all(options.config.etcdServers.map(async (url) => await follow(url, options, signal)));

@@ -341,7 +341,7 @@ export async function toOptions(flags: ApiserverFlags): Promise<ApiserverConfig>
   };
 }
 
-/** Undefined if no file is named. @throws UsageError with the flag's name. */
+/** Loads TLS files, or returns undefined if no path is given. @throws UsageError with the flag's name. */
 async function readTls(flag: string, files: TlsFiles): Promise<DynamicTls | undefined> {
   if (Object.values(files).every((path) => path === undefined || path === '')) return undefined;
   return await readFiles(flag, async () => DynamicTls.ofFiles(files));
@@ -389,7 +389,7 @@ async function readAuthenticationConfig(flags: ApiserverFlags): Promise<Authenti
 async function readAuthorizationConfig(flags: ApiserverFlags): Promise<AuthorizationConfig | undefined> {
   const path = flags[AUTHORIZATION_CONFIG];
   if (path === '') return undefined;
-  // A mode that is the default cannot be told from none.
+  // An explicit --authorization-mode that equals the default is indistinguishable from an unset flag.
   const isOwn = flags['authorization-mode'].join() !== apiserverFlags['authorization-mode'].default.join();
   if (isOwn || flags['authorization-webhook-config-file'] !== '')
     throw new UsageError(
@@ -440,7 +440,9 @@ async function readRequestHeader(flags: ApiserverFlags): Promise<ApiserverConfig
   };
 }
 
-/** The address that others reach this server at: where it listens, or the first that is not loopback. */
+/**
+ * Returns `--advertise-address`. It defaults to the bind address or, for a wildcard, the host's first non-loopback IPv4 address.
+ */
 function advertiseAddressOf(flags: ApiserverFlags): string {
   if (flags['advertise-address'] !== '') return flags['advertise-address'];
   const [bind = '0.0.0.0'] = flags['bind-address'];

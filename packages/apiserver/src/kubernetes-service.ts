@@ -1,6 +1,6 @@
 /**
- * The `kubernetes` Service in `default` and its Endpoints and EndpointSlice: the API servers that are alive. Each keeps a key
- * of its own with a lease under `/registry/masterleases/`, so that a server that died disappears when its lease ends.
+ * Maintains the `kubernetes` Service in `default`, whose Endpoints and EndpointSlice list the live API servers. Each server holds
+ * a leased key under `/registry/masterleases/`, so a dead server is removed when its lease expires.
  */
 import {
   cloneJson,
@@ -21,9 +21,9 @@ import type { ResourceStack } from './registry/resource-stack.ts';
 import { loopbackContext } from './request/request-context.ts';
 import { prefixEnd } from './storage/keys.ts';
 
-/** How often a server renews its lease and looks at the others'. */
+/** Interval at which a server renews its lease and reconciles the endpoints. */
 const RECONCILE_INTERVAL_MS = 10_000;
-/** How long a server that says nothing is taken for alive. */
+/** A server that does not renew its lease for this long is considered dead. */
 const LEASE_TTL_SECONDS = 15;
 const SERVICE = 'kubernetes';
 const NAMESPACE = 'default';
@@ -52,7 +52,7 @@ export class KubernetesService {
     this.#prefix = `${options.etcdPrefix}/masterleases/`;
   }
 
-  /** Reconciles until the signal aborts, then takes this server out. */
+  /** Reconciles until the signal aborts, then removes this server from the endpoints. */
   async run(signal: AbortSignal): Promise<void> {
     const { clock, logger } = this.#options;
     while (!signal.aborted) {
@@ -101,7 +101,7 @@ export class KubernetesService {
   async #liveServers(): Promise<{ readonly address: string; readonly port: number }[]> {
     const range = { key: Buffer.from(this.#prefix), rangeEnd: Buffer.from(prefixEnd(this.#prefix)) };
     const { kvs } = await this.#options.client.range(range);
-    // kube-apiserver's leases, at ADDRESS without an ID, hold an Endpoints object and no port.
+    // Skip upstream kube-apiserver's lease keys, which have no ID after the address and hold an Endpoints object without a port.
     return kvs
       .filter(({ key }) => key.includes('/', Buffer.byteLength(this.#prefix)))
       .map(({ value }) => JSON.parse(value.toString()) as { readonly address: string; readonly port: number });
@@ -166,7 +166,7 @@ export class KubernetesService {
     );
   }
 
-  /** Creates the object, or gives it these fields. Another server may do the same at the same time. */
+  /** Creates the object or updates the given fields. Other API servers may do the same concurrently. */
   async #write(
     resource: Resource,
     name: string,
@@ -182,7 +182,7 @@ export class KubernetesService {
       const cached = registry.cache.get(registry.keyOf(NAMESPACE, name));
       if (cached === undefined) {
         await registry.create(wanted, context).catch(async (error: unknown) => {
-          // Another server was faster, perhaps just so much that its Service has the address but is not seen yet.
+          // Another server may have won the race and allocated the ClusterIP. Let the cache catch up, then look for its object.
           await stack.feed.waitFor(await stack.store.currentRevision());
           if (registry.cache.get(registry.keyOf(NAMESPACE, name)) === undefined) throw error;
         });

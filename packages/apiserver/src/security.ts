@@ -1,4 +1,4 @@
-/** Authentication, authorization and admission, as the flags want them. */
+/** Builds authentication, authorization and admission from the configuration. */
 import { createPrivateKey, createPublicKey, type KeyObject } from 'node:crypto';
 import { CertificateAuthority, UsageError, type Clock, type DynamicTls, type Logger } from '@naru/component';
 import type { StoredObjects } from './cache/stored-objects.ts';
@@ -36,14 +36,14 @@ interface SecurityOptions {
   readonly uuid: () => string;
 }
 
-/** What can be made before there are caches. @throws UsageError. */
+/** Creates the authorizer and the admission plugins, which must exist before the watch caches. @throws UsageError. */
 export function createAccessControl(
   options: SecurityOptions,
   webhooks: WebhookClient,
 ): {
   readonly authorizer: ObservingAuthorizer;
   readonly admission: readonly AdmissionPlugin[];
-  /** Follows the files that say it, until the signal aborts. */
+  /** Reloads `--authorization-config` when it changes, until the signal aborts. */
   readonly follow: (signal: AbortSignal) => Promise<void>;
 } {
   const { config, clock, random } = options;
@@ -89,13 +89,13 @@ export interface Identity {
   readonly authenticator: ClusterAuthenticator;
   readonly virtualResources: readonly VirtualResource[];
   readonly virtualSubresources: readonly VirtualSubresource[];
-  /** Follows the file that says whose tokens are good, until the signal aborts. */
+  /** Reloads the JWT issuers of `--authentication-config` when it changes, until the signal aborts. */
   readonly follow: (signal: AbortSignal) => Promise<void>;
-  /** The issuer's metadata, where keys are at the URI unless a flag says otherwise; undefined: there is no issuer. */
+  /** Builds the OIDC discovery documents; `--service-account-jwks-uri` overrides the argument. Undefined without an issuer. */
   readonly issuerDiscovery: ((jwksUri: string) => IssuerDiscovery) | undefined;
 }
 
-/** Who callers are, and the API's answers about that. `store` is where ServiceAccounts are looked up. @throws UsageError. */
+/** Creates the authenticator, the review APIs and TokenRequest. ServiceAccounts are looked up in `store`. @throws UsageError. */
 export function createIdentity(
   options: SecurityOptions,
   authorizer: ObservingAuthorizer,
@@ -149,7 +149,7 @@ export function createIdentity(
   };
 }
 
-/** ID tokens of the issuers of `--authentication-config`. */
+/** Authenticates ID tokens from the JWT issuers of `--authentication-config`. */
 class ConfiguredIssuers implements TokenAuthenticator {
   readonly #context: { readonly clock: Clock; readonly logger: Logger };
   #issuers: readonly OidcAuthenticator[] = [];

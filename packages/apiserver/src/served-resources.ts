@@ -1,4 +1,4 @@
-/** Everything that has a place in the API: stored kinds, kinds in a second version, computed ones. */
+/** Builds the table of served built-in resources: stored kinds, their converted versions, and virtual resources. */
 import { bindings, builtInResources, pods, type Resource, type Status } from '@naru/api';
 import type { Clock } from '@naru/component';
 import { bindPod } from './registry/pod-binding.ts';
@@ -27,7 +27,7 @@ export function serveResources(
     if (known.namespaced) selectable.add('metadata.namespace');
     const own = identity.virtualSubresources.filter((each) => each.parent === known);
     const virtualSubresources = new Map(own.map((each) => [each.subresource, each]));
-    // Discovery says only what there is.
+    // Discovery lists only the subresources that are implemented.
     const resource: Resource = {
       ...known,
       ...(known.stored ? { storageVersionHash: storageVersionHashOf(view?.stored ?? known) } : {}),
@@ -43,7 +43,7 @@ export function serveResources(
   return resources;
 }
 
-/** POST to `bindings`: the same as to `pods/NAME/binding`. */
+/** The legacy `bindings` resource. A POST to it is equivalent to one to `pods/NAME/binding`. */
 function bindingResource(stack: ResourceStack, clock: Clock): VirtualResource {
   return {
     resource: bindings,

@@ -48,19 +48,19 @@ interface ServerOptions extends Omit<Environment, 'signal'> {
   readonly config: ApiserverConfig;
 }
 
-/** How often watches that want bookmarks get one: often enough to show clients, within upstream's 45 s, that this server lives. */
+/** Interval between watch bookmarks. It is short enough that clients see a live connection within upstream's 45 s. */
 const BOOKMARK_INTERVAL_MS = 15_000;
 
-/** How long requests may go on when the server stops. */
+/** Grace period for in-flight requests at shutdown. */
 const DRAIN_MS = 5000;
 /**
- * How long clients' connections last when another server can share the port: each gets one more answer, which tells the client to
- * connect anew. An idle connection that is closed at once may just have got a request.
+ * How long connections stay open at shutdown when another server can share the port. A response in this time closes its
+ * connection, so the client reconnects. Closing an idle connection immediately could race with a new request.
  */
 const HANDOVER_MS = 1000;
-/** How long the store may take to say that it is there. */
+/** Timeout of the etcd health check. */
 const STORE_CHECK_MS = 2000;
-/** How long a request waits for a server that has just started. */
+/** How long a request waits for a starting server to become ready. */
 const READY_WAIT_MS = 10_000;
 
 function notReady(): Error {
@@ -70,7 +70,7 @@ function notReady(): Error {
 }
 
 /**
- * Starts an API server, and resolves when it is ready. It waits for the store until `environment.signal` aborts.
+ * Starts an API server and resolves when it is ready. It waits for the store until `environment.signal` aborts.
  * @throws UsageError for an invalid option, or if no store endpoint can ever be used.
  */
 export async function start(options: ApiserverStartOptions, environment: Environment): Promise<KubeApiserver> {
@@ -104,13 +104,13 @@ export class KubeApiserver implements Component {
   readonly #listeners: Listeners;
   #auditLog: AuditLog | undefined;
   readonly #stop = new AbortController();
-  /** Aborts when the server is to stop: from then on it is not ready. */
+  /** Aborts when shutdown begins, which makes /readyz fail. */
   readonly #shutdown = new AbortController();
-  /** Aborts when watches are to end, and nothing is begun any more: after the delay. */
+  /** Aborts after the shutdown delay. Watches then end, and new API requests are rejected. */
   readonly #draining = new AbortController();
-  /** Nobody new comes; whoever is answered is asked to go elsewhere. */
+  /** True once the listeners are closing. Each response then closes its connection. */
   #closing = false;
-  /** What runs beside the requests until `#stop`. */
+  /** Background tasks, which shutdown awaits after aborting `#stop`. */
   readonly #running: Promise<void>[] = [];
   #bootstrapped = false;
   readonly #ready = Promise.withResolvers<void>();
@@ -235,7 +235,7 @@ export class KubeApiserver implements Component {
     return new Aggregator({ stack: this.#stack, clock, logger, certificate, resolver, isIdentityHeader, onChange });
   }
 
-  /** What follows objects but is made after the caches. */
+  /** The cache observers. Most are wrappers, because their targets are constructed after the caches. */
   #observers(): readonly ObjectObserver[] {
     return [
       { resources: [customResourceDefinitions], observe: (change) => this.#custom.observe(change) },
@@ -283,7 +283,7 @@ export class KubeApiserver implements Component {
     return unusable.signal;
   }
 
-  /** Listens at once, so that health can be asked; serves the API when the caches are filled. */
+  /** Listens immediately, so that health checks work. The API is served once the caches have synced. */
   async start(abort?: AbortSignal): Promise<void> {
     const { config, logger, clock } = this.#options;
     const { signal } = this.#stop;
@@ -311,7 +311,7 @@ export class KubeApiserver implements Component {
     logger.info('ready');
   }
 
-  /** Tries for as long as it takes: the store may start after this server. */
+  /** Creates the bootstrap objects. It retries indefinitely, because the store may start after this server. */
   async #bootstrap(abort: AbortSignal | undefined): Promise<void> {
     const { logger, clock } = this.#options;
     for (let failures = 0; ; failures++) {
@@ -327,7 +327,7 @@ export class KubeApiserver implements Component {
         return;
       } catch (error) {
         abort?.throwIfAborted();
-        // Only deletes can make room, and they need this server: serve, and keep retrying.
+        // Only deletes can free space in a full store, and they need this server. Start serving, and keep retrying.
         if (isStoreFull(error)) {
           this.#bootstrapped = true;
           this.#ready.resolve();
@@ -340,7 +340,9 @@ export class KubeApiserver implements Component {
     }
   }
 
-  /** An unreadable object must not keep the server from starting: it is deleted through the server. */
+  /**
+   * Skips a bootstrap step that hits an unreadable object. The server must start so that the object can be deleted through it.
+   */
   async #unlessUnreadable(step: Promise<void>): Promise<void> {
     try {
       await step;
@@ -354,7 +356,7 @@ export class KubeApiserver implements Component {
     await publishAuthentication(this.#stack, this.#options.config, this.#options.clock.now());
   }
 
-  /** Those who extend the API hear of new authorities, too. */
+  /** Republishes the CA bundles to extension API servers whenever they are reloaded. */
   #republishAuthentication(): void {
     const { config, logger } = this.#options;
     const publish = (): void => {
@@ -365,7 +367,7 @@ export class KubeApiserver implements Component {
     for (const ca of [config.tls?.clientCa, config.requestHeader?.clientCa]) ca?.onChange(publish);
   }
 
-  /** @throws StatusError ServiceUnavailable when that takes too long. */
+  /** Waits until the server is ready. @throws StatusError ServiceUnavailable after READY_WAIT_MS. */
   async #untilReady(): Promise<void> {
     const late = Promise.withResolvers<never>();
     const cancel = this.#options.clock.after(READY_WAIT_MS, () => late.reject(notReady()));
@@ -409,7 +411,7 @@ export class KubeApiserver implements Component {
     checks.set('informer-sync', () => fail(this.#stack.feed.synced, 'the caches have not synced'));
     checks.set('poststarthook/start-bootstrap', () => fail(this.#bootstrapped, 'bootstrap objects are missing'));
     if (endpoint === 'healthz') return checks;
-    // The wait of a consistent read, for the revision that the etcd check has just seen.
+    // Like a consistent read, wait for the caches to reach the revision that the etcd check just saw.
     const { feed, store } = this.#stack;
     checks.set('watch-cache', async () => {
       fail(feed.synced, 'the caches have not synced');
@@ -429,17 +431,17 @@ export class KubeApiserver implements Component {
 
   async [Symbol.asyncDispose](): Promise<void> {
     const { config, clock } = this.#options;
-    // readyz fails first, so that nobody new comes; then watches end and what is being worked on is finished.
+    // Fail /readyz first, so that no new clients are routed here. Then end watches and finish in-flight requests.
     this.#shutdown.abort();
     if (config.shutdownDelayMs > 0 && this.#bootstrapped) await clock.sleep(config.shutdownDelayMs);
-    // Nobody new is let in, to be refused: another server that shares the port takes them.
+    // Stop accepting connections. Another server that shares the port takes the new ones.
     this.#closing = true;
-    // Connections that wait to be accepted would be reset: a turn of the loop accepts them.
+    // Yield one event loop turn to accept pending connections, which closing the listeners would reset.
     await new Promise(setImmediate);
     const closed = this.#listeners.close();
     if (config.port !== 0 && this.#bootstrapped) await clock.sleep(HANDOVER_MS);
     this.#draining.abort();
-    // What has no end of its own, such as a log that is followed, is cut after a while.
+    // After the grace period, close long-running requests such as followed logs.
     const cancel = clock.after(DRAIN_MS, () => {
       this.#kubelets.closeStreams();
       this.#aggregator.closeStreams();

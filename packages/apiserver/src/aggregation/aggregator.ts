@@ -1,6 +1,6 @@
 /**
- * Serves what extension API servers serve (k8s.io/kube-aggregator): follows the APIServices, says which of them are available,
- * and passes requests for their group versions on.
+ * The aggregation layer (k8s.io/kube-aggregator). It watches APIServices, maintains their Available condition, and proxies
+ * requests for their group versions to extension API servers.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { pipeline } from 'node:stream/promises';
@@ -41,7 +41,7 @@ import { RemoteApi, type RemoteDiscovery } from './remote-api.ts';
 import { userHeaders } from './remote-client.ts';
 import type { ServiceResolver } from '../webhook/service-resolver.ts';
 
-/** How often available servers are asked whether they still are, and what they serve. */
+/** Interval between availability and discovery checks of each extension API server. */
 const RESYNC_MS = 30_000;
 const RETRY = { baseDelayMs: 5, maxDelayMs: 30_000 } as const;
 const CONNECT_TIMEOUT_MS = 30_000;
@@ -52,7 +52,7 @@ interface AggregatorOptions extends Pick<ForwardOptions, 'isIdentityHeader'> {
   readonly logger: Logger;
   readonly certificate: DynamicTls;
   readonly resolver: ServiceResolver;
-  /** Discovery and OpenAPI are to be made anew. */
+  /** Called when the discovery and OpenAPI documents must be rebuilt. */
   readonly onChange: () => void;
 }
 
@@ -65,7 +65,7 @@ interface ForwardedRequest {
 interface Remote {
   readonly api: RemoteApi;
   discovery: RemoteDiscovery | undefined;
-  /** What the server was last asked told what it serves. */
+  /** Whether the last discovery attempt succeeded. Otherwise `discovery` is stale. */
   isCurrent: boolean;
 }
 
@@ -75,7 +75,7 @@ export class Aggregator {
   readonly #options: AggregatorOptions;
   readonly #registration: AutoRegistration;
   readonly #queue: WorkQueue<string>;
-  /** By the APIService's name. */
+  /** Extension API servers by APIService name. */
   readonly #remotes = new Map<string, Remote>();
   readonly #tunnels = new UpgradeTunnels({ tls: new DynamicTls({}), connectTimeoutMs: CONNECT_TIMEOUT_MS });
 
@@ -139,7 +139,7 @@ export class Aggregator {
     this.#options.onChange();
   }
 
-  /** Works until the signal aborts. */
+  /** Runs auto-registration and the availability checks until the signal aborts. */
   async run(signal: AbortSignal): Promise<void> {
     const resync = async (): Promise<void> => {
       while (!signal.aborted) {
@@ -160,7 +160,9 @@ export class Aggregator {
     await Promise.all([...this.#remotes.values()].map(async ({ api }) => await api[Symbol.asyncDispose]()));
   }
 
-  /** @throws Error where the server is not available: it is asked again. */
+  /**
+   * Updates an APIService's Available condition and discovery data. @throws Error if discovery fails, so that the queue retries.
+   */
   async #reconcile(name: string): Promise<void> {
     const { stack, certificate, resolver } = this.#options;
     const apiService = stack.caches.get(apiServices, '', name);
@@ -201,7 +203,7 @@ export class Aggregator {
     }
   }
 
-  /** The server that is asked for paths below a group version; undefined: this one. */
+  /** Returns the extension API server that serves a path, or undefined if the path is served locally. */
   #remoteOf(path: string): Remote | undefined {
     if (this.#remotes.size === 0) return undefined;
     const { group = '', version = '' } = groupVersionPath.exec(path)?.groups ?? {};
@@ -212,7 +214,7 @@ export class Aggregator {
     return this.#remoteOf(path) !== undefined;
   }
 
-  /** Passes a request on that `serves` is true of. What fails is told as upstream tells it: as text. */
+  /** Proxies a request for which `serves` returned true. Errors are written as plain text, as upstream. */
   async forward(path: string, { raw, response, user }: ForwardedRequest): Promise<void> {
     const remote = this.#remoteOf(path);
     let origin: string;
@@ -246,19 +248,21 @@ export class Aggregator {
       return;
     }
     response.writeHead(answer.statusCode, forwardedResponseHeaders(answer.headers));
-    // Watches tell that they have begun before anything happens.
+    // Send the headers now, so that a watch is established before its first event.
     response.flushHeaders();
     await pipeline(answer.body, response).catch(() => response.destroy());
   }
 
-  /** The document of a remote group version at `/openapi/v3`; undefined: it is no remote one, or has none. */
+  /**
+   * Fetches the OpenAPI v3 document of an aggregated group version. Returns undefined if it is local, unavailable or has none.
+   */
   async openApiV3(path: string): Promise<object | undefined> {
     const remote = this.#remoteOf(path);
     if (remote?.discovery?.openApiV3 === undefined || !remote.api.isAvailable) return undefined;
     return await remote.api.document(remote.discovery.openApiV3.serverRelativeURL).catch(() => undefined);
   }
 
-  /** What others serve, for discovery. */
+  /** The group versions of extension API servers, for discovery. */
   groupVersions(): RemoteGroupVersion[] {
     return [...this.#remotes.values()].map(({ api, discovery, isCurrent }) => {
       const { groupPriorityMinimum = 0, versionPriority = 0 } = api.apiService.spec ?? {};
@@ -274,7 +278,7 @@ export class Aggregator {
     });
   }
 
-  /** Cuts what has no end of its own. */
+  /** Closes all upgraded connections, which would otherwise block shutdown. */
   closeStreams(): void {
     this.#tunnels.close();
   }

@@ -1,7 +1,9 @@
-/** Which APIServices there are to be: one for each group version that this server serves (k8s.io/kube-aggregator, controlplane/apiserver). */
+/**
+ * Computes the local APIServices, one per group version that this server serves (k8s.io/kube-aggregator, controlplane/apiserver).
+ */
 import type { APIService, CustomResourceDefinition, UnstructuredObject } from '@naru/api';
 
-/** Says that an APIService is the server's own: `onstart` for what is built in, `true` for what definitions define. */
+/** Marks an auto-registered APIService: `onstart` for built-in groups, `true` for CRD groups. */
 const autoManagedLabel = 'kube-aggregator.kubernetes.io/automanaged';
 
 interface Priority {
@@ -9,7 +11,7 @@ interface Priority {
   readonly version: number;
 }
 
-/** Where built-in groups stand in discovery; the aggregator's own has no APIService. */
+/** Discovery priorities of the built-in group versions. apiregistration.k8s.io has no APIService. */
 const priorities: Readonly<Record<string, Priority>> = {
   'v1.': { group: 18_000, version: 1 },
   'v1.apps': { group: 17_800, version: 15 },
@@ -53,7 +55,7 @@ function newApiService(groupVersion: GroupVersion, priority: Priority, managed: 
   };
 }
 
-/** The APIServices of what is built in and of what is defined, by name. */
+/** The desired APIServices of the built-in and CRD group versions, by name. */
 export function desiredApiServices(
   builtIn: Iterable<GroupVersion>,
   definitions: Iterable<CustomResourceDefinition>,
@@ -72,7 +74,7 @@ export function desiredApiServices(
   return wanted;
 }
 
-/** The service that a group version is served by; undefined: this server. */
+/** Returns the Service behind an APIService, or undefined for a local APIService. */
 export function remoteServiceOf(
   apiService: APIService,
 ): { readonly namespace: string; readonly name: string; readonly port: number } | undefined {

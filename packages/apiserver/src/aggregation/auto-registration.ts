@@ -1,4 +1,4 @@
-/** Keeps the APIServices of what this server serves itself (kube-aggregator's autoregister and crdregistration). */
+/** Reconciles the APIServices of locally served group versions (kube-aggregator's autoregister and crdregistration). */
 import {
   apiServices,
   builtInResources,
@@ -30,12 +30,12 @@ export class AutoRegistration {
     this.#queue = new WorkQueue({ clock: options.clock, baseDelayMs: 100, maxDelayMs: 5000 });
   }
 
-  /** Something may have changed of this APIService, or of what it stands for. */
+  /** Queues an APIService for reconciliation after it or its CRD changed. */
   enqueue(name: string): void {
     this.#queue.add(name);
   }
 
-  /** Works until the signal aborts; the definitions that there are must be known by then. */
+  /** Reconciles until the signal aborts. The CRD cache must be synced before the call. */
   async run(signal: AbortSignal): Promise<void> {
     const { caches } = this.#options.stack;
     for (const name of this.#desired().keys()) this.enqueue(name);

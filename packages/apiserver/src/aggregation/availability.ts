@@ -1,4 +1,4 @@
-/** Whether an APIService's server can be reached (kube-aggregator/pkg/controllers/status). */
+/** Availability checks for APIServices (kube-aggregator/pkg/controllers/status). */
 import { services, type APIService } from '@naru/api';
 import type { DynamicTls } from '@naru/component';
 import { request, type Agent } from 'undici';
@@ -7,7 +7,7 @@ import { apiServiceName, remoteServiceOf } from './api-services.ts';
 import { aggregatorUser, newAgent, tlsOf, userHeaders } from './remote-client.ts';
 import { originOf, slicesOf, type ServiceResolver } from '../webhook/service-resolver.ts';
 
-/** Each check asks this often at once: endpoints may differ. */
+/** Concurrent requests per check. Each may reach a different endpoint, and one success is enough. */
 const ATTEMPTS = 5;
 const CHECK_TIMEOUT_MS = 5000;
 
@@ -25,7 +25,7 @@ interface AvailabilityOptions {
 
 const unavailable = (reason: string, message: string): Availability => ({ status: 'False', reason, message });
 
-/** The condition `Available` as it is to be. */
+/** Computes the Available condition of an APIService. */
 export async function availabilityOf(apiService: APIService, options: AvailabilityOptions): Promise<Availability> {
   const service = remoteServiceOf(apiService);
   if (service === undefined)
@@ -57,7 +57,10 @@ export async function availabilityOf(apiService: APIService, options: Availabili
     : unavailable('FailedDiscoveryCheck', failure);
 }
 
-/** Why the server does not say what it serves. Whom it is does not matter here: nothing that it says is believed. */
+/**
+ * Returns the error message if the discovery endpoint cannot be reached. The serving certificate is not verified, because the
+ * response body is discarded.
+ */
 async function discoveryFailure(
   apiService: APIService,
   { resolver, certificate }: AvailabilityOptions,

@@ -1,4 +1,4 @@
-/** A group version that an extension API server serves: how it is asked, and what it said of itself. */
+/** The client for one group version of an extension API server. It fetches the discovery and OpenAPI documents. */
 import { isConditionTrue, type APIService } from '@naru/api';
 import { RenewedConnections, type DynamicTls } from '@naru/component';
 import type { Agent } from 'undici';
@@ -7,29 +7,29 @@ import { remoteServiceOf, type GroupVersion } from './api-services.ts';
 import { aggregatorUser, newAgent, tlsOf, userHeaders } from './remote-client.ts';
 import { originOf, type ServiceResolver } from '../webhook/service-resolver.ts';
 
-/** How long the server may take to say what it serves. */
+/** Timeout for fetching a discovery or OpenAPI document. */
 const DOCUMENT_TIMEOUT_MS = 10_000;
-/** Longest document that is read. */
+/** Maximum size of a discovery or OpenAPI document. */
 const DOCUMENT_BYTES_MAX = 16 * 1024 * 1024;
 
 export interface RemoteDiscovery {
-  /** Resources as aggregated discovery has them. */
+  /** The resources in aggregated discovery format. */
   readonly resources: readonly object[];
-  /** `/openapi/v3`'s entry, where there is one. */
+  /** The group version's entry in the `/openapi/v3` index, if any. */
   readonly openApiV3: { readonly serverRelativeURL: string } | undefined;
-  /** The whole of `/openapi/v2`; undefined: there is none. */
+  /** The server's whole `/openapi/v2` document, if any. */
   readonly openApiV2: Readonly<Record<string, unknown>> | undefined;
 }
 
 interface RemoteApiOptions {
   readonly apiService: APIService;
-  /** `--proxy-client-cert-file`, `--proxy-client-key-file`: by which extension servers know this one. */
+  /** Client certificate presented to extension API servers (`--proxy-client-cert-file`, `--proxy-client-key-file`). */
   readonly certificate: DynamicTls;
   readonly resolver: ServiceResolver;
 }
 
 export class RemoteApi {
-  /** The newest; its spec stays what it was. */
+  /** The latest version of the APIService. Its spec never changes: a new spec gets a new RemoteApi. */
   apiService: APIService;
   readonly groupVersion: GroupVersion;
   readonly #options: RemoteApiOptions;
@@ -61,14 +61,14 @@ export class RemoteApi {
     return group === '' ? `/api/${version}` : `/apis/${group}/${version}`;
   }
 
-  /** Where the server is. @throws StatusError. */
+  /** Resolves the Service to an HTTPS origin. @throws StatusError. */
   origin(): string {
     const service = remoteServiceOf(this.apiService);
     if (service === undefined) throw new Error('the APIService has no service');
     return originOf(this.#options.resolver.resolve(service));
   }
 
-  /** What a JSON document of the server says; undefined: it has none. @throws Error. */
+  /** Fetches a JSON document from the extension API server. Returns undefined on 404 or 406. @throws Error. */
   async document(
     path: string,
     options: { readonly accept?: string; readonly user?: UserInfo } = {},
@@ -93,7 +93,7 @@ export class RemoteApi {
     return JSON.parse(Buffer.concat(chunks).toString()) as Record<string, unknown>;
   }
 
-  /** @throws Error. */
+  /** Fetches the resource list and the OpenAPI documents. @throws Error if the resource list cannot be fetched. */
   async discover(): Promise<RemoteDiscovery> {
     const list = await this.document(this.path);
     if (list === undefined) throw new Error(`${this.path} was not found`);
@@ -125,7 +125,7 @@ interface LegacyResource {
   readonly categories?: readonly string[];
 }
 
-/** The legacy form as the aggregated one: subresources below their resource. */
+/** Converts an APIResourceList to aggregated discovery format, which nests subresources under their resource. */
 function aggregatedResources(list: readonly LegacyResource[], { group, version }: GroupVersion): object[] {
   const kindOf = (each: LegacyResource): object => ({
     group: each.group ?? group,

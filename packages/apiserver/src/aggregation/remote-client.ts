@@ -1,4 +1,4 @@
-/** Connections to extension API servers, in this server's own name or for those who ask it. */
+/** TLS options and identity headers for requests to extension API servers. */
 import type { ConnectionOptions } from 'node:tls';
 import type { APIService } from '@naru/api';
 import { trustedAuthorities, type TlsMaterial } from '@naru/component';
@@ -9,10 +9,10 @@ import { remoteServiceOf } from './api-services.ts';
 
 const CONNECT_TIMEOUT_MS = 30_000;
 
-/** The server itself, as upstream's aggregator calls itself. */
+/** The user of the aggregator's own requests, as upstream. */
 export const aggregatorUser: UserInfo = { name: 'system:kube-aggregator', groups: ['system:masters'] };
 
-/** How the APIService's server is known, and by which certificate it knows this one. */
+/** TLS options that verify the extension API server by the APIService's CA bundle and present the proxy client certificate. */
 export function tlsOf(apiService: APIService, own: TlsMaterial): ConnectionOptions {
   const { caBundle = '', insecureSkipTLSVerify = false } = apiService.spec ?? {};
   const { namespace = '', name = '' } = remoteServiceOf(apiService) ?? {};
@@ -28,14 +28,14 @@ export function tlsOf(apiService: APIService, own: TlsMaterial): ConnectionOptio
 export function newAgent(tls: ConnectionOptions): Agent {
   return new Agent({
     connect: { ...tls, timeout: CONNECT_TIMEOUT_MS } as NonNullable<Agent.Options['connect']>,
-    // With HTTP/2 undici makes one value of all groups of a user.
+    // Over HTTP/2, undici would join the repeated X-Remote-Group headers into one value.
     allowH2: false,
     headersTimeout: 0,
     bodyTimeout: 0,
   });
 }
 
-/** What of a key may stand in a header's name as it is; the rest is escaped, with capitals, which headers do not keep. */
+/** Characters of an extra key that need no escaping in a header name. Capitals are escaped because header names ignore case. */
 const tokenCharacter = /^[!#$&'*+\-.^_`|~0-9a-z]$/u;
 
 function escapeHeaderKey(key: string): string {
@@ -47,7 +47,7 @@ function escapeHeaderKey(key: string): string {
     .join('');
 }
 
-/** Tells an extension server who asks. */
+/** The X-Remote-* headers that pass the authenticated user to an extension API server. */
 export function userHeaders({ name, uid = '', groups, extra }: UserInfo): Record<string, string[]> {
   const headers: Record<string, string[]> = { 'X-Remote-User': [encodeHeader(name)] };
   if (uid !== '') headers['X-Remote-Uid'] = [encodeHeader(uid)];

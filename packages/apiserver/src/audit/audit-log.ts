@@ -1,17 +1,17 @@
-/** The audit log: one event a line, to a file that is rotated, or to stdout. */
+/** Writes audit events, one per line, to a rotated file or to stdout. */
 import { createWriteStream, type WriteStream } from 'node:fs';
 import { readdir, rename, stat, unlink } from 'node:fs/promises';
 import { basename, dirname, extname, join } from 'node:path';
 import type { Clock, Logger } from '@naru/component';
 
 export interface AuditLogOptions {
-  /** `-`: stdout. */
+  /** Path of the log file; `-` means stdout. */
   readonly path: string;
-  /** Days that old files are kept; 0: for ever. */
+  /** Days to keep rotated files; 0 means no limit. */
   readonly maxAgeDays: number;
-  /** Old files that are kept; 0: all. */
+  /** Number of rotated files to keep; 0 keeps all. */
   readonly maxBackups: number;
-  /** Size of a file in megabytes before it is rotated; 0: 100. */
+  /** File size in megabytes that triggers rotation; 0 means 100. */
   readonly maxSizeMegabytes: number;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -20,7 +20,7 @@ export interface AuditLogOptions {
 const DAY_MS = 86_400_000;
 const MEGABYTE = 1024 * 1024;
 const DEFAULT_MEGABYTES = 100;
-/** Bytes that wait to be written; what comes beyond is dropped, and the log says so. */
+/** Size limit of the write buffer. Further events are dropped, and their count is logged. */
 const PENDING_BYTES_MAX = 64 * MEGABYTE;
 
 export class AuditLog implements AsyncDisposable {
@@ -89,11 +89,11 @@ export class AuditLog implements AsyncDisposable {
 
   #open(path: string): void {
     this.#stream = createWriteStream(path, { flags: 'a', mode: 0o600 });
-    // A write that fails tells of it.
+    // Errors are reported through the write callback.
     this.#stream.on('error', () => undefined);
   }
 
-  /** `audit.log` becomes `audit-2026-01-02T03-04-05.678.log`, as upstream names it. */
+  /** Renames `audit.log` to `audit-2026-01-02T03-04-05.678.log`, as upstream, and opens a new file. */
   async #rotate(): Promise<void> {
     const { path, clock } = this.#options;
     await this.#close();

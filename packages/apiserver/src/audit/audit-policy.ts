@@ -1,4 +1,4 @@
-/** `--audit-policy-file`: an audit Policy (audit.k8s.io/v1), and what it says of a request. */
+/** Parses and evaluates the audit Policy (audit.k8s.io/v1) of `--audit-policy-file`. */
 import { fieldError, parseConfiguration, type ValueOf } from '@naru/component/configuration';
 import type { UserInfo } from '../authentication/authenticator.ts';
 import type { RequestInfo } from '../request/request-info.ts';
@@ -25,7 +25,7 @@ export class AuditPolicy {
     this.#policy = policy;
   }
 
-  /** By the first rule that matches; none: nothing is logged. */
+  /** Applies the first rule that matches the request. Without a match, the level is None. */
   decide(info: RequestInfo, user: UserInfo): AuditDecision {
     const rule = this.#policy.rules?.find((each) => matches(each, info, user));
     const omitted = [...(this.#policy.omitStages ?? []), ...(rule?.omitStages ?? [])];
@@ -55,7 +55,7 @@ function isUrl(pattern: string, path: string): boolean {
 }
 
 function matchesResource({ namespaces = [], resources = [] }: PolicyRule, info: RequestInfo): boolean {
-  // '' in the list stands for what is in no namespace.
+  // An empty string in `namespaces` matches cluster-scoped resources.
   if (namespaces.length > 0 && !namespaces.includes(info.namespace)) return false;
   if (resources.length === 0) return true;
   const { resource, subresource } = info;
@@ -73,7 +73,10 @@ function matchesResource({ namespaces = [], resources = [] }: PolicyRule, info: 
   });
 }
 
-/** @throws UsageError with the place of what is wrong: a field that is not known would make a rule match more than is meant. */
+/**
+ * Unknown fields are rejected, because ignoring one would make its rule match too many requests.
+ * @throws UsageError with the path of the invalid field.
+ */
 export function parseAuditPolicy(text: string): AuditPolicy {
   const policy = parseConfiguration(text, auditPolicySchema, {
     flag: FLAG,

@@ -1,4 +1,4 @@
-/** What is logged of requests (audit.k8s.io/v1 Event). */
+/** Builds the audit events (audit.k8s.io/v1) of requests. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { isIP } from 'node:net';
 import { TLSSocket } from 'node:tls';
@@ -9,7 +9,7 @@ import type { RequestInfo } from '../request/request-info.ts';
 import type { AuditLog } from './audit-log.ts';
 import type { AuditDecision, AuditPolicy, AuditStage } from './audit-policy.ts';
 
-/** Longest body that an event holds. */
+/** Larger request and response bodies are omitted from audit events. */
 const BODY_BYTES_MAX = 3 * 1024 * 1024;
 
 export interface AuditedRequest {
@@ -19,14 +19,13 @@ export interface AuditedRequest {
   readonly longRunning: boolean;
 }
 
-/** One request's entry in the log. */
+/** Collects the details of one request for its audit events. */
 export interface AuditEntry {
   annotate(key: string, value: string): void;
-  /** Tells for whom the request is taken. */
   setImpersonatedUser(user: UserInfo): void;
   /**
-   * Tells that the request is about objects of this server, with the body as JSON: they belong to the log. What
-   * passes through to others does not: it may be anything.
+   * Records the JSON request body and the response body, as far as the audit level allows. Call it only for this server's own API
+   * objects: proxied bodies can hold arbitrary data.
    */
   recordBodies(body: Buffer | undefined): void;
 }
@@ -50,8 +49,8 @@ export class Auditor {
   }
 
   /**
-   * Logs the request of `user`, who has shown who they are, as it goes on; undefined: it is none of the log's business. That
-   * is decided by who sends it, not by whom they impersonate: nobody hides behind another.
+   * Starts auditing an authenticated request and logs each of its stages. Returns undefined if the audit level is None. The
+   * policy is evaluated for the authenticated user, so that impersonation cannot evade it.
    */
   begin(request: AuditedRequest, user: UserInfo): AuditEntry | undefined {
     const { info, response, longRunning } = request;
@@ -90,7 +89,7 @@ export class Auditor {
     };
   }
 
-  /** Logs a request that is refused before it is known who sends it: once, when it is answered. */
+  /** Logs a request that was rejected before or by authentication, as a single ResponseStarted event. */
   logRejected(request: AuditedRequest, message: string): void {
     const { info, response } = request;
     const decision = this.#policy.decide(info, unknownUser);
@@ -132,10 +131,10 @@ export class Auditor {
   }
 }
 
-/** Who has not shown who they are. */
+/** The user in audit events of unauthenticated requests. */
 const unknownUser: UserInfo = { name: '', groups: [] };
 
-/** Where proxies say that the request comes from, and the last of them. */
+/** The source IPs of a request: X-Forwarded-For, X-Real-IP, then the peer address. */
 function sourcesOf({ headers, socket }: IncomingMessage): string[] {
   const forwarded = [headers['x-forwarded-for'] ?? []].flat().flatMap((each) => each.split(','));
   const real = [headers['x-real-ip'] ?? []].flat();
@@ -143,7 +142,7 @@ function sourcesOf({ headers, socket }: IncomingMessage): string[] {
   return [...new Set(sources.filter((each) => isIP(each) !== 0))];
 }
 
-/** What a request that nobody is known by has tried to be known by. */
+/** The audit message for a failed authentication. It lists the kinds of credentials that the request carried. */
 export function attemptedAuthentication({ headers, socket }: IncomingMessage): string {
   const attempted = [
     ...(/^basic /iu.test(headers.authorization ?? '') ? ['basic'] : []),
@@ -184,7 +183,7 @@ function parsed(body: Buffer): unknown {
   try {
     return JSON.parse(body.toString());
   } catch {
-    // What cannot be read is not an object; the request fails for it.
+    // Omit the invalid body from the event. The handler rejects the request.
     return undefined;
   }
 }
@@ -196,7 +195,7 @@ function cleaned<T extends object>(bodies: T, { omitManagedFields }: AuditDecisi
   ) as T;
 }
 
-/** Keeps the JSON of an answer that is written at once; streams are not kept. */
+/** Captures an uncompressed JSON response body that is written by a single `end` call. Streamed responses are not captured. */
 function captureResponse(response: ServerResponse, keep: (body: unknown) => void): void {
   const end = response.end.bind(response) as (...args: unknown[]) => ServerResponse;
   response.end = ((...args: unknown[]) => {

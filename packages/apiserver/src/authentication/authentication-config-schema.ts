@@ -2,7 +2,7 @@ import { jsonSchema } from '@naru/component/configuration';
 
 const { anything, array, boolean, enumOf, named, nonEmptyString, object, string, strings } = jsonSchema;
 
-/** As upstream. */
+/** Upstream's limit on JWT authenticators. */
 const ISSUERS_MAX = 64;
 
 const issuer = object(

@@ -1,4 +1,4 @@
-/** `--authentication-config`: an AuthenticationConfiguration, whose issuers are read again when it changes. */
+/** Parses the AuthenticationConfiguration of `--authentication-config`. Its JWT issuers are reloaded when the file changes. */
 import { celEnvironment, CelError, type CelProgram, compileCel } from '@naru/cel';
 import { fieldError, parseConfiguration, type ConfigurationFile, type ValueOf } from '@naru/component/configuration';
 import {
@@ -14,7 +14,7 @@ export const AUTHENTICATION_CONFIG = 'authentication-config';
 
 interface AuthenticationSettings {
   readonly jwt: readonly OidcOptions[];
-  /** Whether callers without credentials are anonymous, or on which paths; undefined: it does not say. */
+  /** Whether anonymous requests are allowed, or the paths that allow them. Undefined if the file has no `anonymous` field. */
   readonly anonymous: boolean | readonly string[] | undefined;
 }
 
@@ -28,7 +28,10 @@ const invalid = (field: string, why: string): Error => fieldError(`--${AUTHENTIC
 const invalidValue = (field: string, value: string, why: string): Error =>
   invalid(field, `Invalid value: ${JSON.stringify(value)}: ${why}`);
 
-/** `ownIssuers`: of ServiceAccount tokens. @throws UsageError with the place of what is wrong. */
+/**
+ * `ownIssuers` are the ServiceAccount token issuers, which JWT authenticators must not use.
+ * @throws UsageError with the path of the invalid field.
+ */
 export function parseAuthenticationConfig(text: string, ownIssuers: readonly string[]): AuthenticationSettings {
   const { jwt: authenticators = [], anonymous } = parseConfiguration(text, authenticationConfigSchema, {
     flag: AUTHENTICATION_CONFIG,
@@ -163,7 +166,7 @@ function compile(expression: string, at: string, variable: string, type?: string
   }
 }
 
-/** An address is a name only where it is looked at whether it was verified. */
+/** A username expression may use `claims.email` only if some expression also uses `claims.email_verified`. */
 function requireVerifiedEmail(
   at: string,
   { mappings, claimRules }: { readonly mappings: ClaimMappings; readonly claimRules: readonly ClaimRule[] },

@@ -1,27 +1,27 @@
 import type { IncomingMessage } from 'node:http';
 
-/** Who a request is from. */
+/** The authenticated user of a request. */
 export interface UserInfo {
   readonly name: string;
   readonly uid?: string;
-  /** `system:authenticated` included. */
+  /** Includes `system:authenticated`. */
   readonly groups: readonly string[];
   readonly extra?: Readonly<Record<string, readonly string[]>>;
 }
 
-/** The groups of each ServiceAccount of a namespace. */
+/** The groups that every ServiceAccount in a namespace belongs to. */
 export function serviceAccountGroups(namespace: string): string[] {
   return ['system:serviceaccounts', `system:serviceaccounts:${namespace}`];
 }
 
-/** The user that a ServiceAccount is. */
+/** The user name and groups of a ServiceAccount. */
 export function serviceAccountUser(namespace: string, name: string): UserInfo {
   return { name: `system:serviceaccount:${namespace}:${name}`, groups: serviceAccountGroups(namespace) };
 }
 
 /**
- * Resolves with the user, or undefined if the request carries nothing for this authenticator.
- * @throws StatusError Unauthorized if it carries something invalid.
+ * Resolves with the request's user, or undefined if the request has no credentials for this authenticator.
+ * @throws StatusError Unauthorized for invalid credentials.
  */
 export interface Authenticator {
   authenticate(request: IncomingMessage): Promise<UserInfo | undefined>;

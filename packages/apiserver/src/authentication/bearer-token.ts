@@ -14,8 +14,9 @@ const protocolHeader = 'sec-websocket-protocol';
 const tokenProtocol = 'base64url.bearer.authorization.k8s.io.';
 
 /**
- * The token among the subprotocols that a WebSocket offers, where browsers have no other place for it; undefined: there is
- * none. It is taken out, so that nobody behind sees it. @throws StatusError Unauthorized for one that cannot be.
+ * Returns the bearer token in the WebSocket subprotocols, if any. Browsers send it there because they cannot set headers. The
+ * token is removed from the request, so that backends never see it.
+ * @throws StatusError Unauthorized for a malformed token.
  */
 export function takeWebSocketToken({ headers, headersDistinct }: IncomingMessage): string | undefined {
   const offered = headers[protocolHeader];
@@ -25,7 +26,7 @@ export function takeWebSocketToken({ headers, headersDistinct }: IncomingMessage
   const others = protocols.filter((each) => !each.startsWith(tokenProtocol));
   const [encoded, ...more] = protocols.filter((each) => each.startsWith(tokenProtocol));
   const token = Buffer.from(encoded?.slice(tokenProtocol.length) ?? '', 'base64url');
-  // One of the others is what the server agrees to.
+  // The client must offer another subprotocol for the server to select.
   if (more.length > 0 || others.length === 0 || token.length === 0 || !isUtf8(token)) throw newUnauthorized();
   headers[protocolHeader] = others.join(',');
   headersDistinct[protocolHeader] = [others.join(',')];

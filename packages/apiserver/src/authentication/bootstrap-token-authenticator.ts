@@ -1,4 +1,4 @@
-/** Bootstrap tokens: Secrets of kube-system by which nodes that have no identity yet ask for one. */
+/** Authenticates bootstrap tokens, which are Secrets in kube-system. Joining nodes use them to request a client certificate. */
 import { timingSafeEqual } from 'node:crypto';
 import { parseTime, secrets, secretTypes, type Secret } from '@naru/api';
 import type { Clock } from '@naru/component';
@@ -19,7 +19,7 @@ export class BootstrapTokenAuthenticator {
     this.#clock = clock;
   }
 
-  /** The user of a token; undefined for what is none, or is good no more. */
+  /** Returns the token's user, or undefined if the token is malformed, unknown or expired. */
   authenticateToken(token: string): UserInfo | undefined {
     const [, id = '', given = ''] = tokenPattern.exec(token) ?? [];
     if (id === '') return undefined;
@@ -32,7 +32,7 @@ export class BootstrapTokenAuthenticator {
       return undefined;
     if (textOf(secret, 'token-id') !== id || !isSame(textOf(secret, 'token-secret'), given)) return undefined;
     const expiration = textOf(secret, 'expiration');
-    // What cannot be read has expired.
+    // An unparsable expiration counts as expired.
     if (expiration !== '' && !(parseTime(expiration) > this.#clock.now())) return undefined;
     if (textOf(secret, 'usage-bootstrap-authentication') !== 'true') return undefined;
     const extra = textOf(secret, 'auth-extra-groups')

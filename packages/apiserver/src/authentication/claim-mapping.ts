@@ -1,4 +1,4 @@
-/** From the claims of an ID token to a user: as flags say it, or as a JWTAuthenticator does. */
+/** Maps the claims of an ID token to a user, as configured by the `--oidc-*` flags or a JWTAuthenticator. */
 import { CelError, type CelProgram, fromCel, toCel } from '@naru/cel';
 import type { Claims } from '@naru/component';
 import type { UserInfo } from './authenticator.ts';
@@ -6,12 +6,12 @@ import type { UserInfo } from './authenticator.ts';
 /** @throws ClaimError. */
 export type MapClaims = (claims: Claims) => UserInfo;
 
-/** Why the claims of a token are no user's. */
+/** The claims of a token failed validation or cannot be mapped to a user. */
 export class ClaimError extends Error {
   override readonly name = 'ClaimError';
 }
 
-/** What a value is taken from. */
+/** The source of a user attribute: a claim with a prefix, or a CEL expression. */
 export type ClaimSource = { readonly claim: string; readonly prefix: string } | { readonly program: CelProgram };
 
 export interface ClaimMappings {
@@ -21,16 +21,16 @@ export interface ClaimMappings {
   readonly extra: readonly { readonly key: string; readonly program: CelProgram }[];
 }
 
-/** What must hold: a claim's value, or an expression. */
+/** A validation rule: a required claim value, or a CEL expression that must be true. */
 export type ClaimRule =
   | { readonly claim: string; readonly requiredValue: string }
   | { readonly program: CelProgram; readonly message: string };
 
 interface ClaimMappingOptions {
   readonly mappings: ClaimMappings;
-  /** They see `claims`. */
+  /** Rules evaluated with the CEL variable `claims`. */
   readonly claimRules: readonly ClaimRule[];
-  /** They see `user`. */
+  /** Rules evaluated with the CEL variable `user`, after mapping. */
   readonly userRules: readonly ClaimRule[];
 }
 
@@ -96,7 +96,7 @@ function stringOf(source: ClaimSource, claims: Claims, variables: Variables): st
   const value = claims[claim];
   if (typeof value !== 'string' || value === '')
     throw new ClaimError(`oidc: parse claim "${claim}": must be a non-empty string`);
-  // Who has an address that nobody has verified may be anybody.
+  // An unverified email address does not prove the user's identity.
   if (claim === 'email' && claims['email_verified'] !== undefined && claims['email_verified'] !== true)
     throw new ClaimError('oidc: email not verified');
   return prefix + value;
@@ -107,7 +107,7 @@ function stringsOf(source: ClaimSource, claims: Claims, variables: Variables): r
   return stringList(claims[source.claim], source.claim).map((each) => source.prefix + each);
 }
 
-/** A string is a list of one; nothing, and an empty string, of none. */
+/** Converts a claim value to a list. A string yields one element; a missing value or an empty string yields none. */
 function stringList(value: unknown, what: string): readonly string[] {
   if (value === undefined || value === null || value === '') return [];
   const values = [value].flat();

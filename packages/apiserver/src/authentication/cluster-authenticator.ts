@@ -10,21 +10,21 @@ import { X509Authenticator } from './x509-authenticator.ts';
 
 export interface AuthenticationOptions {
   readonly clock: Clock;
-  /** Of client certificates (`--client-ca-file`); without it none is accepted. */
+  /** The CA of client certificates (`--client-ca-file`). Without it, no client certificate is accepted. */
   readonly clientAuthority?: CertificateAuthority | undefined;
-  /** Front proxies; without it none is believed. */
+  /** Front proxy authentication. Without it, identity headers are ignored. */
   readonly requestHeader?: RequestHeaderOptions;
-  /** Whether callers without credentials are anonymous, or on which paths; default: on health, version and cluster-info. */
+  /** Whether anonymous requests are allowed, or the paths that allow them. Default: health, version and cluster-info. */
   readonly anonymous?: boolean | readonly string[] | undefined;
   /** Users by token: `parseTokenFile` of `--token-auth-file`. */
   readonly tokens?: ReadonlyMap<string, UserInfo>;
-  /** Keys and issuer of ServiceAccount tokens; without it none is accepted. */
+  /** Verifies ServiceAccount tokens. Without it, they are rejected. */
   readonly serviceAccounts?: ServiceAccountTokens;
-  /** Asked in this order after those. */
+  /** Further token authenticators, tried in order after static and ServiceAccount tokens. */
   readonly others?: readonly TokenAuthenticator[];
 }
 
-/** Knows tokens of one kind: the user of a good one, or undefined. */
+/** Authenticates one kind of bearer token. Returns undefined for a token that it does not accept. */
 export interface TokenAuthenticator {
   authenticateToken(token: string, audiences: readonly string[]): Promise<UserInfo | undefined> | UserInfo | undefined;
 }
@@ -35,13 +35,13 @@ export interface ClusterAuthenticator extends Authenticator {
 }
 
 const anonymous: UserInfo = { name: 'system:anonymous', groups: ['system:unauthenticated'] };
-/** What callers without any credentials may reach: health, version, and how a cluster is known to nodes that are to join it. */
+/** Paths that allow anonymous requests by default: health, version, and the cluster-info ConfigMap that joining nodes read. */
 const anonymousPaths =
   /^\/(?:(?:healthz|livez|readyz|version)(?:\/.*)?|api\/v1\/namespaces\/kube-public\/configmaps\/cluster-info)$/u;
 
 /**
- * The union of all methods. A caller whom none knows is 401, except without credentials on those paths.
- * @throws (its authenticate) StatusError Unauthorized.
+ * Creates the union of all configured authenticators. Its `authenticate` throws StatusError Unauthorized if none accepts the
+ * request, unless the request has no credentials and its path allows anonymous access.
  */
 export function createAuthenticator(options: AuthenticationOptions): ClusterAuthenticator {
   return new UnionAuthenticator(options);

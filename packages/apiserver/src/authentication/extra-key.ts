@@ -1,4 +1,4 @@
-/** The key of an extra property from the end of a header's name; one with a bad escape is taken as it is, as upstream. */
+/** Percent-decodes the user extra key in a header name. A key with an invalid escape is returned unchanged, as upstream. */
 export function unescapeExtraKey(text: string): string {
   try {
     return decodeURIComponent(text);

@@ -1,4 +1,4 @@
-/** Node takes the bytes of headers for latin1, in both directions; names in them are UTF-8, as Go's programs write them. */
+/** Decodes a header value as UTF-8, the encoding that Go programs use. Node reads and writes header bytes as latin1. */
 export function decodeHeader(value: string): string {
   return /[\u0080-\u00FF]/u.test(value) ? Buffer.from(value, 'latin1').toString() : value;
 }

@@ -1,4 +1,4 @@
-/** How others check ServiceAccount tokens: the issuer's OpenID metadata and its keys (RFC 8414, RFC 7517). */
+/** The OIDC discovery document and JWKS with which other services verify ServiceAccount tokens (RFC 8414, RFC 7517). */
 import type { KeyObject } from 'node:crypto';
 import { jwsAlgorithmOf, keyIdOf } from '@naru/component';
 

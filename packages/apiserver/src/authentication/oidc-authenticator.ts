@@ -1,4 +1,4 @@
-/** OpenID Connect: ID tokens of an issuer whose keys are found by its discovery document (OpenID Connect Discovery 1.0). */
+/** Authenticates OIDC ID tokens. Signing keys come from the issuer's discovery document (OpenID Connect Discovery 1.0). */
 import { createHash, createPublicKey, type JsonWebKey, type KeyObject } from 'node:crypto';
 import {
   decodeJwt,
@@ -15,17 +15,17 @@ import { ClaimError, type MapClaims } from './claim-mapping.ts';
 
 export interface OidcOptions {
   readonly issuerUrl: string;
-  /** The discovery document; undefined: at the issuer's well-known path. */
+  /** URL of the discovery document. Default: the issuer's well-known path. */
   readonly discoveryUrl?: string | undefined;
-  /** Tokens are for one of these. */
+  /** A token's `aud` claim must contain one of these audiences. */
   readonly audiences: readonly string[];
   readonly mapClaims: MapClaims;
   readonly signingAlgs: readonly string[];
-  /** PEM; undefined: whom the system trusts. */
+  /** CA bundle in PEM that verifies the issuer. Default: the system's trusted CAs. */
   readonly ca: string | undefined;
 }
 
-/** What `--oidc-signing-algs` may name. */
+/** Valid values of `--oidc-signing-algs`. */
 export const oidcAlgorithms: readonly string[] = [
   'RS256',
   'RS384',
@@ -38,10 +38,10 @@ export const oidcAlgorithms: readonly string[] = [
   'ES512',
 ];
 
-/** How long a token that was good is not looked at again, as upstream has it. */
+/** How long a successful authentication is cached, as upstream. */
 const CACHE_TTL_MS = 10_000;
 const TOKENS_MAX = 4096;
-/** How often keys are asked for at most when tokens name others. */
+/** Minimum interval between JWKS fetches, which tokens signed by unknown keys trigger. */
 const REFRESH_INTERVAL_MS = 10_000;
 const TIMEOUT_MS = 30_000;
 const RESPONSE_BYTES_MAX = 1024 * 1024;
@@ -70,7 +70,7 @@ export class OidcAuthenticator {
     this.#cache = new ExpiringCache(clock, TOKENS_MAX);
   }
 
-  /** The user of the issuer's token; undefined for others, and for what is not good. */
+  /** Returns the token's user, or undefined if the token is invalid or from another issuer. */
   async authenticateToken(token: string): Promise<UserInfo | undefined> {
     const decoded = decodeJwt(token);
     if (decoded?.claims['iss'] !== this.#options.issuerUrl) return undefined;
@@ -103,7 +103,7 @@ export class OidcAuthenticator {
     return hasNewKeys && (await isJwtSignedBy(token, candidates(), alg));
   }
 
-  /** Asks for the issuer's keys; false: that was done a moment ago. */
+  /** Fetches the issuer's keys. Returns false if the last fetch was too recent. */
   async #refresh(): Promise<boolean> {
     if (this.#refreshing === undefined) {
       if (this.#clock.monotonic() - this.#refreshedMs < REFRESH_INTERVAL_MS) return false;
@@ -132,7 +132,7 @@ export class OidcAuthenticator {
       try {
         return [{ kid, alg, key: createPublicKey({ key: jwk, format: 'jwk' }) }];
       } catch {
-        // Of a kind that Node does not know: no algorithm here would use it.
+        // Skip key types that Node cannot import. No supported algorithm uses them.
         return [];
       }
     });

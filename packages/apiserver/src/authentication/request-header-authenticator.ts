@@ -7,7 +7,7 @@ import type { Authenticator, UserInfo } from './authenticator.ts';
 export interface RequestHeaderOptions {
   /** `--requestheader-client-ca-file`. */
   readonly authority: CertificateAuthority;
-  /** `--requestheader-allowed-names`; empty: whomever the authority signed. */
+  /** Allowed common names (`--requestheader-allowed-names`). Empty allows any certificate that the CA signed. */
   readonly allowedNames: readonly string[];
   /** `--requestheader-username-headers`, `-uid-headers`, `-group-headers`, `-extra-headers-prefix`. */
   readonly usernameHeaders: readonly string[];
@@ -16,7 +16,7 @@ export interface RequestHeaderOptions {
   readonly extraHeadersPrefix: readonly string[];
 }
 
-/** Whether front proxies say by a header, in lower case, who asks. */
+/** Returns a predicate on lowercase header names that matches the front proxy's identity headers. */
 export function identityHeaders(
   options: Omit<RequestHeaderOptions, 'authority' | 'allowedNames'> | undefined,
 ): (header: string) => boolean {
@@ -27,7 +27,7 @@ export function identityHeaders(
   return (header) => names.has(header) || prefixes.some((prefix) => header.startsWith(prefix));
 }
 
-/** A front proxy, known by its certificate, says in headers whom it speaks for. */
+/** Takes the user from request headers if the client certificate belongs to a trusted front proxy. */
 export class RequestHeaderAuthenticator implements Authenticator {
   readonly #options: RequestHeaderOptions;
   readonly #certificates: ClientCertificates;

@@ -5,13 +5,13 @@ import type { StoredObjects } from '../cache/stored-objects.ts';
 import { serviceAccountUser, type UserInfo } from './authenticator.ts';
 
 interface ServiceAccountTokenOptions {
-  /** `--service-account-issuer`; the first one signs. */
+  /** Accepted issuers (`--service-account-issuer`). New tokens use the first. */
   readonly issuers: readonly string[];
   /** `--api-audiences`; default: the issuers. */
   readonly audiences?: readonly string[];
   /** `--service-account-signing-key-file`: without it no token is issued. */
   readonly signingKey?: KeyObject;
-  /** `--service-account-key-file`; the signing key's public half is always among them. */
+  /** Verification keys (`--service-account-key-file`). The signing key's public key is always added. */
   readonly publicKeys?: readonly KeyObject[];
   readonly store: StoredObjects;
   readonly clock: Clock;
@@ -31,7 +31,7 @@ interface TokenSubject {
   readonly node?: { readonly name: string; readonly uid?: string };
   readonly audiences: readonly string[];
   readonly expirationSeconds: number;
-  /** Second, counted from now, from which on the token's use should be warned of. */
+  /** Seconds from now after which use of the token should cause a warning (the `warnafter` claim). */
   readonly warnAfterSeconds?: number;
 }
 
@@ -48,22 +48,22 @@ interface KubernetesClaims {
   readonly node?: Reference;
 }
 
-/** Issuer of the tokens that Secrets hold. */
+/** Issuer of legacy Secret-based tokens. */
 const LEGACY_ISSUER = 'kubernetes/serviceaccount';
 
-/** Tokens that are remembered as signed. */
+/** Size of the cache of tokens with a verified signature. */
 const VERIFIED_MAX = 4096;
 
-/** How long the token of an object outlives the moment that its deletion was due. */
+/** How long a token stays valid after the deletionTimestamp of its ServiceAccount or bound object. */
 const DELETION_LEEWAY_MS = 60_000;
 
-/** Issues and checks ServiceAccount tokens. A token is good as long as its ServiceAccount and its bound object exist. */
+/** Issues and verifies ServiceAccount tokens. A token is valid only while its ServiceAccount and its bound object exist. */
 export class ServiceAccountTokens {
   readonly issuers: readonly string[];
   readonly audiences: readonly string[];
   readonly #options: ServiceAccountTokenOptions;
   readonly #publicKeys: readonly KeyObject[];
-  /** Tokens whose signature is good: that does not change, unlike what they are bound to. */
+  /** Tokens with a verified signature. Only the signature is cached; bound objects are checked on every use. */
   readonly #verified = new Set<string>();
 
   constructor(options: ServiceAccountTokenOptions) {
@@ -109,7 +109,7 @@ export class ServiceAccountTokens {
     return { token: await issueJwt(claims, signingKey), issuedAtSeconds: now };
   }
 
-  /** The user of a token, or undefined if it is not a good one. `audiences` empty means the API server's own. */
+  /** Returns the token's user, or undefined if the token is invalid. Empty `audiences` means the API server's own. */
   async authenticate(token: string, audiences: readonly string[]): Promise<UserInfo | undefined> {
     const claims = decodeJwt(token)?.claims;
     if (claims === undefined) return undefined;
@@ -133,7 +133,7 @@ export class ServiceAccountTokens {
     return true;
   }
 
-  /** A token of a Secret: good for as long as the Secret holds it. */
+  /** Authenticates a legacy token, which is valid only while its Secret contains it. */
   async #authenticateLegacy(
     token: string,
     claims: Claims,
@@ -164,7 +164,7 @@ export class ServiceAccountTokens {
     return node === undefined || (await this.#isAlive(nodes, '', node));
   }
 
-  /** Reads the cache, and the store itself where the cache has not seen the object yet. */
+  /** Whether the referenced object exists with the same UID. A cache miss falls back to a consistent read of the store. */
   async #isAlive(resource: Resource, namespace: string, { name, uid }: Reference): Promise<boolean> {
     const { store, clock } = this.#options;
     const cached = store.get(resource, namespace, name);

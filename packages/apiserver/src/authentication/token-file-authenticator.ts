@@ -40,7 +40,7 @@ export class TokenFileAuthenticator implements Authenticator {
     return Promise.resolve(token === undefined ? undefined : this.#users.get(token));
   }
 
-  /** For TokenReview. */
+  /** Authenticates a bare token, as in a TokenReview. */
   authenticateToken(token: string): UserInfo | undefined {
     return this.#users.get(token);
   }

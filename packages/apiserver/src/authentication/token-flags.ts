@@ -1,4 +1,4 @@
-/** Flags of tokens that are not ServiceAccounts' and not in a file: bootstrap tokens, OpenID Connect, a webhook. */
+/** Flags for bootstrap tokens, OpenID Connect and the token authentication webhook. */
 import { readFile } from 'node:fs/promises';
 import { UsageError, type FlagTable, type FlagValues } from '@naru/component';
 import { readReviewWebhookConfig } from '../webhook/review-webhook.ts';

@@ -1,4 +1,4 @@
-/** Tokens that another service knows (TokenReview). */
+/** Authenticates bearer tokens by sending TokenReviews to a webhook. */
 import { createHash } from 'node:crypto';
 import { ExpiringCache, type Clock, type Logger } from '@naru/component';
 import { ReviewWebhook, type ReviewWebhookConfig } from '../webhook/review-webhook.ts';
@@ -10,11 +10,11 @@ export interface WebhookTokenOptions {
   readonly version: string;
   /** `--authentication-token-webhook-cache-ttl`. */
   readonly cacheTtlMs: number;
-  /** What tokens are for, as far as nobody asks for something else. */
+  /** The API server's audiences, used when the caller requests none. */
   readonly audiences: readonly string[];
 }
 
-/** Tokens whose answer is remembered. */
+/** Size of the cache of TokenReview results. */
 const TOKENS_MAX = 4096;
 
 interface TokenReviewStatus {
@@ -43,7 +43,7 @@ export class WebhookTokenAuthenticator {
 
   async authenticateToken(token: string, audiences: readonly string[]): Promise<UserInfo | undefined> {
     const wanted = audiences.length === 0 ? this.#options.audiences : audiences;
-    // Tokens are not kept, only what tells them apart.
+    // The cache key is a hash, so that the cache holds no tokens.
     const key = createHash('sha256').update(token).update('\0').update(wanted.join('\0')).digest('base64');
     try {
       return await this.#cache.get(
@@ -66,7 +66,7 @@ export class WebhookTokenAuthenticator {
     };
     const { status = {} } = (await this.#webhook.review(review)) as { status?: TokenReviewStatus };
     if (status.authenticated !== true) return undefined;
-    // A webhook that knows no audiences says that its tokens are for this server.
+    // If the webhook returns no audiences, the token counts as valid for this server.
     const given = status.audiences ?? [];
     if (given.length > 0 && audiences.length > 0 && !given.some((each) => audiences.includes(each))) return undefined;
     const { username = '', uid, groups = [], extra } = status.user ?? {};

@@ -3,16 +3,19 @@ import type { CertificateAuthority, CertificateSubject, ClientCertificate, Clien
 import type { Authenticator, UserInfo } from './authenticator.ts';
 
 /**
- * Client certificates: the subject's common name is the user, its organizations the groups. The server must ask for
- * certificates (`requestCert`, with the client CA as `ca`); Node has verified the chain by the time a request arrives.
+ * Authenticates client certificates. The subject's common name is the user, and its organizations are the groups. The server must
+ * set `requestCert`, with the client CA as `ca`, so that Node verifies the chain before a request arrives.
  */
 export class X509Authenticator implements Authenticator {
   readonly #certificates: ClientCertificates;
   readonly #authority: CertificateAuthority;
-  /** One answer per certificate. */
+  /** Caches the user of each certificate. */
   readonly #users = new WeakMap<ClientCertificate, { readonly user: UserInfo | undefined }>();
 
-  /** TLS accepts certificates of others, too, such as front proxies, and looks at them only when a connection begins. */
+  /**
+   * `authority` is checked on every request. The TLS layer also accepts other CAs, such as the front proxy's, and verifies only
+   * during the handshake.
+   */
   constructor(certificates: ClientCertificates, authority: CertificateAuthority) {
     this.#certificates = certificates;
     this.#authority = authority;

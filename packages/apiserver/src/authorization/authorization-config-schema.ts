@@ -21,7 +21,7 @@ export const webhook = object(
   },
   {
     required: ['timeout', 'subjectAccessReviewVersion', 'failurePolicy', 'connectionInfo'],
-    // With match conditions, their version is required.
+    // matchConditionSubjectAccessReviewVersion is required if there are match conditions.
     if: { required: ['matchConditions'], properties: { matchConditions: array(anything, { minItems: 1 }) } },
     // oxlint-disable-next-line unicorn/no-thenable -- a keyword of JSON Schema
     then: {

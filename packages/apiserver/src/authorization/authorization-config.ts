@@ -1,4 +1,4 @@
-/** `--authorization-config`: an AuthorizationConfiguration, which is read again when it changes. */
+/** Parses the AuthorizationConfiguration of `--authorization-config`, which is reloaded when the file changes. */
 import { celEnvironment, CelError, compileCel } from '@naru/cel';
 import { parseDuration } from '@naru/component';
 import { fieldError, parseConfiguration, type ConfigurationFile, type ValueOf } from '@naru/component/configuration';
@@ -21,7 +21,7 @@ const DEFAULT_UNAUTHORIZED_TTL_MS = 30_000;
 
 const invalid = (field: string, why: string): Error => fieldError(`--${AUTHORIZATION_CONFIG}`, field, why);
 
-/** Files that it names are read, too. @throws UsageError with the place of what is wrong. */
+/** Also reads the webhooks' kubeconfig files. @throws UsageError with the path of the invalid field. */
 export async function parseAuthorizationConfig(text: string): Promise<readonly AuthorizerConfig[]> {
   const { authorizers = [] } = parseConfiguration(text, authorizationConfigSchema, {
     flag: AUTHORIZATION_CONFIG,
@@ -76,7 +76,7 @@ async function readWebhook(webhook: ValueOf<typeof webhookSchema>, at: string): 
 
 function compileCondition(expression: string, at: string): NonNullable<WebhookAuthorizerOptions['conditions']>[number] {
   try {
-    // Upstream's message names the expression, as it has no other name.
+    // These conditions have no name, so error messages quote the expression, as upstream.
     return { name: expression, program: compileCel(celEnvironment(['request']), expression, 'bool') };
   } catch (error) {
     if (!(error instanceof CelError)) throw error;

@@ -1,11 +1,11 @@
 import type { UserInfo } from '../authentication/authenticator.ts';
 import type { SelectorRequirements } from './selectors.ts';
 
-/** What a request wants to do, as RBAC sees it. */
+/** The attributes of a request that authorizers evaluate. */
 export interface AuthorizationAttributes extends SelectorRequirements {
   readonly user: UserInfo;
   readonly verb: string;
-  /** False for paths such as /version; then only `path` and `verb` count. */
+  /** False for non-resource URLs such as /version, which are authorized by `path` and `verb`. */
   readonly isResourceRequest: boolean;
   readonly path: string;
   readonly group: string;
@@ -26,11 +26,11 @@ export interface Verdict {
 export interface Authorizer {
   /** Decides from memory, synchronously, so that authorization does not wait. */
   authorize(attributes: AuthorizationAttributes): Verdict;
-  /** The same, and asks those who are elsewhere where there are any; absent: there are none. */
+  /** Like `authorize`, but also calls webhooks. Absent on authorizers that only decide locally. */
   decide?(attributes: AuthorizationAttributes): Verdict | Promise<Verdict>;
 }
 
-/** The verdict of all, at once where nobody has to be asked. */
+/** Authorizes a request, including by webhooks. Returns synchronously if no webhook is configured. */
 export function decide(authorizer: Authorizer, attributes: AuthorizationAttributes): Verdict | Promise<Verdict> {
   return authorizer.decide === undefined ? authorizer.authorize(attributes) : authorizer.decide(attributes);
 }

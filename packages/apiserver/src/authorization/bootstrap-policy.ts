@@ -13,7 +13,7 @@ const read = ['get', 'list', 'watch'];
 const write = ['create', 'delete', 'deletecollection', 'patch', 'update'];
 const readWrite = ['create', 'delete', 'deletecollection', 'get', 'list', 'patch', 'update', 'watch'];
 
-/** Words of a space-separated list; `core` is the group ''. */
+/** Splits a space-separated list. `rule` maps the word `core` to the API group ''. */
 const words = (text: string | readonly string[]): string[] => (typeof text === 'string' ? text.split(' ') : [...text]);
 
 function rule(verbs: string | readonly string[], groups: string, resources: string, names?: string): PolicyRule {
@@ -98,7 +98,7 @@ const aggregateToView: readonly PolicyRule[] = [
   rule(read, 'resource.k8s.io', 'resourceclaims resourceclaims/status resourceclaimtemplates'),
 ];
 
-/** Of system:node, which no binding gives to anybody: the node authorizer lends from it. */
+/** Rules of the system:node ClusterRole. It is bound to no subject; the node authorizer uses the rules as its fallback. */
 export const nodeRules: readonly PolicyRule[] = [
   rule('create', 'authentication.k8s.io', 'tokenreviews'),
   rule('create', 'authorization.k8s.io', 'localsubjectaccessreviews subjectaccessreviews'),
@@ -162,7 +162,9 @@ const controllerManagerRules: readonly PolicyRule[] = [
   rule('create', 'core', 'serviceaccounts/token'),
 ];
 
-/** ClusterRoles by name. Those that aggregate carry their labels in `aggregateTo`. */
+/**
+ * A bootstrap ClusterRole. For an aggregated role, `aggregates` holds the suffixes of the `aggregate-to-` labels that it selects.
+ */
 interface RoleDefinition {
   readonly rules: readonly PolicyRule[];
   readonly labels?: Readonly<Record<string, string>>;
@@ -212,7 +214,7 @@ const clusterRoles: Readonly<Record<string, RoleDefinition>> = {
       rule('list watch', 'networking.k8s.io', 'servicecidrs'),
     ],
   },
-  // Not upstream's: its DNS, ingress controllers and metrics-server come with manifests of their own.
+  // The next roles are naru's own. Upstream's DNS, ingress and metrics-server add-ons ship their roles in their manifests.
   'system:aggregated-metrics-reader': {
     rules: [rule(read, 'metrics.k8s.io', 'pods nodes')],
     labels: Object.fromEntries(['admin', 'edit', 'view'].map((each) => [aggregateLabel(each), 'true'])),
@@ -427,7 +429,7 @@ const controllerRules: Readonly<Record<string, readonly PolicyRule[]>> = {
     rule('get', 'core', 'configmaps', 'kube-apiserver-legacy-service-account-token-tracking'),
     rule('delete patch', 'core', 'secrets'),
   ],
-  // Not upstream's. Of the kubelets' API only volumes are written by PUT and DELETE.
+  // Specific to naru. `update` and `delete` on nodes/proxy reach only the kubelet's volume API, its sole use of PUT and DELETE.
   'local-volume-provisioner': [
     rule('create delete get list update watch', 'core', 'persistentvolumes'),
     rule('get list update watch', 'core', 'persistentvolumeclaims'),
@@ -537,7 +539,7 @@ const controllerRules: Readonly<Record<string, readonly PolicyRule[]>> = {
   ],
 };
 
-/** Subjects of each ClusterRoleBinding whose name is its role's. */
+/** Subjects of the bootstrap ClusterRoleBindings, each named after its ClusterRole. */
 const clusterRoleBindings: Readonly<Record<string, readonly Subject[]>> = {
   'cluster-admin': [groupSubject('system:masters')],
   'system:monitoring': [groupSubject('system:monitoring')],
@@ -551,7 +553,7 @@ const clusterRoleBindings: Readonly<Record<string, readonly Subject[]>> = {
   'system:metrics-server': [userSubject('system:metrics-server')],
   'system:ingress': [userSubject('system:ingress')],
   'system:kube-controller-manager': [userSubject('system:kube-controller-manager')],
-  // Upstream leaves it to the installer to let the API servers in at the kubelets; this is the name that kubeadm gives them.
+  // Upstream leaves this binding to the installer. The user name is the one in kubeadm's kubelet client certificate.
   'system:kubelet-api-admin': [userSubject('kube-apiserver-kubelet-client')],
   'system:kube-dns': [{ kind: 'ServiceAccount', name: 'kube-dns', namespace: 'kube-system' }],
   'system:kube-scheduler': [userSubject('system:kube-scheduler')],
@@ -589,7 +591,7 @@ const leaderLockRules = (name: string): readonly PolicyRule[] => [
 const kubeSystem = 'kube-system';
 const account = (name: string): Subject => ({ kind: 'ServiceAccount', name, namespace: kubeSystem });
 
-/** Roles and, where there are subjects, the RoleBindings of the same name. */
+/** Bootstrap Roles. Each one with subjects also gets a RoleBinding of the same name. */
 const roles: readonly NamespacedRole[] = [
   {
     namespace: kubeSystem,
@@ -651,7 +653,7 @@ const roles: readonly NamespacedRole[] = [
   },
 ];
 
-/** RoleBindings to a role of another name. */
+/** Subjects of the RoleBinding to extension-apiserver-authentication-reader, whose name differs from its Role's. */
 const extensionReaders: readonly Subject[] = [
   userSubject('system:kube-controller-manager'),
   userSubject('system:kube-scheduler'),
@@ -695,9 +697,9 @@ function clusterRole(name: string, { rules, labels, aggregates }: RoleDefinition
 }
 
 /**
- * All bootstrap RBAC objects, in the order in which they may be created. Upstream's controllers each use a ServiceAccount of
- * their own in kube-system; our controller-manager uses one identity for all, which upstream's documentation asks to be
- * granted the controllers' roles: so system:kube-controller-manager is a subject of each.
+ * All bootstrap RBAC objects, in creation order. Upstream runs each controller under its own ServiceAccount in kube-system. Our
+ * controller-manager uses a single identity, so system:kube-controller-manager is bound to every controller role, as upstream's
+ * documentation requires for that setup.
  */
 export function bootstrapPolicy(): readonly KubeObject[] {
   const controllers = Object.entries(controllerRules).map(([name, rules]) => ({

@@ -4,24 +4,24 @@ import type { AuthorizationAttributes, Authorizer, Verdict } from './authorizer.
 import { NodeAuthorizer } from './node-authorizer.ts';
 import { RbacAuthorizer } from './rbac-authorizer.ts';
 
-/** What is decided here. */
+/** Authorization modes that are evaluated in process. */
 export const localModes = ['Node', 'RBAC', 'AlwaysAllow', 'AlwaysDeny'] as const;
 export type LocalMode = (typeof localModes)[number];
 
 interface AuthorizerOptions {
-  /** Asked in this order, webhooks among them; default Node,RBAC. */
+  /** The authorizer chain in order, including webhooks. Default: Node, RBAC. */
   readonly modes?: readonly (LocalMode | Authorizer)[];
 }
 
-/** An authorizer that must be told of the objects it decides from. */
+/** An authorizer that observes the objects its decisions depend on, such as roles and pods. */
 export interface ObservingAuthorizer extends Authorizer, ObjectObserver {
   /** The RBAC rules, for rules reviews and escalation checks. */
   readonly rbac: RbacAuthorizer;
-  /** Asks these from now on. */
+  /** Replaces the authorizer chain. */
   use(modes: readonly (LocalMode | Authorizer)[]): void;
 }
 
-/** system:masters first, then each mode in order: the first that has an opinion decides. */
+/** Creates the union authorizer. It allows system:masters; otherwise the first mode with an opinion decides. */
 export function createAuthorizer(options: AuthorizerOptions = {}): ObservingAuthorizer {
   return new ClusterAuthorizer(options.modes ?? ['Node', 'RBAC']);
 }

@@ -3,7 +3,10 @@ import { serviceAccountUser, type UserInfo } from '../authentication/authenticat
 import type { Authorizer } from './authorizer.ts';
 import { parseSelectors } from './selectors.ts';
 
-/** The variable `authorizer` of expressions: asks on behalf of the user, from memory. `request`: what the user's request is about. */
+/**
+ * Creates the CEL variable `authorizer`, which checks the user's permissions without calling webhooks. `request` identifies the
+ * resource of the current request.
+ */
 export function expressionAuthorizer(authorizer: Authorizer, user: UserInfo, request: AccessCheck): AuthorizerValue {
   return new AuthorizerValue(reviewerFor(authorizer, user), request);
 }

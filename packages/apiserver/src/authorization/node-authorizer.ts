@@ -9,12 +9,12 @@ import { ruleAllows } from './rbac-rules.ts';
 const allow: Verdict = { decision: 'allow', reason: '' };
 const noOpinion = (reason: string): Verdict => ({ decision: 'no-opinion', reason });
 
-/** Whether a user claims to be a node, by name and group. */
+/** Whether a user is in system:nodes and has a name that starts with `system:node:`. */
 export function isNode({ name, groups }: UserInfo): boolean {
   return groups.includes('system:nodes') && name.startsWith('system:node:');
 }
 
-/** Name of the node that a user is, or undefined: `system:node:NAME` in group system:nodes. */
+/** Returns NAME for the user `system:node:NAME` in the group system:nodes, and undefined for other users. */
 export function nodeNameOf(user: UserInfo): string | undefined {
   if (!isNode(user)) return undefined;
   const name = user.name.slice('system:node:'.length);
@@ -22,8 +22,8 @@ export function nodeNameOf(user: UserInfo): string | undefined {
 }
 
 /**
- * What a kubelet may do (k8s.io/kubernetes/plugin/pkg/auth/authorizer/node): its own Node, its pods and what they refer to;
- * of other kinds whatever the rules of system:node give. What is written, NodeRestriction looks at once more.
+ * Authorizes kubelets (k8s.io/kubernetes/plugin/pkg/auth/authorizer/node). A kubelet may access its own Node, its pods and the
+ * objects they reference. Other resources follow the rules of system:node. NodeRestriction admission further limits writes.
  */
 export class NodeAuthorizer implements Authorizer, ObjectObserver {
   readonly resources: readonly GroupResource[];
@@ -60,7 +60,7 @@ export class NodeAuthorizer implements Authorizer, ObjectObserver {
     return this.#related(node, attributes);
   };
 
-  /** By resource, with its group behind a dot. */
+  /** Authorization functions by `resource.group`, or by `resource` for the core group. */
   readonly #byResource: Readonly<
     Record<string, ((node: string, attributes: AuthorizationAttributes) => Verdict) | undefined>
   > = {
@@ -143,7 +143,7 @@ export class NodeAuthorizer implements Authorizer, ObjectObserver {
   }
 }
 
-/** Whether a list is of nothing but what has this value in the field. */
+/** Whether the request's field selector requires `field=value`. */
 function selects({ fieldSelector = [] }: AuthorizationAttributes, field: string, value: string): boolean {
   return fieldSelector.some((each) => each.field === field && each.operator === '=' && each.value === value);
 }
@@ -154,7 +154,7 @@ function ownNode(node: string, { verb, subresource, name }: AuthorizationAttribu
   if (subresource !== '') return noOpinion('');
   if (isWrite || verb === 'create') return allow;
   if (!['get', 'list', 'watch'].includes(verb)) return noOpinion('');
-  // By name, so that a kubelet can look for its Node before there is one.
+  // Compare names instead of using the graph, so that a kubelet can read its Node before it exists.
   if (name === node) return allow;
   const others = name === '' ? 'all nodes' : `'${name}'`;
   return noOpinion(`node '${node}' cannot read ${others}, only its own Node object`);

@@ -11,7 +11,7 @@ import {
 } from '@naru/api';
 import type { ObjectChange, ObjectObserver } from '../cache/object-observer.ts';
 
-/** What belongs to each node: its pods, what they refer to, and what names it. */
+/** Tracks the objects related to each node: its pods, the objects they reference, and objects with its `spec.nodeName`. */
 export class NodeGraph implements ObjectObserver {
   readonly resources: readonly GroupResource[] = [
     { group: '', resource: 'pods' },
@@ -20,11 +20,11 @@ export class NodeGraph implements ObjectObserver {
     { group: 'resource.k8s.io', resource: 'resourceslices' },
   ];
   readonly #pods = new Map<string, { readonly node: string; readonly references: readonly string[] }>();
-  /** By node and `resource/namespace/name`: how many pods refer to it. */
+  /** Number of pods that reference an object, by node and then by `resource/namespace/name`. */
   readonly #counts = new Map<string, Map<string, number>>();
-  /** Claim (`ns/name`) of each bound volume, by the volume's name, with the secrets it needs. */
+  /** The claim (`namespace/name`) and Secrets of each bound PersistentVolume, by volume name. */
   readonly #volumes = new Map<string, { readonly claim: string; readonly secrets: readonly string[] }>();
-  /** Nodes of the objects that name one, by `resource/name`. */
+  /** The `spec.nodeName` of VolumeAttachments and ResourceSlices, by `resource/name`. */
   readonly #nodes = new Map<string, string>();
 
   observe({ type, resource: { resource }, object }: ObjectChange): void {
@@ -50,7 +50,7 @@ export class NodeGraph implements ObjectObserver {
     }
   }
 
-  /** Whether the object is the node's, or a pod on the node refers to it. */
+  /** Whether the object is assigned to the node or referenced by one of its pods. */
   isRelated(node: string, resource: string, namespace: string, name: string): boolean {
     switch (resource) {
       case 'pods':

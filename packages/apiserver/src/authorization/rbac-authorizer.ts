@@ -17,7 +17,7 @@ interface RoleRef {
   readonly name: string;
 }
 
-/** A RoleBinding, or a ClusterRoleBinding whose namespace is ''. */
+/** A RoleBinding, or a ClusterRoleBinding if the namespace is ''. */
 interface Binding {
   readonly namespace: string;
   readonly name: string;
@@ -25,7 +25,9 @@ interface Binding {
   readonly subjects: readonly Subject[];
 }
 
-/** RBAC from memory. Bindings are found by subject, so that a request costs what its user has, not what the cluster has. */
+/**
+ * In-memory RBAC authorizer. Bindings are indexed by subject, so the cost of a request depends only on the user's own bindings.
+ */
 export class RbacAuthorizer implements Authorizer, ObjectObserver {
   readonly resources: readonly GroupResource[] = ['clusterroles', 'clusterrolebindings', 'roles', 'rolebindings'].map(
     (resource) => ({ group, resource }),
@@ -65,12 +67,12 @@ export class RbacAuthorizer implements Authorizer, ObjectObserver {
     };
   }
 
-  /** All rules that hold for a user in a namespace, '' for cluster-wide ones only. */
+  /** All rules that apply to a user in a namespace. The namespace '' yields only cluster-wide rules. */
   rulesFor(user: UserInfo, namespace: string): PolicyRule[] {
     return [...this.#bindingsOf(user, namespace)].flatMap(({ binding }) => this.#rulesOf(binding) ?? []);
   }
 
-  /** Rules of a role; undefined if there is no such role. The namespace counts for Roles only. */
+  /** Returns the rules of a role, or undefined if it does not exist. The namespace is ignored for ClusterRoles. */
   rulesOfRole(roleRef: RoleRef, namespace: string): readonly PolicyRule[] | undefined {
     return this.#roles.get(`${roleRef.kind === 'ClusterRole' ? '' : namespace}/${roleRef.name}`);
   }

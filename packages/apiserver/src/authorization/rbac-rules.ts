@@ -9,7 +9,6 @@ export interface PolicyRule {
   readonly nonResourceURLs?: readonly string[];
 }
 
-/** Whether a rule allows a request. */
 export function ruleAllows(rule: PolicyRule, attributes: AuthorizationAttributes): boolean {
   if (!hasOrAll(rule.verbs, attributes.verb)) return false;
   if (!attributes.isResourceRequest)
@@ -41,8 +40,8 @@ function urlMatches(pattern: string, path: string): boolean {
 }
 
 /**
- * The rules that `owner` does not cover, one per verb, group, resource and name, for the check that nobody grants more
- * than they have.
+ * The privilege escalation check. Returns the `wanted` rules that `owner` does not cover, split into one rule per verb, group,
+ * resource and name.
  */
 export function uncoveredRules(owner: readonly PolicyRule[], wanted: readonly PolicyRule[]): PolicyRule[] {
   return wanted.flatMap(breakDown).filter((rule) => !owner.some((each) => covers(each, rule)));
@@ -89,7 +88,7 @@ function coversAll(owner: readonly string[] | undefined, wanted: readonly string
   return owner !== undefined && (owner.includes('*') || (wanted ?? []).every((each) => owner.includes(each)));
 }
 
-/** Rules that differ in their verbs only, as one each. */
+/** Merges resource rules that differ only in their verbs. */
 export function compactRules(rules: readonly PolicyRule[]): PolicyRule[] {
   const byTarget = Map.groupBy(rules, ({ verbs: _verbs, ...target }) => JSON.stringify(target));
   return [...byTarget.values()].flatMap((same) => {

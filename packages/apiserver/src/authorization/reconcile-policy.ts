@@ -1,4 +1,4 @@
-/** How default RBAC objects are kept up to date (k8s.io/component-helpers/auth/rbac/reconciliation): what is missing is added. */
+/** Reconciles default RBAC objects by adding missing rules and subjects (k8s.io/component-helpers/auth/rbac/reconciliation). */
 import { equalJson, wellKnownAnnotations, type KubeObject, type UnstructuredObject } from '@naru/api';
 import { uncoveredRules, type PolicyRule } from './rbac-rules.ts';
 
@@ -14,10 +14,10 @@ interface Subject {
 export type Reconciliation =
   | { readonly type: 'none' }
   | { readonly type: 'update'; readonly object: UnstructuredObject }
-  /** What a binding refers to cannot change. */
+  /** The binding must be recreated, because its roleRef is immutable. */
   | { readonly type: 'recreate' };
 
-/** What to do with a default role or binding that is there. Whoever annotates it with `autoupdate: "false"` has it as it is. */
+/** Plans the change to an existing default role or binding. Objects annotated with `autoupdate: "false"` are left unchanged. */
 export function reconcilePolicy(expected: KubeObject, present: UnstructuredObject): Reconciliation {
   if (present.metadata.annotations?.[wellKnownAnnotations.rbacAutoUpdate] === 'false') return { type: 'none' };
   const isBinding = expected.kind.endsWith('Binding');
@@ -42,7 +42,7 @@ function withRules(expected: Role, present: Role): Partial<Role> {
   ];
   if (wanted !== undefined) {
     const missing = wanted.filter((each) => !(selectors ?? []).some((other) => equalJson(each, other)));
-    // Their rules are the work of a controller.
+    // The aggregation controller fills in the rules of aggregated roles, so only the selectors are reconciled.
     return missing.length === 0
       ? {}
       : { aggregationRule: { clusterRoleSelectors: [...(selectors ?? []), ...missing] } };

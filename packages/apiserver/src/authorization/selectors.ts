@@ -1,6 +1,6 @@
 /**
- * What a request is limited to by its selectors, as authorizers see it. All requirements must hold, so one that is not
- * understood can be left out: what is asked for is then more than what is done.
+ * Field and label selectors as authorization attributes. Requirements are ANDed, so it is safe to drop an unsupported one: the
+ * authorizer then checks a broader request than the actual one.
  */
 import {
   newLabelRequirement,
@@ -44,7 +44,7 @@ const labelOperators: Readonly<Record<string, LabelOperator>> = {
   DoesNotExist: '!',
 };
 
-/** The parameters `fieldSelector` and `labelSelector` of a request. */
+/** Parses the `fieldSelector` and `labelSelector` query parameters. */
 export function parseSelectors(query: { get(name: string): string | null | undefined }): SelectorRequirements {
   return requirementsOf(
     requirements(query.get('fieldSelector'), parseFieldSelector),
@@ -52,7 +52,7 @@ export function parseSelectors(query: { get(name: string): string | null | undef
   );
 }
 
-/** The selectors that a SubjectAccessReview asks about. */
+/** Parses the selectors in the resource attributes of a SubjectAccessReview. */
 export function reviewedSelectors(attributes: {
   readonly fieldSelector?: ReviewedSelector;
   readonly labelSelector?: ReviewedSelector;
@@ -68,7 +68,7 @@ export function reviewedSelectors(attributes: {
   );
 }
 
-/** The same for another authorizer, in a SubjectAccessReview. */
+/** Converts selectors to SubjectAccessReview format, for the authorization webhook. */
 export function selectorsToReview({ fieldSelector = [], labelSelector = [] }: SelectorRequirements): {
   readonly fieldSelector?: ReviewedSelector;
   readonly labelSelector?: ReviewedSelector;
@@ -98,7 +98,7 @@ function requirementsOf(
   };
 }
 
-/** None where the text is no selector: whoever handles the request refuses it. */
+/** Returns no requirements for an invalid selector. The request handler rejects it later. */
 function requirements<T>(
   text: string | null | undefined,
   parse: (text: string) => { readonly requirements: readonly T[] },

@@ -1,4 +1,4 @@
-/** Asks another service who may do what (SubjectAccessReview). */
+/** Authorizes requests by sending SubjectAccessReviews to a webhook. */
 import { CelError, toCel } from '@naru/cel';
 import { ExpiringCache, type Clock, type Logger } from '@naru/component';
 import { conditionsHold, type CompiledCondition } from '../webhook/match-conditions.ts';
@@ -12,17 +12,17 @@ export interface WebhookAuthorizerOptions {
   readonly version: string;
   readonly authorizedTtlMs: number;
   readonly unauthorizedTtlMs: number;
-  /** How long one call may take; default 30 s. */
+  /** Timeout of one webhook call; default 30 s. */
   readonly timeoutMs?: number;
-  /** What it means that the service, or a condition, has no answer; default NoOpinion. */
+  /** The decision when the webhook call or a match condition fails; default NoOpinion. */
   readonly failurePolicy?: 'NoOpinion' | 'Deny';
-  /** The service is asked only where all of them hold. They see the spec of the review (v1) as `request`. */
+  /** Match conditions, which must all be true for the webhook to be called. Their `request` variable is the v1 review spec. */
   readonly conditions?: readonly CompiledCondition[];
 }
 
-/** Questions whose answers are remembered. */
+/** Size of the cache of webhook decisions. */
 const CACHE_ENTRIES_MAX = 8192;
-/** Longest question that is remembered, in characters. */
+/** Reviews whose JSON spec has more characters than this are not cached. */
 const CACHE_KEY_LENGTH_MAX = 10_000;
 
 interface ReviewStatus {
@@ -49,12 +49,12 @@ export class WebhookAuthorizer implements Authorizer {
     this.#cache = new ExpiringCache(clock, CACHE_ENTRIES_MAX);
   }
 
-  /** From memory, it is not known what another service says. */
+  /** Synchronous authorization cannot call the webhook, so it has no opinion. */
   authorize(): Verdict {
     return noOpinion;
   }
 
-  /** What is the case when the service does not answer is the failure policy's. */
+  /** Calls the webhook or uses a cached decision. On an error, the failure policy decides. */
   async decide(attributes: AuthorizationAttributes): Promise<Verdict> {
     const { authorizedTtlMs, unauthorizedTtlMs, conditions = [] } = this.#options;
     try {
@@ -102,7 +102,7 @@ export class WebhookAuthorizer implements Authorizer {
           }
         : { nonResourceAttributes: present({ path, verb }) }),
       user: user.name,
-      // In v1beta1 the field was in the singular.
+      // v1beta1 calls this field `group`.
       ...(user.groups.length === 0 ? {} : { [this.#options.version === 'v1beta1' ? 'group' : 'groups']: user.groups }),
       ...(user.extra === undefined ? {} : { extra: user.extra }),
       ...(user.uid === undefined || user.uid === '' ? {} : { uid: user.uid }),
@@ -114,7 +114,7 @@ export class WebhookAuthorizer implements Authorizer {
   }
 }
 
-/** The spec as conditions see it: all fields of what is asked for are there. */
+/** The review spec for match conditions. It includes empty fields, so that CEL expressions can access them. */
 function conditionSpecOf({ user, verb, isResourceRequest, path, ...resource }: AuthorizationAttributes): object {
   const { namespace, group, version, resource: plural, subresource, name } = resource;
   return {

@@ -26,7 +26,7 @@ export const authorizationWebhookFlags = {
   },
 } as const satisfies FlagTable;
 
-/** Undefined: no webhook is asked. @throws UsageError with the flag's name. */
+/** Reads the webhook's options. Returns undefined unless the Webhook mode is enabled. @throws UsageError with the flag's name. */
 export async function readAuthorizationWebhook(
   flags: FlagValues<typeof authorizationWebhookFlags>,
   modes: readonly string[],

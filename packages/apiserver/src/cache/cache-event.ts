@@ -3,19 +3,19 @@ import type { CachedObject } from './cached-object.ts';
 
 export type CacheEventType = 'ADDED' | 'MODIFIED' | 'DELETED';
 
-/** How a watch's client wants its events; the encoder is asked once per event and key, then the bytes are shared. */
+/** Encodes watch events in a client's format. Each event is encoded once per `key`, and watchers share the bytes. */
 export interface FrameEncoder {
-  /** Names the form, such as `table;includeObject=Metadata`. */
+  /** Identifies the format, such as `table Metadata`. */
   readonly key: string;
-  /** The whole frame, line end included, for `object` whose bytes have the event's resourceVersion. */
+  /** Encodes a whole frame, including its delimiter. The bytes of `object` carry the event's resourceVersion. */
   encode(type: CacheEventType, object: CachedObject): Buffer;
-  /** Encodes what follows a watch's first frame, where that says more than the others. */
+  /** The encoder for all frames after a watch's first, if that one carries extra data such as table columns. */
   readonly subsequent?: FrameEncoder;
-  /** The frame of a bookmark or an error; absent: as JSON. */
+  /** Encodes a BOOKMARK or ERROR frame. Default: JSON. */
   encodeControlFrame?(type: 'BOOKMARK' | 'ERROR', object: Readonly<Record<string, unknown>>): Buffer;
 }
 
-/** The frame of what is no change of an object, in the form that the watch's client wants. */
+/** Encodes a BOOKMARK or ERROR frame in the watch's format. */
 export function encodeControlFrame(
   type: 'BOOKMARK' | 'ERROR',
   object: object,
@@ -33,7 +33,7 @@ export function frameHead(type: string): string {
   return `{"type":"${type}","object":`;
 }
 
-/** `{"type":T,"object":O}` and a line end, around bytes that are already JSON. */
+/** Wraps an object's JSON bytes in `{"type":T,"object":O}` and a newline. */
 export function encodeFrame(type: string, object: Buffer): Buffer {
   const head = frameHead(type);
   const frame = Buffer.allocUnsafeSlow(head.length + object.length + frameTail.length);
@@ -43,7 +43,9 @@ export function encodeFrame(type: string, object: Buffer): Buffer {
   return frame;
 }
 
-/** Stored bytes as the frame of a put, and the object's bytes as a view into it: one allocation for both. */
+/**
+ * Builds the watch frame of a put from stored bytes. The returned object bytes are a view into the frame, to save an allocation.
+ */
 export function encodePut(
   type: 'ADDED' | 'MODIFIED',
   stored: Buffer,
@@ -55,13 +57,13 @@ export function encodePut(
 }
 
 /**
- * One change of one object. A watch with a selector sees it as what it is for that selector: an object that starts to
- * match is ADDED, one that no longer matches is DELETED (as it was, with the change's resourceVersion).
+ * One change to one object. For a watch with a selector, an object that starts to match is ADDED. One that stops matching is
+ * DELETED, with its previous state and the resourceVersion of the change.
  */
 export class CacheEvent {
   readonly type: CacheEventType;
   readonly revision: number;
-  /** The object after the change; for DELETED, as it was, with the deletion's revision. */
+  /** The object after the change. For DELETED, its last state with the revision of the deletion. */
   readonly object: CachedObject;
   /** The object before the change; undefined for ADDED. */
   readonly previous: CachedObject | undefined;
@@ -75,12 +77,12 @@ export class CacheEvent {
     if (frame !== undefined) this.#frames.set(type, frame);
   }
 
-  /** Bytes that the event keeps from being freed. */
+  /** Bytes of object data that the event retains. */
   get size(): number {
     return Math.max(this.object.bytes.length, this.previous?.bytes.length ?? 0);
   }
 
-  /** The event for a watch that sees it as `type`; `encoder` is for forms other than the object itself. */
+  /** Returns the cached frame for a watch that sees the event as `type`. Without an `encoder`, the frame is plain JSON. */
   frame(type: CacheEventType, encoder: FrameEncoder | undefined): Buffer {
     const key = encoder === undefined ? type : `${type} ${encoder.key}`;
     let frame = this.#frames.get(key);

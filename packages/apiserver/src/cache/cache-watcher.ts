@@ -10,41 +10,41 @@ import {
 import type { CachedObject } from './cached-object.ts';
 import { FrameJoiner } from './frame-joiner.ts';
 
-/** Events that wait for one slow client before its watch is ended. They are shared bytes: a reference each. */
+/** Maximum events queued for a slow client before its watch is terminated. Each is only a reference to shared bytes. */
 export const WATCH_QUEUE_EVENTS_MAX = 10_000;
-/** Bytes that wait for one slow client before its watch is ended. */
+/** Maximum bytes queued for a slow client before its watch is terminated. */
 const WATCH_QUEUE_BYTES_MAX = 32 * 1024 * 1024;
 /** Frames are gathered into writes of about this many bytes. */
 const WRITE_BYTES = 64 * 1024;
 
 export interface CacheWatcherOptions {
-  /** The response; it is ended when the watch is. */
+  /** The response stream, which is ended with the watch. */
   readonly output: Writable;
-  /** Undefined: everything. */
+  /** Filters objects. Undefined matches all. */
   readonly matches?: ((object: CachedObject) => boolean) | undefined;
-  /** Undefined: objects as they are. */
+  /** The client's format. Undefined means plain JSON. */
   readonly encoder?: FrameEncoder | undefined;
   /** Encodes a bookmark; undefined when the client did not ask for any. */
   readonly bookmark?: ((revision: number, initialEventsEnd: boolean) => Buffer) | undefined;
   readonly queueEventsMax?: number;
   readonly queueBytesMax?: number;
-  /** Called once, when the watch is over for whatever reason. */
+  /** Called once when the watch ends, for any reason. */
   readonly onEnd?: () => void;
 }
 
 /**
- * One client's watch. Events are delivered synchronously and queued as shared buffers; what the client does not read waits
- * here up to a bound, then the watch ends with a 410 event, so that a slow client costs the others nothing.
+ * One client's watch. Events are delivered synchronously and queued as shared buffers. If the queue exceeds its limit, the watch
+ * ends with a 410 event, so that a slow client cannot affect the others.
  */
 export class CacheWatcher {
   readonly #options: CacheWatcherOptions;
   readonly #output: Writable;
   #encoder: FrameEncoder | undefined;
-  /** Events up to this revision are in what the client began with. */
+  /** Events up to this revision are skipped, because the client's initial state includes them. */
   #startRevision = 0;
   #queue: Buffer[] = [];
   #queueBytes = 0;
-  /** True while initial objects are being written: events wait until they are out. */
+  /** True while the initial objects are being written. Events are queued until then. */
   #starting = true;
   #ended = false;
 
@@ -61,7 +61,7 @@ export class CacheWatcher {
     return this.#ended;
   }
 
-  /** Events up to this revision are already in what the client has. */
+  /** Skips events up to this revision, which the client already has. */
   startAt(revision: number): void {
     this.#startRevision = revision;
   }
@@ -110,7 +110,7 @@ export class CacheWatcher {
     });
   }
 
-  /** Queues the event if it concerns this watch; true if there is something to flush. */
+  /** Queues the event if it matches this watch. Returns true if the watcher needs a flush. */
   deliver(event: CacheEvent): boolean {
     if (this.#ended || event.revision <= this.#startRevision) return false;
     const type = this.#typeOf(event);
@@ -134,7 +134,7 @@ export class CacheWatcher {
     return was ? 'DELETED' : undefined;
   }
 
-  /** Tells the client how far it is, if it asked for that. */
+  /** Sends a BOOKMARK event if the client requested bookmarks. */
   bookmark(revision: number): void {
     if (this.#ended || this.#starting || this.#options.bookmark === undefined || revision < this.#startRevision) return;
     this.#push(this.#options.bookmark(revision, false));
@@ -156,7 +156,7 @@ export class CacheWatcher {
     this.end(encodeControlFrame('ERROR', status, this.#options.encoder));
   }
 
-  /** Writes what is queued as far as the client takes it; `joiner` is of all watchers that are flushed together. */
+  /** Writes queued frames until the response applies backpressure. Watchers that are flushed together share a `joiner`. */
   flush(joiner = new FrameJoiner()): void {
     if (this.#starting || this.#ended || this.#queue.length === 0 || this.#output.writableNeedDrain) return;
     const queue = this.#queue;
@@ -178,7 +178,7 @@ export class CacheWatcher {
     this.#queue = taken === queue.length ? [] : queue.slice(taken);
   }
 
-  /** Ends the watch, with a last frame if there is something to say. What the client has not read by then is dropped. */
+  /** Ends the watch with an optional last frame. Frames still queued because of backpressure are dropped. */
   end(last?: Buffer): void {
     if (this.#ended) return;
     this.#starting = false;

@@ -1,6 +1,6 @@
 import { namespaceOf, type Stored, type UnstructuredObject } from '@naru/api';
 
-/** What the cache knows of one object: its bytes, and beside them what lists and watches select by. */
+/** An object in the watch cache: its JSON bytes, plus the labels and fields that selectors match. */
 export interface CachedObject {
   /** The store's key, such as `/registry/pods/default/x`. */
   readonly key: string;
@@ -8,19 +8,19 @@ export interface CachedObject {
   readonly name: string;
   /** The store's modRevision: the object's resourceVersion. */
   readonly revision: number;
-  /** JSON of the object with its resourceVersion, as clients get it. Shared: never written to. */
+  /** The object's JSON with its resourceVersion, as sent to clients. The buffer is shared and must not be modified. */
   readonly bytes: Buffer;
   readonly labels: Readonly<Record<string, string>>;
   /** Values of the selectable fields, metadata.name and metadata.namespace included. */
   readonly fields: Readonly<Record<string, string>>;
 }
 
-/** Values that a kind can be selected by, beyond name and namespace. */
+/** Getters for the fields that a kind's field selectors support besides name and namespace. */
 export type SelectableFields = Readonly<Record<string, (object: UnstructuredObject) => string>>;
 
 const noLabels: Readonly<Record<string, string>> = Object.freeze({});
 
-/** Indexes an object; `parsed` is what `bytes` say. */
+/** Extracts the labels and selectable fields of an object. `parsed` is the decoded form of `bytes`. */
 export function newCachedObject(
   key: string,
   revision: number,

@@ -6,10 +6,10 @@ interface ConvertingWatcherOptions extends CacheWatcherOptions {
   readonly convert: (event: CacheEvent) => Promise<CacheEvent>;
 }
 
-/** A watch whose events are converted first, in their order; what waits for that is bounded as what waits for the client. */
+/** A watcher that converts events asynchronously, in order. Its conversion queue has the same event limit as the send queue. */
 export class ConvertingWatcher extends CacheWatcher {
   readonly #options: ConvertingWatcherOptions;
-  /** Events, and revisions of bookmarks. */
+  /** Events that await conversion, interleaved with bookmark revisions. */
   #pending: (CacheEvent | number)[] = [];
   #working = false;
 

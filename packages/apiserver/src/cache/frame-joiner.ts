@@ -1,9 +1,9 @@
-/** Joins frames into what is written at once. Watchers of the same things have the same frames: they share the bytes. */
+/** Concatenates frames for a single write. Consecutive watchers with identical frames share the resulting buffer. */
 export class FrameJoiner {
   #frames: readonly Buffer[] = [];
   #joined: Buffer = Buffer.alloc(0);
 
-  /** `size` is that of all frames. The bytes may be another watcher's, too: they are never written to. */
+  /** `size` is the total length of the frames. The result may be shared with other watchers and must not be modified. */
   join(frames: readonly Buffer[], size: number): Buffer {
     const last = this.#frames;
     if (frames.length !== last.length || frames.some((frame, i) => frame !== last[i])) {

@@ -3,13 +3,13 @@ import type { GroupResource, Stored } from '@naru/api';
 export interface ObjectChange {
   readonly type: 'ADDED' | 'MODIFIED' | 'DELETED';
   readonly resource: GroupResource;
-  /** The object as it is now, or as it was last when deleted. */
+  /** The object's current state, or its last state if it was deleted. */
   readonly object: Stored;
 }
 
-/** Keeps an index of stored objects in memory. It is told of all that exist, then of every change in order. */
+/** Maintains an in-memory index of stored objects. It receives all existing objects, then every change in order. */
 export interface ObjectObserver {
-  /** The resources that it wants to be told of. */
+  /** The resources to observe. */
   readonly resources: readonly GroupResource[];
   observe(change: ObjectChange): void;
 }

@@ -1,10 +1,10 @@
 /**
- * Keeps the caches of all resources in step with the store: a paged list of each at one revision, then one watch of
- * everything from there. As every write to the store is an event of this watch, its last event tells the revision that all
- * caches have reached: a consistent read compares that with the store's revision and needs no progress notification.
+ * Keeps all watch caches in sync with the store. It lists each resource at one revision, then opens a single watch on all keys.
+ * That watch sees every write, so its last event gives the revision that all caches have reached. A consistent read compares this
+ * with the store's revision and needs no progress notification.
  *
- * A restored store has another history than the caches. That shows in one of three ways, and each causes a relist: another cluster
- * ID, a revision below the caches', or another event at the caches' revision, which every new watch replays for that purpose.
+ * After a restore, the store's history differs from the caches'. Three signs of that each cause a relist: a different cluster ID,
+ * a revision below the caches', or a different event at the caches' revision, which every new watch replays for this purpose.
  */
 import { backoffMs, type Cancel, type Clock, type Logger } from '@naru/component';
 import { isEtcdError, type ResponseHeader, type WatchEvent } from '@naru/etcd';
@@ -17,11 +17,13 @@ import type { WatchCache } from './watch-cache.ts';
 
 /** How long a read waits for the caches to reach its revision. */
 const WAIT_MS = 3000;
-/** Watches in a row that deliver nothing of a backlog before the caches are listed instead: etcd may never assemble a huge one. */
+/**
+ * Consecutive watches that may fail to deliver a backlog before the caches are relisted. etcd may never assemble a huge backlog.
+ */
 const STALLED_WATCHES_MAX = 3;
-/** Fewer watchers get each change at once. */
+/** Events are batched only after a flush to at least this many watchers. */
 const PAUSE_WATCHERS_MIN = 64;
-/** How long events may wait for others at most. */
+/** Maximum delay that batching adds to an event. */
 const PAUSE_MS_MAX = 25;
 
 export interface StoreFeedOptions {
@@ -43,24 +45,24 @@ interface Waiter {
 export class StoreFeed {
   readonly #options: StoreFeedOptions;
   readonly #prefix: string;
-  /** By prefix; a key's prefix is its first two or three segments. */
+  /** Caches by key prefix, which is the first two or three segments of a key. */
   readonly #caches = new Map<string, WatchCache>();
   /** By prefix: the changes that arrive while a new cache is being listed. */
   readonly #filling = new Map<string, WatchEvent[]>();
   #revision = 0;
   #synced = false;
   #whenSynced = Promise.withResolvers<void>();
-  /** Aborts when the caches stop being in sync; each list starts a new one. */
+  /** Aborts when the caches lose sync. Each relist creates a new controller. */
   #generation = new AbortController();
   #clusterId = 0n;
   /** The first event of the newest revision that the watch delivered. */
   #lastEvent: WatchEvent | undefined;
-  /** The highest revision that was served from a history that the store no longer has. */
+  /** The highest revision that was served before a restore discarded it. */
   #discardedRevision = 0;
-  /** Watches that were started at this revision while the store was ahead. */
+  /** Counts the watches started at `revision` while the store was ahead, to detect a stalled watch. */
   #attempts = { revision: 0, count: 0 };
   #waiters: Waiter[] = [];
-  /** Caches whose watchers have something to be written to them. */
+  /** Caches whose watchers may have events to flush. */
   readonly #touched = new Set<WatchCache>();
   /** Set while flushing is paused. */
   #cancelPause: Cancel | undefined;
@@ -71,15 +73,15 @@ export class StoreFeed {
     this.#prefix = `${options.etcdPrefix ?? '/registry'}/`;
   }
 
-  /** Call before `run`. */
+  /** Registers a cache. Call this before `run`. */
   add(cache: WatchCache): void {
     this.#caches.set(cache.prefix, cache);
   }
 
   /**
-   * Fills a cache while the others are followed, and then puts it in the place of the one of the same prefix, whose watches
-   * end. One at a time per prefix.
-   * @throws what the store does.
+   * Lists a new cache while the feed runs, then swaps it in for the cache with the same prefix and ends that cache's watches.
+   * Calls for one prefix must not overlap.
+   * @throws any error of the store.
    */
   async fill(cache: WatchCache, signal: AbortSignal): Promise<void> {
     const { prefix } = cache;
@@ -91,7 +93,7 @@ export class StoreFeed {
       try {
         const { revision } = await this.#options.store.readHeader({ signal });
         await this.#load(cache, revision, signal);
-        // What the watch still tells of the time before the list would set the cache back.
+        // Wait until the watch passes the list's revision. Older events would roll the new cache back.
         await this.waitFor(revision);
         if (generation.aborted) continue;
         this.#caches.get(prefix)?.endWatches();
@@ -104,7 +106,7 @@ export class StoreFeed {
     }
   }
 
-  /** Follows the cache no longer; its watches end. */
+  /** Unregisters a cache and ends its watches. */
   remove(cache: WatchCache): void {
     if (this.#caches.get(cache.prefix) === cache) this.#caches.delete(cache.prefix);
     cache.endWatches();
@@ -119,7 +121,7 @@ export class StoreFeed {
     return this.#synced;
   }
 
-  /** Resolves when the caches are filled, however long that takes. @throws the signal's reason. */
+  /** Resolves when the caches have synced, without a timeout. @throws the signal's reason. */
   async untilSynced(signal: AbortSignal): Promise<void> {
     signal.throwIfAborted();
     if (this.#synced) return;
@@ -249,7 +251,7 @@ export class StoreFeed {
     this.#generation = new AbortController();
     this.#synced = true;
     this.#whenSynced.resolve();
-    // Not only forward: a store that was restored from a backup counts from there.
+    // The revision can decrease here, if the store was restored from a backup.
     this.#revision = revision;
     this.#advance(revision);
     logger.info({ revision, count }, 'listed the store');
@@ -280,13 +282,14 @@ export class StoreFeed {
         if (response.compactRevision > 0) this.#loseSync();
         throw new Error(`watch canceled: ${response.cancelReason}`);
       }
-      // A proxy may leave the ID out.
+      // An etcd proxy may omit the cluster ID.
       const { clusterId } = response.header;
       if (clusterId !== 0n && clusterId !== this.#clusterId) return this.#discardHistory('the cluster ID changed');
       onProgress();
       const events = pending.length === 0 ? response.events : pending.concat(response.events);
       const [first] = events;
-      // A response without events is the answer to `created`, whose revision says nothing, or a notification of progress.
+      // A response without events is a progress notification or the `created` response, whose revision does not indicate
+      // progress.
       if (first === undefined) {
         if (!response.created && response.watchId !== -1) this.#advance(response.header.revision);
         continue;
@@ -303,7 +306,7 @@ export class StoreFeed {
     }
   }
 
-  /** Applies changes in the order of their revisions; the last one's revision is reached with it. */
+  /** Applies events in revision order and advances the feed to the last event's revision. */
   apply(events: readonly WatchEvent[]): void {
     let revision = this.#revision;
     for (const event of events) {
@@ -328,8 +331,8 @@ export class StoreFeed {
   }
 
   /**
-   * Writes to the watchers what there is for them. To write to many takes a while; then the next time is as much later, so that
-   * each of them gets in one write what has come by then, and half the time is left for everything else.
+   * Flushes pending events to watchers. After a flush to many watchers, flushing pauses for as long as that one took. This
+   * batches each watcher's events into one write and leaves half of the time for other work.
    */
   #flush(): void {
     if (this.#cancelPause !== undefined) return;
@@ -343,7 +346,7 @@ export class StoreFeed {
       this.#cancelPause = undefined;
       this.#flush();
     };
-    // What was written goes out at the end of this turn.
+    // Measure the duration after this event loop turn, because the socket writes happen at its end.
     this.#cancelPause = clock.after(0, () => {
       this.#cancelPause = clock.after(Math.min(clock.monotonic() - begun, PAUSE_MS_MAX), resume);
     });
@@ -384,7 +387,7 @@ function isSameEvent({ type, kv }: WatchEvent, other: WatchEvent): boolean {
   return type === other.type && kv.modRevision === modRevision && kv.key.equals(key) && kv.value.equals(value);
 }
 
-/** The 504 of a read that asks for a revision that is not reached in time. */
+/** The 504 for a read whose resourceVersion the caches did not reach in time. */
 function tooLargeResourceVersion(requested: number, current: number): Error {
   return newStatusError('Timeout', `Timeout: Too large resource version: ${requested}, current: ${current}`, {
     causes: [{ reason: 'ResourceVersionTooLarge', message: 'Too large resource version' }],

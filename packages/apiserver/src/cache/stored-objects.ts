@@ -1,23 +1,23 @@
 import type { KubeObject, Resource, Stored } from '@naru/api';
 
-/** Stored objects for those who decide by them: from the caches, and for some a consistent read. */
+/** Access to stored objects for the server's own logic, such as admission and authentication. */
 export interface StoredObjects {
-  /** From the watch cache. */
+  /** Reads from the watch cache. */
   get<T extends KubeObject>(resource: Resource<T>, namespace: string, name: string): Stored<T> | undefined;
   list<T extends KubeObject>(resource: Resource<T>, namespace?: string): readonly Stored<T>[];
-  /** Revision of the resource's last change in the watch cache: what is derived from its objects holds while this does. */
+  /** Revision of the resource's last change in the watch cache. Data derived from its objects is valid until this changes. */
   changedRevision(resource: Resource): number;
-  /** From the store itself. */
+  /** Reads from the store, bypassing the cache. */
   getConsistent<T extends KubeObject>(
     resource: Resource<T>,
     namespace: string,
     name: string,
   ): Promise<Stored<T> | undefined>;
-  /** From the store itself; of kinds that have no cache here, too. */
+  /** Lists from the store, bypassing the cache. This also works for kinds without a watch cache. */
   listConsistent<T extends KubeObject>(resource: Resource<T>, namespace: string): Promise<readonly Stored<T>[]>;
   /**
-   * Changes the status of a stored object atomically; undefined: it is not there. `change` may run again on a newer version;
-   * it must not change what it is given, and leaves the object alone by answering with it.
+   * Atomically updates the status of a stored object. Returns undefined if the object does not exist. `change` may be retried on
+   * a newer version and must not mutate its argument. Returning the argument skips the write.
    */
   guaranteedUpdate<T extends KubeObject>(
     resource: Resource<T>,

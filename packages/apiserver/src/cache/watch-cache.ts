@@ -1,8 +1,8 @@
 /**
- * The cache of one resource: every object's bytes by key, and a bounded window of changes from which watches resume.
- * Inputs are changes in the order of their revisions; everything is synchronous and in memory.
+ * The watch cache of one resource: every object's bytes by key, and a bounded history of events from which watches resume.
+ * Changes arrive in revision order. All operations are synchronous and in memory.
  *
- * An unreadable value is neither served nor taken for a deletion: lists and watches that cover its key fail until it is deleted or
+ * An unreadable value is neither served nor treated as deleted. Lists and watches that cover its key fail until it is deleted or
  * overwritten. `get` and `lastReadable` keep its last readable version for the server's own use, as an informer would.
  */
 import { newExpired, type Stored, type UnstructuredObject } from '@naru/api';
@@ -26,54 +26,57 @@ const compareKeys = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 
 const HISTORY_EVENTS_MAX = 16_384;
 /** Bytes of changes kept for watches to resume from. */
 const HISTORY_BYTES_MAX = 64 * 1024 * 1024;
-/** Of changes that are older than this, only so many are kept: upstream's eventFreshDuration and least capacity. */
+/** Older events are evicted until HISTORY_EVENTS_MIN remain (upstream's eventFreshDuration and minimum capacity). */
 const HISTORY_FRESH_MS = 75_000;
 const HISTORY_EVENTS_MIN = 100;
-/** Snapshots kept for the next pages of limited lists. */
+/** Maximum snapshots kept for continuing paginated lists. */
 const SNAPSHOTS_MAX = 16;
 
 export interface WatchCacheOptions {
-  /** The key prefix of all its objects, with the slash at its end. */
+  /** The key prefix of the resource's objects, with a trailing slash. */
   readonly prefix: string;
   readonly selectableFields?: SelectableFields;
-  /** Fields by which many clients watch one value each, such as spec.nodeName: they get no other watcher's events. */
+  /** Fields that watchers are indexed by, such as spec.nodeName. An event reaches only the watchers of its field value. */
   readonly triggerFields?: readonly string[];
   readonly historyEventsMax?: number;
   readonly historyBytesMax?: number;
-  /** Told of every object and every change, in order; after a gap, of what the gap came to. */
+  /**
+   * Called for every object and every change, in order. After a relist, it receives the resulting state instead of the missed
+   * events.
+   */
   readonly onChange?: ((type: CacheEventType, object: Stored<UnstructuredObject>) => void) | undefined;
 }
 
 /** A page of objects in key order. */
 export interface CachePage {
   readonly objects: CachedObject[];
-  /** The key to go on from; undefined when this is the last page. */
+  /** The first key of the next page; undefined on the last page. */
   readonly nextKey: string | undefined;
-  /** Objects from `nextKey` on, before selectors. */
+  /** Number of objects from `nextKey` on, ignoring selectors. */
   readonly remaining: number;
 }
 
 export interface PageOptions {
   readonly namespace: string;
-  /** Where to begin; default the namespace's first key. */
+  /** The first key of the page. Default: the namespace's first key. */
   readonly startKey?: string | undefined;
-  /** 0: no limit. */
+  /** Maximum number of objects; 0 means no limit. */
   readonly limit: number;
   readonly matches?: ((object: CachedObject) => boolean) | undefined;
-  /** The only name that `matches` accepts, if there is one: unreadable objects of other names do not fail the page. */
+  /** The only name that `matches` accepts, if any. Unreadable objects with other names then do not fail the page. */
   readonly name?: string | undefined;
 }
 
 /** Replaces a cache's contents page by page, so that old and new are never both in memory. */
 export interface CacheLoader {
   add(items: Iterable<RangeItem>): void;
-  /** Drops what was not added; the cache is then the store's state at `revision`. */
+  /** Removes the objects that were not added. The cache then equals the store's state at `revision`. */
   finish(revision: number): void;
 }
 
 interface KeptSnapshot {
   readonly tree: Tree;
-  /** Of the first call of `age` since a page was read. */
+  /** Time of the first `evictStale` call since a page of the snapshot was last read. */
   unusedSinceMs?: number | undefined;
 }
 
@@ -94,7 +97,7 @@ export class WatchCache {
   #historyBytes = 0;
   #windowStart = 0;
   #changedRevision = 0;
-  /** What that was at each recent call of `age`. */
+  /** The value of #changedRevision at each recent `evictStale` call, used to date events. */
   #marks: readonly { readonly ms: number; readonly revision: number }[] = [];
   readonly #snapshots = new Map<number, KeptSnapshot>();
 
@@ -111,7 +114,7 @@ export class WatchCache {
     return this.#objects.size;
   }
 
-  /** Revision of the last change, or of the list that the cache began with. */
+  /** Revision of the last change, or of the last relist. */
   get changedRevision(): number {
     return this.#changedRevision;
   }
@@ -135,7 +138,9 @@ export class WatchCache {
     return [...this.#unreadable.values()].filter(({ key }) => covers(scope, parseKey(this.prefix, key)));
   }
 
-  /** The object parsed, kept as long as the object is: for kinds that the server itself reads often. Never change it. */
+  /**
+   * Returns the parsed object, memoized while it stays cached, for kinds that the server reads often. Do not mutate the result.
+   */
   parsed(object: CachedObject): Stored<UnstructuredObject> {
     let parsed = this.#parsed.get(object);
     if (parsed === undefined) {
@@ -145,7 +150,7 @@ export class WatchCache {
     return parsed;
   }
 
-  /** Begins anew with what the store holds at `revision`. */
+  /** Replaces the contents with the store's state at `revision`. */
   replace(items: Iterable<RangeItem>, revision: number): void {
     const loader = this.load();
     loader.add(items);
@@ -171,13 +176,13 @@ export class WatchCache {
     };
   }
 
-  /** Changes were missed, or the store's history is another one: watches end with 410, so that their clients list again. */
+  /** Ends all watches with 410, so that their clients relist. Called when events were missed or the store was restored. */
   expire(): void {
     this.#watchers.fail(newExpired('too old resource version: the watch cache is being rebuilt'));
     this.#snapshots.clear();
   }
 
-  /** Watches cannot resume from before `revision`. */
+  /** Discards the event history, so that watches cannot resume from before `revision`. */
   #clearHistory(revision: number): void {
     this.#marks = [];
     this.#history = [];
@@ -239,7 +244,7 @@ export class WatchCache {
 
   delete(key: string, revision: number): void {
     const previous = this.#remove(key);
-    // No watch covers an unreadable object, and there is no event to resume over: its clients must list again.
+    // An unreadable object has no active watches and no DELETED event, so clients that resume across this revision must relist.
     if (this.#unreadable.delete(key)) this.#clearHistory(revision);
     else if (previous !== undefined) this.#publish(new CacheEvent('DELETED', atRevision(previous, revision), previous));
   }
@@ -256,7 +261,10 @@ export class WatchCache {
     this.#watchers.deliver(event);
   }
 
-  /** To be called now and then: forgets the changes that were already there at a call long ago, and the snapshots unused since. */
+  /**
+   * Evicts events and unused snapshots older than HISTORY_FRESH_MS. Call it periodically, because ages are measured between
+   * calls.
+   */
   evictStale(nowMs: number): void {
     const at = this.#marks.findLastIndex(({ ms }) => nowMs - ms >= HISTORY_FRESH_MS);
     const fresh = this.#firstAfter(this.#marks[at]?.revision ?? 0);
@@ -275,14 +283,14 @@ export class WatchCache {
     this.#windowStart = oldest.revision;
     this.#historyBytes -= oldest.size;
     this.#historyStart++;
-    // Cut the array only now and then: a shift per change would copy it each time.
+    // Trim the array only occasionally, because a shift per event would copy it each time.
     if (this.#historyStart >= 1024 && this.#historyStart * 2 > this.#history.length) {
       this.#history = this.#history.slice(this.#historyStart);
       this.#historyStart = 0;
     } else this.#history[this.#historyStart - 1] = undefined;
   }
 
-  /** Writes out what the changes since the last flush gave the watchers. @returns to how many */
+  /** Flushes queued events to the watchers. @returns the number of watchers flushed */
   flush(): number {
     return this.#watchers.flush();
   }
@@ -314,9 +322,9 @@ export class WatchCache {
     return pageOf(this.#tree, this.prefix, { namespace, limit: 0 }).objects;
   }
 
-  /** Keeps the current state, which is the store's at `revision`, for the next pages of a limited list. */
+  /** Snapshots the current state, which must be the store's at `revision`, for the later pages of a paginated list. */
   keepSnapshot(revision: number): void {
-    // A snapshot has no record of unreadable objects: such pages come from the store.
+    // Snapshots do not record unreadable objects. If there are any, later pages are read from the store.
     if (this.#snapshots.has(revision) || this.#unreadable.size > 0) return;
     this.#snapshots.set(revision, { tree: this.#tree.clone() });
     if (this.#snapshots.size <= SNAPSHOTS_MAX) return;
@@ -333,8 +341,8 @@ export class WatchCache {
   }
 
   /**
-   * Adds a watcher; it first gets the changes after `fromRevision`.
-   * @throws StatusError Expired when the window no longer reaches back that far, or StorageReadError.
+   * Adds a watcher and replays the events after `fromRevision` to it.
+   * @throws StatusError Expired if the history does not reach back that far, or StorageReadError.
    */
   watch(watcher: CacheWatcher, scope: WatchScope, fromRevision: number): () => void {
     this.checkReadable(scope);

@@ -3,24 +3,24 @@ import type { CacheEvent } from './cache-event.ts';
 import type { CacheWatcher } from './cache-watcher.ts';
 import { FrameJoiner } from './frame-joiner.ts';
 
-/** What a watch is limited to, beyond its selectors' predicate. */
+/** The constraints of a watch that it can be indexed by. */
 export interface WatchScope {
-  /** '': all. */
+  /** Empty for all namespaces. */
   readonly namespace: string;
-  /** `metadata.name=x` of the field selector. */
+  /** The name that the field selector requires with `metadata.name=x`. */
   readonly name?: string | undefined;
-  /** A trigger field that the field selector wants to equal one value. */
+  /** A trigger field and the exact value that the field selector requires for it. */
   readonly trigger?: { readonly field: string; readonly value: string } | undefined;
 }
 
-/** Whether an object of this name could be in the scope, whatever it holds. */
+/** Whether the scope covers an object, judging only by its namespace and name. */
 export function covers(scope: WatchScope, object: { readonly namespace: string; readonly name: string }): boolean {
   return (
     (scope.namespace === '' || scope.namespace === object.namespace) && (scope.name ?? object.name) === object.name
   );
 }
 
-/** Watchers by what can concern them, so that an event meets only those. */
+/** Indexes watchers by scope, so that an event is offered only to watchers that could match it. */
 export class WatcherIndex {
   readonly #triggerFields: readonly string[];
   readonly #buckets = new Map<string, Set<CacheWatcher>>();
@@ -35,7 +35,7 @@ export class WatcherIndex {
     return this.#scopes.size;
   }
 
-  /** Returns what removes it. */
+  /** Adds a watcher and returns a function that removes it. */
   add(watcher: CacheWatcher, scope: WatchScope): () => void {
     const key = this.#bucketKey(scope);
     let bucket = this.#buckets.get(key);
@@ -80,7 +80,7 @@ export class WatcherIndex {
     for (const watcher of bucket) if (watcher.deliver(event)) this.#dirty.add(watcher);
   }
 
-  /** @returns how many watchers there was something to write to */
+  /** @returns the number of watchers that had queued events */
   flush(): number {
     const { size } = this.#dirty;
     if (size === 0) return 0;
@@ -98,7 +98,7 @@ export class WatcherIndex {
     for (const watcher of this.#scopes.keys()) watcher.end();
   }
 
-  /** Ends with an error the watches whose scope is selected. */
+  /** Ends the watches whose scope matches `selects` with an ERROR event. */
   fail(error: StatusError, selects: (scope: WatchScope) => boolean = () => true): void {
     for (const [watcher, scope] of this.#scopes) if (selects(scope)) watcher.fail(error);
   }

@@ -1,4 +1,6 @@
-/** Keeps the FlowSchemas and PriorityLevelConfigurations that every cluster has, and says of each FlowSchema if its level is there. */
+/**
+ * Maintains the mandatory and suggested FlowSchemas and PriorityLevelConfigurations, and each FlowSchema's Dangling condition.
+ */
 import {
   equalJson,
   flowSchemas,
@@ -24,11 +26,11 @@ import {
   suggestedPriorityLevels,
 } from '../registry/strategies/flowcontrol/bootstrap-configuration-data.ts';
 
-/** Whether the server keeps an object's spec as it suggests it. */
+/** Annotation that controls whether the server resets an object's spec to the default. */
 const AUTO_UPDATE = 'apf.kubernetes.io/autoupdate-spec';
-/** How often everything is looked at, even if nothing is heard of. */
+/** Resync interval, which applies even without changes. */
 const RECONCILE_INTERVAL_MS = 60_000;
-/** How long changes are gathered. */
+/** Debounce delay between a change and reconciliation. */
 const SETTLE_MS = 250;
 
 const producer = { name: 'api-priority-and-fairness-config-producer-v1', subresource: '', applies: false };
@@ -55,7 +57,7 @@ export class BootstrapConfiguration implements ObjectObserver {
     this.#changed.resolve();
   }
 
-  /** Ends when the signal aborts. */
+  /** Reconciles after each change and periodically, until the signal aborts. */
   async run(signal: AbortSignal): Promise<void> {
     const { clock, logger } = this.#options;
     while (!signal.aborted) {
@@ -74,7 +76,7 @@ export class BootstrapConfiguration implements ObjectObserver {
     }
   }
 
-  /** Creates what is missing, and brings back what was changed and is the server's to keep. */
+  /** Creates missing objects, resets the spec of auto-updated ones, and updates the Dangling conditions. */
   async reconcile(): Promise<void> {
     const ensure = async (resource: Resource, objects: readonly KubeObject[], mandatory: boolean): Promise<void> => {
       await Promise.all(objects.map(async (each) => await this.#ensure(resource, each as Configuration, mandatory)));
@@ -111,12 +113,12 @@ export class BootstrapConfiguration implements ObjectObserver {
       if (equalJson(make(old), old)) return;
       await registry.update(name, '', make, context);
     } catch (error) {
-      // Another server was faster; what it left will be looked at again.
+      // Another API server won the race. Its write triggers another reconciliation.
       if (!isAlreadyExists(error) && !isConflict(error) && !isNotFound(error)) throw error;
     }
   }
 
-  /** The condition by which users see that a FlowSchema leads nowhere. */
+  /** Sets the Dangling condition, which is true if the FlowSchema's priority level does not exist. */
   async #writeStatus(schema: Stored<FlowSchema>): Promise<void> {
     const { clock } = this.#options;
     const { caches } = this.#options.stack();
@@ -154,13 +156,16 @@ export class BootstrapConfiguration implements ObjectObserver {
   }
 }
 
-/** Suggested objects are kept until somebody changes them or says that they are not to be. */
+/**
+ * A suggested object is auto-updated if its annotation is "true". Without a valid annotation, it is until its spec is first
+ * edited.
+ */
 function isAutoUpdated({ metadata }: KubeObject): boolean {
   const annotation = metadata.annotations?.[AUTO_UPDATE];
   return annotation === 'true' || (annotation !== 'false' && (metadata.generation ?? 1) === 1);
 }
 
-/** Of `exempt`, what it lends is the administrator's. */
+/** Returns the default spec. An Exempt level keeps its `exempt` field, which administrators may change. */
 function desiredSpec({ spec }: Configuration, old: UnstructuredObject): unknown {
   const exempt = (old['spec'] as { exempt?: unknown } | undefined)?.exempt;
   const isExempt = (spec as { type?: string } | undefined)?.type === 'Exempt';

@@ -1,16 +1,13 @@
-/**
- * What happens to requests at each priority level and FlowSchema. On the way of a request these are plain numbers; labels are
- * looked at when somebody asks for metrics.
- */
+/** Metrics of API Priority and Fairness. The request path only updates plain numbers; labels are resolved at scrape time. */
 import { Counter, Gauge, type Registry } from 'prom-client';
 
-/** Seconds; upstream's buckets. */
+/** Upstream's histogram buckets, in seconds. */
 const durationBuckets = [0, 0.005, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 30];
 
 const rejectionReasons = ['queue-full', 'concurrency-limit', 'time-out', 'cancelled'] as const;
 export type RejectionReason = (typeof rejectionReasons)[number];
 
-/** A histogram that is only counted in. */
+/** A histogram without labels, which is cheap to update on the request path. */
 class PlainHistogram {
   readonly buckets: readonly number[];
   readonly counts: number[];
@@ -34,7 +31,7 @@ class PlainHistogram {
   }
 }
 
-/** Of one FlowSchema at one priority level. */
+/** Request counts and durations of one FlowSchema at one priority level. */
 export class FlowStats {
   readonly labels: { readonly priority_level: string; readonly flow_schema: string };
   readonly rejected: Record<RejectionReason, number> = {
@@ -72,7 +69,7 @@ interface FlowControlStats {
 
 const flowLabels = ['priority_level', 'flow_schema'] as const;
 
-/** Registers upstream's metrics of priority and fairness; `figures` are read when metrics are asked for. */
+/** Registers upstream's priority and fairness metrics. `source` is read at scrape time. */
 export function registerFlowControlMetrics(registry: Registry, source: FlowControlStats): void {
   const prefix = 'apiserver_flowcontrol';
   registry.registerMetric(
@@ -196,7 +193,7 @@ function registerHistograms(registry: Registry, prefix: string, source: FlowCont
       }),
       reset: () => undefined,
     };
-    // The library's own histograms cannot be set; whatever has `get` is a metric to its registry.
+    // prom-client's histograms cannot be set to given values, but its registry accepts any object with a `get` method.
     registry.registerMetric(metric as unknown as Gauge);
   };
   register('request_wait_duration_seconds', 'Length of time a request spent waiting in its queue', ({ waits }) => [

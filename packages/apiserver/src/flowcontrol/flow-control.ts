@@ -1,4 +1,4 @@
-/** How the server keeps itself from more requests than it can work on: by priority and fairness, or by plain limits. */
+/** Overload protection by API Priority and Fairness or, if that is disabled, by the max-in-flight limits. */
 import type { Clock, Logger } from '@naru/component';
 import type { ObjectObserver } from '../cache/object-observer.ts';
 import type { ResourceStack } from '../registry/resource-stack.ts';
@@ -8,7 +8,7 @@ import type { LimiterMetrics, RequestLimiter } from './request-limiter.ts';
 import { BootstrapConfiguration } from './bootstrap-configuration.ts';
 import { PriorityAndFairness } from './priority-and-fairness.ts';
 
-/** Share of the request timeout that may be spent queued, as upstream: a quarter. */
+/** A request may be queued for a quarter of the request timeout, as upstream. */
 const QUEUE_WAIT_DIVISOR = 4;
 
 interface FlowControlOptions {
@@ -51,12 +51,12 @@ export class FlowControl {
     }
   }
 
-  /** Creates the objects that every cluster has. */
+  /** Creates the default FlowSchemas and PriorityLevelConfigurations. */
   async bootstrap(): Promise<void> {
     await this.#configuration.reconcile();
   }
 
-  /** Ends when the signal aborts. */
+  /** Runs configuration reconciliation and seat borrowing until the signal aborts. */
   async run(signal: AbortSignal): Promise<void> {
     await Promise.all([this.#configuration.run(signal), this.#fairness?.run(signal)]);
   }

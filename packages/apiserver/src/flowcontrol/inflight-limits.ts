@@ -13,8 +13,8 @@ interface InflightLimitsOptions {
 }
 
 /**
- * Bounds how many requests are worked on at a time (`--max-requests-inflight`, `--max-mutating-requests-inflight`), without
- * priority and fairness. Long-running requests are not counted.
+ * Enforces `--max-requests-inflight` and `--max-mutating-requests-inflight` when priority and fairness is disabled. Long-running
+ * requests are not counted.
  */
 export class InflightLimits implements RequestLimiter {
   readonly #options: InflightLimitsOptions;
@@ -29,7 +29,7 @@ export class InflightLimits implements RequestLimiter {
     const { maxRequestsInflight, maxMutatingRequestsInflight, metrics } = this.#options;
     const kind = requestKindOf(info.verb);
     const max = kind === 'readOnly' ? maxRequestsInflight : maxMutatingRequestsInflight;
-    // Those who repair an overloaded cluster are never turned away.
+    // system:masters is never rejected, so that administrators can repair an overloaded cluster.
     if (max > 0 && this.#counts[kind] >= max && !user.groups.includes('system:masters')) throw new TooManyRequests();
     metrics.setInflight(kind, ++this.#counts[kind]);
     let isTaken = true;

@@ -1,6 +1,6 @@
 /**
- * API Priority and Fairness (flowcontrol.apiserver.k8s.io): each request belongs to a flow of a FlowSchema, and takes seats of
- * a priority level, now or when its flow's turn has come. Each server does this on its own.
+ * API Priority and Fairness (flowcontrol.apiserver.k8s.io). A FlowSchema assigns each request to a flow and a priority level. The
+ * request occupies seats of that level and may be queued until they are free. Each API server enforces its limits independently.
  */
 import { createHash } from 'node:crypto';
 import {
@@ -44,36 +44,36 @@ import { newTicket, QueueSet, type Ticket } from './queuing/queue-set.ts';
 import { dealHand } from './queuing/shuffle-sharding.ts';
 import { estimateSeats } from './queuing/work-estimate.ts';
 
-/** How often seats are lent anew. */
+/** Interval between adjustments of seat borrowing. */
 const BORROWING_INTERVAL_MS = 10_000;
-/** Flows of a FlowSchema whose hands are remembered. */
+/** Maximum flows per FlowSchema whose shuffle-sharding hand is cached. */
 const FLOWS_MAX = 4096;
 
 interface PriorityAndFairnessOptions {
-  /** `--max-requests-inflight` and `--max-mutating-requests-inflight` together. */
+  /** The sum of `--max-requests-inflight` and `--max-mutating-requests-inflight`. */
   readonly serverLimit: number;
   /** How long a request may wait for its seats. */
   readonly requestWaitLimitMs: number;
   readonly clock: Clock;
   readonly metrics: LimiterMetrics;
-  /** How many objects there are of a request's resource; undefined: nobody knows. */
+  /** Returns the object count of a request's resource, or undefined if it is unknown. */
   readonly countOf: (info: RequestInfo) => number | undefined;
 }
 
-/** The one hand of a level without queues of its own. */
+/** The shuffle-sharding hand of all flows at a level without queuing. */
 const onlyHand = [0] as const;
 
 interface Level {
   config: PriorityLevelConfiguration;
-  /** Undefined: requests that find no seat are refused. */
+  /** Undefined if the level rejects requests instead of queuing them. */
   queuing: Queuing | undefined;
   limits: LevelLimits;
-  /** Seats of the widest request. */
+  /** Maximum seats that one request may occupy. */
   seatsMax: number;
   smoothedDemand: number;
   highDemand: number;
   readonly queues: QueueSet;
-  /** Of flows, by schema and what tells its flows apart. */
+  /** Cached shuffle-sharding hands, by FlowSchema name and flow distinguisher. */
   readonly hands: Map<string, Map<string, readonly number[]>>;
   readonly flowStats: Map<string, FlowStats>;
 }
@@ -112,7 +112,7 @@ export class PriorityAndFairness implements RequestLimiter, ObjectObserver {
     const compiled = this.#classifier.classify(user, info);
     const levelName = compiled?.schema.spec?.priorityLevelConfiguration.name ?? '';
     const level = this.#levels.get(levelName);
-    // Only who is neither authenticated nor anonymous is in no group of the catch-all.
+    // The catch-all FlowSchema misses only users who are in neither system:authenticated nor system:unauthenticated.
     if (compiled === undefined || level === undefined) throw new TooManyRequests();
     const schemaName = compiled.schema.metadata.name ?? '';
     response.setHeader('X-Kubernetes-PF-FlowSchema-UID', compiled.schema.metadata.uid ?? '');
@@ -134,7 +134,7 @@ export class PriorityAndFairness implements RequestLimiter, ObjectObserver {
     return ticket.state === 'executing' ? this.#begin(tracked) : this.#wait(tracked, request);
   }
 
-  /** Lends seats anew from time to time, until the signal aborts. */
+  /** Adjusts seat borrowing periodically until the signal aborts. */
   async run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       await this.#options.clock.sleep(BORROWING_INTERVAL_MS, { signal }).catch(() => undefined);
@@ -142,7 +142,7 @@ export class PriorityAndFairness implements RequestLimiter, ObjectObserver {
     }
   }
 
-  /** Gives seats to the levels that need them. */
+  /** Recomputes each priority level's concurrency limit from its recent seat demand. */
   adjust(): void {
     const { clock, serverLimit } = this.#options;
     const nowMs = clock.monotonic();
@@ -164,14 +164,14 @@ export class PriorityAndFairness implements RequestLimiter, ObjectObserver {
     for (const [i, level] of limited.entries()) level.queues.configure(limits[i] ?? 1, level.queuing, nowMs);
   }
 
-  /** The figures of a level, for tests and whoever looks. */
+  /** Returns the limits and seat demand of a priority level, for tests and diagnostics. */
   level(name: string): LevelStats | undefined {
     if (this.#isStale) this.#applyConfiguration();
     const level = this.#levels.get(name);
     return level === undefined ? undefined : levelStatsOf(level);
   }
 
-  /** Brings levels and schemas to what the objects say. A level that is gone serves those that are in it to the end. */
+  /** Applies the observed FlowSchemas and priority levels. A deleted level still finishes its queued and executing requests. */
   #applyConfiguration(): void {
     this.#isStale = false;
     const { clock, serverLimit } = this.#options;
@@ -207,7 +207,7 @@ export class PriorityAndFairness implements RequestLimiter, ObjectObserver {
     }
     for (const name of this.#levels.keys()) if (!this.#configs.has(name)) this.#levels.delete(name);
     const schemas = [...this.#schemas.values()];
-    // Upstream: a schema of a level that is not there matches nothing.
+    // As upstream, a FlowSchema whose priority level does not exist matches nothing.
     this.#classifier = new FlowClassifier(
       schemas.filter(({ spec }) => this.#configs.has(spec?.priorityLevelConfiguration.name ?? '')),
     );
@@ -288,7 +288,7 @@ interface Queuing {
   readonly queueLengthLimit: number;
 }
 
-/** Undefined: requests that find no seat are refused. */
+/** Returns a level's queuing settings with defaults, or undefined if it does not queue requests. */
 function queuingOf({ spec }: PriorityLevelConfiguration): Queuing | undefined {
   const response = spec?.limited?.limitResponse;
   if (spec?.type !== 'Limited' || response?.type !== 'Queue') return undefined;

@@ -3,19 +3,19 @@ import type { Registry } from 'prom-client';
 import type { UserInfo } from '../authentication/authenticator.ts';
 import type { RequestInfo } from '../request/request-info.ts';
 
-/** What of a request decides when it may go on. */
+/** The request attributes that a limiter needs. */
 export interface LimitedRequest {
   readonly info: RequestInfo;
   readonly user: UserInfo;
   readonly query: URLSearchParams;
   readonly response: ServerResponse;
-  /** It has no end of its own. */
+  /** Whether the request is a watch, a stream or a proxy request. */
   readonly longRunning: boolean;
 }
 
-/** Bounds how many requests are worked on at a time. */
+/** Limits the number of concurrent requests. */
 export interface RequestLimiter {
-  /** Takes a place, now or when there is one; returns what gives it back, once. @throws TooManyRequests. */
+  /** Acquires capacity, waiting if necessary. Returns an idempotent release function. @throws TooManyRequests. */
   acquire(request: LimitedRequest): (() => void) | Promise<() => void>;
 }
 
@@ -27,13 +27,13 @@ export function requestKindOf(verb: string): RequestKind {
   return readVerbs.has(verb) ? 'readOnly' : 'mutating';
 }
 
-/** Where a limiter shows what it has taken in. */
+/** The metrics that a limiter reports to. */
 export interface LimiterMetrics {
   readonly registry: Registry;
   setInflight(kind: RequestKind, count: number): void;
 }
 
-/** The refusal of a server that has more to do than it can. */
+/** Thrown when a limiter rejects a request because of overload. */
 export class TooManyRequests extends Error {
   constructor() {
     super('Too many requests, please try again later.');

@@ -9,7 +9,7 @@ import { zeroFields } from './zero-fields-data.ts';
 
 const apiPackage = 'k8s.io.api.';
 const metaPackage = 'k8s.io.apimachinery.pkg.apis.';
-/** Kinds of meta/v1 that are spoken of in the version of whatever they belong to. */
+/** Kinds of meta/v1 that can appear with any apiVersion. */
 const metaKinds: ReadonlySet<string> = new Set([
   'APIGroup',
   'APIGroupList',
@@ -22,13 +22,13 @@ const metaKinds: ReadonlySet<string> = new Set([
   'UpdateOptions',
 ]);
 
-/** How a message's fields stand in JSON. */
+/** How a message's fields map to JSON. */
 interface MessageShape {
-  /** The key in JSON of each field; Go's names and JSON's differ in case here and there. */
+  /** The JSON key of each field. Some differ in case from the protobuf name. */
   readonly keys: ReadonlyMap<Protobuf.Field, string>;
-  /** Structs without a name of their own in JSON: their fields stand beside the others. */
+  /** Embedded structs, whose fields JSON inlines into the parent object. */
   readonly inlined: ReadonlySet<Protobuf.Field>;
-  /** Fields whose zero is not the same as their absence. */
+  /** Fields whose zero value differs from being unset. */
   readonly zeroFields: ReadonlySet<string>;
 }
 
@@ -56,7 +56,7 @@ export class ProtobufMessages {
     return { messages: new ProtobufMessages(root), protobuf };
   }
 
-  /** The message of a kind; undefined: it has none. */
+  /** Returns the protobuf message type of a kind, if it has one. */
   ofKind(apiVersion: string, kind: string): Protobuf.Type | undefined {
     const { group, version } = parseApiVersion(apiVersion);
     if (group === 'meta.k8s.io' || metaKinds.has(kind)) return this.named(`${metaPackage}meta.v1.${kind}`);
@@ -79,7 +79,7 @@ export class ProtobufMessages {
 
   #newShape(type: Protobuf.Type): MessageShape {
     const name = type.fullName.slice(1);
-    // `io.k8s.api.core.v1.Pod` is what `k8s.io.api.core.v1.Pod` is called in OpenAPI.
+    // The message `k8s.io.api.core.v1.Pod` is named `io.k8s.api.core.v1.Pod` in OpenAPI.
     const schema = this.#schemasByName.get(name.replace(/^k8s\.io\./u, 'io.k8s.'));
     const jsonKeys = new Map(Object.keys(schema?.fields ?? {}).map((each) => [each.toLowerCase(), each]));
     const keys = new Map(type.fieldsArray.map((each) => [each, jsonKeys.get(each.name.toLowerCase()) ?? each.name]));

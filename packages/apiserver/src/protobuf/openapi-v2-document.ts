@@ -1,15 +1,15 @@
 /**
- * The OpenAPI v2 document as protobuf: gnostic's openapi.v2.Document, which is all that kubectl before 1.27 takes.
+ * Encodes the OpenAPI v2 document as gnostic's openapi.v2.Document, the only format that kubectl before 1.27 accepts.
  *
- * It differs from the JSON in more than the encoding: an object of any keys is a list of names with values, what JSON schema
- * leaves open (default, enum, `x-…`) is YAML in a string, and where one of several forms may stand a message says which.
+ * The structure differs from the JSON. A map is a list of name-value pairs. Free-form values (default, enum, `x-…`) are YAML
+ * strings. A union is a wrapper message with one field per alternative.
  */
 import { createRequire } from 'node:module';
 import { isJsonObject } from '@naru/api';
 import type * as Protobuf from 'protobufjs';
 
 type WriteValue = (writer: Protobuf.Writer, value: unknown) => void;
-/** Number of a field, and the type of its value: a scalar's or one of `messages`; repeated with `[]` behind it. */
+/** A field number and its type, which names a scalar or an entry of `messages`. The suffix `[]` marks a repeated field. */
 type Field = readonly [id: number, type: string];
 
 /** Wire types of the protobuf encoding. */
@@ -38,7 +38,7 @@ function writeField(writer: Protobuf.Writer, [id, type]: Field, value: unknown):
   writer.ldelim();
 }
 
-/** An object whose keys are known; `x-…` are extensions, and what else it has is left out. */
+/** Writes an object with fixed keys. `x-…` keys become extensions, and unknown keys are dropped. */
 function struct(fields: Readonly<Record<string, Field>>, extensions: number): WriteValue {
   return (writer, value) => {
     for (const [key, each] of Object.entries(value as object)) {
@@ -49,7 +49,7 @@ function struct(fields: Readonly<Record<string, Field>>, extensions: number): Wr
   };
 }
 
-/** One entry of an object: its name and its value. */
+/** Writes a map entry as a name-value pair. */
 function named(type: string): WriteValue {
   return (writer, entry) => {
     const [name, value] = entry as readonly [string, unknown];
@@ -58,12 +58,12 @@ function named(type: string): WriteValue {
   };
 }
 
-/** An object of any keys. */
+/** Writes a map as repeated name-value pairs. */
 function entries(type: string): WriteValue {
   return (writer, value) => writeField(writer, [1, `${type}[]`], Object.entries(value as object));
 }
 
-/** An object of any keys that may have extensions, too. */
+/** Writes a map whose `x-…` keys go to a separate extensions field. */
 function entriesAnd(type: string, ids: { readonly entries: number; readonly extensions: number }): WriteValue {
   return (writer, value) => {
     for (const entry of Object.entries(value as object)) {
@@ -73,7 +73,7 @@ function entriesAnd(type: string, ids: { readonly entries: number; readonly exte
   };
 }
 
-/** The field of the one form that the value has. */
+/** Writes a union value to the field that `choose` selects. */
 function oneOf(choose: (value: unknown) => Field): WriteValue {
   return (writer, value) => writeField(writer, choose(value), value);
 }
@@ -82,7 +82,7 @@ const stringOf = (value: unknown, key: string): unknown => (isJsonObject(value) 
 const isReference = (value: unknown): boolean => stringOf(value, '$ref') !== undefined;
 const listOf = (value: unknown): readonly unknown[] => (Array.isArray(value) ? value : [value]);
 
-/** What header, query, path and form parameters, headers and items have in common, from the number of `type` on. */
+/** Fields shared by non-body parameters, headers and items. `first` is the field number of `type`. */
 function primitive(first: number, emptyValue: Readonly<Record<string, Field>> = {}): Readonly<Record<string, Field>> {
   const types = {
     type: 'string',
@@ -247,11 +247,11 @@ const messages: Readonly<Record<string, WriteValue>> = {
   ItemsItem: (writer, value) => writeField(writer, [1, 'Schema[]'], listOf(value)),
   ExternalDocs: struct({ description: [1, 'string'], url: [2, 'string'] }, 3),
   NamedAny: named('Any'),
-  // JSON is YAML.
+  // gnostic expects a YAML string here, and JSON is valid YAML.
   Any: (writer, value) => writeField(writer, [2, 'string'], JSON.stringify(value)),
 };
 
-/** The message of a document in JSON, but for its security, tags, and shared parameters and responses, which ours lacks. */
+/** Encodes an OpenAPI v2 document as protobuf. It omits security, tags, and shared parameters and responses, which ours lacks. */
 export function encodeOpenApiV2(document: object): Buffer {
   const { Writer } = createRequire(import.meta.url)('#protobufjs') as typeof Protobuf;
   const writer = Writer.create();

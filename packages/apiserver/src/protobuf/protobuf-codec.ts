@@ -1,12 +1,12 @@
 /**
- * Kubernetes protobuf, as bodies and as frames of a watch:
+ * The Kubernetes protobuf encoding of bodies and watch frames:
  *
  *     body    = "k8s\0" Unknown
  *     Unknown = typeMeta { apiVersion, kind }, raw: bytes of the object's message, contentEncoding '', contentType ''
- *     frame   = length of what follows, 4 bytes, most significant first; WatchEvent { type, object { raw: a body } }
+ *     frame   = 4-byte big-endian length, WatchEvent { type, object { raw: a body } }
  *
- * JSON and protobuf differ in more than the encoding: structs that JSON inlines are messages of their own, quantities, times
- * and the like are messages, and fields without a pointer in Go are sent even if they are zero.
+ * The structure differs from JSON. Structs that JSON inlines are separate messages, as are scalars such as Quantity and Time.
+ * Fields that are not pointers in Go are sent even if they are zero.
  */
 import type * as Protobuf from 'protobufjs';
 import { ProtobufMessages } from './messages.ts';
@@ -17,10 +17,10 @@ type Json = Readonly<Record<string, unknown>>;
 
 const magic = Buffer.from('k8s\0');
 const unknownMessage = 'k8s.io.apimachinery.pkg.runtime.Unknown';
-/** Fields of Unknown behind the object: an empty contentEncoding and contentType, which upstream sends. */
+/** The fields of Unknown after the object: an empty contentEncoding and contentType, which upstream sends. */
 const unknownTail = Buffer.from([0x1a, 0, 0x22, 0]);
 const FRAME_HEAD_BYTES = 4;
-/** Length-delimited fields 1 and 2. */
+/** Tags of the length-delimited fields 1 and 2. */
 const TAG_ONE = 0x0a;
 const TAG_TWO = 0x12;
 
@@ -34,7 +34,7 @@ interface Loaded {
   readonly writer: ProtobufWriter;
 }
 
-/** Stateless but for the messages, which are loaded with the first body. */
+/** The codec's only state is the message definitions, which are loaded on first use. */
 class ProtobufCodec {
   #loaded: Loaded | undefined;
 
@@ -47,14 +47,14 @@ class ProtobufCodec {
     return this.#loaded;
   }
 
-  /** Whether a kind has a message. */
+  /** Whether a kind has a protobuf message. */
   supports(apiVersion: string, kind: string): boolean {
     return this.#load().messages.ofKind(apiVersion, kind) !== undefined;
   }
 
   /**
-   * The object in a body as JSON would have it, with its type meta. `aliases` maps an apiVersion to the one to read it as.
-   * @throws Error in words for the client.
+   * Decodes a body to its JSON form, including kind and apiVersion. `aliases` maps an apiVersion to the one to decode it as.
+   * @throws Error with a message for the client.
    */
   decode(body: Buffer, aliases?: ReadonlyMap<string, string>): Record<string, unknown> {
     if (!isProtobuf(body))
@@ -78,14 +78,14 @@ class ProtobufCodec {
     return type;
   }
 
-  /** The body of an object. @throws Error where its kind has no message: ask `knows`. */
+  /** Encodes an object with its envelope. @throws Error if the kind has no protobuf message; check `supports` first. */
   encode(object: Json): Buffer {
     const raw = this.encodeMessage(object);
     const [apiVersion, kind] = [String(object['apiVersion']), String(object['kind'])];
     return Buffer.concat([envelopeHead(apiVersion, kind, raw.length), raw, unknownTail]);
   }
 
-  /** The bare message of an object, such as lists hold. */
+  /** Encodes an object without the envelope, as inside a list. */
   encodeMessage(object: Json): Buffer {
     const { messages, writer } = this.#load();
     const [apiVersion, kind] = [String(object['apiVersion']), String(object['kind'])];
@@ -94,13 +94,13 @@ class ProtobufCodec {
     return writer.write(type, object);
   }
 
-  /** A list item, as it stands in the list's message. */
+  /** Encodes an object as one element of a list's `items` field. */
   encodeItem(object: Json): Buffer {
     const message = this.encodeMessage(object);
     return Buffer.concat([lengthPrefix(TAG_TWO, message.length), message]);
   }
 
-  /** What precedes and follows the items in the body of a list; `itemBytes` is their total size. */
+  /** Encodes the bytes before and after the items of a list. `itemBytes` is the total size of the items. */
   encodeList(
     list: { readonly apiVersion: string; readonly kind: string; readonly metadata: object },
     itemBytes: number,
@@ -110,7 +110,7 @@ class ProtobufCodec {
     return { head: Buffer.concat([envelope, metadata]), tail: unknownTail };
   }
 
-  /** One event of a watch; `body` is what `encode` made of its object. */
+  /** Encodes one watch event. `body` is the result of `encode` for its object. */
   frame(type: string, body: Buffer): Buffer {
     const typeText = Buffer.from(type);
     const object = lengthPrefix(TAG_ONE, body.length);
@@ -137,7 +137,7 @@ function envelopeHead(apiVersion: string, kind: string, rawBytes: number): Buffe
   return Buffer.concat([magic, lengthPrefix(TAG_ONE, typeMeta.length), typeMeta, lengthPrefix(TAG_TWO, rawBytes)]);
 }
 
-/** A field's tag and the length of what follows. */
+/** Encodes the tag and varint length of a length-delimited field. */
 function lengthPrefix(fieldTag: number, length: number): Buffer {
   const bytes = [fieldTag];
   let rest = length;
@@ -149,5 +149,5 @@ function lengthPrefix(fieldTag: number, length: number): Buffer {
   return Buffer.from(bytes);
 }
 
-/** The codec of the process: messages and plans are facts, made once. */
+/** One codec serves the whole process, because its message definitions and encoding plans never change. */
 export const protobufCodec = new ProtobufCodec();

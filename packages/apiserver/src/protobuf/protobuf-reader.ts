@@ -1,4 +1,4 @@
-/** From messages to the JSON that they stand for. */
+/** Decodes protobuf messages to their JSON form. */
 import { formatTime } from '@naru/api';
 import type * as Protobuf from 'protobufjs';
 import type { ProtobufMessages } from './messages.ts';
@@ -10,13 +10,13 @@ export class ProtobufReader {
     this.#messages = messages;
   }
 
-  /** The JSON of an encoded message. @throws Error where the bytes are no such message. */
+  /** Decodes a message to its JSON form. @throws Error if the bytes are not a valid message of this type. */
   read(type: Protobuf.Type, bytes: Uint8Array): Record<string, unknown> {
     const message = type.toObject(type.decode(bytes), { longs: Number, bytes: String, enums: String });
     return this.#struct(type, message) as Record<string, unknown>;
   }
 
-  /** The JSON of a message; undefined: it is as good as absent. */
+  /** Converts a decoded message to JSON. Returns undefined if the field should be omitted. */
   #struct(type: Protobuf.Type, message: Record<string, unknown>): unknown {
     const special = specialMessages[type.fullName.slice(1)];
     if (special !== undefined) return special(message);
@@ -66,7 +66,7 @@ const itemsOf = ({ items }: Record<string, unknown>): unknown => items ?? [];
 const NANOS_PER_MICRO = 1000;
 const MICROS_DIGITS = 6;
 
-/** Messages that are something else than an object in JSON. */
+/** Decoders for messages with a custom JSON form, such as Quantity and Time. */
 const specialMessages: Readonly<Record<string, (message: Record<string, unknown>) => unknown>> = {
   'k8s.io.apimachinery.pkg.api.resource.Quantity': ({ string }) => string ?? '0',
   'k8s.io.apimachinery.pkg.apis.meta.v1.Time': (message) =>

@@ -1,6 +1,6 @@
 /**
- * From JSON to messages. A plan is made of each message once: what to write for which key of the JSON, so that an object is
- * written in one pass over its keys.
+ * Encodes JSON objects as protobuf messages. Each message type is compiled once into a plan with a writer per JSON key, so that
+ * an object is encoded in one pass over its keys.
  */
 import type * as Protobuf from 'protobufjs';
 import { parseTime } from '@naru/api';
@@ -15,9 +15,9 @@ const DOUBLE = 1;
 const LENGTH_DELIMITED = 2;
 
 interface Plan {
-  /** By the key in JSON; the tag is written, too. */
+  /** Field writers by JSON key. Each also writes its field's tag. */
   readonly fields: Map<string, WriteValue>;
-  /** Structs whose fields stand beside the others in JSON. */
+  /** Embedded structs, whose fields JSON inlines into the parent object. */
   readonly inlined: { readonly tag: number; readonly plan: Plan }[];
 }
 
@@ -33,7 +33,7 @@ export class ProtobufWriter {
     this.#protobuf = protobuf;
   }
 
-  /** The message that an object of JSON stands for. What the message has no field for is left out. */
+  /** Encodes a JSON object as a message. Keys without a protobuf field are dropped. */
   write(type: Protobuf.Type, json: Json): Buffer {
     const writer = this.#protobuf.Writer.create();
     writeStruct(writer, this.#planOf(type), json);
@@ -44,7 +44,7 @@ export class ProtobufWriter {
     const known = this.#plans.get(type);
     if (known !== undefined) return known;
     const plan: Plan = { fields: new Map(), inlined: [] };
-    // First of all, as messages may hold themselves.
+    // Cache the plan before filling it, because message types can be recursive.
     this.#plans.set(type, plan);
     const { inlined, keys } = this.#messages.shapeOf(type);
     for (const field of type.fieldsArray) {
@@ -144,7 +144,7 @@ const writeMicroTime: WriteValue = (writer, value) => {
   writer.uint32(varint.two).int32(Number(fraction.padEnd(9, '0').slice(0, 9)));
 };
 
-/** Contents of messages that are something else than an object in JSON. */
+/** Encoders for messages with a custom JSON form, such as Quantity and Time. */
 const specialWriters: Readonly<Record<string, WriteValue>> = {
   'k8s.io.apimachinery.pkg.api.resource.Quantity': (writer, value) => void writer.uint32(tag.one).string(String(value)),
   'k8s.io.apimachinery.pkg.apis.meta.v1.Time': writeTime,

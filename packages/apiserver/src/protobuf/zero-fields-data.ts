@@ -1,6 +1,6 @@
 /**
- * Scalar fields by message whose zero is said: pointers in Go, and fields without omitempty. The zero of any other field is
- * a field that is not set. Facts of Kubernetes 1.20's Go types (Apache-2.0), and of newer fields by its API conventions.
+ * Scalar fields whose zero value is significant, by message: Go pointers and fields without omitempty. In any other field, zero
+ * means unset. Derived from Kubernetes 1.20's Go types (Apache-2.0) and, for newer fields, from the API conventions.
  */
 export const zeroFields: Readonly<Record<string, string>> = {
   'admissionregistration.v1.MutatingWebhook':

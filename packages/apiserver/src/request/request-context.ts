@@ -1,46 +1,46 @@
 import type { FieldValidation } from '@naru/api';
 import type { UserInfo } from '../authentication/authenticator.ts';
 
-/** What to do with fields that the schema does not know, or that are there twice (`fieldValidation`). */
+/** How to treat unknown and duplicate fields (the `fieldValidation` parameter). */
 export type { FieldValidation } from '@naru/api';
 
-/** Who owns the fields that a write sets. */
+/** The field manager that owns the fields set by a write. */
 export interface FieldManager {
   readonly name: string;
-  /** '' for the object itself. */
+  /** The subresource written to; '' for the main resource. */
   readonly subresource: string;
-  /** The version in which the client writes; undefined: that of the object. */
+  /** The API version that the client writes. Default: the object's version. */
   readonly apiVersion?: string;
-  /** Server-side apply: the object comes with its managedFields. */
+  /** True for server-side apply, where the object's managedFields are already computed. */
   readonly applies: boolean;
 }
 
-/** The server itself as the owner of what it writes. */
+/** The field manager of the API server's own writes. */
 export function ownFieldManager(subresource: string): FieldManager {
   return { name: 'kube-apiserver', subresource, applies: false };
 }
 
-/** What the registry must know of a request. */
+/** The request attributes that the registry needs. */
 export interface RequestContext {
   readonly user: UserInfo;
-  /** '' for cluster-wide resources. */
+  /** Empty for cluster-scoped resources. */
   readonly namespace: string;
   readonly dryRun: boolean;
   readonly fieldValidation: FieldValidation;
   /** Time of the request in milliseconds since the epoch. */
   readonly nowMs: number;
-  /** undefined: managedFields stay as they are. */
+  /** If undefined, the write leaves managedFields unchanged. */
   readonly fieldManager?: FieldManager;
-  /** Adds to the audit event. */
+  /** Adds an annotation to the audit event. */
   annotate?(key: string, value: string): void;
   /** Adds a Warning header. */
   warn(message: string): void;
 }
 
-/** The server itself, as admission sees it. */
+/** The user of the API server's own requests. */
 const loopbackUser: UserInfo = { name: 'system:apiserver', groups: ['system:masters', 'system:authenticated'] };
 
-/** The context of a request that the server makes of itself, of an object ('') or by a subresource. */
+/** The context of the API server's own requests. `subresource` is '' for the main resource. */
 export function loopbackContext(namespace: string, nowMs: number, subresource = ''): RequestContext {
   return {
     user: loopbackUser,

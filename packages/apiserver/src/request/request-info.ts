@@ -1,11 +1,11 @@
-/** What a request is about, from its method, path and query alone (k8s.io/apiserver/pkg/endpoints/request). */
+/** Derives a request's verb and resource from its method, path and query (k8s.io/apiserver/pkg/endpoints/request). */
 import { booleanParameter, isValidPathSegmentName } from '@naru/api';
 import { parseSelectors, type SelectorRequirements } from '../authorization/selectors.ts';
 
 export interface RequestInfo extends SelectorRequirements {
-  /** True for `/api/v1/…` and `/apis/GROUP/VERSION/…` with something behind. */
+  /** True for paths below `/api/v1/` and `/apis/GROUP/VERSION/`. */
   readonly isResourceRequest: boolean;
-  /** Percent-decoded, without the query. */
+  /** The percent-decoded path, without the query. */
   readonly path: string;
   /** An API verb for resources (`list`, `watch`…), the method in lower case otherwise. */
   readonly verb: string;
@@ -15,14 +15,14 @@ export interface RequestInfo extends SelectorRequirements {
   readonly resource: string;
   readonly name: string;
   readonly subresource: string;
-  /** What follows the subresource, for proxies; '' if nothing does. */
+  /** The path after the subresource, used by proxy requests; '' if there is none. */
   readonly rest: string;
 }
 
-/** Parts below `namespaces/NAME` that belong to the namespace itself. */
+/** Segments after `namespaces/NAME` that are subresources of the Namespace instead of namespaced resources. */
 const namespaceSubresources: ReadonlySet<string> = new Set(['status', 'finalize']);
 
-/** What heeds `fieldSelector` and `labelSelector`. */
+/** Verbs that honor `fieldSelector` and `labelSelector`. */
 const verbsWithSelectors: ReadonlySet<string> = new Set(['list', 'watch', 'deletecollection']);
 
 const verbByMethod: Readonly<Record<string, string>> = {
@@ -47,7 +47,7 @@ export function requestInfoOf(method: string, rawPath: string, query: URLSearchP
   const version = parts[prefixLength - 1] ?? '';
   let where = parts.slice(prefixLength);
   let namespace = '';
-  // `/api/v1/watch/…`, from before lists could be watched.
+  // The legacy watch path, `/api/v1/watch/…`.
   const isWatchPath = where[0] === 'watch' && where.length > 1 && method === 'GET';
   if (isWatchPath) where = where.slice(1);
   if (where[0] === 'namespaces' && where.length > 1) {
@@ -56,7 +56,7 @@ export function requestInfoOf(method: string, rawPath: string, query: URLSearchP
   }
   const [resource = '', name = '', subresource = '', ...rest] = where;
   const verb = isWatchPath ? 'watch' : resourceVerb(method, name, query);
-  // The old form of a watch does not heed selectors everywhere, so it is not authorized by them.
+  // Legacy watch paths do not always honor selectors, so authorization ignores their selectors.
   const selectors = isWatchPath || !verbsWithSelectors.has(verb) ? {} : parseSelectors(query);
   return {
     ...selectors,
@@ -82,7 +82,7 @@ function resourceVerb(method: string, name: string, query: URLSearchParams): str
   return verbByMethod[method] ?? method.toLowerCase();
 }
 
-/** The name in `fieldSelector=metadata.name=x`: authorization sees such a list as one of that name. */
+/** Returns the name in `fieldSelector=metadata.name=x`. Such a list is authorized as a request for that name. */
 function selectedName({ fieldSelector = [] }: SelectorRequirements): string {
   const name = fieldSelector.find((each) => each.field === 'metadata.name' && each.operator === '=')?.value ?? '';
   return isValidPathSegmentName(name).length === 0 ? name : '';

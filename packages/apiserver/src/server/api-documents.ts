@@ -1,4 +1,4 @@
-/** Discovery and OpenAPI: documents about the API, made when first asked for and then kept as bytes. */
+/** Serves the discovery and OpenAPI documents. The large ones are built on first request and cached as bytes. */
 import { createHash } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import {
@@ -24,7 +24,7 @@ import {
 import { encodeOpenApiV2 } from '../protobuf/openapi-v2-document.ts';
 import { acceptClauses } from './negotiation/negotiation.ts';
 
-/** Bytes of a document and their hash. */
+/** An encoded document and its hash, which is the ETag. */
 interface CachedDocument {
   readonly bytes: Buffer;
   readonly hash: string;
@@ -32,7 +32,7 @@ interface CachedDocument {
 
 const aggregatedMediaType = 'application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList';
 const openApiV2Protobuf = 'application/com.github.proto-openapi.spec.v2.v1.0+protobuf';
-/** Forms of `/openapi/v2`, and the names by which clients ask for them; a wildcard takes the first. */
+/** Content types of `/openapi/v2` by Accept media type. A wildcard selects JSON. */
 const openApiV2Types: ReadonlyMap<string, string> = new Map([
   ['application/json', 'application/json'],
   ['application/com.github.proto-openapi.spec.v2@v1.0+protobuf', openApiV2Protobuf],
@@ -41,9 +41,9 @@ const openApiV2Types: ReadonlyMap<string, string> = new Map([
 
 interface ApiDocumentsOptions {
   readonly resources: () => readonly Resource[];
-  /** What other servers serve. */
+  /** Returns the group versions of extension API servers. */
   readonly remotes: () => readonly RemoteGroupVersion[];
-  /** Such as `v1.36.0`. */
+  /** The Kubernetes version, such as `v1.36.0`. */
   readonly version: string;
 }
 
@@ -56,7 +56,7 @@ export class ApiDocuments {
     this.#options = options;
   }
 
-  /** Makes all documents anew when they are asked for: the resources are others now. */
+  /** Discards the cached documents after the served resources changed. */
   invalidate(): void {
     this.#cache.clear();
     this.#resources = undefined;
@@ -81,7 +81,7 @@ export class ApiDocuments {
     return apiResourceListDocument(resources, { group: first, version: second });
   }
 
-  /** The paths of all discovery documents, in order. */
+  /** The sorted paths of all discovery documents. */
   paths(): readonly string[] {
     const paths = new Set(['/api', '/apis', '/apis/']);
     for (const { group, version } of [...this.#all(), ...this.#options.remotes()]) {
@@ -91,7 +91,7 @@ export class ApiDocuments {
     return [...paths].toSorted();
   }
 
-  /** Answers `/api` or `/apis` in the aggregated form if the client wants that; false: it does not. */
+  /** Serves aggregated discovery at `/api` or `/apis`. Returns false for other paths, or if the client did not request it. */
   serveAggregated(path: string, request: IncomingMessage, response: ServerResponse): boolean {
     const at = path.replace(/\/$/u, '');
     if ((at !== '/api' && at !== '/apis') || !wantsAggregated(request)) return false;
@@ -104,7 +104,7 @@ export class ApiDocuments {
     return true;
   }
 
-  /** Answers `/openapi/v2`, `/openapi/v3` and what is below; false: there is no such document. */
+  /** Serves `/openapi/v2`, `/openapi/v3` and the v3 group version documents. Returns false if the path has no document. */
   serveOpenApi(path: string, request: IncomingMessage, response: ServerResponse): boolean {
     const { version } = this.#options;
     const resources = this.#all();
@@ -146,7 +146,7 @@ export class ApiDocuments {
 
   #index(): object {
     const byPath = Map.groupBy(this.#all(), openApiV3Path);
-    // A document depends on nothing but its resources and the version: no need to make them all for their hashes.
+    // A document depends only on its resources and the version. Hashing those avoids building every document.
     const documents = [...byPath].map(([path, own]) => ({
       path,
       hash: hashOf(JSON.stringify([this.#options.version, own])),
@@ -186,7 +186,7 @@ function send(request: IncomingMessage, response: ServerResponse, cached: Cached
   response.end(cached.bytes);
 }
 
-/** The form of `/openapi/v2` that the client wants; undefined: none that there is. */
+/** Negotiates the content type of `/openapi/v2`. Returns undefined if none is acceptable. */
 function openApiV2TypeOf({ headers }: IncomingMessage): string | undefined {
   for (const { type } of acceptClauses(headers.accept ?? '*/*')) {
     if (type === '*/*' || type === 'application/*') return 'application/json';
@@ -196,7 +196,7 @@ function openApiV2TypeOf({ headers }: IncomingMessage): string | undefined {
   return undefined;
 }
 
-/** Whether the client would rather have the aggregated form. */
+/** Whether the Accept header prefers aggregated discovery. */
 function wantsAggregated(request: IncomingMessage): boolean {
   for (const { type, parameters } of acceptClauses(request.headers.accept ?? '')) {
     if (type !== 'application/json' && type !== '*/*' && type !== 'application/*') continue;

@@ -32,11 +32,11 @@ export interface ApiRequest {
   readonly body: RequestBody | undefined;
   readonly mediaType: MediaType;
   readonly nowMs: number;
-  /** Whether the user may do something else to the same resource. @throws StatusError Forbidden. */
+  /** Authorizes an additional verb on the same resource. @throws StatusError Forbidden. */
   authorize(verb: string): Promise<void>;
   /** The request's entry in the audit log. */
   readonly audit?: Pick<AuditEntry, 'annotate'> | undefined;
-  /** What the client has been warned of: each thing once. */
+  /** Warnings already added to the response, for deduplication. */
   readonly warnings: Set<string>;
 }
 
@@ -49,12 +49,12 @@ export type ApiResponse =
       readonly registry: GenericRegistry;
       readonly view?: ReadView | undefined;
     }
-  /** Anything else: a Status, a Scale, a discovery document. */
+  /** Any other value, such as a Status, a Scale or a discovery document. */
   | { readonly type: 'value'; readonly code: number; readonly value: unknown }
   /** The handler has written, or is writing, the response itself. */
   | { readonly type: 'streamed' };
 
-/** What the registry must know of it. @throws StatusError for query values that make no sense. */
+/** Builds the registry's context for a request. @throws StatusError for invalid query parameters. */
 export function requestContextOf(request: ApiRequest): RequestContext {
   const { info, query, user, nowMs, audit } = request;
   return {
@@ -69,14 +69,14 @@ export function requestContextOf(request: ApiRequest): RequestContext {
   };
 }
 
-/** Warns the client, whatever becomes of its request. */
+/** Adds a Warning header, once per message. It is sent even if the request fails. */
 export function warn({ response, warnings }: ApiRequest, message: string): void {
   if (warnings.has(message) || response.headersSent) return;
   warnings.add(message);
   addWarning(response, message);
 }
 
-/** `fieldManager` and `force` of the query; a client that names no manager is known by its User-Agent. */
+/** Validates the `fieldManager` and `force` parameters. The manager name defaults to the User-Agent prefix. */
 function fieldManagerOf({ info, query, raw }: ApiRequest): FieldManager {
   const applies = info.verb === 'patch' && mediaTypeOf(raw.headers['content-type']) === patchTypes.apply;
   const name = query.get('fieldManager') ?? '';

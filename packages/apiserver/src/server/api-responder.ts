@@ -1,4 +1,4 @@
-/** Writes answers in the form that the client accepts. */
+/** Writes API responses in the negotiated media type. */
 import type { ServerResponse } from 'node:http';
 import { isStatusError, newBadRequest, newInternalError, type StatusError } from '@naru/api';
 import type { Logger } from '@naru/component';
@@ -11,12 +11,12 @@ import { protobufType } from './negotiation/object-body.ts';
 import { viewBytes } from './negotiation/version-view.ts';
 import { includeObjectOf, parseCached, partialMetadata, tableOfOne } from './negotiation/table.ts';
 
-/** Clients that a person looks at: they get indented JSON, as upstream gives them. */
+/** User agents that get indented JSON by default, as upstream. */
 const prettyAgents = /^(curl|Wget|Mozilla\/5\.0)/u;
 
 function isPretty(request: ApiRequest): boolean {
   const pretty = request.query.get('pretty') ?? '';
-  // Not as other parameters: upstream reads this one by itself.
+  // Upstream parses `pretty` more strictly than other boolean parameters.
   if (pretty !== '') return /^(?:1|t|T|true|True|TRUE)$/u.test(pretty);
   return prettyAgents.test(request.raw.headers['user-agent'] ?? '');
 }
@@ -64,7 +64,9 @@ const contentTypes: Readonly<Record<MediaType['encoding'], string>> = {
   protobuf: protobufType,
 };
 
-/** What the client takes of a kind, which may have no protobuf. @throws StatusError NotAcceptable. */
+/**
+ * Returns the media type for a kind, using the client's fallback if the kind has no protobuf. @throws StatusError NotAcceptable.
+ */
 export function mediaTypeFor(mediaType: MediaType, apiVersion: string, kind: string): MediaType {
   if (mediaType.encoding !== 'protobuf' || mediaType.as !== 'object' || protobufCodec.supports(apiVersion, kind))
     return mediaType;
@@ -85,18 +87,18 @@ function writeBody(
   response.end(body);
 }
 
-/** What a patch nests deeper than any body may be is found out by who walks through it. */
+/** A patch can nest an object deeper than the limit for request bodies. Traversing the result then overflows the stack. */
 function isStackOverflow(error: unknown): boolean {
   return error instanceof RangeError && error.message.startsWith('Maximum call stack size');
 }
 
-/** Tells the client what went wrong; what is no StatusError is logged and becomes a 500 without its details. */
+/** Writes an error as a Status. An unexpected error is logged and becomes a 500 without details. */
 export function writeError(
   response: ServerResponse,
   error: unknown,
   options: { readonly logger: Logger; readonly encoding?: MediaType['encoding']; readonly path: string },
 ): void {
-  // Its time was over, and that has been said.
+  // The request timed out, and the 504 has been sent.
   if (response.writableEnded) return;
   const known = isStackOverflow(error) ? newBadRequest('exceeded max depth') : toStatusError(error);
   let failure: StatusError;
@@ -108,7 +110,7 @@ export function writeError(
     failure = newInternalError('unexpected error');
   }
   if (response.headersSent) {
-    // Too late to say anything: a cut connection at least tells that the answer is not whole.
+    // The headers are already sent. Close the connection, so that the client sees that the response is incomplete.
     response.destroy();
     return;
   }

@@ -1,18 +1,18 @@
 import type { Socket } from 'node:net';
 
-/** Answers of Go's server to what is no request, by the parser's error. */
+/** The status lines that Go's HTTP server sends for malformed requests, by Node's parser error code. */
 const statusByCode: Readonly<Record<string, string>> = {
   HPE_HEADER_OVERFLOW: '431 Request Header Fields Too Large',
 };
 
-/** Says what was wrong, where the client still listens, and ends the connection. */
+/** Sends an error response for a malformed request, if the socket is still writable, and closes the connection. */
 export function handleClientError(error: Error, socket: Socket): void {
   const { code = '' } = error as NodeJS.ErrnoException;
   if (code === 'ECONNRESET' || socket.destroyed) return;
-  // As Go's server: a connection whose request does not come ends silently. The client may send one just now, and would take what
-  // it reads for the answer.
+  // Like Go's server, close a timed-out connection silently. The client may be sending a request just now and would take an error
+  // for its response.
   if (code === 'ERR_HTTP_REQUEST_TIMEOUT' || !socket.writable || socket.bytesWritten > 0) {
-    // What is on its way there may be another request's answer.
+    // An error written now could corrupt an earlier request's response.
     socket.destroy();
     return;
   }

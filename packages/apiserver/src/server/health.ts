@@ -1,4 +1,4 @@
-/** `/healthz`, `/livez`, `/readyz`, each check by its name: upstream's texts. */
+/** Serves `/healthz`, `/livez` and `/readyz` and their named checks, in upstream's output format. */
 export type HealthCheck = () => void | Promise<void>;
 
 export const healthEndpoints = ['healthz', 'livez', 'readyz'] as const;
@@ -9,7 +9,7 @@ interface HealthResponse {
   readonly text: string;
 }
 
-/** Answers `/readyz` (check `''`) or `/readyz/CHECK`; undefined: there is no such check. */
+/** Runs all checks (`check` is '') or the named one, as for `/readyz/CHECK`. Returns undefined for an unknown check. */
 export async function runHealthChecks(
   endpoint: string,
   check: string,

@@ -1,4 +1,6 @@
-/** The HTTP server: request info, authentication, authorization, then the handler; every failure is a Status. */
+/**
+ * The HTTP server and its filter chain: request info, authentication, authorization, then the handler. Errors become a Status.
+ */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { SecureContextOptions } from 'node:tls';
 import { fastify, type FastifyError, type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
@@ -31,23 +33,23 @@ import { beginDeadline } from './filters/request-deadline.ts';
 import { requestInfoOf, splitUrl, type RequestInfo } from '../request/request-info.ts';
 import { TooManyRequests, writeTooManyRequests, type RequestLimiter } from '../flowcontrol/request-limiter.ts';
 
-/** The largest body, as upstream has it. */
+/** Maximum request body size, as upstream. */
 const BODY_BYTES_MAX = 3 * 1024 * 1024;
-/** The request line and headers, as Go's server has it. */
+/** Maximum size of the request line and headers, as in Go's HTTP server. */
 const HEADER_BYTES_MAX = 1024 * 1024;
-/** How long a client may take for its headers. */
+/** Timeout for receiving the request headers. */
 const HEADERS_TIMEOUT_MS = 32_000;
-/** All who have a part in a request hear of its end; more than these would be a leak. */
+/** Several filters and handlers listen for a response's `close` event. More listeners than this indicate a leak. */
 const LISTENERS_MAX = 20;
 /** How long an idle connection is kept. */
 const KEEP_ALIVE_TIMEOUT_MS = 90_000;
 
 export interface TlsOptions {
-  /** What the server shows. */
+  /** The serving certificate and its key. */
   readonly certificate: DynamicTls;
-  /** Of client certificates; none are asked for without. */
+  /** The CA bundle for client certificates. Certificates are requested only if this or `requestHeaderCa` is set. */
   readonly clientCa?: DynamicTls | undefined;
-  /** Of front proxies' certificates. */
+  /** The CA bundle for front proxy client certificates. */
   readonly requestHeaderCa?: DynamicTls | undefined;
 }
 
@@ -62,17 +64,17 @@ interface HttpServerOptions {
   readonly limiter: RequestLimiter;
   /** `--request-timeout`. */
   readonly requestTimeoutMs: number;
-  /** The server takes no new connections, and those that there are end with their next answer. */
+  /** Whether the server has stopped listening. Open connections then close after their next response. */
   readonly isClosing: () => boolean;
-  /** The server is about to go: what has not begun is refused. */
+  /** Whether the server is draining for shutdown. New API requests are then rejected. */
   readonly isDraining: () => boolean;
-  /** Resolves when the API can be served: before that not even authorization has what it decides from. */
+  /** Resolves when the API can be served; undefined if it already can. Before that, even authorization lacks its data. */
   readonly whenReady: () => Promise<void> | undefined;
-  /** Who answers instead of this server, by path; undefined: nobody does. */
+  /** The aggregator, which serves some paths instead of this server. */
   readonly delegate?: RequestDelegate | undefined;
   /** Answers requests to `/api…` and `/apis…`. */
   readonly handleApi: (request: ApiRequest) => Promise<ApiResponse>;
-  /** Answers all other paths; false: there is no such path. */
+  /** Handles all other paths. Returns false for an unknown path. */
   readonly handlePath: (
     info: RequestInfo,
     query: URLSearchParams,
@@ -81,7 +83,7 @@ interface HttpServerOptions {
   ) => Promise<boolean>;
 }
 
-/** Another server that some requests are passed on to. */
+/** Proxies the requests for some paths to another server. */
 interface RequestDelegate {
   serves(path: string): boolean;
   forward(
@@ -98,7 +100,7 @@ function isApiPath(path: string): boolean {
   return /^\/apis?(\/|$)/u.test(path);
 }
 
-/** What the filters found out about a request, by its raw request. */
+/** The results of the filter chain for one request. */
 interface Passed {
   readonly info: RequestInfo;
   readonly query: URLSearchParams;
@@ -107,15 +109,18 @@ interface Passed {
   readonly audit: AuditEntry | undefined;
 }
 
-/** Subresources that lead to what runs in the cluster. */
+/** Subresources that connect to a pod, a Service or a node. */
 const connects: ReadonlySet<string> = new Set(['log', 'attach', 'exec', 'portforward', 'proxy']);
 
-/** Requests without an end of their own: they count as long-running and have no place in the limits. */
+/** Whether a request is long-running, which exempts it from the request timeout and the max-in-flight limits. */
 function isLongRunning(info: RequestInfo): boolean {
   return info.verb === 'watch' || connects.has(info.subresource);
 }
 
-/** WebSockets begin with GET, but to read pods is not to run programs in them: as upstream since 1.35. */
+/**
+ * Whether a GET opens a pod's exec, attach or port-forward stream. WebSockets start with GET, but read access must not allow
+ * running commands, so these requests also require `create`, as upstream since 1.35.
+ */
 function isStreamByGet(info: RequestInfo): boolean {
   const { verb, group, resource, subresource } = info;
   return (
@@ -163,9 +168,9 @@ export function createHttpServer(options: HttpServerOptions): FastifyInstance {
     writeError(reply.raw, refusalOf(error), { logger, path });
   };
   app.server.headersTimeout = HEADERS_TIMEOUT_MS;
-  // A request that is slow to arrive is ended by its deadline; what passes through to others has none.
+  // The request deadline already covers slow uploads, and long-running proxy requests must have no timeout.
   app.server.requestTimeout = 0;
-  // More than a number would be left out silently; their bytes are limited.
+  // Node would silently drop headers beyond the count limit. Their total size is still limited.
   app.server.maxHeadersCount = 0;
   app.removeAllContentTypeParsers();
   app.addContentTypeParser('*', { parseAs: 'buffer' }, (_request, body, done) => done(null, body));
@@ -194,7 +199,7 @@ function secureContext(tls: TlsOptions): SecureContextOptions {
 
 function clientCertificates(tls: TlsOptions): object {
   const requestsCert = clientCasOf(tls).length > 0;
-  // Whoever has no certificate, or none that this CA signed, is the authenticators' affair: 401, not a broken handshake.
+  // A missing or untrusted client certificate must not fail the handshake. The authenticators handle it, with a 401 if need be.
   return { ...(requestsCert ? { requestCert: true, rejectUnauthorized: false } : {}), ALPNProtocols: ['http/1.1'] };
 }
 
@@ -203,16 +208,16 @@ function notFound(_request: FastifyRequest, reply: FastifyReply): void {
   writeNotFound(reply.raw);
 }
 
-/** Headers of an answer that is text, which browsers are to take for nothing else. */
+/** Headers of a plain-text response, with MIME sniffing disabled. */
 export const plainText = { 'content-type': 'text/plain; charset=utf-8', 'x-content-type-options': 'nosniff' };
 
-/** Upstream's answer where nothing is served at all. */
+/** Writes upstream's plain-text 404 for an unknown path. */
 export function writeNotFound(response: ServerResponse): void {
   response.writeHead(404, plainText);
   response.end('404 page not found\n');
 }
 
-/** fastify's refusals in upstream's words. */
+/** Maps fastify's errors to upstream's Status errors. */
 function refusalOf(error: unknown): unknown {
   switch ((error as FastifyError).code) {
     case 'FST_ERR_CTP_BODY_TOO_LARGE':
@@ -222,7 +227,7 @@ function refusalOf(error: unknown): unknown {
     case 'FST_ERR_BAD_URL':
     case 'FST_ERR_CTP_INVALID_MEDIA_TYPE':
       return newBadRequest((error as Error).message);
-    // The client is gone: nobody reads this, and nothing has failed.
+    // The client disconnected. This is not a server error, and the response is never read.
     case 'ECONNRESET':
       return newBadRequest('unexpected EOF');
     default:
@@ -230,7 +235,7 @@ function refusalOf(error: unknown): unknown {
   }
 }
 
-/** Another server may take it at once. */
+/** The 503 during shutdown. It sets Retry-After, because another server may be able to take the request. */
 function newShuttingDown(): Error {
   return newStatusError('ServiceUnavailable', 'apiserver is shutting down', { retryAfterSeconds: 1 });
 }
@@ -292,11 +297,11 @@ class RequestFilters {
       this.#enforce(await decide(authorizer, creating), creating, audit);
     }
     this.#passed.set(raw, { info, query, user, release, audit });
-    // What others answer is not read here: its body may be of any size.
+    // Handle proxied requests before fastify buffers the body, which may have any size.
     if (info.subresource === 'proxy' || delegate?.serves(info.path) === true) await this.handle(request, reply);
   }
 
-  /** @throws StatusError BadRequest for a timeout that is none. */
+  /** @throws StatusError BadRequest for an invalid `timeout` parameter. */
   #beginDeadline(request: AuditedRequest, query: URLSearchParams): void {
     try {
       beginDeadline(request.response, { path: request.info.path, query }, this.#options);
@@ -319,7 +324,7 @@ class RequestFilters {
     }
   }
 
-  /** Authorizes what a request turns out to be. */
+  /** Authorizes an additional verb that a handler requires, such as `create` for a create-on-update. */
   async #authorize(attributes: AuthorizationAttributes): Promise<void> {
     this.#enforce(await decide(this.#options.authorizer, attributes), attributes);
   }
@@ -342,11 +347,11 @@ class RequestFilters {
     try {
       if (request.body instanceof Buffer && isTooDeep(request.body)) throw newBadRequest('exceeded max depth');
       if (delegate?.serves(info.path) === true) {
-        // What the other server does is none of this one's work.
+        // A proxied watch runs on the extension API server, so it holds no seat here.
         if (info.verb === 'watch') release();
         await delegate.forward(info.path, { raw, response, user });
       } else if (isApiPath(info.path)) {
-        // Discovery has forms of its own, and falls back to JSON.
+        // Discovery has its own media types and falls back to JSON.
         const mediaType = info.isResourceRequest
           ? this.#negotiator.choose(raw.headers.accept)
           : this.#negotiator.chooseOrJson(raw.headers.accept);
@@ -373,7 +378,7 @@ class RequestFilters {
           warnings: new Set<string>(),
         };
         writeApiResponse(api, await handleApi(api));
-        // A watch takes its place only until it has begun.
+        // A watch holds its seat only until it is established.
         if (info.verb === 'watch') release();
       } else if (!(await handlePath(info, query, raw, response))) writeNotFound(response);
     } catch (error) {

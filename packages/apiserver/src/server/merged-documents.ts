@@ -1,20 +1,20 @@
-/** Discovery and OpenAPI of this server and of those that extend it, as one. */
+/** Merges the discovery and OpenAPI documents of extension API servers into this server's. */
 import { compareVersions, isJsonObject, type JsonObject } from '@naru/api';
 
-/** A group version that another server serves. */
+/** A group version that an extension API server serves. */
 export interface RemoteGroupVersion {
   readonly group: string;
   readonly version: string;
   readonly groupPriority: number;
   readonly versionPriority: number;
-  /** Resources as aggregated discovery has them; of one that is not available, those that it had. */
+  /** The resources in aggregated discovery format. If the server is unavailable, the last known ones. */
   readonly resources: readonly object[];
   readonly isCurrent: boolean;
   readonly openApiV3: { readonly serverRelativeURL: string } | undefined;
   readonly openApiV2: Readonly<Record<string, unknown>> | undefined;
 }
 
-/** Definitions' groups, and those that are built in, stand here among the others. */
+/** Discovery priorities of CRD groups and built-in groups, for ordering them among aggregated groups. */
 const CUSTOM_PRIORITY = 1000;
 const BUILT_IN_PRIORITY = 20_000;
 
@@ -30,13 +30,13 @@ function byGroup(remotes: readonly RemoteGroupVersion[]): Map<string, RemoteGrou
   return groups;
 }
 
-/** `own` versions and those of others, which win where both have one. */
+/** Merges local and aggregated versions of a group. An aggregated version replaces a local one of the same name. */
 function mergeVersions<T extends Versioned>(own: readonly T[], others: readonly T[]): T[] {
   const taken = new Set(others.map(({ version }) => version));
   return [...own.filter(({ version }) => !taken.has(version)), ...others];
 }
 
-/** Groups in the order of their priorities; groups of the same one stay in theirs. */
+/** Merges local and aggregated groups, stably sorted by descending priority. */
 function mergeGroups<T>(
   own: readonly T[],
   remotes: readonly RemoteGroupVersion[],
@@ -79,14 +79,14 @@ function mergeLegacyGroup(
   return { ...own, name, versions, preferredVersion: versions[0] };
 }
 
-/** The document at `/apis`. */
+/** Builds the APIGroupList at `/apis`. */
 export function mergeGroupList(own: object, remotes: readonly RemoteGroupVersion[]): object {
   const { groups, ...rest } = own as { readonly groups: readonly LegacyGroup[] };
   const merge = (name: string, mine: LegacyGroup | undefined): LegacyGroup => mergeLegacyGroup(name, mine, remotes);
   return { ...rest, groups: mergeGroups(groups, remotes, { nameOf: ({ name }) => name, merge }) };
 }
 
-/** The document at `/apis/GROUP`; undefined: nobody serves it. */
+/** Builds the APIGroup at `/apis/GROUP`, or returns undefined if the group is not served. */
 export function mergeGroup(
   name: string,
   own: object | undefined,
@@ -105,7 +105,7 @@ interface AggregatedGroup {
   }[];
 }
 
-/** The aggregated document at `/apis`. */
+/** Builds the aggregated discovery document at `/apis`. */
 export function mergeAggregated(own: object, remotes: readonly RemoteGroupVersion[]): object {
   const { items, ...rest } = own as { readonly items: readonly AggregatedGroup[] };
   const groups = byGroup(remotes);
@@ -120,7 +120,7 @@ export function mergeAggregated(own: object, remotes: readonly RemoteGroupVersio
   return { ...rest, items: mergeGroups(items, remotes, { nameOf: ({ metadata }) => metadata.name ?? '', merge }) };
 }
 
-/** The document at `/openapi/v3`. */
+/** Builds the index at `/openapi/v3`. */
 export function mergeOpenApiV3Index(own: object, remotes: readonly RemoteGroupVersion[]): object {
   const { paths } = own as { readonly paths: JsonObject };
   const others = remotes.flatMap(({ group, version, openApiV3 }) =>
@@ -129,7 +129,7 @@ export function mergeOpenApiV3Index(own: object, remotes: readonly RemoteGroupVe
   return { ...own, paths: { ...paths, ...Object.fromEntries(others) } };
 }
 
-/** The document at `/openapi/v2`: of others, the paths of their group versions, and definitions that this server lacks. */
+/** Builds `/openapi/v2`. It adds the paths of aggregated group versions and any definitions that this server lacks. */
 export function mergeOpenApiV2(own: object, remotes: readonly RemoteGroupVersion[]): object {
   const { paths, definitions, ...rest } = own as { readonly paths: JsonObject; readonly definitions: JsonObject };
   const allPaths = { ...paths };

@@ -2,7 +2,7 @@ import { collectProcessMetrics } from '@naru/component';
 import { Counter, Gauge, Histogram, Registry } from 'prom-client';
 import type { RequestInfo } from '../request/request-info.ts';
 
-/** Seconds; upstream's buckets. */
+/** Upstream's histogram buckets, in seconds. */
 const durationBuckets = [
   0.005, 0.025, 0.05, 0.1, 0.2, 0.4, 0.6, 0.8, 1.0, 1.25, 1.5, 2, 3, 4, 5, 6, 8, 10, 15, 20, 30, 45, 60,
 ];
@@ -61,7 +61,7 @@ export class ServerMetrics {
     this.#longRunning.inc(labelsOf(info));
   }
 
-  /** Counts a request that is over. Long-running ones have no duration that would mean anything. */
+  /** Records a finished request. Long-running requests are excluded from the latency histogram. */
   finished(
     info: RequestInfo,
     outcome: {

@@ -1,10 +1,10 @@
 import { gitVersion, kubernetesRelease } from '@naru/component';
 
-/** Of the sources that a bundle was made of, as `git describe --dirty` says it. Unknown where sources run, or there is no git. */
+/** The bundle's source commit, from `git describe --dirty`. Undefined when running from source or when built without git. */
 declare const NARU_COMMIT: string | undefined;
 const [commit = '', dirty] = typeof NARU_COMMIT === 'string' ? NARU_COMMIT.split('-') : [];
 
-/** `/version`: the Kubernetes version whose API this is. */
+/** Builds the `/version` response, which reports the implemented Kubernetes version. */
 export function versionDocument(): object {
   return {
     ...kubernetesRelease,

@@ -1,8 +1,8 @@
 import type { ServerResponse } from 'node:http';
 
 /**
- * Adds a Warning header that says `text`, in UTF-8 as upstream; what holds control characters cannot be said in a header,
- * and is left out.
+ * Adds a Warning header, encoded in UTF-8 as upstream. A warning with control characters is dropped, because it is invalid in a
+ * header.
  */
 export function addWarning(response: ServerResponse, text: string): void {
   if (/\p{Cc}/u.test(text)) return;

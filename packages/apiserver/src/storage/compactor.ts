@@ -1,7 +1,7 @@
 /**
- * Compacts the store's history, as upstream's apiserver does: every interval the revision of one interval ago. All servers of
- * a cluster run it; a transaction on one key lets one of them win each round. A full store refuses that transaction,
- * and only compaction frees the space of deleted objects, so a full store is compacted without it, and at once.
+ * Compacts the store's history like upstream's API server: each interval, up to the revision of the previous one. All API servers
+ * run this, and a transaction on one key picks a winner per round. A full store rejects that transaction, yet only compaction
+ * frees the space of deleted objects. A full store is therefore compacted immediately, without the transaction.
  */
 import type { Clock, Logger } from '@naru/component';
 import { isEtcdError } from '@naru/etcd';
@@ -9,16 +9,16 @@ import type { EtcdClient } from '@naru/etcd-client';
 
 const compactKey = Buffer.from('compact_rev_key');
 
-/** How often the store is asked whether it is full. */
+/** Interval between polls for the store's NOSPACE alarm. */
 export const ALARM_POLL_MS = 5000;
-/** The history that a full store keeps: time for the watches of all API servers to receive it. */
+/** History retained when a full store is compacted, so that the watches of all API servers can catch up. */
 export const FULL_RETENTION_MS = 2000;
 
 interface CompactorOptions {
   readonly client: Pick<EtcdClient, 'compact' | 'status' | 'txn'>;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** `--etcd-compaction-interval`; 0: never. */
+  /** `--etcd-compaction-interval`; 0 disables compaction. */
   readonly intervalMs: number;
 }
 
@@ -42,7 +42,10 @@ async function compactPeriodically(options: CompactorOptions, signal: AbortSigna
   }
 }
 
-/** One round: the server whose time is the key's compacts `revision`. Returns the next round's time and revision. */
+/**
+ * Runs one round. This server compacts `revision` only if its logical `time` equals the version of the compaction key. Returns
+ * the time and revision for the next round.
+ */
 async function compactOnce(
   client: CompactorOptions['client'],
   time: number,
@@ -82,13 +85,13 @@ async function compactWhileFull({ client, clock, logger }: CompactorOptions, sig
       }
     } catch (error) {
       if (signal.aborted) return;
-      // Others report a store that is down.
+      // An unreachable store is already logged elsewhere.
       logger[seen === undefined ? 'debug' : 'warn']({ err: error }, 'failed to compact the full store');
     }
   }
 }
 
-/** A revision that is compacted already is no error: other servers compact too. */
+/** Ignores an already compacted revision, because other API servers compact too. */
 async function compact(client: CompactorOptions['client'], revision: number, signal?: AbortSignal): Promise<void> {
   try {
     await client.compact({ revision }, { signal });

@@ -1,7 +1,7 @@
 /** Errors for stored values that cannot be decrypted or decoded, with kube-apiserver's reasons and texts. */
 import { isStatusError, newInternalError, newStatusError, StatusError, type StatusCause } from '@naru/api';
 
-/** Objects that one list error names, as upstream. */
+/** Maximum unreadable objects named in one list error, as upstream. */
 const CAUSES_MAX = 100;
 
 const problems = {
@@ -41,7 +41,7 @@ export function newStorageReadError(errors: readonly CorruptObjectError[]): Stat
     .map(({ key, description }) => ({ reason: 'UnexpectedServerResponse', message: description, field: key }));
   if (errors.length > CAUSES_MAX)
     causes.push({ reason: 'FieldValueTooMany', message: 'too many errors, the list is truncated' });
-  // kubectl prints the message only, so it names an object, too.
+  // kubectl prints only the message and not the causes, so the message names the first object.
   const message = `failed to read one or more objects from the storage: ${errors[0]?.description ?? ''}`;
   return newStatusError('StorageReadError', message, { name: 'list', causes });
 }

@@ -5,23 +5,23 @@ import type { EtcdClient } from '@naru/etcd-client';
 const READ_WITHIN_MS = 5_000;
 const everyKey = { key: Buffer.from([0]), rangeEnd: Buffer.from([0]) };
 
-/** The revisions after one, up to another that the store has reached. */
+/** The revision range (after, until]. The store must have reached `until`. */
 interface Span {
   readonly after: number;
   readonly until: number;
 }
 
-/** A digest stands for the value, so that a span of large objects takes little memory. */
+/** A key's creation. Only a digest of the value is kept, to save memory with large objects. */
 interface Creation {
   readonly key: string;
   readonly digest: string;
   readonly revision: number;
 }
 
-/** Finds in the store's history whether a key was created, whatever became of it since. */
+/** Searches the store's history for a key's creation, even if the key was later changed or deleted. */
 export class CreationHistory {
   readonly #client: EtcdClient;
-  /** Answers are lost many at a time; they share a reading. */
+  /** The history read in progress. Concurrent lookups share it, because responses are usually lost in bursts. */
   #reading: (Span & { readonly created: Promise<readonly Creation[]> }) | undefined;
 
   constructor(client: EtcdClient) {
@@ -42,7 +42,9 @@ export class CreationHistory {
     return created.find((each) => each.revision > after && each.key === name && each.digest === digest)?.revision;
   }
 
-  /** Of all keys: a watch of one would not say when it has passed the end of the span. */
+  /**
+   * Reads the creations in a span. It watches all keys, because a single-key watch would not show when the span's end is reached.
+   */
   async #read({ after, until }: Span): Promise<readonly Creation[]> {
     const created: Creation[] = [];
     const signal = AbortSignal.timeout(READ_WITHIN_MS);

@@ -1,11 +1,11 @@
 import type { EtcdClient } from '@naru/etcd-client';
 
-/** Objects that share one lease at most, so that its end does not delete too much at once. */
+/** Maximum objects per lease, so that its expiry does not delete too many keys in one step. */
 const OBJECTS_PER_LEASE_MAX = 1000;
-/** A lease is given to new objects for this long; so it lives longer than the TTL asked for by as much. */
+/** How long a lease is reused for new objects. Its TTL is extended by the same amount. */
 const REUSE_MS = 60_000;
 
-/** Leases for objects that expire, such as Events: one is shared by what is written within a minute. */
+/** Grants etcd leases for objects with a TTL, such as Events. Objects written within a minute share a lease. */
 export class EventLeases {
   readonly #client: Pick<EtcdClient, 'leaseGrant'>;
   readonly #monotonic: () => number;
@@ -18,7 +18,7 @@ export class EventLeases {
     this.#monotonic = monotonic;
   }
 
-  /** A lease that ends in `ttlSeconds` or up to a minute later. */
+  /** Returns a lease that expires in `ttlSeconds` or up to a minute later. */
   async leaseFor(ttlSeconds: number): Promise<bigint> {
     const now = this.#monotonic();
     const lease = this.#lease;

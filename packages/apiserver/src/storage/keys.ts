@@ -1,7 +1,7 @@
-/** Where objects are in the store: upstream's layout, `/registry/<resource>/[<namespace>/]<name>`. */
+/** Storage keys in upstream's layout, `/registry/<resource>/[<namespace>/]<name>`. */
 import type { Resource } from '@naru/api';
 
-/** Resources whose place is not their own name, as upstream has it. */
+/** Resources whose key prefix differs from their name, as upstream. */
 const specialPrefixes: Readonly<Record<string, string>> = {
   'endpoints.': 'services/endpoints',
   'ingresses.networking.k8s.io': 'ingress',
@@ -10,10 +10,10 @@ const specialPrefixes: Readonly<Record<string, string>> = {
   'services.': 'services/specs',
 };
 
-/** Groups whose resources' places begin with the group, as upstream's API extensions and all custom resources have it. */
+/** Built-in groups whose keys start with the group name, as upstream. Custom resources use that layout too. */
 const prefixedGroups: ReadonlySet<string> = new Set(['apiextensions.k8s.io', 'apiregistration.k8s.io']);
 
-/** `/registry/pods/`: all objects of the resource, in every namespace. */
+/** Returns the key prefix of a resource across all namespaces, such as `/registry/pods/`. */
 export function resourcePrefix(resource: Resource, etcdPrefix = '/registry'): string {
   const special = specialPrefixes[`${resource.resource}.${resource.group}`];
   if (special !== undefined) return `${etcdPrefix}/${special}/`;

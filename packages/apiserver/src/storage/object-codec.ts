@@ -1,7 +1,6 @@
 /**
- * Objects as bytes. In the store an object is its JSON without resourceVersion, which is the revision that the store gives
- * the write. Encoding puts kind, apiVersion and metadata first, so that the resourceVersion is spliced in after a known
- * prefix and no object is parsed or encoded anew for that.
+ * The storage encoding of objects: JSON without resourceVersion, which is the key's modRevision. Encoding puts kind, apiVersion
+ * and metadata first, so that the resourceVersion can be spliced in without parsing or re-encoding the object.
  */
 import type { ObjectMeta, Stored, UnstructuredObject } from '@naru/api';
 import { CorruptObjectError } from './corrupt-object.ts';
@@ -12,14 +11,14 @@ const backslash = 0x5c;
 const openBrace = 0x7b;
 const closeBrace = 0x7d;
 
-/** The bytes to store. Leaves out what is not stored: resourceVersion and selfLink. */
+/** Encodes an object for storage, without its resourceVersion and selfLink. */
 export function encodeObject(object: UnstructuredObject): Buffer {
   const { kind, apiVersion, metadata, ...rest } = object;
   const { resourceVersion: _resourceVersion, selfLink: _selfLink, ...meta } = metadata;
   return Buffer.from(JSON.stringify({ kind, apiVersion, metadata: meta, ...rest }));
 }
 
-/** Where the resourceVersion belongs in stored bytes: behind the brace that opens metadata; -1 if it cannot be told. */
+/** Returns the offset for inserting the resourceVersion, just after the opening brace of metadata, or -1 for another layout. */
 function spliceOffset(stored: Buffer): number {
   const at = stored.indexOf(metadataStart);
   // What precedes metadata must be no more than kind and apiVersion: two short strings without nested objects.
@@ -28,15 +27,15 @@ function spliceOffset(stored: Buffer): number {
 }
 
 /**
- * `head` + the object with its resourceVersion + `tail`, in one allocation. `stored` must be what `encodeObject` made;
- * anything else that is JSON of an object works too, but is parsed.
+ * Returns `head`, the object with its resourceVersion, and `tail` in one allocation. The fast path needs bytes from
+ * `encodeObject`; any other JSON object is parsed and re-encoded.
  */
 export function spliceRevision(stored: Buffer, revision: number, head = '', tail = ''): Buffer {
   const offset = spliceOffset(stored);
   if (offset === -1) return spliceParsed(stored, revision, head, tail);
   const insert = `"resourceVersion":"${revision}"${stored[offset] === openQuote ? ',' : ''}`;
   const size = head.length + stored.length + insert.length + tail.length;
-  // Not from the pool: a frame lives long, and must not keep a slab of its neighbours alive.
+  // Bypass Node's buffer pool, because a long-lived frame would keep its whole slab alive.
   const bytes = Buffer.allocUnsafeSlow(size);
   let position = bytes.write(head, 0, 'latin1');
   position += stored.copy(bytes, position, 0, offset);
@@ -52,7 +51,7 @@ function spliceParsed(stored: Buffer, revision: number, head: string, tail: stri
   return Buffer.from(head + JSON.stringify({ kind, apiVersion, metadata: meta, ...rest }) + tail);
 }
 
-/** The value of `metadata` in an object's bytes: a view into them, where they are as `encodeObject` writes them. */
+/** Returns the JSON of an object's `metadata`. For bytes from `encodeObject`, the result is a view and not a copy. */
 export function metadataOf(bytes: Buffer): Buffer {
   const offset = spliceOffset(bytes);
   if (offset === -1) return Buffer.from(JSON.stringify((JSON.parse(bytes.toString()) as UnstructuredObject).metadata));
@@ -79,14 +78,14 @@ export function endOfString(bytes: Buffer, start: number): number {
   return bytes.length;
 }
 
-/** The object that stored bytes are, with its resourceVersion. For bytes known to be an object; else see `readObject`. */
+/** Decodes stored bytes and sets the resourceVersion. For bytes that may be corrupt, use `readObject`. */
 export function decodeObject(stored: Buffer, revision: number): Stored<UnstructuredObject> {
   const object = parseObject(stored);
   object.metadata.resourceVersion = String(revision);
   return object;
 }
 
-/** The object in a value from the store. @throws CorruptObjectError */
+/** Decodes a value from the store. @throws CorruptObjectError */
 export function readObject(
   key: string,
   { value, modRevision }: { readonly value: Buffer | CorruptObjectError; readonly modRevision: number },

@@ -1,11 +1,11 @@
 /**
- * Objects in an etcd v3 store. Writes are one shape of transaction: compare the key's modRevision, then put or delete, else
- * read the key. So one whose answer was lost can be sent again: only one of the two can be applied, and what is there then
- * tells which.
+ * Stores objects in etcd v3. Every write is a transaction that compares the key's modRevision, then puts or deletes, or else
+ * reads the key. A write whose response was lost can therefore be resent: at most one copy applies, and the key's state shows the
+ * outcome.
  *
- * That does not hold for a create: "the key is not there" is true again after a delete, and the second of the two would bring the object
- * back. So creates also compare a fence key. When an answer is lost the fence is moved, which bars every create still under way, and
- * the history up to there tells whether this one was applied.
+ * Creates are the exception. After a delete the key is absent again, so a late copy would resurrect the object. Creates therefore
+ * also compare a fence key. When a response is lost, the fence is advanced, which invalidates all in-flight creates. The history
+ * up to the fence then shows whether the create was applied.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Clock } from '@naru/component';
@@ -34,19 +34,19 @@ export interface StoredValue {
   readonly modRevision: number;
 }
 
-/** What a conditional write came to; `current` is what stands in its way, undefined if the key is gone. */
+/** The result of a conditional write. On a conflict, `current` is the key's value, or undefined if the key was deleted. */
 export type WriteResult =
   | { readonly succeeded: true; readonly revision: number }
   | { readonly succeeded: false; readonly current: StoredValue | undefined };
 
-/** A key that is not there: reading it is the cheapest consistent read of the store's revision. */
+/** A nonexistent key. Reading it is the cheapest linearizable read of the store's revision. */
 const revisionProbe = Buffer.from('/registry/.revision');
 
-/** Never deleted; only its modRevision counts. */
+/** The fence key for creates. It is never deleted, and only its modRevision matters. */
 const fenceKey = Buffer.from('/registry/.create-fence');
 const moveFence: RequestOp = { requestPut: { key: fenceKey, value: Buffer.alloc(0) } };
 
-/** A write whose answer was lost is sent again until this time has passed: a leader that died is replaced by then. */
+/** How long a write is resent after a lost response. It covers the election of a new leader. */
 const RESEND_WITHIN_MS = 5_000;
 const RESENDS_MAX = 10;
 const RESEND_PAUSE_MS = 100;
@@ -57,9 +57,9 @@ export class ObjectStore implements Disposable {
   readonly #toJson: (value: Buffer) => Buffer;
   readonly #history: CreationHistory;
   readonly #quorum: QuorumMonitor;
-  /** The fence's modRevision, as last heard of. */
+  /** The last known modRevision of the fence key. */
   #fence = 0;
-  /** What is sent from now on is applied after this revision. */
+  /** The revision of the last response. Any write sent from now on is applied at a later revision. */
   #seenRevision = 0;
   #revisionRead: Promise<ResponseHeader> | undefined;
   #nextRevisionRead: Promise<ResponseHeader> | undefined;
@@ -88,7 +88,7 @@ export class ObjectStore implements Disposable {
     return this.#opened(key, kvs[0]);
   }
 
-  /** A stored value, decrypted and as JSON; or why it cannot be read. */
+  /** Decrypts a stored value and transcodes it to JSON. Returns an error if the value is unreadable. */
   open(key: string, { value, modRevision }: StoredValue): Buffer | CorruptObjectError {
     let problem: 'untransformable' | 'undecodable' = 'untransformable';
     try {
@@ -97,7 +97,7 @@ export class ObjectStore implements Disposable {
       problem = 'undecodable';
       return this.#toJson(plain);
     } catch (error) {
-      // A JSON parser's message quotes its input.
+      // Replace the JSON parser's message, which quotes its input and could leak a secret.
       const detail = error instanceof SyntaxError ? 'a field holds invalid JSON' : (error as Error).message;
       return new CorruptObjectError({ key, modRevision }, problem, detail);
     }
@@ -110,14 +110,14 @@ export class ObjectStore implements Disposable {
     return { value, modRevision: stored.modRevision };
   }
 
-  /** Whether the value is to be written though nothing in it changes: it is encrypted otherwise than it should be. */
+  /** Whether the stored value uses an outdated encryption provider or key, so that even a no-op update must rewrite it. */
   async isStale(key: string): Promise<boolean> {
     if (this.#encryption === undefined) return false;
     const { kvs } = await this.#read({ key: Buffer.from(key) });
     return kvs[0] !== undefined && this.#encryption.isStale(key, kvs[0].value);
   }
 
-  /** Puts the key if it is not there. A value in the way is not opened: it may be unreadable. */
+  /** Puts the key if it does not exist. A conflicting value is returned undecrypted, because it may be unreadable. */
   async create(
     key: string,
     value: Buffer,
@@ -127,7 +127,7 @@ export class ObjectStore implements Disposable {
     return await this.#quorum.guard('write', async () => await this.#create(put));
   }
 
-  /** Puts the key if its modRevision is the expected one. @throws CorruptObjectError for an unreadable value in the way. */
+  /** Puts the key if its modRevision is the expected one. @throws CorruptObjectError if the conflicting value is unreadable. */
   async update(
     key: string,
     expectedRevision: number,
@@ -191,7 +191,7 @@ export class ObjectStore implements Disposable {
     });
   }
 
-  /** Unless another has moved it from there already. @returns where it is now */
+  /** Advances the fence, unless another writer has already moved it past `from`. @returns the fence's new modRevision */
   async #moveFence(from: number, startedMs: number): Promise<number> {
     const result = await this.#write(fenceKey, from, moveFence, startedMs);
     this.#fence = result.succeeded ? result.revision : (result.current?.modRevision ?? 0);
@@ -212,7 +212,7 @@ export class ObjectStore implements Disposable {
         response = await this.#client.txn(request);
       } catch (error) {
         lost ??= error;
-        // Whatever became of the last one: the fate of the first is what is unknown.
+        // Throw the first error, because the first attempt's outcome stays unknown however the resends failed.
         if (!mayResend(error, resends, startedMs)) throw lost;
         if (resends > 0) await delay(RESEND_PAUSE_MS);
         continue;
@@ -242,7 +242,7 @@ export class ObjectStore implements Disposable {
     return (await this.currentHeader()).revision;
   }
 
-  /** As `readHeader`, but calls that come while one is on its way share the one after it. */
+  /** Like `readHeader`, but batched. Calls that arrive during a read share the next read. */
   async currentHeader(): Promise<ResponseHeader> {
     if (this.#revisionRead === undefined) {
       this.#revisionRead = this.#readShared();
@@ -289,7 +289,7 @@ function rangedValue(response: TxnResponse): KeyValue | undefined {
   return first !== undefined && 'responseRange' in first ? first.responseRange.kvs[0] : undefined;
 }
 
-/** Whether the key is as the operation leaves it. */
+/** Whether the key's current state equals the result of the operation. */
 function isOutcome(operation: RequestOp, current: KeyValue | undefined): boolean {
   if ('requestPut' in operation)
     return current !== undefined && current.value.equals(operation.requestPut.value ?? Buffer.alloc(0));

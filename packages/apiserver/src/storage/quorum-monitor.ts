@@ -4,10 +4,10 @@ import type { MemberCount } from '@naru/etcd-client';
 
 /** Members are probed while a call has been pending for this long, and at this interval. */
 const PROBE_INTERVAL_MS = 1000;
-/** Longer than a leader election, a split vote included, or a member's restart. */
+/** Time without quorum that counts as an outage. It exceeds a leader election with a split vote, or a member's restart. */
 const OUTAGE_MS = 4000;
 
-/** Errors that lost members may cause. */
+/** Error codes that a loss of quorum can cause. */
 const lossCodes: ReadonlySet<EtcdErrorCode> = new Set([
   'unavailable',
   'unknownFate',
@@ -20,7 +20,7 @@ const lossCodes: ReadonlySet<EtcdErrorCode> = new Set([
 
 const isMajorityDown = ({ members, down }: MemberCount): boolean => members - down <= members / 2;
 
-/** The store can serve nothing. The code is `unknownFate` for a write that may still be applied, else `unavailable`. */
+/** The store has no quorum. The code is `unknownFate` for a write that may still be applied, and otherwise `unavailable`. */
 export class QuorumLostError extends EtcdError {
   /** The loss has outlasted any election, so an immediate retry is pointless. */
   readonly isOutage: boolean;
@@ -46,15 +46,15 @@ interface PendingCall {
 }
 
 /**
- * Tells an outage of the store from a leader election. Calls wait an election out. Once probes have found no quorum for `OUTAGE_MS`,
- * pending calls are rejected, and new ones are rejected unsent until a probe finds quorum again.
+ * Distinguishes a store outage from a leader election. Calls wait during an election. Once probes have found no quorum for
+ * `OUTAGE_MS`, pending calls are rejected, and new calls fail without being sent until a probe finds quorum again.
  */
 export class QuorumMonitor implements Disposable {
   readonly #countMembers: () => Promise<MemberCount>;
   readonly #clock: Clock;
-  /** Oldest first. */
+  /** In-flight calls, oldest first. */
   readonly #pending = new Set<PendingCall>();
-  /** Start of the first probe without quorum since the last sign of one. */
+  /** Start time of the first probe that found no quorum. A successful call or probe resets it. */
   #lostSinceMs: number | undefined;
   #probing: Promise<MemberCount> | undefined;
   #cancelTimer: Cancel | undefined;
@@ -117,7 +117,7 @@ export class QuorumMonitor implements Disposable {
     return await this.#probing;
   }
 
-  /** One timer for all calls: most of them take a millisecond. */
+  /** Arms the probe timer. All calls share one timer, because most finish within a millisecond. */
   #watch(): void {
     if (this.#cancelTimer !== undefined || this.#isDisposed || this.#pending.size === 0) return;
     this.#cancelTimer = this.#clock.after(PROBE_INTERVAL_MS, () => {

@@ -9,9 +9,9 @@ import { prefixEnd } from './keys.ts';
 
 /** Keys of the first page: at etcd's default limit of 1.5 MiB per value, 32 MiB of JSON. */
 export const PAGE_KEYS_FIRST = 16;
-/** Bounds what the store must assemble where large values follow small ones. */
+/** Maximum keys per page. It bounds the response when large values follow small ones. */
 export const PAGE_KEYS_MAX = 256;
-/** The size of values that a page aims at. */
+/** Target total size of a page's values. */
 const PAGE_BYTES = 4 * 1024 * 1024;
 /** A larger response is aborted, unless it is for a single key. */
 const RESPONSE_BYTES_MAX = 48 * 1024 * 1024;
@@ -26,7 +26,7 @@ export interface RangeItem {
 export interface RangePage {
   readonly items: readonly RangeItem[];
   readonly more: boolean;
-  /** Keys in the range, from the start of this page on. */
+  /** Number of keys in the range, counted from the start of this page. */
   readonly count: number;
   /** The store's revision when it answered. */
   readonly revision: number;
@@ -36,7 +36,7 @@ export interface RangePage {
 
 export interface RangeOptions {
   readonly limit: number;
-  /** 0: the newest. */
+  /** The revision to read at; 0 means the latest. */
   readonly revision: number;
   readonly responseBytesMax?: number | undefined;
   readonly signal?: AbortSignal | undefined;
@@ -47,9 +47,9 @@ export interface RangeReader {
 }
 
 interface ScanOptions {
-  /** Default: the prefix itself. */
+  /** The first key to read. Default: the prefix itself. */
   readonly start?: string | undefined;
-  /** Default: the store's revision at the first page. */
+  /** The revision to read at. Default: the store's revision at the first page. */
   readonly revision?: number | undefined;
   readonly signal?: AbortSignal | undefined;
 }

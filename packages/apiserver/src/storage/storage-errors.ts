@@ -2,12 +2,12 @@ import { newExpired, newInternalError, newStatusError, type StatusError } from '
 import { isEtcdError, type EtcdError } from '@naru/etcd';
 import { QuorumLostError } from './quorum-monitor.ts';
 
-/** Seconds after which a client may try again what certainly did not happen. */
+/** The Retry-After value for requests that were definitely not applied. */
 const RETRY_AFTER_SECONDS = 1;
 
 /**
- * What a client is told of a failure of the store. Only what surely was not applied says that it may be tried again
- * (retryAfterSeconds): clients repeat such requests by themselves, creations included.
+ * Maps a store error to a StatusError. It sets retryAfterSeconds only if the request was definitely not applied, because clients
+ * then retry automatically, even creates.
  */
 function storageStatusError(error: EtcdError): StatusError {
   // With Retry-After, client-go would repeat the request ten times before it showed the message.
@@ -44,7 +44,7 @@ export function isStoreFull(error: unknown): boolean {
   return isEtcdError(error, 'noSpace') || (error instanceof Error && isEtcdError(error.cause, 'noSpace'));
 }
 
-/** Errors of the store become the client's; others stay what they are. */
+/** Converts store errors to StatusErrors and returns other errors unchanged. */
 export function toStatusError(error: unknown): unknown {
   return isEtcdError(error) ? storageStatusError(error) : error;
 }

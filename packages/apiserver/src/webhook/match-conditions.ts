@@ -43,8 +43,9 @@ export function compileConditions(conditions: readonly MatchCondition[] | undefi
 }
 
 /**
- * Whether all hold. One that is false decides even where others fail, unless they have cost too much by then.
- * @throws CelError where that is not to be told.
+ * Whether all match conditions are true. A false condition takes precedence over errors in others, unless the cost budget ran out
+ * first.
+ * @throws CelError if a condition fails and none is false, or if the budget is exceeded.
  */
 export function conditionsHold(
   conditions: readonly CompiledCondition[],

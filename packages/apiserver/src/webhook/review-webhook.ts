@@ -1,4 +1,4 @@
-/** A service that answers reviews (TokenReview, SubjectAccessReview), as a file in kubeconfig format describes it. */
+/** The client for TokenReview and SubjectAccessReview webhooks, which are configured by a kubeconfig file. */
 import { readFile } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import {
@@ -17,33 +17,32 @@ import { Agent, request } from 'undici';
 
 export interface ReviewWebhookConfig {
   readonly server: string;
-  /** Without a CA: whom the system trusts. */
+  /** Client certificate and CA bundle. Without a CA bundle, the system's trusted CAs are used. */
   readonly tls: DynamicTls;
   readonly insecure: boolean;
   readonly serverName?: string | undefined;
   readonly token?: string | undefined;
-  /** Is read again as time goes by; comes before `token`. */
+  /** A bearer token file, which is reread periodically and takes precedence over `token`. */
   readonly tokenFile?: string | undefined;
 }
 
-/** How long one call may take, unless its configuration says otherwise. */
+/** Default timeout of one webhook call. */
 const TIMEOUT_MS = 30_000;
-/** How long certificates that were read are used, as upstream's client has it. */
+/** Interval between certificate reloads, as in upstream's client. */
 const REFRESH_MS = 300_000;
-/** Longest answer that is read. */
 const RESPONSE_BYTES_MAX = 3 * 1024 * 1024;
-/** Calls for one question, as upstream tries. */
+/** Maximum attempts per review, as upstream. */
 const TRIES_MAX = 5;
 const RETRY = { baseMs: 500, maxMs: 5000 };
 
-/** Reads the file that a flag names. @throws UsageError. */
+/** Reads a webhook's kubeconfig file. `flag` is named in error messages. @throws UsageError. */
 export async function readReviewWebhookConfig(flag: string, path: string): Promise<ReviewWebhookConfig> {
   try {
     const { cluster, user } = await readKubeconfig(path);
     const { server } = cluster;
     if (server === undefined || !URL.canParse(server)) throw new Error('the cluster has no valid server URL');
     const { token, tokenFile } = user;
-    // What cannot be read now is a mistake of the configuration.
+    // Read the token file now, so that a wrong path is reported as a configuration error.
     if (tokenFile !== undefined) await readFile(resolve(dirname(path), tokenFile));
     const read = async (): Promise<TlsMaterial> => await kubeconfigTls(path, await readKubeconfig(path));
     return {
@@ -56,7 +55,7 @@ export async function readReviewWebhookConfig(flag: string, path: string): Promi
     };
   } catch (error) {
     const { message, path: failed } = error as NodeJS.ErrnoException;
-    // An error of the file system names the file itself.
+    // A file system error already includes the path.
     throw new UsageError(`--${flag}: ${failed === path ? '' : `${path}: `}${message}`);
   }
 }
@@ -85,15 +84,15 @@ export class ReviewWebhook {
     });
   }
 
-  /** Where its certificates were renewed, the next connection is made with these. */
+  /** Periodically reloads the certificates, which new connections then use. */
   async #refresh(): Promise<void> {
     if (this.#clock.monotonic() < this.#refreshedMs + REFRESH_MS) return;
     this.#refreshedMs = this.#clock.monotonic();
-    // While they are not good, those before are used.
+    // If the new files are invalid, keep the previous certificates.
     await this.#tls.refresh().catch(() => undefined);
   }
 
-  /** The review with its status. @throws Error after some tries. */
+  /** Sends a review and returns the webhook's response. @throws Error on a permanent failure, or after TRIES_MAX attempts. */
   async review(review: object): Promise<Readonly<Record<string, unknown>>> {
     for (let tries = 1; ; tries++) {
       try {
@@ -129,7 +128,7 @@ export class ReviewWebhook {
     }
     if (statusCode < 200 || statusCode > 299) {
       const error = new Error(`the webhook returned status ${statusCode}`);
-      // What it does not want now it will not want later, unless it has too much to do.
+      // Only 5xx and 429 responses are retried.
       throw Object.assign(error, { isFinal: statusCode < 500 && statusCode !== 429 });
     }
     return JSON.parse(Buffer.concat(chunks).toString()) as Readonly<Record<string, unknown>>;

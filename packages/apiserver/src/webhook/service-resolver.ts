@@ -1,4 +1,4 @@
-/** Where a Service that extends the API, or a webhook, is reached (k8s.io/apiserver/pkg/util/proxy). */
+/** Resolves the Service of an extension API server or a webhook to an address (k8s.io/apiserver/pkg/util/proxy). */
 import {
   clusterIPsOf,
   endpointSlices,
@@ -27,7 +27,7 @@ export function originOf({ host, port }: { readonly host: string; readonly port:
 
 export interface ServiceResolverOptions {
   readonly store: StoredObjects;
-  /** `--enable-aggregator-routing`: to endpoints instead of the ClusterIP. */
+  /** Whether to connect to endpoints instead of the ClusterIP (`--enable-aggregator-routing`). */
   readonly endpointRouting: boolean;
   readonly random: () => number;
 }
@@ -39,7 +39,10 @@ export class ServiceResolver {
     this.#options = options;
   }
 
-  /** One of its addresses. @throws StatusError NotFound or ServiceUnavailable. */
+  /**
+   * Returns the Service's external name, ClusterIP or a random ready endpoint. @throws StatusError NotFound or
+   * ServiceUnavailable.
+   */
   resolve({ namespace, name, port }: ServiceReference): ServiceAddress {
     const { store, endpointRouting, random } = this.#options;
     const service = store.get(services, namespace, name);

@@ -1,4 +1,4 @@
-/** Calls webhooks: by URL, or by Service, where it leads, with the certificate of `NAME.NAMESPACE.svc`. */
+/** Calls webhooks by URL or by Service. A Service's serving certificate must be valid for `NAME.NAMESPACE.svc`. */
 import { trustedAuthorities } from '@naru/component';
 import { Agent, request } from 'undici';
 import type { StoredObjects } from '../cache/stored-objects.ts';
@@ -12,23 +12,22 @@ export interface WebhookClientConfig {
     readonly path?: string;
     readonly port?: number;
   };
-  /** PEM, in base64. */
+  /** Base64-encoded PEM CA bundle that verifies the webhook. */
   readonly caBundle?: string;
 }
 
-/** Connection pools that are kept: one per authority and server name. */
+/** Maximum cached connection pools. There is one per CA bundle and server name. */
 const AGENTS_MAX = 64;
-/** Longest answer that is read. */
 const RESPONSE_BYTES_MAX = 3 * 1024 * 1024;
 const DEFAULT_PORT = 443;
 
 interface Target {
-  /** Whom the URL names: `NAME:PORT`. */
+  /** The Host header, as `NAME:PORT`. */
   readonly host: string;
   readonly serverName: string;
   /** Path and query. */
   readonly path: string;
-  /** Where the host is. @throws StatusError. */
+  /** Resolves the origin to connect to. @throws StatusError. */
   readonly origin: () => string;
 }
 
@@ -43,7 +42,7 @@ export class WebhookClient {
     this.#routing = routing;
   }
 
-  /** The answer to a POST. @throws Error with upstream's words when there is none. */
+  /** Posts JSON to a webhook and returns the parsed response. @throws Error with upstream's wording if the call fails. */
   async post(
     config: WebhookClientConfig,
     body: unknown,

@@ -1,27 +1,27 @@
 /**
- * How the server's seats are shared among its priority levels: nominally by shares, and every few seconds anew by what they
- * need, within what each may lend and borrow (KEP-1040, "Dispatching" and "Seat Borrowing").
+ * Divides the server's seats among priority levels. Nominal limits follow the configured shares. Current limits are periodically
+ * adjusted to demand, within the lending and borrowing limits (KEP-1040, "Dispatching" and "Seat Borrowing").
  */
 import type { PriorityLevelConfiguration } from '@naru/api';
 import type { SeatDemand } from './queue-set.ts';
 
-/** How much of the smoothed demand is left after a period without any. */
+/** Fraction of the smoothed demand that remains after an idle period. */
 const DEMAND_DECAY = 0.977;
-/** Part of its level that one request may take. */
+/** Maximum fraction of a level's nominal seats that one request may occupy. */
 const SEATS_OF_NOMINAL_MAX = 0.15;
-/** Steps of the search for the fair fraction: more than a double has bits. */
+/** Bisection steps in the search for the fair proportion, enough for the precision of a double. */
 const SEARCH_STEPS = 64;
 
 export interface LevelLimits {
   readonly nominal: number;
-  /** What is left when all is lent that may be. */
+  /** Nominal seats minus lendable seats. */
   readonly min: number;
   readonly max: number;
-  /** Until it is known what is needed. */
+  /** The limit until demand has been measured. */
   readonly initial: number;
 }
 
-/** Of all levels by name. `serverLimit` is `--max-requests-inflight` and `--max-mutating-requests-inflight` together. */
+/** Computes each priority level's limits, by name. `serverLimit` is the sum of the two max-in-flight flags. */
 export function nominalLimits(
   levels: readonly PriorityLevelConfiguration[],
   serverLimit: number,
@@ -51,7 +51,7 @@ function sharesOf({ spec }: PriorityLevelConfiguration): number {
     : (spec?.limited?.nominalConcurrencyShares ?? 0);
 }
 
-/** Demand that rises at once and falls slowly. */
+/** Smooths seat demand, so that it rises immediately and decays slowly. */
 export function smoothDemand(before: number, { average, deviation }: SeatDemand): number {
   const envelope = average + deviation;
   return Math.max(envelope, DEMAND_DECAY * before + (1 - DEMAND_DECAY) * envelope);
@@ -59,20 +59,20 @@ export function smoothDemand(before: number, { average, deviation }: SeatDemand)
 
 interface LevelDemand {
   readonly limits: LevelLimits;
-  /** `smoothDemand` so far. */
+  /** The latest result of `smoothDemand`. */
   readonly smoothed: number;
-  /** The highest of the last period. */
+  /** Peak seat demand in the last period. */
   readonly high: number;
 }
 
-/** Seats that one request of a level may take, so that others fit in beside it. */
+/** Maximum seats that one request may occupy, so that it leaves room for others at its level. */
 export function seatsMaxOf(nominal: number, handSize: number): number {
   return Math.max(1, Math.min(Math.ceil(nominal * SEATS_OF_NOMINAL_MAX), Math.floor(nominal / handSize)));
 }
 
 /**
- * The limits of now: in proportion to demand, but a level keeps its own seats as far as it needs them, and at least what it
- * does not lend; nobody gets more than it may borrow.
+ * Computes the current concurrency limits in proportion to demand. A level keeps its non-lendable seats, and its nominal seats up
+ * to its peak demand. No level exceeds its borrowing limit.
  */
 export function currentLimits(levels: readonly LevelDemand[], serverLimit: number): number[] {
   const ranges = levels.map(({ limits, smoothed, high }) => {

@@ -1,4 +1,4 @@
-/** Which FlowSchema a request belongs to, and which flow of it. */
+/** Classifies a request into a FlowSchema and a flow. */
 import type { FlowSchema } from '@naru/api';
 
 interface FlowUser {
@@ -6,7 +6,7 @@ interface FlowUser {
   readonly groups: readonly string[];
 }
 
-/** What of a request FlowSchemas look at, beside its user. */
+/** The request attributes that FlowSchemas match, besides the user. */
 interface FlowRequest {
   readonly verb: string;
   readonly isResourceRequest: boolean;
@@ -24,7 +24,7 @@ type NonResourceRule = NonNullable<Rules['nonResourceRules']>[number];
 interface CompiledRules {
   readonly users: ReadonlySet<string>;
   readonly groups: readonly string[];
-  /** `system:serviceaccount:NAMESPACE:` of which all are meant. */
+  /** `system:serviceaccount:NAMESPACE:` prefixes, from ServiceAccount subjects with the name `*`. */
   readonly accountPrefixes: readonly string[];
   readonly resourceRules: readonly ResourceRule[];
   readonly nonResourceRules: readonly NonResourceRule[];
@@ -39,7 +39,7 @@ interface CompiledFlowSchema {
 const has = (list: readonly string[] | undefined, value: string): boolean =>
   list !== undefined && (list.includes('*') || list.includes(value));
 
-/** In the order of matching: by precedence, then by name. */
+/** Compiles FlowSchemas and sorts them into matching order: by precedence, then by name. */
 function compileFlowSchemas(schemas: readonly FlowSchema[]): readonly CompiledFlowSchema[] {
   const nameOf = (schema: FlowSchema): string => schema.metadata.name ?? '';
   return schemas
@@ -81,10 +81,10 @@ interface Candidate {
   readonly rules: CompiledRules;
 }
 
-/** Users whose rules are remembered. */
+/** Maximum users whose matching rules are cached. */
 const USERS_MAX = 4096;
 
-/** Finds the FlowSchema of a request. Which rules are about a user is found out once. */
+/** Finds the FlowSchema of a request. The rules whose subjects match a user are cached per user. */
 export class FlowClassifier {
   readonly #schemas: readonly CompiledFlowSchema[];
   readonly #users = new Map<
@@ -96,7 +96,7 @@ export class FlowClassifier {
     this.#schemas = compileFlowSchemas(schemas);
   }
 
-  /** The first that matches, or undefined: the catch-all matches everybody who is somebody. */
+  /** Returns the first matching FlowSchema, if any. The catch-all matches every authenticated or anonymous user. */
   classify(user: FlowUser, request: FlowRequest): CompiledFlowSchema | undefined {
     for (const { schema, rules } of this.#candidatesOf(user)) if (matchesRequest(rules, request)) return schema;
     return undefined;
@@ -121,7 +121,7 @@ function isSameList(a: readonly string[], b: readonly string[]): boolean {
   return true;
 }
 
-/** What tells a schema's flows apart. */
+/** Returns a request's flow distinguisher: its user name, its namespace or ''. */
 export function distinguisherValue(
   { distinguisher }: CompiledFlowSchema,
   user: FlowUser,

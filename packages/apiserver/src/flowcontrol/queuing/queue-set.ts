@@ -1,11 +1,11 @@
 /**
- * The seats of one priority level and the queues for them: fair queuing over the flows that wait. PURE: time is an argument.
+ * Fair queuing for the seats of one priority level. PURE: time is an argument.
  *
- * A queue's virtual time says how much work it has been given; R, the virtual time of the set, advances as fast as a queue
- * that always has work is served. The queue whose next request would be done first goes first (WFQ, KEP-1040).
+ * A queue's virtual time measures the service it has received. R, the virtual time of the set, advances at the rate at which a
+ * permanently backlogged queue is served. The request with the earliest virtual finish time is dispatched first (WFQ, KEP-1040).
  */
 
-/** What a request is taken to last until it is over. */
+/** The assumed duration of a request, until its actual duration is known. */
 const ESTIMATED_SERVICE_MS = 3;
 
 interface QueuingConfig {
@@ -13,18 +13,18 @@ interface QueuingConfig {
   readonly queueLengthLimit: number;
 }
 
-/** A request on its way through a QueueSet. */
+/** The state of one request in a QueueSet. */
 export interface Ticket {
   readonly seats: number;
-  /** The queues that it may wait in. */
+  /** Indexes of the queues that the request may join (its shuffle-sharding hand). */
   readonly hand: readonly number[];
   state: 'new' | 'waiting' | 'executing' | 'over';
   queue: Queue | undefined;
   arrivedMs: number;
   startedMs: number;
-  /** R when it arrived. */
+  /** The set's virtual time R when the request arrived. */
   arrivalR: number;
-  /** Called when its wait ends well. */
+  /** Called when the request is dispatched from its queue. */
   start: (() => void) | undefined;
 }
 
@@ -40,7 +40,7 @@ interface Queue {
 
 type Rejection = 'queue-full' | 'concurrency-limit';
 
-/** How many seats were wanted over a period: what borrowing goes by. */
+/** Seat demand over one period, the input to seat borrowing. */
 export interface SeatDemand {
   readonly average: number;
   readonly deviation: number;
@@ -62,9 +62,9 @@ export function newTicket(seats: number, hand: readonly number[]): Ticket {
 
 export class QueueSet {
   #limit: number;
-  /** Undefined: whoever finds no seat is refused. */
+  /** Undefined if requests are rejected instead of queued when no seat is free. */
   #queuing: QueuingConfig | undefined;
-  /** Invariant: those queues only that hold or execute a request. */
+  /** Invariant: holds only queues with a waiting or executing request. */
   readonly #queues = new Map<number, Queue>();
   #seatsInUse = 0;
   #seatsWaiting = 0;
@@ -104,7 +104,7 @@ export class QueueSet {
     return this.#queues.size;
   }
 
-  /** New limits count for what comes; who waits already stays. */
+  /** Changes the limits for later requests. Requests that are already queued stay queued. */
   configure(limit: number, queuing: QueuingConfig | undefined, nowMs: number): void {
     this.#advance(nowMs);
     this.#limit = limit;
@@ -112,7 +112,7 @@ export class QueueSet {
     this.#dispatch(nowMs);
   }
 
-  /** A request comes. Unless refused, it executes or waits, as its state says. */
+  /** Dispatches or queues a request and sets `ticket.state` accordingly, or returns the reason for rejecting it. */
   enqueue(ticket: Ticket, nowMs: number): Rejection | undefined {
     this.#advance(nowMs);
     ticket.arrivedMs = nowMs;
@@ -132,13 +132,13 @@ export class QueueSet {
       this.#waiting++;
       this.#seatsWaiting += ticket.seats;
       this.#noteDemand();
-      // It may be its turn before those who came earlier, and narrower than they.
+      // The new request may be next in fair order and need fewer seats than the blocked ones.
       this.#dispatch(nowMs);
     }
     return undefined;
   }
 
-  /** A request that executed is over. */
+  /** Releases the seats of a finished request and dispatches waiting ones. */
   finish(ticket: Ticket, nowMs: number): void {
     const { queue } = ticket;
     if (ticket.state !== 'executing' || queue === undefined) return;
@@ -148,13 +148,13 @@ export class QueueSet {
     this.#executing--;
     queue.executing--;
     queue.seatsInUse -= ticket.seats;
-    // It was charged by the estimate.
+    // Correct the queue's virtual time, which was advanced by the estimated duration.
     queue.nextDispatchR += (nowMs - ticket.startedMs - ESTIMATED_SERVICE_MS) * ticket.seats;
     this.#dropIdle(queue);
     this.#dispatch(nowMs);
   }
 
-  /** A request waits no more. */
+  /** Removes a waiting request from its queue. */
   cancel(ticket: Ticket, nowMs: number): void {
     const { queue } = ticket;
     if (ticket.state !== 'waiting' || queue === undefined) return;
@@ -163,11 +163,11 @@ export class QueueSet {
     queue.waiting.splice(queue.waiting.indexOf(ticket), 1);
     this.#leaveQueue(ticket, queue);
     this.#dropIdle(queue);
-    // What it stood before may be narrower.
+    // The next request may need fewer seats than the canceled one.
     this.#dispatch(nowMs);
   }
 
-  /** The demand since the last call. */
+  /** Returns the seat demand since the last call and starts a new period. */
   takeDemand(nowMs: number): SeatDemand {
     this.#advance(nowMs);
     const spanMs = nowMs - this.#periodStartMs;
@@ -186,7 +186,7 @@ export class QueueSet {
     while (this.#waiting > 0) {
       const queue = this.#nextQueue();
       const ticket = queue?.waiting[0];
-      // The one whose turn it is waits for its seats: narrower ones do not overtake, or it would starve.
+      // The next request blocks dispatch until its seats are free. It would starve if narrower requests overtook it.
       if (queue === undefined || ticket === undefined || !this.#hasSeats(ticket.seats)) break;
       queue.waiting.shift();
       this.#leaveQueue(ticket, queue);
@@ -216,7 +216,7 @@ export class QueueSet {
     if (queue.waiting.length === 0 && queue.executing === 0) this.#queues.delete(queue.index);
   }
 
-  /** One that is wider than the whole level gets it when it is empty. */
+  /** A request that needs more seats than the level's limit may run when the level is idle. */
   #hasSeats(seats: number): boolean {
     return seats > this.#limit ? this.#seatsInUse === 0 && this.#limit > 0 : this.#seatsInUse + seats <= this.#limit;
   }

@@ -1,6 +1,6 @@
 /**
- * The hand of queues that a flow may wait in: `handSize` different ones of `deckSize`, dealt by a hash. Two flows rarely have
- * all of a hand in common, so one that floods its queues leaves others a queue of their own.
+ * Shuffle sharding: picks `handSize` distinct queues out of `deckSize` from a flow's hash. Two flows rarely share all their
+ * queues, so a flow that floods its own rarely blocks another.
  */
 export function dealHand(hash: bigint, deckSize: number, handSize: number): number[] {
   const remainders: number[] = [];
@@ -10,7 +10,7 @@ export function dealHand(hash: bigint, deckSize: number, handSize: number): numb
     remainders.push(Number(rest % cards));
     rest /= cards;
   }
-  // Each remainder counts among the cards that those before it have left.
+  // Each remainder is an index into the cards that have not been dealt yet.
   const hand: number[] = [];
   for (const remainder of remainders) {
     let card = remainder;

@@ -1,15 +1,15 @@
-/** How many seats a request takes: what it costs, beside a request for one object. */
+/** Estimates a request's cost in seats. A request for a single object costs one seat. */
 import { booleanParameter } from '@naru/api';
 import type { RequestInfo } from '../../request/request-info.ts';
 
-/** Seats of the widest request, as upstream has it. */
+/** Maximum seats per request, as upstream. */
 const SEATS_MAX = 10;
-/** Objects that a list may have for each seat. */
+/** A list costs one seat per this many objects. */
 const OBJECTS_PER_SEAT = 100;
 
 /**
- * One, but for lists and for watches that begin with one: those take a seat per hundred objects. `countOf` says how many objects
- * there are of a resource, undefined if that is not known; `seatsMax` is the level's.
+ * Lists and watches with `sendInitialEvents` take one seat per hundred objects; other requests take one seat. `countOf` returns a
+ * resource's object count, if known. `seatsMax` is the priority level's limit per request.
  */
 export function estimateSeats(
   info: RequestInfo,

@@ -1,4 +1,4 @@
-/** `Impersonate-User` and its like: a request in another's name, for those who may do that. */
+/** User impersonation through the `Impersonate-*` headers. */
 import type { IncomingMessage } from 'node:http';
 import { isDns1123Label, isDns1123Subdomain, newBadRequest } from '@naru/api';
 import { unescapeExtraKey } from '../../authentication/extra-key.ts';
@@ -17,7 +17,7 @@ interface Impersonation {
 }
 
 /**
- * Who the request is to be taken for; undefined: for the one who sent it.
+ * Authorizes impersonation and returns the impersonated user, or undefined if the request impersonates no user.
  * @throws StatusError BadRequest or Forbidden.
  */
 export function impersonatedUser(
@@ -25,7 +25,7 @@ export function impersonatedUser(
   user: UserInfo,
   authorizer: Authorizer,
 ): Promise<UserInfo> | undefined {
-  // Reading all headers once more costs something, and hardly any request asks for this.
+  // Fast path: `headersDistinct` processes all headers again, and few requests use impersonation.
   if (!Object.keys(request.headers).some((name) => name.startsWith('impersonate-'))) return undefined;
   const wanted = wantedOf(request);
   if (wanted.name !== '') return impersonate(wanted, user, authorizer);
@@ -34,7 +34,7 @@ export function impersonatedUser(
   throw newBadRequest(`requested ${JSON.stringify({ groups, uid, extra })} without impersonating a user`);
 }
 
-/** Each line of a header is one value: names of groups may have commas, as those of LDAP do. */
+/** Reads the impersonation headers. Values are not split at commas, which LDAP group names contain. */
 function wantedOf({ headersDistinct }: IncomingMessage): Impersonation {
   const valuesOf = (name: string): readonly string[] => (headersDistinct[name] ?? []).map(decodeHeader);
   const extra = Object.keys(headersDistinct)
@@ -48,7 +48,7 @@ function wantedOf({ headersDistinct }: IncomingMessage): Impersonation {
   };
 }
 
-/** Of `system:serviceaccount:NAMESPACE:NAME`. */
+/** Parses a user name of the form `system:serviceaccount:NAMESPACE:NAME`. */
 function serviceAccountOf(user: string): { readonly namespace: string; readonly name: string } | undefined {
   const [, namespace = '', name = ''] = /^system:serviceaccount:([^:]+):([^:]+)$/u.exec(user) ?? [];
   return isDns1123Label(namespace).length === 0 && isDns1123Subdomain(name).length === 0
@@ -91,7 +91,10 @@ async function impersonate(wanted: Impersonation, user: UserInfo, authorizer: Au
   };
 }
 
-/** What is asked for, or what a ServiceAccount has; and whether one is known at all, unless that is asked for, too. */
+/**
+ * The impersonated groups, which default to a ServiceAccount's own. Adds system:authenticated, or system:unauthenticated for
+ * system:anonymous. Groups that already include system:unauthenticated are returned unchanged.
+ */
 function groupsOf({ name, groups: wanted }: Impersonation, namespace: string | undefined): readonly string[] {
   const ofAccount = namespace === undefined ? [] : serviceAccountGroups(namespace);
   const groups = wanted.length === 0 ? ofAccount : wanted;

@@ -1,4 +1,4 @@
-/** How long requests may last that have an end of their own (`--request-timeout`, `?timeout=`). */
+/** The timeout for requests that are not long-running (`--request-timeout`, `?timeout=`). */
 import type { ServerResponse } from 'node:http';
 import { newBadRequest, newStatusError } from '@naru/api';
 import { parseDuration, type Clock, type Logger } from '@naru/component';
@@ -11,9 +11,9 @@ interface RequestDeadlineOptions {
 }
 
 /**
- * Ends the request when its time is over: with 504 Timeout where nothing was answered yet, with a cut connection where an
- * answer has begun. What works on the request may go on, and is not heard any more.
- * @throws StatusError BadRequest for a timeout that is none.
+ * Starts the request timeout. On expiry the client gets a 504, or the connection is closed if the response has begun. The handler
+ * may keep running, but its result is discarded.
+ * @throws StatusError BadRequest for an invalid `timeout` parameter.
  */
 export function beginDeadline(
   response: ServerResponse,
@@ -33,7 +33,7 @@ export function beginDeadline(
   response.once('close', cancel);
 }
 
-/** `?timeout=30s`; undefined for none, and for 0. */
+/** Parses `?timeout=30s` into milliseconds. Returns undefined if it is absent or 0. */
 function timeoutOf(query: URLSearchParams): number | undefined {
   const text = query.get('timeout') ?? '';
   if (text === '') return undefined;

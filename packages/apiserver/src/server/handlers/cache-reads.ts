@@ -16,7 +16,7 @@ export interface ListResult {
   readonly objects: readonly CachedObject[];
   readonly revision: number;
   readonly continue: string | undefined;
-  /** Undefined where it cannot be told, as with selectors. */
+  /** Undefined on the last page, and when selectors make the count unknown. */
   readonly remainingItemCount: number | undefined;
 }
 
@@ -30,8 +30,8 @@ export class CacheReads {
   }
 
   /**
-   * Resolves when the caches are at least as new as a read wants them: `undefined` is what the store has now, 0 whatever is
-   * there.
+   * Resolves when the caches have reached `resourceVersion`. Undefined means the store's current revision (a consistent read),
+   * and 0 means any revision.
    */
   async waitFor(resourceVersion: number | undefined): Promise<void> {
     if (resourceVersion === 0 && this.#feed.synced) return;
@@ -55,7 +55,7 @@ export class CacheReads {
   ): Promise<ListResult> {
     const matches = predicateOf(options, '');
     const name = options.fieldSelector?.requiresExactMatch('metadata.name');
-    // As upstream: whoever takes any revision gets everything at once, for it is in memory.
+    // As upstream, a list with resourceVersion=0 ignores the limit, because it is served from memory.
     const limit = options.resourceVersion === 0 && options.continue === '' ? 0 : options.limit;
     const page = { namespace, name, limit, matches };
     if (options.continue !== '') {
@@ -75,7 +75,7 @@ export class CacheReads {
     return this.#result(cache, cache.page(page), this.#feed.revision, { matches });
   }
 
-  /** A list of a version that must be converted: selectors are about what the client sees. */
+  /** Lists a version that needs conversion. Selectors apply to the converted objects. */
   async listConverted(
     converter: ObjectConverter,
     cache: WatchCache,
@@ -85,7 +85,7 @@ export class CacheReads {
   ): Promise<ListResult> {
     const matches = predicateOf(options, '');
     const { requirements = [] } = options.fieldSelector ?? {};
-    // Conversion leaves names as they are.
+    // Conversion preserves names and namespaces, so selectors on them can be applied first.
     if (options.labelSelector === undefined && requirements.every(({ field }) => field.startsWith('metadata.'))) {
       const list = await this.list(cache, namespace, options, selectable);
       return { ...list, objects: await converter.objects(list.objects) };
@@ -138,7 +138,7 @@ export class CacheReads {
     };
   }
 
-  /** A page of the past that no cache of this server holds, from the store's history. */
+  /** Reads a page at a past revision from the store, when the cache has no snapshot of it. */
   async #storePage(
     cache: WatchCache,
     revision: number,
@@ -163,7 +163,7 @@ export class CacheReads {
       return { objects, nextKey: undefined, remaining: 0 };
     } catch (error) {
       if (error instanceof CorruptObjectError) throw newStorageReadError([error]);
-      // A future revision is one from before a restore.
+      // A revision that the store has not reached comes from before a restore.
       if (!isEtcdError(error, 'compacted') && !isEtcdError(error, 'futureRevision')) throw error;
       throw options.startKey === undefined
         ? newExpired(`The resourceVersion for the provided list is too old.`)
@@ -172,7 +172,7 @@ export class CacheReads {
   }
 }
 
-/** An object from the store's history. One that has not changed since is the cached one, so that the list holds no copy. */
+/** Converts an item from the store's history. An unchanged object reuses its cache entry, to avoid a copy. */
 function pastObject(cache: WatchCache, item: RangeItem, selectable: SelectableFields): CachedObject {
   const { key, value, modRevision } = item;
   if (value instanceof CorruptObjectError) throw value;
@@ -182,7 +182,7 @@ function pastObject(cache: WatchCache, item: RangeItem, selectable: SelectableFi
   return newCachedObject(key, modRevision, spliceRevision(value, modRevision), parsed, selectable);
 }
 
-/** Whether a list is of one revision exactly: so it is with a limit and a resourceVersion but no match rule, too. */
+/** Whether a list must be at exactly its resourceVersion. A limit without resourceVersionMatch also implies that. */
 function isExact(options: ListOptions): boolean {
   const { resourceVersion, resourceVersionMatch, limit } = options;
   if (resourceVersion === undefined || resourceVersion === 0) return false;

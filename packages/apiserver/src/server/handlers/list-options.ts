@@ -24,10 +24,10 @@ type ResourceVersionMatch = '' | 'Exact' | 'NotOlderThan';
 export interface ListOptions {
   readonly labelSelector: Selector | undefined;
   readonly fieldSelector: FieldSelector | undefined;
-  /** 0: none. */
+  /** Maximum items per page; 0 means no limit. */
   readonly limit: number;
   readonly continue: string;
-  /** Undefined: the newest. 0: whatever is at hand. */
+  /** Undefined means the most recent revision; 0 means any revision. */
   readonly resourceVersion: number | undefined;
   readonly resourceVersionMatch: ResourceVersionMatch;
   readonly allowWatchBookmarks: boolean;
@@ -35,7 +35,7 @@ export interface ListOptions {
   readonly timeoutSeconds: number | undefined;
 }
 
-/** The field selector is one of stored objects. @throws StatusError BadRequest or Invalid. */
+/** Parses list options. The field selector is translated to the storage version. @throws StatusError BadRequest or Invalid. */
 export function parseListOptions(
   query: URLSearchParams,
   served: Pick<ServedResource, 'selectable' | 'view' | 'resource'>,
@@ -81,7 +81,7 @@ function storedSelector(
   );
 }
 
-/** Upstream's kinds that know their metadata only say so; some others name themselves. */
+/** The error for an unsupported field selector. Upstream's wording depends on the kind. */
 function unknownField(
   field: string,
   selectable: ReadonlySet<string>,
@@ -99,7 +99,7 @@ function unknownField(
   );
 }
 
-/** Undefined for ''. @throws StatusError BadRequest. */
+/** Parses a resourceVersion, or returns undefined for ''. @throws StatusError BadRequest. */
 export function parseResourceVersion(text: string): number | undefined {
   if (text === '') return undefined;
   const revision = Number(text);
@@ -139,7 +139,7 @@ function checkCombination(given: {
   if (errors.length > 0) throw newInvalid({ group: 'meta.k8s.io', kind: 'ListOptions' }, '', errors);
 }
 
-/** The selectors as a predicate on cached objects; undefined: everything. */
+/** Combines the selectors and the name into a predicate on cached objects. Returns undefined if everything matches. */
 export function predicateOf(options: ListOptions, name: string): ((object: CachedObject) => boolean) | undefined {
   const { labelSelector, fieldSelector } = options;
   if (labelSelector === undefined && fieldSelector === undefined && name === '') return undefined;
@@ -149,7 +149,7 @@ export function predicateOf(options: ListOptions, name: string): ((object: Cache
     (fieldSelector === undefined || fieldSelector.matches((field) => object.fields[field] ?? ''));
 }
 
-/** What a watch is limited to; `triggers` are the fields that watches are indexed by. */
+/** Derives a watch's scope from its field selector. `triggers` are the fields that watches are indexed by. */
 export function scopeOf(options: ListOptions, namespace: string, triggers: readonly string[]): WatchScope {
   const name = options.fieldSelector?.requiresExactMatch('metadata.name');
   if (name !== undefined) return { namespace, name };
@@ -160,7 +160,7 @@ export function scopeOf(options: ListOptions, namespace: string, triggers: reado
   return { namespace };
 }
 
-/** Where a limited list goes on: the revision it reads and the key it begins with. */
+/** The revision and start key of the next page of a paginated list. */
 interface ContinueToken {
   readonly revision: number;
   readonly startKey: string;
@@ -178,12 +178,12 @@ export function decodeContinue(text: string, prefix: string): ContinueToken {
     if (v === 'meta.k8s.io/v1' && Number.isSafeInteger(rv) && typeof start === 'string')
       return { revision: rv as number, startKey: prefix + start };
   } catch {
-    // Said below, as for a token that is JSON of something else.
+    // Fall through to the error for an invalid token.
   }
   throw newBadRequest('continue key is not valid');
 }
 
-/** The 410 of a continue token whose revision is gone. */
+/** The 410 for a continue token whose revision has been compacted. */
 export function expiredContinue(): Error {
   return newStatusError(
     'Expired',

@@ -1,4 +1,4 @@
-/** LIST: cached bytes, joined and written with backpressure. Nothing here parses or encodes a whole list. */
+/** Streams list responses from cached bytes, with backpressure. A whole list is never parsed or encoded in one piece. */
 import type { ServerResponse } from 'node:http';
 import { constants, createGzip } from 'node:zlib';
 import type { Writable } from 'node:stream';
@@ -22,16 +22,16 @@ import {
 
 /** Bytes gathered into one write. */
 const WRITE_BYTES = 128 * 1024;
-/** Other requests get a turn after this long: small items, such as table rows, may come from large objects. */
+/** Yield to the event loop after this long. A byte limit is not enough, because small table rows can come from large objects. */
 const TURN_MS = 50;
-/** Smaller answers are not worth compressing, as upstream has it. */
+/** Smaller responses are not compressed, as upstream. */
 const GZIP_BYTES_MIN = 128 * 1024;
 
 export interface ListBody {
   readonly head: Buffer;
   readonly items: Iterable<Buffer>;
   readonly tail: Buffer;
-  /** Undefined: only known when it is written. */
+  /** Total size in bytes, if it is known in advance. */
   readonly length: number | undefined;
 }
 
@@ -47,7 +47,7 @@ export function listMetadata(result: ListResult): object {
   };
 }
 
-/** The list as the kind's own List. Items carry no kind and apiVersion, as upstream's do not. */
+/** Builds the body of a typed list, such as PodList. Built-in items omit kind and apiVersion, as upstream. */
 export function objectListBody(resource: Resource, result: ListResult): ListBody {
   const apiVersion = apiVersionOf(resource);
   const head = Buffer.from(
@@ -62,7 +62,7 @@ export function objectListBody(resource: Resource, result: ListResult): ListBody
   return { head, items: itemsOf(objects, typeMeta), tail: listTail, length };
 }
 
-/** Items of custom resources keep their type meta: upstream has no Go type to leave it out by. */
+/** Items of custom resource lists keep their kind and apiVersion, as upstream, where they are unstructured. */
 function customListBody(head: Buffer, objects: readonly CachedObject[]): ListBody {
   return { head, items: itemsOf(objects, undefined), tail: listTail, length: undefined };
 }
@@ -87,7 +87,7 @@ function* itemsOf(objects: readonly CachedObject[], typeMeta: Buffer | undefined
   }
 }
 
-/** The list in another version than the stored one: each object is converted. */
+/** Builds a list body in a version other than the storage version, converting each object. */
 export function viewListBody(view: ReadView, result: ListResult): ListBody {
   const metadata = JSON.stringify(listMetadata(result));
   return {
@@ -105,7 +105,7 @@ export function viewListBody(view: ReadView, result: ListResult): ListBody {
   };
 }
 
-/** `read`: how the rows' objects are to be read, where that is not as they are. */
+/** Builds a Table body. If `read` is set, it converts each object before its row is computed. */
 export function tableListBody(
   table: TableConvertor,
   result: ListResult,
@@ -146,7 +146,7 @@ function* joined(
   }
 }
 
-/** Writes the body as fast as the client takes it; compressed if it asked for that and the body is large. */
+/** Writes a list body with backpressure. Large bodies are gzipped if the client accepts that. */
 export async function writeList(
   response: ServerResponse,
   body: ListBody,

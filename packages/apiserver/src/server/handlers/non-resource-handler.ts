@@ -32,7 +32,7 @@ export class NonResourceHandler {
     this.#options = options;
   }
 
-  /** Paths under `/api` and `/apis`. */
+  /** Serves discovery requests under `/api` and `/apis`. */
   discover({ info, raw, response }: ApiRequest): ApiResponse {
     const { documents, address } = this.#options;
     if (info.verb !== 'get' && info.verb !== 'head') throw verbNotAllowed();
@@ -45,12 +45,12 @@ export class NonResourceHandler {
       writeNotFound(response);
       return { type: 'streamed' };
     }
-    // Where the aggregated form is, too.
+    // The Accept header can also select aggregated discovery at this path.
     if (info.path === '/apis') response.setHeader('vary', 'Accept');
     return { type: 'value', code: 200, value };
   }
 
-  /** All other paths. @returns false if there is no such path */
+  /** Serves the paths outside `/api` and `/apis`. @returns false if there is no such path */
   async handle(path: string, query: URLSearchParams, raw: IncomingMessage, response: ServerResponse): Promise<boolean> {
     const { checks, metrics } = this.#options;
     const [, root = '', ...rest] = path.split('/');
@@ -86,7 +86,7 @@ export class NonResourceHandler {
     }
   }
 
-  /** What there is to ask for, as `/` says. */
+  /** The paths that `/` lists. */
   #paths(): readonly string[] {
     const health = healthEndpoints.flatMap((endpoint) => [
       `/${endpoint}`,
@@ -106,7 +106,7 @@ export class NonResourceHandler {
     return true;
   }
 
-  /** What others need to check ServiceAccount tokens. */
+  /** Serves the OIDC discovery document and JWKS for ServiceAccount tokens. */
   #serveIssuer(path: string, response: ServerResponse): boolean {
     const discovery = this.#options.issuerDiscovery?.(`https://${this.#options.address()}${KEYS_PATH}`);
     const isKeys = path === KEYS_PATH;

@@ -1,4 +1,4 @@
-/** Patch bodies: JSON patch, merge patch, strategic merge patch, and configurations to apply. */
+/** Patch requests: JSON patch, merge patch, strategic merge patch and server-side apply. */
 import {
   booleanParameter,
   apiVersionOf,
@@ -26,8 +26,8 @@ import { scaleKind } from './scale.ts';
 import type { StoredResource } from './served-resource.ts';
 
 /**
- * What makes the new object out of the stored one; it may be called again on a newer one.
- * @throws StatusError BadRequest, Invalid or UnsupportedMediaType, now or when it is called.
+ * Returns a function that applies the request's patch to a stored object. It may be called again after a conflict.
+ * @throws StatusError BadRequest, Invalid or UnsupportedMediaType, from this call or from the returned function.
  */
 export function newPatch(
   request: ApiRequest,
@@ -47,14 +47,14 @@ export function newPatch(
   return (old) => checkObject(apply(old, parse()), kind, context);
 }
 
-/** Whether the request is server-side apply, which makes the object where there is none. */
+/** Whether the request is a server-side apply, which creates the object if it does not exist. */
 export function isApply(context: RequestContext): boolean {
   return context.fieldManager?.applies === true;
 }
 
 /**
- * Server-side apply: makes the new object out of the stored one, or of nothing.
- * @throws StatusError BadRequest or Invalid, now; Conflict when it is called.
+ * Returns a function that server-side applies the request's configuration to the stored object, or to none on creation.
+ * @throws StatusError BadRequest or Invalid. The returned function throws Conflict.
  */
 export function newApplyPatch(
   request: ApiRequest,
@@ -65,7 +65,7 @@ export function newApplyPatch(
   const given = configurationIn(request, kind.kind, context);
   checkConfiguration(given, kind);
   const isCustom = kind.schema !== undefined;
-  // Neither what is pruned or defaulted nor how values are written otherwise is the client's to own.
+  // Validate a copy, so that pruning, defaulting and normalization do not affect which fields the client owns.
   if (isCustom) checkObject(cloneJson(given), { ...kind, schema: {} }, { ...context, fieldValidation: 'Ignore' });
   else checkFields(cloneJson(given), kind, context);
   const config = configurationOf(given, kind);
@@ -105,7 +105,7 @@ function configurationOf(given: Record<string, unknown>, kind: BodyKind): Unstru
   return { apiVersion: apiVersionOf(kind), kind: kind.kind, metadata: metadata ?? {}, ...fields };
 }
 
-/** @throws StatusError BadRequest where a configuration is not what may be applied. */
+/** @throws StatusError BadRequest if an apply configuration has the wrong apiVersion or sets managedFields. */
 function checkConfiguration(given: Record<string, unknown>, kind: BodyKind): void {
   const { apiVersion, metadata } = given;
   if (apiVersion === undefined && given['kind'] === undefined) throw newBadRequest('invalid object type: /, Kind=');
@@ -118,7 +118,7 @@ function checkConfiguration(given: Record<string, unknown>, kind: BodyKind): voi
     throw newBadRequest('metadata.managedFields must be nil');
 }
 
-/** A field that the kind does not have cannot be owned: it is refused, whatever field validation is asked for. */
+/** Rejects unknown fields regardless of `fieldValidation`, because a field outside the schema cannot have an owner. */
 function checkFields(given: Record<string, unknown>, kind: BodyKind, context: RequestContext): void {
   const unknown: string[] = [];
   const object = checkObject(given, kind, {
@@ -132,7 +132,9 @@ function checkFields(given: Record<string, unknown>, kind: BodyKind, context: Re
   if (unknown.length > 0) throw newTypedPatchError(object, unknown);
 }
 
-/** The same of a Scale: the configuration that is applied to the object has its name and replicas. */
+/**
+ * Server-side apply for the scale subresource. It applies a configuration with only the name and replicas to the parent object.
+ */
 export function newScaleApplyPatch(
   request: ApiRequest,
   { resource, registry }: StoredResource,
@@ -146,7 +148,7 @@ export function newScaleApplyPatch(
   return async (live) => await runWithConversion(applyConfiguration(live, application), registry.versions);
 }
 
-/** @throws StatusError BadRequest, also for what strict field validation refuses. */
+/** Parses the apply configuration in the body. @throws StatusError BadRequest, also if strict field validation fails. */
 function configurationIn(request: ApiRequest, kind: string, context: RequestContext): ObjectBody['value'] {
   const { value, strictErrors } = parseConfiguration(requiredBody(request), kind);
   if (context.fieldValidation === 'Ignore') return value;
@@ -164,10 +166,10 @@ function applierOf(type: string, kind: BodyKind): Apply {
     case patchTypes.json:
       return applyJsonPatch;
     case patchTypes.merge:
-      // What the patch does not touch would be the old object's own parts, which defaulting may change.
+      // Clone first. Otherwise the result shares unpatched parts with the old object, and defaulting could mutate them.
       return (old, patch) => applyMergePatch(cloneJson(old), patch);
     case patchTypes.strategicMerge:
-      // Without a model there are no merge keys.
+      // Custom resources have no merge keys, so they do not support strategic merge patch.
       if (kind.schema !== undefined) throw unsupportedMediaType([patchTypes.json, patchTypes.merge, patchTypes.apply]);
       return (old, patch) => applyStrategicMergePatch(old, patch, kind.model);
     default:

@@ -1,22 +1,22 @@
-/** Refusals and checks that resources and subresources share. */
+/** Errors and checks that the resource and subresource handlers share. */
 import { newStatusError, type Resource, type UnstructuredObject } from '@naru/api';
 
-/** The 404 of a path that no resource has. */
+/** The 404 for a path that matches no resource. */
 export function noSuchResource(): Error {
   return newStatusError('NotFound', 'the server could not find the requested resource', {});
 }
 
-/** The 405 of a verb that a resource does not know. */
+/** The 405 for a verb that a resource does not support. */
 export function verbNotAllowed(): Error {
   return newStatusError('MethodNotAllowed', 'the server does not allow this method on the requested resource', {});
 }
 
-/** The request's scope for a resource: a namespace's own path names it as its namespace. */
+/** Clears the namespace for cluster-scoped resources. The path of a Namespace object yields its own name as the namespace. */
 export function inScope<T extends { readonly namespace: string }>(context: T, resource: Resource): T {
   return resource.namespaced ? context : { ...context, namespace: '' };
 }
 
-/** The name in the body must be there and be the path's. @throws StatusError BadRequest. */
+/** Checks that the body has a name and that it matches the URL. @throws StatusError BadRequest. */
 export function checkName(object: UnstructuredObject, name: string): UnstructuredObject {
   const given = object.metadata.name ?? '';
   if (given === '')

@@ -1,4 +1,4 @@
-/** Requests to resources: finds the registry and does what the verb says. */
+/** Dispatches resource requests to their registry by verb. */
 import {
   apiVersionOf,
   booleanParameter,
@@ -55,7 +55,7 @@ import { includeObjectOf, metadataEncoder, tableEncoder } from '../negotiation/t
 import { viewEncoder } from '../negotiation/version-view.ts';
 import { serveWatch } from './watch-response.ts';
 
-/** Objects that one DELETE of a collection works on at a time. */
+/** Concurrent deletions per deletecollection request. */
 const DELETE_COLLECTION_WORKERS = 8;
 
 /** Attempts of a create-on-update while other requests create and delete the object. */
@@ -69,7 +69,7 @@ interface ResourceHandlerOptions {
   readonly minRequestTimeoutMs: number;
   readonly shutdown: AbortSignal;
   readonly subresources: SubresourceHandler;
-  /** Waits until a resource that was not found would be there if it was defined before the request. */
+  /** Called for an unknown resource. Waits until a CRD that was created before the request is served. */
   readonly untilServed: (group: string, resource: string) => Promise<void>;
 }
 
@@ -249,7 +249,7 @@ export class ResourceHandler {
     checkName(object, info.name);
     let isFirst = true;
     const make = (old: Stored | undefined): UnstructuredObject => {
-      // Each try changes the object that it is given.
+      // Each attempt mutates its object, so a retry decodes the body again.
       const next = isFirst ? object : decode();
       isFirst = false;
       checkUid(
@@ -279,7 +279,7 @@ export class ResourceHandler {
     return { type: 'object', code: 200, bytes, registry, view };
   }
 
-  /** Server-side apply: changes the object, or creates it. */
+  /** Server-side apply: updates the object, or creates it if it does not exist. */
   async #apply(request: ApiRequest, served: StoredResource, context: RequestContext): Promise<ApiResponse> {
     const { name } = request.info;
     const { registry, view, resource } = served;
@@ -382,7 +382,7 @@ async function updateOrCreate(
   }
 }
 
-/** The 405 of a create when the kind itself is going. */
+/** The 405 for a create while the resource's CRD is terminating. */
 function newTerminating({ group, resource }: Resource, action: string): Error {
   return newStatusError('MethodNotAllowed', `${action} not allowed while custom resource definition is terminating`, {
     ...(group === '' ? {} : { group }),
@@ -390,7 +390,7 @@ function newTerminating({ group, resource }: Resource, action: string): Error {
   });
 }
 
-/** Options of a DELETE: its body's, or else the query's. @throws StatusError. */
+/** Reads DeleteOptions from the body or, without a body, from the query. @throws StatusError. */
 function deleteOptionsOf(request: ApiRequest): DeleteOptions {
   const { body, query } = request;
   let options: DeleteOptions = {};
@@ -411,7 +411,7 @@ function deleteOptionsOf(request: ApiRequest): DeleteOptions {
   return options;
 }
 
-/** Who does not say what becomes of dependents may not know that they stay. */
+/** Warns if the request sets no propagation policy and the kind orphans its dependents by default. */
 function warnOfOrphans(request: ApiRequest, { strategy }: GenericRegistry, options: DeleteOptions): void {
   const { orphanWarning } = strategy;
   if (orphanWarning !== undefined && options.propagationPolicy === undefined && options.orphanDependents === undefined)

@@ -21,11 +21,11 @@ interface Scalable {
 /** How the Scale of a kind is read and written. */
 export interface ObjectScale {
   scaleOf(object: UnstructuredObject): UnstructuredObject;
-  /** Changes the object. */
+  /** Sets the object's replicas from the Scale. Mutates the object. */
   withScale(object: UnstructuredObject, scale: UnstructuredObject): UnstructuredObject;
 }
 
-/** The Scale of a custom resource, whose definition says where its numbers are. */
+/** The scale subresource of a custom resource, using the JSON paths in its CRD. */
 export function customScale(paths: {
   readonly specReplicasPath: string;
   readonly statusReplicasPath: string;
@@ -55,7 +55,6 @@ export function customScale(paths: {
   };
 }
 
-/** The Scale of an object. */
 function scaleOf(object: UnstructuredObject): UnstructuredObject {
   const { spec, status } = object as Scalable;
   const selector = selectorText(object, spec?.selector);
@@ -84,14 +83,14 @@ function selectorText(object: UnstructuredObject, selector: unknown): string {
   return labelSelectorFrom(selector).toString();
 }
 
-/** The object with the Scale's replicas. @throws StatusError BadRequest or Invalid. */
+/** Sets `spec.replicas` from the Scale. @throws StatusError BadRequest or Invalid. */
 function withScale(object: UnstructuredObject, scale: UnstructuredObject): UnstructuredObject {
   const replicas = checkScale(object, scale);
   (object as Scalable).spec = { ...(object as Scalable).spec, replicas };
   return withPreconditions(object, scale);
 }
 
-/** The replicas that the Scale wants. @throws StatusError BadRequest or Invalid. */
+/** Validates a Scale and returns its desired replicas. @throws StatusError BadRequest or Invalid. */
 function checkScale(object: UnstructuredObject, scale: UnstructuredObject): number {
   const { replicas = 0 } = (scale as Scalable).spec ?? {};
   const { name = '' } = scale.metadata;
@@ -111,5 +110,5 @@ function withPreconditions(object: UnstructuredObject, { metadata }: Unstructure
   return object;
 }
 
-/** Of the kinds with spec.replicas. */
+/** The scale subresource of built-in kinds, which use `spec.replicas`. */
 export const builtInScale: ObjectScale = { scaleOf, withScale };

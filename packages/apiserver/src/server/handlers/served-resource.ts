@@ -9,11 +9,13 @@ import type { VirtualResource, VirtualSubresource } from '../../registry/virtual
 /** A resource as the server serves it: stored by a registry, or computed. */
 export interface ServedResource {
   readonly resource: Resource;
-  /** Of the version that is stored. */
+  /** The registry of the storage version; undefined for virtual resources. */
   readonly registry: GenericRegistry | undefined;
-  /** Set when another version is stored than this one, and the registry is of that one. */
+  /** Converts to and from the storage version. Set if that is not the served version. */
   readonly view: VersionView | undefined;
-  /** How stored objects are read where the registry is of this version and they may be of another. At most one is set. */
+  /**
+   * Converts on read when the registry has this version but stored objects may not. At most one of this and `converter` is set.
+   */
   readonly readView?: ReadView | undefined;
   readonly converter?: ObjectConverter | undefined;
   readonly virtual: VirtualResource | undefined;
@@ -21,11 +23,11 @@ export interface ServedResource {
   /** Fields of stored objects that field selectors may name. */
   readonly selectable: ReadonlySet<string>;
   readonly triggerFields: readonly string[];
-  /** Where replicas are, for kinds other than those with spec.replicas. */
+  /** The scale subresource of a custom resource. Default: `spec.replicas`. */
   readonly scale?: ObjectScale | undefined;
-  /** Said to whoever uses it. */
+  /** The deprecation warning that every request for the resource gets. */
   readonly deprecation?: string | undefined;
-  /** Its definition is being deleted: nothing is created any more. */
+  /** True while the CRD is being deleted. Creates are rejected. */
   readonly terminating?: boolean;
 }
 
@@ -38,7 +40,7 @@ export class ServedResources {
     this.#byPath.set(keyOf(served), served);
   }
 
-  /** Takes resources out and puts others in, at once. */
+  /** Atomically replaces the resources in `before` with those in `now`. */
   replace(before: readonly ServedResource[], now: readonly ServedResource[]): void {
     for (const served of before) this.#byPath.delete(keyOf(served));
     for (const served of now) this.add(served);
@@ -63,12 +65,16 @@ function keyOf({ resource: { group, version, resource } }: ServedResource): stri
   return `${group}/${version}/${resource}`;
 }
 
-/** A stored resource: its registry is there. */
+/** A served resource that is backed by a registry. */
 export interface StoredResource extends ServedResource {
   readonly registry: GenericRegistry;
 }
 
-/** An object that the caller has waited for; where a `readView` is set, it is to be read by that. @throws StatusError NotFound. */
+/**
+ * Gets an object from the cache, converted by `converter`. The caller must first wait for the cache, and must apply any
+ * `readView`.
+ * @throws StatusError NotFound.
+ */
 export async function readObject(
   { registry, converter }: StoredResource,
   namespace: string,

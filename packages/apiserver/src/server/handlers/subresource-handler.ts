@@ -26,7 +26,7 @@ import { checkName, inScope, noSuchResource, verbNotAllowed } from './request-ch
 import { builtInScale, scaleKind } from './scale.ts';
 import { readObject, type ServedResource, type StoredResource } from './served-resource.ts';
 
-/** Subresources that are served here; what else discovery may list is computed. */
+/** Subresources that this handler implements. Any others in discovery are virtual subresources. */
 export const servedSubresources: ReadonlySet<string> = new Set([
   'approval',
   'attach',
@@ -48,7 +48,7 @@ const created: Status = { kind: 'Status', apiVersion: 'v1', metadata: {}, status
 interface SubresourceHandlerOptions {
   readonly reads: CacheReads;
   readonly kubelets: KubeletProxy;
-  /** Of PodDisruptionBudgets, which evictions ask. */
+  /** The PodDisruptionBudget registry, which evictions check. */
   readonly budgets: GenericRegistry | undefined;
 }
 
@@ -73,7 +73,7 @@ export class SubresourceHandler {
     if (registry === undefined) throw noSuchResource();
     if (served.virtualSubresources.has(info.subresource)) return await this.#createVirtual(request, served, registry);
     switch (info.subresource) {
-      // A CertificateSigningRequest's approval is its status' conditions.
+      // The approval of a CertificateSigningRequest is stored in its status conditions.
       case 'approval':
       case 'status':
         return await this.#part(request, { ...served, registry }, 'status');
@@ -121,7 +121,7 @@ export class SubresourceHandler {
     return { type: 'value', code: 201, value: await virtual.create(parent, object, { user, namespace, dryRun }) };
   }
 
-  /** Admission of what is created at a subresource and not stored. */
+  /** Runs admission for an object that is posted to a subresource but never stored. */
   async #admit(
     { info }: ApiRequest,
     registry: GenericRegistry,
@@ -142,14 +142,14 @@ export class SubresourceHandler {
     return registry.get(namespace, request.info.name).bytes;
   }
 
-  /** The object in the version that is served, but for what a view does. */
+  /** Reads the object, converted by `converter`. The caller applies `view` or `readView`. */
   async #readVersion(request: ApiRequest, served: StoredResource): Promise<Buffer> {
     await this.#reads.waitFor(parseResourceVersion(request.query.get('resourceVersion') ?? ''));
     const { namespace } = inScope(request.info, served.resource);
     return (await readObject(served, namespace, request.info.name)).bytes;
   }
 
-  /** Subresources that show the object and change a part of it. */
+  /** Handles subresources such as status, which return the whole object but update only one part of it. */
   async #part(request: ApiRequest, served: StoredResource, part: string): Promise<ApiResponse> {
     const { info } = request;
     const { registry, resource, view } = served;
@@ -202,7 +202,7 @@ export class SubresourceHandler {
     return { type: 'value', code: 200, value: scaleOf(read(object)) };
   }
 
-  /** Server-side apply of a Scale: what it says of the replicas is said of the object's, and owned by the applier. */
+  /** Server-side apply of a Scale. The applier takes ownership of the parent object's replicas field. */
   async #applyScale(request: ApiRequest, served: StoredResource): Promise<ApiResponse> {
     const { info } = request;
     const { registry, view, resource } = served;
@@ -244,7 +244,7 @@ export class SubresourceHandler {
     const context = requestContextOf(request);
     const kind = { group: 'policy', version: 'v1', kind: 'Eviction', model: 'V1Eviction' };
     const { value, strictErrors } = parseBody(requiredBody(request), kind.kind);
-    // The same in both versions, and the older one is what older clients send.
+    // Older clients send policy/v1beta1 Evictions, which have the same fields as policy/v1.
     if (value['apiVersion'] === 'policy/v1beta1') value['apiVersion'] = 'policy/v1';
     const eviction = checkObject(value, kind, context, strictErrors());
     if (eviction.metadata.name !== info.name) throw newBadRequest('name in URL does not match name in Eviction object');
@@ -308,7 +308,7 @@ function streamOptionsOf(query: URLSearchParams): Record<string, unknown> {
   return options;
 }
 
-/** Names of client-node's models of the kinds that only subresources take. */
+/** Returns the @kubernetes/client-node model name of a kind that only subresources accept. */
 function modelOf(kind: string): string {
   if (kind === 'TokenRequest') return 'AuthenticationV1TokenRequest';
   return `V1${kind}`;

@@ -1,4 +1,4 @@
-/** WATCH: one response that lasts, an event per line. */
+/** Streams watch responses. */
 import type { ServerResponse } from 'node:http';
 import { apiVersionOf, isStatusError, type Resource } from '@naru/api';
 import type { Clock } from '@naru/component';
@@ -12,32 +12,32 @@ import type { CacheReads } from './cache-reads.ts';
 import { predicateOf, scopeOf, type ListOptions } from './list-options.ts';
 import type { ObjectConverter } from '../negotiation/object-converter.ts';
 
-/** How long a client may take to read the end of its watch. */
+/** How long a client may take to read the rest of an ended watch before it is disconnected. */
 const UNREAD_END_MS = 10_000;
 
 interface WatchRequestOptions {
   readonly cache: WatchCache;
-  /** Makes the cache's objects those of the version that is watched. */
+  /** Converts cached objects to the watched version. */
   readonly converter?: ObjectConverter | undefined;
   readonly resource: Resource;
-  /** The client wants metadata only: its bookmarks are of that kind, too. */
+  /** Whether the client requested PartialObjectMetadata. Bookmarks then have that kind too. */
   readonly asMetadata: boolean;
   readonly namespace: string;
-  /** Of the one object to watch; '' for all. */
+  /** The name of the single object to watch; '' for all. */
   readonly name: string;
   readonly options: ListOptions;
   readonly triggerFields: readonly string[];
   readonly encoder: FrameEncoder | undefined;
   readonly contentType: string;
-  /** `--min-request-timeout`: a watch without timeoutSeconds lasts this to twice this. */
+  /** `--min-request-timeout`. A watch without timeoutSeconds lasts between this and twice this. */
   readonly minRequestTimeoutMs: number;
   readonly random: () => number;
   readonly clock: Clock;
-  /** Ends all watches: the server shuts down. */
+  /** Aborts at server shutdown, which ends the watch. */
   readonly shutdown: AbortSignal;
 }
 
-/** Serves the watch; resolves when its initial objects are written. It goes on by itself. */
+/** Starts a watch and resolves once its initial objects are written. The watch then continues in the background. */
 export async function serveWatch(
   response: ServerResponse,
   reads: CacheReads,
@@ -45,7 +45,7 @@ export async function serveWatch(
 ): Promise<void> {
   const { cache, namespace, options, clock, shutdown } = request;
   const { resourceVersion, sendInitialEvents } = options;
-  // Without a resourceVersion, or with 0, a watch begins with the objects there are, unless told otherwise.
+  // With an unset or zero resourceVersion, a watch starts with the existing objects, unless sendInitialEvents is false.
   const wantsInitial = sendInitialEvents ?? (resourceVersion === undefined || resourceVersion === 0);
   const startsNow = wantsInitial || resourceVersion === undefined || resourceVersion === 0;
   await (startsNow ? reads.waitFor(resourceVersion) : reads.checkWatchStart(resourceVersion));
@@ -75,7 +75,7 @@ export async function serveWatch(
       cancelTimeout();
       shutdown.removeEventListener('abort', onShutdown);
       remove?.();
-      // Whoever does not even read the end is cut off.
+      // Disconnect a client that does not read the end of the response.
       if (!response.closed)
         response.once(
           'close',

@@ -3,7 +3,7 @@ import { endOfString } from '../../storage/object-codec.ts';
 
 const [QUOTE, OPEN_LIST, CLOSE_LIST, OPEN_OBJECT, CLOSE_OBJECT] = Buffer.from('"[]{}');
 
-/** Whether bytes that begin as a JSON object or list do are nested deeper than is allowed. Other bytes are not looked at. */
+/** Whether a JSON body exceeds the nesting limit. Bodies that do not start with `{` or `[` are not checked. */
 export function isTooDeep(body: Buffer): boolean {
   if (body.length <= DEPTH_MAX || (body[0] !== OPEN_OBJECT && body[0] !== OPEN_LIST)) return false;
   let depth = 0;

@@ -1,17 +1,17 @@
-/** Which form of an answer the client accepts. */
+/** Content negotiation by the Accept header. */
 import { newStatusError } from '@naru/api';
 import { protobufType } from './object-body.ts';
 
-/** `object`: as it is; `table` and `metadata`: as meta.k8s.io's Table or PartialObjectMetadata(List). */
+/** A response format. `as` selects the object itself, or meta.k8s.io's Table or PartialObjectMetadata(List). */
 export interface MediaType {
   readonly encoding: 'json' | 'yaml' | 'protobuf';
   readonly as: 'object' | 'table' | 'metadata';
-  /** What the client takes of kinds that have no protobuf, or no table; undefined: nothing. Set with these only. */
+  /** The client's next choice, if any, for kinds without protobuf or table support. Set only for those two formats. */
   readonly fallback?: MediaType | undefined;
 }
 
 const defaultMediaType: MediaType = { encoding: 'json', as: 'object' };
-/** Parsed Accept headers kept; clients send few different ones. */
+/** Size of the cache of parsed Accept headers. Clients send few distinct ones. */
 const ACCEPT_CACHE_MAX = 256;
 
 const transforms: Readonly<Record<string, MediaType['as']>> = {
@@ -20,7 +20,7 @@ const transforms: Readonly<Record<string, MediaType['as']>> = {
   PartialObjectMetadataList: 'metadata',
 };
 
-/** Chooses by Accept headers and remembers the choices. */
+/** Negotiates media types and caches the result per Accept header. */
 export class Negotiator {
   readonly #cache = new Map<string, MediaType>();
 
@@ -37,7 +37,9 @@ export class Negotiator {
     return chosen;
   }
 
-  /** The same of documents that have forms of their own: JSON for who takes any JSON. @throws StatusError NotAcceptable. */
+  /**
+   * Like `choose`, but falls back to JSON if any JSON variant is accepted, as discovery needs. @throws StatusError NotAcceptable.
+   */
   chooseOrJson(accept: string | undefined): MediaType {
     try {
       return this.choose(accept);
@@ -54,7 +56,7 @@ interface AcceptClause {
   readonly quality: number;
 }
 
-/** The clauses of an Accept header, most wanted first. */
+/** Parses an Accept header into clauses, sorted by descending quality. */
 export function acceptClauses(accept: string): AcceptClause[] {
   return accept
     .split(',')
@@ -84,12 +86,12 @@ function parseAccept(accept: string): MediaType {
   return first;
 }
 
-/** The client takes nothing but a table. */
+/** Whether the client accepts only a Table. */
 export function isTableOnly({ as, fallback }: MediaType): boolean {
   return as === 'table' && fallback === undefined;
 }
 
-/** The 406 of a client that takes nothing that there is. */
+/** The 406 for an Accept header without a supported media type. */
 export function newNotAcceptable(): Error {
   return newStatusError(
     'NotAcceptable',
@@ -104,7 +106,7 @@ function mediaTypeOfClause({ type, parameters }: AcceptClause): MediaType | unde
   if (wanted === undefined) return { encoding, as: 'object' };
   const as = transforms[wanted];
   if (as === undefined || group !== 'meta.k8s.io' || version !== 'v1') return undefined;
-  // Tables have no message.
+  // Table has no protobuf message.
   return as === 'table' && encoding === 'protobuf' ? undefined : { encoding, as };
 }
 

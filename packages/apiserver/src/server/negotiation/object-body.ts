@@ -1,4 +1,4 @@
-/** Request bodies as objects. */
+/** Decodes request bodies into objects. */
 import { duplicateFields, newBadRequest, newStatusError, StatusError, type UnstructuredObject } from '@naru/api';
 import { protobufCodec } from '../../protobuf/protobuf-codec.ts';
 import { type BodyKind, checkObject, type DecodeOptions, YAML_ERRORS } from '../../registry/object-decoder.ts';
@@ -16,16 +16,16 @@ export function unsupportedMediaType(accepted: readonly string[]): Error {
   );
 }
 
-/** An object as it came in. */
+/** A parsed request body, before schema validation. */
 export interface ObjectBody {
   readonly value: Record<string, unknown>;
-  /** What only strict field validation minds, in upstream's words: keys that are set twice. */
+  /** Returns the duplicate key errors for field validation, in upstream's wording. */
   strictErrors(): readonly string[];
 }
 
 const noErrors = (): readonly string[] => [];
 
-/** The object of this kind in a body. @throws StatusError BadRequest or UnsupportedMediaType. */
+/** Decodes a body and checks it against the kind's schema. @throws StatusError BadRequest or UnsupportedMediaType. */
 export function decodeObjectBody(body: RequestBody, kind: BodyKind, options: DecodeOptions): UnstructuredObject {
   const { value, strictErrors } = parseBody(body, kind.kind);
   return checkObject(value, kind, options, options.fieldValidation === 'Ignore' ? [] : strictErrors());
@@ -51,7 +51,7 @@ export function parseBody({ bytes: body, mediaType: type, yaml }: RequestBody, k
   return { value: value as Record<string, unknown>, strictErrors };
 }
 
-/** A configuration to apply: YAML, or the JSON that kubectl and helm send. */
+/** Parses a server-side apply configuration, which is YAML or the JSON that kubectl and helm send. */
 export function parseConfiguration(body: RequestBody, kind: string): ObjectBody {
   return parseBody({ ...body, mediaType: 'application/json' }, kind);
 }
@@ -64,7 +64,7 @@ function naming<T>(kind: string, body: Buffer, parse: () => T): T {
   }
 }
 
-/** The value in JSON bytes. @throws Error in the words of Go's decoder. */
+/** Parses JSON bytes. @throws Error with the wording of Go's decoder. */
 export function parseJson(body: Buffer): unknown {
   if (hasByteOrderMark(body))
     throw new Error("invalid character '\\ufeff' looking for beginning of value: JSON has no byte-order mark");
@@ -75,7 +75,7 @@ export function parseJson(body: Buffer): unknown {
   }
 }
 
-/** Of UTF-8 or UTF-16. */
+/** Detects the byte order marks of UTF-8 and UTF-16. */
 function hasByteOrderMark([first, second]: Buffer): boolean {
   return (
     (first === 0xef && second === 0xbb) || (first === 0xff && second === 0xfe) || (first === 0xfe && second === 0xff)
@@ -94,7 +94,7 @@ function duplicatesOf(body: Buffer): readonly string[] {
   return duplicateFields(body.toString()).map((path) => `duplicate field ${JSON.stringify(path)}`);
 }
 
-/** What JSON.parse says is wrong, in the words of Go's decoder where they are the same thing. */
+/** Translates a JSON.parse error to the wording of Go's decoder, where an equivalent exists. */
 function goJsonError(error: unknown): string {
   const message = (error as Error).message.replace(/^Unexpected end of JSON input$/u, 'unexpected end of JSON input');
   return message.replace(

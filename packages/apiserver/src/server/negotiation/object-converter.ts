@@ -1,25 +1,25 @@
-/** Cached objects in another version, for versions that somebody else must be asked for. */
+/** Converts cached objects to another version through a conversion webhook. */
 import type { Resource, Stored, UnstructuredObject } from '@naru/api';
 import { apiVersionOf, hasDefaults } from '@naru/api';
 import { CacheEvent } from '../../cache/cache-event.ts';
 import { newCachedObject, type CachedObject, type SelectableFields } from '../../cache/cached-object.ts';
 import { parseCached } from './table.ts';
 
-/** Bytes of objects in one ConversionReview; a single larger object goes alone. */
+/** Maximum total size of the objects in one ConversionReview. A larger object is sent alone. */
 const REVIEW_BYTES_MAX = 8 * 1024 * 1024;
 
 interface ObjectConverterOptions {
   readonly resource: Resource;
   readonly selectableFields: SelectableFields;
-  /** Stored objects in the resource's version. */
+  /** Converts stored objects to the resource's version. */
   readonly read: (objects: readonly Stored<UnstructuredObject>[]) => Promise<readonly Stored<UnstructuredObject>[]>;
 }
 
 export class ObjectConverter {
   readonly #options: ObjectConverterOptions;
-  /** What objects of the version that lack no defaults begin with. */
+  /** The JSON prefix of objects that are already in this version and need no conversion. Undefined if the schema has defaults. */
   readonly #ownHead: Buffer | undefined;
-  /** Each cached object is converted once, and kept as long as it is cached: as upstream's watch cache of the version. */
+  /** Conversion results, kept as long as the source object is cached, like upstream's per-version watch cache. */
   readonly #converted = new WeakMap<CachedObject, CachedObject>();
   readonly #events = new WeakMap<CacheEvent, Promise<CacheEvent>>();
 
@@ -35,7 +35,7 @@ export class ObjectConverter {
     return converted;
   }
 
-  /** In their order. @throws StatusError of the conversion. */
+  /** Converts objects and preserves their order. @throws StatusError if the conversion fails. */
   async objects(objects: readonly CachedObject[]): Promise<readonly CachedObject[]> {
     const { read, selectableFields } = this.#options;
     const missing = objects.filter((each) => !this.#isOwn(each) && !this.#converted.has(each));
@@ -56,7 +56,7 @@ export class ObjectConverter {
     return head !== undefined && bytes.length > head.length && head.compare(bytes, 0, head.length) === 0;
   }
 
-  /** The event of the converted object; all watches of the version share it. */
+  /** Converts a watch event. All watches of this version share the result. */
   async event(event: CacheEvent): Promise<CacheEvent> {
     let converted = this.#events.get(event);
     if (converted === undefined) this.#events.set(event, (converted = this.#newEvent(event)));

@@ -10,11 +10,11 @@ import type { MediaType } from './negotiation.ts';
 import { concatChunks, parseCached, partialMetadataChunks } from './table.ts';
 import type { ReadView } from './version-view.ts';
 
-/** Objects that are encoded before others get their turn. */
+/** Objects to encode before yielding to the event loop. */
 const OBJECTS_PER_TURN = 256;
-/** The same bound in bytes. */
+/** Bytes to encode before yielding to the event loop. */
 const BYTES_PER_TURN = 1024 * 1024;
-/** Encoded items that one list keeps in memory. */
+/** Maximum size of the encoded items that one list keeps in memory. */
 const KEPT_BYTES_MAX = 32 * 1024 * 1024;
 
 interface ProtobufForm {
@@ -29,7 +29,10 @@ function shownObject({ view, as }: ProtobufForm, bytes: Buffer): Record<string, 
   return view?.fromStored(object) ?? object;
 }
 
-/** The list. Its length precedes it, so all items are encoded first; those beyond `keptBytesMax` are encoded again when sent. */
+/**
+ * Builds a protobuf list body. Its length comes first, so all items are encoded in advance. Items beyond `keptBytesMax` are
+ * discarded and encoded again when they are sent.
+ */
 export async function protobufListBody(
   form: ProtobufForm,
   result: ListResult,
@@ -60,7 +63,7 @@ export async function protobufListBody(
   return { head, items: items(), tail, length: head.length + itemBytes + tail.length };
 }
 
-/** Frames of a watch. */
+/** Encodes watch frames as protobuf. */
 export function protobufEncoder(form: ProtobufForm): FrameEncoder {
   const { resource, as } = form;
   return {

@@ -1,4 +1,4 @@
-/** A request's body as handlers get it: YAML has been converted to JSON, so that they can decode it synchronously, and again on a retry. */
+/** Reads request bodies. YAML is converted to JSON up front, so that handlers can decode synchronously, also on a retry. */
 import { isUtf8 } from 'node:buffer';
 import type { ServerResponse } from 'node:http';
 import { duplicateFields, patchTypes } from '@naru/api';
@@ -19,12 +19,12 @@ export interface RequestBody {
   readonly yaml?: YamlConversion;
 }
 
-/** `application/json; charset=utf-8` without its parameters. */
+/** Strips the parameters from a Content-Type, such as `; charset=utf-8`. */
 export function mediaTypeOf(contentType: string | undefined): string {
   return (contentType ?? '').split(';', 1)[0]?.trim().toLowerCase() ?? '';
 }
 
-/** Parsing ends when `response` closes. @throws StatusError, as YamlWorkerPool does. */
+/** Converts a YAML body to JSON. Parsing is aborted if `response` closes. @throws StatusError, as YamlWorkerPool does. */
 export async function readRequestBody(
   bytes: Buffer,
   contentType: string | undefined,
@@ -62,7 +62,7 @@ function jsonObjectIn(bytes: Buffer): string | undefined {
     JSON.parse(text);
     return text;
   } catch {
-    // `{a: b}` is YAML all the same.
+    // Invalid JSON such as `{a: b}` can still be valid YAML.
     return undefined;
   }
 }

@@ -1,4 +1,4 @@
-/** meta.k8s.io/v1 Tables and PartialObjectMetadata: what kubectl shows and what metadata-only clients read. */
+/** Encodes meta.k8s.io/v1 Tables for kubectl, and PartialObjectMetadata for metadata-only clients. */
 import { newBadRequest, type Stored, type UnstructuredObject } from '@naru/api';
 import { frameHead, type CacheEventType, type FrameEncoder } from '../../cache/cache-event.ts';
 import type { CachedObject } from '../../cache/cached-object.ts';
@@ -21,7 +21,7 @@ export function parseCached(bytes: Buffer): Stored<UnstructuredObject> {
   return JSON.parse(bytes.toString()) as Stored<UnstructuredObject>;
 }
 
-/** One buffer of pieces of JSON. */
+/** Concatenates JSON fragments into one buffer. */
 export function concatChunks(chunks: readonly (string | Buffer)[]): Buffer {
   let size = 0;
   for (const chunk of chunks) size += typeof chunk === 'string' ? Buffer.byteLength(chunk) : chunk.length;
@@ -42,7 +42,7 @@ export function partialMetadata(object: UnstructuredObject): object {
   return { kind: 'PartialObjectMetadata', apiVersion: 'meta.k8s.io/v1', metadata: object.metadata };
 }
 
-/** One row, as JSON. */
+/** Encodes one Table row as JSON. */
 export function tableRow(
   object: UnstructuredObject,
   table: TableConvertor,
@@ -53,7 +53,7 @@ export function tableRow(
   return `{"cells":${new RowCells(table, object).at(nowMs)},"object":${JSON.stringify(shown)}}`;
 }
 
-/** The row of a cached object, as pieces of JSON. It is parsed for its first row only. */
+/** Encodes a cached object's Table row as JSON fragments. The cells are memoized, so the object is parsed only once. */
 export function cachedTableRow(
   object: CachedObject,
   table: TableConvertor,
@@ -72,7 +72,7 @@ export function cachedTableRow(
 
 const cellsOfCached = new WeakMap<CachedObject, RowCells>();
 
-/** The cells of a row as JSON, where those that change with time are left to be filled in. */
+/** The JSON cells of a row. Time-dependent cells, such as the age, are filled in on each use. */
 class RowCells {
   readonly table: TableConvertor;
   readonly #pieces: (string | Elapsed)[] = [];
@@ -97,7 +97,7 @@ class RowCells {
   }
 }
 
-/** Everything of a Table before its rows, open at the end: rows and `]}` follow. */
+/** Encodes the start of a Table, up to the opening bracket of `rows`. The rows and `tableTail` follow. */
 export function tableHead(table: TableConvertor, metadata: object): string {
   return openTable(metadata, columnDefinitionsOf(table));
 }
@@ -132,7 +132,7 @@ export function tableOfOne(
   return `${head}${tableRow(object, table, includeObject, nowMs)}${tableTail}`;
 }
 
-/** Frames of a watch as Tables, of a view's version if there is one. Only the first one names the columns. */
+/** Encodes watch frames as Tables, converting objects by `read` if it is set. Only the first frame has column definitions. */
 export function tableEncoder(
   table: TableConvertor,
   includeObject: IncludeObject,

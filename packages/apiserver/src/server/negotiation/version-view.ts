@@ -1,28 +1,29 @@
 /**
- * Kinds that are served in two versions and stored in one: Events (core and events.k8s.io) and HorizontalPodAutoscalers
- * (autoscaling/v1 and v2). Everything is stored, cached and checked in the one; the other is a view of it.
+ * Conversion for kinds that are served in two versions but stored in one: Events (core and events.k8s.io) and
+ * HorizontalPodAutoscalers (autoscaling/v1 and v2). Objects are stored, cached and validated in the storage version. The other
+ * version is a view of it.
  */
 import { conversionOf, type Resource, type UnstructuredObject } from '@naru/api';
 import { frameHead, type FrameEncoder } from '../../cache/cache-event.ts';
 
 export interface VersionView extends ReadView {
-  /** The resource as it is stored. */
+  /** The resource in its storage version. */
   readonly stored: Resource;
-  /** The argument is not changed. */
+  /** Converts to the storage version without mutating the argument. */
   toStored(object: UnstructuredObject): UnstructuredObject;
-  /** The stored name of a field that a selector names; undefined: it cannot be selected by. */
+  /** Maps a field selector's field to the storage version. Returns undefined if the field is not selectable. */
   storedField(field: string): string | undefined;
 }
 
-/** How stored objects are read. */
+/** Converts stored objects to a served version on read. */
 export interface ReadView {
-  /** The resource as it is served. */
+  /** The resource in its served version. */
   readonly served: Resource;
-  /** The argument is not changed. */
+  /** Converts to the served version without mutating the argument. */
   fromStored(object: UnstructuredObject): UnstructuredObject;
 }
 
-/** The view that serves a resource; undefined: it is stored as it is served. */
+/** Returns the view for a resource, or undefined if the resource is the storage version. */
 export function viewOf(resource: Resource): VersionView | undefined {
   const conversion = conversionOf(resource);
   if (conversion === undefined) return undefined;
@@ -35,12 +36,12 @@ export function viewOf(resource: Resource): VersionView | undefined {
   };
 }
 
-/** Bytes of a stored object as the view shows it. */
+/** Converts a stored object's JSON bytes to the view's version. */
 export function viewBytes(view: ReadView, bytes: Buffer): Buffer {
   return Buffer.from(JSON.stringify(view.fromStored(JSON.parse(bytes.toString()) as UnstructuredObject)));
 }
 
-/** Frames of a watch through the view. */
+/** Encodes watch frames in the view's version. */
 export function viewEncoder(view: ReadView): FrameEncoder {
   return {
     key: `version ${view.served.group}/${view.served.version}`,

@@ -8,7 +8,10 @@ export interface YamlWorkerLimits {
   readonly workersMax: number;
   /** Bodies that may wait for a worker. */
   readonly queuedMax: number;
-  /** The parser needs up to 1 KB per node, and an object that fits into the store has fewer than 800,000. */
+  /**
+   * Heap limit per worker. The parser needs up to 1 KB per YAML node, and an object that fits in the store has under 800,000
+   * nodes.
+   */
   readonly heapMegabytesMax: number;
 }
 
@@ -21,9 +24,9 @@ export class YamlWorkerPool implements AsyncDisposable {
   readonly #clock: Clock;
   readonly #limits: YamlWorkerLimits;
   readonly #workers = new Set<Worker>();
-  /** With the timers that stop them. */
+  /** Idle workers, each with the function that cancels its idle timer. */
   readonly #idle = new Map<Worker, Cancel>();
-  /** In order of arrival. Calling one hands it a slot. */
+  /** Callers waiting for a worker, in order of arrival. Calling an entry grants it a slot. */
   readonly #queue = new Set<() => void>();
   #slotsInUse = 0;
 
@@ -60,7 +63,7 @@ export class YamlWorkerPool implements AsyncDisposable {
     }
   }
 
-  /** For after the last request has ended. */
+  /** Stops all workers. Call this after the last request has ended. */
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all([...this.#workers].map(async (worker) => await this.#stop(worker)));
   }
@@ -132,7 +135,7 @@ export class YamlWorkerPool implements AsyncDisposable {
   }
 }
 
-/** The client is gone or has had its 504, so this is neither sent nor logged. */
+/** The error for an aborted conversion. It is neither sent nor logged, because the client has disconnected or received a 504. */
 function newCanceled(): Error {
   return newStatusError('BadRequest', 'the request was canceled');
 }

@@ -1,29 +1,29 @@
-/** What of the headers of a request, and of its answer, goes through this server to others (net/http/httputil, Go). */
+/** Filters and rewrites the headers of proxied requests and responses, like Go's net/http/httputil. */
 import type { IncomingMessage } from 'node:http';
 import { hopByHopHeaders } from '@naru/component';
 import type { Dispatcher } from 'undici';
 
-/** By which one is known here, or says for whom one speaks: others hear that from this server, or not at all. */
+/** Credential and identity headers. They are stripped, so that backends get a user's identity only from this server. */
 const credential = /^(authorization|impersonate-.*|x-remote-(user|uid|group|extra-.*))$/u;
-/** What only this server may say of itself to browsers. */
+/** CORS headers. They are stripped from responses, because backends must not set the policy for this server's origin. */
 const crossOrigin = /^access-control-allow-(credentials|headers|methods|origin)$/u;
 
 type Headers = Readonly<Record<string, string | readonly string[] | undefined>>;
 
-/** Names of headers that end here. */
+/** Returns the hop-by-hop headers, including those that the Connection header names. */
 function connectionHeaders(headers: Headers): ReadonlySet<string> {
   const named = [headers['connection'] ?? []].flat().flatMap((each) => each.split(','));
   return new Set([...hopByHopHeaders, ...named.map((each) => each.trim().toLowerCase())]);
 }
 
 export interface ForwardOptions {
-  /** Where the request came to, where paths are not the same there. */
+  /** The original request path for X-Forwarded-Uri, if the backend sees a different one. */
   readonly uri?: string;
-  /** Other headers by which front proxies say who asks, in lower case (`--requestheader-username-headers` and the like). */
+  /** Matches the lowercase names of front proxy identity headers (`--requestheader-username-headers` and related flags). */
   readonly isIdentityHeader: (header: string) => boolean;
 }
 
-/** Headers of a request that is passed on. */
+/** Builds the headers of a proxied request. */
 export function forwardedHeaders(
   raw: IncomingMessage,
   { uri, isIdentityHeader }: ForwardOptions,
@@ -33,10 +33,10 @@ export function forwardedHeaders(
   for (const [name, values] of Object.entries(raw.headersDistinct))
     if (values !== undefined && !own.has(name) && !credential.test(name) && !isIdentityHeader(name))
       headers[name] = values;
-  // The client that passes it on takes no list for it.
+  // undici requires Content-Length to be a single value, not an array.
   const { 'content-length': length } = raw.headers;
   if (length !== undefined) headers['content-length'] = length;
-  // Of this server's address, and answered by it.
+  // Host names this server, and this server has already handled Expect.
   delete headers['host'];
   delete headers['expect'];
   if (uri !== undefined) headers['x-forwarded-uri'] = [uri];
@@ -47,23 +47,23 @@ export function forwardedHeaders(
   return headers;
 }
 
-/** The body of a request that is passed on as it comes; null: it has none. */
+/** Returns the request as a body stream for the backend, or null if it has no body. */
 export function forwardedBody(raw: IncomingMessage): IncomingMessage | null {
   const { 'content-length': length = '0', 'transfer-encoding': encoding } = raw.headers;
   return length === '0' && encoding === undefined ? null : raw;
 }
 
-/** Where paths are not the same there as here. */
+/** Maps a backend's URLs to their proxy URLs on this server. */
 export interface ProxyMapping {
-  /** What stands here before all paths of the target. */
+  /** The proxy path that precedes all of the backend's paths. */
   readonly prefix: string;
-  /** The target. */
+  /** The backend's origin. */
   readonly origin: string;
-  /** By which name the client knows this server. */
+  /** The Host header of the client's request. */
   readonly host: string;
 }
 
-/** Headers of an answer that is passed on. */
+/** Builds the headers of a proxied response. With a `mapping`, Location is rewritten. */
 export function forwardedResponseHeaders(
   headers: Dispatcher.ResponseData['headers'],
   mapping?: ProxyMapping,
@@ -78,10 +78,7 @@ export function forwardedResponseHeaders(
   return kept;
 }
 
-/**
- * What a redirect or a link of the target is to clients: one within the target leads through this server; others, and those
- * that are relative, are left alone.
- */
+/** Rewrites a backend's redirect or link to go through the proxy. Relative paths and URLs of other hosts are left unchanged. */
 export function proxiedUrl(url: string, { prefix, origin, host }: ProxyMapping): string {
   const [, before = '', authority = '', rest = ''] = /^((?:[a-z][a-z\d+.-]*:)?\/\/([^/?#]*))?(.*)$/isu.exec(url) ?? [];
   const target = new URL(origin);

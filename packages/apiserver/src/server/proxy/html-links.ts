@@ -1,4 +1,4 @@
-/** Links in pages that pass through a proxy (k8s.io/apimachinery/pkg/util/proxy). */
+/** Rewrites the links in proxied HTML pages (k8s.io/apimachinery/pkg/util/proxy). */
 
 /** By element, the attributes that are URLs. */
 const urlAttributes: Readonly<Record<string, readonly string[]>> = {
@@ -29,7 +29,7 @@ const urlAttributes: Readonly<Record<string, readonly string[]>> = {
   video: ['poster', 'src'],
 };
 
-/** Elements in which there is no markup but their end. */
+/** Elements whose content is raw text up to their end tag. */
 const rawTextElements: ReadonlySet<string> = new Set([
   'iframe',
   'noembed',
@@ -42,29 +42,29 @@ const rawTextElements: ReadonlySet<string> = new Set([
   'xmp',
 ]);
 
-/** Markup that is longer without an end is taken for text. */
+/** An unterminated tag or comment longer than this is treated as text. */
 export const MARKUP_CHARS_MAX = 256 * 1024;
 
 interface Piece {
   /** Where the next piece begins. */
   readonly end: number;
   readonly text: string;
-  /** The element whose text follows. */
+  /** The name of the raw text element whose content follows this piece. */
   readonly rawText?: string;
 }
 
-/** Rewrites the URLs in a page that comes in chunks; all else stays as it is, byte for byte. */
+/** Rewrites the URLs in streamed HTML. All other bytes are preserved. */
 export class HtmlLinks {
   readonly #rewrite: (url: string) => string;
   #rest = '';
-  /** The element of raw text that the page is in. */
+  /** The raw text element that the parser is inside, if any. */
   #element: string | undefined;
 
   constructor(rewrite: (url: string) => string) {
     this.#rewrite = rewrite;
   }
 
-  /** Takes a chunk; returns what is settled. */
+  /** Consumes a chunk and returns the output that is complete. Incomplete markup stays buffered. */
   push(chunk: string): string {
     const text = this.#rest + chunk;
     const settled: string[] = [];
@@ -82,12 +82,12 @@ export class HtmlLinks {
     return settled.join('');
   }
 
-  /** What is left when the page is over. */
+  /** Returns the text that is still buffered at the end of the page. */
   end(): string {
     return this.#rest;
   }
 
-  /** The piece at `at`; undefined: its end has not come yet. */
+  /** Parses the piece that starts at `at`. Returns undefined if it is incomplete. */
   #next(text: string, at: number): Piece | undefined {
     const upTo = (end: number, rawText?: string): Piece => ({
       end,

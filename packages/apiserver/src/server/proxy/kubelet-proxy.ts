@@ -1,4 +1,4 @@
-/** Requests that a kubelet answers: the container logs of a pod, and streams to and from its containers. */
+/** Proxies pod logs, exec, attach and port-forward to the kubelet. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { pipeline } from 'node:stream/promises';
 import {
@@ -34,14 +34,14 @@ interface KubeletProxyOptions extends Pick<ResourceProxyOptions, 'isIdentityHead
   readonly random: () => number;
 }
 
-/** Query parameters of pods/log that the kubelet knows too. */
+/** Query parameters of pods/log that are forwarded to the kubelet. */
 const logParameters = ['follow', 'previous', 'sinceSeconds', 'sinceTime', 'timestamps', 'tailLines', 'limitBytes'];
 
 export class KubeletProxy implements AsyncDisposable {
   readonly #options: KubeletProxyOptions;
   readonly #agent: RenewedConnections<Agent>;
   readonly #tunnels: UpgradeTunnels;
-  /** The `proxy` subresources. */
+  /** Handles the `proxy` subresources of pods, Services and nodes. */
   readonly resources: ResourceProxy;
 
   constructor(options: KubeletProxyOptions) {
@@ -80,11 +80,11 @@ export class KubeletProxy implements AsyncDisposable {
     response.statusCode = 200;
     response.setHeader('content-type', 'text/plain');
     if (booleanParameter(query, 'follow') === true) response.flushHeaders();
-    // A client that goes away, or a kubelet that does, ends the stream: there is nothing to tell any more.
+    // If the client or the kubelet disconnects mid-stream, it is too late to send an error.
     await pipeline(answer.body, response).catch(() => response.destroy());
   }
 
-  /** Joins the client's connection with one to the kubelet. @throws StatusError before anything is written. */
+  /** Tunnels the client's upgraded connection to the kubelet. @throws StatusError before anything is written. */
   async proxyStream(
     pod: Stored<Pod>,
     stream: { readonly subresource: StreamSubresource; readonly query: URLSearchParams },
@@ -99,7 +99,7 @@ export class KubeletProxy implements AsyncDisposable {
     if (refusal !== undefined) throw refusalOf(refusal.code, refusal.text);
   }
 
-  /** Cuts all streams. */
+  /** Closes all upgraded connections. */
   closeStreams(): void {
     this.#tunnels.close();
   }
@@ -127,7 +127,7 @@ export class KubeletProxy implements AsyncDisposable {
   }
 }
 
-/** The container that a log request means. @throws StatusError BadRequest. */
+/** Validates the requested container name, which defaults to the pod's only container. @throws StatusError BadRequest. */
 function containerOf(pod: Stored<Pod>, wanted: string): string {
   const { name } = pod.metadata;
   const containers = (pod.spec?.containers ?? []).map((each) => each.name);
@@ -148,7 +148,7 @@ function containerOf(pod: Stored<Pod>, wanted: string): string {
   throw newBadRequest(`a container name must be specified for pod ${name}, ${choices.join(' ')}`);
 }
 
-/** The kubelet's path for a stream, and its names of the options. @throws StatusError BadRequest. */
+/** Builds the kubelet URL path for a stream, with the kubelet's parameter names. @throws StatusError BadRequest. */
 function streamPath(
   pod: Stored<Pod>,
   stream: { readonly subresource: StreamSubresource; readonly query: URLSearchParams },

@@ -1,4 +1,4 @@
-/** Where requests to `pods/NAME/proxy`, `services/NAME/proxy` and `nodes/NAME/proxy` go. */
+/** Resolves the backend of `pods/NAME/proxy`, `services/NAME/proxy` and `nodes/NAME/proxy` requests. */
 import { lookup } from 'node:dns/promises';
 import { BlockList, isIP } from 'node:net';
 import {
@@ -14,18 +14,18 @@ import {
 import type { StoredObjects } from '../../cache/stored-objects.ts';
 import { readyEndpoints } from '../../webhook/service-resolver.ts';
 
-/** The kubelet's port where its Node does not say. */
+/** The default kubelet port, for a Node that reports none. */
 const KUBELET_PORT = 10250;
 
 export interface ProxyTarget {
   readonly scheme: 'http' | 'https';
   readonly host: string;
   readonly port: number;
-  /** The kubelet itself, which wants to know who asks. */
+  /** Whether the target is a kubelet, which requires the API server's client certificate. */
   readonly isKubelet: boolean;
 }
 
-/** `[SCHEME:]NAME[:PORT]`. */
+/** A parsed proxy name of the form `[SCHEME:]NAME[:PORT]`. */
 interface ProxyName {
   readonly scheme: '' | 'http' | 'https';
   readonly name: string;
@@ -43,7 +43,7 @@ function parseProxyName(text: string): ProxyName {
   throw newBadRequest(`invalid proxy request ${JSON.stringify(text)}`);
 }
 
-/** Addresses that belong to the server's own machine or to nobody; endpoints are what users say. */
+/** Localhost, unspecified, link-local and IPv4 multicast addresses, blocked because users control endpoint addresses. */
 const notAllowed = new BlockList();
 notAllowed.addAddress('127.0.0.1', 'ipv4');
 notAllowed.addAddress('::1', 'ipv6');
@@ -60,7 +60,7 @@ function checkAddress(address: string): string {
   return address;
 }
 
-/** The address of a host whose addresses are all allowed. @throws StatusError BadRequest. */
+/** Resolves a host and returns its first address. @throws StatusError BadRequest if any of its addresses is blocked. */
 async function checkHost(host: string): Promise<string> {
   if (isIP(host) !== 0) return checkAddress(host);
   const found = await lookup(host, { all: true }).catch((error: unknown) => {
@@ -164,7 +164,7 @@ export function kubeletPortOf(node: Node): number {
   return port === 0 ? KUBELET_PORT : port;
 }
 
-/** The first address of a node that is of a wanted type. @throws StatusError InternalError. */
+/** Returns the node's address of the most preferred type. @throws StatusError InternalError. */
 export function nodeAddressOf(node: Node, types: readonly string[]): string {
   const addresses = node.status?.addresses ?? [];
   for (const type of types) {

@@ -1,4 +1,4 @@
-/** `pods/proxy`, `services/proxy`, `nodes/proxy`: passes requests on to what runs in the cluster (k8s.io/apimachinery/pkg/util/proxy). */
+/** The reverse proxy for `pods/proxy`, `services/proxy` and `nodes/proxy` (k8s.io/apimachinery/pkg/util/proxy). */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { Transform } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
@@ -20,7 +20,7 @@ import { ProxyTargets, type ProxyTarget, type ProxyTargetsOptions } from './prox
 import type { UpgradeTunnels } from './upgrade-tunnels.ts';
 
 export interface ResourceProxyOptions extends ProxyTargetsOptions, Pick<ForwardOptions, 'isIdentityHeader'> {
-  /** Of the server, for kubelets only. */
+  /** The API server's kubelet client credentials. They are never presented to other backends. */
   readonly tls: DynamicTls;
   readonly connectTimeoutMs: number;
   readonly tunnels: UpgradeTunnels;
@@ -29,10 +29,10 @@ export interface ResourceProxyOptions extends ProxyTargetsOptions, Pick<ForwardO
 const proxiedPath =
   /^(?<prefix>\/api\/v1\/(?:namespaces\/[^/]+\/)?(?:pods|services|nodes)\/[^/]+\/proxy)(?<rest>\/[^?]*)?(?<query>\?.*)?$/u;
 
-/** What passes through has no time limit. */
+/** Proxied requests are long-running, so undici's timeouts are disabled. */
 const noTimeouts = { headersTimeout: 0, bodyTimeout: 0 };
 
-/** What a page goes through so that its links lead through this server too; nothing for other answers. */
+/** Returns the streams that rewrite an HTML response's links to go through the proxy. Other responses get none. */
 function linkFilters(
   headers: Readonly<Record<string, string | string[]>>,
   mapping: ProxyMapping,
@@ -40,7 +40,7 @@ function linkFilters(
   const encoding = headers['content-encoding'] ?? '';
   if (!/^text\/html\s*(?:;|$)/iu.test(String(headers['content-type'])) || headers['location'] !== undefined) return [];
   const links = new HtmlLinks((url) => proxiedUrl(url, mapping));
-  // As latin1, so that bytes of any encoding come out as they went in.
+  // latin1 round-trips every byte, whatever the page's real encoding is.
   const filter = new Transform({
     transform: (chunk: Buffer, _encoding, done) =>
       done(null, Buffer.from(links.push(chunk.toString('latin1')), 'latin1')),
@@ -50,7 +50,7 @@ function linkFilters(
   return encoding === 'gzip' ? [createGunzip(), filter, createGzip()] : [];
 }
 
-/** Connections to kubelets, whose certificates are looked at where there is a CA. */
+/** Creates the connection pool for kubelets. Their serving certificates are verified only if a CA is configured. */
 export function kubeletConnections(tls: DynamicTls, timeout: number): RenewedConnections<Agent> {
   return new RenewedConnections(
     tls,
@@ -63,7 +63,7 @@ export class ResourceProxy implements AsyncDisposable {
   readonly #options: ResourceProxyOptions;
   readonly #targets: ProxyTargets;
   readonly #kubelets: RenewedConnections<Agent>;
-  /** Certificates of what runs in the cluster are its own affair, as upstream has it. */
+  /** The pool for all other backends. Their certificates are not verified, as upstream. */
   readonly #others: Agent;
 
   constructor(options: ResourceProxyOptions) {
@@ -74,7 +74,7 @@ export class ResourceProxy implements AsyncDisposable {
     this.#others = new Agent({ connect: { rejectUnauthorized: false, timeout: connectTimeoutMs }, ...noTimeouts });
   }
 
-  /** Answers with what the target says. @throws StatusError before anything is written. */
+  /** Proxies a request and streams the backend's response. @throws StatusError before anything is written. */
   async proxy({ info, raw, response }: ApiRequest): Promise<void> {
     const { prefix = '', rest = '', query = '' } = proxiedPath.exec(raw.url ?? '')?.groups ?? {};
     if (rest === '' && (raw.method === 'GET' || raw.method === 'HEAD')) {
@@ -102,10 +102,10 @@ export class ResourceProxy implements AsyncDisposable {
     const mapping = { prefix, origin, host: raw.headers.host ?? '' };
     const responseHeaders = forwardedResponseHeaders(answer.headers, mapping);
     const filters = raw.method === 'HEAD' ? [] : linkFilters(responseHeaders, mapping);
-    // Of the page as it was.
+    // Rewriting links changes the length.
     if (filters.length > 0) delete responseHeaders['content-length'];
     response.writeHead(answer.statusCode, responseHeaders);
-    // A client that goes away, or a target that does, ends the answer: there is nothing to tell any more.
+    // If the client or the backend disconnects mid-response, it is too late to send an error.
     await pipeline([answer.body, ...filters, response]).catch(() => response.destroy());
   }
 

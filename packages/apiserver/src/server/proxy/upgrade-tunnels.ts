@@ -1,4 +1,4 @@
-/** Connections that stop being HTTP: taken from clients, and joined with connections to kubelets, or told what those say. */
+/** Handles upgraded connections. It tunnels them to a backend, or streams a backend's output over a WebSocket. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import type { ConnectionOptions } from 'node:tls';
@@ -8,22 +8,22 @@ import { http, https, onUpgrade, upgradeResponse, type DynamicTls } from '@naru/
 import type { FastifyInstance } from 'fastify';
 import { WebSocketServer, type WebSocket } from 'ws';
 
-/** Streams at a time; more are refused. */
+/** Maximum concurrent upgraded connections. Further requests get a 429. */
 const TUNNELS_MAX = 1024;
-/** What a kubelet says instead of an upgrade is read this far. */
+/** Maximum bytes read from the response of a backend that rejects an upgrade. */
 const REFUSAL_BYTES_MAX = 16 * 1024;
-/** How soon a connection is found out whose other side vanished. */
+/** Idle time before TCP keepalive probes start, to detect dead peers. */
 const KEEP_ALIVE_MS = 30_000;
 
-/** Unsent bytes from which on a reader has to wait. */
+/** Backpressure threshold for a WebSocket's send buffer. */
 const UNSENT_BYTES_MAX = 1024 * 1024;
-/** Subprotocols of a WebSocket that only reads (k8s.io/apiserver/pkg/util/wsstream): bytes, or text for who has no bytes. */
+/** Subprotocols of a read-only WebSocket (k8s.io/apiserver/pkg/util/wsstream): binary, or base64 for text-only clients. */
 const readerProtocols = ['binary.k8s.io', 'base64.binary.k8s.io'] as const;
 
-/** Headers of a request for an upgrade that the other side has to see. */
+/** Headers of an upgrade request that must be forwarded to the backend. */
 const forwardedHeaders = /^(connection|upgrade|sec-websocket-.*|x-stream-protocol-version)$/u;
 
-/** Other upgrades, such as to HTTP/2, are offers that a server may ignore. */
+/** Whether a request upgrades a streaming subresource. Other upgrades, such as to HTTP/2, are optional and may be ignored. */
 export function isStreamUpgrade(request: IncomingMessage): boolean {
   return /\/(attach|exec|log|portforward|proxy)([/?]|$)/u.test(request.url ?? '') && isUpgrade(request);
 }
@@ -32,7 +32,7 @@ export function isUpgrade({ headers }: IncomingMessage): boolean {
   return headers.upgrade !== undefined && /(^|,)\s*upgrade\s*(,|$)/iu.test(headers.connection ?? '');
 }
 
-/** Sends requests for an upgrade the way of all requests; who handles one takes over the response's socket. */
+/** Routes upgrade requests through the normal filter chain. The handler takes over the response's socket. */
 export function acceptUpgrades(app: FastifyInstance): void {
   onUpgrade(app.server, (raw, socket, head) => {
     if (head.length > 0) socket.unshift(head);
@@ -45,7 +45,7 @@ interface UpgradeTunnelsOptions {
   readonly connectTimeoutMs: number;
 }
 
-/** How a tunnel's other side is asked, where that is no kubelet's stream. */
+/** TLS options and headers for tunnels other than exec, attach and port-forward. */
 interface TunnelOptions {
   readonly tls: ConnectionOptions;
   readonly headers: Readonly<Record<string, string | string[]>>;
@@ -56,7 +56,7 @@ interface UpgradeRefusal {
   readonly text: string;
 }
 
-/** Passes bytes between clients and kubelets, or what runs in the cluster, whatever their protocol. */
+/** Tunnels upgraded connections of any protocol between clients and backends, such as kubelets and pods. */
 export class UpgradeTunnels {
   readonly #options: UpgradeTunnelsOptions;
   readonly #sockets = new Set<Duplex>();
@@ -71,8 +71,8 @@ export class UpgradeTunnels {
   }
 
   /**
-   * Asks `url` for the upgrade that the client asks for, and joins the connections if it agrees. Returns its answer if it
-   * does not. @throws StatusError before anything is written.
+   * Forwards the client's upgrade request to `url` and pipes the two connections together. Returns the backend's response if it
+   * rejects the upgrade. @throws StatusError before anything is written.
    */
   async join(
     url: string,
@@ -83,7 +83,7 @@ export class UpgradeTunnels {
     const socket = this.#take(raw, response);
     const answer = await this.#requestUpgrade(url, raw, socket, options);
     if (!('socket' in answer)) {
-      // Least of all a redirect: it would lead the client elsewhere with its credentials.
+      // Relay only errors. A redirect in particular would send the client and its credentials elsewhere.
       if (answer.code < 400) throw newInternalError(`invalid upgrade response: status code ${answer.code}`);
       return answer;
     }
@@ -98,7 +98,9 @@ export class UpgradeTunnels {
     return undefined;
   }
 
-  /** Makes the client's connection a WebSocket that says what `source` does. @throws StatusError before anything is written. */
+  /**
+   * Upgrades the client's connection to a WebSocket and streams `source` to it. @throws StatusError before anything is written.
+   */
   async send(source: Readable, raw: IncomingMessage, response: ServerResponse): Promise<void> {
     const offered = raw.headers['sec-websocket-protocol']?.split(',').map((each) => each.trim()) ?? [];
     if (offered.length > 0 && !readerProtocols.some((each) => offered.includes(each)))
@@ -113,10 +115,10 @@ export class UpgradeTunnels {
       this.#readers.handleUpgrade(raw, socket, Buffer.alloc(0), resolve);
     });
     webSocket.on('error', () => webSocket.terminate());
-    // Whoever reads has nothing to say, but its close has to be heard.
+    // The client sends no data, but the socket must be read to receive its close frame.
     webSocket.resume();
     const isText = webSocket.protocol === 'base64.binary.k8s.io';
-    // The first message is empty: it says that all is set up.
+    // An empty first message signals that the stream is ready.
     webSocket.send(isText ? '' : Buffer.alloc(0));
     try {
       for await (const chunk of source as AsyncIterable<Buffer>) {
@@ -127,12 +129,12 @@ export class UpgradeTunnels {
       }
       webSocket.close(1000);
     } catch {
-      // One of the two is gone: there is nobody to tell, or nothing.
+      // The client or the source disconnected, so no error can be reported.
       webSocket.terminate();
     }
   }
 
-  /** The client's connection, which is counted from here on. @throws StatusError */
+  /** Takes over the client's socket and counts it toward TUNNELS_MAX. @throws StatusError */
   #take(raw: IncomingMessage, { socket }: ServerResponse): Socket {
     if (!isUpgrade(raw) || socket === null) throw newBadRequest('Upgrade request required');
     if (this.#sockets.size >= TUNNELS_MAX)
@@ -142,7 +144,7 @@ export class UpgradeTunnels {
     return socket;
   }
 
-  /** Cuts all streams. */
+  /** Closes all upgraded connections. */
   close(): void {
     for (const socket of this.#sockets) socket.destroy();
   }
@@ -202,7 +204,7 @@ async function readRefusal(message: IncomingMessage): Promise<UpgradeRefusal> {
   return { code: message.statusCode ?? 500, text: Buffer.concat(chunks).toString() };
 }
 
-/** Copies both ways; the end of one is the end of the other, after what was on the way. */
+/** Pipes two sockets to each other. When one closes, the other is flushed and closed. */
 function joinSockets(a: Duplex, b: Duplex): void {
   for (const [from, to] of [
     [a, b],

@@ -14,17 +14,17 @@ const makers = {
   secretbox: { make: secretbox, lengths: [32] },
 } as const;
 
-/** How the values of some resources are stored: the first seals, each can open. */
+/** The providers for a set of resources. The first encrypts, and all are tried for decryption. */
 interface Rule {
   readonly patterns: readonly string[];
   readonly transformers: readonly ValueTransformer[];
 }
 
-/** Seals and opens values by the place of their keys. */
+/** Encrypts and decrypts stored values. A value's storage key determines its resource, and thus its providers. */
 export class Encryption {
   readonly #rules: readonly Rule[];
   readonly #etcdPrefix: string;
-  /** By the first or the first two segments of the key below the prefix. */
+  /** Transformers by resource prefix, which is the first one or two key segments below the etcd prefix. */
   readonly #byPrefix = new Map<string, readonly ValueTransformer[] | undefined>();
 
   constructor(rules: readonly Rule[], etcdPrefix: string) {
@@ -34,13 +34,13 @@ export class Encryption {
       if (resource.stored) this.#byPrefix.set(resourcePrefix(resource, etcdPrefix), this.#transformersOf(resource));
   }
 
-  /** The value to store. */
+  /** Encrypts a value with its resource's first provider. Resources without a rule stay unencrypted. */
   seal(key: string, value: Buffer): Buffer {
     const [first] = this.#transformersAt(key) ?? [];
     return first === undefined ? value : Buffer.concat([first.prefix, first.seal(value, key)]);
   }
 
-  /** The value that was stored. @throws Error where no provider can open it. */
+  /** Decrypts a stored value. @throws Error if no provider can decrypt it. */
   open(key: string, value: Buffer): Buffer {
     const transformers = this.#transformersAt(key);
     if (transformers === undefined) return value;
@@ -57,7 +57,7 @@ export class Encryption {
     throw failure instanceof Error ? failure : new Error('no matching prefix found');
   }
 
-  /** Whether a stored value is not as it would be stored today. */
+  /** Whether a stored value was written with a provider or key other than the current first one. */
   isStale(key: string, value: Buffer): boolean {
     const [first] = this.#transformersAt(key) ?? [];
     if (first === undefined) return false;
@@ -73,7 +73,7 @@ export class Encryption {
     const [short, long] = [key.slice(0, first + 1), second === -1 ? '' : key.slice(0, second + 1)];
     if (this.#byPrefix.has(long)) return this.#byPrefix.get(long);
     if (this.#byPrefix.has(short)) return this.#byPrefix.get(short);
-    // A custom resource: its group comes first. What is none, such as allocations, has no dot there.
+    // A custom resource's key starts with its group, which contains a dot. Other keys, such as allocations, have no dot there.
     const group = short.slice(this.#etcdPrefix.length + 1, -1);
     if (!group.includes('.') || long === '') return undefined;
     const resource = long.slice(short.length, -1);
@@ -90,7 +90,7 @@ export class Encryption {
   }
 }
 
-/** @throws UsageError with the place of what is wrong. */
+/** @throws UsageError with the path of the invalid field. */
 export function parseEncryptionConfig(text: string, etcdPrefix: string): Encryption {
   const { resources } = parseConfiguration(text, encryptionConfigSchema, {
     flag: FLAG,
@@ -109,7 +109,7 @@ export function parseEncryptionConfig(text: string, etcdPrefix: string): Encrypt
   return new Encryption(rules, etcdPrefix);
 }
 
-/** Why nothing would be encrypted by this name; undefined if something is. */
+/** Returns an error message if a resource pattern cannot match any resource. */
 function resourceError(pattern: string): string | undefined {
   if (pattern === '*')
     return "use '*.' to encrypt all the resources from core API group or *.* to encrypt all resources";
@@ -119,7 +119,7 @@ function resourceError(pattern: string): string | undefined {
     return pattern === pattern.toLowerCase() ? undefined : 'group name should not contain capital letters';
   if (group === '*') return 'encrypting the same resource across groups is not supported';
   const ofGroup = builtInResources.filter((each) => each.stored && each.group === group.toLowerCase());
-  // A group that is not built in is one of custom resources, which may come later.
+  // An unknown group may belong to a CRD that is created later.
   if (ofGroup.length === 0 && pattern === pattern.toLowerCase()) return undefined;
   if (ofGroup.some((each) => each.resource === resource)) return undefined;
   const [lower, singular] = [resource.toLowerCase(), resource.toLowerCase().replace(/s$/u, '')];

@@ -4,7 +4,7 @@
  *     stored    = prefix sealed
  *     prefix    = "k8s:enc:" ( "aescbc" | "aesgcm" | "secretbox" ) ":v1:" NAME ":"
  *     aescbc    = IV(16) ciphertext, PKCS #7
- *     aesgcm    = NONCE(12) ciphertext TAG(16); the key in the store is authenticated with it
+ *     aesgcm    = NONCE(12) ciphertext TAG(16); the storage key is additional authenticated data
  *     secretbox = NONCE(24) box (XSalsa20, Poly1305)
  */
 import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
@@ -15,11 +15,11 @@ const BLOCK_BYTES = 16;
 const GCM_NONCE_BYTES = 12;
 const GCM_TAG_BYTES = 16;
 
-/** One key of one provider. `key` is where the value is in the store. */
+/** Encrypts and decrypts with one key of one provider. The `key` argument is the value's storage key. */
 export interface ValueTransformer {
   readonly prefix: Buffer;
   seal(value: Buffer, key: string): Buffer;
-  /** @throws Error for what was not sealed so. */
+  /** @throws Error if this transformer cannot decrypt the value. */
   open(sealed: Buffer, key: string): Buffer;
 }
 
@@ -84,7 +84,7 @@ export function isEncrypted(value: Buffer): boolean {
   return value.subarray(0, ENCRYPTED_PREFIX.length).equals(ENCRYPTED_PREFIX);
 }
 
-/** Values as they are. */
+/** The identity provider, which stores values unencrypted. */
 export const identity: ValueTransformer = {
   prefix: Buffer.alloc(0),
   seal: (value) => value,
