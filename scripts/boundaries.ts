@@ -23,7 +23,8 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   'cluster-dns': ['api', 'client', 'component'],
   ingress: ['api', 'client', 'component'],
   'metrics-server': ['api', 'client', 'component'],
-  naru: ['api', 'client', 'component', 'etcd', 'etcd-client', 'node'],
+  dashboard: ['api', 'client', 'component'],
+  naru: ['api', 'client', 'component', 'dashboard', 'etcd', 'etcd-client', 'node'],
 };
 
 /**
