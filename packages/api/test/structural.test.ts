@@ -58,6 +58,20 @@ await t.test('pruning drops what the schema does not name', async (t) => {
       ['p.known.b'],
     ],
     [
+      'preservation reaches through lists',
+      object({ anything: preserve, things: { type: 'array', items: { type: 'object' }, ...preserve } }),
+      { anything: [[{ colour: 'red' }]], things: [{ colour: { of: 'sky' } }] },
+      { anything: [[{ colour: 'red' }]], things: [{ colour: { of: 'sky' } }] },
+      [],
+    ],
+    [
+      'but not into the declared fields of their items',
+      object({ l: { type: 'array', items: object({ known: object({}) }), ...preserve } }),
+      { l: [{ known: { b: 1 }, x: 1 }] },
+      { l: [{ known: {}, x: 1 }] },
+      ['l[0].known.b'],
+    ],
+    [
       'embedded resources have metadata',
       object({ e: object({}, { 'x-kubernetes-embedded-resource': true }) }),
       { e: { kind: 'K', apiVersion: 'v1', metadata: { name: 'x' }, spec: {} } },

@@ -8,40 +8,38 @@ const resourceFields: ReadonlySet<string> = new Set(['apiVersion', 'kind', 'meta
 /** Prunes the unknown fields of a whole resource in place, and returns their paths in document order. */
 export function pruneObject(value: JsonObject, schema: JsonSchema): string[] {
   const pruned: string[] = [];
-  pruneFields(value, schema, { path: '', isResource: true, pruned });
+  pruneFields(value, schema, { path: '', isResource: true, preserves: preservesUnknown(schema), pruned });
   return pruned;
 }
 
 interface Place {
   readonly path: string;
   readonly isResource: boolean;
+  /** Whether unknown fields stay. The marker on a list applies to its items, at any depth, but not to declared fields. */
+  readonly preserves: boolean;
   readonly pruned: string[];
 }
 
-function pruneValue(value: unknown, schema: JsonSchema, place: Place): void {
+const preservesUnknown = (schema: JsonSchema): boolean => schema['x-kubernetes-preserve-unknown-fields'] === true;
+
+function pruneValue(value: unknown, schema: JsonSchema, place: Omit<Place, 'isResource'>): void {
+  const preserves = place.preserves || preservesUnknown(schema);
   if (Array.isArray(value)) {
     for (const [i, each] of value.entries())
-      pruneElement(each, schema.items, { ...place, path: `${place.path}[${i}]`, isResource: false });
-  } else if (isJsonObject(value)) {
-    const isResource = place.isResource || schema['x-kubernetes-embedded-resource'] === true;
-    pruneFields(value, schema, { ...place, isResource });
-  }
-}
-
-function pruneElement(value: unknown, schema: JsonSchema | undefined, place: Place): void {
-  pruneValue(value, schema ?? {}, place);
+      pruneValue(each, schema.items ?? {}, { ...place, path: `${place.path}[${i}]`, preserves });
+  } else if (isJsonObject(value))
+    pruneFields(value, schema, { ...place, preserves, isResource: schema['x-kubernetes-embedded-resource'] === true });
 }
 
 function pruneFields(value: JsonObject, schema: JsonSchema, place: Place): void {
-  const preserves = schema['x-kubernetes-preserve-unknown-fields'] === true;
+  const { isResource, preserves, pruned } = place;
   for (const key of Object.keys(value)) {
+    if (isResource && resourceFields.has(key)) continue;
     const path = place.path === '' ? key : `${place.path}.${key}`;
-    if (place.isResource && resourceFields.has(key)) continue;
     const field = propertyOf(schema, key) ?? additionalOf(schema);
-    if (field !== undefined) pruneValue(value[key], field, { ...place, path, isResource: false });
-    else if (preserves || schema.additionalProperties === true) continue;
-    else {
-      place.pruned.push(path);
+    if (field !== undefined) pruneValue(value[key], field, { path, preserves: false, pruned });
+    else if (!preserves && schema.additionalProperties !== true) {
+      pruned.push(path);
       delete value[key];
     }
   }
