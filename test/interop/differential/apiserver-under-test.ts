@@ -104,6 +104,8 @@ export class ApiserverUnderTest implements AsyncDisposable {
     const flags = [
       ...apiserverFlags({ port: ports.from, etcdServers: store.url, authorizationMode: 'RBAC' }),
       '--allow-privileged',
+      // Without it, kube-apiserver does not start in a network namespace that has no default route.
+      '--advertise-address=192.0.2.1',
       ...(side === 'upstream' ? withMutations : []),
     ];
     const child = spawn(program, [...first, ...flags], { cwd: folder, stdio: ['ignore', 'pipe', 'pipe'] });

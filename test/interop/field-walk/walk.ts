@@ -1,0 +1,106 @@
+/** Sends the probes of one subject to an API server. Probes are dry runs; only the subject itself is stored. */
+import { pathOf } from '@naru/api';
+import type { ApiserverUnderTest } from '../differential/apiserver-under-test.ts';
+import { Masks } from '../differential/masks.ts';
+import type { Answer, CorpusRequest, Json } from '../differential/request.ts';
+import { probesOf, type Probe } from './probes.ts';
+import type { Subject } from './subjects.ts';
+
+const CONCURRENCY = 8;
+const mergePatch = 'application/merge-patch+json';
+
+export interface Plan {
+  /** Each of these must succeed. */
+  readonly setUp: readonly CorpusRequest[];
+  readonly probes: readonly CorpusRequest[];
+  readonly tearDown: readonly CorpusRequest[];
+}
+
+const isObject = (value: unknown): value is Json =>
+  typeof value === 'object' && value !== null && !Array.isArray(value);
+
+/** The JSON merge patch that turns `from` into `to`. */
+function patchBetween(from: unknown, to: unknown): unknown {
+  if (!isObject(from) || !isObject(to)) return to ?? null;
+  const changed = Object.keys({ ...from, ...to }).filter((key) => from[key] !== to[key]);
+  return Object.fromEntries(changed.map((key) => [key, patchBetween(from[key], to[key])]));
+}
+
+function describe({ path, value }: Probe): string {
+  const text = value === undefined ? 'absent' : JSON.stringify(value);
+  return `${path} = ${text.replaceAll(/a{64,}/gu, (run) => `a×${run.length}`)}`;
+}
+
+export function planOf({ title, resource, object, status, isWanted }: Subject): Plan {
+  // The samples of events refer to this namespace. A quota or a limit range must not affect other subjects.
+  const namespace = resource.kind === 'Event' ? 'corpus' : title.toLowerCase().replaceAll(/\W/gu, '-');
+  const { name = '' } = object['metadata'] as { name?: string };
+  const [list, item] = [pathOf(resource, { namespace }), pathOf(resource, { namespace, name })];
+  const request = (what: string, method: CorpusRequest['method'], path: string, body?: unknown): CorpusRequest => ({
+    name: `${title}: ${what}`,
+    method,
+    path,
+    body,
+    ...(method === 'PATCH' ? { type: mergePatch } : {}),
+  });
+  const patch = (what: string, path: string, from: Json, probe: Probe): CorpusRequest =>
+    request(`${what} ${describe(probe)}`, 'PATCH', `${path}?dryRun=All`, patchBetween(from, probe.object));
+
+  const hasStatus = resource.subresources.some((each) => each.name === 'status');
+  const ofObject = probesOf(resource.model, object, (path) => path !== 'status' && isWanted(path));
+  const withStatus = { status };
+  const ofStatus = probesOf(resource.model, withStatus, (path) => path.startsWith('status') && isWanted(path));
+  const creates = ofObject.map((each) =>
+    request(`create ${describe(each)}`, 'POST', `${list}?dryRun=All`, each.object),
+  );
+  if (!resource.stored) return { setUp: [], probes: creates, tearDown: [] };
+  return {
+    setUp: [
+      request('create', 'POST', list, object),
+      ...(hasStatus ? [request('set the status', 'PATCH', `${item}/status`, withStatus)] : []),
+    ],
+    probes: [
+      ...creates,
+      ...ofObject.filter((each) => each.isOrdinary).map((each) => patch('update', item, object, each)),
+      ...(hasStatus ? ofStatus.map((each) => patch('update', `${item}/status`, withStatus, each)) : []),
+    ],
+    tearDown: [request('delete', 'DELETE', item)],
+  };
+}
+
+/** Creates the namespace of a request, unless it exists. */
+async function ensureNamespace(server: ApiserverUnderTest, { path }: CorpusRequest): Promise<void> {
+  const name = /\/namespaces\/([^/]+)\//u.exec(path)?.[1];
+  if (name === undefined) return;
+  await server.ask({ name, method: 'POST', path: '/api/v1/namespaces', body: { metadata: { name } } });
+  const accounts = `/api/v1/namespaces/${name}/serviceaccounts`;
+  await server.ask({ name, method: 'POST', path: accounts, body: { metadata: { name: 'default' } } });
+}
+
+/** Reduces a response to what is compared: whether the request was accepted, and the resulting object. */
+function outcomeOf({ status, body }: Answer): Answer {
+  if (status >= 300 || !isObject(body)) return { status, headers: {}, body: (body as Json | null)?.['message'] };
+  const { managedFields: _fields, resourceVersion: _version, ...metadata } = (body['metadata'] ?? {}) as Json;
+  return new Masks().mask({ status: 200, headers: {}, body: { ...body, metadata } });
+}
+
+/** The outcome of each probe. @throws Error if the server refuses the subject itself. */
+export async function runPlan(server: ApiserverUnderTest, { setUp, probes, tearDown }: Plan): Promise<Answer[]> {
+  const outcomes: Answer[] = [];
+  const send = async (method: CorpusRequest['method']): Promise<void> => {
+    const queue = probes.entries().filter(([, each]) => each.method === method);
+    const work = async (): Promise<void> => {
+      for (const [i, each] of queue) outcomes[i] = outcomeOf(await server.ask(each));
+    };
+    await Promise.all(Array.from({ length: CONCURRENCY }, work));
+  };
+  if (probes[0] !== undefined) await ensureNamespace(server, probes[0]);
+  await send('POST');
+  for (const each of setUp) {
+    const { status, body } = await server.ask(each);
+    if (status >= 300) throw new Error(`${each.name}: ${JSON.stringify(body)}`);
+  }
+  await send('PATCH');
+  for (const each of tearDown) await server.ask(each);
+  return outcomes;
+}
