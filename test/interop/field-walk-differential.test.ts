@@ -5,6 +5,7 @@ import t from 'tap';
 import { ApiserverUnderTest } from './differential/apiserver-under-test.ts';
 import { findingsOf } from './field-walk/findings.ts';
 import { subjects } from './field-walk/subjects.ts';
+import { upstreamFlags } from './field-walk/version-differences-data.ts';
 import { planOf, runPlan } from './field-walk/walk.ts';
 import { withoutUpstream } from './upstream-programs.ts';
 
@@ -17,7 +18,7 @@ const findingsFile = process.env['FINDINGS'];
 await t.test('every field takes the values that it takes upstream', { skip: withoutUpstream }, async (t) => {
   await using stack = new AsyncDisposableStack();
   const start = async (side: 'ours' | 'upstream', from: number): Promise<ApiserverUnderTest> =>
-    stack.use(await ApiserverUnderTest.start(side, { from, to: from + 19 }));
+    stack.use(await ApiserverUnderTest.start(side, { from, to: from + 19 }, side === 'upstream' ? upstreamFlags : []));
   const servers = await Promise.all([start('ours', 25_760), start('upstream', 25_780)]);
   for (const subject of subjects.filter(({ resource }) => kinds?.includes(resource.kind) ?? true)) {
     const plan = planOf(subject);

@@ -96,7 +96,7 @@ export class ApiserverUnderTest implements AsyncDisposable {
     parts.child.stderr?.on('data', note);
   }
 
-  static async start(side: Side, ports: Ports): Promise<ApiserverUnderTest> {
+  static async start(side: Side, ports: Ports, moreFlags: readonly string[] = []): Promise<ApiserverUnderTest> {
     const folder = await mkdtemp(join(tmpdir(), 'naru-differential-'));
     await writeFiles(folder);
     const store = await startStore(side, { from: ports.from + 1, to: ports.to });
@@ -107,6 +107,7 @@ export class ApiserverUnderTest implements AsyncDisposable {
       // Without it, kube-apiserver does not start in a network namespace that has no default route.
       '--advertise-address=192.0.2.1',
       ...(side === 'upstream' ? withMutations : []),
+      ...moreFlags,
     ];
     const child = spawn(program, [...first, ...flags], { cwd: folder, stdio: ['ignore', 'pipe', 'pipe'] });
     process.once('exit', () => child.kill('SIGKILL'));

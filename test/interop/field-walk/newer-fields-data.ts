@@ -1,4 +1,4 @@
-/** Fields that Kubernetes 1.34 does not have, or drops because their feature gate is off by default. They are not walked. */
+/** Fields that Kubernetes 1.34 does not have. They are not walked. */
 export const newerFields: ReadonlySet<string> = new Set([
   'V1CSIDriverSpec.preventPodSchedulingIfMissing',
   'V1CSIDriverSpec.serviceAccountTokenInSecrets',
