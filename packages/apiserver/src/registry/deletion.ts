@@ -5,11 +5,12 @@
 import {
   cloneJson,
   fieldInvalid,
+  fieldNotSupported,
   formatTime,
-  newBadRequest,
   newConflict,
   newInvalid,
   type DeleteOptions,
+  type FieldError,
   type ObjectMeta,
   type Resource,
   type Stored,
@@ -28,34 +29,28 @@ import { isNamespace } from './admission.ts';
 const orphanFinalizer = 'orphan';
 const foregroundFinalizer = 'foregroundDeletion';
 
-/** @throws StatusError Invalid or BadRequest. */
-export function validateDeleteOptions(options: DeleteOptions): void {
-  const { orphanDependents, propagationPolicy } = options;
-  const kind = { group: 'meta.k8s.io', kind: 'DeleteOptions' };
+const propagationPolicies = ['Foreground', 'Background', 'Orphan'];
+
+/** @throws StatusError Invalid. */
+export function validateDeleteOptions({ orphanDependents, propagationPolicy, dryRun = [] }: DeleteOptions): void {
+  const errors: FieldError[] = [];
   if (orphanDependents !== undefined && propagationPolicy !== undefined)
-    throw newInvalid(kind, '', [
+    errors.push(
       fieldInvalid(
         'propagationPolicy',
         propagationPolicy,
         'orphanDependents and deletionPropagation cannot be both set',
       ),
-    ]);
-  if (propagationPolicy !== undefined && !['Foreground', 'Background', 'Orphan'].includes(propagationPolicy))
-    throw newInvalid(kind, '', [
-      {
-        type: 'FieldValueNotSupported',
-        field: 'propagationPolicy',
-        value: propagationPolicy,
-        detail: 'supported values: "Foreground", "Background", "Orphan", "nil"',
-      },
-    ]);
-  for (const value of options.dryRun ?? [])
-    if (value !== 'All')
-      throw newInvalid(kind, '', [
-        { type: 'FieldValueNotSupported', field: 'dryRun', value: options.dryRun, detail: 'supported values: "All"' },
-      ]);
-  if (options.gracePeriodSeconds !== undefined && !Number.isInteger(options.gracePeriodSeconds))
-    throw newBadRequest('gracePeriodSeconds must be an integer');
+    );
+  if (propagationPolicy !== undefined && !propagationPolicies.includes(propagationPolicy))
+    errors.push(fieldNotSupported('propagationPolicy', propagationPolicy, [...propagationPolicies, 'nil']));
+  errors.push(...dryRunErrors(dryRun));
+  if (errors.length > 0) throw newInvalid({ group: 'meta.k8s.io', kind: 'DeleteOptions' }, '', errors);
+}
+
+/** Checks the `dryRun` option of any write. An empty value is an error too. */
+export function dryRunErrors(values: readonly string[]): FieldError[] {
+  return values.every((each) => each === 'All') ? [] : [fieldNotSupported('dryRun', values, ['All'])];
 }
 
 /** Deletes an object, or sets its deletionTimestamp if finalizers or a grace period delay the removal. */
@@ -86,9 +81,9 @@ export async function deleteObject(
 /** @throws StatusError Conflict if the UID or resourceVersion precondition does not match. */
 function checkDeletion(resource: Resource, { metadata }: Stored, { preconditions = {} }: DeleteOptions): void {
   const { name, uid, resourceVersion = '' } = metadata;
-  const { uid: ofUid = '', resourceVersion: ofVersion = '' } = preconditions;
-  const isOther = ofUid !== '' && ofUid !== uid;
-  if (!isOther && (ofVersion === '' || ofVersion === resourceVersion)) return;
+  const { uid: ofUid = uid, resourceVersion: ofVersion = resourceVersion } = preconditions;
+  const isOther = ofUid !== uid;
+  if (!isOther && ofVersion === resourceVersion) return;
   // Upstream checks a namespace's preconditions separately, with different messages.
   if (isNamespace(resource))
     throw newConflict(

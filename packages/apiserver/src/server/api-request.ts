@@ -2,24 +2,14 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { AuditEntry } from '../audit/auditor.ts';
 import type { UserInfo } from '../authentication/authenticator.ts';
 import { FIELD_MANAGER_BYTES_MAX } from '../registry/object-meta.ts';
-import type { FieldManager, FieldValidation, RequestContext } from '../request/request-context.ts';
+import type { RequestContext } from '../request/request-context.ts';
 import type { GenericRegistry } from '../registry/generic-registry.ts';
-import {
-  apiVersionOf,
-  fieldForbidden,
-  fieldInvalid,
-  fieldNotSupported,
-  fieldRequired,
-  fieldTooLong,
-  newBadRequest,
-  newInvalid,
-  patchTypes,
-  type FieldError,
-} from '@naru/api';
+import { apiVersionOf, newBadRequest, patchTypes } from '@naru/api';
 import type { MediaType } from './negotiation/negotiation.ts';
 import { mediaTypeOf, type RequestBody } from './negotiation/request-body.ts';
 import type { RequestInfo } from '../request/request-info.ts';
 import type { ReadView } from './negotiation/version-view.ts';
+import { writeOptionsOf } from './request-options.ts';
 import { addWarning } from './warning-header.ts';
 
 /** An authenticated and authorized request to the API. */
@@ -56,14 +46,21 @@ export type ApiResponse =
 
 /** Builds the registry's context for a request. @throws StatusError for invalid query parameters. */
 export function requestContextOf(request: ApiRequest): RequestContext {
-  const { info, query, user, nowMs, audit } = request;
+  const { info, query, user, nowMs, audit, raw } = request;
+  const applies = info.verb === 'patch' && mediaTypeOf(raw.headers['content-type']) === patchTypes.apply;
+  const { dryRun, fieldValidation, fieldManager } = writeOptionsOf(query, { verb: info.verb, applies });
   return {
     user,
     namespace: info.namespace,
-    dryRun: dryRunOf(query),
-    fieldValidation: fieldValidationOf(query),
+    dryRun,
+    fieldValidation,
     nowMs,
-    fieldManager: fieldManagerOf(request),
+    fieldManager: {
+      name: fieldManager === '' ? userAgentPrefix(raw.headers['user-agent'] ?? '') : fieldManager,
+      subresource: info.subresource,
+      apiVersion: apiVersionOf(info),
+      applies,
+    },
     ...(audit === undefined ? {} : { annotate: (key: string, value: string) => audit.annotate(key, value) }),
     warn: (message) => warn(request, message),
   };
@@ -76,29 +73,6 @@ export function warn({ response, warnings }: ApiRequest, message: string): void 
   addWarning(response, message);
 }
 
-/** Validates the `fieldManager` and `force` parameters. The manager name defaults to the User-Agent prefix. */
-function fieldManagerOf({ info, query, raw }: ApiRequest): FieldManager {
-  const applies = info.verb === 'patch' && mediaTypeOf(raw.headers['content-type']) === patchTypes.apply;
-  const name = query.get('fieldManager') ?? '';
-  const errors: FieldError[] = [];
-  if (applies && name === '') errors.push(fieldRequired('fieldManager', 'is required for apply patch'));
-  if (info.verb === 'patch' && !applies && query.has('force'))
-    errors.push(fieldForbidden('force', 'may not be specified for non-apply patch'));
-  if (Buffer.byteLength(name) > FIELD_MANAGER_BYTES_MAX)
-    errors.push(fieldTooLong('fieldManager', FIELD_MANAGER_BYTES_MAX));
-  if (/\p{C}/u.test(name)) errors.push(fieldInvalid('fieldManager', name, 'should only contain printable characters'));
-  if (errors.length > 0) {
-    const options = info.verb === 'patch' ? 'PatchOptions' : info.verb === 'update' ? 'UpdateOptions' : 'CreateOptions';
-    throw newInvalid({ group: 'meta.k8s.io', kind: options }, '', errors);
-  }
-  return {
-    name: name === '' ? userAgentPrefix(raw.headers['user-agent'] ?? '') : name,
-    subresource: info.subresource,
-    apiVersion: apiVersionOf(info),
-    applies,
-  };
-}
-
 function userAgentPrefix(userAgent: string): string {
   const [prefix = ''] = userAgent.split('/', 1);
   let name = '';
@@ -109,25 +83,6 @@ function userAgentPrefix(userAgent: string): string {
     name += character;
   }
   return name;
-}
-
-function dryRunOf(query: URLSearchParams): boolean {
-  const values = query.getAll('dryRun').filter((each) => each !== '');
-  const unknown = values.find((each) => each !== 'All');
-  if (unknown !== undefined)
-    throw newInvalid({ group: 'meta.k8s.io', kind: 'CreateOptions' }, '', [
-      fieldNotSupported('dryRun', values, ['All']),
-    ]);
-  return values.length > 0;
-}
-
-function fieldValidationOf(query: URLSearchParams): FieldValidation {
-  const value = query.get('fieldValidation');
-  if (value === null || value === '') return 'Warn';
-  if (value === 'Strict' || value === 'Warn' || value === 'Ignore') return value;
-  throw newInvalid({ group: 'meta.k8s.io', kind: 'CreateOptions' }, '', [
-    fieldNotSupported('fieldValidation', value, ['', 'Ignore', 'Strict', 'Warn']),
-  ]);
 }
 
 /** The body of a request that must have one. @throws StatusError BadRequest. */

@@ -1,9 +1,7 @@
 /** Dispatches resource requests to their registry by verb. */
 import {
   apiVersionOf,
-  booleanParameter,
   cloneJson,
-  integerParameter,
   isAlreadyExists,
   isNotFound,
   newConflict,
@@ -18,7 +16,7 @@ import {
 } from '@naru/api';
 import type { Clock } from '@naru/component';
 import type { FrameEncoder } from '../../cache/cache-event.ts';
-import { respondsWithObject, deleteObject, validateDeleteOptions } from '../../registry/deletion.ts';
+import { respondsWithObject, deleteObject } from '../../registry/deletion.ts';
 import { checkUid, type GenericRegistry } from '../../registry/generic-registry.ts';
 import { builtInVersions } from '../../registry/kind-versions.ts';
 import type { RequestContext } from '../../request/request-context.ts';
@@ -27,11 +25,11 @@ import {
   deleteUnreadable,
   isUnsafeDelete,
   refuseUnsafeDelete,
-  UNSAFE_DELETE_OPTION,
   UNSAFE_DELETE_VERB,
 } from '../../registry/unsafe-deletion.ts';
 import { requestContextOf, requiredBody, warn, type ApiRequest, type ApiResponse } from '../api-request.ts';
 import { mediaTypeFor } from '../api-responder.ts';
+import { deleteOptionsOf } from '../request-options.ts';
 import type { CacheReads, ListResult } from './cache-reads.ts';
 import { parseListOptions, parseResourceVersion } from './list-options.ts';
 import { isTableOnly, newNotAcceptable } from '../negotiation/negotiation.ts';
@@ -44,7 +42,7 @@ import {
   writeYamlList,
   type ListBody,
 } from './list-response.ts';
-import { decodeObjectBody, parseBody, protobufType } from '../negotiation/object-body.ts';
+import { decodeObjectBody, protobufType } from '../negotiation/object-body.ts';
 import { protobufEncoder, protobufListBody } from '../negotiation/protobuf-response.ts';
 import { isApply, newApplyPatch, newPatch } from './patch.ts';
 import { readComputed } from './computed-reads.ts';
@@ -301,18 +299,17 @@ export class ResourceHandler {
 
   async #delete(request: ApiRequest, served: StoredResource): Promise<ApiResponse> {
     const { registry, view, resource } = served;
-    const options = deleteOptionsOf(request);
+    const options = deleteOptionsOf(request.query, request.body);
     const base = inScope(requestContextOf(request), resource);
     if (isUnsafeDelete(options)) {
       const { name } = request.info;
       request.audit?.annotate('apiserver.k8s.io/unsafe-delete-ignore-read-error', '');
       await request.authorize(UNSAFE_DELETE_VERB);
-      const given = base.dryRun ? { ...options, dryRun: ['All'] } : options;
-      await deleteUnreadable(registry, { namespace: base.namespace, name }, given);
+      await deleteUnreadable(registry, { namespace: base.namespace, name }, options);
       return { type: 'value', code: 200, value: deletedStatus(resource, { name }) };
     }
     warnOfOrphans(request, registry, options);
-    const context = { ...base, dryRun: base.dryRun || (options.dryRun ?? []).length > 0 };
+    const context = { ...base, dryRun: options.dryRun !== undefined };
     const result = await deleteObject(registry, request.info.name, options, context);
     const code = result.effect !== 'removed' && options.orphanDependents === false ? 202 : 200;
     if (respondsWithObject(resource, result)) return { type: 'object', code, bytes: result.bytes, registry, view };
@@ -322,11 +319,11 @@ export class ResourceHandler {
   async #deleteCollection(request: ApiRequest, served: StoredResource): Promise<ApiResponse> {
     const { info, query } = request;
     const { registry } = served;
-    const options = deleteOptionsOf(request);
+    const options = deleteOptionsOf(request.query, request.body);
     refuseUnsafeDelete(options, 'DELETECOLLECTION');
     warnOfOrphans(request, registry, options);
     const base = requestContextOf(request);
-    const context = { ...base, dryRun: base.dryRun || (options.dryRun ?? []).length > 0 };
+    const context = { ...base, dryRun: options.dryRun !== undefined };
     const listOptions = parseListOptions(query, served, { watch: false });
     const selectable = registry.strategy.selectableFields ?? {};
     const { reads } = this.#options;
@@ -388,27 +385,6 @@ function newTerminating({ group, resource }: Resource, action: string): Error {
     ...(group === '' ? {} : { group }),
     kind: resource,
   });
-}
-
-/** Reads DeleteOptions from the body or, without a body, from the query. @throws StatusError. */
-function deleteOptionsOf(request: ApiRequest): DeleteOptions {
-  const { body, query } = request;
-  let options: DeleteOptions = {};
-  if (body !== undefined && body.bytes.length > 0) {
-    options = parseBody(body, 'DeleteOptions').value;
-  } else {
-    const grace = integerParameter(query, 'gracePeriodSeconds');
-    const orphan = booleanParameter(query, 'orphanDependents');
-    const propagationPolicy = query.get('propagationPolicy');
-    options = {
-      ...(booleanParameter(query, UNSAFE_DELETE_OPTION) === true ? { [UNSAFE_DELETE_OPTION]: true } : {}),
-      ...(grace === undefined ? {} : { gracePeriodSeconds: grace }),
-      ...(orphan === undefined ? {} : { orphanDependents: orphan }),
-      ...(propagationPolicy === null || propagationPolicy === '' ? {} : { propagationPolicy }),
-    };
-  }
-  validateDeleteOptions(options);
-  return options;
 }
 
 /** Warns if the request sets no propagation policy and the kind orphans its dependents by default. */
