@@ -5,6 +5,8 @@
  *
  * This runs on every write, so decoders are compiled once per model and modify the value in place.
  */
+import { isJsonObject } from './json.ts';
+import { isJsonNumber, LargeInteger } from './int64.ts';
 import { base64Error, timeError } from './decode-scalars.ts';
 import { canonicalQuantity, QuantityError } from './quantity.ts';
 import type { FieldSchema, FieldType, ModelSchema } from './schema.ts';
@@ -72,11 +74,8 @@ interface CompiledModel {
 function describe(value: unknown): string {
   if (Array.isArray(value)) return 'array';
   if (typeof value === 'boolean') return 'bool';
-  return typeof value;
+  return isJsonNumber(value) ? 'number' : typeof value;
 }
-
-const isObject = (value: unknown): value is Record<string, unknown> =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
 
 function isEmpty(value: object): boolean {
   for (const _ in value) return false;
@@ -129,15 +128,18 @@ interface Place {
   readonly required: boolean;
 }
 
-const INTEGER_LIMITS = { int32: 2 ** 31, int64: 2 ** 63 } as const;
+/** Bounds of a `number`. An int64 beyond them is a LargeInteger. */
+const INTEGER_LIMITS = { int32: 2 ** 31, int64: 2 ** 53 } as const;
 
 function decodeInteger(format: 'int32' | 'int64', { owner, field }: Place): Decode {
   const limit = INTEGER_LIMITS[format];
   return (value, context) => {
-    if (typeof value !== 'number') context.failType(value, format, owner, field);
-    else if (!Number.isInteger(value) || value >= limit || value < -limit) {
+    if (!isJsonNumber(value)) context.failType(value, format, owner, field);
+    else if (
+      typeof value === 'number' ? !Number.isInteger(value) || value >= limit || value < -limit : format === 'int32'
+    ) {
       context.failType(value, format, owner, field);
-      context.error = context.error?.replace('unmarshal number into', `unmarshal number ${value} into`);
+      context.error = context.error?.replace('unmarshal number into', `unmarshal number ${String(value)} into`);
     }
     return value;
   };
@@ -145,7 +147,7 @@ function decodeInteger(format: 'int32' | 'int64', { owner, field }: Place): Deco
 
 function decodeQuantity(value: unknown, context: Context): unknown {
   try {
-    return canonicalQuantity(typeof value === 'string' || typeof value === 'number' ? value : 'x');
+    return canonicalQuantity(typeof value === 'string' || isJsonNumber(value) ? String(value) : 'x');
   } catch (error) {
     if (!(error instanceof QuantityError)) throw error;
     context.fail(error.message);
@@ -168,9 +170,9 @@ function decodeTime(type: 'Time' | 'MicroTime'): Decode {
 
 function decodeIntOrString(value: unknown, context: Context): unknown {
   if (typeof value === 'string') return value;
-  const text = typeof value === 'number' && !Number.isInteger(value) ? `number ${value}` : describe(value);
-  if (typeof value !== 'number' || text !== 'number')
-    context.fail(`json: cannot unmarshal ${text} into Go value of type int32`);
+  if (typeof value === 'number' && (value | 0) === value) return value;
+  const text = isJsonNumber(value) ? `number ${String(value)}` : describe(value);
+  context.fail(`json: cannot unmarshal ${text} into Go value of type int32`);
   return value;
 }
 
@@ -215,7 +217,7 @@ function decodeMap(type: Extract<FieldType, { type: 'map' }>, place: Place): Dec
   const item = compileType(type.items, { ...place, field: undefined, required: true });
   const zero = zeroOf(type.items);
   return (value, context) => {
-    if (!isObject(value)) {
+    if (!isJsonObject(value)) {
       context.failType(value, goType, place.owner);
       return value;
     }
@@ -259,7 +261,7 @@ function zeroOf(type: FieldType): () => unknown {
 function decodeRef(model: string, { owner }: Place): Decode {
   let target: CompiledModel | undefined;
   return (value, context) => {
-    if (!isObject(value)) {
+    if (!isJsonObject(value)) {
       context.failType(value, goTypeOfModel(schemaOf(model)?.name ?? model), owner);
       return value;
     }
@@ -278,7 +280,9 @@ function compileType(type: FieldType, place: Place): Decode {
       const expected = type.type;
       const goType = goTypeOf(type, place.goType);
       return (value, context) => {
-        if (typeof value !== expected) context.failType(value, goType, owner, field);
+        if (typeof value === expected) return value;
+        if (expected === 'number' && value instanceof LargeInteger) return Number(value);
+        context.failType(value, goType, owner, field);
         return value;
       };
     }
@@ -376,7 +380,7 @@ function decodeFields({ fields }: CompiledModel, object: Record<string, unknown>
 export function validateSchema(model: string, value: unknown): DecodeResult {
   const compiled = compiledModel(model);
   const context = new Context();
-  if (isObject(value)) decodeFields(compiled, value, context);
+  if (isJsonObject(value)) decodeFields(compiled, value, context);
   else context.failType(value, goTypeOfModel(schemaOf(model)?.name ?? model), compiled.goName);
   return context;
 }

@@ -1,3 +1,4 @@
+import { isJsonNumber, LargeInteger } from './int64.ts';
 import { isJsonObject, type JsonObject } from './json.ts';
 
 const own = (object: JsonObject, key: string): unknown => (Object.hasOwn(object, key) ? object[key] : undefined);
@@ -6,7 +7,7 @@ const own = (object: JsonObject, key: string): unknown => (Object.hasOwn(object,
 export function equalJson(a: unknown, b: unknown): boolean {
   if (a === b) return true;
   if (Array.isArray(a)) return Array.isArray(b) && a.length === b.length && a.every((each, i) => equalJson(each, b[i]));
-  if (!isJsonObject(a) || !isJsonObject(b)) return false;
+  if (!isJsonObject(a) || !isJsonObject(b)) return isSameLargeInteger(a, b);
   return (
     Object.keys(a).every((key) => equalJson(a[key], own(b, key))) &&
     Object.keys(b).every((key) => b[key] === undefined || Object.hasOwn(a, key))
@@ -21,12 +22,18 @@ export function semanticDeepEqual(a: unknown, b: unknown): boolean {
   if (a === b || (isEmpty(a) && isEmpty(b))) return true;
   if (Array.isArray(a))
     return Array.isArray(b) && a.length === b.length && a.every((each, i) => semanticDeepEqual(each, b[i]));
-  if (!isJsonObject(a) || !isJsonObject(b)) return false;
+  if (!isJsonObject(a) || !isJsonObject(b)) return isSameLargeInteger(a, b);
   const keys = new Set([...Object.keys(a), ...Object.keys(b)]);
   return [...keys].every((key) => semanticDeepEqual(own(a, key), own(b, key)));
 }
 
 function isEmpty(value: unknown): boolean {
   if (value === undefined || value === null) return true;
-  return typeof value === 'object' && Object.keys(value).length === 0;
+  return typeof value === 'object' && Object.keys(value).length === 0 && !isJsonNumber(value);
+}
+
+/** Compares the digits, because a float such as 1e18 is read back from the store as an integer. */
+function isSameLargeInteger(a: unknown, b: unknown): boolean {
+  if (!(a instanceof LargeInteger) && !(b instanceof LargeInteger)) return false;
+  return isJsonNumber(a) && isJsonNumber(b) && String(a) === String(b);
 }

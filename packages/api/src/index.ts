@@ -9,6 +9,7 @@ export * from './field-error.ts';
 export * from './field-selector.ts';
 export * from './field-validation.ts';
 export * from './int-or-string.ts';
+export * from './int64.ts';
 export * from './ip.ts';
 export * from './json-path.ts';
 export { cloneJson, isJsonObject, type JsonObject } from './json.ts';

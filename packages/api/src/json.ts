@@ -1,7 +1,9 @@
+import { LargeInteger } from './int64.ts';
+
 export type JsonObject = { [key: string]: unknown };
 
 export function isJsonObject(value: unknown): value is JsonObject {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
+  return typeof value === 'object' && value !== null && !Array.isArray(value) && !(value instanceof LargeInteger);
 }
 
 /** A deep copy of a JSON value. */

@@ -1,9 +1,11 @@
 /** Conversion between JSON and CEL values. A CEL int is a bigint and a CEL double is a number. */
 import { Optional } from '@marcbachmann/cel-js';
+import { integerOf, LargeInteger } from '@naru/api';
 
-/** Deep-copies a JSON value into a CEL value. Safe integers become ints, and `undefined` becomes null. */
+/** Deep-copies a JSON value into a CEL value. Integers become ints, and `undefined` becomes null. */
 export function toCel(value: unknown): unknown {
   if (typeof value === 'number') return Number.isSafeInteger(value) ? BigInt(value) : value;
+  if (value instanceof LargeInteger) return value.exact;
   if (Array.isArray(value)) return value.map(toCel);
   if (typeof value === 'object' && value !== null)
     return Object.fromEntries(
@@ -24,8 +26,8 @@ export function fromCel(value: unknown): unknown {
 
 function jsonOf(value: unknown, bound: { left: number }): unknown {
   if (bound.left-- <= 0) throw new TypeError('the value is too large');
-  if (typeof value === 'bigint') return Number(value);
-  if (isUnsigned(value)) return Number(value.valueOf());
+  if (typeof value === 'bigint') return integerOf(value);
+  if (isUnsigned(value)) return integerOf(value.valueOf());
   if (value instanceof Optional) return value.hasValue() ? jsonOf(value.value(), bound) : null;
   if (value instanceof Uint8Array) return Buffer.from(value).toString('base64');
   if (value instanceof Date) return value.toISOString();
@@ -40,6 +42,6 @@ function jsonOf(value: unknown, bound: { left: number }): unknown {
   return value;
 }
 
-function isUnsigned(value: unknown): value is object {
+function isUnsigned(value: unknown): value is { valueOf(): bigint } {
   return typeof value === 'object' && value !== null && typeof value.valueOf() === 'bigint';
 }

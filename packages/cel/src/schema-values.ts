@@ -1,5 +1,5 @@
 /** Converts custom resource values to CEL values according to their schema. */
-import { additionalOf, isJsonObject, propertyOf, type JsonSchema } from '@naru/api';
+import { additionalOf, isJsonNumber, isJsonObject, propertyOf, type JsonSchema } from '@naru/api';
 import { toCel } from './cel-values.ts';
 
 const reserved: ReadonlySet<string> = new Set(
@@ -24,7 +24,7 @@ export function escapedName(name: string): string | undefined {
  */
 export function celOfSchema(value: unknown, schema: JsonSchema | undefined): unknown {
   if (schema === undefined || value === null || value === undefined) return toCel(value);
-  if (typeof value === 'number' && schema.type === 'number') return value;
+  if (isJsonNumber(value) && schema.type === 'number') return Number(value);
   if (typeof value === 'string' && schema.format === 'date-time') return new Date(value);
   if (typeof value === 'string' && schema.format === 'byte') return new Uint8Array(Buffer.from(value, 'base64'));
   if (Array.isArray(value)) return value.map((each) => celOfSchema(each, schema.items));

@@ -1,3 +1,5 @@
+import { parseJson } from '@naru/api';
+
 /** Parses a list response of any size. One that is too large to hold as a single string is parsed an item at a time. */
 
 /** A body up to this size is parsed with a single JSON.parse, which is faster. */
@@ -28,7 +30,7 @@ export async function parseList(body: AsyncIterable<Buffer>, wholeBytesMax = WHO
 }
 
 function parse(parts: readonly Buffer[]): unknown {
-  return JSON.parse(Buffer.concat(parts).toString());
+  return parseJson(Buffer.concat(parts).toString());
 }
 
 /** Index of the next quote or backslash, or the chunk's length. Large lists are mostly long strings. */

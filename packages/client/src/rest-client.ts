@@ -1,6 +1,7 @@
 import {
   apiVersionOf,
   newStatusError,
+  parseJson,
   pathOf,
   StatusError,
   statusReasons,
@@ -180,7 +181,7 @@ export class RestClient implements Client, AsyncDisposable {
     if (statusCode !== 200) throw statusErrorOf(statusCode, await body.text());
     try {
       for await (const line of splitLines(body, WATCH_LINE_BYTES_MAX)) {
-        const event = JSON.parse(line) as { readonly type: string; readonly object: unknown };
+        const event = parseJson(line) as { readonly type: string; readonly object: unknown };
         if (event.type === 'ERROR') throw new StatusError(event.object as Status);
         if (options.metadataOnly === true) setTypeMeta(event.object as KubeObject, resource);
         yield event as WatchEvent<T>;
@@ -298,7 +299,7 @@ export class RestClient implements Client, AsyncDisposable {
       const text = await answer.body.text();
       if (statusCode >= 500 && this.#options.leavesFailingServer === true) this.#calls.renew(agent);
       if (!succeeded) throw statusErrorOf(statusCode, text, answer.headers['retry-after']);
-      return String(answer.headers['content-type'] ?? '').startsWith('application/json') ? JSON.parse(text) : text;
+      return String(answer.headers['content-type'] ?? '').startsWith('application/json') ? parseJson(text) : text;
     } catch (error) {
       // After a timeout, replace all pooled connections, because they may lead to the same hung server.
       if (deadline?.aborted === true || error instanceof errors.HeadersTimeoutError) this.#calls.renew(agent);
@@ -322,7 +323,7 @@ async function discard(body: AsyncIterable<Buffer>): Promise<void> {
 /** Converts an error response to a StatusError, using the body if it is a Status and otherwise the HTTP status code. */
 function statusErrorOf(code: number, text: string, retryAfter?: string | string[]): StatusError {
   try {
-    const status = JSON.parse(text) as Partial<Status> | null;
+    const status = parseJson(text) as Partial<Status> | null;
     if (status?.kind === 'Status') return new StatusError({ code, ...(status as Status) });
   } catch {
     // The body is not JSON, such as a proxy's error page or a truncated response.

@@ -1,3 +1,5 @@
+import { isJsonObject } from '@naru/api';
+
 /**
  * Serializes with sorted keys and without nulls or empty lists, so that equivalent templates or endpoints give the same hash or
  * map key. Empty objects are kept, because an empty selector differs from a missing one.
@@ -8,7 +10,7 @@ export function canonicalJson(value: unknown): string {
 
 function prune(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(prune);
-  if (typeof value !== 'object' || value === null) return value;
+  if (!isJsonObject(value)) return value;
   const entries = Object.entries(value)
     .filter(([, each]) => each !== null && each !== undefined && !isEmptyList(each))
     .map(([key, each]) => [key, prune(each)] as const)

@@ -12,6 +12,7 @@ import {
   newModifiedConflict,
   newNotFound,
   newStatusError,
+  parseJson,
   patchTypes,
   StatusError,
   type JsonObject,
@@ -159,7 +160,7 @@ export class FakeApiServer implements AsyncDisposable {
       method: request.method ?? 'GET',
       path: url.pathname,
       query: url.searchParams,
-      body: text === '' ? undefined : JSON.parse(text),
+      body: text === '' ? undefined : parseJson(text),
       headers: request.headers,
     };
     this.requests.push(call);

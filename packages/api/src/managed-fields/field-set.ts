@@ -1,3 +1,5 @@
+import { parseJson } from '../int64.ts';
+
 /**
  * Field sets, represented directly in the `fieldsV1` wire format (sigs.k8s.io/structured-merge-diff, fieldpath):
  *
@@ -90,7 +92,7 @@ function formatElement(element: string): string {
   if (element.startsWith('f:')) return `.${text}`;
   if (element.startsWith('v:')) return `[=${text}]`;
   if (!element.startsWith('k:')) return `[${text}]`;
-  const keys = Object.entries(JSON.parse(text) as object);
+  const keys = Object.entries(parseJson(text) as object);
   return `[${keys.map(([name, value]) => `${name}=${JSON.stringify(value)}`).join(',')}]`;
 }
 

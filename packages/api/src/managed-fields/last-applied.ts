@@ -1,4 +1,5 @@
 /** Supports migrating from client-side to server-side apply through kubectl's last-applied-configuration annotation. */
+import { parseJson } from '../int64.ts';
 import { isJsonObject } from '../json.ts';
 import type { UnstructuredObject } from '../object.ts';
 import { type Application, typeIn } from './entries.ts';
@@ -21,7 +22,7 @@ export function fieldsOfLastApplied(live: UnstructuredObject, application: Appli
   if (!isKubectl(application) || text === undefined) return undefined;
   let applied: unknown;
   try {
-    applied = JSON.parse(text);
+    applied = parseJson(text);
   } catch {
     return undefined;
   }

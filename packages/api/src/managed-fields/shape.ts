@@ -2,6 +2,7 @@
  * Schema queries for field ownership (structured-merge-diff's schema): which values are atomic or granular, and how list elements
  * are keyed.
  */
+import { isJsonNumber } from '../int64.ts';
 import { isJsonObject, type JsonObject } from '../json.ts';
 import type { FieldSchema, FieldType } from '../schema.ts';
 import { schemaOf } from '../schemas.ts';
@@ -88,7 +89,7 @@ export function isOfType({ schema, isResource }: StructuralType, value: unknown)
       return typeof value === schema.type;
     case 'integer':
     case 'number':
-      return typeof value === 'number';
+      return isJsonNumber(value);
     default:
       return true;
   }

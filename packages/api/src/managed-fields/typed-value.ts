@@ -1,4 +1,5 @@
 /** Schema-aware operations on values: field sets, diffing, merging and field removal. */
+import { parseJson } from '../int64.ts';
 import { equalJson } from '../equality.ts';
 import { isJsonObject, setOwn, type JsonObject } from '../json.ts';
 import { childOf, hasSelf, LEAF, SELF, type FieldSet } from './field-set.ts';
@@ -271,6 +272,6 @@ function typeMismatch({ schema, isResource }: StructuralType, value: unknown, pa
 }
 
 function printKeys(element: string): string {
-  const keys = Object.entries(JSON.parse(element.slice(2)) as object);
+  const keys = Object.entries(parseJson(element.slice(2)) as object);
   return `[${keys.map(([name, value]) => `${name}=${JSON.stringify(value)}`).join(',')}]`;
 }

@@ -2,6 +2,7 @@
  * Validation by the schema of a custom resource; errors and their wording are upstream's
  * (k8s.io/kube-openapi/pkg/validation, k8s.io/apiextensions-apiserver/pkg/apiserver/validation).
  */
+import { isJsonNumber, LargeInteger } from '../int64.ts';
 import {
   fieldInvalid,
   fieldNotSupported,
@@ -41,7 +42,8 @@ const inBody = (path: string): string => (path === '' ? 'in body' : `${path} in 
 function typeOf(value: unknown): string {
   if (value === null) return 'null';
   if (Array.isArray(value)) return 'array';
-  if (typeof value === 'number') return Number.isInteger(value) ? 'integer' : 'number';
+  if (value instanceof LargeInteger) return 'integer';
+  if (typeof value === 'number') return Number.isSafeInteger(value) ? 'integer' : 'number';
   return typeof value;
 }
 
@@ -69,27 +71,35 @@ function enumErrors(value: unknown, { enum: values }: JsonSchema, path: string):
 }
 
 function numberErrors(value: unknown, schema: JsonSchema, path: string): FieldError[] {
-  if (typeof value !== 'number') return [];
-  const { maximum, minimum, multipleOf } = schema;
+  if (!isJsonNumber(value)) return [];
+  const exact = typeof value === 'number' ? value : value.exact;
+  // Bounds are floats, also where their JSON reads as a large integer.
+  const [maximum, minimum] = [schema.maximum?.valueOf(), schema.minimum?.valueOf()];
+  const multipleOf = schema.multipleOf?.valueOf();
   const errors: FieldError[] = [];
   const refuse = (what: string): void =>
     void errors.push(fieldInvalid(path, value, `${inBody(path)} should be ${what}`));
   if (maximum !== undefined) {
     if (schema.exclusiveMaximum === true) {
-      if (value >= maximum) refuse(`less than ${maximum}`);
-    } else if (value > maximum) refuse(`less than or equal to ${maximum}`);
+      if (exact >= maximum) refuse(`less than ${maximum}`);
+    } else if (exact > maximum) refuse(`less than or equal to ${maximum}`);
   }
   if (minimum !== undefined) {
     if (schema.exclusiveMinimum === true) {
-      if (value <= minimum) refuse(`greater than ${minimum}`);
-    } else if (value < minimum) refuse(`greater than or equal to ${minimum}`);
+      if (exact <= minimum) refuse(`greater than ${minimum}`);
+    } else if (exact < minimum) refuse(`greater than or equal to ${minimum}`);
   }
-  if (multipleOf !== undefined && multipleOf > 0 && !Number.isInteger(Number((value / multipleOf).toPrecision(15))))
+  if (multipleOf !== undefined && multipleOf > 0 && !isMultiple(exact, multipleOf))
     refuse(`a multiple of ${multipleOf}`);
   const { format } = schema;
-  if (format === 'int32' && (value >= 2 ** 31 || value < -(2 ** 31)))
+  if (format === 'int32' && (exact >= 2 ** 31 || exact < -(2 ** 31)))
     errors.push(fieldInvalid(path, value, `${inBody(path)} must be of type int32: ${JSON.stringify(String(value))}`));
   return errors;
+}
+
+function isMultiple(value: number | bigint, factor: number): boolean {
+  if (Number.isInteger(Number(value)) && Number.isInteger(factor)) return BigInt(value) % BigInt(factor) === 0n;
+  return Number.isInteger(Number((Number(value) / factor).toPrecision(15)));
 }
 
 function stringErrors(value: unknown, schema: JsonSchema, path: string): FieldError[] {

@@ -2,7 +2,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { isIP } from 'node:net';
 import { TLSSocket } from 'node:tls';
-import { formatMicroTime } from '@naru/api';
+import { formatMicroTime, parseJson } from '@naru/api';
 import type { Clock, Environment } from '@naru/component';
 import type { UserInfo } from '../authentication/authenticator.ts';
 import type { RequestInfo } from '../request/request-info.ts';
@@ -181,7 +181,7 @@ function statusOf({ statusCode }: ServerResponse, body: unknown): object {
 
 function parsed(body: Buffer): unknown {
   try {
-    return JSON.parse(body.toString());
+    return parseJson(body.toString());
   } catch {
     // Omit the invalid body from the event. The handler rejects the request.
     return undefined;
@@ -190,9 +190,7 @@ function parsed(body: Buffer): unknown {
 
 function cleaned<T extends object>(bodies: T, { omitManagedFields }: AuditDecision): T {
   if (!omitManagedFields) return bodies;
-  return JSON.parse(
-    JSON.stringify(bodies, (key, value: unknown) => (key === 'managedFields' ? undefined : value)),
-  ) as T;
+  return parseJson(JSON.stringify(bodies, (key, value: unknown) => (key === 'managedFields' ? undefined : value))) as T;
 }
 
 /** Captures an uncompressed JSON response body that is written by a single `end` call. Streamed responses are not captured. */

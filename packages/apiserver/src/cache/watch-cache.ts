@@ -5,7 +5,7 @@
  * An unreadable value is neither served nor treated as deleted. Lists and watches that cover its key fail until it is deleted or
  * overwritten. `get` and `lastReadable` keep its last readable version for the server's own use, as an informer would.
  */
-import { newExpired, type Stored, type UnstructuredObject } from '@naru/api';
+import { newExpired, parseJson, type Stored, type UnstructuredObject } from '@naru/api';
 import sortedBtree from 'sorted-btree';
 import { CorruptObjectError, newStorageReadError } from '../storage/corrupt-object.ts';
 import { readObject, spliceRevision } from '../storage/object-codec.ts';
@@ -370,7 +370,7 @@ export class WatchCache {
 }
 
 function parseBytes(object: CachedObject): Stored<UnstructuredObject> {
-  return JSON.parse(object.bytes.toString()) as Stored<UnstructuredObject>;
+  return parseJson(object.bytes.toString()) as Stored<UnstructuredObject>;
 }
 
 /** The namespace and name in a key below `prefix`. */

@@ -1,5 +1,5 @@
 /** Decodes protobuf messages to their JSON form. */
-import { formatTime } from '@naru/api';
+import { formatTime, integerOf, parseJson } from '@naru/api';
 import type * as Protobuf from 'protobufjs';
 import type { ProtobufMessages } from './messages.ts';
 
@@ -12,7 +12,7 @@ export class ProtobufReader {
 
   /** Decodes a message to its JSON form. @throws Error if the bytes are not a valid message of this type. */
   read(type: Protobuf.Type, bytes: Uint8Array): Record<string, unknown> {
-    const message = type.toObject(type.decode(bytes), { longs: Number, bytes: String, enums: String });
+    const message = type.toObject(type.decode(bytes), { longs: BigInt, bytes: String, enums: String });
     return this.#struct(type, message) as Record<string, unknown>;
   }
 
@@ -29,7 +29,7 @@ export class ProtobufReader {
         Object.assign(json, this.#value(field, value));
         continue;
       }
-      const isZero = value === '' || value === 0 || value === false;
+      const isZero = value === '' || value === 0 || value === 0n || value === false;
       const key = keys.get(field) ?? field.name;
       if (isZero && !zeroFields.has(key)) continue;
       const converted = this.#field(field, value);
@@ -48,6 +48,7 @@ export class ProtobufReader {
   }
 
   #value(field: Protobuf.Field, value: unknown): unknown {
+    if (typeof value === 'bigint') return integerOf(value);
     const type = field.resolvedType;
     if (type === null || typeof value !== 'object' || value === null) return value;
     return this.#struct(type as Protobuf.Type, value as Record<string, unknown>);
@@ -57,7 +58,7 @@ export class ProtobufReader {
 const rawJson = ({ raw, Raw }: Record<string, unknown>): unknown => {
   const encoded = raw ?? Raw;
   const text = typeof encoded === 'string' ? Buffer.from(encoded, 'base64').toString() : '';
-  return text === '' ? undefined : (JSON.parse(text) as unknown);
+  return text === '' ? undefined : parseJson(text);
 };
 
 const secondsOf = ({ seconds }: Record<string, unknown>): string => formatTime(Number(seconds ?? 0) * 1000);

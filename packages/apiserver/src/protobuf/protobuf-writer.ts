@@ -3,7 +3,7 @@
  * an object is encoded in one pass over its keys.
  */
 import type * as Protobuf from 'protobufjs';
-import { parseTime } from '@naru/api';
+import { LargeInteger, parseTime } from '@naru/api';
 import type { ProtobufMessages } from './messages.ts';
 
 type Json = Readonly<Record<string, unknown>>;
@@ -114,7 +114,10 @@ function writeStruct(writer: Protobuf.Writer, plan: Plan, json: Json): void {
 const scalarWriters: Readonly<Record<string, { readonly wireType: number; readonly write: WriteValue }>> = {
   bool: { wireType: VARINT, write: (writer, value) => void writer.bool(value === true) },
   int32: { wireType: VARINT, write: (writer, value) => void writer.int32(Number(value)) },
-  int64: { wireType: VARINT, write: (writer, value) => void writer.int64(Number(value)) },
+  int64: {
+    wireType: VARINT,
+    write: (writer, value) => void writer.int64(value instanceof LargeInteger ? value.toString() : Number(value)),
+  },
   uint32: { wireType: VARINT, write: (writer, value) => void writer.uint32(Number(value)) },
   double: { wireType: DOUBLE, write: (writer, value) => void writer.double(Number(value)) },
   string: { wireType: LENGTH_DELIMITED, write: (writer, value) => void writer.string(String(value)) },

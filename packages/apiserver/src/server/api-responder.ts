@@ -1,6 +1,6 @@
 /** Writes API responses in the negotiated media type. */
 import type { ServerResponse } from 'node:http';
-import { isStatusError, newBadRequest, newInternalError, type StatusError } from '@naru/api';
+import { isStatusError, newBadRequest, newInternalError, parseJson, type StatusError } from '@naru/api';
 import type { Logger } from '@naru/component';
 import { encodeYaml } from '@naru/component/configuration';
 import { protobufCodec } from '../protobuf/protobuf-codec.ts';
@@ -45,7 +45,7 @@ export function writeApiResponse(request: ApiRequest, answer: ApiResponse): void
   if (mediaType.as === 'table') {
     const text = tableOfOne(object, registry.registration.table, includeObjectOf(request.query), request.nowMs);
     const isYaml = mediaType.encoding === 'yaml';
-    writeBody(response, code, isYaml ? encodeYaml(JSON.parse(text)) : text, mediaType);
+    writeBody(response, code, isYaml ? encodeYaml(parseJson(text)) : text, mediaType);
     return;
   }
   const value = mediaType.as === 'metadata' ? partialMetadata(object) : object;

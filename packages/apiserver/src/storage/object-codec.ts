@@ -2,7 +2,7 @@
  * The storage encoding of objects: JSON without resourceVersion, which is the key's modRevision. Encoding puts kind, apiVersion
  * and metadata first, so that the resourceVersion can be spliced in without parsing or re-encoding the object.
  */
-import type { ObjectMeta, Stored, UnstructuredObject } from '@naru/api';
+import { parseJson, type ObjectMeta, type Stored, type UnstructuredObject } from '@naru/api';
 import { CorruptObjectError } from './corrupt-object.ts';
 
 const metadataStart = Buffer.from('"metadata":{');
@@ -46,7 +46,7 @@ export function spliceRevision(stored: Buffer, revision: number, head = '', tail
 }
 
 function spliceParsed(stored: Buffer, revision: number, head: string, tail: string): Buffer {
-  const { kind, apiVersion, metadata, ...rest } = JSON.parse(stored.toString()) as UnstructuredObject;
+  const { kind, apiVersion, metadata, ...rest } = parseJson(stored.toString()) as UnstructuredObject;
   const meta: ObjectMeta = { ...metadata, resourceVersion: String(revision) };
   return Buffer.from(head + JSON.stringify({ kind, apiVersion, metadata: meta, ...rest }) + tail);
 }
@@ -54,7 +54,7 @@ function spliceParsed(stored: Buffer, revision: number, head: string, tail: stri
 /** Returns the JSON of an object's `metadata`. For bytes from `encodeObject`, the result is a view and not a copy. */
 export function metadataOf(bytes: Buffer): Buffer {
   const offset = spliceOffset(bytes);
-  if (offset === -1) return Buffer.from(JSON.stringify((JSON.parse(bytes.toString()) as UnstructuredObject).metadata));
+  if (offset === -1) return Buffer.from(JSON.stringify((parseJson(bytes.toString()) as UnstructuredObject).metadata));
   const start = offset - 1;
   let depth = 0;
   let i = start;
@@ -102,7 +102,7 @@ export function readObject(
 export function parseObject(bytes: Buffer): Stored<UnstructuredObject> {
   let value: { readonly metadata?: { readonly name?: unknown } | null } | null;
   try {
-    value = JSON.parse(bytes.toString()) as typeof value;
+    value = parseJson(bytes.toString()) as typeof value;
   } catch {
     throw new Error('the value is neither JSON nor Kubernetes protobuf');
   }

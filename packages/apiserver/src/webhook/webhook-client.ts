@@ -1,4 +1,5 @@
 /** Calls webhooks by URL or by Service. A Service's serving certificate must be valid for `NAME.NAMESPACE.svc`. */
+import { parseJson } from '@naru/api';
 import { trustedAuthorities } from '@naru/component';
 import { Agent, request } from 'undici';
 import type { StoredObjects } from '../cache/stored-objects.ts';
@@ -68,7 +69,7 @@ export class WebhookClient {
     }
     if (statusCode !== 200) throw new Error(text === '' ? `unexpected status code ${statusCode}` : text.trim());
     try {
-      return JSON.parse(text);
+      return parseJson(text);
     } catch (error) {
       throw new Error(`couldn't get version/kind; json parse error: ${(error as Error).message}`, { cause: error });
     }

@@ -18,8 +18,13 @@ export interface DecodedYaml {
   readonly duplicates: readonly string[];
 }
 
+export interface YamlOptions {
+  /** Converts each integer. The default rounds it to a `number`. */
+  readonly integerOf?: (exact: bigint) => unknown;
+}
+
 /** Decodes a single YAML document. @throws YamlError, EncodingError. */
-export function decodeYaml(input: Uint8Array | string): DecodedYaml {
+export function decodeYaml(input: Uint8Array | string, { integerOf = Number }: YamlOptions = {}): DecodedYaml {
   const text = (typeof input === 'string' ? input : decodeText(input))
     .replaceAll(/\r\n?/gu, '\n')
     // The `yaml` package rejects a blank or comment line that starts with a tab when it follows a block scalar.
@@ -28,7 +33,7 @@ export function decodeYaml(input: Uint8Array | string): DecodedYaml {
   if (control !== null) throw new YamlError(`${lineAt(text, control.index)}: control characters are not allowed`);
   const root = parseYaml(text);
   if (root === undefined) return { value: undefined, duplicates: [] };
-  const decoder = new NodeDecoder(text, root);
+  const decoder = new NodeDecoder(text, root, integerOf);
   return { value: decoder.decode(root, 0), duplicates: decoder.duplicates };
 }
 
@@ -37,14 +42,16 @@ class NodeDecoder {
   readonly duplicates: string[] = [];
   readonly #yaml = yamlLibrary();
   readonly #text: string;
+  readonly #integerOf: (exact: bigint) => unknown;
   readonly #targets = new Map<Alias, ParsedNode>();
   readonly #expanding = new Set<Alias>();
   #decoded = 0;
   #aliased = 0;
   #aliasedText = 0;
 
-  constructor(text: string, root: ParsedNode) {
+  constructor(text: string, root: ParsedNode, integerOf: (exact: bigint) => unknown) {
     this.#text = text;
+    this.#integerOf = integerOf;
     this.#resolveAliases(root, new Map());
   }
 
@@ -57,7 +64,7 @@ class NodeDecoder {
     if (isScalar(node)) {
       const value = this.#scalar(node);
       if (typeof value === 'number' && !Number.isFinite(value)) throw this.#error(node, `unsupported value: ${value}`);
-      return typeof value === 'bigint' ? Number(value) : value;
+      return typeof value === 'bigint' ? this.#integerOf(value) : value;
     }
     if (depth >= DEPTH_MAX) throw new YamlError(TOO_DEEP);
     if (isSeq(node)) {

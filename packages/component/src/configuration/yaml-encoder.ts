@@ -1,3 +1,4 @@
+import { types } from 'node:util';
 import type { Node, ScalarTag } from 'yaml';
 import { yamlLibrary } from './yaml-library.ts';
 import { resolvePlain } from './yaml-scalar.ts';
@@ -47,6 +48,8 @@ function nodeOf(value: unknown, depth: number): Node {
   // YAML 1.1 reads 1e+21 as a string.
   if (typeof value === 'number' && /^-?\de/u.test(String(value)))
     return new Scalar(new Verbatim(String(value).replace('e', '.e')));
+  // A boxed number is a 64-bit integer that prints its exact digits.
+  if (types.isNumberObject(value)) return new Scalar(new Verbatim(JSON.stringify(value)));
   if (typeof value !== 'object' || value === null) return new Scalar(value ?? null);
   if (depth >= BLOCK_DEPTH_MAX) return jsonNodeOf(value);
   if (Array.isArray(value)) {

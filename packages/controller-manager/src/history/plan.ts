@@ -1,5 +1,6 @@
 /** Plans ControllerRevisions, the pod template history of a DaemonSet or StatefulSet. */
 import {
+  isJsonObject,
   newControllerRef,
   parseTime,
   safeEncodeString,
@@ -42,11 +43,10 @@ function dataOf({ metadata, ...template }: PodTemplateSpec): Record<string, unkn
 }
 
 function sortKeys<T>(value: T): T {
-  return JSON.parse(JSON.stringify(value), (_, each: unknown) =>
-    typeof each !== 'object' || each === null || Array.isArray(each)
-      ? each
-      : Object.fromEntries(Object.entries(each).toSorted(([a], [b]) => (a < b ? -1 : 1))),
-  ) as T;
+  if (Array.isArray(value)) return value.map(sortKeys) as T;
+  if (!isJsonObject(value)) return value;
+  const keys = Object.keys(value).filter((key) => value[key] !== undefined);
+  return Object.fromEntries(keys.toSorted().map((key) => [key, sortKeys(value[key])])) as T;
 }
 
 /** The pod template that a revision holds. */

@@ -1,4 +1,11 @@
-import { applyJsonPatch, equalJson, mutatingWebhookConfigurations, newInternalError, type JsonObject } from '@naru/api';
+import {
+  applyJsonPatch,
+  equalJson,
+  mutatingWebhookConfigurations,
+  newInternalError,
+  parseJson,
+  type JsonObject,
+} from '@naru/api';
 import type { StoredObjects } from '../../cache/stored-objects.ts';
 import type { AdmissionAttributes } from '../../registry/admission.ts';
 import { snapshotOf, type DynamicMutation } from '../reinvocation.ts';
@@ -63,7 +70,7 @@ function patchObject(
     throw newInternalError(`admission webhook ${JSON.stringify(name)}: webhook returned an unsupported patchType`);
   let patched: JsonObject;
   try {
-    const patch = JSON.parse(Buffer.from(response.patch, 'base64').toString()) as unknown;
+    const patch = parseJson(Buffer.from(response.patch, 'base64').toString());
     patched = applyJsonPatch(object, patch);
   } catch (error) {
     const why = error instanceof Error ? error.message : String(error);

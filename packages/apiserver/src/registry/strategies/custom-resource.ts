@@ -1,6 +1,7 @@
 import {
   equalJson,
   findJsonPath,
+  isJsonNumber,
   listUniquenessErrors,
   parseJsonPath,
   validateValue,
@@ -76,7 +77,7 @@ export function selectableFieldsOf(
       const valueOf = (object: UnstructuredObject): string => {
         const [value] = findJsonPath(object, path);
         if (typeof value === 'string') return value;
-        return typeof value === 'number' || typeof value === 'boolean' ? String(value) : '';
+        return isJsonNumber(value) || typeof value === 'boolean' ? String(value) : '';
       };
       return [text.replace(/^\./u, ''), valueOf];
     }),

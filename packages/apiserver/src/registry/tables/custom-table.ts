@@ -1,5 +1,13 @@
 /** Tables of custom resources: the name, then their additionalPrinterColumns. */
-import { findJsonPath, JsonPathError, parseJsonPath, type JsonPath, type UnstructuredObject } from '@naru/api';
+import {
+  findJsonPath,
+  isJsonNumber,
+  JsonPathError,
+  LargeInteger,
+  parseJsonPath,
+  type JsonPath,
+  type UnstructuredObject,
+} from '@naru/api';
 import type { TableColumn, TableConvertor } from '../strategy.ts';
 import { column, nameColumn, tableOf, type ColumnOf } from './column.ts';
 import { ageOf, type Elapsed } from './duration.ts';
@@ -53,9 +61,10 @@ function cellOf(found: readonly unknown[], type: string): unknown {
   if (value === undefined || value === null) return null;
   switch (type) {
     case 'integer':
+      if (value instanceof LargeInteger) return value;
       return typeof value === 'number' ? Math.trunc(value) : null;
     case 'number':
-      return typeof value === 'number' ? value : null;
+      return isJsonNumber(value) ? Number(value) : null;
     case 'boolean':
       return typeof value === 'boolean' ? value : null;
     case 'date':

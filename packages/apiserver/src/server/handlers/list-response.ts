@@ -3,7 +3,7 @@ import type { ServerResponse } from 'node:http';
 import { constants, createGzip } from 'node:zlib';
 import type { Writable } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
-import { apiVersionOf, type Resource } from '@naru/api';
+import { apiVersionOf, parseJson, type Resource } from '@naru/api';
 import { encodeYaml } from '@naru/component/configuration';
 import type { CachedObject } from '../../cache/cached-object.ts';
 import type { TableConvertor } from '../../registry/strategy.ts';
@@ -212,7 +212,7 @@ export async function writeYamlList(
 ): Promise<void> {
   const { head, tail } = bodyOf({ ...result, objects: [] });
   // The items are the last field, so this ends in `items: []` or `rows: []`.
-  const emptyList = encodeYaml(JSON.parse(Buffer.concat([head, tail]).toString()));
+  const emptyList = encodeYaml(parseJson(Buffer.concat([head, tail]).toString()));
   response.setHeader('content-type', 'application/yaml');
   if (result.objects.length === 0) {
     response.end(emptyList);
@@ -221,7 +221,7 @@ export async function writeYamlList(
   let text = emptyList.replace(/ \[\]\n$/u, '\n');
   for (const object of result.objects) {
     const item = Buffer.concat([...bodyOf({ ...result, objects: [object] }).items]);
-    text += encodeYaml([JSON.parse(item.toString())]);
+    text += encodeYaml([parseJson(item.toString())]);
     if (text.length >= WRITE_BYTES) {
       if (!response.write(text)) await drained(response);
       text = '';

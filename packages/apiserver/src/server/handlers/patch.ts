@@ -20,7 +20,12 @@ import { runWithConversion } from '../../registry/kind-versions.ts';
 import type { RequestContext } from '../../request/request-context.ts';
 import { resetFieldsOf } from '../../registry/reset-fields.ts';
 import { requiredBody, type ApiRequest } from '../api-request.ts';
-import { parseConfiguration, parseJson, unsupportedMediaType, type ObjectBody } from '../negotiation/object-body.ts';
+import {
+  parseConfiguration,
+  parseJsonBody,
+  unsupportedMediaType,
+  type ObjectBody,
+} from '../negotiation/object-body.ts';
 import { checkObject, type BodyKind, warningsOf } from '../../registry/object-decoder.ts';
 import { scaleKind } from './scale.ts';
 import type { StoredResource } from './served-resource.ts';
@@ -37,7 +42,7 @@ export function newPatch(
   const { bytes, mediaType } = requiredBody(request);
   const parse = (): unknown => {
     try {
-      return parseJson(bytes);
+      return parseJsonBody(bytes);
     } catch (error) {
       throw newBadRequest(`error decoding patch: ${(error as Error).message}`);
     }

@@ -3,6 +3,7 @@ import {
   booleanParameter,
   cloneJson,
   newBadRequest,
+  parseJson,
   type DeleteOptions,
   type Pod,
   type Status,
@@ -182,7 +183,7 @@ export class SubresourceHandler {
     const read = (object: UnstructuredObject): UnstructuredObject => view?.fromStored(object) ?? object;
     if (info.verb === 'get') {
       const bytes = await this.#readVersion(request, served);
-      const object = JSON.parse(bytes.toString()) as UnstructuredObject;
+      const object = parseJson(bytes.toString()) as UnstructuredObject;
       return { type: 'value', code: 200, value: scaleOf(served.readView?.fromStored(object) ?? read(object)) };
     }
     const context = inScope(requestContextOf(request), resource);
@@ -260,7 +261,7 @@ export class SubresourceHandler {
 
   async #log(request: ApiRequest, registry: GenericRegistry): Promise<ApiResponse> {
     const { query } = request;
-    const pod = JSON.parse((await this.#read(request, registry)).toString()) as Stored<Pod>;
+    const pod = parseJson((await this.#read(request, registry)).toString()) as Stored<Pod>;
     await this.#kubelets.proxyLogs(pod, query, request.response);
     return { type: 'streamed' };
   }
@@ -280,7 +281,7 @@ export class SubresourceHandler {
 
   async #stream(request: ApiRequest, registry: GenericRegistry, subresource: StreamSubresource): Promise<ApiResponse> {
     const { query, raw, response, info } = request;
-    const pod = JSON.parse((await this.#read(request, registry)).toString()) as Stored<Pod>;
+    const pod = parseJson((await this.#read(request, registry)).toString()) as Stored<Pod>;
     const kind = registry.resource.subresources.find(({ name }) => name === subresource)?.kind ?? '';
     const options = { apiVersion: 'v1', kind, metadata: {}, ...streamOptionsOf(query) };
     const attributes = {

@@ -1,5 +1,14 @@
 /** Decodes request bodies into objects. */
-import { duplicateFields, newBadRequest, newStatusError, StatusError, type UnstructuredObject } from '@naru/api';
+import {
+  duplicateFields,
+  isJsonNumber,
+  isJsonObject,
+  newBadRequest,
+  newStatusError,
+  parseJson,
+  StatusError,
+  type UnstructuredObject,
+} from '@naru/api';
 import { protobufCodec } from '../../protobuf/protobuf-codec.ts';
 import { type BodyKind, checkObject, type DecodeOptions, YAML_ERRORS } from '../../registry/object-decoder.ts';
 import type { RequestBody } from './request-body.ts';
@@ -42,13 +51,13 @@ export function parseBody({ bytes: body, mediaType: type, yaml }: RequestBody, k
     if (type === protobufType) return { value: protobufCodec.decode(body), strictErrors: noErrors };
     throw unsupportedMediaType(['application/json', 'application/yaml', protobufType]);
   });
-  if (typeof value !== 'object' || value === null || Array.isArray(value))
+  if (!isJsonObject(value))
     throw unrecognized(
       kind,
       `couldn't get version/kind; json parse error: json: cannot unmarshal ${goTypeOf(value)} into Go value of type struct { APIVersion string "json:\\"apiVersion,omitempty\\""; Kind string "json:\\"kind,omitempty\\"" }`,
       body,
     );
-  return { value: value as Record<string, unknown>, strictErrors };
+  return { value, strictErrors };
 }
 
 /** Parses a server-side apply configuration, which is YAML or the JSON that kubectl and helm send. */
@@ -65,11 +74,11 @@ function naming<T>(kind: string, body: Buffer, parse: () => T): T {
 }
 
 /** Parses JSON bytes. @throws Error with the wording of Go's decoder. */
-export function parseJson(body: Buffer): unknown {
+export function parseJsonBody(body: Buffer): unknown {
   if (hasByteOrderMark(body))
     throw new Error("invalid character '\\ufeff' looking for beginning of value: JSON has no byte-order mark");
   try {
-    return JSON.parse(body.toString());
+    return parseJson(body.toString());
   } catch (error) {
     throw new Error(goJsonError(error), { cause: error });
   }
@@ -84,7 +93,7 @@ function hasByteOrderMark([first, second]: Buffer): boolean {
 
 function parseJsonObject(body: Buffer): unknown {
   try {
-    return parseJson(body);
+    return parseJsonBody(body);
   } catch (error) {
     throw new Error(`couldn't get version/kind; json parse error: ${(error as Error).message}`, { cause: error });
   }
@@ -107,11 +116,12 @@ function parseConverted(yaml: YamlConversion): { readonly value: unknown; strict
   if ('error' in yaml) throw new Error(`error converting YAML to JSON: ${yaml.error}`);
   const { json, duplicates } = yaml;
   const strict = duplicates.length === 0 ? [] : [[YAML_ERRORS, ...duplicates].join('\n  ')];
-  return { value: JSON.parse(json), strictErrors: () => strict };
+  return { value: parseJson(json), strictErrors: () => strict };
 }
 
 function goTypeOf(value: unknown): string {
   if (Array.isArray(value)) return 'array';
+  if (isJsonNumber(value)) return 'number';
   return typeof value === 'boolean' ? 'bool' : typeof value;
 }
 

@@ -1,5 +1,5 @@
 /** Encodes meta.k8s.io/v1 Tables for kubectl, and PartialObjectMetadata for metadata-only clients. */
-import { newBadRequest, type Stored, type UnstructuredObject } from '@naru/api';
+import { newBadRequest, parseJson, type Stored, type UnstructuredObject } from '@naru/api';
 import { frameHead, type CacheEventType, type FrameEncoder } from '../../cache/cache-event.ts';
 import type { CachedObject } from '../../cache/cached-object.ts';
 import type { TableConvertor } from '../../registry/strategy.ts';
@@ -18,7 +18,7 @@ export function includeObjectOf(query: URLSearchParams): IncludeObject {
 }
 
 export function parseCached(bytes: Buffer): Stored<UnstructuredObject> {
-  return JSON.parse(bytes.toString()) as Stored<UnstructuredObject>;
+  return parseJson(bytes.toString()) as Stored<UnstructuredObject>;
 }
 
 /** Concatenates JSON fragments into one buffer. */

@@ -3,7 +3,7 @@
  * HorizontalPodAutoscalers (autoscaling/v1 and v2). Objects are stored, cached and validated in the storage version. The other
  * version is a view of it.
  */
-import { conversionOf, type Resource, type UnstructuredObject } from '@naru/api';
+import { conversionOf, parseJson, type Resource, type UnstructuredObject } from '@naru/api';
 import { frameHead, type FrameEncoder } from '../../cache/cache-event.ts';
 
 export interface VersionView extends ReadView {
@@ -38,7 +38,7 @@ export function viewOf(resource: Resource): VersionView | undefined {
 
 /** Converts a stored object's JSON bytes to the view's version. */
 export function viewBytes(view: ReadView, bytes: Buffer): Buffer {
-  return Buffer.from(JSON.stringify(view.fromStored(JSON.parse(bytes.toString()) as UnstructuredObject)));
+  return Buffer.from(JSON.stringify(view.fromStored(parseJson(bytes.toString()) as UnstructuredObject)));
 }
 
 /** Encodes watch frames in the view's version. */

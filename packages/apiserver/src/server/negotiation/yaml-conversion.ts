@@ -1,3 +1,4 @@
+import { integerOf } from '@naru/api';
 import { decodeYaml, EncodingError, YamlError } from '@naru/component/configuration';
 
 /** A YAML body as JSON text with its duplicate keys, or the reason why it cannot be read. */
@@ -7,7 +8,7 @@ export type YamlConversion =
 
 export function convertYaml(bytes: Uint8Array): YamlConversion {
   try {
-    const { value, duplicates } = decodeYaml(bytes);
+    const { value, duplicates } = decodeYaml(bytes, { integerOf });
     return { json: JSON.stringify(value ?? null), duplicates };
   } catch (error) {
     // RangeError: a chain of merge keys can be longer than the stack is deep.

@@ -2,6 +2,7 @@ import {
   cloneJson,
   fieldForbidden,
   fieldInvalid,
+  isJsonObject,
   mirrorAnnotation,
   podQosClass,
   semanticDeepEqual,
@@ -192,7 +193,7 @@ function validateGatedScheduling(spec: PodSpec, old: PodSpec): FieldError[] {
 /** Lists the differences as `- path: value` and `+ path: value` lines. */
 function differences(old: unknown, now: unknown, path: string): string[] {
   if (semanticDeepEqual(old, now)) return [];
-  const isNode = (value: unknown): value is Record<string, unknown> => typeof value === 'object' && value !== null;
+  const isNode = (value: unknown): value is Record<string, unknown> => isJsonObject(value) || Array.isArray(value);
   if (isNode(old) && isNode(now))
     return [...new Set([...Object.keys(old), ...Object.keys(now)])].flatMap((key) =>
       differences(old[key], now[key], `${path}${Array.isArray(old) ? `[${key}]` : `${path === '' ? '' : '.'}${key}`}`),
