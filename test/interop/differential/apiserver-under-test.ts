@@ -10,7 +10,7 @@ import { Members } from '../../../packages/kv-raft/test/cluster/members.ts';
 import { CertificateAuthority } from '../../../packages/naru/src/pki/certificate-authority.ts';
 import { apiserverFlags } from '../apiserver-flags.ts';
 import { upstreamProgram } from '../upstream-programs.ts';
-import { bodyText, Memory, MUTATION_VERSION, type Answer, type CorpusRequest } from './request.ts';
+import { bodyText, Memory, MUTATION_VERSION, type Answer, type CorpusRequest, type Json } from './request.ts';
 
 export type Side = 'ours' | 'upstream';
 
@@ -138,7 +138,12 @@ export class ApiserverUnderTest implements AsyncDisposable {
       request.until === undefined ? this.#once(request) : this.#until(request, request.until)
     ).catch(closedConnection);
     if (request.keep !== undefined) this.#memory.keep(request.keep, answer.body);
-    return answer;
+    const { part = [] } = request;
+    return { ...answer, body: part.reduce((body, field) => (body as Json | undefined)?.[field], answer.body) };
+  }
+
+  get storeUrl(): string {
+    return this.#store.url;
   }
 
   async #until(request: CorpusRequest, done: (answer: Answer) => boolean): Promise<Answer> {

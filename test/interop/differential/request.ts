@@ -18,6 +18,8 @@ export interface CorpusRequest {
   readonly events?: number | { readonly deleted: string };
   /** Asked again until this is so, for a while: what one of the servers does a moment later than it answers. */
   readonly until?: (answer: Answer) => boolean;
+  /** The path to the only part of the response body that is compared. */
+  readonly part?: readonly string[];
 }
 
 export interface Answer {
