@@ -14,6 +14,10 @@ import { withoutUpstream } from './upstream-programs.ts';
 t.setTimeout(900_000);
 
 const SHOWN_MAX = 40;
+/** `CORPUS` is a regular expression that selects requests by name. The requests that set up namespaces are always sent. */
+const selection = process.env['CORPUS'];
+const selected = new RegExp(`^(namespace|default ServiceAccount of) \\S+$|${selection ?? ''}`, 'u');
+const requests = corpus.filter(({ name }) => selected.test(name));
 
 async function allDifferences(): Promise<Difference[]> {
   await using stack = new AsyncDisposableStack();
@@ -22,7 +26,7 @@ async function allDifferences(): Promise<Difference[]> {
   const [ours, upstream] = await Promise.all([start('ours', 24_700), start('upstream', 24_720)]);
   const masks = { ours: new Masks(), upstream: new Masks() };
   const differences: Difference[] = [];
-  for (const request of corpus) {
+  for (const request of requests) {
     const answers = await Promise.all([ours.ask(request), upstream.ask(request)]);
     const masked = { ours: masks.ours.mask(answers[0]), upstream: masks.upstream.mask(answers[1]) };
     differences.push(...compareAnswers(request.name, masked));
@@ -43,7 +47,10 @@ function judge(differences: readonly Difference[]): Verdict {
   const used = new Set(differences.flatMap((each) => knownDifferences.filter((rule) => explains(rule, each))));
   const single = differences.filter((each) => !knownDifferences.some((rule) => explains(rule, each)));
   const places = new Set(single.map(placeOf));
-  const unused = knownDifferences.filter((rule) => rule.sometimes !== true && !used.has(rule));
+  // Part of the corpus cannot show that a rule is unused.
+  const checked = selection === undefined ? knownDifferences : [];
+  const unused = checked.filter((rule) => rule.sometimes !== true && !used.has(rule));
+  const wasSent = (place: string): boolean => selected.test(place.slice(0, place.lastIndexOf(' @ ')));
   return {
     unknown: new Map(
       single
@@ -51,7 +58,7 @@ function judge(differences: readonly Difference[]): Verdict {
         .map((each) => [placeOf(each), JSON.stringify(each)]),
     ),
     unused: new Set(unused.map(({ reason }) => reason)),
-    gone: new Set([...singleDifferences].filter((place) => !places.has(place))),
+    gone: new Set([...singleDifferences].filter((place) => wasSent(place) && !places.has(place))),
   };
 }
 
@@ -65,11 +72,11 @@ await t.test(
     // All of them, for whoever changes the rules.
     const file = process.env['DIFFERENCES'];
     if (file !== undefined) await writeFile(file, differences.map((each) => `${JSON.stringify(each)}\n`).join(''));
-    t.comment(`${differences.length} known differences`);
+    t.comment(`${requests.length} requests, ${differences.length} differences`);
     const first = judge(differences);
     const isClean = first.unknown.size === 0 && first.unused.size === 0 && first.gone.size === 0;
     // What is busy in the background of either server may be seen or not: only what is so twice counts.
-    const second = isClean ? first : judge(await allDifferences());
+    const second = isClean || selection !== undefined ? first : judge(await allDifferences());
     for (const each of first.unknown.values()) t.comment(each);
     const unknown = [...first.unknown.keys()].filter((place) => second.unknown.has(place));
     t.same(unknown.slice(0, SHOWN_MAX), [], `${unknown.length} differences that no rule explains`);
