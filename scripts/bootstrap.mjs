@@ -71,6 +71,7 @@ function generate() {
     ...addSources(join('scripts', 'generate.ts'), new Set()),
     'packages/api/data/schema-facts.json',
     'packages/api/data/schema-supplement.json',
+    'packages/api/data/zero-values.json',
   );
   const hasSchemas = existsSync(join(root, 'packages', 'api', 'generated', 'schemas.json'));
   if (hasSchemas && existsSync(stamp) && readFileSync(stamp, 'utf8') === digest) return;

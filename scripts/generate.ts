@@ -40,9 +40,12 @@ interface Supplement {
   readonly goTypes: Readonly<Record<string, string>>;
 }
 
+type Zero = NonNullable<FieldSchema['zero']>;
+
 const readJson = (file: string): unknown => JSON.parse(readFileSync(join(dataFolder, file), 'utf8'));
 const facts = readJson('schema-facts.json') as Readonly<Record<string, Facts>>;
 const supplement = readJson('schema-supplement.json') as Supplement;
+const zeroValues = readJson('zero-values.json') as Readonly<Record<string, Partial<Record<Zero, string>>>>;
 
 /** Models that no resource's own model refers to. */
 const otherModels: Readonly<Record<string, GroupVersionKind>> = {
@@ -206,6 +209,12 @@ function schemaOf(name: string, model: Model): ModelSchema {
       ...(goType === undefined ? {} : { goType }),
     };
   }
+  for (const [zero, names] of Object.entries(zeroValues[short] ?? {}))
+    for (const each of names.split(' ')) {
+      const field = fields[each];
+      if (field === undefined) throw new Error(`packages/api/data/zero-values.json: no field ${short}.${each}`);
+      fields[each] = { ...field, zero: zero as Zero };
+    }
   return {
     name: definitionName(short),
     ...(gvk === undefined ? {} : { gvk }),

@@ -1,6 +1,6 @@
 /**
  * Decodes a JSON value as upstream's Go types would. Wrong types are rejected with encoding/json's messages, and unknown fields
- * are dropped and reported. Nulls and empty optional lists and maps are removed. Quantities and times are canonicalized.
+ * are dropped and reported. Quantities, times and zero values are canonicalized.
  * `required` is left to validation.
  *
  * This runs on every write, so decoders are compiled once per model and modify the value in place.
@@ -9,9 +9,10 @@ import { isJsonObject } from './json.ts';
 import { isJsonNumber, LargeInteger } from './int64.ts';
 import { base64Error, timeError } from './decode-scalars.ts';
 import { canonicalQuantity, QuantityError } from './quantity.ts';
-import type { FieldSchema, FieldType, ModelSchema } from './schema.ts';
+import type { FieldType, ModelSchema } from './schema.ts';
 import { schemaOf } from './schemas.ts';
 import { canonicalMicroTimeOf, canonicalTimeOf } from './time.ts';
+import { normalizeZeroValues } from './zero-values.ts';
 
 interface DecodeResult {
   /** The decoding error as encoding/json reports it, or undefined on success. */
@@ -20,8 +21,6 @@ interface DecodeResult {
   readonly unknownFields: readonly string[];
 }
 
-/** Returned by a decoder to remove the field. */
-const absent = Symbol('absent');
 /** Prefix that marks map keys in a path. They appear in strict decoding errors but not in encoding/json's. */
 const MAP_KEY = '\u0000';
 /** Maximum number of unknown fields reported, as upstream. */
@@ -77,11 +76,6 @@ function describe(value: unknown): string {
   return isJsonNumber(value) ? 'number' : typeof value;
 }
 
-function isEmpty(value: object): boolean {
-  for (const _ in value) return false;
-  return true;
-}
-
 /** The Go type name of a definition, such as `v1.PodSpec`. */
 const goTypeOfModel = (name: string): string => name.split('.').slice(-2).join('.');
 
@@ -125,7 +119,6 @@ interface Place {
   readonly field: string | undefined;
   /** Go name of the field's (or its elements') type. */
   readonly goType: string | undefined;
-  readonly required: boolean;
 }
 
 /** Bounds of a `number`. An int64 beyond them is a LargeInteger. */
@@ -185,20 +178,20 @@ function decodeBytes({ owner, field }: Place): Decode {
     const text = value.replaceAll(/[\r\n]/gu, '');
     const error = base64Error(text);
     if (error !== undefined) context.fail(error);
-    return text;
+    // Go ignores the unused bits before the padding, and writes them as zeros.
+    return error === undefined && text.endsWith('=') ? text.slice(0, -4) + btoa(atob(text.slice(-4))) : text;
   };
 }
 
 function decodeArray(type: Extract<FieldType, { type: 'array' }>, place: Place): Decode {
   const goType = goTypeOf(type, place.goType);
-  const item = compileType(type.items, { ...place, field: undefined, required: true });
+  const item = compileType(type.items, { ...place, field: undefined });
   const zero = zeroOf(type.items);
   return (value, context) => {
     if (!Array.isArray(value)) {
       context.failType(value, goType, place.owner);
       return value;
     }
-    if (value.length === 0) return place.required ? value : absent;
     const { path } = context;
     const depth = path.length;
     for (let i = 0; i < value.length; i++) {
@@ -214,14 +207,13 @@ function decodeArray(type: Extract<FieldType, { type: 'array' }>, place: Place):
 
 function decodeMap(type: Extract<FieldType, { type: 'map' }>, place: Place): Decode {
   const goType = goTypeOf(type, place.goType);
-  const item = compileType(type.items, { ...place, field: undefined, required: true });
+  const item = compileType(type.items, { ...place, field: undefined });
   const zero = zeroOf(type.items);
   return (value, context) => {
     if (!isJsonObject(value)) {
       context.failType(value, goType, place.owner);
       return value;
     }
-    if (!place.required && isEmpty(value)) return absent;
     const { path } = context;
     const depth = path.length;
     for (const key of Object.keys(value)) {
@@ -312,29 +304,13 @@ function compileType(type: FieldType, place: Place): Decode {
 
 const composites: ReadonlySet<string> = new Set(['array', 'map', 'ref']);
 
-/** Empty strings are dropped only in ObjectMeta. Elsewhere an empty string can be meaningful. */
-function leavesOutEmptyStrings(name: string, field: FieldSchema): boolean {
-  return name.endsWith('.meta.v1.ObjectMeta') && field.type === 'string';
-}
-
 function compileModel({ name, fields }: ModelSchema): CompiledModel {
   const goName = name.slice(name.lastIndexOf('.') + 1);
   const compiled = new Map<string, CompiledField>();
   for (const [key, field] of Object.entries(fields)) {
     const composite = composites.has(field.type);
-    const decode = compileType(field, {
-      owner: goName,
-      field: composite ? undefined : key,
-      goType: field.goType,
-      // Keep an empty managedFields list: it clears the entries, whereas an absent one preserves them.
-      required: field.required === true || key === 'managedFields',
-    });
-    compiled.set(key, {
-      composite,
-      decode: leavesOutEmptyStrings(name, field)
-        ? (value, context) => (value === '' ? absent : decode(value, context))
-        : decode,
-    });
+    const decode = compileType(field, { owner: goName, field: composite ? undefined : key, goType: field.goType });
+    compiled.set(key, { composite, decode });
   }
   return { goName, fields: compiled };
 }
@@ -367,8 +343,7 @@ function decodeFields({ fields }: CompiledModel, object: Record<string, unknown>
       if (field.composite) path[depth] = key;
       const decoded = field.decode(value, context);
       if (field.composite) path.length = depth;
-      if (decoded === absent) delete object[key];
-      else if (decoded !== value) object[key] = decoded;
+      if (decoded !== value) object[key] = decoded;
     }
   }
 }
@@ -380,7 +355,9 @@ function decodeFields({ fields }: CompiledModel, object: Record<string, unknown>
 export function validateSchema(model: string, value: unknown): DecodeResult {
   const compiled = compiledModel(model);
   const context = new Context();
-  if (isJsonObject(value)) decodeFields(compiled, value, context);
-  else context.failType(value, goTypeOfModel(schemaOf(model)?.name ?? model), compiled.goName);
+  if (isJsonObject(value)) {
+    decodeFields(compiled, value, context);
+    normalizeZeroValues(model, value);
+  } else context.failType(value, goTypeOfModel(schemaOf(model)?.name ?? model), compiled.goName);
   return context;
 }

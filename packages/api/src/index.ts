@@ -56,3 +56,4 @@ export * from './taint.ts';
 export * from './time.ts';
 export * from './validation.ts';
 export * from './well-known-names.ts';
+export { normalizeZeroValues } from './zero-values.ts';

@@ -18,6 +18,11 @@ export type FieldSchema = FieldType & {
   readonly patchMergeKey?: string;
   /** The named Go type of the field or its elements, if any. It appears in decoding errors. */
   readonly goType?: string;
+  /**
+   * Whether Go leaves out the zero value of a field that is not a pointer, or always serializes it. Unset for pointers, whose zero
+   * differs from being absent, and for lists and maps with `omitempty`.
+   */
+  readonly zero?: 'omitted' | 'written';
 };
 
 export type FieldType =

@@ -15,18 +15,6 @@ const go: readonly KnownDifference[] = [
     upstream: /\\n@@ -\d+,\d+ /u,
   },
   {
-    reason: 'Times that nobody has set are null in Go, and owned where they are written.',
-    why: 'go',
-    at: /\.f:(lastTransitionTime|lastProbeTime|lastHeartbeatTime)$/u,
-    ours: /^null$/u,
-  },
-  {
-    reason: 'Lists that Go always writes are null where they are empty, and structs are there where nobody says them.',
-    why: 'go',
-    at: /\.(spec|drivers|acceptedNames)$/u,
-    ours: /^(null|\[\])$/u,
-  },
-  {
     reason: 'The annotation of a DaemonSet’s template is made by a conversion that metadata does not pass.',
     why: 'go',
     at: /metadata\.annotations$/u,

@@ -7,6 +7,7 @@ import { isJsonObject, type JsonObject } from '../json.ts';
 import type { FieldSchema, FieldType } from '../schema.ts';
 import { schemaOf } from '../schemas.ts';
 import { additionalOf, propertyOf, type JsonSchema } from '../structural/structural-schema.ts';
+import { zeroValueOf } from '../zero-values.ts';
 
 /** A type defined by a custom resource's structural schema. */
 export interface StructuralType {
@@ -183,73 +184,30 @@ export function elementOf(shape: Shape, type: Typed, item: unknown): string {
   return shape === 'list-map' && isJsonObject(item) ? keyElement(type, item) : `v:${JSON.stringify(item)}`;
 }
 
-/** Required fields that Go nevertheless omits when they are unset. */
-const omitted: ReadonlySet<string> = new Set([
-  'V1IPAddressSpec.parentRef',
-  'V1ValidatingAdmissionPolicyBindingSpec.validationActions',
-]);
-
 /**
- * Fields that are struct values rather than pointers in Go, as `field` or `Model.field`. They are always present, so a write can
- * add or remove only their contents.
+ * The implicit value of an unset field: its zero value if Go always serializes the field, and otherwise undefined.
  */
-const structs: ReadonlySet<string> = new Set([
-  'metadata',
-  'spec',
-  'status',
-  'strategy',
-  'updateStrategy',
-  'jobTemplate',
-  'state',
-  'lastState',
-  'loadBalancer',
-  'daemonEndpoints',
-  'kubeletEndpoint',
-  'nodeInfo',
-  'source',
-  'deprecatedSource',
-  'clientConfig',
-  'names',
-  'acceptedNames',
-  'limitResponse',
-  ...['DaemonSetSpec', 'DeploymentSpec', 'JobSpec', 'ReplicaSetSpec', 'StatefulSetSpec'].map(
-    (model) => `V1${model}.template`,
-  ),
-  'V1PodTemplate.template',
-  // Optional strings and numbers that Go always serializes.
-  'CoreV1Event.reportingComponent',
-  'CoreV1Event.reportingInstance',
-  'V1PriorityClass.value',
-  'V1StatefulSetSpec.serviceName',
-  'V1StatefulSetStatus.availableReplicas',
-  ...['currentHealthy', 'desiredHealthy', 'disruptionsAllowed', 'expectedPods'].map(
-    (field) => `V1PodDisruptionBudgetStatus.${field}`,
-  ),
-  ...['Container', 'EphemeralContainer', 'PersistentVolumeClaimSpec'].map((model) => `V1${model}.resources`),
-  'V1IngressServiceBackend.port',
-  'V1NetworkPolicySpec.podSelector',
-  'V1ResourceClaimSpec.devices',
-  'V1ResourceSliceSpec.pool',
-]);
-
-/**
- * The implicit value of an unset field: its zero value if Go always serializes the field, and otherwise undefined. `like` is a
- * sample value that determines the JSON type.
- */
-export function zeroOf(type: Typed, name: string, like: unknown): unknown {
+export function zeroOf(type: Typed, name: string): unknown {
   if (type?.type === 'structural') return type.isResource && name === 'metadata' ? {} : undefined;
   if (type?.type !== 'ref') return undefined;
-  const { required } = (fieldTypeOf(type, name) ?? {}) as Partial<FieldSchema>;
-  const isSerialized = required === true && !omitted.has(`${type.ref}.${name}`);
-  if (!isSerialized && !structs.has(name) && !structs.has(`${type.ref}.${name}`)) return undefined;
-  if (Array.isArray(like)) return [];
-  if (isJsonObject(like)) return {};
-  switch (typeof like) {
-    case 'string':
-      return '';
-    case 'number':
-      return 0;
-    default:
-      return false;
+  const field = fieldTypeOf(type, name) as FieldSchema | undefined;
+  if (field?.zero !== 'written') return undefined;
+  if (field.type === 'array') return [];
+  return field.type === 'map' ? {} : zeroValueOf(field);
+}
+
+/** Lazily filled cache. Its contents depend only on the generated schemas. */
+const nullFields = new Map<string, readonly string[]>();
+
+/** The fields of a struct that Go serializes as null when they are unset, such as `lastProbeTime`. A null has a manager too. */
+export function nullFieldsOf(type: Typed): readonly string[] {
+  if (type?.type !== 'ref') return [];
+  let names = nullFields.get(type.ref);
+  if (names === undefined) {
+    names = Object.entries(schemaOf(type.ref)?.fields ?? {})
+      .filter(([, field]) => field.zero === 'written' && zeroValueOf(field) === undefined)
+      .map(([name]) => name);
+    nullFields.set(type.ref, names);
   }
+  return names;
 }

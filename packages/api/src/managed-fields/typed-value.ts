@@ -12,6 +12,7 @@ import {
   itemsOf,
   KEYLESS,
   mapKeysOf,
+  nullFieldsOf,
   shapeOf,
   zeroOf,
   type StructuralType,
@@ -67,11 +68,17 @@ function changedMap(old: unknown, map: JsonObject, type: Typed): FieldSet | unde
   let children: Children | undefined;
   for (const name of Object.keys(map)) {
     const value = map[name];
-    const earlier =
-      before === undefined ? undefined : Object.hasOwn(before, name) ? before[name] : zeroOf(type, name, value);
+    const earlier = before === undefined ? undefined : Object.hasOwn(before, name) ? before[name] : zeroOf(type, name);
     if (earlier !== undefined && typeof value !== 'object' && earlier === value) continue;
     const changed = changedFields(earlier, value, fieldTypeOf(type, name));
     if (changed !== undefined) (children ??= {})[`f:${name}`] = changed;
+  }
+  for (const name of nullFieldsOf(type)) {
+    if (map[name] !== undefined) continue;
+    // A null modifies an atomic value. It only removes the items of any other.
+    const earlier = before?.[name];
+    if (before === undefined || (earlier !== undefined && shapeOf(fieldTypeOf(type, name), earlier) === 'leaf'))
+      (children ??= {})[`f:${name}`] = LEAF;
   }
   return children;
 }
@@ -126,7 +133,7 @@ export function removedFields(old: unknown, value: unknown, type: Typed): FieldS
       const earlier = before[name];
       let rest: unknown;
       if (Object.hasOwn(after, name)) rest = after[name];
-      else if (typeof earlier === 'object') rest = zeroOf(type, name, earlier);
+      else if (typeof earlier === 'object') rest = zeroOf(type, name);
       if (typeof earlier !== 'object' && rest !== undefined) continue;
       const removed = removedFields(earlier, rest, fieldTypeOf(type, name));
       if (removed !== undefined) (children ??= {})[`f:${name}`] = removed;

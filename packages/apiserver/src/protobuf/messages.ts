@@ -5,7 +5,6 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { builtInSchemas, parseApiVersion, type ModelSchema } from '@naru/api';
 import type * as Protobuf from 'protobufjs';
-import { zeroFields } from './zero-fields-data.ts';
 
 const apiPackage = 'k8s.io.api.';
 const metaPackage = 'k8s.io.apimachinery.pkg.apis.';
@@ -86,12 +85,11 @@ export class ProtobufMessages {
     const inlined = type.fieldsArray.filter(
       (each) => schema !== undefined && !jsonKeys.has(each.name.toLowerCase()) && each.resolvedType !== null,
     );
-    const short = name.startsWith(metaPackage) ? name.slice(metaPackage.length) : name.slice(apiPackage.length);
-    const required = Object.entries(schema?.fields ?? {}).filter(([, field]) => field.required === true);
+    const kept = Object.entries(schema?.fields ?? {}).filter(([, field]) => field.zero !== 'omitted');
     return {
       keys,
       inlined: new Set(inlined),
-      zeroFields: new Set([...(zeroFields[short]?.split(' ') ?? []), ...required.map(([field]) => field)]),
+      zeroFields: new Set(kept.map(([field]) => field)),
     };
   }
 }

@@ -14,6 +14,7 @@ import {
   newModifiedConflict,
   newNotFound,
   newUnknownError,
+  normalizeZeroValues,
   type FieldError,
   type Resource,
   type Stored,
@@ -164,6 +165,7 @@ export class GenericRegistry {
     if (strategy.prepareForCreate !== undefined) strategy.prepareForCreate(object, strategyContext(context));
     else if (this.#hasStatus) delete object['status'];
     if (strategy.emptyStatus !== undefined) object['status'] ??= structuredClone(strategy.emptyStatus);
+    this.#normalize(object);
     this.check(object, [...validateObjectMeta(object.metadata, resource), ...(strategy.validate?.(object) ?? [])]);
     await this.validateAdmission(attributes);
     for (const warning of strategy.warnings?.(object) ?? []) context.warn(warning);
@@ -184,6 +186,11 @@ export class GenericRegistry {
       throw newAlreadyExists(resource, name);
     }
     return await this.#written(object, value, result.revision);
+  }
+
+  /** Gives an object of a built-in kind the zero values of a decoded one. Returns whether that changed it. */
+  #normalize(object: UnstructuredObject): boolean {
+    return this.resource.schema === undefined && normalizeZeroValues(this.resource.model, object);
   }
 
   /** Converts the object to the storage version. Rolls back the hook's transition if the conversion fails. */
@@ -253,6 +260,8 @@ export class GenericRegistry {
       if (current === undefined) throw newNotFound(this.resource, name);
       const stored: StoredValue = current;
       const old = await this.#fromStored(readObject(key, stored));
+      // Earlier releases stored zeros that decoding removes or defaults. They must not count as a change.
+      if (this.#normalize(old)) this.strategy.applyDefaults?.(old);
       try {
         const done = await this.#tryUpdate(key, old, stored, context, step);
         if ('current' in done) {
@@ -287,7 +296,10 @@ export class GenericRegistry {
     const toStore = remove ? object : await this.#toStored(object, transition);
     // Compare the stored forms, because an unchanged object must be rewritten if it is stored in an outdated version.
     const before = toStore === object ? old : decodeObject(stored.value, stored.modRevision);
-    if (!remove && equalJson(before, toStore) && !(await this.store.isStale(key))) {
+    // A built-in kind has one storage version, but its stored form may have other zero values than `old`.
+    const isSame =
+      equalJson(before, toStore) || (before !== old && this.resource.schema === undefined && equalJson(old, object));
+    if (!remove && isSame && !(await this.store.isStale(key))) {
       await transition?.rollback();
       return { object, bytes: spliceRevision(encodeObject(object), stored.modRevision), effect: 'none' };
     }

@@ -361,6 +361,8 @@ function storedForm(kind: string, sent: JsonObject): JsonObject {
     }
     case 'Service': {
       const { sessionAffinityConfig: config, ...spec } = objectAt(sent, 'spec');
+      // A target port of 0 defaults to the port.
+      for (const port of (spec['ports'] ?? []) as JsonObject[]) if (port['targetPort'] === 0) delete port['targetPort'];
       const takesConfig = spec['sessionAffinity'] === 'ClientIP' && config !== undefined;
       return { ...sent, spec: takesConfig ? { ...spec, sessionAffinityConfig: config } : spec };
     }

@@ -11,6 +11,7 @@ import {
   type Stored,
 } from '@naru/api';
 import { canonicalJson } from '../canonical-json.ts';
+import { sameTemplate } from '../same-template.ts';
 
 export const HASH_LABEL = 'controller-revision-hash';
 export const REVISION_HASH_LABEL = 'controller.kubernetes.io/hash';
@@ -54,10 +55,6 @@ export function templateOf({ data }: Named<ControllerRevision>): PodTemplateSpec
   const { spec } = data as { readonly spec?: { readonly template?: PodTemplateSpec & { $patch?: string } } };
   const { $patch: _, metadata: { creationTimestamp: _time, ...metadata } = {}, ...template } = spec?.template ?? {};
   return { metadata, ...template };
-}
-
-export function sameTemplate(a: PodTemplateSpec, b: PodTemplateSpec): boolean {
-  return canonicalJson(a) === canonicalJson(b);
 }
 
 function fnv32a(text: string): number {

@@ -12,7 +12,8 @@ import type { Client, Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { controlledBy, controllerIndex } from '../ownership/claim.ts';
 import { unlessGone } from '../unless-gone.ts';
-import { planHistory, planTruncation, sameTemplate, templateOf, type HistoryPlan, type RevisionOwner } from './plan.ts';
+import { sameTemplate } from '../same-template.ts';
+import { planHistory, planTruncation, templateOf, type HistoryPlan, type RevisionOwner } from './plan.ts';
 
 /** Upstream's default revisionHistoryLimit: the number of unused revisions to keep. */
 const HISTORY_LIMIT = 10;

@@ -10,6 +10,7 @@ import {
   type Stored,
 } from '@naru/api';
 import { canonicalJson } from '../../canonical-json.ts';
+import { sameTemplate } from '../../same-template.ts';
 
 export const HASH_LABEL = 'pod-template-hash';
 export const REVISION = 'deployment.kubernetes.io/revision';
@@ -53,7 +54,7 @@ function withoutHash(template: PodTemplateSpec): PodTemplateSpec {
 }
 
 export function equalIgnoreHash(a: PodTemplateSpec | undefined, b: PodTemplateSpec | undefined): boolean {
-  return canonicalJson(withoutHash(a ?? {})) === canonicalJson(withoutHash(b ?? {}));
+  return sameTemplate(withoutHash(a ?? {}), withoutHash(b ?? {}));
 }
 
 export function byCreation(a: Named<ReplicaSet>, b: Named<ReplicaSet>): number {
@@ -62,13 +63,16 @@ export function byCreation(a: Named<ReplicaSet>, b: Named<ReplicaSet>): number {
   return a.metadata.name < b.metadata.name ? -1 : 1;
 }
 
-/** The ReplicaSet that matches the current template. If several match, the oldest wins, so that all syncs agree. */
+/**
+ * The ReplicaSet that matches the current template. Several match if an earlier release rolled out a change of zero values only.
+ * The highest revision has the pods, so it wins. After that the oldest does, so that all syncs agree.
+ */
 export function findNewReplicaSet(
   deployment: Stored<Deployment>,
   replicaSets: readonly Named<ReplicaSet>[],
 ): Named<ReplicaSet> | undefined {
   return replicaSets
-    .toSorted(byCreation)
+    .toSorted((a, b) => byRevision(b, a) || byCreation(a, b))
     .find(({ spec }) => equalIgnoreHash(spec?.template, deployment.spec?.template));
 }
 

@@ -75,7 +75,7 @@ export class CsiNodeRecord {
           metadata,
           spec: { drivers },
         });
-      } else if (!equalJson(drivers, present.spec.drivers))
+      } else if (!equalJson(drivers, present.spec.drivers ?? []))
         await this.#client.update(csiNodes, { ...present, spec: { drivers } });
     });
   }

@@ -36,7 +36,7 @@ interface VolumeSpec {
   persistentVolumeReclaimPolicy?: string;
   volumeMode?: string;
   storageClassName?: string;
-  nodeAffinity?: { required?: { nodeSelectorTerms: NodeSelectorTerm[] } };
+  nodeAffinity?: { required?: { nodeSelectorTerms?: NodeSelectorTerm[] } };
   hostPath?: { path?: string; type?: string };
   local?: { path?: string };
   csi?: { controllerExpandSecretRef?: object };
@@ -103,7 +103,7 @@ const newerTopologyLabels: Readonly<Record<string, string>> = {
 };
 
 function withNewerLabels({ nodeAffinity }: VolumeSpec): unknown {
-  return nodeAffinity?.required?.nodeSelectorTerms.map(({ matchExpressions = [], ...term }) => ({
+  return nodeAffinity?.required?.nodeSelectorTerms?.map(({ matchExpressions = [], ...term }) => ({
     ...term,
     matchExpressions: matchExpressions.map((each) => ({ ...each, key: newerTopologyLabels[each.key] ?? each.key })),
   }));
