@@ -13,15 +13,17 @@ import {
   statefulSets,
   type KubeObject,
   type LabelSelector,
+  type Namespace,
   type Node,
   type Pod,
+  type ResourceClaim,
   type Stored,
 } from '@naru/api';
 import type { Informer, InformerFactory, Lister } from '@naru/client';
 import { SchedulerCache } from './cache/scheduler-cache.ts';
 import { VolumeCache } from './cache/volume-cache.ts';
 import type { DisruptionBudget } from './framework/preemption.ts';
-import { newPodInfo, podUid, type PodInfo } from './framework/pod-info.ts';
+import { footprintChanged, isTerminatingByPreemption, newPodInfo, podUid, type PodInfo } from './framework/pod-info.ts';
 import {
   compileLabelSelector,
   compileLabelSet,
@@ -43,13 +45,15 @@ export class ClusterState {
   readonly volumes: VolumeCache;
   readonly pods: Informer<Pod>;
   readonly #informers: InformerFactory;
+  readonly #resourceClaims: Informer<ResourceClaim>;
   readonly #nominator: Nominator;
   readonly #owners: ReadonlyMap<string, Lister<WithSelector>>;
   readonly #services: Lister<WithSelector>;
   /** Compiled selectors of Services and pod owners, cached per object version. */
   readonly #compiled = new WeakMap<object, LabelMatcher>();
 
-  constructor(informers: InformerFactory, nominator: Nominator) {
+  constructor(informers: InformerFactory, resourceClaims: Informer<ResourceClaim>, nominator: Nominator) {
+    this.#resourceClaims = resourceClaims;
     this.#informers = informers;
     this.#nominator = nominator;
     this.pods = informers.informer(pods, { fieldSelector: LIVE_PODS, transform: withoutManagedFields });
@@ -64,6 +68,7 @@ export class ClusterState {
     this.cache = new SchedulerCache({
       namespaceLabels: (name) => namespaceLister.get('', name)?.metadata.labels,
       defaultSelector: (pod) => this.#defaultSelector(pod),
+      resourceClaim: (namespace, name) => resourceClaims.get(namespace, name),
       volumes: this.volumes,
     });
   }
@@ -104,19 +109,28 @@ export class ClusterState {
         else if (isAssigned(pod)) added(pod);
         else if (responsible(pod) && !this.cache.isPlaced(podUid(pod))) {
           const info = newPodInfo(pod);
-          this.#nominator.set(info, pod.status?.nominatedNodeName ?? '');
+          const nominated = pod.status?.nominatedNodeName ?? '';
+          // An unchanged status may predate the scheduler's latest nomination, whose write is still in flight.
+          if (nominated === (old.status?.nominatedNodeName ?? '')) this.#nominator.update(info);
+          else this.#nominator.set(info, nominated);
           queue.update(info);
         }
       },
       deleted,
     });
+    const relabeled = (namespace: Namespace): void => {
+      this.cache.namespaceLabelsChanged();
+      queue.moveOnEvent({ kind: 'NamespaceUpdate', namespace });
+    };
     this.#informers.informer(namespaces).addHandlers({
+      // A namespace can be observed after its pods.
+      added: relabeled,
       updated: (namespace, old) => {
-        if (equalJson(namespace.metadata.labels, old.metadata.labels)) return;
-        this.cache.namespaceLabelsChanged();
-        queue.moveOnEvent({ kind: 'NamespaceUpdate', namespace });
+        if (!equalJson(namespace.metadata.labels, old.metadata.labels)) relabeled(namespace);
       },
     });
+    const claimChanged = (claim: ResourceClaim): void => queue.moveOnEvent({ kind: 'ResourceClaimChange', claim });
+    this.#resourceClaims.addHandlers({ added: claimChanged, updated: claimChanged, deleted: claimChanged });
   }
 
   #attachNodes(queue: SchedulingQueue): void {
@@ -143,7 +157,11 @@ export class ClusterState {
     if (isAssigned(pod)) {
       queue.delete(info);
       this.#nominator.delete(info.uid);
-      this.cache.setPod(info, pod.spec?.nodeName ?? '');
+      const nodeName = pod.spec?.nodeName ?? '';
+      const assumed = this.cache.setPod(info, nodeName);
+      // The pod may have been bound elsewhere, or changed, since it was assumed.
+      if (assumed !== undefined && (assumed.nodeName !== nodeName || footprintChanged(info, assumed.info)))
+        queue.moveOnEvent({ kind: 'AssignedPodDelete', pod: assumed.info });
       queue.moveOnEvent({ kind: 'AssignedPodAdd', pod: info });
     } else if (responsible(pod) && !this.cache.isPlaced(info.uid)) {
       this.#nominator.set(info, pod.status?.nominatedNodeName ?? '');
@@ -163,9 +181,9 @@ export class ClusterState {
     const info = newPodInfo(pod);
     queue.delete(info);
     this.#nominator.delete(info.uid);
-    const wasPlaced = this.cache.isPlaced(info.uid);
-    this.cache.removePod(info.uid);
-    if (wasPlaced) queue.moveOnEvent({ kind: 'AssignedPodDelete', pod: info });
+    const placed = this.cache.removePod(info.uid);
+    // The hints need the version that was counted; the last version may have other labels.
+    if (placed !== undefined) queue.moveOnEvent({ kind: 'AssignedPodDelete', pod: placed.info });
   }
 
   #defaultSelector(pod: PodInfo): LabelMatcher | undefined {
@@ -209,6 +227,7 @@ function nodeFingerprint({ metadata, spec, status }: Stored<Node>): string {
 function placementChanged(pod: Stored<Pod>, old: Stored<Pod>): boolean {
   return (
     pod.metadata.deletionTimestamp !== old.metadata.deletionTimestamp ||
+    isTerminatingByPreemption(pod) !== isTerminatingByPreemption(old) ||
     !equalJson(pod.metadata.labels, old.metadata.labels) ||
     !equalJson(reservedSpec(pod), reservedSpec(old))
   );

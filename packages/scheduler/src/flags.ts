@@ -23,6 +23,7 @@ export const flags = {
 export async function toOptions(values: FlagValues<typeof flags>, environment: Environment): Promise<SchedulerOptions> {
   const { config: path, master, 'healthz-bind-address': address } = values;
   const config = path === undefined ? defaultConfig() : await loadConfigurationFile('config', path, parseConfig);
+  for (const entry of config.warnings ?? []) environment.logger.warn({ entry }, 'ignoring an entry of --config');
   return {
     config: { ...config, leaderElection: leaderElectionOf(values, config.leaderElection) },
     api: await apiAccessFromFlags({ kubeconfig: values.kubeconfig ?? config.kubeconfig, master }, environment),

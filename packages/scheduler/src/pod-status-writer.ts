@@ -1,7 +1,7 @@
 import { formatTime, isNotFound, pods, type Pod, type Stored } from '@naru/api';
 import type { Client, EventRecorder } from '@naru/client';
 import type { Clock, Logger } from '@naru/component';
-import { podKey, type PodInfo } from './framework/pod-info.ts';
+import { podKey, PREEMPTION_BY_SCHEDULER, type PodInfo } from './framework/pod-info.ts';
 import { TaskPool } from './task-pool.ts';
 
 const WRITES_MAX = 16;
@@ -13,6 +13,8 @@ interface PodStatusWriterOptions {
   readonly recorder: EventRecorder;
   readonly clock: Clock;
   readonly logger: Logger;
+  /** Called with the preemptor when one of its victims could not be evicted. */
+  readonly onEvictionFailed: (preemptor: PodInfo) => void;
 }
 
 /** Updates the status of pending pods and evicts preemption victims, in the background. */
@@ -56,7 +58,8 @@ export class PodStatusWriter implements AsyncDisposable {
   /** Adds the DisruptionTarget condition to each victim and deletes it. */
   evict(victims: readonly PodInfo[], preemptor: PodInfo, nodeName: string): void {
     for (const victim of victims.filter(({ terminating }) => !terminating))
-      this.#writes.run(async () => await this.#evict(victim, preemptor, nodeName));
+      if (!this.#writes.run(async () => await this.#evict(victim, preemptor, nodeName)))
+        this.#options.onEvictionFailed(preemptor);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -69,7 +72,7 @@ export class PodStatusWriter implements AsyncDisposable {
       type: 'DisruptionTarget',
       observedGeneration: victim.pod.metadata.generation,
       status: 'True',
-      reason: 'PreemptionByScheduler',
+      reason: PREEMPTION_BY_SCHEDULER,
       message: `${preemptor.pod.spec?.schedulerName ?? ''}: preempting to accommodate a higher priority pod`,
       lastTransitionTime: formatTime(clock.now()),
     };
@@ -88,8 +91,9 @@ export class PodStatusWriter implements AsyncDisposable {
         body: { preconditions: { uid } },
       });
     } catch (error) {
-      if (!isNotFound(error))
-        logger.warn({ err: error, pod: podKey(victim.pod) }, 'failed to evict a preemption victim');
+      if (isNotFound(error)) return;
+      logger.warn({ err: error, pod: podKey(victim.pod) }, 'failed to evict a preemption victim');
+      this.#options.onEvictionFailed(preemptor);
       return;
     }
     logger.info({ pod: podKey(victim.pod), preemptor: podKey(preemptor.pod), node: nodeName }, 'pod preempted');

@@ -60,7 +60,7 @@ export class Scheduler implements AsyncDisposable {
 
   constructor(options: SchedulerOptions) {
     this.#options = options;
-    this.#statuses = new PodStatusWriter(options);
+    this.#statuses = new PodStatusWriter({ ...options, onEvictionFailed: (pod) => options.queue.activate(pod) });
     this.#volumes = new VolumeBinder({
       ...options,
       cache: options.state.volumes,
@@ -316,7 +316,6 @@ export class Scheduler implements AsyncDisposable {
       for (const other of nominator.podsFor(nominatedNodeName))
         if (other.priority < info.priority) this.#clearNomination(other);
       nominator.set(info, nominatedNodeName);
-      this.#statuses.evict(preemption.victims, info, nominatedNodeName);
     } else if (preemption !== undefined) {
       postFilterMessage = preemption.message;
       if (preemption.clearsNomination) {
@@ -327,6 +326,8 @@ export class Scheduler implements AsyncDisposable {
     const message = fitErrorMessage(diagnosis, postFilterMessage);
     logger.debug({ pod: queued.key, message }, 'pod is unschedulable');
     queue.addUnschedulable(queued, diagnosis.plugins);
+    // The pod is queued first, so that a failed eviction can requeue it.
+    if (preemption?.kind === 'nominated') this.#statuses.evict(preemption.victims, info, preemption.nodeName);
     this.#report(info, { reason: 'Unschedulable', message, nominatedNodeName });
   }
 

@@ -1,5 +1,6 @@
 import { hostname } from 'node:os';
 import { Registry } from 'prom-client';
+import { resourceClaims } from '@naru/api';
 import {
   EventRecorder,
   LeaderElector,
@@ -9,25 +10,9 @@ import {
   type RestClientOptions,
   type LeaderElectionConfig,
 } from '@naru/client';
-import {
-  collectProcessMetrics,
-  HealthServer,
-  type Clock,
-  type Component,
-  type Environment,
-  type HostPort,
-  type Logger,
-} from '@naru/component';
-import { ClusterState } from './cluster-state.ts';
+import { collectProcessMetrics, HealthServer, type Component, type Environment, type HostPort } from '@naru/component';
+import { assemble, type Parts } from './assemble.ts';
 import { DEFAULT_SCHEDULER_NAME, type SchedulerConfig } from './config/config.ts';
-import { EXTENDER, Extenders } from './extender/extenders.ts';
-import { HttpExtender } from './extender/http-extender.ts';
-import { eventKinds } from './framework/cluster-event.ts';
-import { Framework } from './framework/framework.ts';
-import { SchedulerMetrics } from './metrics.ts';
-import { Nominator } from './nominator.ts';
-import { SchedulingQueue } from './queue/scheduling-queue.ts';
-import { Scheduler } from './scheduler.ts';
 
 /** Size of the API server connection pool, which bindings and status writes share. */
 const CONNECTIONS = 64;
@@ -88,7 +73,7 @@ export async function start(options: SchedulerOptions, environment: Environment)
   };
 }
 
-interface CandidacyParts extends Omit<Parts, 'informers'> {
+interface CandidacyParts extends Omit<Parts, 'informers' | 'resourceClaims'> {
   readonly leaseClient: RestClient;
   /** The leader election identity. It is reused across candidacies, so the process can reacquire its own Lease immediately. */
   readonly identity: string;
@@ -107,8 +92,14 @@ function startCandidacy(parts: CandidacyParts, signal: AbortSignal): Candidacy {
   registry.clear();
   collectProcessMetrics(registry);
   const informers = cleanup.use(new SharedInformerFactory({ client, clock, random, logger }));
-  const { scheduler, state } = assemble({ ...parts, informers }, cleanup);
+  // Scheduling does not wait for these informers, because the API server may have resource.k8s.io disabled.
+  const optional = cleanup.use(new SharedInformerFactory({ client, clock, random, logger }));
+  const { scheduler, state } = assemble(
+    { ...parts, informers, resourceClaims: optional.informer(resourceClaims) },
+    cleanup,
+  );
   informers.start(signal);
+  optional.start(signal);
   const lead = async (leading: AbortSignal): Promise<void> => {
     await informers.synced({ signal: leading });
     logger.info({ nodes: state.cache.nodes.length, pods: state.cache.podCount }, 'scheduling');
@@ -124,59 +115,6 @@ function startCandidacy(parts: CandidacyParts, signal: AbortSignal): Candidacy {
     );
   };
   return { hasSynced: () => state.pods.hasSynced, ended: end() };
-}
-
-interface Parts {
-  readonly config: SchedulerConfig;
-  readonly client: RestClient;
-  readonly informers: SharedInformerFactory;
-  readonly recorder: EventRecorder;
-  readonly registry: Registry;
-  readonly clock: Clock;
-  readonly random: () => number;
-  readonly logger: Logger;
-}
-
-/** Builds the scheduler with its cache and queue, and registers the informer handlers. */
-function assemble(parts: Parts, cleanup: AsyncDisposableStack): { scheduler: Scheduler; state: ClusterState } {
-  const { config, informers, registry, clock } = parts;
-  const nominator = new Nominator();
-  const state = new ClusterState(informers, nominator);
-  const frameworks = new Map(
-    config.profiles.map((profile) => [
-      profile.schedulerName,
-      new Framework(profile, { random: parts.random, nominations: nominator }),
-    ]),
-  );
-  const plugins = new Map(config.profiles.flatMap(({ filters }) => filters.map((each) => [each.name, each])));
-  const queue = cleanup.use(
-    new SchedulingQueue({
-      clock,
-      initialBackoffMs: config.podInitialBackoffMs,
-      maxBackoffMs: config.podMaxBackoffMs,
-      // Extenders provide no queueing hints, so every event requeues the pods that they rejected.
-      plugins: [...plugins.values(), { name: EXTENDER, events: eventKinds.map((kind) => ({ kind })) }],
-      onReady: () => scheduler.wake(),
-      onIncoming: (queue, event) => metrics.queueIncomingPods.inc({ queue, event }),
-    }),
-  );
-  const metrics = new SchedulerMetrics(registry, {
-    queueCounts: () => queue.counts,
-    cacheSizes: () => ({
-      nodes: state.cache.nodes.length,
-      pods: state.cache.podCount,
-      assumed_pods: state.cache.assumedCount,
-    }),
-  });
-  const extenders = cleanup.use(
-    new Extenders(
-      config.extenders.map((each) => new HttpExtender(each)),
-      parts.logger,
-    ),
-  );
-  const scheduler = cleanup.use(new Scheduler({ ...parts, state, queue, nominator, frameworks, extenders, metrics }));
-  state.attach(queue, (pod) => frameworks.has(pod.spec?.schedulerName ?? ''));
-  return { scheduler, state };
 }
 
 /** Runs `lead` while this process holds the Lease, or right away without an election. */

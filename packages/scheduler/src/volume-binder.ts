@@ -16,6 +16,7 @@ import type { Clock } from '@naru/component';
 import { isLater, type VolumeCache } from './cache/volume-cache.ts';
 import type { PodInfo } from './framework/pod-info.ts';
 import { podVolumesAt } from './plugins/volume-binding.ts';
+import type { SchedulingQueue } from './queue/scheduling-queue.ts';
 
 /** The PersistentVolume and claim updates that the scheduler has assumed for a pod, whether or not they are written yet. */
 export interface AssumedVolumes {
@@ -29,6 +30,7 @@ export interface AssumedVolumes {
 interface VolumeBinderOptions {
   readonly client: Client;
   readonly cache: VolumeCache;
+  readonly queue: Pick<SchedulingQueue, 'moveOnEvent'>;
   readonly clock: Clock;
   /** Whether the pod still exists and the scheduler is still running. */
   readonly podExists: (pod: PodInfo) => boolean;
@@ -67,10 +69,13 @@ export class VolumeBinder {
     return { node, volumes, claims, claimKeys };
   }
 
+  /** Discards the assumed updates, and requeues the pods that may have been rejected because of them. */
   forget({ volumes, claims }: AssumedVolumes): void {
-    const { assumedVolumes, assumedClaims } = this.#options.cache;
-    for (const volume of volumes) assumedVolumes.forget(volume);
-    for (const claim of claims) assumedClaims.forget(claim);
+    const { cache, queue } = this.#options;
+    for (const volume of volumes) cache.assumedVolumes.forget(volume);
+    for (const claim of claims) cache.assumedClaims.forget(claim);
+    if (volumes.length > 0) queue.moveOnEvent({ kind: 'PersistentVolumeChange' });
+    for (const claim of claims) queue.moveOnEvent({ kind: 'PersistentVolumeClaimChange', claim });
   }
 
   /** Writes the assumed updates and waits until all claims are bound. @throws Error on failure or timeout */

@@ -5,7 +5,8 @@ import { join } from 'node:path';
 import t from 'tap';
 import { defaultConfig, parseConfig } from '../src/config/config.ts';
 import type { Profile } from '../src/framework/framework.ts';
-import { cacheOf, infoOf, newFramework } from './fixtures.ts';
+import { invalidConfigs, validConfigs } from './config-cases.ts';
+import { appSelector, cacheOf, infoOf, newFramework } from './fixtures.ts';
 
 const head = 'apiVersion: kubescheduler.config.k8s.io/v1\nkind: KubeSchedulerConfiguration\n';
 const main = join(import.meta.dirname, '..', 'src', 'main.ts');
@@ -30,6 +31,7 @@ await t.test('without a file everything is upstream’s default', (t) => {
       'VolumeZone',
       'PodTopologySpread',
       'InterPodAffinity',
+      'DynamicResources',
     ],
   );
   t.same(Object.fromEntries(profile?.scorers.map(({ plugin, weight }) => [plugin.name, weight]) ?? []), {
@@ -79,7 +81,7 @@ profiles:
   t.end();
 });
 
-await t.test('preemption, pod affinity and balancing can be configured, and absent plugins be disabled', (t) => {
+await t.test('preemption, pod affinity and balancing can be configured, and plugins be disabled', (t) => {
   const config = parseConfig(`${head}
 profiles:
   - plugins:
@@ -146,6 +148,44 @@ await t.test('arguments of plugins take effect', (t) => {
   t.end();
 });
 
+await t.test('files are accepted and refused as by kube-scheduler', (t) => {
+  for (const [name, text] of Object.entries(validConfigs)) t.doesNotThrow(() => parseConfig(text), name);
+  for (const [name, [text, message]] of Object.entries(invalidConfigs))
+    t.throws(() => parseConfig(text), { name: 'UsageError', message }, name);
+  t.end();
+});
+
+await t.test('zero values mean the defaults, and entries without effect cause a warning', (t) => {
+  const { kubeconfig, leaderElection } = parseConfig(validConfigs.zeroValues);
+  t.strictSame([kubeconfig, leaderElection], [undefined, defaultConfig().leaderElection]);
+  t.match(parseConfig(validConfigs.noProfiles).profiles, [{ schedulerName: 'default-scheduler' }]);
+  const cache = cacheOf([{ name: 'a' }, { name: 'b' }], [{ nodeName: 'b', requests: { cpu: '2' } }]);
+  for (const text of [validConfigs.zeroWeight, validConfigs.noResources]) {
+    const [profile] = parseConfig(text).profiles;
+    t.match(newFramework(profile).schedule(infoOf(), cache), { nodeName: 'b' }, 'MostAllocated still scores CPU');
+  }
+  const { scorers = [] } = parseConfig(validConfigs.entryWithoutWeight).profiles[0] ?? {};
+  t.equal(scorers.find(({ plugin }) => plugin.name === 'TaintToleration')?.weight, 1);
+  t.same(parseConfig(validConfigs.removedPluginDisabled).warnings, [
+    'profiles[0].plugins.multiPoint.disabled: plugin "CinderLimits" does not exist',
+  ]);
+  t.same(parseConfig(validConfigs.argsOfOtherPlugin).warnings, [
+    'profiles[0].pluginConfig: plugin "Coscheduling" takes no configuration',
+  ]);
+  t.end();
+});
+
+await t.test('a default constraint honors its nodeTaintsPolicy', (t) => {
+  const labels = { app: 'web' };
+  const nodes = [{ name: 'a' }, { name: 'b', spec: { taints: [{ key: 't', effect: 'NoSchedule' }] } }];
+  const cache = cacheOf(nodes, [{ nodeName: 'a', labels }], { defaultSelector: appSelector });
+  const outcome = (text: string) =>
+    newFramework(parseConfig(text).profiles[0]).schedule(infoOf({ labels }), cache).kind;
+  t.equal(outcome(validConfigs.taintsPolicy), 'fits');
+  t.equal(outcome(validConfigs.taintsPolicy.replace('Honor', 'Ignore')), 'unschedulable');
+  t.end();
+});
+
 await t.test('what is wrong is named', (t) => {
   const cases: readonly [string, string, RegExp][] = [
     ['an unknown field', `${head}leaderElecton: {}`, /unknown field "leaderElecton"/u],
@@ -170,8 +210,8 @@ await t.test('what is wrong is named', (t) => {
     ['two profiles of one name', `${head}profiles: [{}, {}]`, /schedulerName: Duplicate value/u],
     [
       'a plugin that is absent',
-      `${head}profiles: [{ plugins: { filter: { enabled: [{ name: DynamicResources }] } } }]`,
-      /profiles\[0\]\.plugins\.filter: plugin "DynamicResources" does not exist/u,
+      `${head}profiles: [{ plugins: { filter: { enabled: [{ name: EBSLimits }] } } }]`,
+      /profiles\[0\]\.plugins\.filter: plugin "EBSLimits" does not exist/u,
     ],
     [
       'arguments of a plugin',

@@ -92,6 +92,7 @@ export function volumesOf(objects: VolumeObjects = {}): VolumeSnapshot {
     csiNode: (name) => named(csiNodes, name),
     csiDriver: (name) => named(csiDrivers, name),
     capacities: (name) => capacities.filter(({ storageClassName }) => storageClassName === name),
+    attachments: () => [],
   };
 }
 
@@ -99,6 +100,7 @@ export function newCache(sources: Partial<CacheSources> = {}): SchedulerCache {
   return new SchedulerCache({
     namespaceLabels: () => ({}),
     defaultSelector: () => undefined,
+    resourceClaim: () => undefined,
     volumes: volumesOf(),
     ...sources,
   });

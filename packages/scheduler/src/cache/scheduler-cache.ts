@@ -1,4 +1,4 @@
-import { equalJson, wellKnownLabels, type Node, type Stored } from '@naru/api';
+import { equalJson, wellKnownLabels, type Node, type ResourceClaim, type Stored } from '@naru/api';
 import { NodeInfo, type GenerationCounter } from '../framework/node-info.ts';
 import type { PodInfo } from '../framework/pod-info.ts';
 import type { PodQuery, Snapshot, TermKind, TermUsage, Topology, VolumeSnapshot } from '../framework/plugin.ts';
@@ -14,6 +14,7 @@ const REGION_LABELS = [wellKnownLabels.region, wellKnownLabels.betaRegion] as co
 export interface CacheSources {
   namespaceLabels(namespace: string): Labels | undefined;
   defaultSelector(pod: PodInfo): LabelMatcher | undefined;
+  resourceClaim(namespace: string, name: string): ResourceClaim | undefined;
   readonly volumes: VolumeSnapshot;
 }
 
@@ -93,6 +94,10 @@ export class SchedulerCache implements Snapshot {
     return this.#sources.defaultSelector(pod);
   }
 
+  resourceClaim(namespace: string, name: string): ResourceClaim | undefined {
+    return this.#sources.resourceClaim(namespace, name);
+  }
+
   nodesWithImage(image: string): number {
     return this.#images.get(image) ?? 0;
   }
@@ -119,14 +124,16 @@ export class SchedulerCache implements Snapshot {
     this.#dropIfEmpty(info);
   }
 
-  /** Adds or updates a pod that the API server reports as bound, replacing any assumed copy. */
-  setPod(info: PodInfo, nodeName: string): void {
-    this.#take(info.uid);
+  /** Adds or updates a pod that the API server reports as bound, replacing any assumed copy. Returns the replaced entry. */
+  setPod(info: PodInfo, nodeName: string): PlacedPod | undefined {
+    const replaced = this.#take(info.uid);
     this.#place({ info, nodeName, assumed: false });
+    return replaced;
   }
 
-  removePod(uid: string): void {
-    this.#take(uid);
+  /** Removes a pod and returns its entry; undefined if it was on no node. */
+  removePod(uid: string): PlacedPod | undefined {
+    return this.#take(uid);
   }
 
   /** Accounts for the pod on the node before its binding is written. Invariant: the pod is not in the cache yet. */

@@ -7,6 +7,7 @@ import {
   persistentVolumes,
   storageClasses,
   storageClassNameOf,
+  volumeAttachments,
   type CSIDriver,
   type CSINode,
   type CSIStorageCapacity,
@@ -15,8 +16,10 @@ import {
   type PersistentVolumeClaim,
   type StorageClass,
   type Stored,
+  type VolumeAttachment,
 } from '@naru/api';
 import type { Informer, InformerFactory } from '@naru/client';
+import type { StorageEventKind } from '../framework/cluster-event.ts';
 import type { VolumeSnapshot } from '../framework/plugin.ts';
 import type { SchedulingQueue } from '../queue/scheduling-queue.ts';
 
@@ -25,6 +28,7 @@ const BY_CLAIM_REF = 'claimRef';
 /** Index of the PersistentVolumes without a claimRef, by storage class. */
 const AVAILABLE = 'available';
 const BY_CLASS = 'class';
+const BY_NODE = 'node';
 
 /** An assume cache: holds the scheduler's own changes to objects until the informer delivers a newer version. */
 class Assumed<T extends KubeObject> {
@@ -64,6 +68,7 @@ export class VolumeCache implements VolumeSnapshot {
   readonly #csiNodes: Informer<CSINode>;
   readonly #csiDrivers: Informer<CSIDriver>;
   readonly #capacities: Informer<CSIStorageCapacity>;
+  readonly #attachments: Informer<VolumeAttachment>;
 
   constructor(informers: InformerFactory) {
     this.claims = informers.informer(persistentVolumeClaims);
@@ -79,6 +84,9 @@ export class VolumeCache implements VolumeSnapshot {
     this.#csiDrivers = informers.informer(csiDrivers);
     this.#capacities = informers.informer(csiStorageCapacities, {
       indexers: { [BY_CLASS]: ({ storageClassName }) => [storageClassName] },
+    });
+    this.#attachments = informers.informer(volumeAttachments, {
+      indexers: { [BY_NODE]: ({ spec }) => [spec.nodeName] },
     });
   }
 
@@ -115,21 +123,24 @@ export class VolumeCache implements VolumeSnapshot {
     return this.#capacities.byIndex(BY_CLASS, storageClassName);
   }
 
+  attachments(nodeName: string): readonly VolumeAttachment[] {
+    return this.#attachments.byIndex(BY_NODE, nodeName);
+  }
+
   /** Forwards storage events to the queue, because they may make pending pods schedulable. */
   attach(queue: Pick<SchedulingQueue, 'moveOnEvent'>): void {
     const claimChanged = (claim: PersistentVolumeClaim): void =>
       queue.moveOnEvent({ kind: 'PersistentVolumeClaimChange', claim });
-    this.claims.addHandlers({ added: claimChanged, updated: claimChanged });
-    const change = (
-      kind: 'PersistentVolumeChange' | 'StorageClassChange' | 'CSINodeChange' | 'CSIStorageCapacityChange',
-    ) => {
+    this.claims.addHandlers({ added: claimChanged, updated: claimChanged, deleted: claimChanged });
+    const change = (kind: StorageEventKind) => {
       const changed = (): void => queue.moveOnEvent({ kind });
-      return { added: changed, updated: changed };
+      return { added: changed, updated: changed, deleted: changed };
     };
     this.volumes.addHandlers(change('PersistentVolumeChange'));
     this.#classes.addHandlers(change('StorageClassChange'));
     this.#csiNodes.addHandlers(change('CSINodeChange'));
-    this.#csiDrivers.addHandlers(change('CSIStorageCapacityChange'));
+    this.#csiDrivers.addHandlers(change('CSIDriverChange'));
+    this.#attachments.addHandlers({ deleted: () => queue.moveOnEvent({ kind: 'VolumeAttachmentDelete' }) });
     this.#capacities.addHandlers(change('CSIStorageCapacityChange'));
   }
 }

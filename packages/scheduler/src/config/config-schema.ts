@@ -9,7 +9,7 @@ export const pluginSet = object({ enabled: pluginEntries, disabled: pluginEntrie
 export const pluginConfig = object({ name: string, args: anything }, { required: ['name'] });
 
 export const profile = object({
-  schedulerName: string,
+  schedulerName: nonEmptyString,
   percentageOfNodesToScore: integer(),
   plugins: object({
     preEnqueue: pluginSet,
@@ -65,18 +65,18 @@ export const configSchema = named(
       acceptContentTypes: string,
       contentType: string,
       qps: number,
-      burst: integer(),
+      burst: integer({ minimum: 0 }),
     }),
     leaderElection: object({
       leaderElect: boolean,
       leaseDuration: duration,
       renewDeadline: duration,
       retryPeriod: duration,
-      resourceLock: enumOf(['leases']),
+      resourceLock: string,
       resourceName: string,
       resourceNamespace: string,
     }),
-    parallelism: integer(),
+    parallelism: integer({ minimum: 1 }),
     percentageOfNodesToScore: integer(),
     podInitialBackoffSeconds: integer({ minimum: 1 }),
     podMaxBackoffSeconds: integer(),
@@ -84,12 +84,13 @@ export const configSchema = named(
     enableContentionProfiling: boolean,
     delayCacheUntilActive: boolean,
     extenders: array(extender),
-    profiles: array(profile, { minItems: 1 }),
+    profiles: array(profile),
   }),
 );
 
 const percentage = integer({ minimum: 0, maximum: 100 });
-const resources = array(object({ name: string, weight: integer() }));
+/** A weight of 0 means 1. */
+const resources = (maximum: number) => array(object({ name: string, weight: integer({ minimum: 0, maximum }) }));
 
 export const nodeResourcesFitArgs = named(
   'node-resources-fit-args',
@@ -99,13 +100,31 @@ export const nodeResourcesFitArgs = named(
     ignoredResourceGroups: strings,
     scoringStrategy: object({
       type: enumOf(['LeastAllocated', 'MostAllocated', 'RequestedToCapacityRatio']),
-      resources,
+      resources: resources(100),
       requestedToCapacityRatio: object({ shape: array(object({ utilization: integer(), score: integer() })) }),
     }),
   }),
 );
 
-export const nodeAffinityArgs = named('node-affinity-args', object({ ...typeMeta, addedAffinity: anything }));
+const requirements = <const T extends string>(operators: readonly T[]) =>
+  array(object({ key: string, operator: enumOf(operators), values: strings }, { required: ['key', 'operator'] }));
+
+export const nodeSelectorTerm = object({
+  matchExpressions: requirements(['In', 'NotIn', 'Exists', 'DoesNotExist', 'Gt', 'Lt']),
+  matchFields: requirements(['In', 'NotIn']),
+});
+
+export const addedAffinity = object({
+  requiredDuringSchedulingIgnoredDuringExecution: object({ nodeSelectorTerms: array(nodeSelectorTerm) }),
+  preferredDuringSchedulingIgnoredDuringExecution: array(object({ weight: integer(), preference: nodeSelectorTerm })),
+});
+
+export const nodeAffinityArgs = named('node-affinity-args', object({ ...typeMeta, addedAffinity }));
+
+export const dynamicResourcesArgs = named(
+  'dynamic-resources-args',
+  object({ ...typeMeta, filterTimeout: duration, bindingTimeout: duration }),
+);
 
 export const volumeBindingArgs = named(
   'volume-binding-args',
@@ -117,7 +136,10 @@ export const defaultPreemptionArgs = named(
   object({ ...typeMeta, minCandidateNodesPercentage: percentage, minCandidateNodesAbsolute: integer({ minimum: 0 }) }),
 );
 
-export const balancedAllocationArgs = named('balanced-allocation-args', object({ ...typeMeta, resources }));
+export const balancedAllocationArgs = named(
+  'balanced-allocation-args',
+  object({ ...typeMeta, resources: resources(1) }),
+);
 
 export const interPodAffinityArgs = named(
   'inter-pod-affinity-args',
@@ -129,6 +151,11 @@ const constraint = object(
     maxSkew: integer({ minimum: 1 }),
     topologyKey: nonEmptyString,
     whenUnsatisfiable: enumOf(['DoNotSchedule', 'ScheduleAnyway']),
+    minDomains: integer(),
+    nodeAffinityPolicy: enumOf(['Honor', 'Ignore']),
+    nodeTaintsPolicy: enumOf(['Honor', 'Ignore']),
+    // As upstream, the selector of a default constraint comes only from the pod's Services and owner.
+    matchLabelKeys: strings,
   },
   { required: ['maxSkew', 'topologyKey', 'whenUnsatisfiable'] },
 );

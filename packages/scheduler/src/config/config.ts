@@ -1,5 +1,5 @@
 import { defaultLeaderElection, type LeaderElectionConfig } from '@naru/client';
-import { parseDuration, type UsageError } from '@naru/component';
+import { parseDuration } from '@naru/component';
 import { parseConfiguration, type ValueOf } from '@naru/component/configuration';
 import { defaultPreemptionOptions, type Profile } from '../framework/framework.ts';
 import { readExtenders, resourcesOfExtenders, type ExtenderConfig } from '../extender/extender-config.ts';
@@ -7,7 +7,7 @@ import { defaultPlugins, defaultScoreWeights } from '../plugins/default-plugins.
 import { defaultFitOptions } from '../plugins/node-resources-fit.ts';
 import { configError } from './config-error.ts';
 import { configSchema, type pluginSet, type profile as profileSchema } from './config-schema.ts';
-import { readPluginConfig } from './plugin-config.ts';
+import { readPluginConfig, takesArgs } from './plugin-config.ts';
 
 export const DEFAULT_SCHEDULER_NAME = 'default-scheduler';
 const DEFAULT_PREEMPTION = 'DefaultPreemption';
@@ -20,6 +20,8 @@ export interface SchedulerConfig {
   readonly podMaxBackoffMs: number;
   readonly profiles: readonly Profile[];
   readonly extenders: readonly ExtenderConfig[];
+  /** Entries that are valid but have no effect, each with its field path. */
+  readonly warnings?: readonly string[];
 }
 
 type Config = ValueOf<typeof configSchema>;
@@ -45,10 +47,16 @@ function configOf(config: Config): SchedulerConfig {
   if (podMaxBackoffSeconds < podInitialBackoffSeconds)
     throw configError('podMaxBackoffSeconds', 'must be greater than or equal to podInitialBackoffSeconds');
   const defaults = defaultLeaderElection('kube-scheduler');
-  const duration = (text: string | undefined, fallback: number): number =>
-    text === undefined ? fallback : (parseDuration(text) ?? fallback);
+  const { leaderElect = defaults.leaderElect } = election;
+  if (leaderElect && (nonEmpty(election.resourceLock) ?? 'leases') !== 'leases')
+    throw configError('leaderElection.resourceLock', 'must be "leases"');
+  const duration = (text: string | undefined, fallback: number): number => {
+    const ms = parseDuration(text ?? '0s') ?? 0;
+    return ms === 0 ? fallback : ms;
+  };
   const { extenders = [] } = config;
-  const profiles = (config.profiles ?? [{}]).map((profile, i) =>
+  const entries = config.profiles === undefined || config.profiles.length === 0 ? [{}] : config.profiles;
+  const profiles = entries.map((profile, i) =>
     profileOf(profile, `profiles[${i}]`, {
       percentageOfNodesToScore: config.percentageOfNodesToScore ?? 0,
       ignoredResources: resourcesOfExtenders(extenders),
@@ -57,35 +65,51 @@ function configOf(config: Config): SchedulerConfig {
   const names = new Set(profiles.map(({ schedulerName }) => schedulerName));
   if (names.size < profiles.length) throw configError('profiles', 'schedulerName: Duplicate value');
   return {
-    kubeconfig: config.clientConnection?.kubeconfig,
+    kubeconfig: nonEmpty(config.clientConnection?.kubeconfig),
     leaderElection: {
-      leaderElect: election.leaderElect ?? defaults.leaderElect,
+      leaderElect,
       leaseDurationMs: duration(election.leaseDuration, defaults.leaseDurationMs),
       renewDeadlineMs: duration(election.renewDeadline, defaults.renewDeadlineMs),
       retryPeriodMs: duration(election.retryPeriod, defaults.retryPeriodMs),
-      resourceName: election.resourceName ?? defaults.resourceName,
-      resourceNamespace: election.resourceNamespace ?? defaults.resourceNamespace,
+      resourceName: nonEmpty(election.resourceName) ?? defaults.resourceName,
+      resourceNamespace: nonEmpty(election.resourceNamespace) ?? defaults.resourceNamespace,
     },
     podInitialBackoffMs: podInitialBackoffSeconds * 1000,
     podMaxBackoffMs: podMaxBackoffSeconds * 1000,
     profiles,
     extenders: readExtenders(extenders),
+    warnings: entries.flatMap((profile, i) => ignoredEntries(profile, `profiles[${i}]`)),
   };
 }
 
-/** Upstream plugins that are not implemented. A configuration may disable them but not enable them. */
-const absentPlugins: ReadonlySet<string> = new Set(['AzureDiskLimits', 'DynamicResources', 'EBSLimits', 'GCEPDLimits']);
+/** Upstream reads an empty string as unset. */
+const nonEmpty = (text: string | undefined): string | undefined => (text === '' ? undefined : text);
+
 /** Upstream plugins that are built into this scheduler. Only DefaultPreemption can be disabled. */
 const builtIn: ReadonlySet<string> = new Set([DEFAULT_PREEMPTION, 'DefaultBinder', 'PrioritySort', 'SchedulingGates']);
 
-function checkPluginNames(plugins: ProfileConfig['plugins'], known: ReadonlySet<string>, path: string): void {
-  for (const [point, set] of Object.entries(plugins ?? {})) {
-    const refuse = (name: string): UsageError =>
-      configError(`${path}.plugins.${point}`, `plugin ${JSON.stringify(name)} does not exist`);
-    for (const { name } of set?.enabled ?? []) if (!known.has(name) && !builtIn.has(name)) throw refuse(name);
-    for (const { name } of set?.disabled ?? [])
-      if (name !== '*' && !known.has(name) && !builtIn.has(name) && !absentPlugins.has(name)) throw refuse(name);
-  }
+const pluginExists = (name: string): boolean =>
+  builtIn.has(name) || defaultPlugins().some((each) => each.name === name);
+
+function checkEnabledPlugins(plugins: ProfileConfig['plugins'], path: string): void {
+  for (const [point, set] of Object.entries(plugins ?? {}))
+    for (const { name } of set?.enabled ?? [])
+      if (!pluginExists(name))
+        throw configError(`${path}.plugins.${point}`, `plugin ${JSON.stringify(name)} does not exist`);
+}
+
+/** Upstream accepts these entries, so that one file can serve several versions. They may also be misspellings. */
+function ignoredEntries({ plugins = {}, pluginConfig = [] }: ProfileConfig, path: string): readonly string[] {
+  return [
+    ...Object.entries(plugins).flatMap(([point, set]) =>
+      (set?.disabled ?? [])
+        .filter(({ name }) => name !== '*' && !pluginExists(name))
+        .map(({ name }) => `${path}.plugins.${point}.disabled: plugin ${JSON.stringify(name)} does not exist`),
+    ),
+    ...pluginConfig
+      .filter(({ name }) => !takesArgs(name))
+      .map(({ name }) => `${path}.pluginConfig: plugin ${JSON.stringify(name)} takes no configuration`),
+  ];
 }
 
 /** Whether a plugin is enabled at an extension point. The point's own settings take precedence over multiPoint. */
@@ -109,14 +133,13 @@ function profileOf(
   const fit = options.nodeResourcesFit ?? defaultFitOptions;
   const ignoredResources = [...(fit.ignoredResources ?? []), ...shared.ignoredResources];
   const plugins = defaultPlugins({ ...options, nodeResourcesFit: { ...fit, ignoredResources } });
-  checkPluginNames(config.plugins, new Set(plugins.map(({ name }) => name)), path);
+  checkEnabledPlugins(config.plugins, path);
   const { multiPoint, filter, score, postFilter } = config.plugins ?? {};
-  const weightOf = (name: string): number =>
-    [score, multiPoint]
-      .flatMap((set) => set?.enabled ?? [])
-      .find((entry) => entry.name === name && (entry.weight ?? 0) > 0)?.weight ??
-    defaultScoreWeights[name] ??
-    1;
+  const weightOf = (name: string): number => {
+    const entry = [score, multiPoint].flatMap((set) => set?.enabled ?? []).find((each) => each.name === name);
+    // As upstream, an entry replaces the default weight even if it has no weight of its own.
+    return Math.max(1, (entry === undefined ? defaultScoreWeights[name] : entry.weight) ?? 1);
+  };
   return {
     schedulerName: config.schedulerName ?? DEFAULT_SCHEDULER_NAME,
     percentageOfNodesToScore,

@@ -1,12 +1,16 @@
+import { isQualifiedName } from '@naru/api';
+import { parseDuration } from '@naru/component';
 import { validate, type NamedSchema, type ValueOf } from '@naru/component/configuration';
 import { defaultPreemptionOptions } from '../framework/framework.ts';
 import type { PluginOptions } from '../plugins/default-plugins.ts';
-import type { UtilizationShapePoint } from '../plugins/node-resources-fit.ts';
+import { defaultFitOptions, type UtilizationShapePoint } from '../plugins/node-resources-fit.ts';
 import { systemDefaultConstraints } from '../plugins/pod-topology-spread.ts';
-import { configError } from './config-error.ts';
+import { readAddedAffinity } from './added-affinity.ts';
+import { checkField, configError } from './config-error.ts';
 import {
   balancedAllocationArgs,
   defaultPreemptionArgs,
+  dynamicResourcesArgs,
   interPodAffinityArgs,
   nodeAffinityArgs,
   nodeResourcesFitArgs,
@@ -26,7 +30,15 @@ function reader<T>(schema: NamedSchema<T>, read: (args: T, path: string) => Plug
 const readers: Readonly<Record<string, ArgsReader>> = {
   NodeResourcesFit: reader(nodeResourcesFitArgs, (args, path) => {
     const { scoringStrategy = {}, ignoredResources = [], ignoredResourceGroups = [] } = args;
-    const { type: strategy = 'LeastAllocated', resources = [{ name: 'cpu' }, { name: 'memory' }] } = scoringStrategy;
+    const { type: strategy = 'LeastAllocated', resources = [] } = scoringStrategy;
+    for (const [i, name] of ignoredResources.entries())
+      checkField(`${path}.ignoredResources[${i}]`, isQualifiedName(name));
+    for (const [i, name] of ignoredResourceGroups.entries())
+      checkField(
+        `${path}.ignoredResourceGroups[${i}]`,
+        name.includes('/') ? ["must not contain '/'"] : isQualifiedName(name),
+      );
+    const weights = resources.map(({ name = '', weight = 0 }) => ({ name, weight: Math.max(weight, 1) }));
     const points = scoringStrategy.requestedToCapacityRatio?.shape ?? [];
     const shape = points.map(({ utilization = 0, score = 0 }) => ({ utilization, score }));
     if (strategy === 'RequestedToCapacityRatio')
@@ -35,22 +47,21 @@ const readers: Readonly<Record<string, ArgsReader>> = {
       nodeResourcesFit: {
         strategy,
         shape,
-        resources: resources.map(({ name = '', weight = 1 }) => ({ name, weight })),
+        resources: weights.length === 0 ? defaultFitOptions.resources : weights,
         ignoredResources,
         ignoredResourceGroups,
       },
     };
   }),
-  NodeAffinity: reader(nodeAffinityArgs, (args, path) => {
-    const addedAffinity = args.addedAffinity as PluginOptions['addedAffinity'];
-    if (addedAffinity === undefined) return {};
-    const { requiredDuringSchedulingIgnoredDuringExecution: required } = addedAffinity;
-    if (required !== undefined && (required.nodeSelectorTerms ?? []).length === 0)
-      throw configError(
-        `${path}.addedAffinity.requiredDuringSchedulingIgnoredDuringExecution`,
-        'must have at least one node selector term',
-      );
-    return { addedAffinity };
+  NodeAffinity: reader(nodeAffinityArgs, ({ addedAffinity = {} }, path) => ({
+    addedAffinity: readAddedAffinity(addedAffinity, `${path}.addedAffinity`),
+  })),
+  // The timeouts limit device allocation, which this scheduler never starts.
+  DynamicResources: reader(dynamicResourcesArgs, ({ filterTimeout = '0s', bindingTimeout = '1s' }, path) => {
+    if ((parseDuration(filterTimeout) ?? 0) < 0) throw configError(`${path}.filterTimeout`, 'must be zero or positive');
+    if ((parseDuration(bindingTimeout) ?? 0) < 1000)
+      throw configError(`${path}.bindingTimeout`, 'must be at least 1 second');
+    return {};
   }),
   VolumeBinding: reader(volumeBindingArgs, ({ bindTimeoutSeconds = 600 }) => ({
     volumeBinding: { bindTimeoutSeconds },
@@ -64,9 +75,11 @@ const readers: Readonly<Record<string, ArgsReader>> = {
       );
     return { preemption: { minCandidateNodesPercentage, minCandidateNodesAbsolute } };
   }),
-  NodeResourcesBalancedAllocation: reader(balancedAllocationArgs, ({ resources }) =>
-    resources === undefined ? {} : { balancedResources: resources.map(({ name = '' }) => name) },
-  ),
+  NodeResourcesBalancedAllocation: reader(balancedAllocationArgs, ({ resources = [] }, path) => {
+    const names = resources.map(({ name = '' }) => name);
+    checkUnique(`${path}.resources`, names);
+    return names.length === 0 ? {} : { balancedResources: names };
+  }),
   InterPodAffinity: reader(
     interPodAffinityArgs,
     ({ hardPodAffinityWeight = 1, ignorePreferredTermsOfExistingPods = false }) => ({
@@ -76,6 +89,12 @@ const readers: Readonly<Record<string, ArgsReader>> = {
   PodTopologySpread: reader(podTopologySpreadArgs, ({ defaultingType = 'System', defaultConstraints = [] }, path) => {
     if (defaultingType === 'System' && defaultConstraints.length > 0)
       throw configError(`${path}.defaultConstraints`, 'when .defaultingType is System, must be empty');
+    for (const [i, { topologyKey }] of defaultConstraints.entries())
+      checkField(`${path}.defaultConstraints[${i}].topologyKey`, isQualifiedName(topologyKey));
+    checkUnique(
+      `${path}.defaultConstraints`,
+      defaultConstraints.map((each) => `{${each.topologyKey}, ${each.whenUnsatisfiable}}`),
+    );
     return {
       podTopologySpread: {
         defaultingType,
@@ -84,6 +103,13 @@ const readers: Readonly<Record<string, ArgsReader>> = {
     };
   }),
 };
+
+function checkUnique(path: string, values: readonly string[]): void {
+  const i = values.findIndex((value, at) => values.indexOf(value) < at);
+  if (i >= 0) throw configError(`${path}[${i}]`, `Duplicate value: ${JSON.stringify(values[i])}`);
+}
+
+export const takesArgs = (plugin: string): boolean => Object.hasOwn(readers, plugin);
 
 function checkUtilizationShape(shape: readonly UtilizationShapePoint[], path: string): void {
   if (shape.length === 0) throw configError(path, 'at least one point must be specified');
@@ -99,11 +125,11 @@ function checkUtilizationShape(shape: readonly UtilizationShapePoint[], path: st
 /** Converts a profile's pluginConfig to plugin options. @throws UsageError that names the field */
 export function readPluginConfig(configs: readonly ValueOf<typeof pluginConfig>[], path: string): PluginOptions {
   let options: PluginOptions = {};
-  for (const [i, { name, args = {} }] of configs.entries()) {
-    const read = Object.hasOwn(readers, name) ? readers[name] : undefined;
-    if (read === undefined)
-      throw configError(`${path}[${i}].name`, `plugin ${JSON.stringify(name)} takes no configuration`);
-    options = { ...options, ...read(args, `${path}[${i}].args`) };
-  }
+  checkUnique(
+    path,
+    configs.map(({ name }) => name),
+  );
+  for (const [i, { name, args }] of configs.entries())
+    if (takesArgs(name)) options = { ...options, ...readers[name]?.(args ?? {}, `${path}[${i}].args`) };
   return options;
 }

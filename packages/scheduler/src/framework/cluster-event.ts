@@ -1,10 +1,18 @@
-import type { Namespace, Node, PersistentVolumeClaim, Stored } from '@naru/api';
+import {
+  equalJson,
+  type Namespace,
+  type Node,
+  type PersistentVolumeClaim,
+  type ResourceClaim,
+  type Stored,
+} from '@naru/api';
 import type { PodInfo } from './pod-info.ts';
 
 /** A cluster change that may make unschedulable pods schedulable. */
 export type ClusterEvent =
   | { readonly kind: 'AssignedPodAdd'; readonly pod: PodInfo }
   | { readonly kind: 'AssignedPodUpdate'; readonly pod: PodInfo; readonly old: PodInfo }
+  /** Also sent when an assumed or nominated pod releases its node. */
   | { readonly kind: 'AssignedPodDelete'; readonly pod: PodInfo }
   | { readonly kind: 'NodeAdd'; readonly node: Stored<Node> }
   | { readonly kind: 'NodeUpdate'; readonly node: Stored<Node>; readonly old: Stored<Node> }
@@ -12,11 +20,18 @@ export type ClusterEvent =
   /** The pending pod itself was updated. */
   | { readonly kind: 'PodUpdate'; readonly pod: PodInfo; readonly old: PodInfo }
   | { readonly kind: 'NamespaceUpdate'; readonly namespace: Namespace }
-  /** The `…Change` events cover both creation and update. */
+  /** The `…Change` events cover creation, update and deletion. */
   | { readonly kind: 'PersistentVolumeClaimChange'; readonly claim: PersistentVolumeClaim }
-  | {
-      readonly kind: 'PersistentVolumeChange' | 'StorageClassChange' | 'CSINodeChange' | 'CSIStorageCapacityChange';
-    };
+  | { readonly kind: 'ResourceClaimChange'; readonly claim: ResourceClaim }
+  | { readonly kind: StorageEventKind };
+
+export type StorageEventKind =
+  | 'PersistentVolumeChange'
+  | 'StorageClassChange'
+  | 'CSINodeChange'
+  | 'CSIDriverChange'
+  | 'CSIStorageCapacityChange'
+  | 'VolumeAttachmentDelete';
 
 export type EventKind = ClusterEvent['kind'];
 
@@ -33,5 +48,13 @@ export const eventKinds: readonly EventKind[] = [
   'PersistentVolumeChange',
   'StorageClassChange',
   'CSINodeChange',
+  'CSIDriverChange',
   'CSIStorageCapacityChange',
+  'VolumeAttachmentDelete',
+  'ResourceClaimChange',
 ];
+
+/** Whether the event is a change to the pending pod's own tolerations. */
+export function changesTolerations(event: ClusterEvent): boolean {
+  return event.kind === 'PodUpdate' && !equalJson(event.pod.pod.spec?.tolerations, event.old.pod.spec?.tolerations);
+}

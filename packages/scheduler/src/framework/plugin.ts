@@ -4,8 +4,10 @@ import type {
   CSIStorageCapacity,
   PersistentVolume,
   PersistentVolumeClaim,
+  ResourceClaim,
   StorageClass,
   Stored,
+  VolumeAttachment,
 } from '@naru/api';
 import type { ClusterEvent, EventKind } from './cluster-event.ts';
 import type { NodeInfo } from './node-info.ts';
@@ -56,6 +58,7 @@ export interface VolumeSnapshot {
   csiDriver(name: string): CSIDriver | undefined;
   /** The CSIStorageCapacity objects of a storage class. */
   capacities(storageClassName: string): readonly CSIStorageCapacity[];
+  attachments(nodeName: string): readonly VolumeAttachment[];
 }
 
 /** The domains of one topology key, that is, the values of that node label. */
@@ -91,6 +94,7 @@ export interface Snapshot {
   /** The combined selector of the pod's Services and owning controller, for default spreading; undefined if it has none. */
   defaultSelector(pod: PodInfo): LabelMatcher | undefined;
   readonly volumes: VolumeSnapshot;
+  resourceClaim(namespace: string, name: string): ResourceClaim | undefined;
   /** The number of nodes that have the image. */
   nodesWithImage(image: string): number;
 }
@@ -107,7 +111,10 @@ type PreFilterResult<S> =
     }
   | { readonly kind: 'rejected'; readonly rejection: Rejection };
 
-/** Whether an event could make a pod schedulable after this plugin rejected it. */
+/**
+ * Whether an event could make a pod schedulable after this plugin rejected it. It must be true whenever the plugin now accepts a
+ * node that is new or that it rejected before.
+ */
 export type QueueingHint = (pod: PodInfo, event: ClusterEvent) => boolean;
 
 export interface EventRegistration {

@@ -1,5 +1,6 @@
 import {
   claimReferencesOf,
+  equalJson,
   longRunningContainers,
   namespaceOf,
   reservedSpec,
@@ -67,6 +68,15 @@ export function podUid(pod: Stored<Pod>): string {
   return pod.metadata.uid ?? podKey(pod);
 }
 
+/** The reason of the DisruptionTarget condition on a preemption victim. */
+export const PREEMPTION_BY_SCHEDULER = 'PreemptionByScheduler';
+
+export function isTerminatingByPreemption({ metadata, status }: Stored<Pod>): boolean {
+  if (metadata.deletionTimestamp === undefined) return false;
+  const condition = status?.conditions?.find(({ type }) => type === 'DisruptionTarget');
+  return condition?.status === 'True' && condition.reason === PREEMPTION_BY_SCHEDULER;
+}
+
 type PodAffinityTerm = NonNullable<
   NonNullable<Affinity['podAffinity']>['requiredDuringSchedulingIgnoredDuringExecution']
 >[number];
@@ -78,8 +88,13 @@ function compileTerm(term: PodAffinityTerm, pod: Stored<Pod>): AffinityTerm {
   const namespaceSelector =
     term.namespaceSelector === undefined ? undefined : compileLabelSelector(term.namespaceSelector);
   const labels: Labels = pod.metadata.labels ?? {};
+  // A key that the API server has merged into the selector keeps the value that the pod had at creation.
+  const isMerged = (key: string, operator: string): boolean =>
+    term.labelSelector?.matchExpressions?.some((each) => each.key === key && each.operator === operator) ?? false;
   const keys = (operator: 'In' | 'NotIn', names: readonly string[] | undefined) =>
-    (names ?? []).flatMap((key) => (labels[key] === undefined ? [] : [{ key, operator, values: [labels[key]] }]));
+    (names ?? []).flatMap((key) =>
+      labels[key] === undefined || isMerged(key, operator) ? [] : [{ key, operator, values: [labels[key]] }],
+    );
   const extra = [...keys('In', term.matchLabelKeys), ...keys('NotIn', term.mismatchLabelKeys)];
   const selector = compileLabelSelector(
     term.labelSelector === undefined || extra.length === 0
@@ -143,6 +158,16 @@ export function newPodInfo(pod: Stored<Pod>): PodInfo {
     preferredAffinity: weighted(affinity?.podAffinity?.preferredDuringSchedulingIgnoredDuringExecution),
     preferredAntiAffinity: weighted(affinity?.podAntiAffinity?.preferredDuringSchedulingIgnoredDuringExecution),
   };
+}
+
+/** Whether two versions of a pod differ in a mutable property that can keep other pods off its node. */
+export function footprintChanged(pod: PodInfo, old: PodInfo): boolean {
+  return (
+    pod.terminating !== old.terminating ||
+    pod.requests.milliCpu !== old.requests.milliCpu ||
+    pod.requests.memory !== old.requests.memory ||
+    !equalJson(pod.labels, old.labels)
+  );
 }
 
 /** Whether `pod` matches the term's namespaces and label selector. */

@@ -2,7 +2,7 @@ import type { Diagnosis } from './diagnosis.ts';
 import { fitErrorMessage } from './diagnosis.ts';
 import { changePod, notHelpful, type ActiveFilter, type Framework } from './framework.ts';
 import type { NodeInfo } from './node-info.ts';
-import type { PodInfo } from './pod-info.ts';
+import { isTerminatingByPreemption, type PodInfo } from './pod-info.ts';
 import { unresolvable, type Rejection, type Snapshot } from './plugin.ts';
 
 /** The parts of a PodDisruptionBudget that preemption needs. */
@@ -86,13 +86,13 @@ export function chooseCandidate(candidates: readonly Candidate[]): PreemptionRes
   return { kind: 'nominated', nodeName: best.node.name, victims: best.victims };
 }
 
-/** Whether lower-priority pods are still terminating on the nominated node, in which case the pod must not preempt again. */
+/** Whether preemption victims are still terminating on the nominated node, in which case the pod must not preempt again. */
 function waitsForVictims(pod: PodInfo, diagnosis: Diagnosis, snapshot: Snapshot): boolean {
   const nominated = pod.pod.status?.nominatedNodeName;
   if (nominated === undefined || nominated === '') return false;
   if (diagnosis.rejections.get(nominated)?.code === 'UnschedulableAndUnresolvable') return false;
   const pods = snapshot.node(nominated)?.pods.values() ?? [];
-  return [...pods].some((each) => each.terminating && each.priority < pod.priority);
+  return [...pods].some((each) => each.priority < pod.priority && isTerminatingByPreemption(each.pod));
 }
 
 function startTimeMs({ pod }: PodInfo): number {

@@ -4,7 +4,7 @@ export type { Labels };
 
 /** A label selector compiled for repeated matching. */
 export interface LabelMatcher {
-  /** A cache key that is equal for identical selectors. */
+  /** A cache key that is equal for identical selectors. It is '' for the empty selector. */
   readonly key: string;
   matches(labels: Labels | undefined): boolean;
 }

@@ -1,5 +1,6 @@
 import type { PreemptionOptions } from '../framework/framework.ts';
 import type { Plugin } from '../framework/plugin.ts';
+import { dynamicResources } from './dynamic-resources.ts';
 import { imageLocality } from './image-locality.ts';
 import { interPodAffinity, type InterPodAffinityOptions } from './inter-pod-affinity.ts';
 import { nodeAffinity } from './node-affinity.ts';
@@ -43,6 +44,7 @@ export function defaultPlugins(options: PluginOptions = {}): readonly Plugin[] {
       options.podTopologySpread ?? { defaultingType: 'System', defaultConstraints: systemDefaultConstraints },
     ),
     interPodAffinity(options.interPodAffinity),
+    dynamicResources,
     nodeResourcesBalancedAllocation(options.balancedResources),
     imageLocality,
   ];

@@ -59,13 +59,13 @@ class TopologyCounts {
   /** Sums the counts of the node's domains over all topology keys. */
   sum(node: NodeInfo): number {
     let sum = 0;
-    for (const [key, values] of this.#byKey) sum += values.get(node.labels[key] ?? '') ?? 0;
+    for (const key of this.#byKey.keys()) sum += this.of(node, key);
     return sum;
   }
 
   /** Whether the node is in a domain with a count above 0. */
   anyPositive(node: NodeInfo): boolean {
-    for (const [key, values] of this.#byKey) if ((values.get(node.labels[key] ?? '') ?? 0) > 0) return true;
+    for (const key of this.#byKey.keys()) if (this.of(node, key) > 0) return true;
     return false;
   }
 }
@@ -171,18 +171,26 @@ function mentions(terms: readonly AffinityTerm[], other: PodInfo): boolean {
   );
 }
 
+/** A match for the pod's affinity can block it too: without any match, the first pod of a group may go to any domain. */
+function mayHaveBlocked(other: PodInfo, pod: PodInfo): boolean {
+  return (
+    mentions(pod.requiredAntiAffinity, other) ||
+    mentions(other.requiredAntiAffinity, pod) ||
+    mentions(pod.requiredAffinity, other)
+  );
+}
+
 const mayBecomeSchedulable: QueueingHint = (pod, event) => {
   switch (event.kind) {
     case 'AssignedPodAdd':
       return mentions(pod.requiredAffinity, event.pod);
     case 'AssignedPodUpdate':
       return (
-        mentions(pod.requiredAffinity, event.pod) ||
-        mentions(pod.requiredAntiAffinity, event.old) ||
-        mentions(event.old.requiredAntiAffinity, pod)
+        !equalJson(event.pod.labels, event.old.labels) &&
+        (mentions(pod.requiredAffinity, event.pod) || mayHaveBlocked(event.old, pod))
       );
     case 'AssignedPodDelete':
-      return mentions(pod.requiredAntiAffinity, event.pod) || mentions(event.pod.requiredAntiAffinity, pod);
+      return mayHaveBlocked(event.pod, pod);
     case 'PodUpdate':
       return !equalJson(event.pod.labels, event.old.labels);
     case 'NodeUpdate':
@@ -203,6 +211,7 @@ export function interPodAffinity(options = defaultOptions): Plugin<FilterState, 
         'AssignedPodDelete',
         'NodeAdd',
         'NodeUpdate',
+        'NodeDelete',
         'NamespaceUpdate',
         'PodUpdate',
       ] as const

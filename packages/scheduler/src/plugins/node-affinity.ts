@@ -34,11 +34,6 @@ function namedNodes(pod: PodInfo): ReadonlySet<string> | undefined {
   return names;
 }
 
-const nowMatches: QueueingHint = (pod, event) => {
-  if (event.kind === 'NodeAdd') return matchesNodeAffinity(pod, event.node);
-  return event.kind === 'NodeUpdate' && matchesNodeAffinity(pod, event.node) && !matchesNodeAffinity(pod, event.old);
-};
-
 type NodeAffinity = NonNullable<Affinity['nodeAffinity']>;
 type PreferredTerms = NonNullable<NodeAffinity['preferredDuringSchedulingIgnoredDuringExecution']>;
 
@@ -50,6 +45,12 @@ const reasonEnforced = "node(s) didn't match scheduler-enforced node affinity";
 export function nodeAffinity(added: NodeAffinity = {}): Plugin<undefined, PreferredTerms> {
   const enforces = added.requiredDuringSchedulingIgnoredDuringExecution !== undefined;
   const enforced = { affinity: { nodeAffinity: added } };
+  const accepts = (pod: PodInfo, node: Stored<Node>): boolean =>
+    specMatchesNode(enforced, node) && matchesNodeAffinity(pod, node);
+  const nowMatches: QueueingHint = (pod, event) => {
+    if (event.kind === 'NodeAdd') return accepts(pod, event.node);
+    return event.kind === 'NodeUpdate' && accepts(pod, event.node) && !accepts(pod, event.old);
+  };
   return {
     name: 'NodeAffinity',
     events: [

@@ -57,18 +57,17 @@ function findShortages(requests: Resources, node: NodeInfo, isIgnored: (name: st
 }
 
 /** Requeues a pod when a node is added or its allocatable grows, provided that the pod would fit on the empty node. */
-const growsEnough: QueueingHint = (pod, event) => {
-  if (event.kind === 'NodeAdd') return fitsEmpty(pod, resourcesOf(event.node.status?.allocatable));
-  if (event.kind !== 'NodeUpdate') return false;
-  const now = resourcesOf(event.node.status?.allocatable);
-  const old = resourcesOf(event.old.status?.allocatable);
-  const names = ['cpu', 'memory', 'ephemeral-storage', 'pods', ...pod.requests.scalars.keys()];
-  return fitsEmpty(pod, now) && names.some((name) => amountOf(now, name) > amountOf(old, name));
-};
-
-function fitsEmpty({ requests }: PodInfo, allocatable: Resources): boolean {
-  const names = ['cpu', 'memory', 'ephemeral-storage', ...requests.scalars.keys()];
-  return allocatable.pods >= 1 && names.every((name) => amountOf(requests, name) <= amountOf(allocatable, name));
+function growsEnough(isIgnored: (name: string) => boolean): QueueingHint {
+  return ({ requests }, event) => {
+    if (event.kind !== 'NodeAdd' && event.kind !== 'NodeUpdate') return false;
+    const now = resourcesOf(event.node.status?.allocatable);
+    const scalars = requests.scalars.keys().filter((name) => !isIgnored(name));
+    const names = ['cpu', 'memory', 'ephemeral-storage', ...scalars];
+    if (now.pods < 1 || names.some((name) => amountOf(requests, name) > amountOf(now, name))) return false;
+    if (event.kind === 'NodeAdd') return true;
+    const old = resourcesOf(event.old.status?.allocatable);
+    return [...names, 'pods'].some((name) => amountOf(now, name) > amountOf(old, name));
+  };
 }
 
 /** Scales shape scores from 0..10 to 0..MAX_NODE_SCORE. */
@@ -106,8 +105,8 @@ export function nodeResourcesFit(options: NodeResourcesFitOptions = defaultFitOp
       { kind: 'AssignedPodDelete' },
       { kind: 'AssignedPodUpdate', hint: (_pod, event) => event.kind === 'AssignedPodUpdate' && shrank(event) },
       { kind: 'PodUpdate', hint: (_pod, event) => event.kind === 'PodUpdate' && shrank(event) },
-      { kind: 'NodeAdd', hint: growsEnough },
-      { kind: 'NodeUpdate', hint: growsEnough },
+      { kind: 'NodeAdd', hint: growsEnough(isIgnored) },
+      { kind: 'NodeUpdate', hint: growsEnough(isIgnored) },
     ],
     filter(pod, node): Rejection | undefined {
       const shortages = findShortages(pod.requests, node, isIgnored);

@@ -1,4 +1,5 @@
 import { isTolerated, wellKnownTaints } from '@naru/api';
+import { changesTolerations } from '../framework/cluster-event.ts';
 import { unresolvable, type Plugin } from '../framework/plugin.ts';
 
 const taintOfCordon = { key: wellKnownTaints.unschedulable, effect: 'NoSchedule' };
@@ -15,6 +16,7 @@ export const nodeUnschedulable: Plugin = {
         event.old.spec?.unschedulable === true &&
         event.node.spec?.unschedulable !== true,
     },
+    { kind: 'PodUpdate', hint: (_pod, event) => changesTolerations(event) },
   ],
   filter(pod, node) {
     if (!node.unschedulable || isTolerated(pod.pod.spec?.tolerations, taintOfCordon)) return undefined;

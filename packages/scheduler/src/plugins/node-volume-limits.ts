@@ -1,5 +1,5 @@
 import { storageClassNameOf } from '@naru/api';
-import { unschedulable, type Plugin, type VolumeSnapshot } from '../framework/plugin.ts';
+import { unschedulable, type Plugin, type QueueingHint, type VolumeSnapshot } from '../framework/plugin.ts';
 import type { PodInfo } from '../framework/pod-info.ts';
 
 const reason = 'node(s) exceed max volume count';
@@ -26,10 +26,38 @@ function csiVolumesOf({ namespace, claims }: PodInfo, volumes: VolumeSnapshot): 
   return found;
 }
 
+/** Maps each CSI volume that has a VolumeAttachment on the node to its driver. */
+function attachedVolumesOf(nodeName: string, volumes: VolumeSnapshot): ReadonlyMap<string, string> {
+  const found = new Map<string, string>();
+  for (const { spec } of volumes.attachments(nodeName)) {
+    const csi = volumes.volume(spec.source.persistentVolumeName ?? '')?.spec?.csi;
+    if (csi !== undefined) found.set(`${spec.attacher}/${csi.volumeHandle}`, spec.attacher);
+  }
+  return found;
+}
+
+/** A volume that another pod brings to a node needs no further slot there. */
+const sharesClaim: QueueingHint = ({ namespace, claims }, event) =>
+  event.kind === 'AssignedPodAdd' &&
+  event.pod.namespace === namespace &&
+  event.pod.claims.some((other) => claims.some(({ claimName }) => claimName === other.claimName));
+
 /** Enforces each CSI driver's volume limit per node, as reported in the CSINode. */
 export const nodeVolumeLimits: Plugin<CsiVolumes> = {
   name: 'NodeVolumeLimits',
-  events: [{ kind: 'CSINodeChange' }, { kind: 'AssignedPodDelete' }, { kind: 'PersistentVolumeClaimChange' }],
+  events: [
+    { kind: 'AssignedPodAdd', hint: sharesClaim },
+    {
+      kind: 'AssignedPodDelete',
+      hint: (_pod, event) => event.kind === 'AssignedPodDelete' && event.pod.claims.length > 0,
+    },
+    { kind: 'NodeAdd' },
+    { kind: 'CSINodeChange' },
+    { kind: 'VolumeAttachmentDelete' },
+    { kind: 'PersistentVolumeClaimChange' },
+    { kind: 'PersistentVolumeChange' },
+    { kind: 'StorageClassChange' },
+  ],
   preFilter(pod, { volumes }) {
     if (pod.claims.length === 0) return { kind: 'skip' };
     const ofPod = csiVolumesOf(pod, volumes);
@@ -42,9 +70,12 @@ export const nodeVolumeLimits: Plugin<CsiVolumes> = {
       ),
     );
     if (![...ofPod.values()].some((driver) => limits.has(driver))) return undefined;
-    const all = new Map([...ofPod, ...pods.values().flatMap((other) => csiVolumesOf(other, volumes))]);
-    const counts = Map.groupBy(all.values(), (driver) => driver);
-    for (const driver of new Set(ofPod.values())) {
+    const inUse = new Map(pods.values().flatMap((other) => csiVolumesOf(other, volumes)));
+    // As upstream, a volume that is still attached but that no pod uses counts both as attached and as new.
+    const added = [...ofPod].filter(([id]) => !inUse.has(id)).map(([, driver]) => driver);
+    const present = new Map([...inUse, ...attachedVolumesOf(name, volumes)]);
+    const counts = Map.groupBy([...present.values(), ...added], (driver) => driver);
+    for (const driver of new Set(added)) {
       const limit = limits.get(driver);
       if (limit !== undefined && (counts.get(driver)?.length ?? 0) > limit) return unschedulable(reason);
     }

@@ -1,4 +1,5 @@
 import { equalJson, findUntoleratedTaint, wellKnownLabels, type Pod } from '@naru/api';
+import { changesTolerations } from '../framework/cluster-event.ts';
 import type { NodeInfo } from '../framework/node-info.ts';
 import {
   MAX_NODE_SCORE,
@@ -97,6 +98,9 @@ export interface DefaultConstraint {
   readonly maxSkew: number;
   readonly topologyKey: string;
   readonly whenUnsatisfiable: WhenUnsatisfiable;
+  readonly minDomains?: number;
+  readonly nodeAffinityPolicy?: string;
+  readonly nodeTaintsPolicy?: string;
 }
 
 export interface PodTopologySpreadOptions {
@@ -141,14 +145,7 @@ function constraintsOf(
   const defaults = options.defaultConstraints.filter((each) => each.whenUnsatisfiable === when);
   const selector = defaults.length === 0 ? undefined : snapshot.defaultSelector(pod);
   if (selector === undefined) return [];
-  return defaults.map(({ maxSkew, topologyKey }) => ({
-    maxSkew,
-    topologyKey,
-    selector,
-    minDomains: 1,
-    honorsAffinity: choosesNodes(pod),
-    honorsTaints: false,
-  }));
+  return defaults.map((each) => ({ ...compileConstraint(each, pod), selector }));
 }
 
 /** Whether the pod has a nodeSelector or required node affinity. */
@@ -168,12 +165,13 @@ function nodeCounts(constraint: Constraint, pod: PodInfo, node: NodeInfo): boole
   return !constraint.honorsTaints || findUntoleratedTaint(node.taints, pod.pod.spec?.tolerations) === undefined;
 }
 
-/** The query for matching pods in the pod's own namespace, excluding terminating pods. */
+/** The query for matching pods in the pod's own namespace, excluding terminating pods. An empty selector counts no pods. */
 function queryOf(selector: LabelMatcher, { namespace }: PodInfo): PodQuery {
   return {
     key: `spread|${namespace}|${selector.key}`,
     namespace,
-    matches: (other) => other.namespace === namespace && !other.terminating && selector.matches(other.labels),
+    matches: (other) =>
+      selector.key !== '' && other.namespace === namespace && !other.terminating && selector.matches(other.labels),
   };
 }
 
@@ -256,7 +254,13 @@ const mayBecomeSchedulable: QueueingHint = (pod, event) => {
   const constraints = (pod.pod.spec?.topologySpreadConstraints ?? []).filter(
     ({ whenUnsatisfiable }) => whenUnsatisfiable === 'DoNotSchedule',
   );
-  if (event.kind === 'PodUpdate') return !equalJson(event.pod.labels, event.old.labels);
+  if (event.kind === 'PodUpdate')
+    return (
+      !equalJson(event.pod.labels, event.old.labels) ||
+      changesTolerations(event) ||
+      // The owner provides the selector of the default constraints.
+      !equalJson(event.pod.pod.metadata.ownerReferences, event.old.pod.metadata.ownerReferences)
+    );
   if (constraints.length === 0) return true;
   switch (event.kind) {
     case 'AssignedPodAdd':

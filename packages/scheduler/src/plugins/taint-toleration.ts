@@ -1,4 +1,5 @@
 import { findUntoleratedTaint, isTolerated, type Toleration } from '@naru/api';
+import { changesTolerations } from '../framework/cluster-event.ts';
 import { normalizeScores, unresolvable, type Plugin, type QueueingHint } from '../framework/plugin.ts';
 
 const nowTolerated: QueueingHint = (pod, event) => {
@@ -17,12 +18,7 @@ export const taintToleration: Plugin<undefined, readonly Toleration[]> = {
   events: [
     { kind: 'NodeAdd', hint: nowTolerated },
     { kind: 'NodeUpdate', hint: nowTolerated },
-    {
-      kind: 'PodUpdate',
-      hint: (_pod, event) =>
-        event.kind === 'PodUpdate' &&
-        (event.pod.pod.spec?.tolerations ?? []).length !== (event.old.pod.spec?.tolerations ?? []).length,
-    },
+    { kind: 'PodUpdate', hint: (_pod, event) => changesTolerations(event) },
   ],
   filter(pod, node) {
     if (node.taints.length === 0) return undefined;

@@ -107,8 +107,10 @@ function provisionProblem(
   if (storageClass === undefined || storageClass.provisioner === NO_PROVISIONER) return reasons.noVolume;
   const { labels = {} } = node.metadata;
   const terms = storageClass.allowedTopologies ?? [];
-  const isAllowed = terms.some(({ matchLabelExpressions = [] }) =>
-    matchLabelExpressions.every(({ key, values }) => values.includes(labels[key] ?? '')),
+  const isAllowed = terms.some(
+    ({ matchLabelExpressions = [] }) =>
+      matchLabelExpressions.length > 0 &&
+      matchLabelExpressions.every(({ key, values }) => labels[key] !== undefined && values.includes(labels[key])),
   );
   if (terms.length > 0 && !isAllowed) return reasons.noVolume;
   return hasCapacity(claim, storageClass, node, volumes) ? undefined : reasons.noSpace;
@@ -154,6 +156,7 @@ export const volumeBinding: Plugin<PodClaims> = {
     { kind: 'PersistentVolumeClaimChange', hint: usesClaim },
     { kind: 'PersistentVolumeChange' },
     { kind: 'StorageClassChange' },
+    { kind: 'CSIDriverChange' },
     { kind: 'CSIStorageCapacityChange' },
     { kind: 'NodeAdd' },
     { kind: 'NodeUpdate' },

@@ -46,7 +46,7 @@ const isDisk = ({ gcePersistentDisk, awsElasticBlockStore, iscsi, rbd }: Volume)
 /** Rejects nodes with a conflicting disk volume, and all nodes while another pod uses a ReadWriteOncePod claim. */
 export const volumeRestrictions: Plugin<Restrictions> = {
   name: 'VolumeRestrictions',
-  events: [{ kind: 'AssignedPodDelete' }, { kind: 'PersistentVolumeClaimChange' }],
+  events: [{ kind: 'AssignedPodDelete' }, { kind: 'NodeAdd' }, { kind: 'PersistentVolumeClaimChange' }],
   preFilter(pod, snapshot) {
     const { namespace } = pod;
     const disks = (pod.pod.spec?.volumes ?? []).filter(isDisk);

@@ -19,8 +19,9 @@ interface VolumeTopology {
 
 function topologiesOf({ metadata }: PersistentVolume): readonly VolumeTopology[] {
   return Object.keys(topologyLabels).flatMap((key) => {
-    const value = metadata.labels?.[key];
-    return value === undefined ? [] : [{ key, values: value.split('__') }];
+    const values = (metadata.labels?.[key] ?? '').split('__');
+    // As upstream, a label that names an empty zone is ignored.
+    return values.includes('') ? [] : [{ key, values }];
   });
 }
 

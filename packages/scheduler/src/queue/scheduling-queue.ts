@@ -31,7 +31,7 @@ interface SchedulingQueueOptions {
   readonly clock: Clock;
   readonly initialBackoffMs: number;
   readonly maxBackoffMs: number;
-  /** The events that each filter plugin registers for. */
+  /** The events that each filter plugin registers for. A name repeats if several profiles have the plugin. */
   readonly plugins: readonly { readonly name: string; readonly events: readonly EventRegistration[] }[];
   /** Called when the active queue becomes non-empty. */
   readonly onReady: () => void;
@@ -63,7 +63,7 @@ export class SchedulingQueue implements Disposable {
   readonly #unschedulable = new Map<string, QueuedPod>();
   /** Unschedulable pods by rejecting plugin; '' holds the pods that any event requeues. */
   readonly #byPlugin = new Map<string, Set<QueuedPod>>();
-  readonly #hints = new Map<EventKind, Map<string, QueueingHint | undefined>>();
+  readonly #hints = new Map<EventKind, Map<string, readonly QueueingHint[]>>();
   #sequence = 0;
   #events = 0;
   #cancelBackoff: Cancel | undefined;
@@ -74,9 +74,9 @@ export class SchedulingQueue implements Disposable {
     this.#options = options;
     this.#clock = options.clock;
     for (const { name, events } of options.plugins)
-      for (const { kind, hint } of events) {
-        const hints = this.#hints.get(kind) ?? new Map<string, QueueingHint | undefined>();
-        this.#hints.set(kind, hints.set(name, hint));
+      for (const { kind, hint = () => true } of events) {
+        const hints = this.#hints.get(kind) ?? new Map<string, readonly QueueingHint[]>();
+        this.#hints.set(kind, hints.set(name, [...(hints.get(name) ?? []), hint]));
       }
     this.#armFlush();
   }
@@ -180,6 +180,12 @@ export class SchedulingQueue implements Disposable {
     this.#putBackoff(queued, 'ScheduleAttemptFailure');
   }
 
+  /** Requeues the pod if it is unschedulable, respecting its backoff. */
+  activate(info: PodInfo): void {
+    const queued = this.#unschedulable.get(podKey(info.pod));
+    if (queued !== undefined) this.#requeue(queued, 'ForceActivate');
+  }
+
   /** Requeues the unschedulable pods that the event may help, respecting their backoff. */
   moveOnEvent(event: ClusterEvent): void {
     this.#events++;
@@ -203,11 +209,8 @@ export class SchedulingQueue implements Disposable {
     if (queued.gated) return false;
     if (queued.rejectedBy.size === 0) return true;
     const hints = this.#hints.get(event.kind);
-    for (const plugin of queued.rejectedBy) {
-      if (hints?.has(plugin) !== true) continue;
-      const hint = hints.get(plugin);
-      if (hint === undefined || hint(queued.info, event)) return true;
-    }
+    for (const plugin of queued.rejectedBy)
+      if (hints?.get(plugin)?.some((hint) => hint(queued.info, event)) === true) return true;
     return false;
   }
 

@@ -11,7 +11,10 @@ interface UnusedField {
 }
 
 const ofPods: readonly UnusedField[] = [
-  { path: 'resourceClaims', why: 'dynamic resource allocation is not supported' },
+  {
+    path: 'resourceClaims',
+    why: 'dynamic resource allocation is not supported, so the pod stays Pending while a claim is unallocated',
+  },
   { path: 'schedulingGroup', why: 'gang scheduling is not supported' },
   { path: 'securityContext.seLinuxChangePolicy', why: 'SELinux volume relabeling is not supported' },
   {

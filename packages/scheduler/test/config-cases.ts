@@ -1,0 +1,72 @@
+/** Configuration files with the verdicts of kube-scheduler 1.34, which test/interop/scheduler-differential.test.ts checks. */
+
+const file = (body: string): string =>
+  `apiVersion: kubescheduler.config.k8s.io/v1\nkind: KubeSchedulerConfiguration\n${body}\n`;
+const args = (plugin: string, value: string): string =>
+  file(`profiles: [{ pluginConfig: [{ name: ${plugin}, args: ${value} }] }]`);
+const terms = (value: string): string =>
+  args(
+    'NodeAffinity',
+    `{ addedAffinity: { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms: ${value} } } }`,
+  );
+const expression = (fields: string): string => terms(`[{ matchExpressions: [{ ${fields} }] }]`);
+const constraints = (...fields: readonly string[]): string => {
+  const list = fields.map((each) => `{ maxSkew: 1, whenUnsatisfiable: DoNotSchedule, ${each} }`).join(', ');
+  return args('PodTopologySpread', `{ defaultingType: List, defaultConstraints: [${list}] }`);
+};
+const fitResources = (list: string): string =>
+  args('NodeResourcesFit', `{ scoringStrategy: { type: MostAllocated, resources: ${list} } }`);
+
+export const validConfigs = {
+  noProfiles: file('profiles: []'),
+  zeroValues: file(`clientConnection: { kubeconfig: '', qps: 0, burst: 0 }
+leaderElection: { leaseDuration: 0s, renewDeadline: 0s, retryPeriod: 0s, resourceLock: '', resourceName: '', resourceNamespace: '' }`),
+  unusedLock: file('leaderElection: { leaderElect: false, resourceLock: endpoints }'),
+  removedPluginDisabled: file('profiles: [{ plugins: { multiPoint: { disabled: [{ name: CinderLimits }] } } }]'),
+  dynamicResourcesEnabled: file('profiles: [{ plugins: { multiPoint: { enabled: [{ name: DynamicResources }] } } }]'),
+  entryWithoutWeight: file('profiles: [{ plugins: { score: { enabled: [{ name: TaintToleration }] } } }]'),
+  filterTimeout: args('DynamicResources', '{ filterTimeout: 10s }'),
+  argsOfOtherPlugin: args('Coscheduling', '{ permitWaitingTimeSeconds: 10 }'),
+  nullArgs: args('NodeResourcesFit', 'null'),
+  zeroWeight: fitResources('[{ name: cpu, weight: 0 }]'),
+  noResources: fitResources('[]'),
+  taintsPolicy: constraints('topologyKey: kubernetes.io/hostname, nodeTaintsPolicy: Honor'),
+  otherConstraintFields: constraints(
+    'topologyKey: zone, minDomains: 2, nodeAffinityPolicy: Ignore, matchLabelKeys: [a]',
+  ),
+  noTerms: terms('[]'),
+  greaterThan: expression("key: a, operator: Gt, values: ['1']"),
+} as const;
+
+/** Each file with the part of the error that names the field. */
+export const invalidConfigs: Readonly<Record<string, readonly [string, string]>> = {
+  lowerCaseOperator: [expression('key: a, operator: in, values: [b]'), 'matchExpressions[0].operator'],
+  inWithoutValues: [expression('key: a, operator: In'), 'matchExpressions[0].values'],
+  existsWithValues: [expression('key: a, operator: Exists, values: [b]'), 'matchExpressions[0].values'],
+  greaterThanText: [expression('key: a, operator: Gt, values: [b]'), 'matchExpressions[0].values'],
+  invalidKey: [expression("key: 'a b', operator: Exists"), 'matchExpressions[0].key'],
+  invalidValue: [expression("key: a, operator: In, values: ['a b']"), 'matchExpressions[0].values'],
+  twoFieldValues: [
+    terms('[{ matchFields: [{ key: metadata.name, operator: In, values: [a, b] }] }]'),
+    'matchFields[0].values',
+  ],
+  misspelledAffinity: [args('NodeAffinity', '{ addedAffinity: { required: {} } }'), 'addedAffinity.required'],
+  negativeTimeout: [args('DynamicResources', '{ filterTimeout: -1s }'), 'filterTimeout'],
+  constraintSelector: [constraints('topologyKey: zone, labelSelector: {}'), 'labelSelector'],
+  repeatedConstraint: [constraints('topologyKey: zone', 'topologyKey: zone'), 'defaultConstraints[1]'],
+  invalidTopologyKey: [constraints("topologyKey: 'a b'"), 'topologyKey'],
+  weightTooHigh: [fitResources('[{ name: cpu, weight: 101 }]'), 'resources[0].weight'],
+  groupWithSlash: [args('NodeResourcesFit', '{ ignoredResourceGroups: [a/b] }'), 'ignoredResourceGroups[0]'],
+  balancedWeight: [args('NodeResourcesBalancedAllocation', '{ resources: [{ name: cpu, weight: 2 }] }'), 'weight'],
+  repeatedArgs: [
+    file('profiles: [{ pluginConfig: [{ name: NodeAffinity, args: {} }, { name: NodeAffinity, args: {} }] }]'),
+    'pluginConfig[1]',
+  ],
+  removedPluginEnabled: [
+    file('profiles: [{ plugins: { filter: { enabled: [{ name: CinderLimits }] } } }]'),
+    'CinderLimits',
+  ],
+  otherLock: [file('leaderElection: { resourceLock: endpoints }'), 'resourceLock'],
+  noParallelism: [file('parallelism: 0'), 'parallelism'],
+  emptySchedulerName: [file("profiles: [{ schedulerName: '' }]"), 'schedulerName'],
+};

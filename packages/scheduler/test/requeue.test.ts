@@ -1,0 +1,102 @@
+// Queueing hints: no change that makes a pending pod fit may leave it to the five-minute retry.
+import { pods } from '@naru/api';
+import { SeededRandom } from '@naru/testkit';
+import t from 'tap';
+import { defaultConfig, parseConfig } from '../src/config/config.ts';
+import type { EventKind } from '../src/framework/cluster-event.ts';
+import { features, randomChanges } from './random-changes.ts';
+import { SimulatedCluster } from './simulated-cluster.ts';
+
+const SEEDS = Number(process.env['NARU_TEST_SEEDS'] ?? 16);
+const CHANGES = 50;
+
+const config = parseConfig(`
+apiVersion: kubescheduler.config.k8s.io/v1
+kind: KubeSchedulerConfiguration
+profiles:
+  - schedulerName: zone-1
+    pluginConfig:
+      - name: NodeAffinity
+        args:
+          addedAffinity:
+            requiredDuringSchedulingIgnoredDuringExecution:
+              nodeSelectorTerms: [{ matchExpressions: [{ key: topology.kubernetes.io/zone, operator: In, values: ['1'] }] }]
+  - schedulerName: default-scheduler
+    pluginConfig: [{ name: NodeResourcesFit, args: { ignoredResources: [example.com/ignored] } }]
+`);
+
+await t.test('each plugin registers at least the events that it registers in kube-scheduler', (t) => {
+  const nodeEvents = ['NodeAdd', 'NodeUpdate'] as const;
+  const podEvents = ['AssignedPodAdd', 'AssignedPodUpdate', 'AssignedPodDelete', 'PodUpdate'] as const;
+  const claimEvents = ['PersistentVolumeClaimChange', 'PersistentVolumeChange', 'StorageClassChange'] as const;
+  // Left out are the events of features that naru lacks: CSINodes for VolumeBinding (CSI migration), and DeviceClasses and
+  // ResourceSlices (device allocation).
+  const upstream: Readonly<Record<string, readonly EventKind[]>> = {
+    NodeUnschedulable: [...nodeEvents, 'PodUpdate'],
+    NodeName: ['NodeAdd'],
+    TaintToleration: [...nodeEvents, 'PodUpdate'],
+    NodeAffinity: nodeEvents,
+    NodePorts: ['AssignedPodDelete', 'NodeAdd'],
+    NodeResourcesFit: [...nodeEvents, 'AssignedPodDelete', 'AssignedPodUpdate', 'PodUpdate'],
+    VolumeRestrictions: ['AssignedPodDelete', 'NodeAdd', 'PersistentVolumeClaimChange'],
+    NodeVolumeLimits: ['CSINodeChange', 'AssignedPodDelete', 'PersistentVolumeClaimChange', 'VolumeAttachmentDelete'],
+    VolumeBinding: [...nodeEvents, ...claimEvents, 'CSIDriverChange', 'CSIStorageCapacityChange'],
+    VolumeZone: [...nodeEvents, ...claimEvents],
+    PodTopologySpread: [...nodeEvents, 'NodeDelete', ...podEvents],
+    InterPodAffinity: [...nodeEvents, ...podEvents],
+    DynamicResources: [...nodeEvents, 'ResourceClaimChange', 'PodUpdate'],
+  };
+  const { filters = [] } = defaultConfig().profiles[0] ?? {};
+  t.same(
+    filters.map(({ name }) => name),
+    Object.keys(upstream),
+  );
+  for (const { name, events } of filters)
+    t.same(
+      upstream[name]?.filter((kind) => !events.some((each) => each.kind === kind)),
+      [],
+      name,
+    );
+  t.end();
+});
+
+/** Runs one history. Returns the first pod that is left pending although it fits, and the number of pods that had to wait. */
+async function runHistory(
+  feature: (typeof features)[string],
+  seed: number,
+): Promise<{ failure?: object; requeued: number }> {
+  const random = new SeededRandom(seed);
+  const used = random.chance(0.4) ? [random.pick(Object.values(features)), feature] : [feature];
+  const cluster = new SimulatedCluster(config);
+  await using cleanup = new AsyncDisposableStack();
+  cluster.startScheduler(cleanup);
+  const history: string[] = [];
+  let requeued = 0;
+  for (const { resource, name, patch } of randomChanges(random, used, CHANGES)) {
+    history.push(`${resource.kind} ${name}: ${patch === undefined ? 'deleted' : JSON.stringify(patch)}`);
+    const waiting = cluster.pendingPods();
+    if (patch === undefined) cluster.delete(resource, name);
+    else cluster.write(resource, name, patch);
+    cluster.failsNextWrite = random.chance(0.1);
+    // Some changes arrive before the scheduler has reacted to the previous one.
+    if (random.chance(0.15)) continue;
+    await cluster.settle();
+    requeued += waiting.filter((each) => cluster.get(pods, each)?.spec?.nodeName !== undefined).length;
+    const stuck = cluster.pendingPods().length === 0 ? [] : await cluster.schedulablePods();
+    if (stuck.length > 0) return { failure: { seed, stuck, history }, requeued };
+  }
+  return { requeued };
+}
+
+for (const [name, feature] of Object.entries(features))
+  await t.test(`after any change, a pending pod that fits is bound: ${name}`, async (t) => {
+    let total = 0;
+    for (let seed = 1; seed <= SEEDS; seed++) {
+      const { failure, requeued } = await runHistory(feature, seed);
+      total += requeued;
+      if (failure === undefined) continue;
+      t.fail('a pod that fits is still pending', failure);
+      return;
+    }
+    t.ok(total >= SEEDS, `${total} pending pods were bound`);
+  });

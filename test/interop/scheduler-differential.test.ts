@@ -1,0 +1,72 @@
+// Checks that kube-scheduler 1.34 has the outcomes that the scheduler's scenarios and configuration cases expect.
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { readFile, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { RestClient } from '@naru/client';
+import { parseConfig, defaultConfig, type SchedulerConfig } from '@naru/scheduler';
+import t from 'tap';
+import { invalidConfigs, validConfigs } from '../../packages/scheduler/test/config-cases.ts';
+import { ScenarioCluster } from '../../packages/scheduler/test/scenario-cluster.ts';
+import { scenarios } from '../../packages/scheduler/test/scenarios.ts';
+import { UpstreamParts } from './upstream-parts.ts';
+import { upstreamProgram } from './upstream-programs.ts';
+
+const parts = await UpstreamParts.prepare({ from: 29_460, to: 29_469 });
+t.teardown(async () => await parts[Symbol.asyncDispose]());
+await parts.startApiserver('ours');
+const client = new RestClient({
+  server: `https://127.0.0.1:${parts.port}`,
+  bearerToken: 'secret',
+  insecureSkipTlsVerify: true,
+});
+t.teardown(async () => await client[Symbol.asyncDispose]());
+await ScenarioCluster.prepare(client);
+
+function runScheduler(...flags: readonly string[]) {
+  const access = [`--kubeconfig=${parts.kubeconfig}`, `--master=https://127.0.0.1:${parts.port}`, '--secure-port=0'];
+  const child = spawn(upstreamProgram('kube-scheduler'), [...access, ...flags], { stdio: 'ignore' });
+  const exited = once(child, 'exit').then(([code]) => code as number | null);
+  return {
+    exited,
+    async [Symbol.asyncDispose]() {
+      child.kill('SIGKILL');
+      await exited;
+    },
+  };
+}
+
+const written = join(parts.folder, 'written.yaml');
+
+await t.test('the file that kube-scheduler writes gives the default configuration', async (t) => {
+  t.equal(await runScheduler(`--write-config-to=${written}`).exited, 0);
+  const summary = ({ profiles, ...rest }: SchedulerConfig) => ({
+    ...rest,
+    kubeconfig: undefined,
+    profiles: profiles.map(({ filters, scorers, ...profile }) => ({
+      ...profile,
+      filters: filters.map(({ name }) => name),
+      scorers: scorers.map(({ plugin, weight }) => [plugin.name, weight]),
+    })),
+  });
+  t.strictSame(summary(parseConfig(await readFile(written, 'utf8'))), summary(defaultConfig()));
+});
+
+await t.test('kube-scheduler accepts the valid files and refuses the invalid ones', async (t) => {
+  const path = join(parts.folder, 'config.yaml');
+  const exitCode = async (text: string) => {
+    await writeFile(path, text);
+    return await runScheduler(`--config=${path}`, `--write-config-to=${written}`).exited;
+  };
+  for (const [name, text] of Object.entries(validConfigs)) t.equal(await exitCode(text), 0, name);
+  for (const [name, [text]] of Object.entries(invalidConfigs)) t.equal(await exitCode(text), 1, name);
+});
+
+for (const [name, run] of Object.entries(scenarios))
+  await t.test(name, async (t) => {
+    await using cluster = new ScenarioCluster(
+      client,
+      async () => await Promise.resolve(runScheduler('--leader-elect=false')),
+    );
+    await run(cluster, t);
+  });
