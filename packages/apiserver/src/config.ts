@@ -18,6 +18,8 @@ export interface ApiserverConfig<Tls = DynamicTls> {
   readonly encryption: Encryption | undefined;
   readonly compactionIntervalMs: number;
   readonly eventTtlMs: number;
+  /** Feature gates that are off by default, and were turned on. */
+  readonly enabledGates?: readonly string[];
   /** IP addresses to listen on; at least one. */
   readonly bindAddresses: readonly string[];
   readonly port: number;

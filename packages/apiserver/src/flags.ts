@@ -1,7 +1,14 @@
 /** The flags of kube-apiserver, by upstream's names, and their conversion to the server's options. */
 import { readFile } from 'node:fs/promises';
 import { networkInterfaces } from 'node:os';
-import { DynamicTls, UsageError, type FlagTable, type FlagValues, type TlsFiles } from '@naru/component';
+import {
+  DynamicTls,
+  parseFeatureGates,
+  UsageError,
+  type FlagTable,
+  type FlagValues,
+  type TlsFiles,
+} from '@naru/component';
 import { loadConfigurationFile } from '@naru/component/configuration';
 import { ADMISSION_CONFIG, readAdmissionConfig } from './admission/admission-config.ts';
 import { parseAuditPolicy } from './audit/audit-policy.ts';
@@ -252,8 +259,17 @@ export const apiserverFlags = {
     default: false,
     description: "Connect to webhooks and extension API servers at their Service's endpoints instead of its ClusterIP.",
   },
-  'feature-gates': { type: 'list', default: [], description: noEffect },
-  'runtime-config': { type: 'list', default: [], description: noEffect },
+  'feature-gates': {
+    type: 'list',
+    default: [],
+    description:
+      'Feature gates, as NAME=true|false. ContainerStopSignals (default false) and PodTopologyLabelsAdmission (default true) have an effect; others are logged as a warning.',
+  },
+  'runtime-config': {
+    type: 'list',
+    default: [],
+    description: 'The served APIs are fixed; a setting that would change them is logged as a warning.',
+  },
   'storage-backend': { type: 'string', default: 'etcd3', values: ['etcd3'], description: noEffect },
   'storage-media-type': { type: 'string', default: 'application/json', description: noEffect },
   'watch-cache': { type: 'boolean', default: true, description: noEffect },
@@ -261,10 +277,13 @@ export const apiserverFlags = {
   v: { type: 'integer', default: 0, description: noEffect },
 } as const satisfies FlagTable;
 
+export const honoredGates = ['ContainerStopSignals', 'PodTopologyLabelsAdmission'];
+
 export type ApiserverFlags = FlagValues<typeof apiserverFlags>;
 
 /** Validates the flags and reads the files that they name. @throws UsageError with the flag's name. */
 export async function toOptions(flags: ApiserverFlags): Promise<ApiserverConfig> {
+  const gates = parseFeatureGates(flags['feature-gates']);
   const etcdTls = await readTls('etcd-cafile', {
     ca: flags['etcd-cafile'],
     cert: flags['etcd-certfile'],
@@ -309,7 +328,11 @@ export async function toOptions(flags: ApiserverFlags): Promise<ApiserverConfig>
     authorizationWebhook: await readAuthorizationWebhook(flags, flags['authorization-mode']),
     authorizationConfig: await readAuthorizationConfig(flags),
     enableAdmissionPlugins: flags['enable-admission-plugins'],
-    disableAdmissionPlugins: flags['disable-admission-plugins'],
+    disableAdmissionPlugins: [
+      ...flags['disable-admission-plugins'],
+      ...(gates.get('PodTopologyLabelsAdmission') === false ? ['PodTopologyLabels'] : []),
+    ],
+    enabledGates: honoredGates.filter((name) => gates.get(name) === true),
     admissionConfig: admissionFile === '' ? undefined : await readAdmissionConfig(admissionFile),
     serviceClusterIpRange: flags['service-cluster-ip-range'],
     serviceNodePortRange: flags['service-node-port-range'],

@@ -149,6 +149,7 @@ export class KubeApiserver implements Component {
       random,
       uuid,
       eventTtlMs: config.eventTtlMs,
+      enabledGates: config.enabledGates,
       etcdPrefix: config.etcdPrefix,
       registrations: builtInResources.filter((each) => each.stored && viewOf(each) === undefined).map(registrationFor),
       hooksOf: (resource) => (resource === services ? this.#allocation.hooks : undefined),

@@ -27,6 +27,7 @@ export { readTlsFiles, trustedAuthorities, type TlsFiles, type TlsMaterial } fro
 export { TokenFile } from './pki/token-file.ts';
 export { collectGarbage } from './process/collect-garbage.ts';
 export { systemEnvironment, type Environment } from './process/environment.ts';
+export { featureGateFlags, parseFeatureGates, warnOfIgnoredGates } from './process/feature-gates.ts';
 export { invalidArgument, parseBindAddress } from './process/flag-values.ts';
 export { formatDefault, helpText, parseDuration, parseFlags, UsageError } from './process/flags.ts';
 export type { FlagDefinition, FlagTable, FlagValues } from './process/flags.ts';

@@ -3,6 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { parseCidr, type Cidr } from '@naru/api';
 import { defaultLeaderElection, followKubeconfig, leaderElectionFlags, leaderElectionOf } from '@naru/client';
 import {
+  parseFeatureGates,
   DynamicTls,
   parseHostPort,
   UsageError,
@@ -17,6 +18,8 @@ import type { ControllerManagerOptions } from './options.ts';
 import type { ServerOptions } from './server.ts';
 
 /** The subset of upstream's flags that applies here, plus naru's own. */
+export const legacyTokenGate = 'LegacyServiceAccountTokenNoAutoGeneration';
+
 export const controllerManagerFlags = {
   kubeconfig: { type: 'string', required: true, description: 'Kubeconfig file for connecting to the API server.' },
   controllers: {
@@ -137,7 +140,7 @@ export const controllerManagerFlags = {
     type: 'list',
     default: [],
     description:
-      'Feature gates, as NAME=true|false. Only LegacyServiceAccountTokenNoAutoGeneration has an effect: false creates a token Secret for every ServiceAccount, as before Kubernetes 1.24.',
+      'Feature gates, as NAME=true|false. Only LegacyServiceAccountTokenNoAutoGeneration has an effect: false creates a token Secret for every ServiceAccount, as before Kubernetes 1.24. Others are logged as a warning.',
   },
   'use-service-account-credentials': {
     type: 'boolean',
@@ -253,7 +256,7 @@ async function controllerOptionsOf(values: Values): Promise<ControllerManagerOpt
     rootCa: rootCaFile === '' ? undefined : await readRootCa(rootCaFile),
     serviceAccountKey: await readKey(values['service-account-private-key-file']),
     signing: await readSigningOptions(values),
-    legacyServiceAccountTokens: !gateOf(values['feature-gates'], 'LegacyServiceAccountTokenNoAutoGeneration', true),
+    legacyServiceAccountTokens: parseFeatureGates(values['feature-gates']).get(legacyTokenGate) === false,
   };
 }
 
@@ -271,20 +274,6 @@ async function readKey(file: string): Promise<KeyObject | undefined> {
   } catch (error) {
     throw new UsageError(`--service-account-private-key-file: ${messageOf(error)}`, { cause: error });
   }
-}
-
-/** Whether a feature gate is enabled. The last setting wins, and unknown gates are accepted. */
-function gateOf(gates: readonly string[], name: string, byDefault: boolean): boolean {
-  let on = byDefault;
-  for (const gate of gates) {
-    const match = /^([A-Za-z0-9]+)=(true|false)$/u.exec(gate);
-    if (match === null)
-      throw new UsageError(
-        `invalid argument ${JSON.stringify(gate)} for "--feature-gates" flag: must be NAME=true|false`,
-      );
-    if (match[1] === name) on = match[2] === 'true';
-  }
-  return on;
 }
 
 async function readRootCa(file: string): Promise<DynamicTls> {

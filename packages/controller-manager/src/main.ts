@@ -1,10 +1,13 @@
-import { runMain } from '@naru/component';
-import { controllerManagerFlags, toOptions } from './flags.ts';
+import { runMain, warnOfIgnoredGates } from '@naru/component';
+import { controllerManagerFlags, legacyTokenGate, toOptions } from './flags.ts';
 import { start } from './server.ts';
 
 void runMain({
   name: 'kube-controller-manager',
   description: 'Runs the controllers that reconcile the cluster with its desired state.',
   flags: controllerManagerFlags,
-  start: async (values, environment) => await start(await toOptions(values, environment), environment),
+  async start(values, environment) {
+    warnOfIgnoredGates(values['feature-gates'], environment.logger, [legacyTokenGate]);
+    return await start(await toOptions(values, environment), environment);
+  },
 });

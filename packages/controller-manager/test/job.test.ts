@@ -147,7 +147,8 @@ void t.test('a suspended Job fails no pod, and goes on when it is resumed', asyn
     ({ active, conditions }) => active === 7 && findCondition(conditions, 'Suspended')?.status === 'False',
   );
   t.equal(resumed.failed, undefined);
-  t.not(resumed.startTime, suspended.startTime, 'its deadline starts anew');
+  t.equal(suspended.startTime, undefined, 'suspending clears the start time');
+  t.type(resumed.startTime, 'string', 'its deadline starts anew');
   await running.until(async () => (await running.reasons('j')).includes('Resumed'));
   t.ok((await running.reasons('j')).includes('Suspended'));
 });

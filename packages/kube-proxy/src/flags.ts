@@ -2,6 +2,7 @@ import { hostname } from 'node:os';
 import { formatCidr, maskedCidr, parseCidr, parseIp, type Cidr } from '@naru/api';
 import { apiAccessFromFlags, kubeconfigFlags } from '@naru/client';
 import {
+  featureGateFlags,
   invalidArgument,
   parseBindAddress,
   UsageError,
@@ -112,6 +113,7 @@ export const flags = {
     default: '0.0.0.0:10256',
     description: 'HOST:PORT on which to serve /healthz, /livez, /readyz and /metrics; empty disables them.',
   },
+  ...featureGateFlags,
 } as const satisfies FlagTable;
 
 function parseIP(flag: string, text: string | undefined): string | undefined {

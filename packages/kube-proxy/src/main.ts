@@ -1,4 +1,4 @@
-import { runMain } from '@naru/component';
+import { runMain, warnOfIgnoredGates } from '@naru/component';
 import { flags, toOptions } from './flags.ts';
 import { cleanUpAllModes, start } from './server.ts';
 
@@ -7,6 +7,7 @@ void runMain({
   description: 'Forwards Service traffic on this node to the endpoints of each Service.',
   flags,
   async start(values, environment) {
+    warnOfIgnoredGates(values['feature-gates'], environment.logger);
     if (values.cleanup) {
       await cleanUpAllModes();
       process.exit(0);

@@ -2,6 +2,7 @@ import { hostname } from 'node:os';
 import { join, resolve } from 'node:path';
 import { parseCidr, parseIp, parseQuantity, type Taint } from '@naru/api';
 import {
+  featureGateFlags,
   DynamicTls,
   formatHostPort,
   parseDuration,
@@ -223,6 +224,7 @@ export const flags = {
     description:
       "With --cleanup, the maximum time for pods to terminate; default: each pod's grace period. 0 kills them immediately.",
   },
+  ...featureGateFlags,
 } as const satisfies FlagTable;
 
 type Values = FlagValues<typeof flags>;

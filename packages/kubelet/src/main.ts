@@ -1,4 +1,4 @@
-import { runMain } from '@naru/component';
+import { runMain, warnOfIgnoredGates } from '@naru/component';
 import { cleanupCommand } from './cleanup-command.ts';
 import { flags, toCleanupOptions, toOptions } from './flags.ts';
 import { start } from './server.ts';
@@ -11,6 +11,7 @@ void runMain({
   description: 'The node agent: registers the Node and runs the pods that are bound to it.',
   flags,
   async start(values, environment) {
+    warnOfIgnoredGates(values['feature-gates'], environment.logger);
     if (!values.cleanup) return await start({ ...(await toOptions(values)), ...inherited }, environment);
     // Exit with the parent process, since only the parent keeps a new kubelet from starting during the cleanup.
     process.on('disconnect', () => process.exit(1));

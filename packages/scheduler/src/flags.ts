@@ -1,5 +1,5 @@
 import { apiAccessFromFlags, leaderElectionFlags, leaderElectionOf } from '@naru/client';
-import { parseHostPort, type Environment, type FlagTable, type FlagValues } from '@naru/component';
+import { featureGateFlags, parseHostPort, type Environment, type FlagTable, type FlagValues } from '@naru/component';
 import { loadConfigurationFile } from '@naru/component/configuration';
 import { defaultConfig, parseConfig } from './config/config.ts';
 import type { SchedulerOptions } from './server.ts';
@@ -14,6 +14,7 @@ export const flags = {
     description: 'HOST:PORT for /healthz, /livez, /readyz and /metrics; empty disables them.',
   },
   ...leaderElectionFlags,
+  ...featureGateFlags,
 } as const satisfies FlagTable;
 
 /**

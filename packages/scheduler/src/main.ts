@@ -1,4 +1,4 @@
-import { runMain } from '@naru/component';
+import { runMain, warnOfIgnoredGates } from '@naru/component';
 import { flags, toOptions } from './flags.ts';
 import { start } from './server.ts';
 
@@ -6,5 +6,8 @@ void runMain({
   name: 'kube-scheduler',
   description: 'Assigns pending pods to nodes.',
   flags,
-  start: async (values, environment) => await start(await toOptions(values, environment), environment),
+  async start(values, environment) {
+    warnOfIgnoredGates(values['feature-gates'], environment.logger);
+    return await start(await toOptions(values, environment), environment);
+  },
 });

@@ -11,6 +11,7 @@ import { nodeRestriction } from './node-restriction.ts';
 import { mutatingPolicies } from './policies/mutating-policies.ts';
 import { validatingPolicies } from './policies/validating-policies.ts';
 import { podSecurity } from './pod-security/pod-security.ts';
+import { podTopologyLabels } from './pod-topology-labels.ts';
 import { priority } from './priority.ts';
 import { processRuntimeWarnings } from './process-runtime-warnings.ts';
 import { rbacEscalation } from './rbac-escalation.ts';
@@ -61,7 +62,6 @@ const unimplementedPlugins: ReadonlySet<string> = new Set([
   'OwnerReferencesPermissionEnforcement',
   'PodNodeSelector',
   'PodTolerationRestriction',
-  'PodTopologyLabels',
 ]);
 
 /** Every plugin, in upstream's order. */
@@ -106,6 +106,7 @@ function inTreePlugins(options: AdmissionOptions): readonly Entry[] {
     { plugin: certificateSigning(authorizer), isDefault: true },
     { plugin: certificateSubjectRestriction, isDefault: true },
     { plugin: defaultIngressClass, isDefault: true },
+    { plugin: podTopologyLabels, isDefault: true },
   ];
 }
 

@@ -41,6 +41,7 @@ import { keepAllButStatus, resetFieldsOf } from './reset-fields.ts';
 import type { StorageHooks, Transition } from './storage-hooks.ts';
 import type { StorageVersion } from './storage-version.ts';
 import type { ResourceRegistration, Strategy, StrategyContext } from './strategy.ts';
+import { dropDisabledFields } from './strategies/unused-fields.ts';
 import { trackFields } from './track-fields.ts';
 
 /** Maximum attempts to create an object whose generated name collides with an existing one. */
@@ -81,6 +82,8 @@ export interface GenericRegistryOptions {
   readonly store: ObjectStore;
   readonly admission: readonly AdmissionPlugin[];
   readonly admissionStore: StoredObjects;
+  /** Feature gates that are off by default, and were turned on. */
+  readonly enabledGates?: readonly string[] | undefined;
   readonly random: () => number;
   readonly uuid: () => string;
   /** Returns the etcd lease to attach to objects of kinds with a TTL. */
@@ -160,6 +163,7 @@ export class GenericRegistry {
     await this.#trackFields(object, undefined, context);
     const attributes = this.attributes('CREATE', '', object, undefined, context);
     await this.admit(attributes);
+    for (const warning of dropDisabledFields(resource, { object }, this.#options.enabledGates)) context.warn(warning);
     fillObjectMeta(object.metadata, { uid: this.#options.uuid(), now: formatTime(context.nowMs) });
     if (tracksGeneration(resource)) object.metadata.generation = 1;
     if (strategy.prepareForCreate !== undefined) strategy.prepareForCreate(object, strategyContext(context));
@@ -400,7 +404,9 @@ export class GenericRegistry {
   }
 
   #prepareMainUpdate(object: UnstructuredObject, old: UnstructuredObject, context: RequestContext): void {
-    const { strategy } = this;
+    const { strategy, resource } = this;
+    for (const warning of dropDisabledFields(resource, { object, old }, this.#options.enabledGates))
+      context.warn(warning);
     if (strategy.prepareForUpdate !== undefined) strategy.prepareForUpdate(object, old, strategyContext(context));
     else if (this.#hasStatus) {
       if (old['status'] === undefined) delete object['status'];

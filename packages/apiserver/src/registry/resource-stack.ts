@@ -24,6 +24,7 @@ interface ResourceStackOptions {
   readonly random: () => number;
   readonly uuid: () => string;
   readonly eventTtlMs: number;
+  readonly enabledGates?: GenericRegistryOptions['enabledGates'];
   readonly etcdPrefix: string;
   readonly registrations: readonly ResourceRegistration[];
   readonly hooksOf: (resource: Resource) => StorageHooks | undefined;
@@ -90,7 +91,7 @@ export class ResourceStack {
     cache: WatchCache,
     own: Pick<GenericRegistryOptions, 'lease' | 'storageVersion' | 'equivalents' | 'versions'>,
   ): GenericRegistry {
-    const { hooksOf, admission, random, uuid } = this.#options;
+    const { hooksOf, admission, enabledGates, random, uuid } = this.#options;
     return new GenericRegistry({
       registration,
       hooks: hooksOf(registration.resource),
@@ -98,6 +99,7 @@ export class ResourceStack {
       store: this.store,
       admission,
       admissionStore: this.caches,
+      enabledGates,
       random,
       uuid,
       ...own,

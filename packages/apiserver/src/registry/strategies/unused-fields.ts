@@ -1,30 +1,30 @@
 /**
- * Warnings for fields that are stored and served, but that no component implements. Remove a field from this file when it is
- * implemented.
+ * Fields that have no effect. Those of features that are off by default in Kubernetes are dropped, as upstream. The others are
+ * stored and served, but no component implements them. Both cause a warning.
  */
-import { isJsonObject, type UnstructuredObject } from '@naru/api';
+import { isJsonObject, type JsonObject, type Resource, type UnstructuredObject } from '@naru/api';
 
 interface UnusedField {
   /** Dotted field path. `a[].b` means field `b` of each element of list `a`. */
   readonly path: string;
   readonly why: string;
+  /** The feature gate that is off, if the field is dropped. */
+  readonly gate?: string;
 }
+
+const dropped = (path: string, gate: string): UnusedField => ({ path, gate, why: `the ${gate} feature is disabled` });
 
 const ofPods: readonly UnusedField[] = [
   {
     path: 'resourceClaims',
     why: 'dynamic resource allocation is not supported, so the pod stays Pending while a claim is unallocated',
   },
-  { path: 'schedulingGroup', why: 'gang scheduling is not supported' },
   { path: 'securityContext.seLinuxChangePolicy', why: 'SELinux volume relabeling is not supported' },
-  {
-    path: 'volumes[].projected.sources[].clusterTrustBundle',
-    why: 'this source is not supported, so its file will be missing',
-  },
-  {
-    path: 'volumes[].projected.sources[].podCertificate',
-    why: 'this source is not supported, so its file will be missing',
-  },
+  dropped('schedulingGroup', 'GenericWorkload'),
+  dropped('volumes[].projected.sources[].clusterTrustBundle', 'ClusterTrustBundleProjection'),
+  dropped('volumes[].projected.sources[].podCertificate', 'PodCertificateRequest'),
+  dropped('containers[].lifecycle.stopSignal', 'ContainerStopSignals'),
+  dropped('initContainers[].lifecycle.stopSignal', 'ContainerStopSignals'),
 ];
 
 const below = (prefix: string, fields: readonly UnusedField[]): readonly UnusedField[] =>
@@ -42,28 +42,59 @@ const unusedFields: Readonly<Record<string, readonly UnusedField[]>> = {
   'statefulsets.apps': ofTemplates,
   'jobs.batch': ofTemplates,
   'cronjobs.batch': below('spec.jobTemplate.spec.template.spec', ofPods),
+  'csidrivers.storage.k8s.io': [
+    {
+      path: 'spec.nodeAllocatableUpdatePeriodSeconds',
+      why: "the kubelet reads a driver's volume limit only when it registers",
+    },
+  ],
 };
 
 export const hasUnusedFields = (resource: string): boolean => Object.hasOwn(unusedFields, resource);
 
-/** One warning, such as `spec.schedulingGroup: has no effect: …`, for each unimplemented field that the object sets. */
+/** One warning, such as `spec.resourceClaims: has no effect: …`, for each unimplemented field that the object sets. */
 export function unusedFieldWarnings(resource: string, object: UnstructuredObject): string[] {
-  return (unusedFields[resource] ?? []).flatMap(({ path, why }) =>
-    placesOf(object, path.split('.'), '').map((place) => `${place}: has no effect: ${why}`),
-  );
+  return (unusedFields[resource] ?? [])
+    .filter(({ gate }) => gate === undefined)
+    .flatMap((field) => placesOf(object, field.path.split('.')).map((place) => warningOf(place, field)));
 }
 
-/** Expands a path pattern to the concrete field paths at which the object has a non-empty value. */
-function placesOf(value: unknown, [step, ...rest]: readonly string[], at: string): readonly string[] {
-  if (step === undefined) return isGiven(value) ? [at] : [];
-  if (!isJsonObject(value)) return [];
-  const name = step.replace(/\[\]$/u, '');
-  const found = Object.hasOwn(value, name) ? value[name] : undefined;
+/**
+ * Deletes the fields of disabled features from an object that is being written, and returns a warning for each. A field that the
+ * stored object uses is kept, so that an update does not change it.
+ */
+export function dropDisabledFields(
+  { group, resource }: Resource,
+  objects: { readonly object: UnstructuredObject; readonly old?: UnstructuredObject },
+  enabledGates: readonly string[] = [],
+): string[] {
+  const key = group === '' ? resource : `${resource}.${group}`;
+  return (hasUnusedFields(key) ? (unusedFields[key] ?? []) : []).flatMap((field) => {
+    if (field.gate === undefined || enabledGates.includes(field.gate)) return [];
+    const steps = field.path.split('.');
+    const places = placesOf(objects.object, steps);
+    if (places.length === 0 || placesOf(objects.old, steps).length > 0) return [];
+    for (const { parent, name } of places) delete parent[name];
+    return places.map((place) => warningOf(place, field));
+  });
+}
+
+interface Place {
+  readonly path: string;
+  readonly parent: JsonObject;
+  readonly name: string;
+}
+
+const warningOf = ({ path }: Place, { why }: UnusedField): string => `${path}: has no effect: ${why}`;
+
+/** Expands a path pattern to the fields that the object sets. */
+function placesOf(parent: unknown, [step = '', ...rest]: readonly string[], at = ''): readonly Place[] {
+  if (!isJsonObject(parent)) return [];
+  const name = step.endsWith('[]') ? step.slice(0, -2) : step;
+  const found = parent[name];
+  if (found === undefined) return [];
   const path = at === '' ? name : `${at}.${name}`;
+  if (rest.length === 0) return [{ path, parent, name }];
   if (name === step) return placesOf(found, rest, path);
   return Array.isArray(found) ? found.flatMap((each, i) => placesOf(each, rest, `${path}[${i}]`)) : [];
 }
-
-/** Empty values count as unset. */
-const isGiven = (value: unknown): boolean =>
-  value !== undefined && value !== null && value !== '' && (typeof value !== 'object' || Object.keys(value).length > 0);

@@ -60,8 +60,10 @@ export function planStatus(observed: ObservedJob, count: JobCount, progress: Job
   const resumed =
     findCondition(stored.conditions, 'Suspended')?.status === 'True' &&
     findCondition(conditions, 'Suspended')?.status === 'False';
-  // Resuming a Job restarts activeDeadlineSeconds.
-  const startTime = resumed ? now : progress.startTime;
+  // Suspending a Job clears its start time, so resuming it restarts activeDeadlineSeconds.
+  const isPaused =
+    isSuspended(job) && findCondition(conditions, 'Suspended')?.status === 'True' && progress.outcome === undefined;
+  const startTime = resumed ? now : isPaused ? undefined : progress.startTime;
   const succeeded = isIndexed(job) ? succeededIndexes.size : (stored.succeeded ?? 0);
   return {
     untrack,
