@@ -1,6 +1,8 @@
 /** Defaults of pods and pod templates; upstream's pkg/apis/core/v1/defaults.go. */
 import type { Container, PodSpec, Probe, Volume } from './object.ts';
 import { allContainers } from './pod-containers.ts';
+import { containerTotals, isHugePages, isPodLevelResource } from './pod-resources.ts';
+import { defaultPullPolicy } from './pull-policy.ts';
 
 const DEFAULT_MODE = 0o644;
 const DEFAULT_TERMINATION_GRACE_PERIOD_SECONDS = 30;
@@ -28,16 +30,25 @@ export function setPodSpecDefaults(spec: PodSpec, { isPod }: PodDefaultsOptions)
     setContainerDefaults(container, { hostPorts: isPod && spec.hostNetwork === true });
     if (isPod) setRequestsFromLimits(container);
   }
-  for (const constraint of spec.topologySpreadConstraints ?? []) {
-    constraint.whenUnsatisfiable ??= 'DoNotSchedule';
-  }
-  if (isPod && spec.resources?.limits !== undefined) {
-    spec.resources.requests = { ...spec.resources.limits, ...spec.resources.requests };
-  }
+  if (isPod) setPodLevelDefaults(spec);
+}
+
+/** With pod-level limits, a missing pod-level request is the containers' total, or else the limit. */
+function setPodLevelDefaults(spec: PodSpec): void {
+  const { resources } = spec;
+  if (resources === undefined || Object.keys({ ...resources.limits, ...resources.requests }).length === 0) return;
+  for (const [name, total] of containerTotals(spec, 'limits'))
+    if (isHugePages(name) && resources.requests?.[name] === undefined)
+      (resources.limits ??= {})[name] ??= total.toString();
+  const limits = Object.entries(resources.limits ?? {});
+  if (limits.length === 0) return;
+  const totals = [...containerTotals(spec, 'requests')].filter(([name]) => !isHugePages(name));
+  for (const [name, amount] of [...totals, ...limits])
+    if (isPodLevelResource(name)) (resources.requests ??= {})[name] ??= amount.toString();
 }
 
 function setContainerDefaults(container: Container, { hostPorts }: { readonly hostPorts: boolean }): void {
-  container.imagePullPolicy ??= pullPolicyOf(container.image ?? '');
+  container.imagePullPolicy ??= defaultPullPolicy(container.image ?? '');
   container.terminationMessagePath ??= '/dev/termination-log';
   container.terminationMessagePolicy ??= 'File';
   container.resources ??= {};
@@ -55,13 +66,6 @@ function setContainerDefaults(container: Container, { hostPorts }: { readonly ho
   setProbeDefaults(container.startupProbe);
   for (const handler of [container.lifecycle?.postStart, container.lifecycle?.preStop])
     setHttpGetDefaults(handler?.httpGet);
-}
-
-/** The default pull policy: Always for the `latest` tag or no tag, IfNotPresent for other tags and digests. */
-function pullPolicyOf(image: string): 'Always' | 'IfNotPresent' {
-  if (image.includes('@')) return 'IfNotPresent';
-  const tag = /:([^:/]+)$/u.exec(image)?.[1];
-  return tag === undefined || tag === 'latest' ? 'Always' : 'IfNotPresent';
 }
 
 function setProbeDefaults(probe: Probe | undefined): void {
@@ -95,8 +99,8 @@ function setVolumeDefaults(volume: Volume): void {
     const value = volume[source];
     if (value !== undefined) value.defaultMode ??= DEFAULT_MODE;
   }
-  if (volume.hostPath !== undefined) volume.hostPath.type ??= '';
-  if (volume.image !== undefined) volume.image.pullPolicy ??= pullPolicyOf(volume.image.reference ?? '');
+  setVolumeSourceDefaults(volume);
+  if (volume.image !== undefined) volume.image.pullPolicy ??= defaultPullPolicy(volume.image.reference ?? '');
   for (const item of volume.downwardAPI?.items ?? []) {
     if (item.fieldRef !== undefined) item.fieldRef.apiVersion ??= 'v1';
     if (item.resourceFieldRef !== undefined) item.resourceFieldRef.divisor ??= '0';
@@ -109,12 +113,31 @@ function setVolumeDefaults(volume: Volume): void {
       if (item.resourceFieldRef !== undefined) item.resourceFieldRef.divisor ??= '0';
     }
   }
+  const template = volume.ephemeral?.volumeClaimTemplate?.spec;
+  if (template !== undefined) template.volumeMode ??= 'Filesystem';
+}
+
+/** Sets the defaults of the volume sources that pods and PersistentVolumes have in common. */
+export function setVolumeSourceDefaults(
+  volume: Pick<Volume, 'hostPath' | 'iscsi' | 'rbd' | 'azureDisk' | 'scaleIO'>,
+): void {
+  if (volume.hostPath !== undefined) volume.hostPath.type ??= '';
   if (volume.iscsi !== undefined) volume.iscsi.iscsiInterface ||= 'default';
   if (volume.rbd !== undefined) {
     volume.rbd.pool ||= 'rbd';
     volume.rbd.user ||= 'admin';
     volume.rbd.keyring ||= '/etc/ceph/keyring';
   }
-  const template = volume.ephemeral?.volumeClaimTemplate?.spec;
-  if (template !== undefined) template.volumeMode ??= 'Filesystem';
+  if (volume.azureDisk !== undefined)
+    volume.azureDisk = {
+      cachingMode: 'ReadWrite',
+      fsType: 'ext4',
+      readOnly: false,
+      kind: 'Shared',
+      ...volume.azureDisk,
+    };
+  if (volume.scaleIO !== undefined) {
+    volume.scaleIO.storageMode ||= 'ThinProvisioned';
+    volume.scaleIO.fsType ||= 'xfs';
+  }
 }

@@ -62,7 +62,7 @@ export function podRequests(
 
 /** The pod's effective limits, aggregated like its requests. Overhead is added only to nonzero limits. */
 export function podLimits(spec: PodSpec | undefined): Map<string, Quantity> {
-  const total = aggregate(spec, (container) => amountsOf(container.resources?.limits));
+  const total = containerTotals(spec, 'limits');
   setPodLevel(total, spec?.resources?.limits);
   for (const [name, amount] of amountsOf(spec?.overhead)) {
     const limit = total.get(name);
@@ -123,15 +123,23 @@ function aggregate(spec: PodSpec | undefined, of: (container: Container) => Amou
   return total;
 }
 
-const isPodLevel = (name: string): boolean => podLevelResources.has(name) || name.startsWith('hugepages-');
+/** The requests or limits of a pod's containers, aggregated as in `podRequests`, without pod-level values and overhead. */
+export function containerTotals(spec: PodSpec | undefined, part: 'requests' | 'limits'): Map<string, Quantity> {
+  return aggregate(spec, (container) => amountsOf(container.resources?.[part]));
+}
+
+export const isHugePages = (name: string): boolean => name.startsWith('hugepages-');
+
+/** Whether a pod's `spec.resources` may set this resource. */
+export const isPodLevelResource = (name: string): boolean => podLevelResources.has(name) || isHugePages(name);
 
 /** Whether the pod sets pod-level requests in `spec.resources`. */
 export function hasPodLevelRequests(spec: PodSpec | undefined): boolean {
-  return Object.keys(spec?.resources?.requests ?? {}).some(isPodLevel);
+  return Object.keys(spec?.resources?.requests ?? {}).some(isPodLevelResource);
 }
 
 function setPodLevel(total: Map<string, Quantity>, list: ResourceList | undefined): void {
-  for (const [name, amount] of amountsOf(list)) if (isPodLevel(name)) total.set(name, amount);
+  for (const [name, amount] of amountsOf(list)) if (isPodLevelResource(name)) total.set(name, amount);
 }
 
 /** @deprecated Use `hasPodLevelRequests`. */

@@ -170,9 +170,6 @@ await t.test('resize: cpu and memory, within the QoS class', async (t) => {
   const type = 'application/strategic-merge-patch+json';
   const added = await api.request('PATCH', `${pods}/resized/resize`, { type, body: more });
   t.match(added.body.message, /containers may not be added or removed on resize/u);
-  const whole = { spec: { resources: { requests: { cpu: '5' } } } };
-  const ofPod = await api.request('PATCH', `${pods}/resized/resize`, { type, body: whole });
-  t.match(ofPod.body.message, /pods with pod-level resources cannot be resized/u);
 });
 
 await t.test('a Scale is applied: its replicas have an owner', async (t) => {

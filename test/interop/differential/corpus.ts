@@ -8,6 +8,7 @@ import { newerSamples } from './newer-samples.ts';
 import { ownershipRequests } from './ownership-requests.ts';
 import { partRequests } from './part-requests.ts';
 import { podRequests } from './pod-requests.ts';
+import { podRuleRequests } from './pod-rule-requests.ts';
 import { policySamples } from './policy-samples.ts';
 import type { CorpusRequest } from './request.ts';
 import { ruleRequests } from './rule-requests.ts';
@@ -42,4 +43,5 @@ export const corpus: readonly CorpusRequest[] = [
   ...ruleRequests,
   ...partRequests,
   ...mutationRequests,
+  ...podRuleRequests,
 ];

@@ -42,7 +42,7 @@ void t.test('bad objects are refused with upstream’s errors', (t) => {
       pod({}, { restartPolicyRules: [{ action: 'Explode' }] }),
       [
         'spec.containers[0].restartPolicy: Required value: must specify restartPolicy when restart rules are used',
-        'spec.containers[0].restartPolicyRules[0].action: Unsupported value: "Explode": supported values: "Restart"',
+        'spec.containers[0].restartPolicyRules[0].action: Unsupported value: "Explode": supported values: "Restart", "RestartAllContainers"',
         'spec.containers[0].restartPolicyRules[0].exitCodes: Required value: must be specified',
       ],
     ],
@@ -234,6 +234,7 @@ void t.test('defaults of a pod are upstream’s', async (t) => {
         { name: 'h', hostPath: { path: '/h' } },
         { name: 'p', projected: { sources: [{ serviceAccountToken: { path: 'token' } }] } },
       ],
+      serviceAccountName: 'default',
     },
     status: { phase: 'Running' },
   });
@@ -259,6 +260,8 @@ void t.test('defaults of a pod are upstream’s', async (t) => {
         volumeMounts: [{ name: 's', mountPath: '/s' }],
       },
     ],
+    serviceAccountName: 'default',
+    serviceAccount: 'default',
     volumes: [
       { name: 's', secret: { secretName: 'a', defaultMode: 420 } },
       { name: 'e', emptyDir: {} },
@@ -353,14 +356,8 @@ void t.test('what is hardly meant is warned of, in pods and their templates', as
 void t.test('who writes a field that nothing acts on is told', async (t) => {
   const warningsOf = (kind: string, fields: Json): readonly string[] =>
     strategyOf(kind).warnings?.(objectOf(kind, fields)) ?? [];
-  const volumes = [
-    { name: 'v', projected: { sources: [{ secret: { name: 's' } }, { podCertificate: { keyType: 'ED25519' } }] } },
-  ];
-  const podSpec = { securityContext: { seLinuxChangePolicy: 'Recursive' }, containers: [container()], volumes };
-  const found = [
-    'securityContext.seLinuxChangePolicy: has no effect: SELinux volume relabeling is not supported',
-    'volumes[0].projected.sources[1].podCertificate: has no effect: this source is not supported, so its file will be missing',
-  ];
+  const podSpec = { securityContext: { seLinuxChangePolicy: 'Recursive' }, containers: [container()] };
+  const found = ['securityContext.seLinuxChangePolicy: has no effect: SELinux volume relabeling is not supported'];
   t.same(
     warningsOf('Pod', { spec: podSpec }),
     found.map((each) => `spec.${each}`),
@@ -369,7 +366,7 @@ void t.test('who writes a field that nothing acts on is told', async (t) => {
     warningsOf('CronJob', { spec: { jobTemplate: { spec: { template: { spec: podSpec } } } } }),
     found.map((each) => `spec.jobTemplate.spec.template.spec.${each}`),
   );
-  t.same(warningsOf('Pod', { spec: { hostUsers: false, resourceClaims: [], containers: [container()] } }), []);
+  t.same(warningsOf('Pod', { spec: { hostUsers: false, containers: [container()] } }), []);
 });
 
 void t.test('a pod’s deletion waits for its kubelet only', async (t) => {

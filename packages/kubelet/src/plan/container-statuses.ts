@@ -1,4 +1,11 @@
-import { formatTime, isSidecar, type Container, type ContainerStatus as ApiContainerStatus, type Pod } from '@naru/api';
+import {
+  formatTime,
+  isFinalTermination,
+  isSidecar,
+  type Container,
+  type ContainerStatus as ApiContainerStatus,
+  type Pod,
+} from '@naru/api';
 import type { ContainerStatus } from '../runtime-service.ts';
 import { allContainerStatuses, isEphemeral, isInitContainer, specOf } from './pod-spec.ts';
 import type { ResizeProgress, ResourceRequirements } from './resize.ts';
@@ -50,7 +57,12 @@ function statusOf(facts: ContainerFacts, container: Container, current: Containe
   let lastState: ApiContainerState = previous === undefined ? {} : endedState(facts, previous);
   if (previous === undefined && current.metadata.attempt > 0) lastState = oldStatus(facts.pod, name)?.lastState ?? {};
   const isOnce = isEphemeral(facts.pod, name);
-  const waiting = isOnce ? undefined : facts.waiting.get(name);
+  // The API would not let a killed container leave the terminated state if its exit code does not call for a restart.
+  const looksFinal =
+    facts.killed.has(current.id) && hasExited(current) && isFinalTermination(facts.pod.spec, name, current.exitCode);
+  const waiting = isOnce
+    ? undefined
+    : (facts.waiting.get(name) ?? (looksFinal ? { reason: 'ContainerCreating' } : undefined));
   // A container due for a restart is reported as waiting once there is a reason. Until then, it stays terminated.
   if (waiting !== undefined && shouldRestart(facts.pod, container, { status: current, killed: facts.killed })) {
     if (state.terminated !== undefined) lastState = state;

@@ -1,7 +1,12 @@
-import { isSidecar, type ContainerStatus as ApiContainerStatus, type Pod, type PodStatus } from '@naru/api';
+import {
+  isSidecar,
+  mayRestartAllContainers,
+  type ContainerStatus as ApiContainerStatus,
+  type Pod,
+  type PodStatus,
+} from '@naru/api';
 import { isTerminalPhase, specOf } from './pod-spec.ts';
 import type { ResizeProgress } from './resize.ts';
-import { mayRestartAll } from './restart-policy.ts';
 
 export type PodCondition = NonNullable<PodStatus['conditions']>[number];
 
@@ -56,7 +61,7 @@ export function conditionVerdicts(facts: ConditionFacts): Verdicts {
 
 /** The AllContainersRestarting condition, which only pods with a RestartAllContainers rule have. */
 function restartingVerdict({ pod, phase, isRestartingAll }: ConditionFacts): Verdict | undefined {
-  if (!mayRestartAll(pod)) return undefined;
+  if (!mayRestartAllContainers(pod.spec)) return undefined;
   if (phase === 'Succeeded') return { status: 'False', reason: 'PodCompleted' };
   if (phase === 'Failed') return { status: 'False', reason: 'PodFailed' };
   if (!isRestartingAll) return { status: 'False' };

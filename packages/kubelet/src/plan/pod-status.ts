@@ -1,6 +1,7 @@
 import {
   equalJson,
   formatTime,
+  isFinalTermination,
   isSidecar,
   podQosClass,
   type Container,
@@ -213,7 +214,8 @@ function terminalIP(old: PodStatus, phase: PodPhase): string | undefined {
  * The strategic merge patch that turns one status into another, or undefined if nothing differs. Lists with a merge key
  * are sent by element; `podIPs` and `hostIPs`, whose elements are their own keys, as a whole.
  */
-export function statusPatch(pod: Pod, before: PodStatus, after: PodStatus): object | undefined {
+export function statusPatch(pod: Pod, before: PodStatus, desired: PodStatus): object | undefined {
+  const after = withImmutableParts(pod, before, desired);
   const changes: Record<string, unknown> = {};
   const was = before as Readonly<Record<string, unknown>>;
   const is = after as Readonly<Record<string, unknown>>;
@@ -229,6 +231,25 @@ export function statusPatch(pod: Pod, before: PodStatus, after: PodStatus): obje
   if (Array.isArray(changes['conditions']) && changes['conditions'].length === 0) delete changes['conditions'];
   if (Object.keys(changes).length === 0) return undefined;
   return { metadata: { uid: pod.metadata.uid }, status: changes };
+}
+
+/**
+ * Keeps what the API does not allow to change, since it would refuse the whole update: the QoS class, and the state of a container
+ * that has terminated for good, such as an init container that runs again in a new sandbox.
+ */
+function withImmutableParts(pod: Pod, before: PodStatus, desired: PodStatus): PodStatus {
+  const after = { ...desired };
+  if (before.qosClass !== undefined) after.qosClass = before.qosClass;
+  for (const list of ['initContainerStatuses', 'containerStatuses', 'ephemeralContainerStatuses'] as const) {
+    const statuses = desired[list]?.map((status) => {
+      const old = before[list]?.find(({ name }) => name === status.name);
+      const exitCode = old?.state?.terminated?.exitCode;
+      if (old === undefined || exitCode === undefined || status.state?.terminated !== undefined) return status;
+      return isFinalTermination(pod.spec, status.name, exitCode) ? old : status;
+    });
+    if (statuses !== undefined) after[list] = statuses;
+  }
+  return after;
 }
 
 /** Fields that are deleted when the new status lacks them. Other missing fields belong to other writers. */

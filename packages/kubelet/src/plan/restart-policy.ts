@@ -1,32 +1,19 @@
-import { initAndRegularContainers, type Container, type Pod } from '@naru/api';
+import {
+  initAndRegularContainers,
+  matchingRestartRule,
+  restartPolicyOf,
+  restartsAfterExit,
+  type Container,
+  type Pod,
+} from '@naru/api';
 import type { ContainerStatus } from '../runtime-service.ts';
-import { specOf } from './pod-spec.ts';
 import { hasExited, isRunning, type RuntimePod } from './runtime-pod.ts';
 
 type RestartRule = NonNullable<Container['restartPolicyRules']>[number];
 
-/** The first of a container's restartPolicyRules that matches the exit code. */
-function matchingRule(container: Container, exitCode: number): RestartRule | undefined {
-  return container.restartPolicyRules?.find(({ exitCodes }) => {
-    if (exitCodes === undefined) return false;
-    const isListed = exitCodes.values?.includes(exitCode) === true;
-    return exitCodes.operator === 'In' ? isListed : exitCodes.operator === 'NotIn' && !isListed;
-  });
-}
-
-const policyOf = (pod: Pod, container: Container): string =>
-  container.restartPolicy ?? specOf(pod).restartPolicy ?? 'Always';
-
-/** Whether a container that exited on its own is restarted. Its rules take precedence, then its policy, then the pod's. */
-function restartsAfter(pod: Pod, container: Container, exitCode: number): boolean {
-  if (matchingRule(container, exitCode) !== undefined) return true;
-  const policy = policyOf(pod, container);
-  return policy === 'Always' || (policy === 'OnFailure' && exitCode !== 0);
-}
-
 /** Whether a container that was killed for a failed probe is restarted. Its exit code is irrelevant in that case. */
 export function isRestartable(pod: Pod, container: Container): boolean {
-  return policyOf(pod, container) !== 'Never' || container.restartPolicyRules?.some(isRestart) === true;
+  return restartPolicyOf(pod.spec, container) !== 'Never' || container.restartPolicyRules?.some(isRestart) === true;
 }
 
 const isRestart = ({ action }: RestartRule): boolean => action === 'Restart';
@@ -44,7 +31,7 @@ export function shouldRestart(
   if (pod.metadata.deletionTimestamp !== undefined) return false;
   if (status === undefined) return true;
   if (isRunning(status)) return false;
-  return !hasExited(status) || killed.has(status.id) || restartsAfter(pod, container, status.exitCode);
+  return !hasExited(status) || killed.has(status.id) || restartsAfterExit(pod.spec, container, status.exitCode);
 }
 
 /** Whether a container that the runtime has no record of is restarted. Uses the exit code in the API status, or else 137. */
@@ -52,14 +39,7 @@ export function restartsWhenLost(pod: Pod, container: Container): boolean {
   const { initContainerStatuses = [], containerStatuses = [] } = pod.status ?? {};
   const status = [...initContainerStatuses, ...containerStatuses].find(({ name }) => name === container.name);
   const exitCode = status?.state?.terminated?.exitCode ?? 137;
-  return pod.metadata.deletionTimestamp === undefined && restartsAfter(pod, container, exitCode);
-}
-
-/** Whether any container has a RestartAllContainers rule. */
-export function mayRestartAll(pod: Pod): boolean {
-  return initAndRegularContainers(pod.spec).some(
-    ({ restartPolicyRules }) => restartPolicyRules?.some(({ action }) => action === 'RestartAllContainers') === true,
-  );
+  return pod.metadata.deletionTimestamp === undefined && restartsAfterExit(pod.spec, container, exitCode);
 }
 
 /** Whether containers created before the last RestartAllContainers action are still running. */
@@ -76,7 +56,7 @@ export function lastRestartAllAt(pod: Pod, runtime: RuntimePod): number {
   const ends = initAndRegularContainers(pod.spec).flatMap((container) =>
     runtime.containers
       .filter((status) => status.metadata.name === container.name && hasExited(status))
-      .filter(({ exitCode }) => matchingRule(container, exitCode)?.action === 'RestartAllContainers')
+      .filter(({ exitCode }) => matchingRestartRule(container, exitCode)?.action === 'RestartAllContainers')
       .map(({ finishedAt }) => finishedAt),
   );
   return Math.max(-Infinity, ...ends);

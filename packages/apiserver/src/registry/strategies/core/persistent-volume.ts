@@ -10,7 +10,7 @@ import {
   type UnstructuredObject,
 } from '@naru/api';
 import type { Strategy } from '../../strategy.ts';
-import { noBacksteps } from './containers.ts';
+import { noBacksteps } from './file-paths.ts';
 import { setPersistentVolumeDefaults } from './defaults.ts';
 import { dnsSubdomain, immutable, immutableMessage, optionalOneOf, required } from '../field-rules.ts';
 import { keepFields } from '../keep-fields.ts';

@@ -1,35 +1,72 @@
 import {
+  fieldDuplicate,
   fieldForbidden,
+  fieldTooLong,
   fieldInvalid,
   fieldRequired,
-  isDns1123Subdomain,
   type FieldError,
+  type Pod,
   type PodSpec,
+  isMirrorPod,
   type PodTemplateSpec,
 } from '@naru/api';
-import { validateContainers, validateId } from './containers.ts';
-import { dnsLabel, dnsSubdomain, invalidAll, labelName, labelsOf, oneOf, required } from '../field-rules.ts';
+import { validateAnnotations } from '../../object-meta.ts';
+import { dnsLabel, dnsSubdomain, labelName, labelsOf, oneOf, optionalOneOf, required } from '../field-rules.ts';
 import { ipAddress } from '../ip-rules.ts';
+import { containersWithPaths } from './container-paths.ts';
+import { validateContainers } from './containers.ts';
+import { validatePodAnnotations, validateProfilesMatch } from './pod-annotations.ts';
+import { validateHostProcess, validateOs } from './pod-os.ts';
+import { validatePodLevelResources, validatePodResourceClaims } from './pod-resources.ts';
+import { validateResourceRequirements } from './resource-requirements.ts';
+import { validatePodSecurityContext } from './security-context.ts';
 import { validateAffinity, validateTolerations, validateTopologySpread } from './scheduling.ts';
-import { validateVolumes } from './volumes.ts';
+import { validateVolumes, validateVolumesOfPod } from './volumes.ts';
 
 const ACTIVE_DEADLINE_SECONDS_MAX = 2_147_483_647;
 const DNS_NAMESERVERS_MAX = 3;
 const DNS_SEARCHES_MAX = 32;
+const DNS_SEARCH_LIST_LENGTH_MAX = 2048;
+const DNS_NAME_LENGTH_MAX = 253;
+const HOSTNAME_LENGTH_MAX = 64;
+/** Unlike a DNS subdomain's, a label of a search domain may contain underscores, and start with one. */
+const searchLabel = '_?[a-z0-9]([-_a-z0-9]*[a-z0-9])?';
+const searchFormat = String.raw`${searchLabel}(\.${searchLabel})*`;
+const searchPattern = new RegExp(`^${searchFormat}$`, 'u');
 const restartPolicies = ['Always', 'OnFailure', 'Never'];
 const dnsPolicies = ['ClusterFirstWithHostNet', 'ClusterFirst', 'Default', 'None'];
 
+/** Validates a pod's annotations and spec, on create and on update. */
+export function validatePod(pod: Pod): FieldError[] {
+  const { spec } = pod;
+  const errors = [
+    ...validatePodAnnotations('metadata.annotations', pod),
+    ...validatePodSpec(spec, 'spec'),
+    ...validateVolumesOfPod(pod),
+  ];
+  if (spec === undefined) return errors;
+  for (const [at, { image = '' }] of containersWithPaths(spec, 'spec'))
+    if (image.trim() !== image)
+      errors.push(fieldInvalid(`${at}.image`, image, 'must not have leading or trailing whitespace'));
+  if (isMirrorPod(pod) && (spec.resourceClaims ?? []).length > 0)
+    errors.push(fieldForbidden('spec.resourceClaims', 'static pods do not support ResourceClaims'));
+  return errors;
+}
+
 /** Validates the spec of a pod or pod template. */
-export function validatePodSpec(spec: PodSpec | undefined, path: string): FieldError[] {
+function validatePodSpec(spec: PodSpec | undefined, path: string): FieldError[] {
   if (spec === undefined) return [fieldRequired(`${path}.containers`)];
-  const volumes = new Set<string>();
+  const volumes = new Map(spec.volumes?.map((volume) => [volume.name, volume]));
+  const claims = new Set(spec.resourceClaims?.map(({ name }) => name));
   return [
-    ...validateVolumes(`${path}.volumes`, spec.volumes ?? [], volumes),
-    ...validateContainers({ spec, volumes, path }),
+    ...validateVolumes(`${path}.volumes`, spec.volumes ?? []),
+    ...validatePodResourceClaims(`${path}.resourceClaims`, spec.resourceClaims),
+    ...validateContainers({ spec, volumes, claims, path }),
+    ...validatePodLevelResources(spec, path),
     ...oneOf(`${path}.restartPolicy`, spec.restartPolicy, restartPolicies),
     ...oneOf(`${path}.dnsPolicy`, spec.dnsPolicy, dnsPolicies),
     ...labelsOf(`${path}.nodeSelector`, spec.nodeSelector),
-    ...validatePodSecurityContext(`${path}.securityContext`, spec.securityContext),
+    ...validatePodSecurityContext(`${path}.securityContext`, spec),
     ...validateAffinity(`${path}.affinity`, spec.affinity),
     ...validateDnsConfig(`${path}.dnsConfig`, spec),
     ...(spec.readinessGates ?? []).flatMap(({ conditionType }, i) =>
@@ -40,7 +77,12 @@ export function validatePodSpec(spec: PodSpec | undefined, path: string): FieldE
     ...validateDeadlines(spec, path),
     ...validateTolerations(`${path}.tolerations`, spec.tolerations),
     ...validateHostAliases(`${path}.hostAliases`, spec.hostAliases),
-    ...validateOs(`${path}.os`, spec.os),
+    ...optionalOneOf(`${path}.preemptionPolicy`, spec.preemptionPolicy, ['PreemptLowerPriority', 'Never']),
+    ...(spec.overhead === undefined ? [] : validateResourceRequirements(`${path}.overhead`, { limits: spec.overhead })),
+    ...validateSchedulingGates(`${path}.schedulingGates`, spec.schedulingGates),
+    ...validateHostnameOverride(`${path}.hostnameOverride`, spec),
+    ...validateOs(spec, path),
+    ...validateHostProcess(spec, path),
     ...validateHostUsers(spec, path),
   ];
 }
@@ -51,16 +93,14 @@ export function validatePodSpec(spec: PodSpec | undefined, path: string): FieldE
 function validateHostUsers(spec: PodSpec, path: string): FieldError[] {
   if (spec.hostUsers !== false) return [];
   const fields = [
-    ...(spec.hostNetwork === true ? ['hostNetwork'] : []),
-    ...(spec.hostPID === true ? ['HostPID'] : []),
-    ...(spec.hostIPC === true ? ['HostIPC'] : []),
-    ...(['initContainers', 'containers', 'ephemeralContainers'] as const).flatMap((list) =>
-      (spec[list] ?? []).flatMap(({ volumeDevices = [] }, i) =>
-        volumeDevices.length > 0 ? [`${list}[${i}].volumeDevices`] : [],
-      ),
+    ...(spec.hostNetwork === true ? [`${path}.hostNetwork`] : []),
+    ...(spec.hostPID === true ? [`${path}.HostPID`] : []),
+    ...(spec.hostIPC === true ? [`${path}.HostIPC`] : []),
+    ...containersWithPaths(spec, path).flatMap(([at, { volumeDevices = [] }]) =>
+      volumeDevices.length > 0 ? [`${at}.volumeDevices`] : [],
     ),
   ];
-  return fields.map((field) => fieldForbidden(`${path}.${field}`, 'when `hostUsers` is false'));
+  return fields.map((field) => fieldForbidden(field, 'when `hostUsers` is false'));
 }
 
 export function validatePodTemplate(template: PodTemplateSpec | undefined, path: string): FieldError[] {
@@ -68,16 +108,12 @@ export function validatePodTemplate(template: PodTemplateSpec | undefined, path:
   const { labels, annotations } = template.metadata ?? {};
   return [
     ...labelsOf(`${path}.labels`, labels),
-    ...Object.keys(annotations ?? {}).flatMap((key) => labelName(`${path}.annotations`, key.toLowerCase())),
+    ...validateAnnotations(annotations, `${path}.annotations`),
+    ...validatePodAnnotations(`${path}.annotations`, template),
     ...validatePodSpec(template.spec, `${path}.spec`),
+    ...validateProfilesMatch(`${path}.spec`, template),
     ...((template.spec?.ephemeralContainers ?? []).length > 0
-      ? [
-          {
-            type: 'FieldValueForbidden',
-            field: `${path}.spec.ephemeralContainers`,
-            detail: 'ephemeral containers not allowed in pod template',
-          } as const,
-        ]
+      ? [fieldForbidden(`${path}.spec.ephemeralContainers`, 'ephemeral containers not allowed in pod template')]
       : []),
   ];
 }
@@ -93,10 +129,31 @@ function validateNames(spec: PodSpec, path: string): FieldError[] {
   check('hostname', dnsLabel);
   check('subdomain', dnsLabel);
   check('priorityClassName', dnsSubdomain);
-  check('runtimeClassName', dnsSubdomain);
-  for (const [i, { name }] of (spec.schedulingGates ?? []).entries())
-    errors.push(...labelName(`${path}.schedulingGates[${i}].name`, name));
+  if (spec.runtimeClassName !== undefined)
+    errors.push(...dnsSubdomain(`${path}.runtimeClassName`, spec.runtimeClassName));
   return errors;
+}
+
+function validateSchedulingGates(path: string, gates: PodSpec['schedulingGates'] = []): FieldError[] {
+  const names = new Set<string>();
+  return gates.flatMap(({ name }, i) => {
+    const errors = labelName(`${path}[${i}]`, name);
+    if (names.has(name)) errors.push(fieldDuplicate(`${path}[${i}]`, name));
+    names.add(name);
+    return errors;
+  });
+}
+
+function validateHostnameOverride(path: string, spec: PodSpec): FieldError[] {
+  const { hostnameOverride: name } = spec;
+  if (name === undefined) return [];
+  return [
+    ...(['setHostnameAsFQDN', 'hostNetwork'] as const)
+      .filter((field) => spec[field] === true)
+      .map((field) => fieldForbidden(path, `may not be specified when ${field} is true`)),
+    ...(name.length > HOSTNAME_LENGTH_MAX ? [fieldTooLong(path, HOSTNAME_LENGTH_MAX)] : []),
+    ...dnsSubdomain(path, name),
+  ];
 }
 
 function validateDeadlines(spec: PodSpec, path: string): FieldError[] {
@@ -111,24 +168,6 @@ function validateDeadlines(spec: PodSpec, path: string): FieldError[] {
       ),
     );
   return errors;
-}
-
-function validatePodSecurityContext(path: string, context: PodSpec['securityContext']): FieldError[] {
-  if (context === undefined) return [];
-  const sysctls = new Set<string>();
-  return [
-    ...validateId(`${path}.fsGroup`, context.fsGroup),
-    ...validateId(`${path}.runAsUser`, context.runAsUser),
-    ...validateId(`${path}.runAsGroup`, context.runAsGroup),
-    ...(context.supplementalGroups ?? []).flatMap((group, i) => validateId(`${path}.supplementalGroups[${i}]`, group)),
-    ...(context.sysctls ?? []).flatMap(({ name }, i) => {
-      const at = `${path}.sysctls[${i}].name`;
-      const isDuplicate = sysctls.has(name);
-      sysctls.add(name);
-      if (name === undefined || name === '') return [fieldRequired(at)];
-      return isDuplicate ? [{ type: 'FieldValueDuplicate', field: at, value: name, detail: '' } as const] : [];
-    }),
-  ];
 }
 
 function validateDnsConfig(path: string, { dnsPolicy, dnsConfig }: PodSpec): FieldError[] {
@@ -150,13 +189,28 @@ function validateDnsConfig(path: string, { dnsPolicy, dnsConfig }: PodSpec): Fie
   const searches = dnsConfig.searches ?? [];
   if (searches.length > DNS_SEARCHES_MAX)
     errors.push(fieldInvalid(`${path}.searches`, searches, `must not have more than ${DNS_SEARCHES_MAX} search paths`));
-  for (const [i, search] of searches.entries()) {
-    const name = search.replace(/\.$/u, '');
-    if (name !== '') errors.push(...invalidAll(`${path}.searches[${i}]`, search, isDns1123Subdomain(name)));
-  }
+  if (searches.join(' ').length > DNS_SEARCH_LIST_LENGTH_MAX)
+    errors.push(
+      fieldInvalid(
+        `${path}.searches`,
+        searches,
+        `must not have more than ${DNS_SEARCH_LIST_LENGTH_MAX} characters (including spaces) in the search list`,
+      ),
+    );
+  for (const [i, search] of searches.entries()) errors.push(...validateSearchDomain(`${path}.searches[${i}]`, search));
   for (const [i, { name }] of (dnsConfig.options ?? []).entries())
     errors.push(...required(`${path}.options[${i}]`, name, 'must not be empty'));
   return errors;
+}
+
+function validateSearchDomain(path: string, search: string): FieldError[] {
+  if (search === '.') return [];
+  const name = search.replace(/\.$/u, '');
+  if (name.length > DNS_NAME_LENGTH_MAX)
+    return [fieldInvalid(path, name, `must be no more than ${DNS_NAME_LENGTH_MAX} characters`)];
+  if (searchPattern.test(name)) return [];
+  const detail = `a lowercase RFC 1123 subdomain must consist of lower case alphanumeric characters, '_', '-' or '.', and must start and end with an alphanumeric character (e.g. 'example.com', regex used for validation is '${searchFormat}')`;
+  return [fieldInvalid(path, name, detail)];
 }
 
 function validateHostAliases(path: string, aliases: PodSpec['hostAliases']): FieldError[] {
@@ -164,8 +218,4 @@ function validateHostAliases(path: string, aliases: PodSpec['hostAliases']): Fie
     ...ipAddress(`${path}[${i}].ip`, ip ?? ''),
     ...hostnames.flatMap((name, j) => dnsSubdomain(`${path}[${i}].hostnames[${j}]`, name)),
   ]);
-}
-
-function validateOs(path: string, os: PodSpec['os']): FieldError[] {
-  return os === undefined ? [] : oneOf(`${path}.name`, os.name, ['linux', 'windows']);
 }

@@ -4,7 +4,6 @@ import {
   fieldForbidden,
   fieldInvalid,
   isMirrorPod,
-  isSidecar,
   podQosClass,
   semanticDeepEqual,
   type Container,
@@ -14,8 +13,8 @@ import {
   type UnstructuredObject,
 } from '@naru/api';
 import type { SubresourceStrategy } from '../../strategy.ts';
-import { validateEphemeralContainers } from './containers.ts';
-import { validateResourceRequirements } from './resource-requirements.ts';
+import { withoutOldErrors } from './old-errors.ts';
+import { validatePod } from './pod-spec.ts';
 
 const specOf = (object: UnstructuredObject): PodSpec => (object as Pod).spec ?? { containers: [] };
 
@@ -35,6 +34,9 @@ function managedFieldsOf({ metadata: { managedFields } }: UnstructuredObject): P
   return managedFields === undefined ? {} : { managedFields };
 }
 
+const newErrors = (object: UnstructuredObject, old: UnstructuredObject): FieldError[] =>
+  withoutOldErrors(validatePod(object), () => validatePod(old));
+
 export const ephemeralContainersStrategy: SubresourceStrategy = {
   prepareForUpdate(object, old) {
     const { ephemeralContainers } = resetToOld(object, old);
@@ -46,7 +48,7 @@ export const ephemeralContainersStrategy: SubresourceStrategy = {
     if (isMirrorPod(old)) return [fieldForbidden('', 'static pods do not support ephemeral containers')];
     const path = 'spec.ephemeralContainers';
     const spec = specOf(object);
-    const errors = validateEphemeralContainers(spec, path);
+    const errors = newErrors(object, old);
     const now = new Map((spec.ephemeralContainers ?? []).map((each) => [each.name, each]));
     for (const before of specOf(old).ephemeralContainers ?? []) {
       const after = now.get(before.name);
@@ -67,7 +69,8 @@ export const resizeStrategy: SubresourceStrategy = {
   prepareForUpdate(object, old) {
     const given = resetToOld(object, old);
     const spec = specOf(object);
-    if (given.resources !== undefined) spec.resources = given.resources;
+    if (given.resources === undefined) delete spec.resources;
+    else spec.resources = given.resources;
     for (const field of containerFields) {
       const wanted = given[field] ?? [];
       // If containers were added, removed or reordered, keep the client's list so that validation rejects it.
@@ -79,32 +82,20 @@ export const resizeStrategy: SubresourceStrategy = {
     const [spec, before] = [specOf(object), specOf(old)];
     if (isMirrorPod(old)) return [fieldForbidden('', 'static pods cannot be resized')];
     if (before.os?.name === 'windows') return [fieldForbidden('', 'windows pods cannot be resized')];
-    if (isSetForPod(spec) || isSetForPod(before))
-      return [fieldForbidden('spec.resources', 'pods with pod-level resources cannot be resized')];
     const moved = containerFields.filter((field) => namesOf(spec[field]) !== namesOf(before[field]));
     if (moved.length > 0)
       return moved.map((field) => fieldForbidden(`spec.${field}`, `${field} may not be added or removed on resize`));
-    const errors: FieldError[] = [];
+    const errors = [...newErrors(object, old), ...validateResize('spec.resources', spec.resources, before.resources)];
     if (podQosClass(spec) !== podQosClass(before))
       errors.push(fieldInvalid('spec', podQosClass(spec), 'Pod QOS Class may not change as a result of resizing'));
     for (const field of containerFields)
-      for (const [i, container] of (spec[field] ?? []).entries()) {
-        const isNonSidecarInit = field === 'initContainers' && !isSidecar(container);
-        const old = before[field]?.[i];
-        const path = `spec.${field}[${i}].resources`;
-        errors.push(
-          ...validateResourceRequirements(path, container.resources),
-          ...validateResize(path, container, { old, isNonSidecarInit }),
-        );
-      }
+      for (const [i, { resources }] of (spec[field] ?? []).entries())
+        errors.push(...validateResize(`spec.${field}[${i}].resources`, resources, before[field]?.[i]?.resources));
     return errors;
   },
 };
 
 const namesOf = (containers: readonly Container[] = []): string => containers.map(({ name }) => name).join();
-
-const isSetForPod = ({ resources: { requests = {}, limits = {} } = {} }: PodSpec): boolean =>
-  Object.keys({ ...requests, ...limits }).length > 0;
 
 function resizeContainer(container: Container, wanted: Container | undefined): void {
   if (wanted === undefined) return;
@@ -116,25 +107,17 @@ function resizeContainer(container: Container, wanted: Container | undefined): v
 
 type Resources = NonNullable<Container['resources']>;
 
-/** Validates the resource changes of one container. Only CPU and memory can change, and not in a non-sidecar init container. */
-function validateResize(
-  path: string,
-  container: Container,
-  { old, isNonSidecarInit }: { readonly old: Container | undefined; readonly isNonSidecarInit: boolean },
-): FieldError[] {
+/** Validates the resource changes of a container or pod. Only CPU and memory can change, and nothing can be removed. */
+function validateResize(path: string, resources: Resources = {}, old: Resources = {}): FieldError[] {
   const errors: FieldError[] = [];
+  let isImmutableChanged = !semanticDeepEqual(resources.claims ?? [], old.claims ?? []);
   for (const part of ['limits', 'requests'] as const) {
-    const now: Resources['limits'] = container.resources?.[part] ?? {};
-    const before: Resources['limits'] = old?.resources?.[part] ?? {};
-    let isRemoved = false;
-    for (const name of new Set([...Object.keys(now), ...Object.keys(before)])) {
-      if (now[name] === before[name]) continue;
-      const at = `${path}.${part}`;
-      if (isNonSidecarInit) errors.push(fieldForbidden(at, 'resources for non-sidecar init containers are immutable'));
-      else if (!resizable.has(name)) errors.push(fieldForbidden('spec', 'only cpu and memory resources are mutable'));
-      else if (now[name] === undefined) isRemoved = true;
-    }
-    if (isRemoved) errors.push(fieldForbidden(`${path}.${part}`, `resource ${part} cannot be removed`));
+    const [now = {}, before = {}] = [resources[part], old[part]];
+    const changed = Object.keys({ ...now, ...before }).filter((name) => now[name] !== before[name]);
+    if (changed.some((name) => !resizable.has(name))) isImmutableChanged = true;
+    if (changed.some((name) => resizable.has(name) && now[name] === undefined))
+      errors.push(fieldForbidden(`${path}.${part}`, `resource ${part} cannot be removed`));
   }
+  if (isImmutableChanged) errors.push(fieldForbidden('spec', 'only cpu and memory resources are mutable'));
   return errors;
 }

@@ -9,6 +9,7 @@ import {
   type PodSpec,
   type PodTemplateSpec,
 } from '@naru/api';
+import { appArmorPrefix } from './pod-annotations.ts';
 
 const deprecatedLabels: Readonly<Record<string, string>> = {
   [wellKnownLabels.betaArch]: 'deprecated since v1.14; use "kubernetes.io/arch" instead',
@@ -57,6 +58,19 @@ export function podWarnings(path: string, template: Partial<PodTemplateSpec> | u
       .filter((key) => Object.hasOwn(deprecatedAnnotations, key))
       .map((key) => `${prefix}metadata.annotations[${key}]: ${deprecatedAnnotations[key]}`),
     ...volumeWarnings(at, spec),
+    ...containers
+      // A pod has the field by now, because its annotation was copied.
+      .filter(
+        ({ container }) =>
+          path === '' ||
+          (container.securityContext?.appArmorProfile ?? spec.securityContext?.appArmorProfile) === undefined,
+      )
+      .map(({ container }) => appArmorPrefix + container.name)
+      .filter((key) => template?.metadata?.annotations?.[key] !== undefined)
+      .map(
+        (key) =>
+          `${prefix}metadata.annotations[${key}]: deprecated since v1.30; use the "appArmorProfile" field instead`,
+      ),
     ...duplicates(
       spec.hostAliases,
       ({ ip }) => ip,
@@ -152,6 +166,9 @@ function volumeWarnings(at: string, { volumes = [] }: PodSpec): string[] {
       .filter((type) => Object.hasOwn(deprecatedVolumes, type))
       .map((type) => `${at}.volumes[${i}].${type}: ${deprecatedVolumes[type]}`),
     ...overlappingPaths(volume),
+    ...(volume.projected?.sources?.some((source) => Object.keys(source).length === 0) === true
+      ? [`volume "${volume.name}" (Projected) has no sources provided`]
+      : []),
   ]);
 }
 

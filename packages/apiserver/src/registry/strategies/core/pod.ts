@@ -1,24 +1,25 @@
 import {
   cloneJson,
+  equalJson,
   fieldForbidden,
   fieldInvalid,
   isJsonObject,
-  mirrorAnnotation,
   podQosClass,
   semanticDeepEqual,
   setPodSpecDefaults,
-  type Container,
+  type NodeSelectorTerm,
   type FieldError,
   type Pod,
   type PodSpec,
   type UnstructuredObject,
 } from '@naru/api';
-import type { Strategy } from '../../strategy.ts';
-import { required } from '../field-rules.ts';
-import { validatePodSpec } from './pod-spec.ts';
+import type { Strategy, StrategyContext } from '../../strategy.ts';
+import { mergeLabelKeys } from './label-keys.ts';
+import { copyAppArmorAnnotations, validatePodAnnotationsUpdate, validateProfilesMatch } from './pod-annotations.ts';
+import { statusLists, syncPodIPs, validatePodStatusUpdate } from './pod-status.ts';
+import { validatePod } from './pod-spec.ts';
 import { podWarnings } from './pod-warnings.ts';
 import { ephemeralContainersStrategy, resizeStrategy } from './pod-subresources.ts';
-import { validateTolerations } from './scheduling.ts';
 
 const asPod = (object: UnstructuredObject): Pod => object;
 const emptySpec: PodSpec = { containers: [] };
@@ -40,53 +41,43 @@ const changeableFields = [
   '`spec.terminationGracePeriodSeconds` (allow it to be set to 1 if it was previously negative)',
 ].join(',');
 
-function prepareForCreate(object: UnstructuredObject): void {
+function prepareForCreate(object: UnstructuredObject, { now }: StrategyContext): void {
   const pod = asPod(object);
   const spec = specOf(object);
   if ((spec.terminationGracePeriodSeconds ?? 0) < 0) spec.terminationGracePeriodSeconds = 1;
+  mergeLabelKeys(pod);
+  copyAppArmorAnnotations(spec, pod.metadata.annotations);
   pod.status = { phase: 'Pending', qosClass: podQosClass(spec) };
   if ((spec.schedulingGates ?? []).length > 0)
     pod.status.conditions = [
       {
         type: 'PodScheduled',
         status: 'False',
+        lastTransitionTime: now,
         reason: 'SchedulingGated',
         message: 'Scheduling is blocked due to non-empty scheduling gates',
       },
     ];
 }
 
-/** A mirror pod must set `spec.nodeName`. */
-function validateMirror({ metadata, spec }: Pod): FieldError[] {
-  const value = metadata?.annotations?.[mirrorAnnotation];
-  if (value === undefined || (spec?.nodeName ?? '') !== '') return [];
-  const path = `metadata.annotations[${mirrorAnnotation}]`;
-  return [fieldInvalid(path, value, 'must set spec.nodeName if mirror pod annotation is set')];
-}
-
 function validate(object: UnstructuredObject): FieldError[] {
   const pod = asPod(object);
-  const errors = [...validateMirror(pod), ...validatePodSpec(pod.spec, 'spec')];
-  for (const [field, containers] of [
-    ['containers', pod.spec?.containers],
-    ['initContainers', pod.spec?.initContainers],
-  ] as const) {
-    for (const [i, { image = '' }] of (containers ?? []).entries())
-      if (image.trim() !== image)
-        errors.push(fieldInvalid(`spec.${field}[${i}].image`, image, 'must not have leading or trailing whitespace'));
-  }
-  if ((pod.spec?.ephemeralContainers ?? []).length > 0)
+  const { ephemeralContainers = [], schedulingGates = [], nodeName = '' } = specOf(object);
+  const errors = [...validatePod(pod), ...validateProfilesMatch('spec', pod)];
+  if (ephemeralContainers.length > 0)
     errors.push(fieldForbidden('spec.ephemeralContainers', 'cannot be set on create'));
+  if (nodeName !== '' && schedulingGates.length > 0)
+    errors.push(fieldForbidden('spec.nodeName', 'cannot be set until all schedulingGates have been cleared'));
   return errors;
 }
 
 function validateUpdate(object: UnstructuredObject, oldObject: UnstructuredObject): FieldError[] {
   const spec = specOf(object);
   const old = specOf(oldObject);
-  const errors = [...validateMirror(asPod(object)), ...validatePodSpec(spec, 'spec')];
+  const errors = [...validatePod(asPod(object)), ...validatePodAnnotationsUpdate(asPod(object), asPod(oldObject))];
   const counts = validateContainerCounts(spec, old);
   if (counts.length > 0) return [...errors, ...counts];
-  errors.push(...validateImages(spec, old), ...validateDeadline(spec, old), ...validateAddedTolerations(spec, old));
+  errors.push(...validateDeadline(spec, old), ...validateAddedTolerations(spec, old));
   // Reset the mutable fields to their old values. The result must then equal the old spec.
   const munged = cloneJson(spec);
   for (const field of ['containers', 'initContainers'] as const) {
@@ -103,10 +94,12 @@ function validateUpdate(object: UnstructuredObject, oldObject: UnstructuredObjec
   if ((old.schedulingGates ?? []).length > 0) {
     errors.push(...validateGatedScheduling(munged, old));
     copyField(munged, old, 'nodeSelector');
-    copyField(munged, old, 'affinity');
+    const { nodeAffinity: _now, ...others } = munged.affinity ?? {};
+    const { nodeAffinity: _before, ...oldOthers } = old.affinity ?? {};
+    if (semanticDeepEqual(others, oldOthers)) copyField(munged, old, 'affinity');
   }
   errors.push(...validateGates(spec, old));
-  if (!semanticDeepEqual(munged, old))
+  if (!equalJson(munged, old) && !equalJson(munged, withCurrentDefaults(old)))
     errors.push(
       fieldForbidden(
         'spec',
@@ -114,6 +107,13 @@ function validateUpdate(object: UnstructuredObject, oldObject: UnstructuredObjec
       ),
     );
   return errors;
+}
+
+/** A stored pod may lack defaults that were introduced after its creation. */
+function withCurrentDefaults(stored: PodSpec): PodSpec {
+  const spec = cloneJson(stored);
+  setPodSpecDefaults(spec, { isPod: true });
+  return spec;
 }
 
 function copyField(into: PodSpec, from: PodSpec, field: OptionalField): void {
@@ -127,17 +127,6 @@ function validateContainerCounts(spec: PodSpec, old: PodSpec): FieldError[] {
       ? []
       : [fieldForbidden(`spec.${field}`, 'pod updates may not add or remove containers')],
   );
-}
-
-function validateImages(spec: PodSpec, old: PodSpec): FieldError[] {
-  const check = (field: string, containers: readonly Container[] = [], before: readonly Container[] = []) =>
-    containers.flatMap(({ image }, i) =>
-      image === before[i]?.image ? [] : required(`spec.${field}[${i}].image`, image?.trim()),
-    );
-  return [
-    ...check('containers', spec.containers, old.containers),
-    ...check('initContainers', spec.initContainers, old.initContainers),
-  ];
 }
 
 function validateDeadline(
@@ -156,43 +145,64 @@ function validateAddedTolerations(spec: PodSpec, old: PodSpec): FieldError[] {
     (spec.tolerations ?? []).some((each) =>
       semanticDeepEqual({ ...each, tolerationSeconds: undefined }, { ...toleration, tolerationSeconds: undefined }),
     );
-  if (!(old.tolerations ?? []).every(isKept))
-    return [fieldForbidden(path, 'existing toleration can not be modified except its tolerationSeconds')];
-  return validateTolerations(path, spec.tolerations);
+  return (old.tolerations ?? []).every(isKept)
+    ? []
+    : [fieldForbidden(path, 'existing toleration can not be modified except its tolerationSeconds')];
 }
 
 /** Scheduling gates may be removed, never added. */
 function validateGates(spec: PodSpec, old: PodSpec): FieldError[] {
   const before = new Set((old.schedulingGates ?? []).map(({ name }) => name));
-  const added = (spec.schedulingGates ?? []).filter(({ name }) => !before.has(name));
-  return added.length === 0
-    ? []
-    : [
-        fieldForbidden(
-          'spec.schedulingGates',
-          'only deletion is allowed, but found new scheduling gates: ' +
-            `{${added.map(({ name }) => name).join(', ')}}`,
-        ),
-      ];
+  return (spec.schedulingGates ?? []).flatMap(({ name }, i) =>
+    before.has(name)
+      ? []
+      : [
+          fieldForbidden(
+            `spec.schedulingGates[${i}].name`,
+            `only deletion is allowed, but found new scheduling gate '${name}'`,
+          ),
+        ],
+  );
 }
 
-/** A gated pod's node selector may only become narrower. */
+/** A gated pod's node selector and required node affinity may only become narrower. */
 function validateGatedScheduling(spec: PodSpec, old: PodSpec): FieldError[] {
-  const isWider = Object.entries(old.nodeSelector ?? {}).some(([key, value]) => spec.nodeSelector?.[key] !== value);
-  return isWider
-    ? [
-        fieldInvalid(
-          'spec.nodeSelector',
-          spec.nodeSelector ?? null,
-          'only additions are allowed for pods that are gated',
-        ),
-      ]
-    : [];
+  const errors: FieldError[] = [];
+  if (Object.entries(old.nodeSelector ?? {}).some(([key, value]) => spec.nodeSelector?.[key] !== value))
+    errors.push(
+      fieldInvalid(
+        'spec.nodeSelector',
+        spec.nodeSelector ?? null,
+        'only additions to spec.nodeSelector are allowed (no mutations or deletions)',
+      ),
+    );
+  const [terms, oldTerms] = [requiredTerms(spec), requiredTerms(old)];
+  const path = 'spec.affinity.nodeAffinity.requiredDuringSchedulingIgnoredDuringExecution.nodeSelectorTerms';
+  if (oldTerms.length > 0 && terms.length !== oldTerms.length)
+    return [
+      ...errors,
+      fieldInvalid(path, terms, 'no additions/deletions to non-empty NodeSelectorTerms list are allowed'),
+    ];
+  for (const [i, before] of oldTerms.entries())
+    if (!isNarrowed(terms[i] ?? {}, before))
+      errors.push(fieldInvalid(`${path}[${i}]`, terms[i], 'only additions are allowed (no mutations or deletions)'));
+  return errors;
+}
+
+const requiredTerms = ({ affinity }: PodSpec): readonly NodeSelectorTerm[] =>
+  affinity?.nodeAffinity?.requiredDuringSchedulingIgnoredDuringExecution?.nodeSelectorTerms ?? [];
+
+/** Whether the term only appends requirements. An empty term matches no node, so nothing can be appended to it. */
+function isNarrowed(term: NodeSelectorTerm, old: NodeSelectorTerm): boolean {
+  const lists = ['matchExpressions', 'matchFields'] as const;
+  const isEmpty = (each: NodeSelectorTerm): boolean => lists.every((list) => (each[list] ?? []).length === 0);
+  if (isEmpty(old)) return isEmpty(term);
+  return lists.every((list) => (old[list] ?? []).every((each, i) => semanticDeepEqual(each, term[list]?.[i])));
 }
 
 /** Lists the differences as `- path: value` and `+ path: value` lines. */
 function differences(old: unknown, now: unknown, path: string): string[] {
-  if (semanticDeepEqual(old, now)) return [];
+  if (equalJson(old, now)) return [];
   const isNode = (value: unknown): value is Record<string, unknown> => isJsonObject(value) || Array.isArray(value);
   if (isNode(old) && isNode(now))
     return [...new Set([...Object.keys(old), ...Object.keys(now)])].flatMap((key) =>
@@ -210,14 +220,15 @@ function prepareForStatusUpdate(object: UnstructuredObject, old: UnstructuredObj
   if (before.spec !== undefined) pod.spec = before.spec;
   if (before.metadata.ownerReferences === undefined) delete pod.metadata.ownerReferences;
   else pod.metadata.ownerReferences = before.metadata.ownerReferences;
-  if (pod.status !== undefined && before.status?.qosClass !== undefined) pod.status.qosClass ??= before.status.qosClass;
+  if (before.status?.qosClass !== undefined) (pod.status ??= {}).qosClass ||= before.status.qosClass;
 }
 
 export const podStrategy: Strategy = {
   resetFields: { status: ['spec', 'metadata.ownerReferences', 'metadata.deletionTimestamp'] },
   applyDefaults(object) {
     const { spec, status = {} } = asPod(object);
-    for (const field of ['initContainerStatuses', 'containerStatuses', 'ephemeralContainerStatuses'] as const)
+    syncPodIPs(status);
+    for (const field of statusLists)
       for (const container of status[field] ?? []) {
         container.state ??= {};
         container.lastState ??= {};
@@ -234,6 +245,7 @@ export const podStrategy: Strategy = {
   },
   validateUpdate,
   prepareForStatusUpdate,
+  validateStatusUpdate: (object, old) => validatePodStatusUpdate(asPod(object), asPod(old)),
   subresources: { ephemeralcontainers: ephemeralContainersStrategy, resize: resizeStrategy },
   warnings: (object) => podWarnings('', object),
   gracePeriodSeconds(object, requested) {

@@ -72,7 +72,7 @@ function validateAction(
         fieldInvalid(
           path,
           seconds,
-          `must be non-negative and less than terminationGracePeriodSeconds (${graceSeconds}). Enable AllowPodLifecycleSleepActionZeroValue feature gate for zero sleep.`,
+          `must be non-negative and less than terminationGracePeriodSeconds (${graceSeconds})`,
         ),
       ];
     }

@@ -1,6 +1,10 @@
 import {
   fieldDuplicate,
+  fieldForbidden,
   fieldInvalid,
+  fieldNotFound,
+  isHugePages,
+  isQualifiedName,
   fieldRequired,
   fieldTypeInvalid,
   isExtendedResource,
@@ -11,9 +15,7 @@ import {
   type FieldError,
   type Quantity,
 } from '@naru/api';
-import { labelName } from '../field-rules.ts';
-
-type Resources = Readonly<Record<string, string>>;
+import { dnsLabel, labelName } from '../field-rules.ts';
 
 const standardContainerResources = ['cpu', 'memory', 'ephemeral-storage'];
 /** All standard resource names without a domain prefix, including those that are not valid for containers. */
@@ -43,12 +45,13 @@ const notQualified = 'must be a standard resource type or fully qualified';
 export function validateContainerResourceName(path: string, name: string): FieldError[] {
   const errors = labelName(path, name);
   if (errors.length > 0) return errors;
-  if (!name.includes('/') && !standardContainerResources.includes(name) && !name.startsWith('hugepages-'))
+  if (!name.includes('/') && !standardContainerResources.includes(name) && !isHugePages(name))
     return [
       ...(standardResources.includes(name) ? [] : [fieldInvalid(path, name, notQualified)]),
       fieldInvalid(path, name, 'must be a standard resource for containers'),
     ];
-  if (name.startsWith('requests.') && !/kubernetes\.io\//u.test(name))
+  const isNative = !name.includes('/') || name.includes('kubernetes.io/');
+  if (!isNative && (name.startsWith('requests.') || isQualifiedName(`requests.${name}`).length > 0))
     return [fieldInvalid(path, name, "doesn't follow extended resource name standard")];
   return [];
 }
@@ -80,34 +83,62 @@ export function validateResourceAmount(
   return errors;
 }
 
-/** Validates a container's `resources`. */
-export function validateResourceRequirements(path: string, requirements: Container['resources']): FieldError[] {
+/** Validates the requests and limits of a container or, with its own `validateName`, of a pod. */
+export function validateResourceRequirements(
+  path: string,
+  requirements: Container['resources'],
+  validateName = validateContainerResourceName,
+): FieldError[] {
   if (requirements === undefined) return [];
   const errors: FieldError[] = [];
-  const {
-    limits = {},
-    requests = {},
-    claims = [],
-  } = requirements as {
-    limits?: Resources;
-    requests?: Resources;
-    claims?: readonly { name: string }[];
-  };
-  for (const [name, text] of Object.entries(limits)) {
-    errors.push(...validateContainerResourceName(`${path}.limits[${name}]`, name));
-    errors.push(...validateResourceAmount(`${path}.limits[${name}]`, name, text));
-  }
-  for (const [name, text] of Object.entries(requests)) {
-    errors.push(...validateContainerResourceName(`${path}.requests[${name}]`, name));
-    errors.push(...validateResourceAmount(`${path}.requests[${name}]`, name, text));
-    errors.push(...validateRequestAgainstLimit(`${path}.requests`, name, text, limits[name]));
-  }
-  const seen = new Set<string>();
-  for (const [i, { name }] of claims.entries()) {
-    if (seen.has(name)) errors.push(fieldDuplicate(`${path}.claims[${i}]`, name));
-    seen.add(name);
-  }
+  const { limits = {}, requests = {} } = requirements;
+  for (const [part, amounts] of [
+    ['limits', limits],
+    ['requests', requests],
+  ] as const)
+    for (const [name, text] of Object.entries(amounts)) {
+      const at = `${path}.${part}[${name}]`;
+      errors.push(...validateName(at, name), ...validateResourceAmount(at, name, text));
+      if (part === 'requests')
+        errors.push(...validateRequestAgainstLimit(`${path}.requests`, name, text, limits[name]));
+      if (isHugePages(name)) errors.push(...validateWholePages(at, name, text));
+    }
+  const names = [...Object.keys(limits), ...Object.keys(requests)];
+  if (names.some(isHugePages) && !names.includes('cpu') && !names.includes('memory'))
+    errors.push(fieldForbidden(path, 'HugePages require cpu or memory'));
   return errors;
+}
+
+function validateWholePages(path: string, name: string, text: string): FieldError[] {
+  const pageBytes = quantityAt(path, name.slice('hugepages-'.length), [])?.toNumber() ?? 0;
+  const bytes = quantityAt(path, text, [])?.value() ?? 0;
+  return pageBytes > 0 && Number.isInteger(pageBytes) && bytes % pageBytes === 0
+    ? []
+    : [fieldInvalid(path, text, `${text} is not positive integer multiple of ${name}`)];
+}
+
+/** Validates a container's `resources.claims`. Each is one of the pod's claims, or one request of it, and is listed once. */
+export function validateClaimReferences(
+  path: string,
+  requirements: Container['resources'],
+  podClaims: ReadonlySet<string>,
+): FieldError[] {
+  const requestsByClaim = new Map<string, Set<string>>();
+  return (requirements?.claims ?? []).flatMap(({ name, request = '' }, i) => {
+    const at = `${path}[${i}]`;
+    if (name === '') return [fieldRequired(at)];
+    const errors = request === '' ? [] : dnsLabel(`${at}.request`, request);
+    const seen = requestsByClaim.get(name) ?? new Set();
+    if (seen.has('') || (request === '' && seen.size > 0)) errors.push(fieldDuplicate(at, name));
+    else if (seen.has(request)) errors.push(fieldDuplicate(at, `${name}/${request}`));
+    requestsByClaim.set(name, seen.add(request));
+    if (podClaims.has(name)) return errors;
+    const hint = podClaims.size === 0 ? ' which is empty' : '';
+    return [
+      ...errors,
+      { ...fieldNotFound(at, name), detail: `must be one of the names in pod.spec.resourceClaims${hint}` },
+    ];
+  });
 }
 
 function validateRequestAgainstLimit(
@@ -116,7 +147,7 @@ function validateRequestAgainstLimit(
   text: string,
   limitText: string | undefined,
 ): FieldError[] {
-  const canOvercommit = !isExtendedResource(name) && !name.startsWith('hugepages-');
+  const canOvercommit = !isExtendedResource(name) && !isHugePages(name);
   if (limitText === undefined)
     return canOvercommit
       ? []

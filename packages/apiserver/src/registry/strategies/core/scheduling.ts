@@ -13,8 +13,9 @@ import {
   type Taint,
   type Toleration,
 } from '@naru/api';
-import { invalidAll, labelName, required } from '../field-rules.ts';
+import { dnsLabel, invalidAll, labelName, optionalOneOf, required } from '../field-rules.ts';
 import { validateLabelSelector, validateRequirement } from '../label-selectors.ts';
+import { validateLabelKeys } from './label-keys.ts';
 
 const effects = ['NoSchedule', 'PreferNoSchedule', 'NoExecute'];
 
@@ -89,7 +90,11 @@ function validateNodeAffinity(path: string, { nodeAffinity }: Affinity): FieldEr
     nodeAffinity.preferredDuringSchedulingIgnoredDuringExecution ?? []
   ).entries()) {
     const at = `${path}.preferredDuringSchedulingIgnoredDuringExecution[${i}]`;
-    errors.push(...validateWeight(`${at}.weight`, weight), ...validateTerm(`${at}.preference`, preference));
+    // The values of a preference need not be valid label values.
+    const ofTerm = validateTerm(`${at}.preference`, preference).filter(
+      ({ field }) => !/matchExpressions\[\d+\]\.values\[/u.test(field),
+    );
+    errors.push(...validateWeight(`${at}.weight`, weight), ...ofTerm);
   }
   return errors;
 }
@@ -163,9 +168,8 @@ function validateAffinityTerm(path: string, term: AffinityTerm): FieldError[] {
   return [
     ...validateLabelSelector(`${path}.labelSelector`, term.labelSelector),
     ...validateLabelSelector(`${path}.namespaceSelector`, term.namespaceSelector),
-    ...(term.namespaces ?? []).flatMap((each, i) =>
-      invalidAll(`${path}.namespaces[${i}]`, each, isDns1123Subdomain(each)),
-    ),
+    ...(term.namespaces ?? []).flatMap((each) => dnsLabel(`${path}.namespace`, each)),
+    ...validateLabelKeys(path, term),
     ...topologyKey(`${path}.topologyKey`, term.topologyKey),
   ];
 }
@@ -197,9 +201,12 @@ export function validateTopologySpread(path: string, constraints: PodSpec['topol
         fieldInvalid(
           `${at}.minDomains`,
           minDomains,
-          'can only use minDomains if whenUnsatisfiable=DoNotSchedule, not ScheduleAnyway',
+          `can only use minDomains if whenUnsatisfiable=DoNotSchedule, not ${whenUnsatisfiable}`,
         ),
       );
+    for (const field of ['nodeAffinityPolicy', 'nodeTaintsPolicy'] as const)
+      errors.push(...optionalOneOf(`${at}.${field}`, constraint[field], ['Honor', 'Ignore']));
+    errors.push(...validateLabelKeys(at, constraint));
     errors.push(...validateLabelSelector(`${at}.labelSelector`, constraint.labelSelector));
     return errors;
   });

@@ -1,7 +1,21 @@
-import { fieldDuplicate, fieldForbidden, fieldInvalid, fieldRequired, type FieldError, type Volume } from '@naru/api';
-import { descendingPath, noBacksteps, validateFieldRef, validateResourceFieldRef } from './containers.ts';
-import { optionalOneOf, required, requiredDnsLabel } from '../field-rules.ts';
-import { validateClaimTemplate, type ClaimTemplate } from './persistent-volume-claim.ts';
+import {
+  fieldDuplicate,
+  fieldForbidden,
+  fieldInvalid,
+  fieldRequired,
+  fieldTooLong,
+  isDns1123Subdomain,
+  type FieldError,
+  type Pod,
+  type Volume,
+} from '@naru/api';
+import { validateAnnotations } from '../../object-meta.ts';
+import { dnsSubdomain, invalidAll, optionalOneOf, required, requiredDnsLabel } from '../field-rules.ts';
+import { pullPolicies } from './containers.ts';
+import { validateFieldRef, validateResourceFieldRef } from './environment.ts';
+import { localPath, noBacksteps } from './file-paths.ts';
+import { inTreeVolumeRules, requires, type SourceRules } from './in-tree-volumes.ts';
+import { validateClaimTemplate } from './persistent-volume-claim.ts';
 import { quantityAt } from './resource-requirements.ts';
 
 export const hostPathTypes = [
@@ -24,108 +38,131 @@ const volumeFieldPaths = [
 const MODE_MAX = 0o777;
 const modeMessage = 'must be a number between 0 and 0777 (octal), both inclusive';
 const TOKEN_SECONDS_MIN = 600;
+const DRIVER_NAME_LENGTH_MAX = 63;
 
-type Source = Readonly<Record<string, unknown>>;
-const textOf = (value: unknown): string => (typeof value === 'string' ? value : '');
-type Item = { key: string; path: string; mode?: number };
+type KeyedSource = Pick<NonNullable<Volume['configMap']>, 'defaultMode' | 'items'>;
+type Item = NonNullable<KeyedSource['items']>[number];
+type Projection = NonNullable<NonNullable<Volume['projected']>['sources']>[number];
 
-/** Validates `spec.volumes`, and adds the valid volume names to `names`. */
-export function validateVolumes(path: string, volumes: readonly Volume[], names: Set<string>): FieldError[] {
+export function validateVolumes(path: string, volumes: readonly Volume[]): FieldError[] {
+  const names = new Set<string>();
   return volumes.flatMap((volume, i) => {
     const at = `${path}[${i}]`;
-    const errors = requiredDnsLabel(`${at}.name`, volume.name);
-    if (errors.length === 0) {
-      if (names.has(volume.name)) errors.push(fieldDuplicate(`${at}.name`, volume.name));
-      names.add(volume.name);
-    }
-    errors.push(...validateVolumeSource(at, volume));
+    const errors = [...validateVolumeSource(at, volume), ...requiredDnsLabel(`${at}.name`, volume.name)];
+    if (names.has(volume.name)) errors.push(fieldDuplicate(`${at}.name`, volume.name));
+    names.add(volume.name);
+    return errors;
+  });
+}
+
+/** The rules for volumes that do not apply to templates. */
+export function validateVolumesOfPod({ metadata, spec }: Pod): FieldError[] {
+  const volumes = spec?.volumes ?? [];
+  const claimNameOf = ({ name }: Volume): string => `${metadata.name ?? ''}-${name}`;
+  const generated = new Set(volumes.filter(({ ephemeral }) => ephemeral !== undefined).map(claimNameOf));
+  return volumes.flatMap((volume, i) => {
+    const at = `spec.volumes[${i}]`;
+    const errors: FieldError[] = [];
+    if (volume.ephemeral !== undefined && (metadata.name ?? '') !== '')
+      for (const why of isDns1123Subdomain(claimNameOf(volume)))
+        errors.push(fieldInvalid(`${at}.name`, volume.name, `PVC name "${claimNameOf(volume)}": ${why}`));
+    if (volume.image !== undefined) errors.push(...required(`${at}.image.reference`, volume.image.reference));
+    const claimName = volume.persistentVolumeClaim?.claimName ?? '';
+    if (generated.has(claimName))
+      errors.push(
+        fieldInvalid(
+          `${at}.persistentVolumeClaim.claimName`,
+          claimName,
+          'must not reference a PVC that gets created for an ephemeral volume',
+        ),
+      );
+    if ((spec?.serviceAccountName ?? '') === '')
+      for (const [j, { serviceAccountToken }] of (volume.projected?.sources ?? []).entries())
+        if (serviceAccountToken !== undefined)
+          errors.push(
+            fieldForbidden(
+              `${at}.projected.sources[${j}].serviceAccountToken`,
+              'must not be specified when serviceAccountName is not set',
+            ),
+          );
     return errors;
   });
 }
 
 function validateVolumeSource(path: string, volume: Volume): FieldError[] {
-  // Check the volume sources in upstream's order, regardless of their order in the request.
-  const inOrder = new Set([...Object.keys(sourceRules), ...Object.keys(volume)]);
-  const types = [...inOrder].filter((field) => field !== 'name' && Object.hasOwn(volume, field));
+  // Check the volume sources in a fixed order, regardless of their order in the request.
+  const types = sourceTypes.filter((type) => volume[type] !== undefined);
   if (types.length === 0) return [fieldRequired(path, 'must specify a volume type')];
-  return types.flatMap((type, i) => {
-    const at = `${path}.${type}`;
-    if (i > 0) return [fieldForbidden(at, 'may not specify more than 1 volume type')];
-    const source = (volume as unknown as Readonly<Record<string, Source>>)[type] ?? {};
-    return (sourceRules[type] ?? noRules)(at, source);
-  });
+  return types.flatMap((type, i) =>
+    i > 0
+      ? [fieldForbidden(`${path}.${type}`, 'may not specify more than 1 volume type')]
+      : (sourceRules[type]?.(`${path}.${type}`, volume[type] as never) ?? []),
+  );
 }
 
-type SourceRules = (path: string, source: Source) => FieldError[];
-const noRules: SourceRules = () => [];
-
-/** Builds a validator that only checks for required fields. */
-const requires =
-  (...fields: readonly string[]): SourceRules =>
-  (path, source) =>
-    fields.flatMap((field) => required(`${path}.${field}`, source[field]));
-
-const sourceRules: Readonly<Record<string, SourceRules>> = {
+const sourceRules: SourceRules = {
   emptyDir(path, { sizeLimit }) {
     if (sizeLimit === undefined) return [];
     const errors: FieldError[] = [];
-    const quantity = quantityAt(`${path}.sizeLimit`, textOf(sizeLimit), errors);
+    const quantity = quantityAt(`${path}.sizeLimit`, sizeLimit, errors);
     if (quantity !== undefined && quantity.sign < 0)
       errors.push(fieldForbidden(`${path}.sizeLimit`, 'SizeLimit field must be a valid resource quantity'));
     return errors;
   },
   hostPath(path, { path: hostPath, type }) {
-    if (hostPath === undefined || hostPath === '') return [fieldRequired(`${path}.path`)];
-    return [
-      ...noBacksteps(`${path}.path`, textOf(hostPath)),
-      ...optionalOneOf(`${path}.type`, type as string | undefined, hostPathTypes),
-    ];
+    if (hostPath === '') return [fieldRequired(`${path}.path`)];
+    return [...noBacksteps(`${path}.path`, hostPath), ...optionalOneOf(`${path}.type`, type, hostPathTypes)];
   },
   secret: (path, source) => [
-    ...required(`${path}.secretName`, source['secretName']),
+    ...required(`${path}.secretName`, source.secretName),
     ...validateModeAndItems(path, source),
   ],
-  configMap: (path, source) => [...required(`${path}.name`, source['name']), ...validateModeAndItems(path, source)],
-  downwardAPI: (path, source) => [
-    ...validateMode(`${path}.defaultMode`, source['defaultMode']),
-    ...validateDownwardItems(`${path}.items`, source['items']),
+  configMap: (path, source) => [...required(`${path}.name`, source.name), ...validateModeAndItems(path, source)],
+  downwardAPI: (path, { defaultMode, items }) => [
+    ...validateMode(`${path}.defaultMode`, defaultMode),
+    ...validateDownwardItems(`${path}.items`, items),
   ],
-  projected: validateProjected,
+  projected(path, { defaultMode, sources = [] }) {
+    const files = new Set<string>();
+    return [
+      ...validateMode(`${path}.defaultMode`, defaultMode),
+      ...sources.flatMap((each, i) => [
+        ...validateProjection(`${path}.sources[${i}]`, each),
+        ...conflictingFiles(path, each, files),
+      ]),
+    ];
+  },
   persistentVolumeClaim: requires('claimName'),
-  nfs(path, source) {
-    const errors = requires('server', 'path')(path, source);
-    const nfsPath = textOf(source['path']);
-    if (nfsPath !== '' && !nfsPath.startsWith('/'))
-      errors.push(fieldInvalid(`${path}.path`, nfsPath, 'must be an absolute path'));
-    return errors;
+  csi(path, { driver, nodePublishSecretRef: secret }) {
+    const errors = required(`${path}.driver`, driver);
+    if (driver.length > DRIVER_NAME_LENGTH_MAX) errors.push(fieldTooLong(`${path}.driver`, DRIVER_NAME_LENGTH_MAX));
+    if (driver !== '') errors.push(...invalidAll(`${path}.driver`, driver, isDns1123Subdomain(driver.toLowerCase())));
+    if (secret === undefined) return errors;
+    const { name = '' } = secret;
+    const at = `${path}.nodePublishSecretRef.name`;
+    return [...errors, ...(name === '' ? [fieldRequired(at)] : dnsSubdomain(at, name))];
   },
-  csi: requires('driver'),
-  ephemeral(path, source) {
-    const volumeClaimTemplate = source['volumeClaimTemplate'] as ClaimTemplate | undefined;
+  ephemeral(path, { volumeClaimTemplate }) {
     if (volumeClaimTemplate === undefined) return [fieldRequired(`${path}.volumeClaimTemplate`)];
-    return validateClaimTemplate(`${path}.volumeClaimTemplate`, volumeClaimTemplate);
+    const at = `${path}.volumeClaimTemplate`;
+    return [
+      ...validateAnnotations(volumeClaimTemplate.metadata?.annotations, `${at}.metadata.annotations`),
+      ...validateClaimTemplate(at, volumeClaimTemplate),
+    ];
   },
-  iscsi: requires('targetPortal', 'iqn'),
-  rbd: requires('monitors', 'image'),
-  glusterfs: requires('endpoints', 'path'),
-  flexVolume: requires('driver'),
-  gitRepo: requires('repository'),
-  awsElasticBlockStore: requires('volumeID'),
-  gcePersistentDisk: requires('pdName'),
-  azureFile: requires('secretName', 'shareName'),
-  cephfs: requires('monitors'),
-  cinder: requires('volumeID'),
-  image: requires('reference'),
+  image: (path, { pullPolicy }) => optionalOneOf(`${path}.pullPolicy`, pullPolicy, pullPolicies),
+  ...inTreeVolumeRules,
 };
+const sourceTypes = Object.keys(sourceRules) as (keyof Volume)[];
 
-function validateMode(path: string, mode: unknown): FieldError[] {
-  return typeof mode === 'number' && (mode < 0 || mode > MODE_MAX) ? [fieldInvalid(path, mode, modeMessage)] : [];
+function validateMode(path: string, mode = 0): FieldError[] {
+  return mode < 0 || mode > MODE_MAX ? [fieldInvalid(path, mode, modeMessage)] : [];
 }
 
-function validateModeAndItems(path: string, source: Source): FieldError[] {
+function validateModeAndItems(path: string, { defaultMode, items = [] }: KeyedSource): FieldError[] {
   return [
-    ...validateMode(`${path}.defaultMode`, source['defaultMode']),
-    ...((source['items'] ?? []) as Item[]).flatMap((item, i) => validateKeyToPath(`${path}.items[${i}]`, item)),
+    ...validateMode(`${path}.defaultMode`, defaultMode),
+    ...items.flatMap((item, i) => validateKeyToPath(`${path}.items[${i}]`, item)),
   ];
 }
 
@@ -138,23 +175,8 @@ function validateKeyToPath(path: string, item: Item): FieldError[] {
   ];
 }
 
-/** Requires a relative path inside the volume. A leading `..` is reserved for the volume's internal files. */
-function localPath(path: string, value: string): FieldError[] {
-  const errors = descendingPath(path, value);
-  if (value.startsWith('..') && !value.split('/').includes('..'))
-    errors.push(fieldInvalid(path, value, "must not start with '..'"));
-  return errors;
-}
-
-interface DownwardItem {
-  path: string;
-  mode?: number;
-  fieldRef?: { apiVersion?: string; fieldPath: string };
-  resourceFieldRef?: { containerName?: string; resource: string };
-}
-
-function validateDownwardItems(path: string, items: unknown): FieldError[] {
-  return ((items ?? []) as DownwardItem[]).flatMap(({ path: file, mode, fieldRef, resourceFieldRef }, i) => {
+function validateDownwardItems(path: string, items: NonNullable<Volume['downwardAPI']>['items'] = []): FieldError[] {
+  return items.flatMap(({ path: file, mode, fieldRef, resourceFieldRef }, i) => {
     const at = `${path}[${i}]`;
     const errors = [...required(`${at}.path`, file), ...localPath(`${at}.path`, file ?? '')];
     if (fieldRef !== undefined) {
@@ -169,44 +191,56 @@ function validateDownwardItems(path: string, items: unknown): FieldError[] {
   });
 }
 
-function validateProjected(path: string, source: Source): FieldError[] {
-  const sources = (source['sources'] ?? []) as Source[];
+function validateProjection(path: string, projection: Projection): FieldError[] {
+  const { secret, configMap, downwardAPI, serviceAccountToken } = projection;
+  const keyed = (at: string, source: Projection['secret']): FieldError[] =>
+    source === undefined ? [] : [...required(`${at}.name`, source.name), ...validateModeAndItems(at, source)];
   return [
-    ...validateMode(`${path}.defaultMode`, source['defaultMode']),
-    ...sources.flatMap((each, i) => validateProjection(`${path}.sources[${i}]`, each)),
+    ...keyed(`${path}.secret`, secret),
+    ...keyed(`${path}.configMap`, configMap),
+    ...validateDownwardItems(`${path}.downwardAPI.items`, downwardAPI?.items),
+    ...(serviceAccountToken === undefined
+      ? []
+      : validateTokenProjection(`${path}.serviceAccountToken`, serviceAccountToken)),
+    ...(Object.keys(projection).length > 1
+      ? [fieldForbidden(path, 'may not specify more than 1 volume type per source')]
+      : []),
   ];
 }
 
-function validateProjection(path: string, projection: Source): FieldError[] {
-  const types = Object.keys(projection);
-  if (types.length === 0) return [fieldRequired(path, 'must specify a volume type')];
-  return types.flatMap((type, i) => {
-    const at = `${path}.${type}`;
-    if (i > 0) return [fieldForbidden(at, 'may not specify more than 1 volume type')];
-    const source = (projection[type] ?? {}) as Source;
-    switch (type) {
-      case 'secret':
-      case 'configMap':
-        return [...required(`${at}.name`, source['name']), ...validateModeAndItems(at, source)];
-      case 'downwardAPI':
-        return validateDownwardItems(`${at}.items`, source['items']);
-      case 'serviceAccountToken':
-        return validateTokenProjection(at, source);
-      default:
-        return [];
+/** Reports the projection's files that are already in `files`, and adds the others. A token's file is exempt, as upstream. */
+function conflictingFiles(
+  path: string,
+  { secret, configMap, downwardAPI }: Projection,
+  files: Set<string>,
+): FieldError[] {
+  const errors: FieldError[] = [];
+  for (const source of [secret, configMap, downwardAPI])
+    for (const { path: file } of source?.items ?? []) {
+      if (files.has(file))
+        errors.push(
+          fieldInvalid(
+            path,
+            source === downwardAPI ? file : (secret ?? configMap)?.name,
+            'conflicting duplicate paths',
+          ),
+        );
+      if (file !== '') files.add(file);
     }
-  });
+  return errors;
 }
 
-function validateTokenProjection(path: string, source: Source): FieldError[] {
+function validateTokenProjection(
+  path: string,
+  { expirationSeconds: seconds = 0, path: file }: NonNullable<Projection['serviceAccountToken']>,
+): FieldError[] {
   const errors: FieldError[] = [];
-  const seconds = Number(source['expirationSeconds'] ?? 0);
   if (seconds < TOKEN_SECONDS_MIN)
     errors.push(fieldInvalid(`${path}.expirationSeconds`, seconds, 'may not specify a duration less than 10 minutes'));
   if (seconds > 2 ** 32)
     errors.push(
       fieldInvalid(`${path}.expirationSeconds`, seconds, 'may not specify a duration larger than 2^32 seconds'),
     );
-  errors.push(...required(`${path}.path`, source['path']));
+  errors.push(...required(`${path}.path`, file), ...localPath(`${path}.path`, file));
   return errors;
 }

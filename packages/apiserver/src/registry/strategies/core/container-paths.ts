@@ -1,0 +1,8 @@
+import type { Container, PodSpec } from '@naru/api';
+
+/** The init, regular and ephemeral containers of the spec at `path`, each with its field path. */
+export function containersWithPaths(spec: PodSpec, path: string): (readonly [string, Container])[] {
+  return (['initContainers', 'containers', 'ephemeralContainers'] as const).flatMap((list) =>
+    (spec[list] ?? []).map((container, i) => [`${path}.${list}[${i}]`, container] as const),
+  );
+}
