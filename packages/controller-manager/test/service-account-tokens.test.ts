@@ -76,6 +76,32 @@ void t.test('Secrets that ask for a token get it, and every account its own wher
   t.same(left, []);
 });
 
+for (const legacyServiceAccountTokens of [true, false])
+  void t.test(
+    `a deleted token Secret leaves the account's secrets (legacy tokens: ${legacyServiceAccountTokens})`,
+    async (t) => {
+      await using running = await Running.start((context) => [new TokensController(context, privateKey)], {
+        legacyServiceAccountTokens,
+      });
+      const { client } = running;
+      const namespace = 'default';
+      const names = async (): Promise<unknown[]> =>
+        ((await client.get(serviceAccounts, 'a', { namespace })).secrets ?? []).map(({ name }) => name);
+      await client.create(serviceAccounts, { ...account, secrets: [{ name: 'not-created-yet' }, { name: 's' }] });
+      await client.create(secrets, tokenSecret(named));
+      await running.until(async () => (await client.get(secrets, 's', { namespace })).data?.['token'] !== undefined);
+      for (const { metadata } of (await client.list(secrets, { namespace })).items)
+        await client.delete(secrets, metadata.name, { namespace });
+      await running.until(async () => {
+        const { items } = await client.list(secrets, { namespace });
+        const [, ...tokens] = await names();
+        const exist = tokens.every((name) => items.some(({ metadata }) => metadata.name === name));
+        return exist && tokens.length > 0 === legacyServiceAccountTokens;
+      });
+      t.equal((await names())[0], 'not-created-yet', 'a reference to another Secret stays');
+    },
+  );
+
 void t.test('pods and token Secrets get a new CA of the cluster', async () => {
   const [first, second] = [(await TestAuthority.create('a')).cert, (await TestAuthority.create('b')).cert];
   const rootCa = new DynamicTls({ ca: first });

@@ -15,11 +15,12 @@ import { Controller, type Informer } from '@naru/client';
 import { issueJwt, type Cancel } from '@naru/component';
 import type { ControllerContext, ControlLoop } from '../controller-context.ts';
 import { isNamespaceTerminating } from '../namespace/terminating.ts';
-import { isTokenOf, newTokenSecret, planTokenSecret, withToken } from './plan/token.ts';
+import { ACCOUNT_UID, isTokenOf, newTokenSecret, planTokenSecret, withToken } from './plan/token.ts';
 
 /**
- * Populates Secrets of type kubernetes.io/service-account-token, and deletes those whose ServiceAccount is gone. If the feature
- * gate LegacyServiceAccountTokenNoAutoGeneration is off, also creates one for each ServiceAccount.
+ * Populates Secrets of type kubernetes.io/service-account-token, and deletes those whose ServiceAccount is gone. A deleted
+ * one is removed from its ServiceAccount's `secrets`. If the feature gate LegacyServiceAccountTokenNoAutoGeneration is off,
+ * also creates one for each ServiceAccount.
  */
 export class TokensController implements ControlLoop {
   readonly #context: ControllerContext;
@@ -28,6 +29,7 @@ export class TokensController implements ControlLoop {
   readonly #secrets: Informer<Secret>;
   readonly #secretController: Controller;
   readonly #accountController: Controller;
+  readonly #referenceController: Controller;
   readonly #forgetRootCa: Cancel | undefined;
 
   constructor(context: ControllerContext, key: KeyObject) {
@@ -51,8 +53,21 @@ export class TokensController implements ControlLoop {
       logger,
       reconcile: async (key, { signal }) => await this.#reconcileAccount(key, signal),
     });
+    this.#referenceController = new Controller({
+      name: 'serviceaccount-token-reference',
+      workers,
+      clock,
+      logger,
+      reconcile: async (key, { signal }) => await this.#reconcileReference(key, signal),
+    });
+    const deleted = ({ metadata: { namespace, name, annotations = {} } }: Secret): void => {
+      const accountName = annotations[wellKnownAnnotations.serviceAccountName] ?? '';
+      const accountUid = annotations[ACCOUNT_UID] ?? '';
+      if (accountName !== '')
+        this.#referenceController.queue.add(JSON.stringify([namespace, name, accountName, accountUid]));
+    };
     const changed = (secret: Secret): void => this.#secretController.queue.add(keyOf(secret));
-    this.#secrets.addHandlers({ added: changed, updated: changed });
+    this.#secrets.addHandlers({ added: changed, updated: changed, deleted });
     const accountChanged = (account: ServiceAccount): void => {
       for (const secret of this.#secrets.list(account.metadata.namespace))
         if (secret.metadata.annotations?.[wellKnownAnnotations.serviceAccountName] === account.metadata.name)
@@ -68,12 +83,14 @@ export class TokensController implements ControlLoop {
   start(signal: AbortSignal): void {
     this.#secretController.start(signal);
     this.#accountController.start(signal);
+    this.#referenceController.start(signal);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#forgetRootCa?.();
     await this.#secretController[Symbol.asyncDispose]();
     await this.#accountController[Symbol.asyncDispose]();
+    await this.#referenceController[Symbol.asyncDispose]();
   }
 
   async #reconcileSecret(key: string, signal: AbortSignal): Promise<void> {
@@ -99,6 +116,26 @@ export class TokensController implements ControlLoop {
         const filled = claims === undefined ? plan.secret : withToken(plan.secret, await issueJwt(claims, this.#key));
         await client.update(secrets, filled, { signal });
       }
+    } catch (error) {
+      if (!isNotFound(error)) throw error;
+    }
+  }
+
+  /**
+   * Removes the reference to a deleted token Secret. The key names the ServiceAccount, because a reference to a missing Secret does
+   * not show whether that was a token.
+   */
+  async #reconcileReference(key: string, signal: AbortSignal): Promise<void> {
+    const { client } = this.#context;
+    const [namespace, name, accountName, accountUid] = JSON.parse(key) as [string, string, string, string];
+    if (this.#secrets.get(namespace, name) !== undefined) return;
+    try {
+      const account = await client.get(serviceAccounts, accountName, { namespace, signal });
+      if (accountUid !== '' && accountUid !== account.metadata.uid) return;
+      const references = account.secrets ?? [];
+      const others = references.filter((each) => each.name !== name);
+      if (others.length < references.length)
+        await client.update(serviceAccounts, { ...account, secrets: others }, { signal });
     } catch (error) {
       if (!isNotFound(error)) throw error;
     }

@@ -8,7 +8,7 @@ import {
   type Stored,
 } from '@naru/api';
 
-const ACCOUNT_UID = 'kubernetes.io/service-account.uid';
+export const ACCOUNT_UID = 'kubernetes.io/service-account.uid';
 const ISSUER = 'kubernetes/serviceaccount';
 const CLAIMS = 'kubernetes.io/serviceaccount';
 
