@@ -62,7 +62,9 @@ export class CacheReads {
       if (options.resourceVersion !== undefined && options.resourceVersion !== 0)
         throw newBadRequest('specifying resource version is not allowed when using continue');
       const { revision, startKey } = decodeContinue(options.continue, cache.prefix);
-      return await this.#listAt(cache, revision, { ...page, startKey }, selectable);
+      if (revision > 0) return await this.#listAt(cache, revision, { ...page, startKey }, selectable);
+      await this.waitFor(undefined);
+      return this.#result(cache, cache.page({ ...page, startKey }), this.#feed.revision, { matches });
     }
     if (isExact(options)) {
       const revision = options.resourceVersion ?? 0;
@@ -167,7 +169,7 @@ export class CacheReads {
       if (!isEtcdError(error, 'compacted') && !isEtcdError(error, 'futureRevision')) throw error;
       throw options.startKey === undefined
         ? newExpired(`The resourceVersion for the provided list is too old.`)
-        : expiredContinue();
+        : expiredContinue(options.startKey, cache.prefix);
     }
   }
 }

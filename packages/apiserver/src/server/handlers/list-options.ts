@@ -5,11 +5,12 @@ import {
   fieldNotSupported,
   integerParameter,
   newBadRequest,
+  newExpired,
   newInvalid,
   newFieldSelector,
-  newStatusError,
   parseFieldSelector,
   parseLabelSelector,
+  StatusError,
   type FieldError,
   type FieldSelector,
   type Resource,
@@ -160,8 +161,11 @@ export function scopeOf(options: ListOptions, namespace: string, triggers: reado
   return { namespace };
 }
 
+const LATEST_REVISION = -1;
+
 /** The revision and start key of the next page of a paginated list. */
 interface ContinueToken {
+  /** LATEST_REVISION continues at the current revision. */
   readonly revision: number;
   readonly startKey: string;
 }
@@ -175,7 +179,7 @@ export function encodeContinue(token: ContinueToken, prefix: string): string {
 export function decodeContinue(text: string, prefix: string): ContinueToken {
   try {
     const { v, rv, start } = JSON.parse(Buffer.from(text, 'base64url').toString()) as Record<string, unknown>;
-    if (v === 'meta.k8s.io/v1' && Number.isSafeInteger(rv) && typeof start === 'string')
+    if (v === 'meta.k8s.io/v1' && Number.isSafeInteger(rv) && rv !== 0 && typeof start === 'string')
       return { revision: rv as number, startKey: prefix + start };
   } catch {
     // Fall through to the error for an invalid token.
@@ -183,10 +187,11 @@ export function decodeContinue(text: string, prefix: string): ContinueToken {
   throw newBadRequest('continue key is not valid');
 }
 
-/** The 410 for a continue token whose revision has been compacted. */
-export function expiredContinue(): Error {
-  return newStatusError(
-    'Expired',
-    'The provided continue parameter is too old to display a consistent list result. You must start a new list without the continue parameter.',
+/** The 410 for a continue token whose revision has been compacted. It has a token for the remaining keys at the latest revision. */
+export function expiredContinue(startKey: string, prefix: string): Error {
+  const { status } = newExpired(
+    'The provided continue parameter is too old to display a consistent list result. You can start a new list without the continue parameter, or use the continue token in this response to retrieve the remainder of the results. Continuing with the provided token results in an inconsistent list - objects that were created, modified, or deleted between the time the first chunk was returned and now may show up in the list.',
   );
+  const token = encodeContinue({ revision: LATEST_REVISION, startKey }, prefix);
+  return new StatusError({ ...status, metadata: { continue: token } });
 }
