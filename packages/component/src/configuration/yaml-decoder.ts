@@ -16,25 +16,36 @@ export interface DecodedYaml {
   readonly value: unknown;
   /** An error message in upstream's wording for each duplicate key. The last value wins. */
   readonly duplicates: readonly string[];
+  /** Set if `firstDocument` caused documents to be skipped. */
+  readonly hasMoreDocuments?: true;
 }
 
 export interface YamlOptions {
   /** Converts each integer. The default rounds it to a `number`. */
   readonly integerOf?: (exact: bigint) => unknown;
+  /** Skips the documents after the first. By default they are an error. */
+  readonly firstDocument?: boolean;
 }
 
 /** Decodes a single YAML document. @throws YamlError, EncodingError. */
-export function decodeYaml(input: Uint8Array | string, { integerOf = Number }: YamlOptions = {}): DecodedYaml {
+export function decodeYaml(
+  input: Uint8Array | string,
+  { integerOf = Number, firstDocument = false }: YamlOptions = {},
+): DecodedYaml {
   const text = (typeof input === 'string' ? input : decodeText(input))
     .replaceAll(/\r\n?/gu, '\n')
     // The `yaml` package rejects a blank or comment line that starts with a tab when it follows a block scalar.
     .replaceAll(/(?<=\n)\t[ \t]*(?=[#\n]|$)/gu, '');
   const control = /[^\t\n\u0020-\u007e\u0085\u00a0-\ufefe\uff00-\ufffd\u{10000}-\u{10ffff}]/u.exec(text);
   if (control !== null) throw new YamlError(`${lineAt(text, control.index)}: control characters are not allowed`);
-  const root = parseYaml(text);
+  let more: Pick<DecodedYaml, 'hasMoreDocuments'> = {};
+  const root = parseYaml(text, () => {
+    if (!firstDocument) throw new YamlError('expected a single document, but found more');
+    more = { hasMoreDocuments: true };
+  });
   if (root === undefined) return { value: undefined, duplicates: [] };
   const decoder = new NodeDecoder(text, root, integerOf);
-  return { value: decoder.decode(root, 0), duplicates: decoder.duplicates };
+  return { value: decoder.decode(root, 0), duplicates: decoder.duplicates, ...more };
 }
 
 /** Converts YAML nodes to JSON values. Each alias expands to a separate copy, so the caller may mutate the result. */
@@ -135,7 +146,8 @@ class NodeDecoder {
   }
 
   #scalar(node: Scalar.Parsed): YamlScalar {
-    const { source: text, tag } = node;
+    const { tag } = node;
+    const text = this.#endsWithoutLineBreak(node) ? node.source.replace(/\n$/u, '') : node.source;
     if (this.#expanding.size > 0) {
       this.#aliasedText += text.length;
       if (this.#aliasedText > ALIASED_TEXT_MAX) throw excessive();
@@ -147,6 +159,13 @@ class NodeDecoder {
     } catch (error) {
       throw this.#error(node, (error as Error).message);
     }
+  }
+
+  /** Whether a block scalar ends the input in mid-line. The `yaml` package then adds a line break, and go-yaml does not. */
+  #endsWithoutLineBreak({ type, range }: Scalar.Parsed): boolean {
+    const text = this.#text;
+    if (range[1] < text.length || (type !== 'BLOCK_LITERAL' && type !== 'BLOCK_FOLDED')) return false;
+    return text.slice(text.lastIndexOf('\n') + 1).trim() !== '';
   }
 
   #isMergeKey(node: ParsedNode): boolean {

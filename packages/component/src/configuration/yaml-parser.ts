@@ -4,6 +4,7 @@
  * syntax error.
  */
 import type { CST, ParsedNode } from 'yaml';
+import { lexYaml, withStandardEscapes } from './yaml-lexer.ts';
 import { yamlLibrary } from './yaml-library.ts';
 
 /**
@@ -34,8 +35,11 @@ export function lineAt(text: string, offset: number): string {
   return `line ${line}`;
 }
 
-/** The root of the only non-empty document; undefined if there is none. Line breaks must be LF. @throws YamlError */
-export function parseYaml(text: string): ParsedNode | undefined {
+/**
+ * The root of the first non-empty document; undefined if there is none. `onMoreDocuments` is called if another follows. Line
+ * breaks must be LF. @throws YamlError
+ */
+export function parseYaml(text: string, onMoreDocuments: () => void): ParsedNode | undefined {
   const directives: CST.Token[] = [];
   let document: CST.Document | undefined;
   for (const token of tokensOf(text)) {
@@ -44,7 +48,10 @@ export function parseYaml(text: string): ParsedNode | undefined {
     if (token.type === 'doc-end' && token.end?.some(({ source }) => /^[^\s#]/u.test(source)) === true)
       throw new YamlError(`${lineAt(text, token.offset)}: unexpected content after the end of the document`);
     if (token.type !== 'document' || isEmpty(token)) continue;
-    if (document !== undefined) throw new YamlError('expected a single document, but found more');
+    if (document !== undefined) {
+      onMoreDocuments();
+      break;
+    }
     document = token;
   }
   if (document === undefined) return undefined;
@@ -61,12 +68,12 @@ function isEmpty({ value, start }: CST.Document): boolean {
 
 /** Yields the top-level tokens. Blank and comment lines bypass the parser, which takes quadratic time on long runs of them. */
 function* tokensOf(text: string): Generator<CST.Token> {
-  const { CST: cst, Lexer, Parser } = yamlLibrary();
+  const { CST: cst, Parser } = yamlLibrary();
   const parser = new Parser();
   /** Whitespace and comment that begin the current line; undefined once the line has content. */
   let leading: string[] | undefined = [];
   let isScalar = false;
-  for (const lexeme of new Lexer().lex(text)) {
+  for (const lexeme of lexYaml(text)) {
     if (leading !== undefined && !isScalar) {
       if (lexeme === '\n') {
         parser.offset += leading.join('').length + 1;
@@ -79,7 +86,9 @@ function* tokensOf(text: string): Generator<CST.Token> {
       }
       for (const each of leading) yield* parser.next(each);
     }
-    yield* parser.next(lexeme);
+    const source = !isScalar && lexeme.startsWith('"') ? withStandardEscapes(lexeme) : lexeme;
+    yield* parser.next(source);
+    parser.offset += lexeme.length - source.length;
     // The parser's stack also holds the document and a scalar, hence the 2.
     if (parser.stack.length > DEPTH_MAX + 2) throw new YamlError(`${lineAt(text, parser.offset)}: ${TOO_DEEP}`);
     leading = lexeme.endsWith('\n') ? [] : undefined;
@@ -153,7 +162,7 @@ function compose(text: string, tokens: readonly CST.Token[]): ParsedNode {
   // Replaces the handler that collects all errors and warnings, so that composing stops at the first error.
   Object.assign(composer, {
     onError(at: number | readonly number[] | CST.Token, _code: string, message: string, isWarning?: boolean) {
-      if (isWarning === true) return;
+      if (isWarning === true || message.startsWith('Comments must be separated')) return;
       const offset = typeof at === 'number' ? at : 'offset' in at ? at.offset : (at[0] ?? 0);
       failure ??= new YamlError(`${lineAt(text, offset)}: ${message}`);
       throw failure;
