@@ -12,7 +12,7 @@ export * from './int-or-string.ts';
 export * from './int64.ts';
 export * from './ip.ts';
 export * from './json-path.ts';
-export { cloneJson, isJsonObject, type JsonObject } from './json.ts';
+export { cloneJson, isJsonObject, jsonTypeOf, type JsonObject } from './json.ts';
 export * from './label-selector.ts';
 export { applyConfiguration, newTypedPatchError } from './managed-fields/apply.ts';
 export { mergeConfiguration } from './managed-fields/merge-configuration.ts';

@@ -1,9 +1,16 @@
-import { LargeInteger } from './int64.ts';
+import { isJsonNumber, LargeInteger } from './int64.ts';
 
 export type JsonObject = { [key: string]: unknown };
 
 export function isJsonObject(value: unknown): value is JsonObject {
   return typeof value === 'object' && value !== null && !Array.isArray(value) && !(value instanceof LargeInteger);
+}
+
+/** The name of a value's JSON type in the errors of Go's encoding/json. */
+export function jsonTypeOf(value: unknown): string {
+  if (Array.isArray(value)) return 'array';
+  if (isJsonNumber(value)) return 'number';
+  return typeof value === 'boolean' ? 'bool' : typeof value;
 }
 
 /** A deep copy of a JSON value. */

@@ -1,4 +1,5 @@
 /** Parses query parameters as upstream does (apimachinery's runtime/conversion.go). If one is repeated, the first value wins. */
+import { integerOf } from './int64.ts';
 import { newBadRequest } from './status.ts';
 
 /** Only `0` and case-insensitive `false` are false; even an empty value is true. Returns undefined if the parameter is absent. */
@@ -7,14 +8,14 @@ export function booleanParameter(query: URLSearchParams, name: string): boolean 
   return text === null ? undefined : text !== '0' && text.toLowerCase() !== 'false';
 }
 
-/** Returns undefined if the parameter is absent. @throws StatusError BadRequest if it is empty or not an integer. */
+/** Returns undefined if the parameter is absent. @throws StatusError BadRequest if it is empty or not an int64. */
 export function integerParameter(query: URLSearchParams, name: string): number | undefined {
   const text = query.get(name);
   if (text === null) return undefined;
-  const value = Number(text);
   if (!/^[+-]?\d+$/u.test(text))
     throw newBadRequest(`strconv.ParseInt: parsing ${JSON.stringify(text)}: invalid syntax`);
-  if (!Number.isSafeInteger(value))
+  const value = integerOf(BigInt(text));
+  if (typeof value === 'number' && !Number.isSafeInteger(value))
     throw newBadRequest(`strconv.ParseInt: parsing ${JSON.stringify(text)}: value out of range`);
-  return value;
+  return value as number;
 }

@@ -78,6 +78,31 @@ await t.test('merge patch: a diff makes what it was made from, and applying twic
   t.end();
 });
 
+await t.test('JSON patch accepts what upstream accepts beyond RFC 6902', (t) => {
+  const table: readonly (readonly [JsonObject, JsonObject])[] = [
+    [{ op: 'replace', path: '/a/-1', value: 9 }, { a: [1, 9] }],
+    [{ op: 'add', path: '/a/-1', value: 9 }, { a: [1, 2, 9] }],
+    [{ op: 'add', path: '/a/-3', value: 9 }, { a: [9, 1, 2] }],
+    [{ op: 'remove', path: '/a/-2' }, { a: [2] }],
+    [{ op: 'remove', path: '/a/+01' }, { a: [1] }],
+    [{ op: 'remove', path: 'ignored/a' }, {}],
+    [{ op: 'add', path: '/a' }, { a: null }],
+    [{ op: 'copy', from: '/missing', path: '/a' }, { a: null }],
+    [{ op: 'test', path: '/missing', value: null }, { a: [1, 2] }],
+    [
+      { op: 'add', path: '/__proto__', value: { b: 1 } },
+      { a: [1, 2], ['__proto__']: { b: 1 } },
+    ],
+  ];
+  for (const [operation, result] of table)
+    t.equal(
+      JSON.stringify(applyJsonPatch({ a: [1, 2] }, [operation])),
+      JSON.stringify(result),
+      JSON.stringify(operation),
+    );
+  t.end();
+});
+
 await t.test('JSON patch', (t) => {
   const original = { a: { b: [1, 2] }, c: 'd' };
   t.strictSame(
@@ -102,9 +127,14 @@ await t.test('JSON patch', (t) => {
     { op: 'replace', path: '/nope/x', value: 1 },
     { op: 'add', path: '/nope/x', value: 1 },
     { op: 'add', path: '/a/b/7', value: 1 },
-    { op: 'add', path: '/x' },
+    { op: 'add', path: '/a/b/-4', value: 1 },
+    { op: 'remove', path: '/a/b/-3' },
+    { op: 'remove', path: '/a/b/-' },
+    { op: 'replace', path: '/a/b/length', value: 0 },
+    { op: 'add', path: '', value: {} },
+    { op: 'move', from: '/nope', path: '/a' },
     { op: 'sing', path: '/a' },
-    { op: 'copy', from: '/nope', path: '/a' },
+    { op: 'copy', from: '/nope/x', path: '/a' },
     { op: 'add', path: 'a', value: 1 },
     { op: 'replace', path: '', value: [] },
     { op: 'add', path: '/__proto__/x', value: 1 },
@@ -284,7 +314,7 @@ await t.test('strategic merge patch merges lists by their keys and replaces the 
 await t.test('strategic merge patch is refused in upstream’s words', (t) => {
   const original = spec({ containers: named('a') });
   const table: readonly (readonly [unknown, string])[] = [
-    [[], '400 BadRequest: invalid JSON document'],
+    [[], '400 BadRequest: json: cannot unmarshal array into Go value of type map[string]interface {}'],
     [
       spec({ containers: [{ image: 'x', args: ['a', 'b'] }] }),
       '500 : map: map[args:[a b] image:x] does not contain declared merge key: name',

@@ -1,12 +1,15 @@
 import { accessRequests } from './access-requests.ts';
 import { APPLY_NAMESPACE, applyRequests } from './apply-requests.ts';
 import { definitionRequests } from './definition-requests.ts';
+import { int64Requests } from './int64-requests.ts';
 import { requestsOf } from './kind-requests.ts';
 import { NAMESPACE, workloadSamples } from './kind-samples.ts';
 import { mutationRequests } from './mutation-requests.ts';
 import { newerSamples } from './newer-samples.ts';
+import { optionRequests } from './option-requests.ts';
 import { ownershipRequests } from './ownership-requests.ts';
 import { partRequests } from './part-requests.ts';
+import { patchRequests } from './patch-requests.ts';
 import { podRequests } from './pod-requests.ts';
 import { podRuleRequests } from './pod-rule-requests.ts';
 import { policySamples } from './policy-samples.ts';
@@ -14,6 +17,7 @@ import type { CorpusRequest } from './request.ts';
 import { ruleRequests } from './rule-requests.ts';
 import { serverRequests } from './server-requests.ts';
 import { withTypeMeta } from './type-meta.ts';
+import { yamlRequests } from './yaml-requests.ts';
 
 const namespace = (name: string): CorpusRequest[] => [
   {
@@ -42,6 +46,10 @@ export const corpus: readonly CorpusRequest[] = [
   ...definitionRequests.map(withTypeMeta),
   ...ruleRequests,
   ...partRequests,
+  ...optionRequests,
+  ...patchRequests,
+  ...yamlRequests,
+  ...int64Requests,
   ...mutationRequests,
   ...podRuleRequests,
 ];

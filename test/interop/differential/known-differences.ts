@@ -172,6 +172,49 @@ const chance: readonly KnownDifference[] = [
   },
 ];
 
+const optionsAndPatches: readonly KnownDifference[] = [
+  {
+    reason: 'When a patched object cannot be decoded, we quote the patch. Upstream quotes the object or a Go map.',
+    why: 'go',
+    at: /^message$/u,
+    ours: /is invalid: patch: Invalid value/u,
+    upstream: /is invalid: patch: Invalid value/u,
+  },
+  {
+    reason: 'Undecodable DeleteOptions are refused with 400, where upstream refuses them with 500.',
+    why: 'choice',
+    at: /^outcome$/u,
+    request: /^options: delete with \{/u,
+    ours: /^"400 /u,
+    upstream: /^"500 /u,
+  },
+  {
+    reason: 'A number outside int64 is quoted as the nearest float.',
+    why: 'go',
+    at: /^message$/u,
+    ours: /cannot unmarshal number -?9223372036854776000 /u,
+  },
+  {
+    reason: 'Upstream converts the result of a merge patch that names a removed API version. We refuse it.',
+    why: 'lacking',
+    at: /^outcome$/u,
+    request: /^patches: merge .*extensions\/v1beta1/u,
+  },
+  {
+    reason: 'Upstream fails on a merge patch that removes kind and apiVersion. We restore them.',
+    why: 'go',
+    at: /^outcome$/u,
+    request: /^patches: merge .*"kind":null/u,
+  },
+  {
+    reason:
+      'The JSON Patch library of 1.34 panics on a test without a value, and ignores a scalar that replaces the document.',
+    why: 'go',
+    at: /^outcome$/u,
+    request: /^patches: json +\[\{"op":("test","path":"[^"]+none"|"replace","path":"","value":1)\}\]$/u,
+  },
+];
+
 export const knownDifferences: readonly KnownDifference[] = [
   ...go,
   ...tables,
@@ -179,4 +222,5 @@ export const knownDifferences: readonly KnownDifference[] = [
   ...behaviour,
   ...rules,
   ...chance,
+  ...optionsAndPatches,
 ];

@@ -30,20 +30,13 @@ export const singleDifferences: ReadonlySet<string> = new Set([
   'server: /healthz/ping @ headers.x-content-type-options',
   // HEAD is answered as GET is.
   'server: head of a collection @ outcome',
-  // A body of null is no object.
-  'server: null @ outcome',
   // Lengths are counted in bytes, and 1.36 says so.
   'server: a long name @ message',
   // A resourceVersion that is no number is the client’s fault.
   'server: a get of a bad version @ outcome',
   'server: a watch of a bad version @ outcome',
-  // What an apply or a patch makes is decoded strictly before anything else: a type that is wrong is a 400.
+  // What an apply makes is decoded strictly before anything else: a type that is wrong is a 400.
   'server: apply a bad type @ outcome',
-  'server: patch with a bad type @ outcome',
-  'server: patch of its kind @ outcome',
-  // A strategic merge patch that replaces a map which is not there makes it; upstream drops it.
-  'server: patch strategic with a replacement @ body.data',
-  'server: patch strategic with a replacement @ body.metadata.managedFields.corpus Update v1.fields.f:data',
   // Replicas that nobody owns can be applied by a Scale: upstream makes an earlier owner up.
   'apply: the scale @ outcome',
   // A definition that is refused has no status yet.

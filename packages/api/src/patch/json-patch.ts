@@ -1,7 +1,15 @@
-/** JSON patch (RFC 6902), with upstream's limits and error codes. */
-import jsonpatch, { type Operation } from 'fast-json-patch';
+/**
+ * JSON Patch in the dialect of upstream's library (evanphx/json-patch v4), with upstream's limits and error codes. It differs from
+ * RFC 6902 as follows:
+ *
+ * - A negative index counts from the end of a list, and an index may have a sign or leading zeros.
+ * - A missing `value` is null. So is a missing member of an object, for `test` and `copy`; `replace` adds it.
+ * - Whatever precedes the first `/` of a path is ignored.
+ * - Only `replace` and `test` can address the whole document.
+ */
+import { equalJson } from '../equality.ts';
+import { cloneJson, isJsonObject, jsonTypeOf, setOwn, type JsonObject } from '../json.ts';
 import { newBadRequest, newStatusError, type StatusError } from '../status.ts';
-import { cloneJson, isJsonObject, type JsonObject } from '../json.ts';
 
 /** A patch with more operations is refused with 413. */
 export const JSON_PATCH_OPERATIONS_MAX = 10_000;
@@ -15,33 +23,93 @@ function newNotApplicable(cause: unknown): StatusError {
   return newStatusError('Invalid', message, {}, { cause });
 }
 
-function goTypeOf(value: unknown): string {
-  return isJsonObject(value) ? 'object' : typeof value === 'boolean' ? 'bool' : typeof value;
+/** A member of an object or a position in a list. */
+interface Location {
+  readonly parent: JsonObject | unknown[];
+  readonly key: string;
 }
 
-function applyAll(document: JsonObject, patch: readonly Operation[]): unknown {
-  let patched: unknown = cloneJson(document);
-  let copied = 0;
-  for (const [i, operation] of patch.entries()) {
-    if (operation.op === 'copy') {
-      const source: unknown = jsonpatch.getValueByPointer(patched, operation.from);
-      copied += (JSON.stringify(source) ?? '').length;
-      if (copied > JSON_PATCH_COPIED_MAX)
-        throw new Error(`copy operations total ${copied} bytes, which exceeds the limit`);
-    }
-    patched = jsonpatch.applyOperation(patched, withoutReplace(patched, operation), true, true, true, i).newDocument;
+function locate(document: unknown, path: unknown): Location {
+  const [, ...keys] = typeof path === 'string' ? path.split('/') : [];
+  let location: Location | undefined;
+  for (const key of keys) {
+    const parent = location === undefined ? document : valueAt(location);
+    if (!isJsonObject(parent) && !Array.isArray(parent)) throw new Error(`missing path: ${String(path)}`);
+    location = { parent, key: key.replaceAll('~1', '/').replaceAll('~0', '~') };
   }
-  return patched;
+  if (location === undefined) throw new Error(`invalid path: ${JSON.stringify(path)}`);
+  return location;
 }
 
-/** Turns `replace` of an object member into `add`, because upstream allows replacing a missing member. */
-function withoutReplace(document: unknown, operation: Operation): Operation {
-  if (operation.op !== 'replace' || !operation.path.includes('/')) return operation;
-  const parent: unknown = jsonpatch.getValueByPointer(
-    document,
-    operation.path.slice(0, operation.path.lastIndexOf('/')),
-  );
-  return isJsonObject(parent) ? { ...operation, op: 'add' } : operation;
+/** Resolves an index among `count` positions. */
+function indexOf(key: string, count: number): number {
+  const index = Number(key);
+  if (!/^[+-]?\d+$/u.test(key) || index >= count || index < -count) throw new Error(`invalid index: ${key}`);
+  return index < 0 ? index + count : index;
+}
+
+function valueAt({ parent, key }: Location): unknown {
+  if (Array.isArray(parent)) return parent[indexOf(key, parent.length)];
+  return Object.hasOwn(parent, key) ? parent[key] : null;
+}
+
+function add({ parent, key }: Location, value: unknown): void {
+  if (Array.isArray(parent)) parent.splice(key === '-' ? parent.length : indexOf(key, parent.length + 1), 0, value);
+  else setOwn(parent, key, value);
+}
+
+function replace({ parent, key }: Location, value: unknown): void {
+  if (Array.isArray(parent)) parent[indexOf(key, parent.length)] = value;
+  else setOwn(parent, key, value);
+}
+
+/** Returns the removed value. */
+function remove({ parent, key }: Location): unknown {
+  if (Array.isArray(parent)) return parent.splice(indexOf(key, parent.length), 1)[0];
+  if (!Object.hasOwn(parent, key)) throw new Error(`missing key: ${key}`);
+  const value = parent[key];
+  delete parent[key];
+  return value;
+}
+
+function applyAll(original: JsonObject, patch: readonly (JsonObject | null)[]): unknown {
+  let document: unknown = cloneJson(original);
+  let copied = 0;
+  for (const operation of patch) {
+    const { op, path, from, value = null } = operation ?? {};
+    switch (op) {
+      case 'add':
+        add(locate(document, path), cloneJson(value));
+        break;
+      case 'remove':
+        remove(locate(document, path));
+        break;
+      case 'replace':
+        if (path === '') document = cloneJson(value);
+        else replace(locate(document, path), cloneJson(value));
+        break;
+      case 'move': {
+        const moved = remove(locate(document, from));
+        add(locate(document, path), moved);
+        break;
+      }
+      case 'copy': {
+        const source = valueAt(locate(document, from)) ?? null;
+        copied += JSON.stringify(source).length;
+        if (copied > JSON_PATCH_COPIED_MAX)
+          throw new Error(`copy operations total ${copied} bytes, which exceeds the limit`);
+        add(locate(document, path), cloneJson(source));
+        break;
+      }
+      case 'test':
+        if (!equalJson(path === '' ? document : (valueAt(locate(document, path)) ?? null), value))
+          throw new Error(`test failed: ${String(path)}`);
+        break;
+      default:
+        throw new Error(`unknown operation: ${JSON.stringify(op)}`);
+    }
+  }
+  return document;
 }
 
 /**
@@ -49,20 +117,20 @@ function withoutReplace(document: unknown, operation: Operation): Operation {
  * RequestEntityTooLarge if it has too many, and Invalid if one cannot be applied.
  */
 export function applyJsonPatch(document: JsonObject, patch: unknown): JsonObject {
-  if (!Array.isArray(patch))
-    throw newBadRequest(`json: cannot unmarshal ${goTypeOf(patch)} into Go value of type jsonpatch.Patch`);
-  if (!patch.every(isJsonObject)) {
-    const wrong = patch.find((each) => !isJsonObject(each));
-    throw newBadRequest(`json: cannot unmarshal ${goTypeOf(wrong)} into Go value of type jsonpatch.Operation`);
-  }
-  if (patch.length > JSON_PATCH_OPERATIONS_MAX)
+  const operations = patch ?? [];
+  if (!Array.isArray(operations))
+    throw newBadRequest(`json: cannot unmarshal ${jsonTypeOf(patch)} into Go value of type jsonpatch.Patch`);
+  const wrong: unknown = operations.find((each) => each !== null && !isJsonObject(each));
+  if (wrong !== undefined)
+    throw newBadRequest(`json: cannot unmarshal ${jsonTypeOf(wrong)} into Go value of type jsonpatch.Operation`);
+  if (operations.length > JSON_PATCH_OPERATIONS_MAX)
     throw newStatusError(
       'RequestEntityTooLarge',
-      `The allowed maximum operations in a JSON patch is ${JSON_PATCH_OPERATIONS_MAX}, got ${patch.length}`,
+      `The allowed maximum operations in a JSON patch is ${JSON_PATCH_OPERATIONS_MAX}, got ${operations.length}`,
     );
   let patched: unknown;
   try {
-    patched = applyAll(document, patch as unknown as Operation[]);
+    patched = applyAll(document, operations as readonly (JsonObject | null)[]);
   } catch (error) {
     throw newNotApplicable(error);
   }

@@ -1,7 +1,7 @@
 /** JSON merge patch (RFC 7386). */
 import { newBadRequest } from '../status.ts';
 import { equalJson } from '../equality.ts';
-import { cloneJson, isJsonObject, setOwn, type JsonObject } from '../json.ts';
+import { cloneJson, isJsonObject, jsonTypeOf, setOwn, type JsonObject } from '../json.ts';
 
 function merge(target: unknown, patch: unknown): unknown {
   if (!isJsonObject(patch)) return cloneJson(patch);
@@ -20,9 +20,10 @@ function merge(target: unknown, patch: unknown): unknown {
  * an object.
  */
 export function applyMergePatch(document: JsonObject, patch: unknown): JsonObject {
+  if (patch === null) throw newBadRequest('Invalid JSON Patch');
   if (!isJsonObject(patch))
     throw newBadRequest(
-      `error decoding patch: json: cannot unmarshal ${Array.isArray(patch) ? 'array' : typeof patch} into Go value of type map[string]interface {}`,
+      `error decoding patch: json: cannot unmarshal ${jsonTypeOf(patch)} into Go value of type map[string]interface {}`,
     );
   return merge(document, patch) as JsonObject;
 }

@@ -10,7 +10,7 @@
 import type { FieldSchema, FieldType } from '../schema.ts';
 import { schemaOf } from '../schemas.ts';
 import { newBadRequest } from '../status.ts';
-import { cloneJson, isJsonObject, setOwn, type JsonObject } from '../json.ts';
+import { cloneJson, isJsonObject, jsonTypeOf, setOwn, type JsonObject } from '../json.ts';
 import { checkSetElementOrder, enforceOrder, identityOf, positionsOf, type List } from './list-order.ts';
 import { newBadFormat, newBadPatchType, newNoMergeKey, newPlainError } from './patch-errors.ts';
 
@@ -48,13 +48,22 @@ const isDirective = (key: string): boolean =>
 
 /** Strips directives and nulls from a patch value that is inserted rather than merged. List items with `$patch` are dropped. */
 function withoutDirectives(value: unknown): unknown {
-  if (Array.isArray(value))
-    return value.filter((each) => !isJsonObject(each) || !Object.hasOwn(each, DIRECTIVE)).map(withoutDirectives);
+  if (Array.isArray(value)) return value.filter((each) => !hasDirective(each)).map(withoutDirectives);
   if (!isJsonObject(value)) return value;
   const result: JsonObject = {};
   for (const key of Object.keys(value))
     if (!isDirective(key) && value[key] !== null) setOwn(result, key, withoutDirectives(value[key]));
   return result;
+}
+
+const hasDirective = (value: unknown): boolean => isJsonObject(value) && Object.hasOwn(value, DIRECTIVE);
+
+/** In the value of a field that the document lacks, upstream drops every map that has a `$patch`, even `replace`. */
+function withoutDirectedMaps(value: unknown): unknown {
+  if (Array.isArray(value)) return value.filter((each) => !hasDirective(each)).map(withoutDirectedMaps);
+  if (!isJsonObject(value)) return value;
+  const kept = Object.entries(value).filter(([, each]) => !hasDirective(each));
+  return Object.fromEntries(kept.map(([key, each]) => [key, withoutDirectedMaps(each)]));
 }
 
 function applyRetainKeys(original: JsonObject, patch: JsonObject): void {
@@ -201,8 +210,8 @@ function mergeMap(original: JsonObject, patch: JsonObject, schema: Schema): Json
       delete original[key];
     } else if (Object.hasOwn(original, key)) {
       setOwn(original, key, mergeValue(original[key], change, fieldOf(schema, key)));
-    } else {
-      setOwn(original, key, withoutDirectives(change));
+    } else if (!hasDirective(change)) {
+      setOwn(original, key, withoutDirectives(withoutDirectedMaps(change)));
     }
   }
   return original;
@@ -213,6 +222,8 @@ function mergeMap(original: JsonObject, patch: JsonObject, schema: Schema): Json
  * for malformed directives and, as upstream, a 500 without a reason for a list element that lacks its merge key.
  */
 export function applyStrategicMergePatch(document: JsonObject, patch: unknown, model: string): JsonObject {
-  if (!isJsonObject(patch)) throw newBadRequest('invalid JSON document');
+  if (patch === null) return cloneJson(document);
+  if (!isJsonObject(patch))
+    throw newBadRequest(`json: cannot unmarshal ${jsonTypeOf(patch)} into Go value of type map[string]interface {}`);
   return mergeMap(cloneJson(document), cloneJson(patch), { type: 'ref', ref: model });
 }

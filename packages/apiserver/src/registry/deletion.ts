@@ -135,20 +135,25 @@ function gracePeriodOf(
   if (grace === undefined || deletionTimestamp === undefined) return grace;
   const pending = deletionGracePeriodSeconds ?? 0;
   // The grace period of a pending deletion can only be shortened.
-  return seconds === undefined ? pending : Math.min(pending, grace);
+  return seconds === undefined || pending < grace ? pending : grace;
 }
 
 /** Sets deletionTimestamp, or moves it earlier if the grace period is shortened. */
 function mark(metadata: ObjectMeta, graceSeconds: number, nowMs: number): void {
   const { deletionTimestamp, deletionGracePeriodSeconds: before } = metadata;
   if (deletionTimestamp === undefined) {
-    metadata.deletionTimestamp = formatTime(nowMs + graceSeconds * 1000);
+    metadata.deletionTimestamp = formatTime(nowMs + durationMs(graceSeconds));
     if (metadata.generation !== undefined && metadata.generation > 0) metadata.generation++;
   } else if (before === undefined || before > graceSeconds) {
-    const requestedAt = Date.parse(deletionTimestamp) - (before ?? 0) * 1000;
-    metadata.deletionTimestamp = formatTime(requestedAt + graceSeconds * 1000);
+    const requestedAt = Date.parse(deletionTimestamp) - durationMs(before ?? 0);
+    metadata.deletionTimestamp = formatTime(requestedAt + durationMs(graceSeconds));
   }
-  metadata.deletionGracePeriodSeconds = Math.min(before ?? graceSeconds, graceSeconds);
+  metadata.deletionGracePeriodSeconds = before !== undefined && before < graceSeconds ? before : graceSeconds;
+}
+
+/** Wraps around beyond 292 years, as Go's time.Duration does, so every int64 gives a valid timestamp. */
+function durationMs(seconds: number): number {
+  return Number(BigInt.asIntN(64, BigInt(String(seconds)) * 1_000_000_000n) / 1_000_000n);
 }
 
 /**

@@ -48,8 +48,7 @@ export function writeOptionsOf(
   if (applies && fieldManager === '') errors.push(fieldRequired('fieldManager', 'is required for apply patch'));
   if (verb === 'patch' && !applies && query.has('force'))
     errors.push(fieldForbidden('force', 'may not be specified for non-apply patch'));
-  if (verb === 'update') errors.push(...dryRunErrors(dryRun), ...fieldManagerErrors(fieldManager));
-  else errors.push(...fieldManagerErrors(fieldManager), ...dryRunErrors(dryRun));
+  errors.push(...fieldManagerErrors(fieldManager), ...dryRunErrors(dryRun));
   if (!fieldValidations.includes(fieldValidation))
     errors.push(fieldNotSupported('fieldValidation', fieldValidation, fieldValidations));
   if (errors.length > 0) throw newInvalid({ group: 'meta.k8s.io', kind }, '', errors);
@@ -89,13 +88,13 @@ function queryDeleteOptions(query: URLSearchParams): DeleteOptions {
   const gracePeriodSeconds = integerParameter(query, 'gracePeriodSeconds');
   const orphanDependents = booleanParameter(query, 'orphanDependents');
   const propagationPolicy = query.get('propagationPolicy');
-  const [uid, resourceVersion] = [query.get('uid'), query.get('resourceVersion')];
-  const preconditions = { ...(uid === null ? {} : { uid }), ...(resourceVersion === null ? {} : { resourceVersion }) };
+  const [uid, resourceVersion] = [query.get('uid') ?? '', query.get('resourceVersion') ?? ''];
+  const preconditions = { ...(uid === '' ? {} : { uid }), ...(resourceVersion === '' ? {} : { resourceVersion }) };
   return {
     ...(booleanParameter(query, UNSAFE_DELETE_OPTION) === true ? { [UNSAFE_DELETE_OPTION]: true } : {}),
     ...(gracePeriodSeconds === undefined ? {} : { gracePeriodSeconds }),
     ...(orphanDependents === undefined ? {} : { orphanDependents }),
     ...(propagationPolicy === null ? {} : { propagationPolicy }),
-    ...(uid === null && resourceVersion === null ? {} : { preconditions }),
+    ...(uid === '' && resourceVersion === '' ? {} : { preconditions }),
   };
 }

@@ -20,13 +20,9 @@ import { runWithConversion } from '../../registry/kind-versions.ts';
 import type { RequestContext } from '../../request/request-context.ts';
 import { resetFieldsOf } from '../../registry/reset-fields.ts';
 import { requiredBody, type ApiRequest } from '../api-request.ts';
-import {
-  parseConfiguration,
-  parseJsonBody,
-  unsupportedMediaType,
-  type ObjectBody,
-} from '../negotiation/object-body.ts';
+import { parseConfiguration, unsupportedMediaType, type ObjectBody } from '../negotiation/object-body.ts';
 import { checkObject, type BodyKind, warningsOf } from '../../registry/object-decoder.ts';
+import { PatchBody } from './patch-body.ts';
 import { scaleKind } from './scale.ts';
 import type { StoredResource } from './served-resource.ts';
 
@@ -39,17 +35,10 @@ export function newPatch(
   kind: BodyKind,
   context: RequestContext,
 ): (old: UnstructuredObject) => UnstructuredObject {
-  const { bytes, mediaType } = requiredBody(request);
-  const parse = (): unknown => {
-    try {
-      return parseJsonBody(bytes);
-    } catch (error) {
-      throw newBadRequest(`error decoding patch: ${(error as Error).message}`);
-    }
-  };
-  const apply = applierOf(mediaType, kind);
-  parse();
-  return (old) => checkObject(apply(old, parse()), kind, context);
+  const body = requiredBody(request);
+  const apply = applierOf(body.mediaType, kind);
+  const patch = new PatchBody(body, context);
+  return (old) => patch.decode(apply(old, patch.value), kind);
 }
 
 /** Whether the request is a server-side apply, which creates the object if it does not exist. */

@@ -1,8 +1,8 @@
 /** Decodes request bodies into objects. */
 import {
   duplicateFields,
-  isJsonNumber,
   isJsonObject,
+  jsonTypeOf,
   newBadRequest,
   newStatusError,
   parseJson,
@@ -51,10 +51,12 @@ export function parseBody({ bytes: body, mediaType: type, yaml }: RequestBody, k
     if (type === protobufType) return { value: protobufCodec.decode(body), strictErrors: noErrors };
     throw unsupportedMediaType(['application/json', 'application/yaml', protobufType]);
   });
+  // Go decodes null into any struct, and leaves its fields unset.
+  if (value === null) return { value: {}, strictErrors };
   if (!isJsonObject(value))
     throw unrecognized(
       kind,
-      `couldn't get version/kind; json parse error: json: cannot unmarshal ${goTypeOf(value)} into Go value of type struct { APIVersion string "json:\\"apiVersion,omitempty\\""; Kind string "json:\\"kind,omitempty\\"" }`,
+      `couldn't get version/kind; json parse error: json: cannot unmarshal ${jsonTypeOf(value)} into Go value of type struct { APIVersion string "json:\\"apiVersion,omitempty\\""; Kind string "json:\\"kind,omitempty\\"" }`,
       body,
     );
   return { value, strictErrors };
@@ -116,13 +118,10 @@ function parseConverted(yaml: YamlConversion): { readonly value: unknown; strict
   if ('error' in yaml) throw new Error(`error converting YAML to JSON: ${yaml.error}`);
   const { json, duplicates } = yaml;
   const strict = duplicates.length === 0 ? [] : [[YAML_ERRORS, ...duplicates].join('\n  ')];
+  // Upstream drops the other documents without a word.
+  if (yaml.hasMoreDocuments === true)
+    strict.push('only the first YAML document is read; send each object in its own request');
   return { value: parseJson(json), strictErrors: () => strict };
-}
-
-function goTypeOf(value: unknown): string {
-  if (Array.isArray(value)) return 'array';
-  if (isJsonNumber(value)) return 'number';
-  return typeof value === 'boolean' ? 'bool' : typeof value;
 }
 
 function unrecognized(kind: string, problem: string, body: Buffer): Error {

@@ -1,0 +1,82 @@
+/** Reads the body of a JSON, merge or strategic merge patch, and decodes the object that results from it. */
+import {
+  duplicateFields,
+  fieldInvalid,
+  isJsonObject,
+  isStatusError,
+  newBadRequest,
+  newInvalid,
+  patchTypes,
+  jsonTypeOf,
+  type JsonObject,
+  type UnstructuredObject,
+} from '@naru/api';
+import { checkObject, type BodyKind, type DecodeOptions } from '../../registry/object-decoder.ts';
+import { parseJsonBody } from '../negotiation/object-body.ts';
+import type { RequestBody } from '../negotiation/request-body.ts';
+
+/** Maximum number of unknown fields of operations that are reported, as upstream. */
+const UNKNOWN_FIELDS_MAX = 100;
+const textFields: ReadonlySet<string> = new Set(['op', 'path', 'from']);
+
+export class PatchBody {
+  /** The parsed patch. It is shared by all attempts, so it must not be modified. */
+  readonly value: unknown;
+  readonly #body: RequestBody;
+  readonly #options: DecodeOptions;
+  readonly #strictErrors: readonly string[] = [];
+
+  /** @throws StatusError BadRequest. */
+  constructor(body: RequestBody, options: DecodeOptions) {
+    this.#body = body;
+    this.#options = options;
+    try {
+      this.value = parseJsonBody(body.bytes);
+      if (options.fieldValidation !== 'Ignore') this.#strictErrors = strictErrorsOf(this.value, body);
+    } catch (error) {
+      throw newBadRequest(`error decoding patch: ${(error as Error).message}`);
+    }
+  }
+
+  /** Decodes the patched object in place. @throws StatusError Invalid, where the same object as a body would be a BadRequest. */
+  decode(patched: JsonObject, kind: BodyKind): UnstructuredObject {
+    if (this.#body.mediaType === patchTypes.strategicMerge)
+      // Upstream converts the result to the resource's type, whichever type the patch names.
+      for (const field of ['kind', 'apiVersion']) if (typeof patched[field] === 'string') patched[field] = '';
+    try {
+      return checkObject(patched, kind, this.#options, this.#strictErrors);
+    } catch (error) {
+      const why = isStatusError(error) ? decodeFailure.exec(error.message)?.[1] : undefined;
+      if (why === undefined) throw error;
+      throw newInvalid({ group: '', kind: '' }, '', [fieldInvalid('patch', this.#body.bytes.toString(), why)]);
+    }
+  }
+}
+
+/** Matches the errors of `checkObject` for an undecodable object, and captures the cause. */
+const decodeFailure = /^(?:\S+ in version "[^"]*" cannot be handled as a \S+: |(?=couldn't get version\/kind))(.*)$/su;
+
+function strictErrorsOf(patch: unknown, { bytes, mediaType }: RequestBody): string[] {
+  const duplicates = duplicateFields(bytes.toString()).map((path) => `duplicate field ${JSON.stringify(path)}`);
+  if (mediaType !== patchTypes.json) return duplicates;
+  return [...unknownOperationFields(patch ?? []), ...duplicates].map((each) => `json patch ${each}`);
+}
+
+/** @throws Error with the wording of Go's decoder if the patch is not a list of operations. */
+function unknownOperationFields(patch: unknown): string[] {
+  const mismatch = (value: unknown, target: string): Error =>
+    new Error(`json: cannot unmarshal ${jsonTypeOf(value)} into Go ${target}`);
+  if (!Array.isArray(patch)) throw mismatch(patch, 'value of type []handlers.jsonPatchOp');
+  const unknown: string[] = [];
+  for (const [i, operation] of patch.entries()) {
+    if (operation === null) continue;
+    if (!isJsonObject(operation)) throw mismatch(operation, 'value of type handlers.jsonPatchOp');
+    for (const [key, value] of Object.entries(operation)) {
+      if (key === 'value') continue;
+      if (!textFields.has(key)) unknown.push(`[${i}].${key}`);
+      else if (value !== null && typeof value !== 'string')
+        throw mismatch(value, `struct field jsonPatchOp.${key} of type string`);
+    }
+  }
+  return unknown.slice(0, UNKNOWN_FIELDS_MAX).map((path) => `unknown field ${JSON.stringify(path)}`);
+}
