@@ -209,3 +209,10 @@ void t.test('a kubelet asks for certificates of its own name', async (t) => {
   }
   await ask(['anything'], 'example.com/other');
 });
+
+void t.test('a kubelet that is authorized to delete a CertificateSigningRequest may do so', async (t) => {
+  const oldObject = { metadata: { name: 'csr' }, spec: { signerName: 'kubernetes.io/kubelet-serving' } };
+  await t.resolves(
+    admit(plugins(), store(), { resource: certificateSigningRequests, operation: 'DELETE', oldObject, user: n1 }),
+  );
+});

@@ -309,8 +309,9 @@ function restrictSlices({ attributes, node }: Restriction): void {
 const kubeletSigners: readonly string[] = [signerNames.kubeletServing, signerNames.kubeletClient];
 
 async function restrictSigningRequests({ attributes, node }: Restriction): Promise<void> {
+  if (attributes.operation !== 'CREATE') return;
   const { spec } = attributes.object as unknown as CertificateSigningRequest;
-  if (attributes.operation !== 'CREATE' || !kubeletSigners.includes(spec.signerName)) return;
+  if (!kubeletSigners.includes(spec.signerName)) return;
   const { requested } = await parseCertificateRequest(spec.request).catch((error: unknown) => {
     throw refuse(attributes, `unable to parse csr: ${(error as Error).message}`);
   });
