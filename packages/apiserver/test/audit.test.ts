@@ -1,5 +1,5 @@
 /** The audit log: what is logged of which requests, and when its file is rotated. */
-import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
+import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import t from 'tap';
@@ -41,11 +41,12 @@ void t.test('the first rule that matches decides', (t) => {
   t.end();
 });
 
-void t.test('the file is rotated, and old ones go', async (t) => {
+void t.test('the file is rotated, and only its own backups are counted and removed', async (t) => {
   const clock = new VirtualClock();
   const path = join(folder, 'rotated.log');
   const options = { path, maxAgeDays: 0, maxBackups: 2, maxSizeMegabytes: 1, clock, logger: silentLogger() };
   const filler = 'x'.repeat(700_000);
+  for (const name of ['rotated-2020-01-01T00-00.log', 'rotated-other.log']) await writeFile(join(folder, name), '');
   for (let i = 0; i < 5; i++) {
     const log = new AuditLog(options);
     log.write({ i, filler });
@@ -54,8 +55,10 @@ void t.test('the file is rotated, and old ones go', async (t) => {
   }
   const files = (await readdir(folder)).filter((name) => name.startsWith('rotated'));
   t.same(files.toSorted(), [
+    'rotated-2020-01-01T00-00.log',
     'rotated-2026-01-01T00-00-03.000.log',
     'rotated-2026-01-01T00-00-04.000.log',
+    'rotated-other.log',
     'rotated.log',
   ]);
   t.match(await readFile(path, 'utf8'), /^\{"i":4,/u);

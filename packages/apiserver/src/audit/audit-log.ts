@@ -108,23 +108,26 @@ export class AuditLog implements AsyncDisposable {
     return basename(this.#options.path, extname(this.#options.path));
   }
 
+  /** The rotation time in the name of a backup; NaN for any other file. */
+  #timeOf(name: string): number {
+    const [prefix, suffix] = [`${this.#stem()}-`, extname(this.#options.path)];
+    if (!name.startsWith(prefix) || !name.endsWith(suffix)) return Number.NaN;
+    const stamp = name.slice(prefix.length, name.length - suffix.length);
+    const [, date, time] = /^(\d{4}-\d\d-\d\d)T(\d\d-\d\d-\d\d\.\d{3})$/u.exec(stamp) ?? [];
+    return time === undefined ? Number.NaN : Date.parse(`${date}T${time.replaceAll('-', ':')}Z`);
+  }
+
   async #removeOld(): Promise<void> {
     const { path, clock, maxAgeDays, maxBackups } = this.#options;
-    const prefix = `${this.#stem()}-`;
-    const names = (await readdir(dirname(path)))
-      .filter((name) => name.startsWith(prefix) && name.endsWith(extname(path)))
-      .toSorted()
-      .toReversed();
+    const backups = (await readdir(dirname(path)))
+      .map((name) => ({ name, timeMs: this.#timeOf(name) }))
+      .filter(({ timeMs }) => Number.isFinite(timeMs))
+      .toSorted((a, b) => b.timeMs - a.timeMs);
     const oldest = clock.now() - maxAgeDays * DAY_MS;
-    const timeOf = (name: string): number => {
-      const [date = '', time = ''] = name.slice(prefix.length, name.length - extname(path).length).split('T');
-      return Date.parse(`${date}T${time.replaceAll('-', ':')}Z`);
-    };
-    for (const [i, name] of names.entries()) {
-      const isOne = Number.isFinite(timeOf(name));
+    for (const [i, { name, timeMs }] of backups.entries()) {
       const isTooMany = maxBackups > 0 && i >= maxBackups;
-      const isTooOld = maxAgeDays > 0 && timeOf(name) < oldest;
-      if (isOne && (isTooMany || isTooOld)) await unlink(join(dirname(path), name));
+      const isTooOld = maxAgeDays > 0 && timeMs < oldest;
+      if (isTooMany || isTooOld) await unlink(join(dirname(path), name));
     }
   }
 
