@@ -16,6 +16,7 @@ import {
 } from './authentication/cluster-authenticator.ts';
 import { issuerDiscovery, type IssuerDiscovery } from './authentication/issuer-discovery.ts';
 import { OidcAuthenticator, type OidcOptions } from './authentication/oidc-authenticator.ts';
+import { ReloadableChain } from './authentication/reloadable-chain.ts';
 import { ServiceAccountTokens } from './authentication/service-account-tokens.ts';
 import { parseTokenFile } from './authentication/token-file-authenticator.ts';
 import { WebhookTokenAuthenticator } from './authentication/webhook-token-authenticator.ts';
@@ -152,22 +153,24 @@ export function createIdentity(
 /** Authenticates ID tokens from the JWT issuers of `--authentication-config`. */
 class ConfiguredIssuers implements TokenAuthenticator {
   readonly #context: { readonly clock: Clock; readonly logger: Logger };
-  #issuers: readonly OidcAuthenticator[] = [];
+  readonly #issuers = new ReloadableChain<OidcAuthenticator>();
 
   constructor(context: { readonly clock: Clock; readonly logger: Logger }) {
     this.#context = context;
   }
 
   use(issuers: readonly OidcOptions[]): void {
-    this.#issuers = issuers.map((each) => new OidcAuthenticator(each, this.#context));
+    this.#issuers.replace(issuers.map((each) => new OidcAuthenticator(each, this.#context)));
   }
 
   async authenticateToken(token: string): Promise<UserInfo | undefined> {
-    for (const issuer of this.#issuers) {
-      const user = await issuer.authenticateToken(token);
-      if (user !== undefined) return user;
-    }
-    return undefined;
+    return await this.#issuers.run(async (issuers) => {
+      for (const issuer of issuers) {
+        const user = await issuer.authenticateToken(token);
+        if (user !== undefined) return user;
+      }
+      return undefined;
+    });
   }
 }
 

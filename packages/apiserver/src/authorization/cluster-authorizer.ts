@@ -1,5 +1,6 @@
 import type { GroupResource } from '@naru/api';
 import type { ObjectChange, ObjectObserver } from '../cache/object-observer.ts';
+import { ReloadableChain } from '../authentication/reloadable-chain.ts';
 import type { AuthorizationAttributes, Authorizer, Verdict } from './authorizer.ts';
 import { NodeAuthorizer } from './node-authorizer.ts';
 import { RbacAuthorizer } from './rbac-authorizer.ts';
@@ -17,7 +18,7 @@ interface AuthorizerOptions {
 export interface ObservingAuthorizer extends Authorizer, ObjectObserver {
   /** The RBAC rules, for rules reviews and escalation checks. */
   readonly rbac: RbacAuthorizer;
-  /** Replaces the authorizer chain. */
+  /** Replaces the authorizer chain, and disposes of the old webhooks once no request uses them. */
   use(modes: readonly (LocalMode | Authorizer)[]): void;
 }
 
@@ -30,7 +31,7 @@ class ClusterAuthorizer implements ObservingAuthorizer {
   readonly rbac = new RbacAuthorizer();
   readonly resources: readonly GroupResource[];
   readonly #node = new NodeAuthorizer();
-  #authorizers: readonly Authorizer[] = [];
+  readonly #chain = new ReloadableChain<Authorizer>();
   #hasWebhooks = false;
 
   constructor(modes: readonly (LocalMode | Authorizer)[]) {
@@ -45,8 +46,8 @@ class ClusterAuthorizer implements ObservingAuthorizer {
       AlwaysAllow: { authorize: () => ({ decision: 'allow', reason: '' }) },
       AlwaysDeny: { authorize: () => ({ decision: 'no-opinion', reason: 'Everything is forbidden.' }) },
     };
-    this.#authorizers = modes.map((mode) => (typeof mode === 'string' ? byMode[mode] : mode));
-    this.#hasWebhooks = this.#authorizers.some((each) => each.decide !== undefined);
+    this.#chain.replace(modes.map((mode) => (typeof mode === 'string' ? byMode[mode] : mode)));
+    this.#hasWebhooks = this.#chain.members.some((each) => each.decide !== undefined);
   }
 
   observe(change: ObjectChange): void {
@@ -57,7 +58,7 @@ class ClusterAuthorizer implements ObservingAuthorizer {
   authorize(attributes: AuthorizationAttributes): Verdict {
     if (attributes.user.groups.includes('system:masters')) return { decision: 'allow', reason: '' };
     const reasons: string[] = [];
-    for (const authorizer of this.#authorizers) {
+    for (const authorizer of this.#chain.members) {
       const result = authorizer.authorize(attributes);
       if (result.decision !== 'no-opinion') return result;
       if (result.reason !== '') reasons.push(result.reason);
@@ -66,13 +67,14 @@ class ClusterAuthorizer implements ObservingAuthorizer {
   }
 
   decide(attributes: AuthorizationAttributes): Verdict | Promise<Verdict> {
-    return this.#hasWebhooks ? this.#decideWithWebhooks(attributes) : this.authorize(attributes);
+    if (!this.#hasWebhooks) return this.authorize(attributes);
+    return this.#chain.run(async (authorizers) => await this.#decideWithWebhooks(authorizers, attributes));
   }
 
-  async #decideWithWebhooks(attributes: AuthorizationAttributes): Promise<Verdict> {
+  async #decideWithWebhooks(authorizers: readonly Authorizer[], attributes: AuthorizationAttributes): Promise<Verdict> {
     if (attributes.user.groups.includes('system:masters')) return { decision: 'allow', reason: '' };
     const reasons: string[] = [];
-    for (const authorizer of this.#authorizers) {
+    for (const authorizer of authorizers) {
       const result = await (authorizer.decide?.(attributes) ?? authorizer.authorize(attributes));
       if (result.decision !== 'no-opinion') return result;
       if (result.reason !== '') reasons.push(result.reason);
