@@ -14,6 +14,7 @@ const files = [
     'stale-cache',
     'unreadable-objects',
     'large-objects',
+    'request-limit',
   ].map((name) => `apiserver/test/${name}`),
 ];
 const env = { ...process.env, NARU_TEST_STORE: 'etcd' };

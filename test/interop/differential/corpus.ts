@@ -18,6 +18,7 @@ import { ruleRequests } from './rule-requests.ts';
 import { serverRequests } from './server-requests.ts';
 import { withTypeMeta } from './type-meta.ts';
 import { yamlRequests } from './yaml-requests.ts';
+import { zeroValueRequests } from './zero-value-requests.ts';
 
 const namespace = (name: string): CorpusRequest[] => [
   {
@@ -43,6 +44,7 @@ export const corpus: readonly CorpusRequest[] = [
   ...namespace(APPLY_NAMESPACE),
   ...applyRequests,
   ...ownershipRequests,
+  ...zeroValueRequests,
   ...definitionRequests.map(withTypeMeta),
   ...ruleRequests,
   ...partRequests,

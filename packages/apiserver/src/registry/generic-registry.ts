@@ -27,6 +27,7 @@ import type { WatchCache } from '../cache/watch-cache.ts';
 import { objectKey } from '../storage/keys.ts';
 import { decodeObject, encodeObject, readObject, spliceRevision } from '../storage/object-codec.ts';
 import type { ObjectStore, StoredValue, WriteResult } from '../storage/object-store.ts';
+import { isTooLarge } from '../storage/storage-errors.ts';
 import {
   ensureNamespace,
   fillObjectMeta,
@@ -40,6 +41,7 @@ import type { RequestContext } from '../request/request-context.ts';
 import { keepAllButStatus, resetFieldsOf } from './reset-fields.ts';
 import type { StorageHooks, Transition } from './storage-hooks.ts';
 import type { StorageVersion } from './storage-version.ts';
+import { toStoredValue } from './stored-formats.ts';
 import type { ResourceRegistration, Strategy, StrategyContext } from './strategy.ts';
 import { dropDisabledFields } from './strategies/unused-fields.ts';
 import { trackFields } from './track-fields.ts';
@@ -68,6 +70,15 @@ export type UpdateStep = (
   old: Stored<UnstructuredObject>,
   stored: StoredValue,
 ) => Promise<{ readonly object: UnstructuredObject; readonly transition?: Transition; readonly remove?: boolean }>;
+
+type WriteContext = Pick<RequestContext, 'dryRun' | 'fieldManager'>;
+
+interface PendingWrite {
+  readonly object: UnstructuredObject;
+  /** The object in the storage version. */
+  readonly toStore: UnstructuredObject;
+  readonly transition: Transition | undefined;
+}
 
 export interface GenericRegistryOptions {
   readonly registration: ResourceRegistration;
@@ -176,14 +187,14 @@ export class GenericRegistry {
     const transition = await this.hooks.beforeCreate?.(object, context);
     const name = object.metadata.name ?? '';
     const key = this.keyOf(context.namespace, name);
-    const value = encodeObject(await this.#toStored(object, transition));
+    const toStore = await this.#toStored(object, transition);
     if (context.dryRun) {
       await transition?.rollback();
       if ((this.cache.get(key) ?? this.cache.readError(key)) !== undefined) throw newAlreadyExists(resource, name);
-      return await this.#dryWritten(object, value, undefined);
+      return await this.#dryWritten(object, encodeObject(toStore), undefined);
     }
-    const result = await this.#write(transition, async () =>
-      this.store.create(key, value, { lease: await this.#options.lease?.() }),
+    const { result, value } = await this.#write({ object, toStore, transition }, context, async (bytes) =>
+      this.store.create(key, bytes, { lease: await this.#options.lease?.() }),
     );
     if (!result.succeeded) {
       if (mayRetry) return undefined;
@@ -232,14 +243,35 @@ export class GenericRegistry {
   }
 
   /**
-   * Runs the write, then commits or rolls back the hook's transition. If the write throws, its outcome is unknown, so the hook's
-   * allocations are kept.
+   * Runs the write, then commits or rolls back the hook's transition. If the write throws, its outcome may be unknown; the hook's
+   * allocations are then kept. Returns the JSON that was written.
    */
-  async #write(transition: Transition | undefined, write: () => Promise<WriteResult>): Promise<WriteResult> {
-    const result = await write();
+  async #write(
+    pending: PendingWrite,
+    context: WriteContext,
+    write: (bytes: Buffer) => Promise<WriteResult>,
+  ): Promise<{ readonly result: WriteResult; readonly value: Buffer }> {
+    const { object, toStore, transition } = pending;
+    const value = encodeObject(toStore);
+    let result: WriteResult;
+    try {
+      result = await write(this.resource.schema === undefined ? toStoredValue(value) : value);
+    } catch (error) {
+      if (!isTooLarge(error)) throw error;
+      // As upstream, an object that is too large loses its managedFields, unless it is applied.
+      if (toStore.metadata.managedFields !== undefined && context.fieldManager?.applies !== true) {
+        for (const each of [object, toStore]) {
+          const { managedFields: _, ...metadata } = each.metadata;
+          each.metadata = metadata;
+        }
+        return await this.#write(pending, context, write);
+      }
+      await transition?.rollback();
+      throw error;
+    }
     if (result.succeeded) await transition?.commit();
     else await transition?.rollback();
-    return result;
+    return { result, value };
   }
 
   /**
@@ -249,7 +281,7 @@ export class GenericRegistry {
   async guaranteedUpdate(
     namespace: string,
     name: string,
-    context: { readonly dryRun: boolean },
+    context: WriteContext,
     step: UpdateStep,
   ): Promise<UpdatedObject> {
     const key = this.keyOf(namespace, name);
@@ -291,7 +323,7 @@ export class GenericRegistry {
     key: string,
     old: Stored<UnstructuredObject>,
     stored: StoredValue,
-    context: { readonly dryRun: boolean },
+    context: WriteContext,
     step: UpdateStep,
   ): Promise<UpdatedObject | { readonly current: StoredValue | undefined }> {
     const { object, transition, remove = false } = await step(old, stored);
@@ -307,16 +339,16 @@ export class GenericRegistry {
       await transition?.rollback();
       return { object, bytes: spliceRevision(encodeObject(object), stored.modRevision), effect: 'none' };
     }
-    const value = encodeObject(toStore);
     if (context.dryRun) {
       await transition?.rollback();
+      const value = encodeObject(toStore);
       if (remove) return { object, bytes: spliceRevision(value, stored.modRevision), effect: 'removed' };
       return { ...(await this.#dryWritten(object, value, stored.modRevision)), effect: 'updated' };
     }
-    const result = await this.#write(transition, async () =>
+    const { result, value } = await this.#write({ object, toStore, transition }, context, async (bytes) =>
       remove
         ? this.store.delete(key, stored.modRevision)
-        : this.store.update(key, stored.modRevision, value, { lease: await this.#options.lease?.() }),
+        : this.store.update(key, stored.modRevision, bytes, { lease: await this.#options.lease?.() }),
     );
     if (!result.succeeded) return { current: result.current };
     if (!remove) return { ...(await this.#written(object, value, result.revision)), effect: 'updated' };

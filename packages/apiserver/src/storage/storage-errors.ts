@@ -13,6 +13,7 @@ function storageStatusError(error: EtcdError): StatusError {
   // With Retry-After, client-go would repeat the request ten times before it showed the message.
   if (error instanceof QuorumLostError && error.isOutage && error.code === 'unavailable')
     return newStatusError('ServiceUnavailable', error.message, {}, { cause: error });
+  if (isTooLarge(error)) return newStatusError('RequestEntityTooLarge', error.message, {}, { cause: error });
   switch (error.code) {
     case 'compacted':
       return newExpired('The provided resource version is too old.');
@@ -27,8 +28,6 @@ function storageStatusError(error: EtcdError): StatusError {
         { retryAfterSeconds: RETRY_AFTER_SECONDS },
         { cause: error },
       );
-    case 'requestTooLarge':
-      return newStatusError('RequestEntityTooLarge', error.message, {}, { cause: error });
     case 'noSpace':
       return newInternalError(
         `${error.message}. The store is full and accepts only deletes that remove an object at once: delete large objects that have no finalizers, and pods with --force`,
@@ -37,6 +36,15 @@ function storageStatusError(error: EtcdError): StatusError {
     default:
       return newInternalError(error.message, { cause: error });
   }
+}
+
+/** Whether the store refused a request because of its size. Far above the limit, etcd's gRPC layer is the one that refuses. */
+export function isTooLarge(error: unknown): boolean {
+  if (!isEtcdError(error)) return false;
+  return (
+    error.code === 'requestTooLarge' ||
+    /^grpc: (?:received|trying to send) message larger than max/u.test(error.message)
+  );
 }
 
 /** Whether the store refused a write because it is at its quota. */
