@@ -1,9 +1,11 @@
 // Clusters that earlier versions have left on disk (make-data.sh) start with today's, and have all that they had.
 import { execFileSync } from 'node:child_process';
-import { readdirSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
+import { loadKubeconfig } from '@naru/client';
 import { ProcessCluster, runProgram } from '@naru/testkit';
+import { protobufRoundTrip } from '../../packages/apiserver/test/protobuf-round-trip.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 const objects = join(import.meta.dirname, 'objects.yaml');
@@ -53,4 +55,46 @@ for (const commit of commitsWith('-volume.tar.gz'))
     await cluster.kubectl('apply', '-f', join(import.meta.dirname, 'volume-reader.yaml'));
     await cluster.kubectl('wait', '--for=jsonpath={.status.phase}=Succeeded', 'pod/reader', '--timeout=60s');
     t.equal(await cluster.kubectl('logs', 'reader'), 'written before the upgrade\n');
+  });
+
+t.ok(commitsWith('-zeros.tar.gz').length > 0);
+for (const commit of commitsWith('-zeros.tar.gz'))
+  await t.test(`workloads that ${commit} stored with zero values keep their pods`, async (t) => {
+    await using cluster = await ProcessCluster.start({
+      root,
+      portBase: PORT_BASE,
+      prepare: (dataDir) => unpack(`${commit}-zeros.tar.gz`, dataDir),
+    });
+    const field = async (what: string, path: string): Promise<string> =>
+      await cluster.kubectl('get', what, `--output=jsonpath={${path}}`);
+    const workloads = [
+      'deployments/zero-deployment',
+      'deployments/zero-twice',
+      'statefulsets/zero-set',
+      'daemonsets/zero-daemon',
+    ];
+    const hostNetwork = async (): Promise<string> =>
+      await field('deployment/zero-deployment', '.spec.template.spec.hostNetwork');
+    t.equal(await hostNetwork(), 'false', 'the zeros are in the stored data');
+
+    const { server, tls } = await loadKubeconfig(cluster.kubeconfig);
+    for (const path of [
+      'api/v1/namespaces/default/pods/zero-pod',
+      'apis/batch/v1/namespaces/default/jobs/zero-job',
+      ...workloads.map((each) => `apis/apps/v1/namespaces/default/${each}`),
+    ]) {
+      const { read, written } = await protobufRoundTrip(`${server}/${path}`, tls);
+      t.equal(written, read, `writing back ${path} changes nothing`);
+    }
+
+    // A real change removes the zeros from the owners, but not from their revisions.
+    await cluster.kubectl('apply', '-f', join(import.meta.dirname, 'zero-values.yaml'));
+    for (const each of workloads) {
+      await cluster.kubectl('patch', each, '--patch={"spec":{"revisionHistoryLimit":9}}');
+      await cluster.kubectl('rollout', 'status', each, '--timeout=60s');
+    }
+    t.equal(await hostNetwork(), '');
+    t.equal(await field('pods', '.items[*].metadata.uid'), readFileSync(join(cluster.dataDir, 'pod-uids'), 'utf8'));
+    t.equal(await field('replicasets', '.items[*].spec.replicas'), '1 0 1', 'no ReplicaSet is added or scaled');
+    t.equal(await field('controllerrevisions', '.items[*].revision'), '1 1', 'no revision is added');
   });

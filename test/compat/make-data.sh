@@ -3,6 +3,7 @@
 #   COMMIT-interface.json  its exports and flags
 #   COMMIT.tar.gz          the data directory of a used cluster: a snapshot of the store and the log after it
 #   COMMIT-volume.tar.gz   a data directory with a PersistentVolume that a pod has written to
+#   COMMIT-zeros.tar.gz    a data directory with the workloads of zero-values.yaml, and the UIDs of their pods
 set -euo pipefail
 commit=$1
 folder=$(cd "$(dirname "$0")" && pwd)
@@ -52,4 +53,16 @@ kubectl apply -f "$folder/volume-writer.yaml"
 kubectl wait --for=jsonpath='{.status.phase}'=Succeeded pod/writer --timeout=60s
 naru down
 tar -czf "$folder/$commit-volume.tar.gz" --owner=0 --group=0 -C "$data" cluster.json kv-1 node-1/local-volumes
+
+data=$work/zeros
+naru up --detach --kv=1 --apiservers=1 --nodes=1 --runtime=hollow --port-base=27300
+kubectl apply -f "$folder/zero-values.yaml"
+kubectl rollout status deployment/zero-twice
+# Releases that store zeros roll this out, so two ReplicaSets differ in nothing else.
+kubectl patch deployment/zero-twice --patch='{"spec":{"template":{"spec":{"hostIPC":false}}}}'
+for each in deployment/zero-{deployment,twice} statefulset/zero-set daemonset/zero-daemon; do kubectl rollout status "$each"; done
+while kubectl get pods | grep -q Terminating; do sleep 1; done
+kubectl get pods --output=jsonpath='{.items[*].metadata.uid}' > "$data/pod-uids"
+naru down
+tar -czf "$folder/$commit-zeros.tar.gz" --owner=0 --group=0 -C "$data" cluster.json kv-1 pod-uids
 ls -l "$folder/$commit"*

@@ -9,15 +9,13 @@ import {
   equalJson,
   isJsonObject,
   patchTypes,
-  schemaOf,
   type JsonObject,
   type Resource,
 } from '@naru/api';
 import { eventually } from '@naru/testkit';
 import type { Answer, ApiFixture, Body } from '../api-fixture.ts';
-import { SchemaArbitrary } from '../schema-arbitrary.ts';
-import { likelyValues } from './likely-values.ts';
 import { hasMinimalObject, minimalObject } from './minimal-objects.ts';
+import { layOver, overlayOf, serverFields, type Overlay } from './overlays.ts';
 
 export interface ObjectFuzzReport {
   /** By kind: objects that were sent, and those that were created. */
@@ -29,9 +27,6 @@ export interface ObjectFuzzReport {
   readonly failures: readonly string[];
 }
 
-const DEPTH_MAX = 5;
-/** Of 100 fields, so many have a value that makes no sense. */
-const ODD_CHANCE = 6;
 /** Kinds at a time. */
 const CONCURRENT = 4;
 
@@ -48,23 +43,6 @@ const watchedKinds: ReadonlySet<string> = new Set([
 ]);
 
 const PATCH_FAILED = 'the server rejected our request due to an error in our request';
-
-/** What the server sets, and what decides which object it is. */
-const serverFields: ReadonlySet<string> = new Set([
-  'creationTimestamp',
-  'deletionGracePeriodSeconds',
-  'deletionTimestamp',
-  'finalizers',
-  'generateName',
-  'generation',
-  'managedFields',
-  'name',
-  'namespace',
-  'ownerReferences',
-  'resourceVersion',
-  'selfLink',
-  'uid',
-]);
 
 /** Sends `runs` random objects of each kind. The same seed makes the same objects. */
 export async function fuzzObjects(
@@ -105,46 +83,6 @@ export async function fuzzObjects(
   await Promise.all(Array.from({ length: CONCURRENT }, worker));
   const total = (of: 'sent' | 'accepted'): number => Object.values(kinds).reduce((sum, each) => sum + each[of], 0);
   return { kinds, failures, sent: total('sent'), accepted: total('accepted'), requests: counter.requests };
-}
-
-const objects = new SchemaArbitrary({ depthMax: DEPTH_MAX, optionalMax: 2, field: likelyValues(ODD_CHANCE) });
-
-interface Overlay {
-  readonly fields: JsonObject;
-  /** Whether they also replace what makes the object valid. */
-  readonly replaces: boolean;
-}
-
-/** A few random fields of a kind, to be laid over a valid object. */
-function overlayOf({ kind, model }: Resource): fc.Arbitrary<Overlay> {
-  const schema = schemaOf(model);
-  const arbitrary = schema === undefined ? undefined : objects.objectOf(schema);
-  if (arbitrary === undefined) throw new Error(`no schema of ${model}`);
-  const fields = arbitrary.map(({ apiVersion: _a, kind: _k, status: _s, metadata, ...rest }) => {
-    const own = isJsonObject(metadata) ? Object.entries(metadata).filter(([name]) => !serverFields.has(name)) : [];
-    // A namespace's finalizers are changed by its subresource only.
-    if (kind === 'Namespace') delete rest['spec'];
-    return { ...rest, metadata: Object.fromEntries(own) };
-  });
-  const replaces = fc.integer({ min: 0, max: 9 }).map((each) => each === 9);
-  return fc.record({ fields, replaces });
-}
-
-/** The overlay laid over `base`: objects field by field, lists element by element. */
-function layOver(
-  base: unknown,
-  { fields: over, replaces }: { readonly fields: unknown; readonly replaces: boolean },
-): unknown {
-  if (Array.isArray(base) && Array.isArray(over))
-    return Array.from({ length: Math.max(base.length, over.length) }, (_, i) =>
-      i in base && i in over ? layOver(base[i], { fields: over[i], replaces }) : (over[i] ?? base[i]),
-    );
-  if (!isJsonObject(base) || !isJsonObject(over)) return cloneJson(replaces ? over : base);
-  const laid = Object.entries(over).map(([key, value]) => [
-    key,
-    Object.hasOwn(base, key) ? layOver(base[key], { fields: value, replaces }) : cloneJson(value),
-  ]);
-  return Object.fromEntries([...Object.entries(base), ...laid]) as JsonObject;
 }
 
 class ObjectTrial {
