@@ -34,6 +34,8 @@ export const systemTests = [
     'test/interop/{*-differential,upstream,kube-apiserver,etcd-*}',
     'packages/kv-raft/test/cluster/{etcdctl*,reconfiguration}',
     'packages/kv-raft/test/server/{*differential,grpc-tls}',
+    // Go and client-go.
+    'test/interop/client-go',
     // curl.
     'test/e2e/start',
   ).filter((each) => !machineTests.includes(each)),

@@ -1,0 +1,110 @@
+// A Go program (client-go/main.go) reads every object of examples/apps and writes it back. Nothing may change.
+import { join } from 'node:path';
+import t from 'tap';
+import { eventually, ProcessCluster, runProgram } from '@naru/testkit';
+import { ensureClientGo } from '../../scripts/programs.ts';
+import { appsFolder, deployApps } from '../e2e/example-apps.ts';
+
+t.setTimeout(900_000);
+
+const root = join(import.meta.dirname, '..', '..');
+const zeroValues = join(root, 'test', 'compat', 'zero-values.yaml');
+const PORT_BASE = 26_500;
+const BUILD_TIMEOUT_MS = 600_000;
+/** The kinds of examples/apps that client-go has no types for. */
+const unstructuredKinds = ['CustomResourceDefinition', 'Ferry', 'HTTPRoute', 'Issuer', 'ScaledObject'];
+
+interface Version {
+  readonly generation: number;
+  readonly resourceVersion: string;
+}
+
+interface Outcome {
+  readonly kind: string;
+  readonly name: string;
+  readonly contentType: string;
+  readonly read: Version;
+  readonly written: Version;
+  readonly error?: string;
+}
+
+const toolchain = await ensureClientGo();
+const skip = toolchain === undefined && 'Go and client-go cannot be fetched; that needs micromamba and apt';
+
+/** The names and UIDs of the pods and revisions of all workloads. Jobs are left out, because a CronJob can start one at any time. */
+async function podsAndRevisions(cluster: ProcessCluster): Promise<string[]> {
+  const columns =
+    'OWNER:.metadata.ownerReferences[0].kind,NAME:.metadata.name,UID:.metadata.uid,DELETED:.metadata.deletionTimestamp';
+  const table = await cluster.kubectl(
+    'get',
+    'pods,rs,controllerrevisions',
+    '-A',
+    '--no-headers',
+    `--output=custom-columns=${columns}`,
+  );
+  return table
+    .trim()
+    .replaceAll(/ +/gu, ' ')
+    .split('\n')
+    .filter((line) => !line.startsWith('Job '));
+}
+
+await t.test('client-go writes back what it read, and no pod is replaced', { skip }, async (t) => {
+  const { go = '', env = {} } = toolchain ?? {};
+  const program = join(t.testdir(), 'write-back');
+  // Without optimizations, the compiler is faster.
+  const build = ['build', '-gcflags=all=-N -l', '-o', program, join(import.meta.dirname, 'client-go', 'main.go')];
+  await runProgram(go, build, { env, timeoutMs: BUILD_TIMEOUT_MS });
+
+  await using cluster = await ProcessCluster.start({
+    root,
+    portBase: PORT_BASE,
+    flags: ['--kv=1', '--apiservers=1', '--nodes=3', '--runtime=hollow'],
+  });
+  await deployApps(cluster);
+  await cluster.kubectl('apply', '-f', zeroValues);
+  for (const each of ['deployment/zero-deployment', 'deployment/zero-twice', 'sts/zero-set', 'ds/zero-daemon'])
+    await cluster.kubectl('rollout', 'status', each, '--timeout=100s');
+  const before = await podsAndRevisions(cluster);
+  t.ok(before.length > 100, `${before.length} pods and revisions`);
+
+  const outcomes: Outcome[] = [];
+  for (const selection of [
+    ['-f', appsFolder, '-f', zeroValues],
+    ['pods,rs,controllerrevisions,pvc,endpointslices,nodes', '--all-namespaces'],
+  ]) {
+    const input = await cluster.kubectl('get', ...selection, '--output=json');
+    const { stdout } = await runProgram(program, [cluster.kubeconfig], { input });
+    for (const line of stdout.trim().split('\n')) outcomes.push(JSON.parse(line) as Outcome);
+  }
+  t.ok(outcomes.length > 300, `${outcomes.length} objects`);
+  t.strictSame(
+    outcomes.filter(({ error }) => error !== undefined),
+    [],
+    'every update is accepted',
+  );
+  const asJson = outcomes.filter(({ contentType }) => contentType !== 'application/vnd.kubernetes.protobuf');
+  t.strictSame(
+    [...new Set(asJson.map(({ kind }) => kind))].toSorted(),
+    unstructuredKinds,
+    'all other kinds use protobuf',
+  );
+  t.strictSame(
+    outcomes.filter(
+      ({ read, written }) => read.generation !== written.generation || read.resourceVersion !== written.resourceVersion,
+    ),
+    [],
+    'no generation or resourceVersion changes',
+  );
+
+  await eventually(async () => {
+    const path = '{range .items[*]}{.metadata.generation} {.status.observedGeneration} {.metadata.name}{"\\n"}{end}';
+    const lines = await cluster.kubectl('get', 'deploy,sts,ds', '-A', `--output=jsonpath=${path}`);
+    const behind = lines
+      .trim()
+      .split('\n')
+      .filter((line) => !/^(\d+) \1 /u.test(line));
+    if (behind.length > 0) throw new Error(`not yet observed: ${behind.join(', ')}`);
+  });
+  t.strictSame(await podsAndRevisions(cluster), before);
+});
