@@ -49,11 +49,13 @@ function metricToV1(metric: JsonObject, of: Amounts): JsonObject {
   const source = object(metric[key]);
   const { name, selector } = object(source['metric']);
   const amounts = amountsToV1(source[of], of);
+  // The status of a v1 resource metric always has an average value.
+  const averageOrZero = of === 'current' ? { currentAverageValue: amounts['currentAverageValue'] ?? '0' } : {};
   switch (type) {
     case 'Resource':
-      return { type, [key]: { name: source['name'], ...amounts } };
+      return { type, [key]: { name: source['name'], ...amounts, ...averageOrZero } };
     case 'ContainerResource':
-      return { type, [key]: { name: source['name'], container: source['container'], ...amounts } };
+      return { type, [key]: { name: source['name'], container: source['container'], ...amounts, ...averageOrZero } };
     case 'External':
       return { type, [key]: defined({ metricName: name, metricSelector: selector, ...amounts }) };
     case 'Object': {
@@ -126,9 +128,7 @@ export function autoscalerFromHub(stored: UnstructuredObject): UnstructuredObjec
       [METRICS]: list(metrics)
         .filter((each) => each !== cpu)
         .map((each) => metricToV1(each, 'target')),
-      [CURRENT_METRICS]: list(currentMetrics)
-        .filter((each) => each !== cpuStatus)
-        .map((each) => metricToV1(each, 'current')),
+      [CURRENT_METRICS]: list(currentMetrics).map((each) => metricToV1(each, 'current')),
       [CONDITIONS]: conditions,
       [BEHAVIOR]: behavior,
     }),
@@ -160,7 +160,8 @@ export function autoscalerToHub(given: UnstructuredObject): UnstructuredObject {
       resource: { name: 'cpu', target: { type: 'Utilization', averageUtilization: target } },
     });
   const currentMetrics = list(parsed(annotations, CURRENT_METRICS)).map((each) => metricToV2(each, 'current'));
-  if (current !== undefined)
+  // The annotation holds all current metrics, CPU included.
+  if (current !== undefined && !currentMetrics.some(isCpuStatus))
     currentMetrics.unshift({ type: 'Resource', resource: { name: 'cpu', current: { averageUtilization: current } } });
   return {
     ...given,

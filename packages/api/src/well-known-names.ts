@@ -49,6 +49,7 @@ export const wellKnownTaints = {
 export const wellKnownFinalizers = {
   pvProtection: 'kubernetes.io/pv-protection',
   pvcProtection: 'kubernetes.io/pvc-protection',
+  vacProtection: 'kubernetes.io/vac-protection',
 } as const;
 
 export const secretTypes = {

@@ -5,6 +5,7 @@
 import { isJsonObject, type JsonObject } from './json.ts';
 import type { FieldSchema, FieldType } from './schema.ts';
 import { schemaOf } from './schemas.ts';
+import { roundResourceList } from './resource-list.ts';
 
 /** Go serializes its zero time as null. */
 const zeroTimes: ReadonlySet<unknown> = new Set(['0001-01-01T00:00:00Z', '0001-01-01T00:00:00.000000Z']);
@@ -102,6 +103,11 @@ function visitorOf(type: FieldType, visitAny: Visit | undefined): Visit | undefi
   };
 }
 
+/** Upstream rounds in defaulting. Doing it here also covers stored objects, for which rounding must not count as a change. */
+function visitResourceList(value: unknown, walk: Walk): void {
+  if (roundResourceList(value)) walk.changed = true;
+}
+
 function visitorOfSchemaUnion(): Visit {
   const visit = visitorOfModel(JSON_SCHEMA);
   return (value, walk) => {
@@ -121,7 +127,12 @@ function planOf(model: string): ModelPlan {
   const fields = new Map<string, FieldPlan>();
   for (const [name, field] of entries) {
     const visitAny = model === JSON_SCHEMA && schemaUnions.has(name) ? visitorOfSchemaUnion() : undefined;
-    fields.set(name, { isOmitted: omissionOf(field), visit: visitorOf(field, visitAny) });
+    const isRounded = field.goType === 'v1.ResourceList' && model !== 'V1Overhead';
+    fields.set(name, {
+      // Defaulting replaces absent scaling policies, whereas validation refuses an empty list of them.
+      isOmitted: model === 'V2HPAScalingRules' && name === 'policies' ? undefined : omissionOf(field),
+      visit: isRounded ? visitResourceList : visitorOf(field, visitAny),
+    });
   }
   const filled = entries
     .filter(([, field]) => field.zero === 'written' && zeroValueOf(field) !== undefined)

@@ -52,6 +52,8 @@ export interface ApiserverConfig<Tls = DynamicTls> {
   readonly disableAdmissionPlugins: readonly string[];
   readonly admissionConfig: AdmissionConfig | undefined;
   readonly serviceClusterIpRange: string;
+  /** Loopback ranges that endpoints may use. If empty, they derive from `serviceClusterIpRange`. */
+  readonly allowedLoopbackCidrs?: readonly string[];
   readonly serviceNodePortRange: string;
   readonly serviceNodePortPreferredRange?: string | undefined;
   readonly serviceAccounts: {

@@ -26,6 +26,7 @@ import {
 import { authorizationWebhookFlags, readAuthorizationWebhook } from './authorization/webhook-flags.ts';
 import type { ApiserverConfig } from './config.ts';
 import { parseEncryptionConfig } from './storage/encryption/encryption-config.ts';
+import { parseCidr } from '@naru/api';
 
 const noEffect = 'Accepted for compatibility; has no effect.';
 
@@ -127,6 +128,12 @@ export const apiserverFlags = {
     type: 'string',
     default: '10.0.0.0/24',
     description: 'CIDR from which Service ClusterIPs are allocated.',
+  },
+  'allowed-loopback-cidrs': {
+    type: 'list',
+    default: [],
+    description:
+      'Loopback ranges that endpoints and external IPs may use, besides the addresses and pod CIDRs of nodes (default: the /14 around --service-cluster-ip-range, if that is a loopback range).',
   },
   'service-node-port-range': {
     type: 'string',
@@ -335,6 +342,7 @@ export async function toOptions(flags: ApiserverFlags): Promise<ApiserverConfig>
     enabledGates: honoredGates.filter((name) => gates.get(name) === true),
     admissionConfig: admissionFile === '' ? undefined : await readAdmissionConfig(admissionFile),
     serviceClusterIpRange: flags['service-cluster-ip-range'],
+    allowedLoopbackCidrs: allowedLoopbackCidrsOf(flags),
     serviceNodePortRange: flags['service-node-port-range'],
     serviceNodePortPreferredRange: flags['service-node-port-preferred-range'],
     serviceAccounts: {
@@ -494,4 +502,11 @@ async function readFiles<T>(flag: string, read: () => Promise<T>): Promise<T> {
   } catch (error) {
     throw new UsageError(`--${flag}: ${(error as Error).message}`);
   }
+}
+
+/** @throws UsageError */
+function allowedLoopbackCidrsOf({ 'allowed-loopback-cidrs': cidrs }: ApiserverFlags): readonly string[] {
+  const invalid = cidrs.find((text) => parseCidr(text) === undefined);
+  if (invalid !== undefined) throw new UsageError(`allowed-loopback-cidrs: ${JSON.stringify(invalid)} is not a CIDR`);
+  return cidrs;
 }

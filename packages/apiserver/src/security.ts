@@ -28,6 +28,7 @@ import { followFile } from '@naru/component/configuration';
 import { createReviewResources } from './registry/review-resources.ts';
 import { createTokenRequest } from './registry/token-request.ts';
 import type { VirtualResource, VirtualSubresource } from './registry/virtual-resource.ts';
+import { loopbackCidrsOf } from './admission/loopback-addresses.ts';
 
 interface SecurityOptions {
   readonly config: ApiserverConfig;
@@ -56,6 +57,7 @@ export function createAccessControl(
     enable: config.enableAdmissionPlugins,
     disable: config.disableAdmissionPlugins,
     config: config.admissionConfig,
+    allowedLoopbackCidrs: loopbackCidrsOf(config),
     mountServiceAccountTokens: config.serviceAccounts.signingKey !== undefined,
     webhooks,
     clock,

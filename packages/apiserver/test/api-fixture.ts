@@ -63,6 +63,8 @@ export class ApiFixture implements AsyncDisposable {
       '--secure-port=0',
       '--bind-address=127.0.0.1',
       '--authorization-mode=Node,RBAC',
+      // Tests put their own servers behind Services.
+      '--allowed-loopback-cidrs=127.0.0.0/8',
       '--disable-admission-plugins=ServiceAccount',
     ]);
     const tokens = 'admin,admin,admin,"system:masters"\njoe,joe,joe,""\n';

@@ -342,6 +342,7 @@ await t.test('mutating policies', async (t) => {
   await create(
     `${registration}/mutatingadmissionpolicies`,
     policy('Mutating', 'label', {
+      reinvocationPolicy: 'Never',
       mutations: [
         {
           patchType: 'ApplyConfiguration',

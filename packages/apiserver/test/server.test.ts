@@ -177,12 +177,12 @@ await t.test('one server', async (t) => {
     });
     const patched = await api.request('PATCH', `${other}/e`, {
       type: 'application/merge-patch+json',
-      body: { note: 'bye' },
+      body: { metadata: { labels: { a: 'b' } } },
     });
-    t.match(patched.body, { apiVersion: 'events.k8s.io/v1', note: 'bye' });
+    t.match(patched.body, { apiVersion: 'events.k8s.io/v1', note: 'hello' });
     t.match((await api.request('GET', `${events}/e`)).body, {
       apiVersion: 'v1',
-      message: 'bye',
+      metadata: { labels: { a: 'b' } },
       involvedObject: { name: 'p' },
     });
     await using etcd = new EtcdClient({ endpoints: [store.clientUrl] });

@@ -1,5 +1,6 @@
 import {
   apiVersionOf,
+  derivedName,
   events,
   formatTime,
   isStatusError,
@@ -113,7 +114,7 @@ export class EventRecorder implements AsyncDisposable {
     return {
       apiVersion: apiVersionOf(events),
       kind: events.kind,
-      metadata: { name: `${name}.${suffix}`, namespace: where },
+      metadata: { name: derivedName(name, `.${suffix}`), namespace: where },
       involvedObject: {
         apiVersion: object.apiVersion,
         kind: object.kind,

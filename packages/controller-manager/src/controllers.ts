@@ -39,6 +39,7 @@ import { ServiceCidrsController } from './servicecidrs/service-cidrs-controller.
 import { ServiceLbController } from './service-lb/service-lb-controller.ts';
 import { TokensController } from './serviceaccount/tokens-controller.ts';
 import { ServiceAccountController } from './serviceaccount/service-account-controller.ts';
+import { VacProtectionController } from './storage-protection/vac-protection-controller.ts';
 
 type MakeControlLoop = (context: ControllerContext) => ControlLoop | undefined;
 
@@ -80,6 +81,7 @@ const controllers: Readonly<Record<string, MakeControlLoop>> = {
       : new LocalVolumeProvisioner(context, context.options.localStorageClass),
   'persistentvolumeclaim-protection-controller': (context) => new PvcProtectionController(context),
   'persistentvolume-protection-controller': (context) => new PvProtectionController(context),
+  'volumeattributesclass-protection-controller': (context) => new VacProtectionController(context),
   'disruption-controller': (context) => new DisruptionController(context),
   'horizontal-pod-autoscaler-controller': (context) => new HorizontalPodAutoscalerController(context),
   'ttl-controller': (context) => new TtlController(context),
@@ -106,8 +108,9 @@ const absent: ReadonlySet<string> = new Set(
   `node-route-controller cloud-node-lifecycle-controller storageversion-garbage-collector-controller
   storage-version-migrator-controller resourceclaim-controller device-taint-eviction-controller
   legacy-serviceaccount-token-cleaner-controller validatingadmissionpolicy-status-controller
-  selinux-warning-controller kube-apiserver-serving-clustertrustbundle-publisher-controller podcertificaterequest-cleaner-controller
-  volumeattributesclass-protection-controller`.split(/\s+/u),
+  selinux-warning-controller kube-apiserver-serving-clustertrustbundle-publisher-controller podcertificaterequest-cleaner-controller`.split(
+    /\s+/u,
+  ),
 );
 
 /** Controllers that `*` does not enable, as upstream. */

@@ -3,6 +3,7 @@ import {
   persistentVolumeClaims,
   persistentVolumes,
   pods,
+  volumeAttributesClasses,
   wellKnownFinalizers,
   type ObjectMeta,
   type PersistentVolume,
@@ -15,6 +16,7 @@ import { planFinalizer, podUsesClaim } from '../src/storage-protection/plan.ts';
 import { PvProtectionController } from '../src/storage-protection/pv-protection-controller.ts';
 import { PvcProtectionController } from '../src/storage-protection/pvc-protection-controller.ts';
 import { Running } from './running.ts';
+import { VacProtectionController } from '../src/storage-protection/vac-protection-controller.ts';
 
 const deletionTimestamp = '2026-01-01T00:00:00Z';
 const namespace = 'ns';
@@ -113,4 +115,23 @@ await t.test('volumes that are bound stay', async (t) => {
   await eventually(async () => {
     if ((await finalizers('bound')).join() !== 'example.com/own') throw new Error('still protected');
   });
+});
+
+await t.test('a VolumeAttributesClass stays while a claim uses it', async (t) => {
+  await using running = await Running.start((context) => [new VacProtectionController(context)]);
+  const { client } = running;
+  const { vacProtection } = wellKnownFinalizers;
+  const finalizers = async (name: string): Promise<string> =>
+    ((await client.get(volumeAttributesClasses, name)).metadata.finalizers ?? []).join();
+  await client.create(persistentVolumeClaims, { ...claim('user'), spec: { volumeAttributesClassName: 'used' } });
+  const deleted = { deletionTimestamp, finalizers: [vacProtection, 'example.com/own'] };
+  const kind = { apiVersion: 'storage.k8s.io/v1', kind: 'VolumeAttributesClass', driverName: 'd' };
+  await client.create(volumeAttributesClasses, { ...kind, metadata: { name: 'old' } });
+  await eventually(async () => (await finalizers('old')) === vacProtection);
+  for (const name of ['used', 'unused'])
+    await client.create(volumeAttributesClasses, { ...kind, metadata: { name, ...deleted } });
+  await eventually(async () => (await finalizers('unused')) === 'example.com/own');
+  t.equal(await finalizers('used'), deleted.finalizers.join());
+  await client.delete(persistentVolumeClaims, 'user', { namespace });
+  await eventually(async () => (await finalizers('used')) === 'example.com/own');
 });

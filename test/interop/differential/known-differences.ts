@@ -86,10 +86,9 @@ const behaviour: readonly KnownDifference[] = [
       /^persistentvolumeclaims: (apply (again|with force|less)|delete what was applied|watch all that happened)$/u,
   },
   {
-    reason:
-      'Events are stored and checked as those of the core group, by whichever group they come: the stricter rules of events.k8s.io/v1 and its name in messages are lacking.',
+    reason: 'Messages about Events name the core group, in which they are stored.',
     why: 'lacking',
-    at: /^(message|outcome)$/u,
+    at: /^message$/u,
     request: /^events\.events\.k8s\.io: /u,
   },
   {
@@ -111,6 +110,12 @@ const behaviour: readonly KnownDifference[] = [
     at: /\.versions$/u,
     request: /^parts: aggregated discovery$/u,
     ours: /"mutatingadmissionpolicies"/u,
+  },
+  {
+    reason: 'The name of a Service is a DNS-1123 label since 1.36.',
+    why: 'newer',
+    at: /^message$/u,
+    request: /^services: create with a bad name$/u,
   },
   { reason: 'Other health checks are there.', why: 'choice', at: /^body\.paths$/u, request: /^server: \/$/u },
 ];
@@ -138,12 +143,6 @@ const rules: readonly KnownDifference[] = [
     why: 'choice',
     at: /^body\.metadata\.(generation|deletionGracePeriodSeconds)$/u,
     request: /^(custom|rules): delete the definition$/u,
-  },
-  {
-    reason: 'VolumeAttributesClasses that are in use are not protected.',
-    why: 'lacking',
-    at: /(finalizers|deletion(Timestamp|GracePeriodSeconds)|items|type|resourceVersion)$/u,
-    request: /^volumeattributesclasses/u,
   },
 ];
 

@@ -80,7 +80,7 @@ const bad = Object.entries({
   'an expression that is none': policy('bad', [jsonPatch('[')]),
   'a patch that is a text': policy('bad', [jsonPatch('"x"')]),
   'a configuration that is a text': policy('bad', [configuration('"x"')]),
-  'no reinvocation': policy('bad', [jsonPatch('[]')], { reinvocationPolicy: undefined }),
+  'no reinvocation': policy('bad', [configuration('Object{}')], { reinvocationPolicy: undefined }),
   'a field that is none': policy('bad', [configuration('Object{spec: Object.spec{}}')]),
 }).map(([what, body]) => ask(`a policy with ${what}`, 'POST', `${policies}?dryRun=All`, { body }));
 

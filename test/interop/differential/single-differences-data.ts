@@ -5,14 +5,10 @@
 export const singleDifferences: ReadonlySet<string> = new Set([
   // Upstream says twice that an address is none.
   'endpoints: create with an address that is no address @ message',
-  // Addresses of endpoints may be loopback ones: without root, pods have no others.
-  'endpoints: create with a loopback address @ outcome',
   // Upstream’s router refuses what comes in the wrong form before anybody warns.
   'endpoints: patch that is JSON only @ headers.warning',
   // The label of a Namespace’s name is a default, before it has a name.
   'namespaces: create with a generated name @ body.metadata.managedFields.corpus Update v1.fields.f:metadata.f:labels.f:kubernetes.io/metadata.name',
-  // A dry run tells of ports that cannot be had, too.
-  'services: create with a node port outside of the range @ outcome',
   // Go prints maps in the order of their keys.
   'jobs.batch: create with a selector of its own @ message',
   // Upstream names the resource of the request instead of the one that is not there.
@@ -59,8 +55,6 @@ export const singleDifferences: ReadonlySet<string> = new Set([
   'rules: what has no size @ message',
   // A container that is not there is not looked into.
   'parts: resize a container that is not there @ message',
-  // A policy that does not say so is not invoked again.
-  'mutations: a policy with no reinvocation @ outcome',
   // Upstream says which operation of a JSON patch does not apply.
   'mutations: a ConfigMap by failing @ message',
 ]);

@@ -20,6 +20,8 @@ const addresses = [
 ];
 const cidrs = ['', 'a', '192.0.2.1', '10.1.0.0/24', '10.1.0.1/24', '10.01.0.0/24', '2001:db8::/64', '2001:DB8::/64'];
 
+const indexLists = ['', 'a', '0,2', '1,0', '0-2', '1-1', '0-1-2', '3'];
+
 const addressField = /^(ip|ips|addresses|nameservers|.*IPs?)$/u;
 const cidrField = /^(cidrs?|except|podCIDRs?|loadBalancerSourceRanges)$/u;
 
@@ -28,9 +30,12 @@ export function boundaryValues(name: string, type: FieldType, known: readonly st
   switch (type.type) {
     case 'string':
       if (known !== undefined) return ['', 'Other', ...known];
+      if (name.endsWith('Indexes')) return indexLists;
       if (addressField.test(name)) return addresses;
       return cidrField.test(name) ? cidrs : strings;
     case 'integer':
+      // In a dry run, upstream allocates the port after the last one that it was given, even beyond 65535.
+      if (name === 'nodePort') return [-1, 0, 1, 32_768];
       return [-1, 0, 1, 101, 65_536, 2 ** 31 - 1, ...(type.format === 'int64' ? [2 ** 32 + 1] : [])];
     case 'number':
       return [-1, 0, 0.5];

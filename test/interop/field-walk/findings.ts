@@ -1,7 +1,7 @@
 /** Compares the outcomes of probes. Two refusals are equal, whatever their messages. */
 import { compareAnswers } from '../differential/compare.ts';
 import type { Answer, CorpusRequest } from '../differential/request.ts';
-import { versionDifferences } from './version-differences-data.ts';
+import { deviations, versionDifferences } from './version-differences-data.ts';
 
 const TEXT_LENGTH_MAX = 200;
 
@@ -17,7 +17,7 @@ function differences(ours: Answer, upstream: Answer): string[] {
   );
 }
 
-/** One line for each difference that the servers' versions do not explain: `PROBE => DIFFERENCE`. */
+/** One line for each difference that is not listed: `PROBE => DIFFERENCE`. */
 export function findingsOf(
   probes: readonly CorpusRequest[],
   outcomes: { readonly ours: readonly Answer[]; readonly upstream: readonly Answer[] },
@@ -28,5 +28,5 @@ export function findingsOf(
       if (ours === undefined || upstream === undefined) return [`${name} => no response`];
       return differences(ours, upstream).map((each) => `${name} => ${each}`);
     })
-    .filter((line) => !versionDifferences.some(({ finding }) => finding.test(line)));
+    .filter((line) => ![...versionDifferences, ...deviations].some(({ finding }) => finding.test(line)));
 }

@@ -21,7 +21,9 @@ const skipped = [
   /template\.spec\.(?!(restartPolicy|activeDeadlineSeconds|ephemeralContainers|hostNetwork|serviceAccount)$)/u,
   /openAPIV3Schema\./u,
   /\.metadata\.(?!(name|namespace|labels|annotations|finalizers)$)/u,
-  /^metadata\.(managedFields|namespace|resourceVersion)$/u,
+  /inlineVolumeSpec\.(?!csi)\w+\./u,
+  // A dry run skips the storage layer, which is where upstream handles the last two.
+  /^metadata\.(managedFields|namespace|resourceVersion|selfLink)$/u,
 ];
 
 function subjectOf(variant: Variant): Subject {

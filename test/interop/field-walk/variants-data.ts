@@ -34,6 +34,7 @@ const matchConstraints = {
 const start = '2020-01-01T00:00:00Z';
 const conditions = (...types: string[]): Json[] => types.map((type) => ({ type, status: 'True' }));
 const device = { driver: 'd.example.com', pool: 'p', device: 'd' };
+const claim = { spec: { devices: { requests: [{ name: 'x', exactly: { deviceClassName: 'c' } }] } } };
 const access = { resourceAttributes: { verb: 'get', resource: 'pods' } };
 
 const service = (title: string, spec: Json, only = ['spec']): Variant => ({
@@ -98,11 +99,26 @@ export const variants: readonly Variant[] = [
     name: '192.0.2.9',
     object: { spec: { parentRef: { group: 'example.com', resource: 'things', name: 'a' } } },
   },
+  { apiVersion: 'resource.k8s.io/v1', kind: 'ResourceClaim', object: claim },
+  {
+    apiVersion: 'resource.k8s.io/v1',
+    kind: 'ResourceSlice',
+    title: 'per device',
+    object: {
+      spec: {
+        driver: 'd',
+        pool: { name: 'p', resourceSliceCount: 1 },
+        perDeviceNodeSelection: true,
+        devices: [{ name: 'd', allNodes: true }],
+      },
+    },
+    only: ['spec.devices[0].allNodes', 'spec.devices[0].node'],
+  },
   {
     apiVersion: 'resource.k8s.io/v1',
     kind: 'ResourceClaim',
     title: 'allocated',
-    object: { spec: { devices: { requests: [{ name: 'x', exactly: { deviceClassName: 'c' } }] } } },
+    object: claim,
     status: { allocation: { devices: { results: [{ request: 'x', ...device }] } }, devices: [device] },
     only: ['status'],
   },

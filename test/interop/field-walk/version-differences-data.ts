@@ -21,5 +21,27 @@ const gates = [
 /** Makes kube-apiserver 1.34 behave as much like 1.36 as it can. */
 export const upstreamFlags = [`--feature-gates=${gates.map((gate) => `${gate}=true`).join(',')}`];
 
+interface ListedFinding {
+  readonly reason: string;
+  readonly finding: RegExp;
+}
+
 /** Findings of the field walk that are due to changes between Kubernetes 1.34 and 1.36. */
-export const versionDifferences: readonly { readonly reason: string; readonly finding: RegExp }[] = [];
+export const versionDifferences: readonly ListedFinding[] = [
+  {
+    reason: 'Since 1.35, shared counters are in another slice than the devices that consume them.',
+    finding: /^ResourceSlice: .*(must reference a counterSet defined|only one of `sharedCounters` or `devices`)/u,
+  },
+];
+
+/** Findings that are not due to the versions. docs/api-coverage.md lists them. */
+export const deviations: readonly ListedFinding[] = [
+  {
+    reason: 'naru implements maxUnavailable of StatefulSets, whose feature gate is off by default.',
+    finding: /^StatefulSet: \w+ spec\.updateStrategy\.rollingUpdate\.maxUnavailable = .* => stored/u,
+  },
+  {
+    reason: 'An empty list is the same as none, as it is upstream in protobuf.',
+    finding: /^(Pod|ResourceClaimTemplate): .*\.metadata\.finalizers = \[\] => only upstream refuses/u,
+  },
+];

@@ -77,11 +77,22 @@ async function ensureNamespace(server: ApiserverUnderTest, { path }: CorpusReque
   await server.ask({ name, method: 'POST', path: accounts, body: { metadata: { name: 'default' } } });
 }
 
+/** The status without the parts that a controller inside either server writes at some time after the request. */
+function withoutBackgroundWrites({ kind, status }: Json): unknown {
+  if (!isObject(status)) return status;
+  if (kind === 'ValidatingAdmissionPolicy')
+    return { ...status, observedGeneration: undefined, typeChecking: undefined };
+  if (kind !== 'FlowSchema') return status;
+  const conditions = (status['conditions'] as Json[] | undefined)?.filter(({ type }) => type !== 'Dangling');
+  return conditions?.length === 0 ? {} : { conditions };
+}
+
 /** Reduces a response to what is compared: whether the request was accepted, and the resulting object. */
 function outcomeOf({ status, body }: Answer): Answer {
   if (status >= 300 || !isObject(body)) return { status, headers: {}, body: (body as Json | null)?.['message'] };
   const { managedFields: _fields, resourceVersion: _version, ...metadata } = (body['metadata'] ?? {}) as Json;
-  return new Masks().mask({ status: 200, headers: {}, body: { ...body, metadata } });
+  const object = { ...body, metadata, status: withoutBackgroundWrites(body) };
+  return new Masks().mask({ status: 200, headers: {}, body: object });
 }
 
 /** The outcome of each probe. @throws Error if the server refuses the subject itself. */

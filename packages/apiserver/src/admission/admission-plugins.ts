@@ -24,6 +24,8 @@ import { taintNodesByCondition } from './taint-nodes-by-condition.ts';
 import { mutatingWebhooks } from './webhooks/mutating-webhooks.ts';
 import { validatingWebhooks } from './webhooks/validating-webhooks.ts';
 import type { WebhookClient } from '../webhook/webhook-client.ts';
+import { deviceAdminAccess } from './device-admin-access.ts';
+import { loopbackAddresses } from './loopback-addresses.ts';
 
 interface AdmissionOptions {
   /** `--enable-admission-plugins`: plugins to enable in addition to the defaults. */
@@ -36,6 +38,8 @@ interface AdmissionOptions {
   readonly mountServiceAccountTokens?: boolean;
   /** Used for the plugins' authorization checks. Without it, RBAC privilege escalation is not checked. */
   readonly authorizer?: ObservingAuthorizer;
+  /** `--allowed-loopback-cidrs`, with its default resolved. */
+  readonly allowedLoopbackCidrs?: readonly string[];
   readonly webhooks: WebhookClient;
   readonly clock: Clock;
   readonly random: () => number;
@@ -135,6 +139,10 @@ export function createAdmissionPlugins(options: AdmissionOptions): readonly Admi
     entries
       .filter(({ plugin, isDefault }) => (isDefault || enable.includes(plugin.name)) && !disable.includes(plugin.name))
       .map(({ plugin }) => plugin);
-  const checks = options.authorizer === undefined ? [] : [rbacEscalation(options.authorizer)];
+  const checks = [
+    loopbackAddresses(options.allowedLoopbackCidrs ?? []),
+    deviceAdminAccess,
+    ...(options.authorizer === undefined ? [] : [rbacEscalation(options.authorizer)]),
+  ];
   return [...checks, ...on(inTree), withReinvocation(on(inTree), on(mutations)), ...on(validations)];
 }

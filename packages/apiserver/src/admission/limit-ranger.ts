@@ -45,6 +45,8 @@ export const limitRanger: AdmissionPlugin = {
     }
   },
   validate(attributes, store) {
+    // A terminating object must be able to lose its finalizers, even if it violates a LimitRange that is newer than it.
+    if (attributes.oldObject?.metadata.deletionTimestamp !== undefined) return;
     const problems = store
       .list(limitRanges, attributes.namespace)
       .flatMap(({ spec }) => spec?.limits ?? [])

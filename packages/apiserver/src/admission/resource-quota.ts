@@ -37,6 +37,7 @@ export function resourceQuotaPlugin(clock: Clock): AdmissionPlugin {
       const quotas = store.list(resourceQuotas, namespace).filter((quota) => quotaMatches(quota, evaluator, object));
       if (quotas.length === 0) return;
       const delta = deltaOf(attributes, evaluator, clock.now());
+      if (delta.size === 0 && attributes.operation === 'UPDATE') return;
       // Check all quotas before charging any.
       for (const quota of quotas) checkQuota(quota, { attributes, evaluator, delta });
       if (delta.size === 0 || attributes.dryRun) return;
@@ -48,14 +49,14 @@ export function resourceQuotaPlugin(clock: Clock): AdmissionPlugin {
   };
 }
 
-/** The change in usage that the write causes, omitting zero amounts. An update can yield negative amounts. */
+/** The usage that the write adds. The controller accounts for decreases, so an update that only lowers usage is never refused. */
 function deltaOf(attributes: AdmissionAttributes, evaluator: QuotaEvaluator, nowMs: number): Amounts {
   const { operation, object, oldObject } = attributes;
   if (object === undefined) return new Map();
   const delta = evaluator.usage(object, nowMs);
   if (operation === 'UPDATE' && oldObject !== undefined)
     addAmounts(delta, new Map([...evaluator.usage(oldObject, nowMs)].map(([name, amount]) => [name, amount.negate()])));
-  for (const [name, amount] of delta) if (amount.isZero) delta.delete(name);
+  for (const [name, amount] of delta) if (amount.sign <= 0) delta.delete(name);
   return delta;
 }
 

@@ -26,13 +26,17 @@ export const defaultStorageClass: AdmissionPlugin = {
 const protectionFinalizers: Readonly<Record<string, string>> = {
   persistentvolumeclaims: wellKnownFinalizers.pvcProtection,
   persistentvolumes: wellKnownFinalizers.pvProtection,
+  volumeattributesclasses: wellKnownFinalizers.vacProtection,
 };
 
-/** Adds the protection finalizer to new PVCs and PVs. The protection controllers remove it once the object is unused. */
+/** Adds the protection finalizer to new PVCs, PVs and VolumeAttributesClasses. A controller removes it once the object is unused. */
 export const storageObjectInUseProtection: AdmissionPlugin = {
   name: 'StorageObjectInUseProtection',
   handles: (operation, { group, resource }, subresource) =>
-    operation === 'CREATE' && subresource === '' && group === '' && Object.hasOwn(protectionFinalizers, resource),
+    operation === 'CREATE' &&
+    subresource === '' &&
+    (group === '' || group === 'storage.k8s.io') &&
+    Object.hasOwn(protectionFinalizers, resource),
   admit({ object, resource: { resource } }) {
     const finalizer = protectionFinalizers[resource];
     if (object === undefined || finalizer === undefined) return;

@@ -475,6 +475,11 @@ const controllerRules: Readonly<Record<string, readonly PolicyRule[]>> = {
     rule(read, 'core', 'pods'),
     eventsRule,
   ],
+  'volumeattributesclass-protection-controller': [
+    rule('get list update watch', 'storage.k8s.io', 'volumeattributesclasses'),
+    rule(read, 'core', 'persistentvolumeclaims persistentvolumes'),
+    eventsRule,
+  ],
   'replicaset-controller': podControllerRules('replicasets', 'apps extensions'),
   'replication-controller': podControllerRules('replicationcontrollers', 'core'),
   'resource-claim-controller': [

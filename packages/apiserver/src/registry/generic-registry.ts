@@ -29,6 +29,7 @@ import { decodeObject, encodeObject, readObject, spliceRevision } from '../stora
 import type { ObjectStore, StoredValue, WriteResult } from '../storage/object-store.ts';
 import { isTooLarge } from '../storage/storage-errors.ts';
 import {
+  dropDuplicateOwners,
   ensureNamespace,
   fillObjectMeta,
   keepObjectMeta,
@@ -175,13 +176,17 @@ export class GenericRegistry {
     const attributes = this.attributes('CREATE', '', object, undefined, context);
     await this.admit(attributes);
     for (const warning of dropDisabledFields(resource, { object }, this.#options.enabledGates)) context.warn(warning);
+    dropDuplicateOwners(object.metadata, context);
     fillObjectMeta(object.metadata, { uid: this.#options.uuid(), now: formatTime(context.nowMs) });
     if (tracksGeneration(resource)) object.metadata.generation = 1;
     if (strategy.prepareForCreate !== undefined) strategy.prepareForCreate(object, strategyContext(context));
     else if (this.#hasStatus) delete object['status'];
     if (strategy.emptyStatus !== undefined) object['status'] ??= structuredClone(strategy.emptyStatus);
     this.#normalize(object);
-    this.check(object, [...validateObjectMeta(object.metadata, resource), ...(strategy.validate?.(object) ?? [])]);
+    this.check(object, [
+      ...validateObjectMeta(object.metadata, resource),
+      ...(strategy.validate?.(object, strategyContext(context)) ?? []),
+    ]);
     await this.validateAdmission(attributes);
     for (const warning of strategy.warnings?.(object) ?? []) context.warn(warning);
     const transition = await this.hooks.beforeCreate?.(object, context);
@@ -395,6 +400,7 @@ export class GenericRegistry {
     await this.#trackFields(object, old, context);
     const attributes = this.attributes('UPDATE', subresource, object, old, context);
     await this.admit(attributes);
+    dropDuplicateOwners(object.metadata, context);
     keepObjectMeta(object.metadata, old.metadata);
     const errors = validateObjectMetaUpdate(object.metadata, old.metadata);
     if (subresource === 'status') {
@@ -404,12 +410,14 @@ export class GenericRegistry {
       this.check(object, [
         ...validateObjectMeta(object.metadata, resource, 'path-segment'),
         ...errors,
-        ...(strategy.validateStatusUpdate?.(object, old) ?? []),
+        ...this.#ratchetErrors(strategy.validateStatusUpdate?.(object, old), () =>
+          strategy.validateStatusUpdate?.(old, old),
+        ),
       ]);
     } else if (subresource !== '') {
       const own = strategy.subresources?.[subresource];
       if (own === undefined) throw new Error(`${resource.resource} have no strategy for ${subresource}`);
-      own.prepareForUpdate(object, old);
+      own.prepareForUpdate(object, old, strategyContext(context));
       this.#bumpGeneration(object, old);
       this.check(object, [...errors, ...own.validateUpdate(object, old)]);
     } else {
@@ -417,7 +425,10 @@ export class GenericRegistry {
       this.check(object, [
         ...validateObjectMeta(object.metadata, resource, 'path-segment'),
         ...errors,
-        ...this.#ratchetErrors(strategy.validateUpdate?.(object, old) ?? strategy.validate?.(object) ?? [], old),
+        ...this.#ratchetErrors(
+          strategy.validateUpdate?.(object, old, strategyContext(context)) ?? strategy.validate?.(object),
+          () => strategy.validate?.(old),
+        ),
       ]);
     }
     await this.validateAdmission(attributes);
@@ -429,9 +440,12 @@ export class GenericRegistry {
   }
 
   /** Validation ratcheting: drops errors that the stored object already had. Custom resources ratchet in their own validation. */
-  #ratchetErrors(errors: readonly FieldError[], old: UnstructuredObject): readonly FieldError[] {
+  #ratchetErrors(
+    errors: readonly FieldError[] = [],
+    validateOld: () => readonly FieldError[] | undefined,
+  ): readonly FieldError[] {
     if (errors.length === 0 || this.resource.schema !== undefined) return errors;
-    const before = new Set((this.strategy.validate?.(old) ?? []).map(formatFieldError));
+    const before = new Set((validateOld() ?? []).map(formatFieldError));
     return errors.filter((each) => !before.has(formatFieldError(each)));
   }
 
@@ -514,7 +528,7 @@ function written(object: UnstructuredObject, value: Buffer, revision: number): W
 }
 
 export function strategyContext(context: RequestContext): StrategyContext {
-  return { now: formatTime(context.nowMs), user: context.user };
+  return { now: formatTime(context.nowMs), user: context.user, apiVersion: context.fieldManager?.apiVersion };
 }
 
 /**

@@ -7,9 +7,9 @@ import {
   fieldInvalid,
   fieldRequired,
   fieldTooLong,
-  isDns1035Label,
   isDns1123Label,
   isDns1123Subdomain,
+  isNegativeErrorMessage,
   isQualifiedName,
   isValidLabelValue,
   isValidPathSegmentName,
@@ -23,12 +23,12 @@ import {
 
 const ANNOTATIONS_BYTES_MAX = 256 * 1024;
 
-type NameRule = 'dns-subdomain' | 'dns-label' | 'dns-1035-label' | 'path-segment';
+type NameRule = 'dns-subdomain' | 'dns-label' | 'path-segment';
 
 /** Name rules of the resources whose names are not validated as DNS subdomains. */
 const nameRules: Readonly<Record<string, NameRule>> = {
   'namespaces.': 'dns-label',
-  'services.': 'dns-1035-label',
+  'services.': 'dns-label',
   // An APIService is named VERSION.GROUP, and the core group's name is empty.
   'apiservices.apiregistration.k8s.io': 'path-segment',
   'statefulsets.apps': 'dns-label',
@@ -49,7 +49,6 @@ export function nameRuleOf(resource: Resource): NameRule {
 const nameProblemsByRule: Readonly<Record<NameRule, (name: string) => readonly string[]>> = {
   'dns-subdomain': isDns1123Subdomain,
   'dns-label': isDns1123Label,
-  'dns-1035-label': isDns1035Label,
   'path-segment': isValidPathSegmentName,
 };
 
@@ -88,7 +87,8 @@ function validateOwnerReferences(references: readonly OwnerReference[] | undefin
   for (const reference of references ?? []) {
     const { apiVersion = '', kind = '', name = '', uid = '' } = reference as Partial<OwnerReference>;
     const version = apiVersion.slice(apiVersion.indexOf('/') + 1);
-    if (version === '') errors.push(fieldInvalid(`${field}.apiVersion`, apiVersion, 'version must not be empty'));
+    if (version === '' || version.includes('/'))
+      errors.push(fieldInvalid(`${field}.apiVersion`, apiVersion, 'version must not be empty'));
     for (const [part, value] of Object.entries({ kind, name, uid }))
       if (value === '') errors.push(fieldInvalid(`${field}.${part}`, value, 'must not be empty'));
     if (apiVersion === 'v1' && kind === 'Event')
@@ -167,6 +167,8 @@ export function validateObjectMeta(
       );
   } else if (meta.namespace !== undefined && meta.namespace !== '')
     errors.push(fieldForbidden('metadata.namespace', 'not allowed on this type'));
+  if ((meta.generation ?? 0) < 0)
+    errors.push(fieldInvalid('metadata.generation', meta.generation, isNegativeErrorMessage));
   errors.push(
     ...validateLabels(meta.labels, 'metadata.labels'),
     ...validateAnnotations(meta.annotations, 'metadata.annotations'),
@@ -193,7 +195,14 @@ const immutable = (field: string, value: unknown): FieldError => fieldInvalid(fi
 /** Rejects changes to immutable ObjectMeta fields, and new finalizers on a terminating object. */
 export function validateObjectMetaUpdate(meta: ObjectMeta, old: ObjectMeta): FieldError[] {
   const errors: FieldError[] = [];
-  for (const field of ['name', 'namespace', 'uid', 'creationTimestamp'] as const)
+  for (const field of [
+    'name',
+    'namespace',
+    'uid',
+    'creationTimestamp',
+    'deletionTimestamp',
+    'deletionGracePeriodSeconds',
+  ] as const)
     if (meta[field] !== old[field]) errors.push(immutable(`metadata.${field}`, meta[field]));
   if (old.deletionTimestamp !== undefined) {
     const added = (meta.finalizers ?? []).filter((each) => !(old.finalizers ?? []).includes(each));
@@ -222,6 +231,21 @@ export function ensureNamespace(object: UnstructuredObject, resource: Resource, 
     throw newBadRequest('the namespace of the provided object does not match the namespace sent on the request');
 }
 
+/** Removes owner references that repeat an earlier one, with a warning. */
+export function dropDuplicateOwners(meta: ObjectMeta, context: { warn(message: string): void }): void {
+  const { ownerReferences: all = [] } = meta;
+  if (all.length < 2) return;
+  const groups = Map.groupBy(all, ({ apiVersion, kind, name, uid, controller, blockOwnerDeletion }) =>
+    JSON.stringify([apiVersion, kind, name, uid, controller, blockOwnerDeletion]),
+  );
+  if (groups.size === all.length) return;
+  const uids = [...groups.values()].flatMap((group) => group.slice(1).map(({ uid }) => uid));
+  meta.ownerReferences = [...groups.values()].flatMap((group) => group.slice(0, 1));
+  context.warn(
+    `.metadata.ownerReferences contains duplicate entries; API server dedups owner references in 1.20+, and may reject such requests as early as 1.24; please fix your requests; duplicate UID(s) observed: ${uids.join(', ')}`,
+  );
+}
+
 /** Sets the server-managed ObjectMeta fields of a new object. */
 export function fillObjectMeta(meta: ObjectMeta, filled: { readonly uid: string; readonly now: string }): void {
   delete meta.deletionTimestamp;
@@ -237,8 +261,11 @@ export function keepObjectMeta(meta: ObjectMeta, old: ObjectMeta): void {
   delete meta.selfLink;
   if (meta.uid === undefined || meta.uid === '') copy(meta, old, 'uid');
   if (meta.namespace === undefined || meta.namespace === '') copy(meta, old, 'namespace');
-  for (const field of ['creationTimestamp', 'deletionTimestamp', 'deletionGracePeriodSeconds', 'generation'] as const)
-    copy(meta, old, field);
+  copy(meta, old, 'creationTimestamp');
+  copy(meta, old, 'generation');
+  // Only a delete request can start or shorten a deletion. Validation refuses an update that tries.
+  if (old.deletionTimestamp !== undefined) copy(meta, old, 'deletionTimestamp');
+  if (meta.deletionGracePeriodSeconds === undefined) copy(meta, old, 'deletionGracePeriodSeconds');
 }
 
 function copy(meta: ObjectMeta, old: ObjectMeta, field: keyof ObjectMeta): void {

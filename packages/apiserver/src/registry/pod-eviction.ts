@@ -67,7 +67,6 @@ function canIgnoreBudgets({ metadata, status }: Pod): boolean {
 function budgetOf(pod: Pod, budgets: GenericRegistry): Stored<PodDisruptionBudget> | undefined {
   const { labels = {} } = pod.metadata;
   const namespace = namespaceOf(pod);
-  if (Object.keys(labels).length === 0) return undefined;
   const found: Stored<PodDisruptionBudget>[] = [];
   for (const object of budgets.cache.page({ namespace, limit: 0, matches: undefined }).objects) {
     const budget = budgets.cache.parsed(object) as Stored<PodDisruptionBudget>;

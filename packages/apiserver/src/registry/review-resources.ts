@@ -19,6 +19,8 @@ import { decide, type AuthorizationAttributes } from '../authorization/authorize
 import type { ObservingAuthorizer } from '../authorization/cluster-authorizer.ts';
 import { reviewedSelectors, type ReviewedSelector } from '../authorization/selectors.ts';
 import type { VirtualRequest, VirtualResource } from './virtual-resource.ts';
+import { validateRequirement } from './strategies/label-selectors.ts';
+import { required } from './strategies/field-rules.ts';
 
 interface ReviewOptions {
   readonly authenticator: ClusterAuthenticator;
@@ -110,7 +112,7 @@ function subjectAccessReview(
       ...(spec.uid === undefined ? {} : { uid: spec.uid }),
       ...(spec.extra === undefined ? {} : { extra: spec.extra }),
     };
-    return await statusOf(authorizer, attributesOf(spec, user));
+    return await statusOf(authorizer, spec, user);
   });
 }
 
@@ -118,7 +120,7 @@ function selfSubjectAccessReview({ authorizer }: ReviewOptions): VirtualResource
   return virtual(selfSubjectAccessReviews, async (object, { user }) => {
     const spec = specOf(object);
     refuseInvalid(selfSubjectAccessReviews, validateAttributes(spec));
-    return await statusOf(authorizer, attributesOf(spec, user));
+    return await statusOf(authorizer, spec, user);
   });
 }
 
@@ -170,12 +172,16 @@ function validateAttributes({ resourceAttributes, nonResourceAttributes }: Revie
       ),
     ];
   return (['fieldSelector', 'labelSelector'] as const).flatMap((name) =>
-    validateSelector(`spec.resourceAttributes.${name}`, resourceAttributes?.[name]),
+    validateSelector(name, resourceAttributes?.[name]),
   );
 }
 
 /** Unknown operators are not an error, because newer servers may support them. */
-function validateSelector(path: string, selector: ReviewedSelector | undefined): FieldError[] {
+function validateSelector(
+  name: 'fieldSelector' | 'labelSelector',
+  selector: ReviewedSelector | undefined,
+): FieldError[] {
+  const path = `spec.resourceAttributes.${name}`;
   if (selector === undefined) return [];
   const { rawSelector = '', requirements = [] } = selector;
   if (rawSelector !== '' && requirements.length > 0)
@@ -184,7 +190,16 @@ function validateSelector(path: string, selector: ReviewedSelector | undefined):
     return [
       fieldRequired(`${path}.requirements`, `when ${path} is specified, requirements or rawSelector is required`),
     ];
-  return [];
+  return requirements.flatMap(({ key, operator, values = [] }, i) => {
+    const at = `${path}.requirements[${i}]`;
+    const errors = validateRequirement(at, { key, operator, values: [...values] });
+    if (name === 'labelSelector') return errors.filter(({ field }) => field !== `${at}.operator`);
+    // The keys and values of field selectors have no format.
+    return [
+      ...required(`${at}.key`, key, 'must be specified'),
+      ...errors.filter(({ field }) => field === `${at}.values`),
+    ];
+  });
 }
 
 /** A LocalSubjectAccessReview may refer only to resources in its own namespace. */
@@ -233,14 +248,28 @@ function attributesOf(
   };
 }
 
+/** Messages for the selectors that the authorizer did not get in full. */
+function ignoredSelectors({ resourceAttributes }: ReviewSpec, attributes: AuthorizationAttributes): string[] {
+  return (['fieldSelector', 'labelSelector'] as const).flatMap((name) => {
+    const given = resourceAttributes?.[name];
+    const parsed = attributes[name]?.length ?? 0;
+    if (given === undefined || parsed >= (given.requirements?.length ?? 1)) return [];
+    return [`spec.resourceAttributes.${name} ${parsed === 0 ? '' : 'partially '}ignored due to parse error`];
+  });
+}
+
 async function statusOf(
   authorizer: ObservingAuthorizer,
-  attributes: AuthorizationAttributes,
+  spec: ReviewSpec,
+  user: UserInfo,
 ): Promise<Record<string, unknown>> {
+  const attributes = attributesOf(spec, user);
+  const evaluationError = ignoredSelectors(spec, attributes).join('; ');
   const { decision, reason } = await decide(authorizer, attributes);
   return {
     allowed: decision === 'allow',
     ...(decision === 'deny' ? { denied: true } : {}),
     ...(reason === '' ? {} : { reason }),
+    ...(evaluationError === '' ? {} : { evaluationError }),
   };
 }

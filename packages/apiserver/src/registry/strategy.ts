@@ -7,12 +7,14 @@ export interface StrategyContext {
   readonly now: string;
   /** The requesting user, for kinds that record it. */
   readonly user?: UserInfo;
+  /** The API version that the client wrote, for kinds that are served in several. Undefined means the object's version. */
+  readonly apiVersion?: string | undefined;
 }
 
 /** The strategy of a subresource that updates part of an object, such as `pods/resize`. */
 export interface SubresourceStrategy {
   /** Restores from `old` the fields that this subresource may not change. */
-  prepareForUpdate(object: UnstructuredObject, old: UnstructuredObject): void;
+  prepareForUpdate(object: UnstructuredObject, old: UnstructuredObject, context: StrategyContext): void;
   validateUpdate(object: UnstructuredObject, old: UnstructuredObject): readonly FieldError[];
 }
 
@@ -29,10 +31,15 @@ export interface Strategy {
   prepareForCreate?(object: UnstructuredObject, context: StrategyContext): void;
   /** The initial status of a new object, for kinds whose upstream status has fields that are always serialized. */
   readonly emptyStatus?: Readonly<Record<string, unknown>>;
-  validate?(object: UnstructuredObject): readonly FieldError[];
+  /** `context` is undefined when a stored object is validated for ratcheting. */
+  validate?(object: UnstructuredObject, context?: StrategyContext): readonly FieldError[];
   /** Restores fields that an update may not change. Default: keeps the old `status` if there is a status subresource. */
   prepareForUpdate?(object: UnstructuredObject, old: UnstructuredObject, context: StrategyContext): void;
-  validateUpdate?(object: UnstructuredObject, old: UnstructuredObject): readonly FieldError[];
+  validateUpdate?(
+    object: UnstructuredObject,
+    old: UnstructuredObject,
+    context?: StrategyContext,
+  ): readonly FieldError[];
   /**
    * Prepares an update of the status subresource. Default: restores all but `status` and `metadata`, then applies `resetFields`.
    */

@@ -342,7 +342,9 @@ void t.test('conditions of certificate requests tell since when they are so', (t
   const approved = { type: 'Approved', status: 'True' };
   const since = { lastTransitionTime: 'before', lastUpdateTime: 'before' };
   const object = requestWith({ ...approved, lastUpdateTime: 'given' }, { type: 'Failed', status: 'True' });
-  csrStrategy.prepareForStatusUpdate?.(object, requestWith({ ...approved, ...since }), { now: 'now' });
+  csrStrategy.subresources?.['approval']?.prepareForUpdate(object, requestWith({ ...approved, ...since }), {
+    now: 'now',
+  });
   t.strictSame(object['status'], {
     conditions: [
       { ...approved, lastUpdateTime: 'given', lastTransitionTime: 'before' },

@@ -1,5 +1,6 @@
 import {
   daemonSets,
+  derivedName,
   isBeingDeleted,
   keyOf,
   labelSelectorFrom,
@@ -101,7 +102,7 @@ export class DaemonSetController extends KeyedLoop {
     const plan = planDaemonSet(observed);
     const failure =
       satisfied && !isBeingDeleted(daemonSet) ? await this.#applyPlan(key, observed, plan, signal) : undefined;
-    const live = new Set(claimed.map(({ metadata }) => `${name}-${metadata.labels?.[HASH_LABEL]}`));
+    const live = new Set(claimed.map(({ metadata }) => derivedName(name, `-${metadata.labels?.[HASH_LABEL]}`)));
     live.add(revisions.update.metadata.name);
     await this.#history.truncate(daemonSet, revisions, live, signal);
     const status = planStatus(observed);

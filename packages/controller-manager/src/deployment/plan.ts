@@ -1,6 +1,7 @@
 /** Plans the writes for one step of a Deployment's rollout or scaling. */
 import {
   deployments,
+  derivedName,
   findCondition,
   newControllerRef,
   semanticDeepEqual,
@@ -209,7 +210,7 @@ class Planner {
     const size = newReplicaSetSize(this.#deployment, this.#old, 0);
     const replicas = replicasOf(this.#deployment);
     const revision = maxRevision(this.#old) + 1n;
-    const name = `${metadata.name}-${hash}`;
+    const name = derivedName(metadata.name, `-${hash}`);
     const selector = spec?.selector ?? {};
     const created: Named<ReplicaSet> = {
       apiVersion: 'apps/v1',

@@ -1,5 +1,6 @@
 /** Plans the EndpointSlices that mirror user-managed Endpoints: one per set of ports and address type. */
 import {
+  derivedName,
   endpoints as endpointsResource,
   newControllerRef,
   parseIp,
@@ -117,7 +118,7 @@ function sliceOf(endpoints: Stored<Endpoints>, group: Group): EndpointSlice {
     apiVersion: 'discovery.k8s.io/v1',
     kind: 'EndpointSlice',
     metadata: {
-      generateName: `${name}-`,
+      generateName: derivedName(name, '-'),
       ...(namespace === undefined ? {} : { namespace }),
       labels: {
         ...labels,

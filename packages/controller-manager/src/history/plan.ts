@@ -1,5 +1,6 @@
 /** Plans ControllerRevisions, the pod template history of a DaemonSet or StatefulSet. */
 import {
+  derivedName,
   isJsonObject,
   newControllerRef,
   parseTime,
@@ -89,7 +90,7 @@ export function planHistory(owner: RevisionOwner, present: readonly Named<Contro
     apiVersion: 'apps/v1',
     kind: 'ControllerRevision',
     metadata: {
-      name: `${name}-${hash}`,
+      name: derivedName(name, `-${hash}`),
       ...(namespace === undefined ? {} : { namespace }),
       labels: { ...owner.template.metadata?.labels, [owner.hashLabel]: hash },
       // Includes the change-cause annotation, which `kubectl rollout history` shows.

@@ -41,3 +41,15 @@ export function isShutDown({ metadata }: Pod): boolean {
 export function isVolumeBound({ status }: PersistentVolume): boolean {
   return status?.phase === 'Bound';
 }
+
+/** The VolumeAttributesClasses that a PV or PVC has, or that a PVC is changing to. */
+export function attributesClassesOf({ spec, status }: PersistentVolume | PersistentVolumeClaim): string[] {
+  const { currentVolumeAttributesClassName, modifyVolumeStatus } = (status ?? {}) as NonNullable<
+    PersistentVolumeClaim['status']
+  >;
+  return [
+    spec?.volumeAttributesClassName,
+    currentVolumeAttributesClassName,
+    modifyVolumeStatus?.targetVolumeAttributesClassName,
+  ].filter((name) => name !== undefined);
+}

@@ -159,7 +159,8 @@ class Allocation {
 
   async #allocatePort(port: number, allocated: Set<number>, refuse: (why: string) => StatusError): Promise<void> {
     const { ports, portRange } = this.#options;
-    if (!ports.contains(port))
+    // As upstream, a dry run checks only that the port is free.
+    if (!ports.contains(port) && !this.#context.dryRun)
       throw refuse(
         `provided port is not in the valid range. The range of valid ports is ${portRange.first}-${portRange.first + portRange.size - 1}`,
       );

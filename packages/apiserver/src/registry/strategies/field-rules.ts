@@ -1,20 +1,23 @@
 /** Field validators shared by many kinds. Each returns upstream's errors for the field at `path`, or none if it is valid. */
 import {
+  fieldDuplicate,
   fieldInvalid,
   fieldNotSupported,
   fieldRequired,
+  fieldTooLong,
   isConfigMapKey,
   isDns1123Label,
   isDns1123Subdomain,
   isNegativeErrorMessage,
   isQualifiedName,
   isValidLabelValue,
+  isValidPathSegmentName,
   isValidPercent,
   isValidPortName,
   isValidPortNum,
+  semanticDeepEqual,
   type FieldError,
   type IntOrString,
-  semanticDeepEqual,
 } from '@naru/api';
 
 export const immutableMessage = 'field is immutable';
@@ -94,4 +97,61 @@ export function immutable(path: string, value: unknown, old: unknown): FieldErro
 /** The error for a list with more than `max` items. */
 export function tooMany(field: string, count: number, max: number): FieldError {
   return { type: 'FieldValueTooMany', field, value: count, detail: `must have at most ${max} items` };
+}
+
+export function maxItems(path: string, items: readonly unknown[] | undefined, max: number): FieldError[] {
+  return items !== undefined && items.length > max ? [tooMany(path, items.length, max)] : [];
+}
+
+export function maxBytes(path: string, value: string | undefined, max: number): FieldError[] {
+  return value !== undefined && Buffer.byteLength(value) > max ? [fieldTooLong(path, max)] : [];
+}
+
+/** Validates each item of a list at `path[i]`. */
+export function eachOf<T>(
+  path: string,
+  items: readonly T[] | undefined,
+  validate: (path: string, item: T) => readonly FieldError[],
+): FieldError[] {
+  return (items ?? []).flatMap((item, i) => validate(`${path}[${i}]`, item));
+}
+
+/** Reports each repeated key of a list at `path[i]`, followed by `suffix`. */
+export function duplicates(path: string, keys: readonly (string | number)[] | undefined, suffix = ''): FieldError[] {
+  const seen = new Set<string | number>();
+  return eachOf(path, keys, (at, key) => {
+    if (seen.has(key)) return [fieldDuplicate(`${at}${suffix}`, key)];
+    seen.add(key);
+    return [];
+  });
+}
+
+export const labelValue = (path: string, value = ''): FieldError[] => invalidAll(path, value, isValidLabelValue(value));
+
+export const pathSegment = (path: string, value = ''): FieldError[] =>
+  invalidAll(path, value, isValidPathSegmentName(value));
+
+export function requiredPathSegment(path: string, value = ''): FieldError[] {
+  return value === '' ? [fieldRequired(path)] : pathSegment(path, value);
+}
+
+/** Requires a name such as `example.com/controller`. */
+export function domainPrefixedPath(path: string, value = ''): FieldError[] {
+  if (value === '') return [fieldRequired(path)];
+  const [, domain, rest] = /^([^/]+)\/(.+)$/su.exec(value) ?? [];
+  if (domain === undefined || rest === undefined)
+    return [fieldInvalid(path, value, 'must be a domain-prefixed path (such as "acme.io/foo")')];
+  const isPath = /^[\w/~%!$&'()*+,;=:.-]+$/u.test(rest);
+  return [...dnsSubdomain(path, domain), ...(isPath ? [] : [fieldInvalid(path, rest, 'Invalid path')])];
+}
+
+const DRIVER_NAME_BYTES_MAX = 63;
+
+/** Validates the name of a CSI or DRA driver. */
+export function driverName(path: string, name = ''): FieldError[] {
+  return [
+    ...required(path, name),
+    ...maxBytes(path, name, DRIVER_NAME_BYTES_MAX),
+    ...invalidAll(path, name, isDns1123Subdomain(name.toLowerCase())),
+  ];
 }

@@ -15,7 +15,9 @@ import { endpointSliceStrategy } from './discovery/endpoint-slice.ts';
 import { endpointsStrategy } from './core/endpoints.ts';
 import { ingressClassStrategy, ingressStrategy } from './networking/ingress.ts';
 import { networkPolicyStrategy } from './networking/network-policy.ts';
-import * as devices from './resource/device-claims.ts';
+import { deviceClassStrategy } from './resource/device-class.ts';
+import { resourceClaimStrategy, resourceClaimTemplateStrategy } from './resource/resource-claim.ts';
+import { resourceSliceStrategy } from './resource/resource-slice.ts';
 import { ipAddressStrategy } from './networking/ip-address.ts';
 import { serviceCidrStrategy } from './networking/service-cidr.ts';
 import { persistentVolumeClaimStrategy } from './core/persistent-volume-claim.ts';
@@ -37,6 +39,7 @@ import { controllerRevisionStrategy } from './apps/controller-revision.ts';
 import { podTemplateStrategy } from './core/pod-template.ts';
 import { hasUnusedFields, unusedFieldWarnings } from './unused-fields.ts';
 import * as workloads from './apps/workloads.ts';
+import { serviceAccountStrategy } from './core/service-account.ts';
 
 /** Keyed by `resource.group`, or by the resource alone for the core group. */
 const strategies: Readonly<Record<string, Strategy>> = {
@@ -53,6 +56,7 @@ const strategies: Readonly<Record<string, Strategy>> = {
   replicationcontrollers: workloads.replicationControllerStrategy,
   resourcequotas: resourceQuotaStrategy,
   secrets: secretStrategy,
+  serviceaccounts: serviceAccountStrategy,
   services: serviceStrategy,
   'mutatingadmissionpolicies.admissionregistration.k8s.io': admission.mutatingAdmissionPolicyStrategy,
   'mutatingadmissionpolicybindings.admissionregistration.k8s.io': admission.mutatingAdmissionPolicyBindingStrategy,
@@ -86,10 +90,10 @@ const strategies: Readonly<Record<string, Strategy>> = {
   'clusterroles.rbac.authorization.k8s.io': rbac.clusterRoleStrategy,
   'rolebindings.rbac.authorization.k8s.io': rbac.roleBindingStrategy,
   'roles.rbac.authorization.k8s.io': rbac.roleStrategy,
-  'deviceclasses.resource.k8s.io': devices.deviceClassStrategy,
-  'resourceclaims.resource.k8s.io': devices.resourceClaimStrategy,
-  'resourceclaimtemplates.resource.k8s.io': devices.resourceClaimTemplateStrategy,
-  'resourceslices.resource.k8s.io': devices.resourceSliceStrategy,
+  'deviceclasses.resource.k8s.io': deviceClassStrategy,
+  'resourceclaims.resource.k8s.io': resourceClaimStrategy,
+  'resourceclaimtemplates.resource.k8s.io': resourceClaimTemplateStrategy,
+  'resourceslices.resource.k8s.io': resourceSliceStrategy,
   'priorityclasses.scheduling.k8s.io': priorityClassStrategy,
   'csidrivers.storage.k8s.io': csi.csiDriverStrategy,
   'csinodes.storage.k8s.io': csi.csiNodeStrategy,

@@ -74,10 +74,8 @@ export class SubresourceHandler {
     if (registry === undefined) throw noSuchResource();
     if (served.virtualSubresources.has(info.subresource)) return await this.#createVirtual(request, served, registry);
     switch (info.subresource) {
-      // The approval of a CertificateSigningRequest is stored in its status conditions.
       case 'approval':
       case 'status':
-        return await this.#part(request, { ...served, registry }, 'status');
       case 'ephemeralcontainers':
       case 'resize':
         return await this.#part(request, { ...served, registry }, info.subresource);

@@ -1,4 +1,11 @@
-import { newControllerRef, type KubeObject, type Pod, type PodTemplateSpec, type Resource } from '@naru/api';
+import {
+  derivedName,
+  newControllerRef,
+  type KubeObject,
+  type Pod,
+  type PodTemplateSpec,
+  type Resource,
+} from '@naru/api';
 
 /** Builds an owner's pod from a template. The API server generates its name. */
 export function podFromTemplate(template: PodTemplateSpec, owner: KubeObject, ownerResource: Resource): Pod {
@@ -7,7 +14,7 @@ export function podFromTemplate(template: PodTemplateSpec, owner: KubeObject, ow
     apiVersion: 'v1',
     kind: 'Pod',
     metadata: {
-      generateName: `${owner.metadata.name}-`,
+      generateName: derivedName(owner.metadata.name ?? '', '-'),
       ...(owner.metadata.namespace === undefined ? {} : { namespace: owner.metadata.namespace }),
       ...(labels === undefined ? {} : { labels }),
       ...(annotations === undefined ? {} : { annotations }),

@@ -1,4 +1,14 @@
-import { csiNodes, equalJson, isConflict, isNotFound, nodes, type CSINode, type Node, type Stored } from '@naru/api';
+import {
+  csiNodes,
+  equalJson,
+  isConflict,
+  isNotFound,
+  nodes,
+  semanticDeepEqual,
+  type CSINode,
+  type Node,
+  type Stored,
+} from '@naru/api';
 import type { Client } from '@naru/client';
 import type { CsiNodeInfo } from './csi-driver.ts';
 
@@ -42,6 +52,11 @@ export class CsiNodeRecord {
       topologyKeys: Object.keys(segments).toSorted(),
       ...(count > 0 ? { allocatable: { count } } : {}),
     };
+    // The API refuses changes to an entry's node ID or topology keys, so an outdated entry is removed first.
+    const isOutdated = (each: Driver): boolean =>
+      each.name === name &&
+      (each.nodeID !== driver.nodeID || !semanticDeepEqual(each.topologyKeys, driver.topologyKeys));
+    await this.#updateDrivers(node, (drivers) => drivers.filter((each) => !isOutdated(each)));
     await this.#updateDrivers(node, (drivers) => [...drivers.filter((each) => each.name !== name), driver]);
   }
 

@@ -5,28 +5,42 @@ import {
   fieldInvalid,
   fieldNotSupported,
   fieldRequired,
+  isDns1035Label,
+  isQualifiedName,
   isValidPathSegmentName,
+  parseApiVersion,
   type FieldError,
   type LabelSelector,
   type UnstructuredObject,
 } from '@naru/api';
-import { celEnvironment, CelError, checkTypes, compileCel, withoutMessages } from '@naru/cel';
+import { celEnvironment, checkTypes, withoutMessages } from '@naru/cel';
 import type { Strategy } from '../../strategy.ts';
 import { webhookRuleErrors, type WebhookRule } from './webhook-rules.ts';
-import { dnsSubdomain, invalidAll, oneOf, optionalOneOf, required } from '../field-rules.ts';
+import {
+  dnsSubdomain,
+  duplicates,
+  eachOf,
+  invalidAll,
+  maxItems,
+  oneOf,
+  optionalOneOf,
+  pathSegment,
+  required,
+} from '../field-rules.ts';
+import { statusOf } from '../spec-of.ts';
+import { validateConditions, type Condition } from '../conditions.ts';
+import { validateLabelSelector } from '../label-selectors.ts';
+import { expressionErrors, validateMatchConditions, webhookVariables, type NamedExpression } from './expressions.ts';
 
 interface MatchResources {
   matchPolicy?: string;
   namespaceSelector?: LabelSelector;
   objectSelector?: LabelSelector;
-  resourceRules?: WebhookRule[];
-  excludeResourceRules?: WebhookRule[];
+  resourceRules?: NamedRule[];
+  excludeResourceRules?: NamedRule[];
 }
 
-interface NamedExpression {
-  name?: string;
-  expression?: string;
-}
+type NamedRule = WebhookRule & { resourceNames?: string[] };
 
 interface PolicySpec {
   paramKind?: { apiVersion?: string; kind?: string };
@@ -45,7 +59,9 @@ interface PolicySpec {
 }
 
 const reasons = ['Forbidden', 'Invalid', 'RequestEntityTooLarge'];
-const conditionVariables = ['object', 'oldObject', 'request', 'authorizer', 'namespaceObject', 'params'];
+const conditionVariables = [...webhookVariables, 'params'];
+const composedVariables = [...conditionVariables, 'variables'];
+const AUDIT_ANNOTATIONS_MAX = 20;
 
 function setMatchDefaults(match: MatchResources | undefined): void {
   if (match === undefined) return;
@@ -57,20 +73,71 @@ function setMatchDefaults(match: MatchResources | undefined): void {
 
 const specOf = (object: UnstructuredObject): unknown => object['spec'] ?? {};
 
-function matchErrors(path: string, match: MatchResources | undefined): FieldError[] {
-  return (['resourceRules', 'excludeResourceRules'] as const).flatMap((field) =>
-    (match?.[field] ?? []).flatMap((rule, i) => webhookRuleErrors(`${path}.${field}[${i}]`, rule)),
-  );
+function matchErrors(path: string, match: MatchResources | undefined, isMutating: boolean): FieldError[] {
+  if (match === undefined) return [];
+  const ruleErrors = (at: string, rule: NamedRule): FieldError[] => [
+    ...eachOf(`${at}.resourceNames`, rule.resourceNames, pathSegment),
+    ...duplicates(`${at}.resourceNames`, rule.resourceNames),
+    ...webhookRuleErrors(at, rule),
+  ];
+  // A deletion has no object to mutate.
+  const deletionErrors = (at: string, { operations = [] }: NamedRule): FieldError[] =>
+    isMutating && operations.includes('DELETE')
+      ? [fieldNotSupported(`${at}.operations`, 'DELETE', ['*', 'CONNECT', 'CREATE', 'UPDATE'])]
+      : [];
+  return [
+    ...optionalOneOf(`${path}.matchPolicy`, match.matchPolicy, ['Equivalent', 'Exact']),
+    ...validateLabelSelector(`${path}.namespaceSelector`, match.namespaceSelector),
+    ...validateLabelSelector(`${path}.objectSelector`, match.objectSelector),
+    ...eachOf(`${path}.resourceRules`, match.resourceRules, ruleErrors),
+    ...eachOf(`${path}.resourceRules`, match.resourceRules, deletionErrors),
+    ...eachOf(`${path}.excludeResourceRules`, match.excludeResourceRules, ruleErrors),
+  ];
+}
+
+function paramKindErrors({ apiVersion = '', kind = '' }: NonNullable<PolicySpec['paramKind']>): FieldError[] {
+  const { group, version } = parseApiVersion(apiVersion);
+  const label = (path: string, value: string): FieldError[] =>
+    value === '' ? [fieldRequired(path)] : invalidAll(path, value, isDns1035Label(value));
+  return [
+    ...(group === '' ? [] : dnsSubdomain('spec.paramKind.apiVersion', group)),
+    ...label('spec.paramKind.apiVersion', version),
+    ...label('spec.paramKind.kind', kind.toLowerCase()),
+  ];
+}
+
+interface PolicyStatus {
+  conditions: Condition[];
+  typeChecking: { expressionWarnings?: { fieldRef?: string; warning?: string }[] };
+}
+
+function fieldRefErrors(path: string, fieldRef: string): FieldError[] {
+  if (fieldRef === '') return [fieldRequired(path)];
+  return /^[\w.[$@'"+-]/u.test(fieldRef)
+    ? []
+    : [fieldInvalid(path, fieldRef, 'invalid JSONPath: unrecognized character in action')];
+}
+
+function validatePolicyStatus(object: UnstructuredObject): FieldError[] {
+  const { conditions, typeChecking } = statusOf<PolicyStatus>(object);
+  return [
+    ...eachOf('status.typeChecking.expressionWarnings', typeChecking?.expressionWarnings, (path, each) => [
+      ...required(`${path}.warning`, each.warning),
+      ...fieldRefErrors(`${path}.fieldRef`, each.fieldRef?.trim() ?? ''),
+    ]),
+    ...validateConditions('status.conditions', conditions),
+  ];
 }
 
 function policyStrategy(isMutating: boolean): Strategy {
   return {
-    ...(isMutating ? {} : { resetFields: { status: ['spec', 'metadata'] }, emptyStatus: {} }),
+    ...(isMutating
+      ? {}
+      : { resetFields: { status: ['spec', 'metadata'] }, emptyStatus: {}, validateStatusUpdate: validatePolicyStatus }),
     allowUnconditionalUpdate: false,
     applyDefaults(object) {
       const spec = specOf(object) as PolicySpec;
       spec.failurePolicy ??= 'Fail';
-      if (isMutating) spec.reinvocationPolicy ??= 'Never';
       setMatchDefaults(spec.matchConstraints);
     },
     validate(object) {
@@ -80,31 +147,19 @@ function policyStrategy(isMutating: boolean): Strategy {
       else if ((spec.matchConstraints.resourceRules ?? []).length === 0)
         errors.push(fieldRequired('spec.matchConstraints.resourceRules'));
       errors.push(
-        ...matchErrors('spec.matchConstraints', spec.matchConstraints),
+        ...(spec.paramKind === undefined ? [] : paramKindErrors(spec.paramKind)),
+        ...matchErrors('spec.matchConstraints', spec.matchConstraints, isMutating),
         ...validateExpressions(spec),
-        ...(isMutating ? mutationErrors(spec) : validationErrors(spec)),
+        ...(isMutating
+          ? [
+              ...mutationErrors(spec),
+              ...oneOf('spec.reinvocationPolicy', spec.reinvocationPolicy, ['IfNeeded', 'Never']),
+            ]
+          : validationErrors(spec)),
       );
       return errors;
     },
   };
-}
-
-/** Compiles an expression and returns its errors. If `composed` is set, the expression may use the policy's `variables`. */
-function expressionErrors(
-  path: string,
-  expression: string | undefined,
-  { composed, type }: { readonly composed: boolean; readonly type?: string },
-): FieldError[] {
-  if (expression === undefined || expression.trim() === '')
-    return [fieldRequired(path, `${path.split('.').at(-1) ?? ''} is not specified`)];
-  try {
-    const variables = composed ? [...conditionVariables, 'variables'] : conditionVariables;
-    compileCel(celEnvironment(variables), withoutMessages(expression), type);
-    return [];
-  } catch (error) {
-    if (!(error instanceof CelError)) throw error;
-    return [fieldInvalid(path, expression, `compilation failed: ${error.message}`)];
-  }
 }
 
 /** Errors for references to variables that are not declared before the expression. */
@@ -129,15 +184,12 @@ function validateExpressions(spec: PolicySpec): FieldError[] {
     ...auditAnnotations.flatMap(({ valueExpression }, i) =>
       undeclared(`spec.auditAnnotations[${i}].valueExpression`, valueExpression, variables),
     ),
-    ...matchConditions.flatMap(({ name, expression }, i) => [
-      ...required(`spec.matchConditions[${i}].name`, name ?? ''),
-      ...expressionErrors(`spec.matchConditions[${i}].expression`, expression, { composed: false, type: 'bool' }),
-    ]),
+    ...validateMatchConditions('spec.matchConditions', matchConditions, conditionVariables),
     ...variables.flatMap(({ name = '', expression }, i) => [
       ...(/^[A-Za-z_]\w*$/u.test(name)
         ? []
         : [fieldInvalid(`spec.variables[${i}].name`, name, 'name is not a valid CEL identifier')]),
-      ...expressionErrors(`spec.variables[${i}].expression`, expression, { composed: true }),
+      ...expressionErrors(`spec.variables[${i}].expression`, expression, { variables: composedVariables }),
     ]),
   ];
 }
@@ -152,18 +204,30 @@ function validationErrors({ validations = [], auditAnnotations = [] }: PolicySpe
     ...validations.flatMap(({ expression, messageExpression, reason }, i) => {
       const path = `spec.validations[${i}]`;
       return [
-        ...expressionErrors(`${path}.expression`, expression, { composed: true, type: 'bool' }),
+        ...expressionErrors(`${path}.expression`, expression, { variables: composedVariables, type: 'bool' }),
         ...(messageExpression === undefined
           ? []
-          : expressionErrors(`${path}.messageExpression`, messageExpression, { composed: true, type: 'string' })),
+          : expressionErrors(`${path}.messageExpression`, messageExpression, {
+              variables: composedVariables,
+              type: 'string',
+            })),
         ...(reason === undefined || reasons.includes(reason)
           ? []
           : [fieldNotSupported(`${path}.reason`, reason, reasons)]),
       ];
     }),
-    ...auditAnnotations.flatMap(({ key, valueExpression }, i) => [
-      ...required(`spec.auditAnnotations[${i}].key`, key ?? ''),
-      ...expressionErrors(`spec.auditAnnotations[${i}].valueExpression`, valueExpression, { composed: true }),
+    ...maxItems('spec.auditAnnotations', auditAnnotations, AUDIT_ANNOTATIONS_MAX),
+    ...duplicates(
+      'spec.auditAnnotations',
+      auditAnnotations.map(({ key = '' }) => key),
+      '.key',
+    ),
+    ...auditAnnotations.flatMap(({ key = '', valueExpression }, i) => [
+      // The policy's name becomes the prefix of the key.
+      ...invalidAll(`spec.auditAnnotations[${i}].key`, key, isQualifiedName(`policy/${key}`)),
+      ...expressionErrors(`spec.auditAnnotations[${i}].valueExpression`, valueExpression, {
+        variables: composedVariables,
+      }),
     ]),
   ];
 }
@@ -172,9 +236,9 @@ const scalars: ReadonlySet<string> = new Set(['bool', 'bytes', 'double', 'int', 
 
 /** Compiles a patch expression, and rejects it if its type is known to be a scalar. */
 function patchErrors(path: string, expression: string | undefined, wanted: string): FieldError[] {
-  const errors = expressionErrors(path, expression, { composed: true });
+  const errors = expressionErrors(path, expression, { variables: composedVariables });
   if (errors.length > 0 || expression === undefined) return errors;
-  const checked = checkTypes(celEnvironment([...conditionVariables, 'variables']), withoutMessages(expression));
+  const checked = checkTypes(celEnvironment(composedVariables), withoutMessages(expression));
   return 'type' in checked && scalars.has(checked.type)
     ? [fieldInvalid(path, expression, `must evaluate to ${wanted} but got ${checked.type}`)]
     : [];
@@ -184,11 +248,21 @@ function mutationErrors({ mutations = [] }: PolicySpec): FieldError[] {
   if (mutations.length === 0) return [fieldRequired('spec.mutations', 'mutations must contain at least one item')];
   return mutations.flatMap(({ patchType = '', applyConfiguration, jsonPatch }, i) => {
     const path = `spec.mutations[${i}]`;
+    const unwanted = (field: string, value: object | undefined): FieldError[] =>
+      value === undefined
+        ? []
+        : [fieldInvalid(`${path}.${field}`, '{…}', `must not be specified when patchType is ${patchType}`)];
     switch (patchType) {
       case 'ApplyConfiguration':
-        return patchErrors(`${path}.applyConfiguration.expression`, applyConfiguration?.expression, 'Object');
+        return [
+          ...unwanted('jsonPatch', jsonPatch),
+          ...patchErrors(`${path}.applyConfiguration.expression`, applyConfiguration?.expression, 'Object'),
+        ];
       case 'JSONPatch':
-        return patchErrors(`${path}.jsonPatch.expression`, jsonPatch?.expression, 'list(JSONPatch)');
+        return [
+          ...unwanted('applyConfiguration', applyConfiguration),
+          ...patchErrors(`${path}.jsonPatch.expression`, jsonPatch?.expression, 'list(JSONPatch)'),
+        ];
       case '':
         return [fieldRequired(`${path}.patchType`)];
       default:
@@ -201,7 +275,7 @@ interface BindingSpec {
   policyName?: string;
   validationActions?: string[];
   matchResources?: MatchResources;
-  paramRef?: { name?: string; selector?: unknown; parameterNotFoundAction?: string };
+  paramRef?: { name?: string; selector?: LabelSelector; parameterNotFoundAction?: string };
 }
 
 function paramRefErrors(reference: NonNullable<BindingSpec['paramRef']>): FieldError[] {
@@ -213,7 +287,11 @@ function paramRefErrors(reference: NonNullable<BindingSpec['paramRef']>): FieldE
   if (name !== '' && selector !== undefined)
     for (const field of ['name', 'selector'])
       errors.push(fieldForbidden(`${path}.${field}`, 'name and selector are mutually exclusive'));
-  return [...errors, ...oneOf(`${path}.parameterNotFoundAction`, action, ['Allow', 'Deny'])];
+  return [
+    ...errors,
+    ...validateLabelSelector(`${path}.selector`, selector),
+    ...oneOf(`${path}.parameterNotFoundAction`, action, ['Allow', 'Deny']),
+  ];
 }
 
 function bindingStrategy(isMutating: boolean): Strategy {
@@ -242,7 +320,7 @@ function bindingStrategy(isMutating: boolean): Strategy {
       }
       if ((policyName ?? '') !== '') errors.push(...dnsSubdomain('spec.policyName', policyName ?? ''));
       if (paramRef !== undefined) errors.push(...paramRefErrors(paramRef));
-      errors.push(...matchErrors('spec.matchResources', matchResources));
+      errors.push(...matchErrors('spec.matchResources', matchResources, isMutating));
       return errors;
     },
   };

@@ -10,6 +10,8 @@ import { clientConfigErrors, type ClientConfig } from './webhook-client-config.t
 import { reviewVersionErrors, webhookRuleErrors, type WebhookRule } from './webhook-rules.ts';
 import type { Strategy } from '../../strategy.ts';
 import { dnsSubdomain, optionalOneOf } from '../field-rules.ts';
+import { validateLabelSelector } from '../label-selectors.ts';
+import { validateMatchConditions, webhookVariables, type NamedExpression } from './expressions.ts';
 
 const WEBHOOK_TIMEOUT_SECONDS = 10;
 
@@ -25,6 +27,7 @@ interface Webhook {
   admissionReviewVersions?: string[];
   clientConfig?: ClientConfig;
   rules?: WebhookRule[];
+  matchConditions?: NamedExpression[];
 }
 
 const webhooksOf = (object: UnstructuredObject): Webhook[] => (object['webhooks'] ?? []) as Webhook[];
@@ -91,7 +94,13 @@ function validateWebhook(path: string, webhook: Webhook): FieldError[] {
     errors.push(
       fieldInvalid(`${path}.timeoutSeconds`, timeoutSeconds, 'the timeout value must be between 1 and 30 seconds'),
     );
-  return [...errors, ...clientConfigErrors(`${path}.clientConfig`, clientConfig ?? {})];
+  return [
+    ...errors,
+    ...validateLabelSelector(`${path}.namespaceSelector`, webhook.namespaceSelector),
+    ...validateLabelSelector(`${path}.objectSelector`, webhook.objectSelector),
+    ...clientConfigErrors(`${path}.clientConfig`, clientConfig ?? {}),
+    ...validateMatchConditions(`${path}.matchConditions`, webhook.matchConditions, webhookVariables),
+  ];
 }
 
 export const mutatingWebhookStrategy = webhookStrategy(true);

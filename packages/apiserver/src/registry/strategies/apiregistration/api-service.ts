@@ -9,7 +9,9 @@ import {
   type UnstructuredObject,
 } from '@naru/api';
 import type { Strategy } from '../../strategy.ts';
-import { invalidAll } from '../field-rules.ts';
+import { eachOf, invalidAll, optionalOneOf } from '../field-rules.ts';
+import { statusOf } from '../spec-of.ts';
+import { conditionStatuses, type Condition } from '../conditions.ts';
 
 type Spec = NonNullable<APIService['spec']>;
 
@@ -25,6 +27,20 @@ export const apiServiceStrategy: Strategy = {
     const { service } = specOf(object);
     if (service !== undefined) service.port ??= DEFAULT_PORT;
   },
+  prepareForCreate(object, { now }) {
+    const local = {
+      type: 'Available',
+      status: 'True',
+      lastTransitionTime: now,
+      reason: 'Local',
+      message: 'Local APIServices are always available',
+    };
+    object['status'] = specOf(object).service === undefined ? { conditions: [local] } : {};
+  },
+  validateStatusUpdate: (object) =>
+    eachOf('status.conditions', statusOf<{ conditions: Condition[] }>(object).conditions, (path, { status = '' }) =>
+      optionalOneOf(`${path}.status`, status, conditionStatuses),
+    ),
   validate: (object) => {
     const spec = specOf(object);
     const { group = '', version = '', groupPriorityMinimum = 0, versionPriority = 0 } = spec;

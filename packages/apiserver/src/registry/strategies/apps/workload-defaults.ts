@@ -11,6 +11,7 @@ import {
   type StatefulSet,
   type UnstructuredObject,
 } from '@naru/api';
+import { setPersistentVolumeClaimDefaults } from '../core/defaults.ts';
 
 const DEFAULT_BACKOFF_LIMIT = 6;
 
@@ -70,23 +71,21 @@ export function setReplicaSetDefaults(object: UnstructuredObject): void {
 export function setStatefulSetDefaults(object: UnstructuredObject): void {
   const spec = specWithTemplate(object as unknown as StatefulSet);
   spec.podManagementPolicy ||= 'OrderedReady';
-  spec.updateStrategy ??= {};
-  spec.updateStrategy.type ||= 'RollingUpdate';
-  if (spec.updateStrategy.type === 'RollingUpdate') {
-    spec.updateStrategy.rollingUpdate ??= {};
-    spec.updateStrategy.rollingUpdate.partition ??= 0;
+  const strategy = (spec.updateStrategy ??= {});
+  if (!strategy.type) {
+    strategy.type = 'RollingUpdate';
+    strategy.rollingUpdate ??= {};
   }
+  if (strategy.type === 'RollingUpdate' && strategy.rollingUpdate !== undefined) strategy.rollingUpdate.partition ??= 0;
   spec.persistentVolumeClaimRetentionPolicy ??= {};
   spec.persistentVolumeClaimRetentionPolicy.whenDeleted ||= 'Retain';
   spec.persistentVolumeClaimRetentionPolicy.whenScaled ||= 'Retain';
   spec.replicas ??= 1;
   spec.revisionHistoryLimit ??= 10;
   for (const claim of spec.volumeClaimTemplates ?? []) {
-    claim.apiVersion ??= 'v1';
-    claim.kind ??= 'PersistentVolumeClaim';
-    if (claim.spec !== undefined) claim.spec.volumeMode ??= 'Filesystem';
-    claim.status ??= {};
-    claim.status.phase ??= 'Pending';
+    claim.apiVersion = 'v1';
+    claim.kind = 'PersistentVolumeClaim';
+    setPersistentVolumeClaimDefaults(claim);
   }
 }
 
@@ -110,9 +109,12 @@ function setJobSpecDefaults(spec: NonNullable<Job['spec']>): void {
   spec.completionMode ??= 'NonIndexed';
   spec.suspend ??= false;
   spec.podReplacementPolicy ??= spec.podFailurePolicy === undefined ? 'TerminatingOrFailed' : 'Failed';
-  for (const rule of spec.podFailurePolicy?.rules ?? []) {
-    for (const pattern of rule.onPodConditions ?? []) pattern.status ??= 'True';
-  }
+  setFailurePolicyDefaults(spec);
+}
+
+function setFailurePolicyDefaults({ podFailurePolicy }: NonNullable<Job['spec']>): void {
+  for (const rule of podFailurePolicy?.rules ?? [])
+    for (const pattern of rule.onPodConditions ?? []) pattern.status ||= 'True';
 }
 
 export function setJobDefaults(object: UnstructuredObject): void {
@@ -121,7 +123,8 @@ export function setJobDefaults(object: UnstructuredObject): void {
   spec.manualSelector ??= false;
   const { metadata } = object;
   const labels = spec.template.metadata?.labels;
-  if (Object.keys(metadata.labels ?? {}).length === 0 && labels !== undefined) metadata.labels = { ...labels };
+  // The map is shared, so that the Job strategy can tell inherited labels from the Job's own.
+  if (Object.keys(metadata.labels ?? {}).length === 0 && labels !== undefined) metadata.labels = labels;
 }
 
 export function setCronJobDefaults(object: UnstructuredObject): void {
@@ -133,5 +136,6 @@ export function setCronJobDefaults(object: UnstructuredObject): void {
   const template = (spec.jobTemplate ??= {});
   template.metadata ??= {};
   template.spec ??= {} as NonNullable<Job['spec']>;
+  setFailurePolicyDefaults(template.spec);
   setTemplateDefaults((template.spec.template ??= {} as PodTemplateSpec));
 }

@@ -1,15 +1,16 @@
 import {
+  equalJson,
   fieldForbidden,
   fieldInvalid,
   fieldNotSupported,
   fieldRequired,
+  semanticDeepEqual,
   type DaemonSet,
   type Deployment,
   type FieldError,
   type IntOrString,
   type PodTemplateSpec,
   type ReplicaSet,
-  semanticDeepEqual,
   type StatefulSet,
   type UnstructuredObject,
   type Volume,
@@ -28,6 +29,7 @@ import {
   setStatefulSetDefaults,
 } from './workload-defaults.ts';
 import { validateLongRunning, validateSelectorAndTemplate } from './workload-rules.ts';
+import { validateWorkloadStatus } from './workload-status.ts';
 
 function validateDeployment(object: UnstructuredObject): FieldError[] {
   const deployment = (object as unknown as Deployment).spec;
@@ -157,11 +159,8 @@ function validateNewStatefulSet(object: UnstructuredObject): FieldError[] {
 /** The pod template as the controller completes it. Each claim template adds a volume, replacing any volume of the same name. */
 function templateOfPods({ template, volumeClaimTemplates = [] }: NonNullable<StatefulSet['spec']>): PodTemplateSpec {
   if (template?.spec === undefined) return template;
-  const claimed = volumeClaimTemplates.map(({ metadata }): Volume => {
-    const name = metadata?.name ?? '';
-    return { name, persistentVolumeClaim: { claimName: name } };
-  });
-  const names = new Set(claimed.map(({ name }) => name));
+  const names = new Set(volumeClaimTemplates.map(({ metadata }) => metadata?.name ?? ''));
+  const claimed = [...names].map((name): Volume => ({ name, persistentVolumeClaim: { claimName: name } }));
   const own = (template.spec.volumes ?? []).filter(({ name }) => !names.has(name));
   // The controller overwrites `hostname` and `subdomain`.
   const { hostname: _hostname, subdomain: _subdomain, ...rest } = template.spec;
@@ -185,7 +184,7 @@ function validateStatefulSetUpdate(object: UnstructuredObject, old: Unstructured
     for (const field of statefulSetMutable) delete copy[field];
     return copy;
   };
-  if (!semanticDeepEqual(rest(object['spec']), rest(old['spec'])))
+  if (!equalJson(rest(object['spec']), rest(old['spec'])))
     errors.push(
       fieldForbidden(
         'spec',
@@ -244,6 +243,7 @@ function workload(
   return {
     applyDefaults,
     validate,
+    validateStatusUpdate: validateWorkloadStatus,
     validateUpdate: (object, old) => [...validate(object), ...validateSelectorUpdate(object, old)],
     warnings: ({ spec }) =>
       podWarnings('spec.template', (spec as { template?: PodTemplateSpec } | undefined)?.template),

@@ -1,13 +1,7 @@
-import {
-  fieldInvalid,
-  fieldRequired,
-  isValidPathSegmentName,
-  type FieldError,
-  type UnstructuredObject,
-} from '@naru/api';
+import { fieldInvalid, type FieldError, type UnstructuredObject } from '@naru/api';
 import type { Strategy } from '../../strategy.ts';
-import { invalidAll } from '../field-rules.ts';
-import { specOf } from '../spec-of.ts';
+import { nonNegative, requiredPathSegment } from '../field-rules.ts';
+import { specOf, statusOf } from '../spec-of.ts';
 import {
   setBehaviorDefaults,
   validateBehavior,
@@ -22,12 +16,6 @@ interface HpaSpec {
   scaleTargetRef: { kind?: string; name?: string; apiVersion?: string };
   metrics: MetricSpec[];
   behavior: Behavior;
-}
-
-function requiredPathSegment(path: string, value: string | undefined): FieldError[] {
-  return value === undefined || value === ''
-    ? [fieldRequired(path)]
-    : invalidAll(path, value, isValidPathSegmentName(value));
 }
 
 /** The target's apiVersion must include a group, because ReplicationController is the only scalable kind in the core group. */
@@ -71,6 +59,13 @@ export const hpaStrategy: Strategy = {
     ...validateSpec(object),
     ...validateTargetVersion(specOf<HpaSpec>(object).scaleTargetRef ?? {}),
   ],
+  validateStatusUpdate(object) {
+    const { currentReplicas, desiredReplicas } = statusOf<{ currentReplicas: number; desiredReplicas: number }>(object);
+    return [
+      ...nonNegative('status.currentReplicas', currentReplicas),
+      ...nonNegative('status.desiredReplicas', desiredReplicas),
+    ];
+  },
   validateUpdate(object, old) {
     const [now, before] = [object, old].map((each) => specOf<HpaSpec>(each).scaleTargetRef ?? {});
     // Validation ratcheting: the target's apiVersion is not revalidated if its kind and apiVersion are unchanged.

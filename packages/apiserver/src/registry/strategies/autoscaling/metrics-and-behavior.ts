@@ -4,9 +4,12 @@ import {
   fieldInvalid,
   fieldNotSupported,
   fieldRequired,
+  isNegativeErrorMessage,
   parseQuantity,
   type FieldError,
 } from '@naru/api';
+import { pathSegment, requiredPathSegment, requiredDnsLabel } from '../field-rules.ts';
+import { validateContainerResourceName } from '../core/resource-requirements.ts';
 
 interface MetricTarget {
   type?: string;
@@ -19,6 +22,7 @@ interface MetricSource {
   name?: string;
   container?: string;
   metric?: { name?: string };
+  describedObject?: { kind?: string; name?: string; apiVersion?: string };
   target?: MetricTarget;
 }
 
@@ -28,6 +32,7 @@ export type MetricSpec = { type?: string } & Readonly<Record<string, unknown>>;
 interface ScalingRules {
   stabilizationWindowSeconds?: number;
   selectPolicy?: string;
+  tolerance?: string;
   policies?: { type?: string; value?: number; periodSeconds?: number }[];
 }
 
@@ -75,6 +80,8 @@ function validateRules(path: string, rules: ScalingRules): FieldError[] {
     );
   if (selectPolicy !== undefined && !['Disabled', 'Max', 'Min'].includes(selectPolicy))
     errors.push(fieldNotSupported(`${path}.selectPolicy`, selectPolicy, ['Disabled', 'Max', 'Min']));
+  if (rules.tolerance !== undefined && parseQuantity(rules.tolerance).sign < 0)
+    errors.push(fieldInvalid(`${path}.tolerance`, rules.tolerance, isNegativeErrorMessage));
   if (policies.length === 0) errors.push(fieldRequired(`${path}.policies`, 'must specify at least one Policy'));
   for (const [i, { type = '', value = 0, periodSeconds = 0 }] of policies.entries()) {
     const at = `${path}.policies[${i}]`;
@@ -98,25 +105,39 @@ function validateMetric(path: string, metric: MetricSpec): FieldError[] {
   const { type = '' } = metric;
   if (type === '') return [fieldRequired(`${path}.type`, 'must specify a metric source type')];
   if (!metricTypes.includes(type)) return [fieldNotSupported(`${path}.type`, type, metricTypes)];
-  const field = type.charAt(0).toLowerCase() + type.slice(1);
+  const field = sourceField(type);
   const source = metric[field] as MetricSource | undefined;
   if (source === undefined)
     return [fieldRequired(`${path}.${field}`, 'must populate information for the given metric source')];
-  return validateSource(`${path}.${field}`, type, source);
+  const others = metricTypes.map(sourceField).filter((each) => each !== field && metric[each] !== undefined);
+  return [
+    ...validateSource(`${path}.${field}`, type, source),
+    ...others.map((each) => fieldForbidden(`${path}.${each}`, 'must populate the given metric source only')),
+  ];
+}
+
+const sourceField = (type: string): string => type.charAt(0).toLowerCase() + type.slice(1);
+
+function validateDescribedObject(path: string, reference: MetricSource['describedObject'] = {}): FieldError[] {
+  const { kind, name, apiVersion = '' } = reference;
+  const errors = [...requiredPathSegment(`${path}.kind`, kind), ...requiredPathSegment(`${path}.name`, name)];
+  if (apiVersion.split('/').length > 2)
+    errors.push(fieldInvalid(`${path}.apiVersion`, apiVersion, `unexpected GroupVersion string: ${apiVersion}`));
+  return errors;
 }
 
 function validateSource(
   path: string,
   type: string,
-  { name, container, metric, target = {} }: MetricSource,
+  { name = '', container = '', metric, describedObject, target = {} }: MetricSource,
 ): FieldError[] {
   const at = `${path}.target`;
   const errors = validateTarget(at, target);
   const { value, averageValue, averageUtilization } = target;
   if (type === 'Resource' || type === 'ContainerResource') {
-    if ((name ?? '') === '') errors.unshift(fieldRequired(`${path}.name`, 'must specify a resource name'));
-    if (type === 'ContainerResource' && (container ?? '') === '')
-      errors.unshift(fieldRequired(`${path}.container`, 'must specify a container'));
+    if (name === '') errors.unshift(fieldRequired(`${path}.name`, 'must specify a resource name'));
+    else if (type === 'ContainerResource') errors.unshift(...validateContainerResourceName(`${path}.name`, name));
+    if (type === 'ContainerResource') errors.push(...requiredDnsLabel(`${path}.container`, container));
     if (averageUtilization === undefined && averageValue === undefined)
       errors.push(
         fieldRequired(`${at}.averageUtilization`, 'must set either a target raw value or a target utilization'),
@@ -126,6 +147,10 @@ function validateSource(
     return errors;
   }
   if ((metric?.name ?? '') === '') errors.unshift(fieldRequired(`${path}.metric.name`, 'must specify a metric name'));
+  errors.push(...pathSegment(`${path}.metric.name`, metric?.name));
+  if (type === 'Object') errors.push(...validateDescribedObject(`${path}.describedObject`, describedObject));
+  if (type === 'External' && value !== undefined && averageValue !== undefined)
+    errors.push(fieldForbidden(`${at}.value`, 'may not set both a target value for metric and a per-pod target'));
   if (type === 'Pods') {
     if (averageValue === undefined)
       errors.push(fieldRequired(`${at}.averageValue`, 'must specify a positive target averageValue'));

@@ -3,23 +3,27 @@ import {
   fieldInvalid,
   fieldNotSupported,
   fieldRequired,
+  isDns1123Label,
   parseCronSchedule,
   type CronJob,
   type FieldError,
   type Job,
-  semanticDeepEqual,
   type UnstructuredObject,
 } from '@naru/api';
 import type { Strategy } from '../../strategy.ts';
-import { immutable, nonNegative, oneOf, optionalOneOf } from '../field-rules.ts';
+import { domainPrefixedPath, immutable, maxBytes, nonNegative, oneOf, optionalOneOf } from '../field-rules.ts';
 import { selectorExcludes, validateLabelSelector } from '../label-selectors.ts';
 import { validatePodTemplate } from '../core/pod-spec.ts';
 import { podWarnings } from '../core/pod-warnings.ts';
 import { setCronJobDefaults, setJobDefaults } from '../apps/workload-defaults.ts';
+import { validateJobPolicies } from './job-policies.ts';
+import { validateJobStatus } from './job-status.ts';
+import { validateTemplateUpdate } from './job-template-update.ts';
 
 type JobSpec = NonNullable<Job['spec']>;
 
 const CRON_JOB_NAME_BYTES_MAX = 52;
+const MANAGED_BY_BYTES_MAX = 63;
 const INDEXED_PARALLELISM_MAX = 100_000;
 const uidLabel = 'batch.kubernetes.io/controller-uid';
 const nameLabel = 'batch.kubernetes.io/job-name';
@@ -70,7 +74,12 @@ function validateJobSpec(spec: JobSpec | undefined, path: string): FieldError[] 
         ),
       );
   }
-  errors.push(...validatePodTemplate(spec.template, `${path}.template`));
+  if (spec.managedBy !== undefined)
+    errors.push(
+      ...domainPrefixedPath(`${path}.managedBy`, spec.managedBy),
+      ...maxBytes(`${path}.managedBy`, spec.managedBy, MANAGED_BY_BYTES_MAX),
+    );
+  errors.push(...validateJobPolicies(path, spec), ...validatePodTemplate(spec.template, `${path}.template`));
   const policy = spec.template?.spec?.restartPolicy;
   if (policy !== 'OnFailure' && policy !== 'Never')
     errors.push(fieldRequired(`${path}.template.spec.restartPolicy`, 'valid values: "OnFailure", "Never"'));
@@ -100,6 +109,16 @@ function validateJob(object: UnstructuredObject): FieldError[] {
     errors.push(
       fieldInvalid('spec.template.metadata.labels', labels ?? null, '`selector` does not match template `labels`'),
     );
+  // The hostname of each pod of an Indexed Job is NAME-INDEX.
+  const lastHostname = `${metadata.name}-${(spec?.completions ?? 0) - 1}`;
+  if (spec?.completionMode === 'Indexed' && (spec.completions ?? 0) > 0 && isDns1123Label(lastHostname).length > 0)
+    errors.push(
+      fieldInvalid(
+        'metadata.name',
+        metadata.name,
+        `will not able to create pod with invalid DNS label: ${lastHostname}`,
+      ),
+    );
   return [...errors, ...validateJobSpec(spec, 'spec')];
 }
 
@@ -107,38 +126,32 @@ function validateJobUpdate(object: UnstructuredObject, oldObject: UnstructuredOb
   const spec = (object as unknown as Job).spec;
   const old = (oldObject as unknown as Job).spec;
   const isElastic = spec?.completionMode === 'Indexed' && spec.completions === spec.parallelism;
-  const isUnstarted = old?.suspend === true && (oldObject as unknown as Job).status?.startTime === undefined;
-  const errors = [
+  return [
     ...validateJob(object),
     ...(isElastic ? [] : immutable('spec.completions', spec?.completions, old?.completions)),
     ...immutable('spec.selector', spec?.selector, old?.selector),
     ...immutable('spec.completionMode', spec?.completionMode, old?.completionMode),
     ...immutable('spec.podFailurePolicy', spec?.podFailurePolicy, old?.podFailurePolicy),
     ...immutable('spec.backoffLimitPerIndex', spec?.backoffLimitPerIndex, old?.backoffLimitPerIndex),
+    ...immutable('spec.managedBy', spec?.managedBy, old?.managedBy),
+    ...immutable('spec.successPolicy', spec?.successPolicy, old?.successPolicy),
+    ...validateTemplateUpdate(object, oldObject),
   ];
-  // Queueing systems may change the scheduling directives of a suspended Job that has never started.
-  const now = isUnstarted ? withoutScheduling(spec?.template) : spec?.template;
-  const before = isUnstarted ? withoutScheduling(old?.template) : old?.template;
-  if (!semanticDeepEqual(now, before)) errors.push(...immutable('spec.template', spec?.template, old?.template));
-  return errors;
-}
-
-function withoutScheduling(template: JobSpec['template'] | undefined): unknown {
-  if (template === undefined) return undefined;
-  const { nodeSelector: _a, tolerations: _b, affinity: _c, schedulingGates: _d, ...rest } = template.spec ?? {};
-  return { spec: rest };
 }
 
 export const jobStrategy: Strategy = {
   applyDefaults: setJobDefaults,
   prepareForCreate(object) {
     object['status'] = {};
+    const { metadata, spec } = object as unknown as Job;
+    // A Job that inherited its template's labels inherits the generated ones too.
+    if (metadata.labels === spec?.template?.metadata?.labels) delete metadata.labels;
     generateSelector(object);
-    // Default again, so that the Job's labels can inherit the generated ones. Upstream does so when it reads the stored Job.
     setJobDefaults(object);
   },
   validate: validateJob,
   validateUpdate: validateJobUpdate,
+  validateStatusUpdate: validateJobStatus,
   // The batch/v1 default, kept for compatibility. kubectl always sends an explicit policy.
   defaultPropagation: 'Orphan',
   orphanWarning:
@@ -184,6 +197,9 @@ function validateCronJob(object: UnstructuredObject): FieldError[] {
     ...nonNegative('spec.successfulJobsHistoryLimit', spec?.successfulJobsHistoryLimit),
     ...nonNegative('spec.failedJobsHistoryLimit', spec?.failedJobsHistoryLimit),
   );
+  const selector = spec?.jobTemplate?.spec?.selector;
+  if (selector !== undefined)
+    errors.push(fieldInvalid('spec.jobTemplate.spec.selector', selector, '`selector` will be auto-generated'));
   if (spec?.jobTemplate?.spec?.manualSelector === true)
     errors.push(fieldNotSupported('spec.jobTemplate.spec.manualSelector', true, ['nil', 'false']));
   const name = metadata.name ?? '';

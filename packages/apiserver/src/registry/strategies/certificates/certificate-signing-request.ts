@@ -1,16 +1,16 @@
-import {
-  fieldDuplicate,
-  fieldInvalid,
-  fieldRequired,
-  type CertificateSigningRequest,
-  type FieldError,
-  type UnstructuredObject,
-} from '@naru/api';
+import { fieldDuplicate, fieldInvalid, fieldRequired, type FieldError } from '@naru/api';
 import { keepAllButStatus } from '../../reset-fields.ts';
 import type { Strategy } from '../../strategy.ts';
 import { optionalOneOf } from '../field-rules.ts';
 import { keepFields } from '../keep-fields.ts';
 import { specOf } from '../spec-of.ts';
+import {
+  keepCertificate,
+  keepDecisions,
+  setConditionTimes,
+  validateApproval,
+  validateSigning,
+} from './request-status.ts';
 
 interface CsrSpec {
   request: string;
@@ -52,19 +52,6 @@ const resetFields = {
   status: ['spec', 'status.conditions'],
   approval: ['spec', 'status.certificate'],
 };
-
-/** Fills in `lastUpdateTime` and `lastTransitionTime` on conditions that omit them. */
-function setTimes(object: UnstructuredObject, old: UnstructuredObject, now: string): void {
-  const conditionsOf = ({ status }: CertificateSigningRequest): NonNullable<typeof status>['conditions'] =>
-    status?.conditions;
-  const before = conditionsOf(old as unknown as CertificateSigningRequest) ?? [];
-  for (const condition of conditionsOf(object as unknown as CertificateSigningRequest) ?? []) {
-    condition.lastUpdateTime ??= now;
-    condition.lastTransitionTime ??=
-      before.find(({ type, status }) => type === condition.type && status === condition.status)?.lastTransitionTime ??
-      now;
-  }
-}
 
 export const csrStrategy: Strategy = {
   resetFields,
@@ -118,7 +105,19 @@ export const csrStrategy: Strategy = {
   validateUpdate: () => [],
   prepareForStatusUpdate(object, old, { now }) {
     keepAllButStatus(object, old, { resetFields });
-    setTimes(object, old, now);
+    keepDecisions(object, old);
+    setConditionTimes(object, old, now);
+  },
+  validateStatusUpdate: validateSigning,
+  subresources: {
+    approval: {
+      prepareForUpdate(object, old, { now }) {
+        keepFields(object, old, 'spec');
+        keepCertificate(object, old);
+        setConditionTimes(object, old, now);
+      },
+      validateUpdate: validateApproval,
+    },
   },
   selectableFields: {
     'spec.signerName': (object) => specOf<CsrSpec>(object).signerName ?? '',

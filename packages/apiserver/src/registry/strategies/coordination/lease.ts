@@ -4,7 +4,10 @@ import { nonNegative } from '../field-rules.ts';
 
 export const leaseStrategy: Strategy = {
   applyDefaults(object) {
-    object['spec'] ??= {};
+    const spec = ((object as unknown as Lease).spec ??= {});
+    // Coordinated leader election is off by default in Kubernetes, which then drops its fields.
+    delete spec.strategy;
+    delete spec.preferredHolder;
   },
   allowUnconditionalUpdate: false,
   validate(object) {

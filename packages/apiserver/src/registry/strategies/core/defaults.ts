@@ -1,5 +1,16 @@
 /** Defaults of Services and other core kinds that contain no pod spec; upstream's pkg/apis/core/v1/defaults.go. */
-import type { Endpoints, Namespace, Node, Secret, Service, UnstructuredObject } from '@naru/api';
+import {
+  type Endpoints,
+  type Namespace,
+  type Node,
+  type PersistentVolume,
+  type PersistentVolumeClaim,
+  type Secret,
+  type Service,
+  type UnstructuredObject,
+} from '@naru/api';
+
+type Resources = Record<string, string>;
 
 const DEFAULT_CLIENT_IP_TIMEOUT_SECONDS = 10_800;
 
@@ -44,7 +55,9 @@ export function setEndpointSliceDefaults(object: UnstructuredObject): void {
 }
 
 export function setNamespaceDefaults(object: UnstructuredObject): void {
-  const { metadata } = object as unknown as Namespace;
+  const namespace = object as unknown as Namespace;
+  const { metadata } = namespace;
+  (namespace.status ??= {}).phase ||= 'Active';
   // This label lets selectors match a namespace by name.
   const name = metadata.name ?? '';
   if (name !== '') metadata.labels = { ...metadata.labels, 'kubernetes.io/metadata.name': name };
@@ -84,21 +97,20 @@ export function setSecretDefaults(object: UnstructuredObject): void {
 }
 
 export function setPersistentVolumeDefaults(object: UnstructuredObject): void {
-  const spec = object['spec'] as
-    | { persistentVolumeReclaimPolicy?: string; volumeMode?: string; hostPath?: { type?: string } }
-    | undefined;
-  if (spec === undefined) return;
+  const volume = object as unknown as PersistentVolume;
+  const spec = (volume.spec ??= {});
+  (volume.status ??= {}).phase ||= 'Pending';
   spec.persistentVolumeReclaimPolicy ||= 'Retain';
   spec.volumeMode ??= 'Filesystem';
   if (spec.hostPath !== undefined) spec.hostPath.type ??= '';
 }
 
-export function setPersistentVolumeClaimDefaults(object: UnstructuredObject): void {
-  const spec = object['spec'] as { volumeMode?: string } | undefined;
-  if (spec !== undefined) spec.volumeMode ??= 'Filesystem';
+export function setPersistentVolumeClaimDefaults(object: object): void {
+  const claim = object as PersistentVolumeClaim;
+  const [spec, status] = [(claim.spec ??= {}), (claim.status ??= {})];
+  spec.volumeMode ??= 'Filesystem';
+  status.phase ||= 'Pending';
 }
-
-type Resources = Record<string, string>;
 
 export function setLimitRangeDefaults(object: UnstructuredObject): void {
   const spec = object['spec'] as

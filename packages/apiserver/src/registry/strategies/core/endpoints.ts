@@ -1,12 +1,9 @@
 import { fieldRequired, type Endpoints, type FieldError, type UnstructuredObject } from '@naru/api';
 import type { Strategy } from '../../strategy.ts';
 import { setEndpointsDefaults } from './defaults.ts';
-import { dnsLabel, dnsSubdomain, oneOf, portNumber } from '../field-rules.ts';
+import { dnsLabel, dnsSubdomain, labelName, oneOf, portNumber } from '../field-rules.ts';
 import { protocols } from '../networking/protocols.ts';
-import { ipAddress } from '../ip-rules.ts';
-
-// Unlike upstream, this allows loopback addresses, because pods on nodes without root have only loopback addresses.
-const address = (path: string, ip: string | undefined): FieldError[] => ipAddress(path, ip ?? '');
+import { endpointAddress } from '../ip-rules.ts';
 
 function validateEndpoints(object: UnstructuredObject): FieldError[] {
   return ((object as unknown as Endpoints).subsets ?? []).flatMap((subset, i) => {
@@ -18,16 +15,17 @@ function validateEndpoints(object: UnstructuredObject): FieldError[] {
     for (const [field, list] of [['addresses', addresses] as const, ['notReadyAddresses', notReadyAddresses] as const])
       for (const [j, { ip, hostname = '', nodeName }] of list.entries()) {
         const at = `${path}.${field}[${j}]`;
-        errors.push(...address(`${at}.ip`, ip));
+        errors.push(...endpointAddress(`${at}.ip`, ip ?? ''));
         if (hostname !== '') errors.push(...dnsLabel(`${at}.hostname`, hostname));
         if (nodeName !== undefined) errors.push(...dnsSubdomain(`${at}.nodeName`, nodeName));
       }
-    for (const [j, { name = '', port, protocol }] of ports.entries()) {
+    for (const [j, { name = '', port, protocol, appProtocol }] of ports.entries()) {
       const at = `${path}.ports[${j}]`;
       if (name === '') {
         if (ports.length > 1) errors.push(fieldRequired(`${at}.name`));
       } else errors.push(...dnsLabel(`${at}.name`, name));
       errors.push(...portNumber(`${at}.port`, port ?? 0), ...oneOf(`${at}.protocol`, protocol, protocols));
+      if (appProtocol !== undefined) errors.push(...labelName(`${at}.appProtocol`, appProtocol));
     }
     return errors;
   });

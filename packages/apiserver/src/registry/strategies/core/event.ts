@@ -1,6 +1,6 @@
-import { fieldInvalid, fieldRequired, type CoreEvent, type FieldError, type UnstructuredObject } from '@naru/api';
-import type { Strategy } from '../../strategy.ts';
-import { labelName } from '../field-rules.ts';
+import { type CoreEvent, type UnstructuredObject } from '@naru/api';
+import type { Strategy, StrategyContext } from '../../strategy.ts';
+import { validateCoreEvent, validateEventChange, validateNewEvent } from './event-rules.ts';
 
 const eventOf = (object: UnstructuredObject): CoreEvent => object as unknown as CoreEvent;
 
@@ -11,19 +11,7 @@ const involved =
   (object: UnstructuredObject): string =>
     eventOf(object).involvedObject?.[field] ?? '';
 
-const REPORT_CHARACTERS_MAX = 128;
-
-function reportErrors({ reportingComponent = '', reportingInstance, action, reason }: CoreEvent): FieldError[] {
-  const errors =
-    reportingComponent === ''
-      ? [fieldRequired('reportingController')]
-      : labelName('reportingController', reportingComponent);
-  for (const [field, value = ''] of Object.entries({ reportingInstance, action, reason }))
-    if (value === '') errors.push(fieldRequired(field));
-    else if (value.length > REPORT_CHARACTERS_MAX)
-      errors.push(fieldInvalid(field, '', `can have at most ${REPORT_CHARACTERS_MAX} characters`));
-  return errors;
-}
+const isStrict = (context: StrategyContext | undefined): boolean => context?.apiVersion === 'events.k8s.io/v1';
 
 export const eventStrategy: Strategy = {
   applyDefaults(object) {
@@ -32,18 +20,14 @@ export const eventStrategy: Strategy = {
     event.reportingComponent ??= '';
     event.reportingInstance ??= '';
   },
-  validate(object) {
-    const { involvedObject, metadata, eventTime } = eventOf(object);
-    const namespace = involvedObject?.namespace ?? '';
-    // An event with `eventTime` must identify its reporter, and need not be in the namespace of the involved object.
-    if (eventTime !== undefined && eventTime !== null && namespace !== '') return reportErrors(eventOf(object));
-    // Events about cluster-scoped objects live in the default namespace.
-    const expected = namespace === '' ? 'default' : namespace;
-    const isSystem = namespace === '' && metadata.namespace === 'kube-system';
-    return expected === metadata.namespace || isSystem
-      ? []
-      : [fieldInvalid('involvedObject.namespace', namespace, 'does not match event.namespace')];
-  },
+  validate: (object, context) => [
+    ...validateCoreEvent(eventOf(object)),
+    ...(isStrict(context) ? validateNewEvent(eventOf(object)) : []),
+  ],
+  validateUpdate: (object, old, context) => [
+    ...validateCoreEvent(eventOf(object)),
+    ...(isStrict(context) ? validateEventChange(eventOf(object), eventOf(old)) : []),
+  ],
   selectableFields: {
     'involvedObject.kind': involved('kind'),
     'involvedObject.namespace': involved('namespace'),

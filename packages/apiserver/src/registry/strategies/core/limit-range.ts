@@ -1,7 +1,7 @@
 import { fieldDuplicate, fieldForbidden, fieldInvalid, fieldRequired, type FieldError } from '@naru/api';
 import type { Strategy } from '../../strategy.ts';
 import { setLimitRangeDefaults } from './defaults.ts';
-import { required } from '../field-rules.ts';
+import { labelName } from '../field-rules.ts';
 import { quantityAt, validateContainerResourceName } from './resource-requirements.ts';
 import { specOf } from '../spec-of.ts';
 
@@ -16,6 +16,8 @@ interface LimitItem {
   maxLimitRequestRatio?: Resources;
 }
 
+const limitTypes = ['Container', 'PersistentVolumeClaim', 'Pod'];
+
 export const limitRangeStrategy: Strategy = {
   applyDefaults: setLimitRangeDefaults,
   // A LimitRange without a name is named after its UID.
@@ -28,14 +30,16 @@ export const limitRangeStrategy: Strategy = {
     return limits.flatMap((limit, i) => {
       const path = `spec.limits[${i}]`;
       const type = limit.type ?? '';
-      const errors: FieldError[] = required(`${path}.type`, type);
+      const errors: FieldError[] = labelName(`${path}.type`, type);
+      if (errors.length === 0 && !type.includes('/') && !limitTypes.includes(type))
+        errors.push(fieldInvalid(`${path}.type`, type, 'must be a standard limit type or fully qualified'));
       if (types.has(type)) errors.push(fieldDuplicate(`${path}.type`, type));
       types.add(type);
       if (type === 'Pod')
         for (const field of ['default', 'defaultRequest'] as const)
           if (limit[field] !== undefined)
             errors.push(fieldForbidden(`${path}.${field}`, "may not be specified when `type` is 'Pod'"));
-      if (type === 'Container')
+      if (type === 'Container' || type === 'Pod')
         for (const field of ['min', 'max', 'default', 'defaultRequest', 'maxLimitRequestRatio'] as const)
           for (const name of Object.keys(limit[field] ?? {}))
             errors.push(...validateContainerResourceName(`${path}.${field}[${name}]`, name));

@@ -40,5 +40,12 @@ export const namespaceStrategy: Strategy = {
     else namespace.spec.finalizers = before.spec.finalizers;
     keepFields(object, old, 'status');
   },
+  validateStatusUpdate(object) {
+    const { metadata, status } = object as unknown as Namespace;
+    const [wanted, when] =
+      metadata.deletionTimestamp === undefined ? ['Active', 'empty'] : ['Terminating', 'not empty'];
+    if (status?.phase === wanted) return [];
+    return [fieldInvalid('status.Phase', status?.phase, `may only be '${wanted}' if \`deletionTimestamp\` is ${when}`)];
+  },
   selectableFields: { 'status.phase': (object) => (object as unknown as Namespace).status?.phase ?? '' },
 };

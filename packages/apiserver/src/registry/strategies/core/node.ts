@@ -1,9 +1,21 @@
-import { fieldForbidden, type FieldError, type Node, semanticDeepEqual, type UnstructuredObject } from '@naru/api';
+import {
+  fieldForbidden,
+  fieldInvalid,
+  semanticDeepEqual,
+  type FieldError,
+  type Node,
+  type UnstructuredObject,
+} from '@naru/api';
 import type { Strategy } from '../../strategy.ts';
 import { setNodeDefaults } from './defaults.ts';
 import { cidr } from '../ip-rules.ts';
 import { keepFields } from '../keep-fields.ts';
 import { validateTaints } from './scheduling.ts';
+import { eachOf, duplicates } from '../field-rules.ts';
+import { statusOf } from '../spec-of.ts';
+import { validateResourceAmount } from './resource-requirements.ts';
+
+type NodeStatus = NonNullable<Node['status']>;
 
 const nodeOf = (object: UnstructuredObject): NonNullable<Node['spec']> => (object as unknown as Node).spec ?? {};
 
@@ -11,8 +23,26 @@ function validateNode(object: UnstructuredObject): FieldError[] {
   const { taints, podCIDRs = [] } = nodeOf(object);
   return [
     ...validateTaints('metadata.taints', taints),
-    ...podCIDRs.flatMap((each, i) => cidr(`spec.podCIDRs[${i}]`, each)),
+    ...validateNodeResources(object),
+    ...eachOf('spec.podCIDRs', podCIDRs, cidr),
+    ...(new Set(podCIDRs.map((each) => each.includes(':'))).size < podCIDRs.length
+      ? [fieldInvalid('spec.podCIDRs', podCIDRs, 'may specify no more than one CIDR for each IP family')]
+      : []),
   ];
+}
+
+function validateNodeResources(object: UnstructuredObject): FieldError[] {
+  const status = statusOf<NodeStatus>(object);
+  return (['capacity', 'allocatable'] as const).flatMap((field) =>
+    Object.entries(status[field] ?? {}).flatMap(([name, amount]) =>
+      validateResourceAmount(`status.${field}.${name}`, name, amount, ['pods']),
+    ),
+  );
+}
+
+function validateNodeStatus(object: UnstructuredObject): FieldError[] {
+  const addresses = statusOf<NodeStatus>(object).addresses?.map(({ type, address }) => `${type} ${address}`);
+  return [...validateNodeResources(object), ...duplicates('status.addresses', addresses)];
 }
 
 function validateNodeUpdate(object: UnstructuredObject, oldObject: UnstructuredObject): FieldError[] {
@@ -34,6 +64,9 @@ export const nodeStrategy: Strategy = {
   applyDefaults(object) {
     setNodeDefaults(object);
     const spec = nodeOf(object);
+    // Dynamic kubelet configuration was removed from Kubernetes.
+    delete spec.configSource;
+    delete statusOf<NodeStatus>(object).config;
     // `podCIDR` wins over `podCIDRs`, because clients that predate dual-stack set only `podCIDR`.
     if (spec.podCIDR !== undefined && spec.podCIDR !== '' && spec.podCIDR !== spec.podCIDRs?.[0])
       spec.podCIDRs = [spec.podCIDR];
@@ -49,5 +82,6 @@ export const nodeStrategy: Strategy = {
   prepareForStatusUpdate(object, old) {
     keepFields(object, old, 'spec');
   },
+  validateStatusUpdate: validateNodeStatus,
   selectableFields: { 'spec.unschedulable': (object) => String(nodeOf(object).unschedulable ?? false) },
 };

@@ -1,5 +1,6 @@
 /** The PersistentVolumeClaim strategy, and validation of claim templates in other kinds. */
 import {
+  equalJson,
   fieldForbidden,
   fieldInvalid,
   fieldRequired,
@@ -12,9 +13,12 @@ import {
 } from '@naru/api';
 import type { Strategy } from '../../strategy.ts';
 import { setPersistentVolumeClaimDefaults } from './defaults.ts';
-import { dnsSubdomain, immutable, labelsOf, optionalOneOf, required } from '../field-rules.ts';
+import { dnsLabel, dnsSubdomain, immutable, labelName, labelsOf, optionalOneOf, required } from '../field-rules.ts';
 import { validateLabelSelector } from '../label-selectors.ts';
 import { quantityAt, validateResourceAmount } from './resource-requirements.ts';
+import { validateAnnotations } from '../../object-meta.ts';
+import { statusOf } from '../spec-of.ts';
+import { keepFields } from '../keep-fields.ts';
 
 const accessModes = ['ReadOnlyMany', 'ReadWriteMany', 'ReadWriteOnce', 'ReadWriteOncePod'];
 
@@ -66,7 +70,7 @@ function validateDataSource(path: string, source: DataSource | undefined): Field
     errors.push(
       fieldInvalid(path, kind ?? '', "must be 'PersistentVolumeClaim' when referencing the default apiGroup"),
     );
-  return namespace === '' ? errors : [...errors, ...dnsSubdomain(`${path}.namespace`, namespace)];
+  return namespace === '' ? errors : [...errors, ...dnsLabel(`${path}.namespace`, namespace)];
 }
 
 function validateDataSources(path: string, { dataSource, dataSourceRef }: ClaimSpec): FieldError[] {
@@ -115,18 +119,23 @@ export interface ClaimTemplate {
   readonly spec?: ClaimSpec;
 }
 
-export function validateClaimTemplate(path: string, { metadata = {}, spec }: ClaimTemplate): FieldError[] {
-  const { labels, annotations: _annotations, ...others } = metadata;
+/** Validates the metadata of a template that may have only labels and annotations. */
+export function validateTemplateMetadata(path: string, metadata: ObjectMeta = {}): FieldError[] {
+  const { labels, annotations, ...others } = metadata;
   const fields = Object.entries(others).filter(
     ([, value]) => !semanticDeepEqual(value, '') && !semanticDeepEqual(value, undefined),
   );
   return [
-    ...labelsOf(`${path}.metadata.labels`, labels),
+    ...validateAnnotations(annotations, `${path}.annotations`),
+    ...labelsOf(`${path}.labels`, labels),
     ...fields.map(([name]) =>
-      fieldForbidden(`${path}.metadata.${name.slice(0, 1).toUpperCase()}${name.slice(1)}`, 'cannot be set'),
+      fieldForbidden(`${path}.${name.slice(0, 1).toUpperCase()}${name.slice(1)}`, 'cannot be set'),
     ),
-    ...validateClaimSpec(`${path}.spec`, spec),
   ];
+}
+
+export function validateClaimTemplate(path: string, { metadata, spec }: ClaimTemplate): FieldError[] {
+  return [...validateTemplateMetadata(`${path}.metadata`, metadata), ...validateClaimSpec(`${path}.spec`, spec)];
 }
 
 /** Whether the update may set `storageClassName`: the claim had no class, or had the same class in the beta annotation. */
@@ -171,7 +180,7 @@ function validateClaimUpdate(object: UnstructuredObject, oldObject: Unstructured
       delete old.volumeAttributesClassName;
     }
   }
-  if (!semanticDeepEqual({ ...spec, volumeName: spec.volumeName ?? '' }, old))
+  if (!equalJson({ ...spec, volumeName: spec.volumeName ?? '' }, old))
     errors.push(
       fieldForbidden(
         'spec',
@@ -196,21 +205,65 @@ const isClaimOrSnapshot = ({ apiGroup = '', kind }: DataSource): boolean =>
   (kind === 'PersistentVolumeClaim' && apiGroup === '') ||
   (kind === 'VolumeSnapshot' && apiGroup === 'snapshot.storage.k8s.io');
 
+/** Keeps `dataSource` and `dataSourceRef` in sync. For compatibility, a new `dataSource` of an unsupported kind is dropped. */
+function normalizeDataSources(spec: ClaimSpec, old: ClaimSpec): void {
+  // Data sources in other namespaces are an alpha feature, which Kubernetes drops by default.
+  if ((spec.dataSourceRef?.namespace ?? '') !== '' && old.dataSourceRef === undefined) delete spec.dataSourceRef;
+  const { dataSource, dataSourceRef } = spec;
+  if (dataSourceRef === undefined && dataSource !== undefined) {
+    if (isClaimOrSnapshot(dataSource) || old.dataSource !== undefined) spec.dataSourceRef = { ...dataSource };
+    else delete spec.dataSource;
+  } else if (dataSource === undefined && dataSourceRef !== undefined && (dataSourceRef.namespace ?? '') === '') {
+    const { namespace: _namespace, ...reference } = dataSourceRef;
+    spec.dataSource = reference;
+  }
+}
+
+type ClaimStatus = Record<'capacity' | 'allocatedResources' | 'allocatedResourceStatuses', Record<string, string>>;
+
+const resizeStatuses = [
+  'ControllerResizeInProgress',
+  'ControllerResizeInfeasible',
+  'NodeResizeInProgress',
+  'NodeResizeInfeasible',
+  'NodeResizePending',
+];
+
+/** Accepts `storage` and names in a vendor's domain. */
+function validateClaimResourceName(path: string, name: string): FieldError[] {
+  const errors = labelName(path, name);
+  const isNative = !name.includes('/') || name.includes('kubernetes.io/');
+  return errors.length === 0 && isNative ? optionalOneOf(path, name, ['storage']) : errors;
+}
+
+function validateClaimStatus(object: UnstructuredObject): FieldError[] {
+  const { capacity = {}, allocatedResources = {}, allocatedResourceStatuses = {} } = statusOf<ClaimStatus>(object);
+  return [
+    ...Object.entries(capacity).flatMap(([name, amount]) =>
+      validateResourceAmount(`status.capacity[${name}]`, 'storage', amount),
+    ),
+    ...Object.entries(allocatedResourceStatuses).flatMap(([name, status]) => [
+      ...validateClaimResourceName('status.allocatedResourceStatuses', name),
+      ...optionalOneOf('status.allocatedResourceStatuses', status, resizeStatuses),
+    ]),
+    ...Object.entries(allocatedResources).flatMap(([name, amount]) => [
+      ...validateClaimResourceName(`status.allocatedResources[${name}]`, name),
+      ...validateResourceAmount(`status.allocatedResources[${name}]`, 'storage', amount),
+    ]),
+  ];
+}
+
 export const persistentVolumeClaimStrategy: Strategy = {
   applyDefaults: setPersistentVolumeClaimDefaults,
   prepareForCreate(object) {
     object['status'] = { phase: 'Pending' };
-    const spec = claimOf(object);
-    const { dataSource, dataSourceRef } = spec;
-    // Keep `dataSource` and `dataSourceRef` in sync. For compatibility, a `dataSource` of an unsupported kind is dropped.
-    if (dataSourceRef === undefined && dataSource !== undefined) {
-      if (isClaimOrSnapshot(dataSource)) spec.dataSourceRef = { ...dataSource };
-      else delete spec.dataSource;
-    } else if (dataSource === undefined && dataSourceRef !== undefined && (dataSourceRef.namespace ?? '') === '') {
-      const { namespace: _namespace, ...reference } = dataSourceRef;
-      spec.dataSource = reference;
-    }
+    normalizeDataSources(claimOf(object), {});
   },
+  prepareForUpdate(object, old) {
+    keepFields(object, old, 'status');
+    normalizeDataSources(claimOf(object), claimOf(old));
+  },
+  validateStatusUpdate: validateClaimStatus,
   validate: (object) => validateClaimSpec('spec', claimOf(object)),
   validateUpdate: validateClaimUpdate,
 };

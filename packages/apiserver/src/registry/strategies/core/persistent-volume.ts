@@ -36,6 +36,8 @@ interface VolumeSpec {
   persistentVolumeReclaimPolicy?: string;
   volumeMode?: string;
   storageClassName?: string;
+  volumeAttributesClassName?: string;
+  claimRef?: object;
   nodeAffinity?: { required?: { nodeSelectorTerms?: NodeSelectorTerm[] } };
   hostPath?: { path?: string; type?: string };
   local?: { path?: string };
@@ -89,8 +91,30 @@ function validatePersistentVolume(object: UnstructuredObject): FieldError[] {
     errors.push(
       fieldForbidden('spec.persistentVolumeReclaimPolicy', "may not be 'recycle' for a hostPath mount of '/'"),
     );
+  if (spec.volumeAttributesClassName !== undefined) {
+    errors.push(...dnsSubdomain('spec.volumeAttributesClassName', spec.volumeAttributesClassName));
+    if (spec.csi === undefined)
+      errors.push(fieldRequired('spec.csi', 'has to be specified when using volumeAttributesClassName'));
+  }
   for (const extra of sources.slice(1))
     errors.push(fieldForbidden(`spec.${extra}`, 'may not specify more than 1 volume type'));
+  return errors;
+}
+
+/** Validates the volume that a VolumeAttachment describes in place of a PersistentVolume. */
+export function validateInlineVolumeSpec(path: string, spec: VolumeSpec): FieldError[] {
+  const inline = 'in the context of inline volumes';
+  const errors = validateAccessModes(`${path}.accessModes`, spec.accessModes);
+  const forbid = (field: string, detail: string): void => {
+    errors.push(fieldForbidden(`${path}.${field}`, `${detail} ${inline}`));
+  };
+  for (const field of ['claimRef', 'capacity', 'nodeAffinity', 'storageClassName'] as const)
+    if (spec[field] !== undefined) forbid(field, 'may not be specified');
+  if (spec.csi === undefined) errors.push(fieldRequired(`${path}.csi`, `has to be specified ${inline}`));
+  if ((spec.persistentVolumeReclaimPolicy ?? 'Retain') !== 'Retain')
+    forbid('persistentVolumeReclaimPolicy', 'may only be Retain');
+  if ((spec.volumeMode ?? 'Filesystem') !== 'Filesystem')
+    forbid('volumeMode', 'may not specify volumeMode other than Filesystem');
   return errors;
 }
 

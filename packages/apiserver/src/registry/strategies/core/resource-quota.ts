@@ -2,6 +2,7 @@ import { fieldInvalid, fieldRequired, type FieldError, type UnstructuredObject }
 import type { Strategy } from '../../strategy.ts';
 import { immutable, labelName } from '../field-rules.ts';
 import { validateResourceAmount } from './resource-requirements.ts';
+import { statusOf } from '../spec-of.ts';
 
 interface ScopeRequirement {
   scopeName?: string;
@@ -14,6 +15,8 @@ interface QuotaSpec {
   scopes?: string[];
   scopeSelector?: { matchExpressions?: ScopeRequirement[] };
 }
+
+type QuotaStatus = Record<'hard' | 'used', Record<string, string>>;
 
 /** Object-count resources, whose amounts must be integers. */
 const countedResources = [
@@ -171,6 +174,12 @@ export const resourceQuotaStrategy: Strategy = {
     object['status'] = {};
   },
   validate: validateQuota,
+  validateStatusUpdate: (object) =>
+    (['hard', 'used'] as const).flatMap((field) =>
+      Object.entries(statusOf<QuotaStatus>(object)[field] ?? {}).flatMap(([name, amount]) =>
+        validateHard(`status.${field}[${name}]`, name, amount),
+      ),
+    ),
   validateUpdate: (object, old) => [
     ...validateQuota(object),
     ...immutable('spec.scopes', specOf(object).scopes, specOf(old).scopes),

@@ -28,6 +28,13 @@ export function keepAllocatedFields(spec: ServiceSpec, old: ServiceSpec): void {
   if (needsHealthCheckNodePort(old)) keepHealthCheckNodePort(spec, old);
   if (spec.ipFamilyPolicy === undefined && old.ipFamilyPolicy !== undefined && needsClusterIp(spec))
     spec.ipFamilyPolicy = old.ipFamilyPolicy;
+  // Changing the policy alone is enough to give up the secondary family.
+  if (
+    spec.ipFamilyPolicy === 'SingleStack' &&
+    spec.ipFamilies !== undefined &&
+    semanticDeepEqual(spec.ipFamilies, old.ipFamilies)
+  )
+    spec.ipFamilies = spec.ipFamilies.slice(0, 1);
   dropFieldsOfOldType(spec, old);
 }
 

@@ -2,7 +2,6 @@ import {
   fieldDuplicate,
   fieldForbidden,
   fieldInvalid,
-  fieldNotSupported,
   fieldRequired,
   isDns1123Subdomain,
   isHeadless,
@@ -14,11 +13,14 @@ import {
   type UnstructuredObject,
 } from '@naru/api';
 import type { Strategy } from '../../strategy.ts';
-import { cidr, ipAddress } from '../ip-rules.ts';
+import { cidr, endpointAddress, ipAddress } from '../ip-rules.ts';
 import { setServiceDefaults } from './defaults.ts';
 import {
   dnsLabel,
   dnsSubdomain,
+  duplicates,
+  eachOf,
+  immutableMessage,
   invalidAll,
   labelName,
   labelsOf,
@@ -28,7 +30,7 @@ import {
   portNumberOrName,
 } from '../field-rules.ts';
 import { keepFields } from '../keep-fields.ts';
-import { keepAllocatedFields } from './service-fields.ts';
+import { keepAllocatedFields, needsHealthCheckNodePort } from './service-fields.ts';
 
 type ServiceSpec = NonNullable<Service['spec']>;
 
@@ -37,6 +39,7 @@ const KUBELET_PORT = 10_250;
 const sourceRangesAnnotation = 'service.beta.kubernetes.io/load-balancer-source-ranges';
 const protocols = ['SCTP', 'TCP', 'UDP'];
 const serviceTypes = ['ClusterIP', 'ExternalName', 'LoadBalancer', 'NodePort'];
+const trafficDistributions = ['PreferClose', 'PreferSameZone', 'PreferSameNode'];
 const familyPolicies = ['PreferDualStack', 'RequireDualStack', 'SingleStack'];
 
 const specOf = (object: UnstructuredObject): ServiceSpec => (object as unknown as Service).spec ?? {};
@@ -48,12 +51,13 @@ function validateService(object: UnstructuredObject): FieldError[] {
   if (ports.length === 0 && !isHeadless(spec) && spec.type !== 'ExternalName') errors.push(fieldRequired('spec.ports'));
   errors.push(...validateType(spec), ...validateSessionAffinity(spec), ...labelsOf('spec.selector', spec.selector));
   for (const [i, address] of (spec.externalIPs ?? []).entries())
-    errors.push(...ipAddress(`spec.externalIPs[${i}]`, address));
+    errors.push(...endpointAddress(`spec.externalIPs[${i}]`, address));
   errors.push(
     ...oneOf('spec.type', spec.type, serviceTypes),
     ...validatePorts(spec),
     ...validateSourceRanges(object, spec),
     ...validateTrafficPolicies(spec),
+    ...validateHealthCheckNodePort(spec),
     ...validateFamilies(spec),
     ...validateClusterIps(spec),
   );
@@ -188,7 +192,22 @@ function validateTrafficPolicies(spec: ServiceSpec): FieldError[] {
     else errors.push(...optionalOneOf('spec.externalTrafficPolicy', external, ['Cluster', 'Local']));
   }
   errors.push(...optionalOneOf('spec.internalTrafficPolicy', spec.internalTrafficPolicy, ['Cluster', 'Local']));
-  return errors;
+  if (spec.loadBalancerClass !== undefined) errors.push(...labelName('spec.loadBalancerClass', spec.loadBalancerClass));
+  return [...errors, ...optionalOneOf('spec.trafficDistribution', spec.trafficDistribution, trafficDistributions)];
+}
+
+function validateHealthCheckNodePort(spec: ServiceSpec): FieldError[] {
+  const [path, port] = ['spec.healthCheckNodePort', spec.healthCheckNodePort ?? 0];
+  if (port === 0) return [];
+  return needsHealthCheckNodePort(spec)
+    ? portNumber(path, port)
+    : [
+        fieldInvalid(
+          path,
+          port,
+          "may only be set when `type` is 'LoadBalancer' and `externalTrafficPolicy` is 'Local'",
+        ),
+      ];
 }
 
 /** Whether the Service is headless and has no selector. Its endpoints are user-managed, so it may use any IP family. */
@@ -206,6 +225,10 @@ function validateFamilies(spec: ServiceSpec): FieldError[] {
         "must be 'RequireDualStack' or 'PreferDualStack' when multiple IP families are specified",
       ),
     );
+  errors.push(
+    ...eachOf('spec.ipFamilies', spec.ipFamilies, (path, family) => optionalOneOf(path, family, ['IPv4', 'IPv6'])),
+    ...duplicates('spec.ipFamilies', spec.ipFamilies),
+  );
   if (isHeadlessWithoutSelector(spec)) return errors;
   if (spec.ipFamilyPolicy === 'RequireDualStack' && spec.type !== 'ExternalName')
     errors.push(
@@ -215,11 +238,8 @@ function validateFamilies(spec: ServiceSpec): FieldError[] {
         'this cluster is not configured for dual-stack services',
       ),
     );
-  for (const [i, family] of (spec.ipFamilies ?? []).entries()) {
-    const path = `spec.ipFamilies[${i}]`;
-    if (family === 'IPv6') errors.push(fieldInvalid(path, family, 'not configured on this cluster'));
-    else if (family !== 'IPv4') errors.push(fieldNotSupported(path, family, ['IPv4', 'IPv6']));
-  }
+  for (const [i, family] of (spec.ipFamilies ?? []).entries())
+    if (family === 'IPv6') errors.push(fieldInvalid(`spec.ipFamilies[${i}]`, family, 'not configured on this cluster'));
   return errors;
 }
 
@@ -240,6 +260,10 @@ function validateClusterIps(spec: ServiceSpec): FieldError[] {
   return errors;
 }
 
+function dropsFamilyWithoutPolicy(spec: ServiceSpec, old: ServiceSpec): boolean {
+  return old.ipFamilies?.length === 2 && spec.ipFamilies?.length === 1 && spec.ipFamilyPolicy !== 'SingleStack';
+}
+
 function validateServiceUpdate(object: UnstructuredObject, oldObject: UnstructuredObject): FieldError[] {
   const spec = specOf(object);
   const old = specOf(oldObject);
@@ -253,6 +277,20 @@ function validateServiceUpdate(object: UnstructuredObject, oldObject: Unstructur
         : fieldInvalid('spec.clusterIPs[0]', spec.clusterIPs, 'may not change once set'),
     );
   }
+  if (spec.type === 'LoadBalancer' && old.type === 'LoadBalancer' && spec.loadBalancerClass !== old.loadBalancerClass)
+    errors.push(fieldInvalid('spec.loadBalancerClass', spec.loadBalancerClass ?? null, 'may not change once set'));
+  if (dropsFamilyWithoutPolicy(spec, old))
+    errors.push(
+      fieldInvalid(
+        'spec.ipFamilyPolicy',
+        spec.ipFamilyPolicy,
+        "must be 'SingleStack' to release the secondary IP family",
+      ),
+    );
+  const hasHealthCheck = needsHealthCheckNodePort(spec) && needsHealthCheckNodePort(old);
+  // A Service that was stored without the port gets one on its next update.
+  if (hasHealthCheck && (old.healthCheckNodePort ?? 0) !== 0 && spec.healthCheckNodePort !== old.healthCheckNodePort)
+    errors.push(fieldForbidden('spec.healthCheckNodePort', immutableMessage));
   return [...errors, ...validateService(object)];
 }
 
@@ -280,7 +318,11 @@ function validateStatus(object: UnstructuredObject): FieldError[] {
 function fillFields(spec: ServiceSpec): void {
   const address = spec.clusterIP ?? '';
   if (address !== '' && (spec.clusterIPs ?? []).length === 0) spec.clusterIPs = [address];
-  if (spec.type === 'ExternalName') return;
+  if (spec.type === 'ExternalName') {
+    // A valid policy is dropped, because it has no meaning without a cluster IP. Validation refuses any other.
+    if (['Cluster', 'Local'].includes(spec.internalTrafficPolicy ?? '')) delete spec.internalTrafficPolicy;
+    return;
+  }
   if (isHeadlessWithoutSelector(spec)) {
     spec.ipFamilyPolicy ??= 'RequireDualStack';
     const [first = 'IPv4', ...others] = spec.ipFamilies ?? [];
@@ -304,7 +346,7 @@ export const serviceStrategy: Strategy = {
     if (specOf(object).type !== 'LoadBalancer')
       object['status'] = { ...(object['status'] as object), loadBalancer: {} };
     keepAllocatedFields(specOf(object), specOf(old));
-    fillFields(specOf(object));
+    if (!dropsFamilyWithoutPolicy(specOf(object), specOf(old))) fillFields(specOf(object));
   },
   validateUpdate: validateServiceUpdate,
   validateStatusUpdate: validateStatus,

@@ -1,4 +1,5 @@
 import {
+  equalJson,
   fieldDuplicate,
   fieldInvalid,
   fieldRequired,
@@ -11,13 +12,27 @@ import {
 } from '@naru/api';
 import type { Strategy } from '../../strategy.ts';
 import { setEndpointSliceDefaults } from '../core/defaults.ts';
-import { dnsLabel, immutable, invalidAll, labelName, oneOf, tooMany } from '../field-rules.ts';
-import { ipAddress } from '../ip-rules.ts';
+import {
+  dnsLabel,
+  dnsSubdomain,
+  duplicates,
+  eachOf,
+  immutable,
+  invalidAll,
+  labelName,
+  labelValue,
+  maxItems,
+  oneOf,
+  tooMany,
+} from '../field-rules.ts';
+import { canonicalIpAddress, endpointAddress, ipAddress } from '../ip-rules.ts';
 import { protocols } from '../networking/protocols.ts';
 
 const ENDPOINTS_PER_SLICE_MAX = 1000;
 
 const PORTS_PER_SLICE_MAX = 20_000;
+
+const HINTS_MAX = 8;
 
 const ADDRESSES_PER_ENDPOINT_MAX = 100;
 
@@ -26,14 +41,20 @@ function validateEndpointSlice(object: UnstructuredObject): FieldError[] {
   const errors = oneOf('addressType', addressType, ['FQDN', 'IPv4', 'IPv6']);
   if (endpoints.length > ENDPOINTS_PER_SLICE_MAX)
     errors.push(tooMany('endpoints', endpoints.length, ENDPOINTS_PER_SLICE_MAX));
-  for (const [i, { addresses = [], hostname = '' }] of endpoints.entries()) {
+  for (const [i, { addresses = [], hostname, nodeName, hints }] of endpoints.entries()) {
     const path = `endpoints[${i}]`;
     if (addresses.length === 0) errors.push(fieldRequired(`${path}.addresses`, 'must contain at least 1 address'));
     else if (addresses.length > ADDRESSES_PER_ENDPOINT_MAX)
       errors.push(tooMany(`${path}.addresses`, addresses.length, ADDRESSES_PER_ENDPOINT_MAX));
     for (const [j, each] of addresses.entries())
       errors.push(...sliceAddress(`${path}.addresses[${j}]`, each, addressType));
-    if (hostname !== '') errors.push(...dnsLabel(`${path}.hostname`, hostname));
+    if (hostname !== undefined) errors.push(...dnsLabel(`${path}.hostname`, hostname));
+    if (nodeName !== undefined) errors.push(...dnsSubdomain(`${path}.nodeName`, nodeName));
+    if (hints !== undefined)
+      errors.push(
+        ...validateHints(`${path}.hints.forZones`, hints.forZones, labelValue),
+        ...validateHints(`${path}.hints.forNodes`, hints.forNodes, dnsSubdomain),
+      );
   }
   if (ports.length > PORTS_PER_SLICE_MAX) errors.push(tooMany('ports', ports.length, PORTS_PER_SLICE_MAX));
   const names = new Set<string>();
@@ -46,6 +67,19 @@ function validateEndpointSlice(object: UnstructuredObject): FieldError[] {
     errors.push(...oneOf(`${path}.protocol`, protocol, protocols));
   }
   return errors;
+}
+
+function validateHints(
+  path: string,
+  hints: readonly { readonly name?: string }[] | undefined,
+  validateName: (path: string, name: string) => FieldError[],
+): FieldError[] {
+  const names = hints?.map(({ name = '' }) => name);
+  return [
+    ...maxItems(path, names, HINTS_MAX),
+    ...duplicates(path, names, '.name'),
+    ...eachOf(path, names, (at, name) => validateName(`${at}.name`, name)),
+  ];
 }
 
 function sliceAddress(path: string, text: string, type: string | undefined): FieldError[] {
@@ -62,16 +96,29 @@ function sliceAddress(path: string, text: string, type: string | undefined): Fie
 }
 
 function familyErrors(path: string, text: string, family: 4 | 6): FieldError[] {
-  const errors = ipAddress(path, text);
-  if (errors.length > 0 || parseIp(text)?.family === family) return errors;
+  const errors = family === 6 ? canonicalIpAddress(path, text) : ipAddress(path, text);
+  if (errors.length > 0) return errors;
+  if (parseIp(text)?.family === family) return endpointAddress(path, text);
   return [fieldInvalid(path.replace(/\[\d+\]$/u, ''), text, `must be an IPv${family} address`)];
 }
 
+/** `deprecatedTopology` could be written only through the removed v1beta1 API. */
+function dropTopology(object: UnstructuredObject): void {
+  for (const endpoint of (object as unknown as EndpointSlice).endpoints ?? []) delete endpoint.deprecatedTopology;
+}
+
 export const endpointSliceStrategy: Strategy = {
+  prepareForCreate: dropTopology,
+  prepareForUpdate(object, old) {
+    // As upstream, the dropped field still counts as a change.
+    if (!equalJson(object['endpoints'], old['endpoints']))
+      object.metadata.generation = (old.metadata.generation ?? 0) + 1;
+    dropTopology(object);
+  },
   applyDefaults: setEndpointSliceDefaults,
   // Label changes also increment the generation, because labels associate the slice with its Service.
   specChanged({ metadata, ...slice }, { metadata: before, ...old }) {
-    return !semanticDeepEqual(slice, old) || !semanticDeepEqual(metadata.labels, before.labels);
+    return !equalJson(slice, old) || !semanticDeepEqual(metadata.labels, before.labels);
   },
   validate: validateEndpointSlice,
   validateUpdate: (object, old) => [

@@ -12,7 +12,19 @@ import {
 } from '@naru/api';
 import { mandatoryFlowSchemas, mandatoryPriorityLevels } from './bootstrap-configuration-data.ts';
 import type { Strategy } from '../../strategy.ts';
-import { dnsLabel, dnsSubdomain, nonNegative, oneOf, optionalOneOf, positive, required } from '../field-rules.ts';
+import {
+  dnsLabel,
+  dnsSubdomain,
+  duplicates,
+  eachOf,
+  nonNegative,
+  oneOf,
+  optionalOneOf,
+  positive,
+  required,
+} from '../field-rules.ts';
+import { statusOf } from '../spec-of.ts';
+import { type Condition } from '../conditions.ts';
 
 const PRECEDENCE_DEFAULT = 1000;
 const PRECEDENCE_MAX = 10_000;
@@ -45,8 +57,17 @@ function fixedSpecErrors(
   return [fieldInvalid('spec', spec, detail)];
 }
 
+function validateStatus(object: UnstructuredObject): FieldError[] {
+  const types = statusOf<{ conditions: Condition[] }>(object).conditions?.map(({ type = '' }) => type);
+  return [
+    ...duplicates('status.conditions', types, '.type'),
+    ...eachOf('status.conditions', types, (path, type) => required(`${path}.type`, type)),
+  ];
+}
+
 export const flowSchemaStrategy: Strategy = {
   emptyStatus: {},
+  validateStatusUpdate: validateStatus,
   resetFields: { status: ['spec', 'metadata'] },
   applyDefaults(object) {
     const spec = (object['spec'] ??= {}) as Partial<FlowSchemaSpec>;
@@ -118,9 +139,23 @@ function rulesErrors(
         'nonResourceURLs must contain at least one value',
         'non-resource URLs',
       ),
+      ...eachOf(`${at}.nonResourceURLs`, rule.nonResourceURLs, urlErrors),
     );
   }
   return errors;
+}
+
+function urlErrors(path: string, url: string): FieldError[] {
+  if (url === '*' || url === '/') return [];
+  const problems = [
+    [url === '', 'must not be empty'],
+    [!url.startsWith('/'), 'must start with slash'],
+    [url.includes(' '), 'must not contain white-space'],
+    [url.includes('//'), 'must not contain double slash'],
+    [url.replace(/\/\*$/u, '').includes('*'), 'wildcard can only do suffix matching'],
+  ] as const;
+  const problem = problems.find(([isPresent]) => isPresent)?.[1];
+  return problem === undefined ? [] : [fieldInvalid(path, url, problem)];
 }
 
 function verbsErrors(path: string, given: readonly string[] | undefined): FieldError[] {
@@ -151,6 +186,7 @@ function subjectErrors(path: string, subject: Subject): FieldError[] {
   else {
     errors.push(...required(`${path}.${field}.name`, named.name));
     if (kind === 'ServiceAccount') {
+      if (named.name && named.name !== '*') errors.push(...dnsSubdomain(`${path}.${field}.name`, named.name));
       const namespace = subject.serviceAccount?.namespace ?? '';
       const at = `${path}.serviceAccount.namespace`;
       errors.push(
@@ -185,6 +221,7 @@ interface MutableLevelSpec {
 
 export const priorityLevelConfigurationStrategy: Strategy = {
   emptyStatus: {},
+  validateStatusUpdate: validateStatus,
   resetFields: { status: ['spec', 'metadata'] },
   applyDefaults(object) {
     const spec = (object['spec'] ??= {}) as MutableLevelSpec;

@@ -1,8 +1,8 @@
 import {
+  fieldForbidden,
   fieldInvalid,
   fieldRequired,
   isDns1123Label,
-  isValidPathSegmentName,
   isDns1123Subdomain,
   isWildcardDns1123Subdomain,
   parseIp,
@@ -11,18 +11,30 @@ import {
 } from '@naru/api';
 import type { Strategy } from '../../strategy.ts';
 import {
+  dnsLabel,
   dnsSubdomain,
+  domainPrefixedPath,
+  eachOf,
   immutable,
   invalidAll,
+  maxBytes,
   optionalOneOf,
   portNumber,
   portNumberOrName,
-  required,
+  requiredPathSegment,
 } from '../field-rules.ts';
+import { specOf, statusOf } from '../spec-of.ts';
+import { ipAddress } from '../ip-rules.ts';
 
 interface Backend {
   service?: { name?: string; port?: { name?: string; number?: number } };
-  resource?: { kind?: string; name?: string };
+  resource?: Reference;
+}
+
+interface Reference {
+  apiGroup?: string;
+  kind?: string;
+  name?: string;
 }
 
 interface IngressSpec {
@@ -49,13 +61,18 @@ function validateIngress(object: UnstructuredObject): FieldError[] {
   }
   for (const [i, { hosts = [] }] of (spec.tls ?? []).entries())
     for (const [j, host] of hosts.entries()) errors.push(...validateHost(`spec.tls[${i}].hosts[${j}]`, host));
+  for (const [i, { secretName = '' }] of (spec.tls ?? []).entries())
+    if (secretName !== '') errors.push(...dnsSubdomain(`spec.tls[${i}].secretName`, secretName));
   if (spec.ingressClassName !== undefined) errors.push(...dnsSubdomain('spec.ingressClassName', spec.ingressClassName));
   return errors;
 }
 
-function validateHost(path: string, host: string): FieldError[] {
+const hostProblems = (host: string): string[] =>
+  host.includes('*') ? isWildcardDns1123Subdomain(host) : isDns1123Subdomain(host);
+
+function validateHost(path: string, host: string, problemsOf = hostProblems): FieldError[] {
   if (parseIp(host) !== undefined) return [fieldInvalid(path, host, 'must be a DNS name, not an IP address')];
-  return invalidAll(path, host, host.includes('*') ? isWildcardDns1123Subdomain(host) : isDns1123Subdomain(host));
+  return invalidAll(path, host, problemsOf(host));
 }
 
 const invalidPathSequences = ['//', '/./', '/../', '%2f', '%2F'];
@@ -85,8 +102,7 @@ function validateIngressPath(
 function validateBackend(path: string, { service, resource }: Backend): FieldError[] {
   if (service !== undefined && resource !== undefined)
     return [fieldInvalid(path, '', 'cannot set both resource and service backends')];
-  if (resource !== undefined)
-    return [...required(`${path}.resource.kind`, resource.kind), ...required(`${path}.resource.name`, resource.name)];
+  if (resource !== undefined) return validateReference(`${path}.resource`, resource);
   if (service === undefined) return [fieldRequired(path, 'resource or service backend is required')];
   const name = service.name ?? '';
   const { name: portName = '', number = 0 } = service.port ?? {};
@@ -101,46 +117,68 @@ function validateBackend(path: string, { service, resource }: Backend): FieldErr
   return errors;
 }
 
-export const ingressStrategy: Strategy = { emptyStatus: { loadBalancer: {} }, validate: validateIngress };
-
-interface IngressClassSpec {
-  readonly controller?: string;
-  readonly parameters?: { apiGroup?: string; kind?: string; name?: string; scope?: string };
+function validateReference(path: string, { apiGroup, kind, name }: Reference): FieldError[] {
+  return [
+    ...(apiGroup === undefined ? [] : dnsSubdomain(`${path}.apiGroup`, apiGroup)),
+    ...requiredPathSegment(`${path}.kind`, kind),
+    ...requiredPathSegment(`${path}.name`, name),
+  ];
 }
 
-function parameterErrors(parameters: NonNullable<IngressClassSpec['parameters']>): FieldError[] {
+export const ingressStrategy: Strategy = {
+  emptyStatus: { loadBalancer: {} },
+  validate: validateIngress,
+  validateStatusUpdate(object) {
+    const { loadBalancer } = statusOf<{ loadBalancer: { ingress?: { ip?: string; hostname?: string }[] } }>(object);
+    return eachOf('status.loadBalancer.ingress', loadBalancer?.ingress, (path, { ip = '', hostname = '' }) => [
+      ...(ip === '' ? [] : ipAddress(`${path}.ip`, ip)),
+      ...(hostname === '' ? [] : validateHost(`${path}.hostname`, hostname, isDns1123Subdomain)),
+    ]);
+  },
+};
+
+interface IngressClassSpec {
+  readonly controller: string;
+  readonly parameters: Reference & { scope?: string; namespace?: string };
+}
+
+const CONTROLLER_BYTES_MAX = 250;
+
+function parameterErrors(parameters: IngressClassSpec['parameters']): FieldError[] {
   const path = 'spec.parameters';
-  const { apiGroup, scope } = parameters;
-  const errors = apiGroup === undefined ? [] : dnsSubdomain(`${path}.apiGroup`, apiGroup);
-  for (const field of ['kind', 'name'] as const) {
-    const value = parameters[field] ?? '';
-    errors.push(
-      ...(value === ''
-        ? [fieldRequired(`${path}.${field}`)]
-        : invalidAll(`${path}.${field}`, value, isValidPathSegmentName(value))),
-    );
-  }
-  return [...errors, ...optionalOneOf(`${path}.scope`, scope, ['Cluster', 'Namespace'])];
+  const { scope, namespace } = parameters;
+  const errors = [
+    ...validateReference(path, parameters),
+    ...optionalOneOf(`${path}.scope`, scope, ['Cluster', 'Namespace']),
+  ];
+  const [at, why] = [`${path}.namespace`, `\`parameters.scope\` is set to '${scope}'`];
+  if (scope === 'Namespace')
+    errors.push(...(namespace === undefined ? [fieldRequired(at, why)] : dnsLabel(at, namespace)));
+  if (scope === 'Cluster' && namespace !== undefined) errors.push(fieldForbidden(at, why));
+  return errors;
+}
+
+function validateIngressClass(object: UnstructuredObject): FieldError[] {
+  const { controller, parameters } = specOf<IngressClassSpec>(object);
+  return [
+    ...maxBytes('spec.controller', controller, CONTROLLER_BYTES_MAX),
+    ...domainPrefixedPath('spec.controller', controller),
+    ...(parameters === undefined ? [] : parameterErrors(parameters)),
+  ];
 }
 
 export const ingressClassStrategy: Strategy = {
   applyDefaults(object) {
-    const parameters = (object['spec'] as { parameters?: { scope?: string } } | undefined)?.parameters;
+    const { parameters } = specOf<IngressClassSpec>(object);
     if (parameters !== undefined) parameters.scope ??= 'Cluster';
   },
-  validate(object) {
-    const { controller = '', parameters } = (object['spec'] ?? {}) as IngressClassSpec;
-    if (controller === '') return [fieldRequired('spec.controller')];
-    const errors = /^[^/]+\/./u.test(controller)
-      ? []
-      : [fieldInvalid('spec.controller', controller, 'must be a domain-prefixed path (such as "acme.io/foo")')];
-    return parameters === undefined ? errors : [...errors, ...parameterErrors(parameters)];
-  },
+  validate: validateIngressClass,
   validateUpdate: (object, old) => [
+    ...validateIngressClass(object),
     ...immutable(
       'spec.controller',
-      (object['spec'] as { controller?: string } | undefined)?.controller,
-      (old['spec'] as { controller?: string } | undefined)?.controller,
+      specOf<IngressClassSpec>(object).controller,
+      specOf<IngressClassSpec>(old).controller,
     ),
   ],
 };

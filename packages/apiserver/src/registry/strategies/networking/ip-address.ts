@@ -1,15 +1,7 @@
-import {
-  fieldInvalid,
-  fieldRequired,
-  formatIp,
-  isValidPathSegmentName,
-  parseIp,
-  type FieldError,
-  type UnstructuredObject,
-} from '@naru/api';
+import { fieldRequired, isValidPathSegmentName, type FieldError, type UnstructuredObject } from '@naru/api';
 import type { Strategy } from '../../strategy.ts';
 import { dnsSubdomain, immutable, invalidAll } from '../field-rules.ts';
-import { ipAddress } from '../ip-rules.ts';
+import { canonicalIpAddress } from '../ip-rules.ts';
 import { specOf } from '../spec-of.ts';
 
 interface IpAddressSpec {
@@ -19,10 +11,7 @@ interface IpAddressSpec {
 /** The name of an IPAddress must be the address in canonical form. */
 function validateIpAddress(object: UnstructuredObject): FieldError[] {
   const { name = '' } = object.metadata;
-  const ip = parseIp(name);
-  const errors = ipAddress('metadata.name', name);
-  if (ip !== undefined && formatIp(ip) !== name)
-    errors.push(fieldInvalid('metadata.name', name, `must be in canonical form (${JSON.stringify(formatIp(ip))})`));
+  const errors = canonicalIpAddress('metadata.name', name);
   const { parentRef } = specOf<IpAddressSpec>(object);
   if (parentRef === undefined) return [...errors, fieldRequired('spec.parentRef')];
   for (const field of ['resource', 'name', 'namespace'] as const) {

@@ -8,7 +8,7 @@ import {
 } from '@naru/api';
 import type { Strategy } from '../../strategy.ts';
 import { cidr, isStrictSubset } from '../ip-rules.ts';
-import { optionalOneOf, portNumberOrName } from '../field-rules.ts';
+import { optionalOneOf, portNumber, portNumberOrName } from '../field-rules.ts';
 import { validateLabelSelector } from '../label-selectors.ts';
 
 interface PolicyPort {
@@ -46,6 +46,8 @@ export const networkPolicyStrategy: Strategy = {
       errors.push(...validatePolicyRule(`spec.ingress[${i}]`, 'from', from, ports));
     for (const [i, { to, ports }] of (spec.egress ?? []).entries())
       errors.push(...validatePolicyRule(`spec.egress[${i}]`, 'to', to, ports));
+    if ((spec.policyTypes ?? []).length > 2)
+      errors.push(fieldInvalid('spec.policyTypes', spec.policyTypes, 'may not specify more than two policyTypes'));
     for (const [i, type] of (spec.policyTypes ?? []).entries())
       errors.push(...optionalOneOf(`spec.policyTypes[${i}]`, type, ['Ingress', 'Egress']));
     return errors;
@@ -64,6 +66,7 @@ function validatePolicyRule(
     errors.push(...optionalOneOf(`${at}.protocol`, protocol, ['TCP', 'UDP', 'SCTP']));
     if (port !== undefined) errors.push(...portNumberOrName(`${at}.port`, port));
     if (endPort === undefined) continue;
+    errors.push(...portNumber(`${at}.endPort`, endPort));
     if (port === undefined) errors.push(fieldRequired(`${at}.port`, 'must be specified when endPort is set'));
     else if (typeof port === 'string')
       errors.push(fieldInvalid(`${at}.endPort`, endPort, 'may not be specified when `port` is non-numeric'));

@@ -1,6 +1,6 @@
-import type { Toleration, UnstructuredObject } from '@naru/api';
+import { type FieldError, type Toleration, type UnstructuredObject } from '@naru/api';
 import type { Strategy } from '../../strategy.ts';
-import { immutable, dnsLabel, labelsOf } from '../field-rules.ts';
+import { dnsLabel, duplicates, immutable, labelsOf } from '../field-rules.ts';
 import { validateResourceRequirements } from '../core/resource-requirements.ts';
 import { validateTolerations } from '../core/scheduling.ts';
 
@@ -10,18 +10,27 @@ type RuntimeClass = UnstructuredObject & {
   readonly scheduling?: { readonly nodeSelector?: Record<string, string>; readonly tolerations?: Toleration[] };
 };
 
+function validateRuntimeClass(object: UnstructuredObject): FieldError[] {
+  const { handler = '', overhead, scheduling } = object as RuntimeClass;
+  const limits = overhead?.podFixed;
+  const tolerations = scheduling?.tolerations?.map(({ key, operator, value, effect }) =>
+    [key, operator, value, effect].join(' '),
+  );
+  return [
+    ...dnsLabel('handler', handler),
+    ...(limits === undefined ? [] : validateResourceRequirements('overhead', { limits })),
+    ...labelsOf('scheduling.nodeSelector', scheduling?.nodeSelector),
+    ...validateTolerations('scheduling.tolerations', scheduling?.tolerations),
+    ...duplicates('scheduling.tolerations', tolerations),
+  ];
+}
+
 export const runtimeClassStrategy: Strategy = {
   allowUnconditionalUpdate: false,
   allowCreateOnUpdate: true,
-  validate(object) {
-    const { handler = '', overhead, scheduling } = object as RuntimeClass;
-    const limits = overhead?.podFixed;
-    return [
-      ...dnsLabel('handler', handler),
-      ...(limits === undefined ? [] : validateResourceRequirements('overhead', { limits })),
-      ...labelsOf('scheduling.nodeSelector', scheduling?.nodeSelector),
-      ...validateTolerations('scheduling.tolerations', scheduling?.tolerations),
-    ];
-  },
-  validateUpdate: (object, old) => immutable('handler', object['handler'], old['handler']),
+  validate: validateRuntimeClass,
+  validateUpdate: (object, old) => [
+    ...validateRuntimeClass(object),
+    ...immutable('handler', object['handler'], old['handler']),
+  ],
 };

@@ -1,8 +1,9 @@
 import { fieldInvalid, type FieldError, type IntOrString, type LabelSelector } from '@naru/api';
 import type { Strategy } from '../../strategy.ts';
-import { intOrPercent, notOver100Percent, optionalOneOf } from '../field-rules.ts';
+import { intOrPercent, nonNegative, notOver100Percent, optionalOneOf } from '../field-rules.ts';
 import { validateLabelSelector } from '../label-selectors.ts';
-import { specOf } from '../spec-of.ts';
+import { specOf, statusOf } from '../spec-of.ts';
+import { validateConditions, type Condition } from '../conditions.ts';
 
 interface PdbSpec {
   minAvailable: IntOrString;
@@ -11,11 +12,20 @@ interface PdbSpec {
   unhealthyPodEvictionPolicy: string;
 }
 
+const counts = ['disruptionsAllowed', 'currentHealthy', 'desiredHealthy', 'expectedPods'] as const;
+
 export const pdbStrategy: Strategy = {
   allowUnconditionalUpdate: false,
   emptyStatus: { disruptionsAllowed: 0, currentHealthy: 0, desiredHealthy: 0, expectedPods: 0 },
   applyDefaults(object) {
     object['spec'] ??= {};
+  },
+  validateStatusUpdate(object) {
+    const status = statusOf<Record<(typeof counts)[number], number> & { conditions: Condition[] }>(object);
+    return [
+      ...validateConditions('status.conditions', status.conditions),
+      ...counts.flatMap((field) => nonNegative(`status.${field}`, status[field])),
+    ];
   },
   validate(object) {
     const spec = specOf<PdbSpec>(object);

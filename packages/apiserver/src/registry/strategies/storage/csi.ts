@@ -1,13 +1,35 @@
 /** VolumeAttachment, CSIDriver, CSINode, CSIStorageCapacity. */
-import { fieldDuplicate, fieldRequired, type FieldError, type UnstructuredObject } from '@naru/api';
+import {
+  fieldInvalid,
+  fieldRequired,
+  semanticDeepEqual,
+  type FieldError,
+  type LabelSelector,
+  type UnstructuredObject,
+  type VolumeAttachment,
+} from '@naru/api';
 import type { Strategy } from '../../strategy.ts';
 import { validateResourceAmount } from '../core/resource-requirements.ts';
-import { dnsSubdomain, immutable, labelName, optionalOneOf, required } from '../field-rules.ts';
+import {
+  dnsSubdomain,
+  driverName,
+  duplicates,
+  eachOf,
+  immutable,
+  labelName,
+  maxBytes,
+  nonNegative,
+  optionalOneOf,
+  required,
+} from '../field-rules.ts';
+import { specOf, statusOf } from '../spec-of.ts';
+import { validateLabelSelector } from '../label-selectors.ts';
+import { validateInlineVolumeSpec } from '../core/persistent-volume.ts';
 
 interface AttachmentSpec {
   readonly attacher?: string;
   readonly nodeName?: string;
-  readonly source?: { readonly inlineVolumeSpec?: unknown; readonly persistentVolumeName?: string };
+  readonly source?: { readonly inlineVolumeSpec?: object; readonly persistentVolumeName?: string };
 }
 
 function validateAttachment(object: UnstructuredObject): FieldError[] {
@@ -28,8 +50,27 @@ function validateAttachment(object: UnstructuredObject): FieldError[] {
     ...errors,
     ...dnsSubdomain('spec.nodeName', nodeName),
     ...(hasName ? dnsSubdomain('spec.source.persistentVolumeName', source.persistentVolumeName ?? '') : []),
-    ...required('spec.attacher', attacher),
-    ...dnsSubdomain('spec.attacher', attacher.toLowerCase()),
+    ...driverName('spec.attacher', attacher),
+    ...(source.inlineVolumeSpec === undefined
+      ? []
+      : validateInlineVolumeSpec('spec.source.inlineVolumeSpec', source.inlineVolumeSpec)),
+  ];
+}
+
+const ERROR_MESSAGE_BYTES_MAX = 1024;
+const ATTACHMENT_METADATA_BYTES_MAX = 256 * 1024;
+
+function validateAttachmentStatus(object: UnstructuredObject): FieldError[] {
+  const status = statusOf<NonNullable<VolumeAttachment['status']>>(object);
+  const metadata = Object.entries(status.attachmentMetadata ?? {})
+    .flat()
+    .join('');
+  return [
+    ...maxBytes('status.attachmentMetadata', metadata, ATTACHMENT_METADATA_BYTES_MAX),
+    ...(['attachError', 'detachError'] as const).flatMap((field) => [
+      ...maxBytes(`status.${field}.message`, status[field]?.message, ERROR_MESSAGE_BYTES_MAX),
+      ...nonNegative(`status.${field}.errorCode`, status[field]?.errorCode),
+    ]),
   ];
 }
 
@@ -38,6 +79,7 @@ export const volumeAttachmentStrategy: Strategy = {
   allowUnconditionalUpdate: false,
   emptyStatus: { attached: false },
   validate: validateAttachment,
+  validateStatusUpdate: validateAttachmentStatus,
   validateUpdate: (object, old) => [...validateAttachment(object), ...immutable('spec', object['spec'], old['spec'])],
 };
 
@@ -49,10 +91,49 @@ interface DriverSpec {
   volumeLifecycleModes?: string[];
   requiresRepublish?: boolean;
   seLinuxMount?: boolean;
+  tokenRequests?: { audience?: string; expirationSeconds?: number }[];
+  serviceAccountTokenInSecrets?: boolean;
+  nodeAllocatableUpdatePeriodSeconds?: number;
 }
 
 const lifecycleModes = ['Persistent', 'Ephemeral'];
 const fsGroupPolicies = ['ReadWriteOnceWithFSType', 'File', 'None'];
+
+const TOKEN_SECONDS_MIN = 600;
+const TOKEN_SECONDS_MAX = 2 ** 32;
+const UPDATE_PERIOD_SECONDS_MIN = 10;
+
+function validateDriver(object: UnstructuredObject): FieldError[] {
+  const spec = specOf<DriverSpec>(object);
+  const { tokenRequests = [], nodeAllocatableUpdatePeriodSeconds: period, serviceAccountTokenInSecrets } = spec;
+  const errors = [
+    ...(spec.volumeLifecycleModes ?? []).flatMap((mode) =>
+      optionalOneOf('spec.volumeLifecycleModes', mode, lifecycleModes),
+    ),
+    ...optionalOneOf('spec.fsGroupPolicy', spec.fsGroupPolicy, fsGroupPolicies),
+    ...duplicates(
+      'spec.tokenRequests',
+      tokenRequests.map(({ audience = '' }) => audience),
+      '.audience',
+    ),
+  ];
+  for (const [i, { expirationSeconds: seconds = TOKEN_SECONDS_MIN }] of tokenRequests.entries()) {
+    const path = `spec.tokenRequests[${i}].expirationSeconds`;
+    if (seconds < TOKEN_SECONDS_MIN)
+      errors.push(fieldInvalid(path, seconds, 'may not specify a duration less than 10 minutes'));
+    if (seconds > TOKEN_SECONDS_MAX)
+      errors.push(fieldInvalid(path, seconds, 'may not specify a duration larger than 2^32 seconds'));
+  }
+  if (period !== undefined && period < UPDATE_PERIOD_SECONDS_MIN)
+    errors.push(
+      fieldInvalid('spec.nodeAllocatableUpdatePeriodSeconds', period, 'must be greater than or equal to 10 seconds'),
+    );
+  if (serviceAccountTokenInSecrets !== undefined && tokenRequests.length === 0)
+    errors.push(
+      fieldInvalid('spec.serviceAccountTokenInSecrets', serviceAccountTokenInSecrets, 'requires tokenRequests'),
+    );
+  return errors;
+}
 
 export const csiDriverStrategy: Strategy = {
   allowUnconditionalUpdate: false,
@@ -66,49 +147,82 @@ export const csiDriverStrategy: Strategy = {
     spec.requiresRepublish ??= false;
     spec.seLinuxMount ??= false;
   },
-  validate(object) {
-    const spec = (object['spec'] ?? {}) as DriverSpec;
-    return [
-      ...(spec.volumeLifecycleModes ?? []).flatMap((mode) =>
-        optionalOneOf('spec.volumeLifecycleModes', mode, lifecycleModes),
-      ),
-      ...optionalOneOf('spec.fsGroupPolicy', spec.fsGroupPolicy, fsGroupPolicies),
-    ];
+  validate: validateDriver,
+  prepareForUpdate(object, old) {
+    // A CSIDriver has no generation until its spec first changes.
+    if (!semanticDeepEqual(object['spec'], old['spec']))
+      object.metadata.generation = (old.metadata.generation ?? 0) + 1;
   },
+  validateUpdate: (object, old) => [
+    ...validateDriver(object),
+    ...(['attachRequired', 'volumeLifecycleModes'] as const).flatMap((field) =>
+      immutable(`spec.${field}`, specOf<DriverSpec>(object)[field], specOf<DriverSpec>(old)[field]),
+    ),
+  ],
 };
 
 interface NodeDriver {
   readonly name?: string;
   readonly nodeID?: string;
   readonly topologyKeys?: readonly string[];
+  readonly allocatable?: { readonly count?: number };
+}
+
+const NODE_ID_LENGTH_MAX = 256;
+
+const driversOf = (object: UnstructuredObject): NodeDriver[] => specOf<{ drivers: NodeDriver[] }>(object).drivers ?? [];
+
+function validateCsiNode(object: UnstructuredObject): FieldError[] {
+  const drivers = driversOf(object);
+  return [
+    ...eachOf('spec.drivers', drivers, (path, { name, nodeID = '', topologyKeys = [], allocatable }) => [
+      ...driverName(`${path}.name`, name),
+      ...required(`${path}.nodeID`, nodeID),
+      ...(nodeID.length > NODE_ID_LENGTH_MAX
+        ? [fieldInvalid(`${path}.nodeID`, nodeID, `must be ${NODE_ID_LENGTH_MAX} characters or less`)]
+        : []),
+      ...nonNegative(`${path}.allocatable.count`, allocatable?.count),
+      ...topologyKeys.flatMap((key) => labelName(path, key)),
+      ...duplicates(`${path}.topologyKeys`, topologyKeys),
+    ]),
+    ...duplicates(
+      'spec.drivers',
+      drivers.map(({ name = '' }) => name),
+      '.name',
+    ),
+  ];
 }
 
 export const csiNodeStrategy: Strategy = {
   allowUnconditionalUpdate: false,
-  validate(object) {
-    const { drivers = [] } = (object['spec'] ?? {}) as { drivers?: NodeDriver[] };
-    const seen = new Set<string>();
-    return drivers.flatMap(({ name = '', nodeID, topologyKeys = [] }, i) => {
-      const errors = [
-        ...required(`spec.drivers[${i}].name`, name),
-        ...(name === '' ? [] : dnsSubdomain(`spec.drivers[${i}].name`, name.toLowerCase())),
-        ...required(`spec.drivers[${i}].nodeID`, nodeID),
-        ...topologyKeys.flatMap((key) => labelName(`spec.drivers[${i}]`, key)),
-        ...(seen.has(name) ? [fieldDuplicate(`spec.drivers[${i}].name`, name)] : []),
-      ];
-      seen.add(name);
-      return errors;
-    });
+  validate: validateCsiNode,
+  validateUpdate(object, old) {
+    // Of a registered driver, only `allocatable` can change.
+    const before = new Map(driversOf(old).map(({ allocatable: _allocatable, ...driver }) => [driver.name, driver]));
+    return [
+      ...validateCsiNode(object),
+      ...eachOf('spec.drivers', driversOf(object), (path, { allocatable: _allocatable, ...driver }) =>
+        immutable(path, driver, before.get(driver.name) ?? driver),
+      ),
+    ];
   },
 };
 
 function validateStorageCapacity(object: UnstructuredObject): FieldError[] {
-  const errors = dnsSubdomain('storageClassName', (object['storageClassName'] ?? '') as string);
-  for (const field of ['capacity', 'maximumVolumeSize'] as const) {
-    const amount = object[field] as string | undefined;
-    if (amount !== undefined) errors.push(...validateResourceAmount(field, 'storage', amount));
-  }
-  return errors;
+  const {
+    nodeTopology,
+    storageClassName = '',
+    capacity,
+  } = object as {
+    nodeTopology?: LabelSelector;
+    storageClassName?: string;
+    capacity?: string;
+  };
+  return [
+    ...validateLabelSelector('nodeTopology', nodeTopology),
+    ...dnsSubdomain('storageClassName', storageClassName),
+    ...(capacity === undefined ? [] : validateResourceAmount('capacity', 'storage', capacity)),
+  ];
 }
 
 export const csiStorageCapacityStrategy: Strategy = {

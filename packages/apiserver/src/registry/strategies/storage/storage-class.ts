@@ -1,22 +1,77 @@
-import { fieldForbidden, fieldRequired, type FieldError, semanticDeepEqual } from '@naru/api';
+import {
+  fieldForbidden,
+  fieldInvalid,
+  fieldRequired,
+  fieldTooLong,
+  semanticDeepEqual,
+  type FieldError,
+  type StorageClass,
+  type UnstructuredObject,
+} from '@naru/api';
 import type { Strategy } from '../../strategy.ts';
-import { immutable, labelName, optionalOneOf, required } from '../field-rules.ts';
+import { duplicates, eachOf, immutable, labelName, maxBytes, optionalOneOf } from '../field-rules.ts';
+
+const PARAMETERS_MAX = 512;
+const PARAMETERS_BYTES_MAX = 256 * 1024;
+
+function validateProvisioner(path: string, name: unknown): FieldError[] {
+  return typeof name === 'string' && name !== '' ? labelName(path, name.toLowerCase()) : [fieldRequired(path)];
+}
+
+function validateParameters(object: UnstructuredObject): FieldError[] {
+  const entries = Object.entries((object['parameters'] ?? {}) as Record<string, string>);
+  return [
+    ...(entries.length > PARAMETERS_MAX ? [fieldTooLong('parameters', PARAMETERS_MAX)] : []),
+    ...(entries.some(([key]) => key === '') ? [fieldInvalid('parameters', '', 'field can not be empty.')] : []),
+    ...maxBytes('parameters', entries.flat().join(''), PARAMETERS_BYTES_MAX),
+  ];
+}
+
+function validateTopologies({ allowedTopologies = [] }: StorageClass): FieldError[] {
+  const terms = allowedTopologies.map(({ matchLabelExpressions = [] }) => matchLabelExpressions);
+  // Two terms are equal if they have the same keys and values, in any order.
+  const keys = terms.map((term) =>
+    JSON.stringify(term.map(({ key, values }) => JSON.stringify([key, (values ?? []).toSorted()])).toSorted()),
+  );
+  return [
+    ...eachOf('allowedTopologies', terms, (at, term) => {
+      const path = `${at}.matchLabelExpressions`;
+      if (term.length === 0) return [fieldRequired(path)];
+      return [
+        ...eachOf(path, term, (place, { key, values }) => [
+          ...((values ?? []).length === 0 ? [fieldRequired(`${place}.values`)] : duplicates(`${place}.values`, values)),
+          ...labelName(`${place}.key`, key),
+        ]),
+        ...duplicates(
+          path,
+          term.map(({ key }) => key),
+          '.key',
+        ),
+      ];
+    }),
+    ...duplicates('allowedTopologies', keys, '.matchLabelExpressions'),
+  ];
+}
+
+function validateStorageClass(object: UnstructuredObject): FieldError[] {
+  const storageClass = object as unknown as StorageClass;
+  return [
+    ...validateProvisioner('provisioner', storageClass.provisioner),
+    ...validateParameters(object),
+    ...optionalOneOf('reclaimPolicy', storageClass.reclaimPolicy || undefined, ['Delete', 'Retain']),
+    ...optionalOneOf('volumeBindingMode', storageClass.volumeBindingMode, ['Immediate', 'WaitForFirstConsumer']),
+    ...validateTopologies(storageClass),
+  ];
+}
 
 export const storageClassStrategy: Strategy = {
   applyDefaults(object) {
     object['reclaimPolicy'] ??= 'Delete';
     object['volumeBindingMode'] ??= 'Immediate';
   },
-  validate: (object) => [
-    ...required('provisioner', object['provisioner']),
-    ...((object['provisioner'] ?? '') === ''
-      ? []
-      : labelName('provisioner', (object['provisioner'] as string).toLowerCase())),
-    ...optionalOneOf('reclaimPolicy', object['reclaimPolicy'] as string, ['Delete', 'Retain']),
-    ...optionalOneOf('volumeBindingMode', object['volumeBindingMode'] as string, ['Immediate', 'WaitForFirstConsumer']),
-  ],
+  validate: validateStorageClass,
   validateUpdate(object, old) {
-    const errors: FieldError[] = [];
+    const errors = validateStorageClass(object);
     if (!semanticDeepEqual(object['parameters'], old['parameters']))
       errors.push(fieldForbidden('parameters', 'updates to parameters are forbidden.'));
     if (object['provisioner'] !== old['provisioner'])
@@ -29,7 +84,8 @@ export const storageClassStrategy: Strategy = {
 
 export const volumeAttributesClassStrategy: Strategy = {
   validate: (object) => [
-    ...required('driverName', object['driverName']),
+    ...validateProvisioner('driverName', object['driverName']),
+    ...validateParameters(object),
     ...(Object.keys(object['parameters'] ?? {}).length === 0
       ? [fieldRequired('parameters', 'must contain at least one key/value pair')]
       : []),

@@ -1,0 +1,47 @@
+/** The strategies of ResourceClaim and ResourceClaimTemplate. */
+import { equalJson, fieldInvalid, type FieldError, type ObjectMeta, type UnstructuredObject } from '@naru/api';
+import { keepAllButStatusAndManagedFields } from '../../reset-fields.ts';
+import type { Strategy } from '../../strategy.ts';
+import { validateTemplateMetadata } from '../core/persistent-volume-claim.ts';
+import { immutableMessage } from '../field-rules.ts';
+import { specOf, statusOf } from '../spec-of.ts';
+import { setClaimDefaults, setTolerationDefaults, validateClaimSpec, type ClaimSpec } from './claim-spec.ts';
+import { dropDeallocatedDevices, validateClaimStatus, type ClaimStatus } from './claim-status.ts';
+
+function validateSpecUnchanged(object: UnstructuredObject, old: UnstructuredObject): FieldError[] {
+  return equalJson(object['spec'], old['spec']) ? [] : [fieldInvalid('spec', object['spec'], immutableMessage)];
+}
+
+export const resourceClaimStrategy: Strategy = {
+  emptyStatus: {},
+  applyDefaults(object) {
+    setClaimDefaults((object['spec'] ??= {}));
+    for (const { tolerations } of statusOf<ClaimStatus>(object).allocation?.devices?.results ?? [])
+      setTolerationDefaults(tolerations);
+  },
+  validate: (object) => validateClaimSpec(specOf<ClaimSpec>(object), 'spec'),
+  validateUpdate: validateSpecUnchanged,
+  prepareForStatusUpdate(object, old) {
+    keepAllButStatusAndManagedFields(object, old);
+    dropDeallocatedDevices(object, old);
+  },
+  validateStatusUpdate: validateClaimStatus,
+};
+
+interface TemplateSpec {
+  metadata?: ObjectMeta;
+  spec?: ClaimSpec;
+}
+
+export const resourceClaimTemplateStrategy: Strategy = {
+  applyDefaults(object) {
+    const spec = (object['spec'] ??= {}) as TemplateSpec;
+    spec.metadata ??= {};
+    setClaimDefaults((spec.spec ??= {}));
+  },
+  validate(object) {
+    const { metadata, spec = {} } = specOf<TemplateSpec>(object);
+    return [...validateTemplateMetadata('spec.metadata', metadata), ...validateClaimSpec(spec, 'spec.spec')];
+  },
+  validateUpdate: validateSpecUnchanged,
+};
