@@ -72,10 +72,12 @@ export function podLimits(spec: PodSpec | undefined): Map<string, Quantity> {
 }
 
 type Container = PodSpec['containers'][number];
+/** The part of a pod's or container's status that reports its resources. */
+type Held = Pick<NonNullable<Pod['status']>, 'allocatedResources' | 'resources'>;
 
 /**
- * Returns the spec with the requests that the node reserves during an in-place resize: the larger of each container's desired and
- * allocated requests, or only the allocated ones if the resize is infeasible. Returns the pod's own spec if they agree.
+ * Returns the spec with the requests that the node reserves during an in-place resize: the larger of the desired and allocated
+ * requests of each container and of the pod, or only the allocated ones if the resize is infeasible. Returns the pod's own spec if they agree.
  */
 export function reservedSpec({ spec, status }: Pod): PodSpec | undefined {
   if (spec === undefined || status?.containerStatuses === undefined) return spec;
@@ -83,23 +85,28 @@ export function reservedSpec({ spec, status }: Pod): PodSpec | undefined {
     ({ type, reason }) => type === 'PodResizePending' && reason === 'Infeasible',
   );
   const statuses = [...status.containerStatuses, ...(status.initContainerStatuses ?? [])];
-  const reserved = (container: Container): Container => {
-    const held = statuses.find(({ name }) => name === container.name);
-    const requests = container.resources?.requests ?? {};
+  const reserve = <T extends Pick<Container, 'resources'>>(owner: T, held: Held | undefined): T => {
+    const requests = owner.resources?.requests ?? {};
     const lists = [held?.allocatedResources, held?.resources?.requests].filter((each) => each !== undefined);
     const differs = lists.some((list) => Object.entries(list).some(([name, text]) => requests[name] !== text));
-    if (!differs) return container;
+    if (!differs) return owner;
     const most = isInfeasible === true ? new Map<string, Quantity>() : amountsOf(requests);
     for (const list of lists) raiseAmounts(most, amountsOf(list));
     const texts = Object.fromEntries([...most].map(([name, amount]) => [name, String(amount)]));
-    return { ...container, resources: { ...container.resources, requests: texts } };
+    return { ...owner, resources: { ...owner.resources, requests: texts } };
   };
+  const reserved = (container: Container): Container =>
+    reserve(
+      container,
+      statuses.find(({ name }) => name === container.name),
+    );
+  const whole = hasPodLevelRequests(spec) ? reserve(spec, status) : spec;
   const containers = spec.containers.map(reserved);
   const initContainers = spec.initContainers?.map(reserved);
   const isSame = (now: readonly Container[] = [], before: readonly Container[] = []): boolean =>
     now.every((each, i) => each === before[i]);
-  if (isSame(containers, spec.containers) && isSame(initContainers, spec.initContainers)) return spec;
-  return { ...spec, containers, ...(initContainers === undefined ? {} : { initContainers }) };
+  if (isSame(containers, spec.containers) && isSame(initContainers, spec.initContainers)) return whole;
+  return { ...whole, containers, ...(initContainers === undefined ? {} : { initContainers }) };
 }
 
 function aggregate(spec: PodSpec | undefined, of: (container: Container) => Amounts): Map<string, Quantity> {

@@ -302,6 +302,21 @@ await t.test('volumes that live as long as their pod', async (t) => {
   t.strictSame(driver.names, ['publish', 'unpublish']);
 });
 
+await t.test('service account tokens are passed in the volume context, or as secrets if the driver asks', async (t) => {
+  await using driver = await startDriver('tokens');
+  await using node = await nodeWith(driver);
+  await node.start();
+  for (const [i, serviceAccountTokenInSecrets] of [false, true].entries()) {
+    const tokenRequests = [{ audience: 'vault' }];
+    node.putObject(described({ volumeLifecycleModes: ['Ephemeral'], tokenRequests, serviceAccountTokenInSecrets }));
+    node.create(`p${i}`, { volumes: [{ name: 'own', csi: { driver: DRIVER } }] });
+    await node.until(() => node.status(`p${i}`).phase === 'Running');
+    const { volumeContext, secrets } = driver.calls[i]?.[1] ?? {};
+    const hasToken = [volumeContext, secrets].map((each) => JSON.stringify(each ?? {}).includes('issued-token'));
+    t.same(hasToken, [!serviceAccountTokenInSecrets, serviceAccountTokenInSecrets]);
+  }
+});
+
 await t.test('whose files are given to the pod’s group', (t) => {
   const { csi } = volume().spec ?? {};
   if (csi === undefined) throw new Error('no source');

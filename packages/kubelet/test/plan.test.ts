@@ -672,6 +672,9 @@ await t.test('amounts: quality of service, divisors, grace periods', async (t) =
   t.equal(value('limits.memory', '1Mi'), '65');
   t.equal(value('requests.memory'), '0');
   t.equal(value('limits.'), undefined);
+  const limited = newPod({ containers: [{ name: 'c0' }], resources: { limits: { memory: '1Ki' } } });
+  const ofPod = resourceValue({ ...facts, pod: limited }, { resource: 'limits.memory', containerName: 'c0' });
+  t.equal(ofPod, '1024', "a container without a limit reports the pod's");
   const deleting = (seconds: number): Pod =>
     newPod(
       { terminationGracePeriodSeconds: 50 },
@@ -858,4 +861,12 @@ void t.test('what a process of the node’s user is not given is named, once', (
     'hostUsers',
   ]);
   t.end();
+});
+
+void t.test('a status patch leaves out the changes that the API would refuse', async (t) => {
+  const pod = newPod({ restartPolicy: 'OnFailure', initContainers: [{ name: 'init' }] });
+  const inState = (state: object) => [{ name: 'init', image: '', imageID: '', ready: false, restartCount: 0, state }];
+  const before = { qosClass: 'Burstable', initContainerStatuses: inState({ terminated: { exitCode: 0 } }) };
+  const after = { qosClass: 'BestEffort', initContainerStatuses: inState({ running: {} }), phase: 'Pending' };
+  t.same(statusPatch(pod, before, after), { metadata: { uid: pod.metadata.uid }, status: { phase: 'Pending' } });
 });

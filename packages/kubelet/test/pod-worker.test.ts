@@ -38,6 +38,23 @@ await t.test('a container that was killed for its probe starts again, however it
   t.equal(node.status('once').phase, 'Succeeded');
 });
 
+await t.test('a container that is killed for a restart is never reported as terminated for good', async (t) => {
+  await using node = new TestNode();
+  node.runtime.programs['main'] = { startMs: 500, onStop: { ms: 0, exitCode: 0 } };
+  await node.start();
+  const containers = (image: string) => [{ name: 'main', image, command: ['x'] }];
+  node.create('p', { restartPolicy: 'Never', containers: containers('a') });
+  await node.clock.advance(1000);
+  node.update('p', (pod) => ({ ...pod, spec: { ...pod.spec, containers: containers('b') } }));
+  await node.clock.advance(100);
+  t.match(node.status('p').containerStatuses?.[0], {
+    state: { waiting: {} },
+    lastState: { terminated: { exitCode: 0 } },
+  });
+  await node.clock.advance(1000);
+  t.match(node.status('p'), { phase: 'Running', containerStatuses: [{ state: { running: {} }, restartCount: 1 }] });
+});
+
 await t.test('another image starts at once, under every policy and out of CrashLoopBackOff', async (t) => {
   await using node = new TestNode();
   await node.start();

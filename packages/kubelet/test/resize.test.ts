@@ -112,3 +112,41 @@ await t.test('others count with the larger of what they ask for and what they ho
   const conditions = [{ type: 'PodResizePending', status: 'True', reason: 'Infeasible' }];
   t.same(counted({ containerStatuses, conditions }), ['cpu 2', 'memory 1Gi']);
 });
+
+await t.test('pod-level resources are resized, but not below the memory in use', async (t) => {
+  await using node = new TestNode({ isolates: true });
+  await node.start();
+  node.create('p', { containers: [{ name: 'main', image: 'host', command: ['x'] }], resources: memory('1000') ?? {} });
+  const resizePod = async (limit: string): Promise<void> => {
+    node.update('p', (pod) => ({ ...pod, spec: { containers: [], ...pod.spec, resources: memory(limit) ?? {} } }));
+    await node.clock.advance(1000);
+  };
+  const state = (): unknown[] => {
+    const { resources, allocatedResources } = node.status('p');
+    return [resources?.limits?.['memory'], allocatedResources?.['memory'], resizeCondition(node)];
+  };
+  await node.clock.advance(1000);
+  await resizePod('2000');
+  t.same(state(), ['2000', '2000', '']);
+  node.runtime.memoryUsage = 800;
+  await resizePod('500');
+  t.same(state(), ['2000', '500', 'PodResizeInProgress Error']);
+  t.equal(String(podRequests(reservedSpec(node.get('p') as Pod)).get('memory')), '2k', 'the old amount stays reserved');
+  node.runtime.memoryUsage = 100;
+  await node.clock.advance(10_000);
+  t.same(state(), ['500', '500', '']);
+  t.same(calls(node), ['0 start main-0']);
+});
+
+await t.test('a running init container is resized', async (t) => {
+  await using node = new TestNode({ isolates: true });
+  await node.start();
+  const init = (limit: string): Container[] => [
+    { name: 'init', image: 'host', command: ['x'], resources: memory(limit) ?? {} },
+  ];
+  node.create('p', { initContainers: init('1000'), containers: [{ name: 'main', image: 'host', command: ['x'] }] });
+  await node.clock.advance(1000);
+  node.update('p', (pod) => ({ ...pod, spec: { containers: [], ...pod.spec, initContainers: init('2000') } }));
+  await node.clock.advance(1000);
+  t.same(calls(node), ['0 start init-0', '1 update init-0 2000']);
+});

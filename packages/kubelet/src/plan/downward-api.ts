@@ -52,8 +52,8 @@ export function fieldValue(facts: DownwardFacts, fieldPath: string): string | un
 }
 
 /**
- * The value of a resourceFieldRef: a request or limit in units of the divisor, rounded up. An unset limit defaults to the node's
- * allocatable amount. Undefined if the container or resource is unknown.
+ * The value of a resourceFieldRef: a request or limit in units of the divisor, rounded up. An unset limit defaults to the pod's, or
+ * else the node's allocatable amount. Undefined if the container or resource is unknown.
  */
 export function resourceValue(
   facts: DownwardFacts,
@@ -72,7 +72,10 @@ export function resourceValue(
   const name = rest.join('.');
   if (container === undefined || (kind !== 'limits' && kind !== 'requests') || name === '') return undefined;
   const { limits = {}, requests = {} } = container.resources ?? {};
-  const amount = kind === 'limits' ? (limits[name] ?? facts.allocatable[name]) : requests[name];
+  const amount =
+    kind === 'limits'
+      ? (limits[name] ?? specOf(facts.pod).resources?.limits?.[name] ?? facts.allocatable[name])
+      : requests[name];
   const quantity = parseQuantity(amount ?? '0');
   const divisor = parseQuantity(
     reference.divisor === undefined || reference.divisor === '' || reference.divisor === '0' ? '1' : reference.divisor,

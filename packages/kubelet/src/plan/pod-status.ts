@@ -138,7 +138,15 @@ export function podStatus(input: StatusInput): PodStatus {
     containerStatuses: byName(regular),
     ...(ephemeral.length === 0 ? {} : { ephemeralContainerStatuses: byName(ephemeral) }),
     qosClass: podQosClass(specOf(pod)),
+    ...podLevelResources(input),
   };
+}
+
+/** The actual and the allocated pod-level resources, for pods that have any. */
+function podLevelResources({ pod, resize }: StatusInput): Pick<PodStatus, 'resources' | 'allocatedResources'> {
+  const { resources } = specOf(pod);
+  if (resources?.requests === undefined) return {};
+  return { resources: resize.outdatedPod ?? resources, allocatedResources: resources.requests };
 }
 
 /** Sorts statuses by name. Upstream keeps the spec's order only for init containers. */

@@ -1,17 +1,21 @@
-/** In-place pod resize (KEP-1287): compares the desired and the allocated resources of containers. */
-import { longRunningContainers, parseQuantity, type Container, type Pod } from '@naru/api';
+/** In-place pod resize (KEP-1287): compares the desired and the allocated resources of a pod and its containers. */
+import { initAndRegularContainers, parseQuantity, type Container, type Pod } from '@naru/api';
 import type { Verdict } from './pod-conditions.ts';
 import { allContainerStatuses, specOf } from './pod-spec.ts';
 
 export type ResourceRequirements = NonNullable<Container['resources']>;
-/** Resources by container name. */
+/** Resources by container name. The pod-level resources have the name `POD_LEVEL`. */
 export type Allocation = ReadonlyMap<string, ResourceRequirements>;
+
+export const POD_LEVEL = '';
 
 const resizableResources = ['cpu', 'memory'] as const;
 
 export interface ResizeProgress {
   /** The old resources of running containers that have not been resized yet, by container id. */
   readonly outdated: ReadonlyMap<string, ResourceRequirements>;
+  /** The old pod-level resources, until the pod's cgroup has been resized. */
+  readonly outdatedPod?: ResourceRequirements | undefined;
   /** The PodResizePending condition: why the node cannot allocate the desired resources. */
   readonly pending: Verdict | undefined;
   /** The PodResizeInProgress condition: the resources are allocated, but not yet applied to all containers. */
@@ -21,18 +25,21 @@ export interface ResizeProgress {
 export const noResize: ResizeProgress = { outdated: new Map(), pending: undefined, inProgress: undefined };
 
 export function desiredResources(pod: Pod): Allocation {
-  return new Map(longRunningContainers(pod.spec).map(({ name, resources = {} }) => [name, resources]));
+  return new Map(initAndRegularContainers(pod.spec).map(({ name, resources = {} }) => [name, resources])).set(
+    POD_LEVEL,
+    specOf(pod).resources ?? {},
+  );
 }
 
 /** Recovers the allocation from the pod's status. A container that has not been created yet gets the resources in its spec. */
 export function allocatedResources(pod: Pod): Allocation {
   const statuses = allContainerStatuses(pod.status);
   return new Map(
-    longRunningContainers(pod.spec).map(({ name, resources = {} }) => {
+    initAndRegularContainers(pod.spec).map(({ name, resources = {} }) => {
       const status = statuses.find((each) => each.name === name);
       return [name, status?.containerID === undefined ? resources : (status.resources ?? {})];
     }),
-  );
+  ).set(POD_LEVEL, pod.status?.resources ?? specOf(pod).resources ?? {});
 }
 
 /** The pod with its allocated resources in place of the desired ones. Returns the same object if they are equal. */
@@ -41,10 +48,15 @@ export function withResources<T extends Pod>(pod: T, allocated: Allocation): T {
     const own = allocated.get(container.name);
     return own === undefined || changedResources(container.resources, own).length === 0;
   };
-  if (longRunningContainers(pod.spec).every(isAllocated)) return pod;
+  const ofPod = allocated.get(POD_LEVEL) ?? {};
+  const isPodAllocated = changedResources(pod.spec?.resources, ofPod).length === 0;
+  if (isPodAllocated && initAndRegularContainers(pod.spec).every(isAllocated)) return pod;
   const change = (container: Container): Container =>
     isAllocated(container) ? container : { ...container, resources: allocated.get(container.name) ?? {} };
-  const spec = specOf(pod);
+  const spec = { ...specOf(pod) };
+  if (!isPodAllocated) spec.resources = ofPod;
+  // Even empty pod-level resources would determine the QoS class.
+  if (!isPodAllocated && Object.keys(ofPod).length === 0) delete spec.resources;
   const initContainers = spec.initContainers?.map(change);
   return {
     ...pod,
@@ -83,12 +95,13 @@ export function needsRestart(container: Container, before: ResourceRequirements)
 
 /** The message of a resize event, which lists the resources of all containers, as upstream. */
 export function resizeMessage(pod: Pod, what: string, error?: string): string {
-  const { containers, initContainers = [] } = specOf(pod);
+  const { containers, initContainers = [], resources: ofPod } = specOf(pod);
   const summary = (list: readonly Container[]): object[] =>
     list.map(({ name, resources = {} }) => ({ name, resources }));
   const text = JSON.stringify({
     ...(initContainers.length === 0 ? {} : { initContainers: summary(initContainers) }),
     containers: summary(containers),
+    resources: ofPod,
     generation: pod.metadata.generation ?? 0,
     error,
   });

@@ -1,4 +1,4 @@
-import type { Pod, Stored } from '@naru/api';
+import { parseQuantity, type Pod, type Stored } from '@naru/api';
 import type { Clock } from '@naru/component';
 import { messageOf } from '../errors.ts';
 import type { Refusal } from '../plan/admit.ts';
@@ -7,6 +7,7 @@ import type { Verdict } from '../plan/pod-conditions.ts';
 import {
   changedResources,
   allocatedResources,
+  POD_LEVEL,
   resizeMessage,
   desiredResources,
   withResources,
@@ -36,6 +37,8 @@ interface PodResizerOptions {
 export class PodResizer {
   readonly #options: PodResizerOptions;
   readonly #outdated = new Map<string, ResourceRequirements>();
+  #outdatedPod: ResourceRequirements | undefined;
+  #runningIds: readonly string[] = [];
   #allocated: Allocation;
   #pending: Verdict | undefined;
   #error: string | undefined;
@@ -50,6 +53,7 @@ export class PodResizer {
     const error = this.#error === undefined ? {} : { reason: 'Error', message: this.#error };
     return {
       outdated: this.#outdated,
+      outdatedPod: this.#outdatedPod,
       pending: this.#pending,
       inProgress: this.#isUnderWay ? { status: 'True', ...error } : undefined,
     };
@@ -63,7 +67,8 @@ export class PodResizer {
   /** Allocates the pod's desired resources if they fit on the node. Returns the time of the next retry, if any. */
   allocate(wanted: Stored<Pod>, runtime: RuntimePod): number | undefined {
     const running = runtime.containers.filter(isRunning);
-    for (const id of this.#outdated.keys()) if (!running.some((each) => each.id === id)) this.#outdated.delete(id);
+    this.#runningIds = running.map(({ id }) => id);
+    for (const id of this.#outdated.keys()) if (!this.#runningIds.includes(id)) this.#outdated.delete(id);
     const before = this.allocated(wanted);
     const refusal = before === wanted ? undefined : this.#options.admitResize(wanted);
     if (refusal !== undefined) {
@@ -87,6 +92,8 @@ export class PodResizer {
         )
           this.#outdated.set(id, allocated);
       }
+      const ofPod = this.#allocated.get(POD_LEVEL);
+      if (changedResources(now.get(POD_LEVEL), ofPod).length > 0) this.#outdatedPod ??= ofPod;
       this.#allocated = now;
       this.#isUnderWay = true;
       this.#error = undefined;
@@ -95,16 +102,18 @@ export class PodResizer {
     return this.#finish(wanted);
   }
 
-  /** Applies the allocated resources to running containers. Returns the time of the next retry, if any. */
+  /** Applies the allocated resources to running containers and the pod. Returns the time of the next retry, if any. */
   async update(pod: Stored<Pod>, containers: readonly ContainerToUpdate[]): Promise<number | undefined> {
     const { limits, runtime } = this.#options;
     try {
       const updates = containers.map((each) => ({ ...each, resources: limits?.resources(pod, each.container) }));
       await this.#checkUsage(updates);
+      await this.#checkPodUsage(pod);
       for (const { id, resources } of updates) {
         if (resources !== undefined) await runtime.updateContainerResources?.(id, resources);
         this.#outdated.delete(id);
       }
+      this.#outdatedPod = undefined;
     } catch (error) {
       return this.#failed(pod, error);
     }
@@ -134,9 +143,24 @@ export class PodResizer {
     if (problems.length > 0) throw new Error(`cannot decrease memory limits: ${problems.join(', ')}`);
   }
 
+  /** Rejects a new pod-level memory limit below the containers' total usage. */
+  async #checkPodUsage({ spec }: Stored<Pod>): Promise<void> {
+    const { limits, runtime } = this.#options;
+    const text = spec?.resources?.limits?.['memory'];
+    if (limits === undefined || this.#outdatedPod === undefined) return;
+    if (text === undefined || text === this.#outdatedPod.limits?.['memory']) return;
+    const stats = (await runtime.listContainerStats()).filter(({ id }) => this.#runningIds.includes(id));
+    const usage = stats.reduce((sum, each) => sum + (each.workingSetBytes ?? 0), 0);
+    const limit = parseQuantity(text).value();
+    if (limit > 0 && usage >= limit)
+      throw new Error(
+        `cannot decrease memory limits: attempting to set pod memory limit (${limit}) below current usage (${usage})`,
+      );
+  }
+
   /** Once all containers are resized, sets the pod-level cgroup to its final limits and completes the resize. */
   #finish(pod: Stored<Pod>): number | undefined {
-    if (!this.#isUnderWay || this.#outdated.size > 0) return undefined;
+    if (!this.#isUnderWay || this.#outdated.size > 0 || this.#outdatedPod !== undefined) return undefined;
     try {
       this.#options.limits?.limit(pod);
     } catch (error) {

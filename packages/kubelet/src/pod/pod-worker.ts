@@ -395,7 +395,7 @@ export class PodWorker {
   }
 
   async #updateContainers(containers: PodActions['containersToUpdate']): Promise<number | undefined> {
-    if (containers.length === 0) return undefined;
+    if (containers.length === 0 && this.#options.resizer.progress.outdatedPod === undefined) return undefined;
     const next = await this.#options.resizer.update(this.#pod, containers);
     this.#report(await this.#readRuntime());
     return next;

@@ -294,6 +294,7 @@ export class TestNode implements AsyncDisposable {
         if (this.#pods.get(name)?.metadata.uid !== options?.body?.preconditions?.uid) throw newNotFound(pods, name);
         this.delete(name, options?.body?.gracePeriodSeconds);
       },
+      createSubresource: async () => ({ status: { token: 'issued-token' } }) as never,
       watch: async function* () {},
       list: async () => {
         throw new Error('there are no lists here');

@@ -210,15 +210,17 @@ export class CsiPlugin {
 
   async #publish({ pod, volume, settings, driver, common, signal }: Attempt, target: Target): Promise<void> {
     const { mounts } = this.#options.actual;
+    const tokens = await this.#tokensFor(pod, settings);
+    const inSecrets = settings?.spec.serviceAccountTokenInSecrets === true;
     const request = {
       ...common,
       targetPath: target.path,
       readonly: volume.readOnly,
-      secrets: await this.#secretsOf(volume.publishSecret, signal),
+      secrets: { ...(await this.#secretsOf(volume.publishSecret, signal)), ...(inSecrets ? tokens : {}) },
       volumeContext: {
         ...volume.attributes,
         ...podInfo(pod, volume, settings),
-        ...(await this.#tokensFor(pod, settings)),
+        ...(inSecrets ? {} : tokens),
       },
     };
     const isNew = !mounts.has(target.directory);
@@ -300,7 +302,7 @@ export class CsiPlugin {
     );
   }
 
-  /** The volume context entry with the service account tokens that the CSIDriver's tokenRequests ask for. */
+  /** The volume context or secrets entry with the service account tokens that the CSIDriver's tokenRequests ask for. */
   async #tokensFor(pod: Stored<Pod>, settings: CSIDriver | undefined): Promise<Strings> {
     const { tokenRequests = [] } = settings?.spec ?? {};
     if (tokenRequests.length === 0) return {};
