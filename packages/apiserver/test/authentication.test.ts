@@ -172,6 +172,8 @@ void t.test('callers are known by token, or are 401', async (t) => {
 void t.test('a certificate’s subject is the user', async (t) => {
   t.same(userOfSubject({ commonName: 'a', organizations: ['x', 'y'] }), { name: 'a', groups: ['x', 'y'] });
   t.equal(userOfSubject({ commonName: '', organizations: ['x'] }), undefined);
+  t.equal(userOfSubject({ commonName: 'a', organizations: [], uids: ['1'] })?.uid, '1');
+  t.equal(userOfSubject({ commonName: 'a', organizations: [], uids: ['1', '2'] }), undefined);
 });
 
 void t.test('reviews answer who one is and what one may do', async (t) => {

@@ -115,7 +115,7 @@ await t.test('the field of a disabled feature is dropped with a warning, unless 
   const spec = { containers: [{ ...container, lifecycle: { stopSignal: 'SIGINT' } }] };
   const signalOf = (answer: Answer): unknown => podOf(answer).spec?.containers[0]?.lifecycle?.stopSignal;
   const dropped = await create('dropped', spec);
-  t.equal(signalOf(dropped), undefined);
+  t.equal(podOf(dropped).spec?.containers[0]?.lifecycle, undefined);
   t.match(dropped.headers.get('warning'), 'spec.containers[0].lifecycle.stopSignal: has no effect');
   await using enabled = await ApiFixture.start(store, { enabledGates: ['ContainerStopSignals'] });
   t.equal(signalOf(await enabled.request('POST', pods, { body: { metadata: { name: 'kept' }, spec } })), 'SIGINT');

@@ -321,6 +321,8 @@ await t.test('tokens of ServiceAccounts can be checked by others', async (t) => 
   t.equal((await api.request('GET', '/openid/v1/jwks', { token: 'joe' })).status, 403);
   const path = '/api/v1/namespaces/default/serviceaccounts';
   await api.request('POST', path, { body: { metadata: { name: 'robot' } } });
+  const ofAnother = await api.request('POST', `${path}/robot/token`, { body: { metadata: { uid: 'other' } } });
+  t.equal(ofAnother.status, 409, 'no token is issued for a ServiceAccount with another UID');
   const { token } = (await api.request('POST', `${path}/robot/token`, { body: {} })).body.status as { token: string };
   const [header = '', claims = '', signature = ''] = token.split('.');
   const [key] = keys;

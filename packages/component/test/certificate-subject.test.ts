@@ -58,3 +58,8 @@ void t.test('what is no request is refused', async (t) => {
   const pem = '-----BEGIN CERTIFICATE REQUEST-----\nAAAA\n-----END CERTIFICATE REQUEST-----\n';
   await t.rejects(parseCertificateRequest(btoa(pem)));
 });
+
+void t.test("a certificate's subject may carry the user's UID", async (t) => {
+  const { certified } = await readBoth([{ CN: ['a'] }, { '1.3.6.1.4.1.57683.2': ['uid-1'] }]);
+  t.same(certified, { commonName: 'a', organizations: [], uids: ['uid-1'] });
+});

@@ -14,6 +14,12 @@ const pod = (name: string, { metadata, spec }: { readonly metadata?: Json; reado
 });
 
 export const podRuleRequests: readonly CorpusRequest[] = [
+  {
+    name: 'pod rules: a token for a ServiceAccount with another UID',
+    method: 'POST',
+    path: `/api/v1/namespaces/${NAMESPACE}/serviceaccounts/default/token`,
+    body: { apiVersion: 'authentication.k8s.io/v1', kind: 'TokenRequest', metadata: { uid: 'other' }, spec: {} },
+  },
   ...podCases.map((each): CorpusRequest => ({
     name: `pod rules: create ${each.name}`,
     method: 'POST',

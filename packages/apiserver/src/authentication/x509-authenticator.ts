@@ -33,7 +33,9 @@ export class X509Authenticator implements Authenticator {
   }
 }
 
-/** The user that a certificate names, or undefined without a common name. */
-export function userOfSubject({ commonName, organizations }: CertificateSubject): UserInfo | undefined {
-  return commonName === '' ? undefined : { name: commonName, groups: organizations };
+/** The user that a certificate names, or undefined without a common name or with an empty or repeated UID. */
+export function userOfSubject({ commonName, organizations, uids = [] }: CertificateSubject): UserInfo | undefined {
+  const [uid] = uids;
+  if (commonName === '' || uid === '' || uids.length > 1) return undefined;
+  return { name: commonName, groups: organizations, ...(uid === undefined ? {} : { uid }) };
 }

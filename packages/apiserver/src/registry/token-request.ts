@@ -85,6 +85,13 @@ function metadataOf({ metadata }: KubeObject): KubeObject['metadata'] {
 }
 
 function checkNames(account: Stored, object: UnstructuredObject): void {
+  const { uid = '' } = object.metadata ?? {};
+  if (uid !== '' && uid !== account.metadata.uid)
+    throw newConflict(
+      { group: 'authentication.k8s.io', resource: 'TokenRequest' },
+      account.metadata.name,
+      `the UID in the token request (${uid}) does not match the UID of the service account (${account.metadata.uid})`,
+    );
   for (const field of ['name', 'namespace'] as const) {
     const given = object.metadata?.[field] ?? '';
     const wanted = account.metadata[field] ?? '';

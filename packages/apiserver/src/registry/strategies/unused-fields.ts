@@ -10,6 +10,8 @@ interface UnusedField {
   readonly why: string;
   /** The feature gate that is off, if the field is dropped. */
   readonly gate?: string;
+  /** Whether the object that held the dropped field is dropped too if that leaves it empty. */
+  readonly dropsEmptyParent?: boolean;
 }
 
 const dropped = (path: string, gate: string): UnusedField => ({ path, gate, why: `the ${gate} feature is disabled` });
@@ -23,8 +25,10 @@ const ofPods: readonly UnusedField[] = [
   dropped('schedulingGroup', 'GenericWorkload'),
   dropped('volumes[].projected.sources[].clusterTrustBundle', 'ClusterTrustBundleProjection'),
   dropped('volumes[].projected.sources[].podCertificate', 'PodCertificateRequest'),
-  dropped('containers[].lifecycle.stopSignal', 'ContainerStopSignals'),
-  dropped('initContainers[].lifecycle.stopSignal', 'ContainerStopSignals'),
+  ...['containers', 'initContainers'].map((list) => ({
+    ...dropped(`${list}[].lifecycle.stopSignal`, 'ContainerStopSignals'),
+    dropsEmptyParent: true,
+  })),
 ];
 
 const below = (prefix: string, fields: readonly UnusedField[]): readonly UnusedField[] =>
@@ -75,6 +79,13 @@ export function dropDisabledFields(
     const places = placesOf(objects.object, steps);
     if (places.length === 0 || placesOf(objects.old, steps).length > 0) return [];
     for (const { parent, name } of places) delete parent[name];
+    if (field.dropsEmptyParent === true) {
+      const emptied = new Set<unknown>(
+        places.map(({ parent }) => parent).filter((each) => Object.keys(each).length === 0),
+      );
+      for (const { parent, name } of placesOf(objects.object, steps.slice(0, -1)))
+        if (emptied.has(parent[name])) delete parent[name];
+    }
     return places.map((place) => warningOf(place, field));
   });
 }

@@ -119,7 +119,8 @@ function validateInitContainer(
 ): FieldError[] {
   const errors = validateContainer(path, container, context, names);
   errors.push(...hostPortConflicts([container], path.replace(/\[\d+\]$/u, '')));
-  errors.push(...validateRestartRules(path, container));
+  // Upstream checks an init container's rules only if it has a restart policy.
+  if (container.restartPolicy !== undefined) errors.push(...validateRestartRules(path, container));
   if (isSidecar(container)) {
     errors.push(...validateLifecycle(path, container, context.spec.terminationGracePeriodSeconds));
     errors.push(...validateProbes(path, container));
