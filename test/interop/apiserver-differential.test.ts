@@ -8,6 +8,7 @@ import { corpus } from './differential/corpus.ts';
 import { explains, placeOf } from './differential/known-difference.ts';
 import { knownDifferences } from './differential/known-differences.ts';
 import { Masks } from './differential/masks.ts';
+import type { Encoding } from './differential/request.ts';
 import { singleDifferences } from './differential/single-differences-data.ts';
 import { withoutUpstream } from './upstream-programs.ts';
 
@@ -19,19 +20,25 @@ const selection = process.env['CORPUS'];
 const selected = new RegExp(`^(namespace|default ServiceAccount of) \\S+$|${selection ?? ''}`, 'u');
 const requests = corpus.filter(({ name }) => selected.test(name));
 
-async function allDifferences(): Promise<Difference[]> {
+async function differencesIn(encoding: Encoding, firstPort: number): Promise<Difference[]> {
   await using stack = new AsyncDisposableStack();
   const start = async (side: 'ours' | 'upstream', from: number): Promise<ApiserverUnderTest> =>
-    stack.use(await ApiserverUnderTest.start(side, { from, to: from + 19 }));
-  const [ours, upstream] = await Promise.all([start('ours', 24_700), start('upstream', 24_720)]);
+    stack.use(await ApiserverUnderTest.start(side, { from, to: from + 9 }));
+  const [ours, upstream] = await Promise.all([start('ours', firstPort), start('upstream', firstPort + 10)]);
   const masks = { ours: new Masks(), upstream: new Masks() };
   const differences: Difference[] = [];
-  for (const request of requests) {
+  for (const each of requests) {
+    const request = { encoding, ...each };
     const answers = await Promise.all([ours.ask(request), upstream.ask(request)]);
     const masked = { ours: masks.ours.mask(answers[0]), upstream: masks.upstream.mask(answers[1]) };
     differences.push(...compareAnswers(request.name, masked));
   }
-  return differences;
+  return differences.map((each) => ({ encoding, ...each }));
+}
+
+/** Sends the corpus once in each encoding, to separate servers. */
+async function allDifferences(): Promise<Difference[]> {
+  return (await Promise.all([differencesIn('json', 24_700), differencesIn('protobuf', 24_720)])).flat();
 }
 
 interface Verdict {
@@ -63,7 +70,7 @@ function judge(differences: readonly Difference[]): Verdict {
 }
 
 await t.test(
-  'the corpus is answered as by kube-apiserver 1.34, but for the differences that are listed',
+  'in JSON and in protobuf, the corpus is answered as by kube-apiserver 1.34, but for the differences that are listed',
   { skip: withoutUpstream },
   async (t) => {
     t.ok(corpus.length >= 500, `${corpus.length} requests`);

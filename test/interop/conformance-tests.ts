@@ -37,7 +37,7 @@ async function runShare(names: readonly string[], where: Where & { readonly repo
       '--provider=skeleton',
       `--kubeconfig=${where.kubeconfig}`,
       `--kubectl-path=${kubectl}`,
-      '--kube-api-content-type=application/json',
+      '--kube-api-content-type=application/vnd.kubernetes.protobuf',
       '--node-schedulable-timeout=2m',
       '--disable-log-dump',
       '--ginkgo.noColor',

@@ -8,28 +8,23 @@ import {
   configMaps as configMapResource,
   newExpired,
   schemaOf,
+  type FieldType,
   type ModelSchema,
 } from '@naru/api';
-import { ProtobufMessages } from '../src/protobuf/messages.ts';
+import { messageNameOf, ProtobufMessages } from '../src/protobuf/messages.ts';
 import { protobufCodec } from '../src/protobuf/protobuf-codec.ts';
 import { protobufEncoder } from '../src/server/negotiation/protobuf-response.ts';
 import { ApiFixture, startStore } from './api-fixture.ts';
+import { decodeEvent } from './protobuf-events.ts';
 import { SchemaArbitrary } from './schema-arbitrary.ts';
 
 const { messages } = ProtobufMessages.load();
 const DEPTH_MAX = 7;
-/** Kinds that are newer than the messages, or have none: they are spoken of in JSON. */
-const withoutMessage = new Set([
-  'APIService',
-  'CustomResourceDefinition',
-  'MutatingAdmissionPolicy',
-  'MutatingAdmissionPolicyBinding',
-]);
 
 /** The keys in JSON that a message has a field for. */
-function keysOf(schema: ModelSchema): ReadonlySet<string> | undefined {
-  const type = messages.named(schema.name.replace(/^io\.k8s\./u, 'k8s.io.'));
-  if (type === undefined) return undefined;
+function keysOf(schema: ModelSchema): ReadonlySet<string> {
+  const type = messages.named(messageNameOf(schema));
+  if (type === undefined) return new Set();
   const keys = new Set<string>();
   const add = (of: typeof type): void => {
     const shape = messages.shapeOf(of);
@@ -41,14 +36,50 @@ function keysOf(schema: ModelSchema): ReadonlySet<string> | undefined {
   return keys;
 }
 
-const schemaArbitrary = new SchemaArbitrary({ depthMax: DEPTH_MAX, keysOf });
+await t.test('every field of every built-in kind has a protobuf field', (t) => {
+  const models = new Set(builtInResources.map(({ model }) => model));
+  const missing: string[] = [];
+  for (const model of models) {
+    const schema = schemaOf(model);
+    if (schema === undefined) throw new Error(`no schema of ${model}`);
+    const keys = keysOf(schema);
+    for (const [name, field] of Object.entries(schema.fields)) {
+      if (!keys.has(name) && name !== 'kind' && name !== 'apiVersion') missing.push(`${model}.${name}`);
+      let type: FieldType = field;
+      while ('items' in type) type = type.items;
+      if ('ref' in type) models.add(type.ref);
+    }
+  }
+  t.same(missing, []);
+  t.end();
+});
+
+const properties = { a: { type: 'string', enum: ['', null], default: '' } };
+/** A CRD's schema is recursive and has unions, so random values of the field types would not do. */
+const openAPIV3Schema = {
+  $ref: '#/a',
+  $schema: 'b',
+  minimum: 0,
+  'x-kubernetes-preserve-unknown-fields': false,
+  properties: {
+    one: { items: { properties }, additionalProperties: { properties }, additionalItems: false },
+    several: { items: [{ properties }, {}], additionalProperties: true },
+  },
+  dependencies: { names: ['a'], schema: { properties } },
+};
+const fixedFields: Readonly<Record<string, unknown>> = { openAPIV3Schema, subresources: { status: {} } };
+
+const schemaArbitrary = new SchemaArbitrary({
+  depthMax: DEPTH_MAX,
+  keysOf,
+  field: (name) => (name in fixedFields ? fc.constant(fixedFields[name]) : undefined),
+});
 
 await t.test('every built-in kind is the same after JSON, protobuf, JSON', (t) => {
   for (const resource of builtInResources) {
     const { kind, model } = resource;
     const apiVersion = apiVersionOf(resource);
-    t.equal(protobufCodec.supports(apiVersion, kind), !withoutMessage.has(kind), `${apiVersion} ${kind}`);
-    if (withoutMessage.has(kind)) continue;
+    t.ok(protobufCodec.supports(apiVersion, kind), `${apiVersion} ${kind}`);
     const schema = schemaOf(model);
     const arbitrary = schema === undefined ? undefined : schemaArbitrary.objectOf(schema);
     if (arbitrary === undefined) throw new Error(`no schema of ${kind}`);
@@ -58,6 +89,9 @@ await t.test('every built-in kind is the same after JSON, protobuf, JSON', (t) =
     });
     fc.assert(property, { seed: 1, numRuns: 8 });
   }
+  const spec = { group: 'a', scope: 'b', versions: [{ name: 'v1', served: true, storage: true, schema: { openAPIV3Schema } }] };
+  const definition = { kind: 'CustomResourceDefinition', apiVersion: 'apiextensions.k8s.io/v1', spec };
+  t.strictSame(protobufCodec.decode(protobufCodec.encode(definition)), definition);
   t.end();
 });
 
@@ -144,13 +178,22 @@ await t.test('a server speaks protobuf', async (t) => {
     });
   });
 
-  await t.test('what has no message comes in JSON, if the client takes that', async (t) => {
-    const path = '/apis/apiextensions.k8s.io/v1/customresourcedefinitions';
+  await t.test('a CRD is protobuf, but its resources are JSON even if they resemble a built-in kind', async (t) => {
+    const definitions = '/apis/apiextensions.k8s.io/v1/customresourcedefinitions';
+    const version = { name: 'v1', served: true, storage: true, schema: { openAPIV3Schema: { type: 'object' } } };
+    const names = { plural: 'deployments', kind: 'Deployment' };
+    const spec = { group: 'apps.example.com', scope: 'Cluster', names, versions: [version] };
+    const metadata = { name: 'deployments.apps.example.com' };
+    const definition = { kind: 'CustomResourceDefinition', apiVersion: 'apiextensions.k8s.io/v1', metadata, spec };
+    t.equal((await ask('POST', definitions, { ...definition, spec: undefined })).status, 422);
+    t.match(await ask('POST', definitions, definition), { status: 201, type: protobufType, body: definition });
+    t.match(await ask('GET', definitions), { type: protobufType, body: { items: [{ spec }] } });
+    const path = '/apis/apps.example.com/v1/deployments';
     t.equal((await ask('GET', path)).status, 406);
     t.match(await ask('GET', path, undefined, `${protobufType}, application/json`), {
       status: 200,
       type: 'application/json',
-      body: { kind: 'CustomResourceDefinitionList' },
+      body: { kind: 'DeploymentList' },
     });
     t.match(await ask('GET', '/api/v1'), { status: 200, body: { kind: 'APIResourceList', groupVersion: 'v1' } });
   });
@@ -189,12 +232,7 @@ await t.test('a server speaks protobuf', async (t) => {
   });
 });
 
-/** WatchEvent { type = 1, object = 2 { raw = 1 } }, whose lengths fit in two bytes each. */
 function readEvent(bytes: Buffer): [string, Record<string, unknown>] {
-  const message = messages.named('k8s.io.apimachinery.pkg.apis.meta.v1.WatchEvent');
-  const event = message?.toObject(message.decode(bytes), { bytes: Buffer }) as {
-    readonly type: string;
-    readonly object: { readonly raw: Buffer };
-  };
-  return [event.type, protobufCodec.decode(event.object.raw)];
+  const { type, object } = decodeEvent(bytes);
+  return [type, object];
 }

@@ -403,13 +403,14 @@ await t.test('a kept row is the same as a new one, whatever the time', (t) => {
     },
   } as UnstructuredObject;
   const cached = newCachedObject('/registry/pods/ns/x', 7, Buffer.from(JSON.stringify(pod)), asStored(pod), {});
-  const shown = { None: null, Metadata: partialMetadata(pod), Object: pod };
+  const shown = { None: null, Metadata: partialMetadata(pod, 'meta.k8s.io/v1'), Object: pod };
   for (const resource of ['pods', 'configmaps', 'pods']) {
     const table = tableFor({ group: '', resource });
     for (const [include, object] of Object.entries(shown)) {
       for (const now of [nowMs, nowMs + 3_600_000]) {
-        const row = concatChunks(cachedTableRow(cached, table, include as keyof typeof shown, now)).toString();
-        t.equal(row, tableRow(pod, table, include as keyof typeof shown, now));
+        const options = { apiVersion: 'meta.k8s.io/v1', includeObject: include as keyof typeof shown };
+        const row = concatChunks(cachedTableRow(cached, table, options, now)).toString();
+        t.equal(row, tableRow(pod, table, options, now));
         const { cells: shownCells, object: shownObject } = JSON.parse(row) as Record<string, unknown>;
         t.same(shownObject, object);
         t.same(

@@ -10,6 +10,7 @@ import { Members } from '../../../packages/kv-raft/test/cluster/members.ts';
 import { CertificateAuthority } from '../../../packages/naru/src/pki/certificate-authority.ts';
 import { apiserverFlags } from '../apiserver-flags.ts';
 import { upstreamProgram } from '../upstream-programs.ts';
+import { decodeBody, decodeFrames, encodeBody, protobufType } from './protobuf-exchange.ts';
 import { bodyText, Memory, MUTATION_VERSION, type Answer, type CorpusRequest, type Json } from './request.ts';
 
 export type Side = 'ours' | 'upstream';
@@ -164,6 +165,8 @@ export class ApiserverUnderTest implements AsyncDisposable {
     const body = bodyText(request, this.#memory)?.replaceAll(MUTATION_VERSION, this.#mutationVersion);
     const watch = request.events === undefined ? {} : { signal: AbortSignal.timeout(WATCH_DEADLINE_MS) };
     const path = this.#memory.fill(request.path).replaceAll(MUTATION_VERSION, this.#mutationVersion);
+    const isProtobuf = request.encoding === 'protobuf';
+    const encoded = isProtobuf && body !== undefined && type === 'application/json' ? encodeBody(body) : undefined;
     const answer = await send(this.#url + path, {
       method: request.method,
       dispatcher: this.#agent,
@@ -171,25 +174,31 @@ export class ApiserverUnderTest implements AsyncDisposable {
         // The first word is the field manager.
         'user-agent': 'corpus/1',
         ...(token === '' ? {} : { authorization: `Bearer ${token}` }),
-        ...(body === undefined ? {} : { 'content-type': type }),
+        ...(body === undefined ? {} : { 'content-type': encoded === undefined ? type : protobufType }),
+        ...(isProtobuf ? { accept: `${protobufType}, application/json` } : {}),
         ...request.headers,
       },
       ...watch,
-      ...(body === undefined ? {} : { body }),
+      ...(body === undefined ? {} : { body: encoded ?? body }),
     });
     const headers = Object.fromEntries(
       Object.entries(answer.headers).map(([name, value]) => [name, [value].flat().join('; ')]),
     );
     const { statusCode: status } = answer;
-    if (request.events !== undefined && status === 200)
-      return { status, headers, body: await readEvents(answer.body, request.events) };
-    const given = await answer.body.text();
+    const contentType = headers['content-type'] ?? '';
+    const isEncoded = contentType.startsWith(protobufType);
+    if (request.events !== undefined && status === 200) {
+      const lines = isEncoded ? decodeFrames(answer.body) : answer.body;
+      return { status, headers, body: await readEvents(lines, request.events) };
+    }
+    const bytes = Buffer.from(await answer.body.arrayBuffer());
+    const given = isEncoded && bytes.length > 0 ? decodeBody(bytes) : bytes.toString();
     const isOfMutations = request.path.includes(MUTATION_VERSION);
-    const groupVersion = `admissionregistration.k8s.io/${this.#mutationVersion}`;
+    const groupVersion = /admissionregistration\.k8s\.io\/v1(beta1)?/gu;
     const text = isOfMutations
       ? given.replaceAll(groupVersion, `admissionregistration.k8s.io/${MUTATION_VERSION}`)
       : given;
-    return { status, headers, body: parse(text, headers['content-type'] ?? '') };
+    return { status, headers, body: parse(text, isEncoded ? 'application/json' : contentType) };
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -2,6 +2,7 @@ import { accessRequests } from './access-requests.ts';
 import { APPLY_NAMESPACE, applyRequests } from './apply-requests.ts';
 import { definitionRequests } from './definition-requests.ts';
 import { int64Requests } from './int64-requests.ts';
+import { encodingRequests } from './encoding-requests.ts';
 import { requestsOf } from './kind-requests.ts';
 import { NAMESPACE, workloadSamples } from './kind-samples.ts';
 import { mutationRequests } from './mutation-requests.ts';
@@ -54,4 +55,5 @@ export const corpus: readonly CorpusRequest[] = [
   ...int64Requests,
   ...mutationRequests,
   ...podRuleRequests,
+  ...encodingRequests,
 ];

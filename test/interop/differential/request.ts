@@ -1,3 +1,5 @@
+export type Encoding = 'json' | 'protobuf';
+
 /** One request of the corpus. It is sent to both servers; what it needs of earlier answers, each gets from its own. */
 export interface CorpusRequest {
   /** Unique; rules about differences refer to it. */
@@ -9,6 +11,8 @@ export interface CorpusRequest {
   readonly body?: unknown;
   /** Of the body; default application/json. */
   readonly type?: string;
+  /** With `protobuf`, a JSON body is sent as protobuf if its kind has a message, and the response is asked for in protobuf. */
+  readonly encoding?: Encoding;
   readonly headers?: Readonly<Record<string, string>>;
   /** Who asks, a token of tokens.csv; default the admin, '' is nobody. */
   readonly token?: string;

@@ -15,6 +15,11 @@ import { ProtobufWriter } from './protobuf-writer.ts';
 
 type Json = Readonly<Record<string, unknown>>;
 
+interface TypeMeta {
+  readonly apiVersion?: string;
+  readonly kind?: string;
+}
+
 const magic = Buffer.from('k8s\0');
 const unknownMessage = 'k8s.io.apimachinery.pkg.runtime.Unknown';
 /** The fields of Unknown after the object: an empty contentEncoding and contentType, which upstream sends. */
@@ -61,7 +66,7 @@ class ProtobufCodec {
       throw new Error('provided data does not appear to be a protobuf message, expected prefix "k8s\\0"');
     const { messages, reader } = this.#load();
     const { typeMeta, raw } = reader.read(this.#unknown(messages), body.subarray(magic.length)) as {
-      readonly typeMeta?: { readonly apiVersion?: string; readonly kind?: string };
+      readonly typeMeta?: TypeMeta;
       readonly raw?: string;
     };
     const { apiVersion: given = '', kind = '' } = typeMeta ?? {};
@@ -69,7 +74,7 @@ class ProtobufCodec {
     const type = messages.ofKind(apiVersion, kind);
     if (type === undefined)
       throw new Error(`no kind ${JSON.stringify(kind)} is registered for version ${JSON.stringify(apiVersion)}`);
-    return { kind, apiVersion, ...reader.read(type, Buffer.from(raw ?? '', 'base64')) };
+    return { kind, ...(apiVersion === '' ? {} : { apiVersion }), ...reader.read(type, Buffer.from(raw ?? '', 'base64')) };
   }
 
   #unknown(messages: ProtobufMessages): Protobuf.Type {
@@ -81,14 +86,14 @@ class ProtobufCodec {
   /** Encodes an object with its envelope. @throws Error if the kind has no protobuf message; check `supports` first. */
   encode(object: Json): Buffer {
     const raw = this.encodeMessage(object);
-    const [apiVersion, kind] = [String(object['apiVersion']), String(object['kind'])];
+    const { apiVersion = '', kind = '' } = object as TypeMeta;
     return Buffer.concat([envelopeHead(apiVersion, kind, raw.length), raw, unknownTail]);
   }
 
   /** Encodes an object without the envelope, as inside a list. */
   encodeMessage(object: Json): Buffer {
     const { messages, writer } = this.#load();
-    const [apiVersion, kind] = [String(object['apiVersion']), String(object['kind'])];
+    const { apiVersion = '', kind = '' } = object as TypeMeta;
     const type = messages.ofKind(apiVersion, kind);
     if (type === undefined) throw new Error(`no message for ${kind} of ${apiVersion}`);
     return writer.write(type, object);
@@ -97,7 +102,9 @@ class ProtobufCodec {
   /** Encodes an object as one element of a list's `items` field. */
   encodeItem(object: Json): Buffer {
     const message = this.encodeMessage(object);
-    return Buffer.concat([lengthPrefix(TAG_TWO, message.length), message]);
+    // This version's PartialObjectMetadataList is the only list whose items are field 1.
+    const tag = object['apiVersion'] === 'meta.k8s.io/v1beta1' ? TAG_ONE : TAG_TWO;
+    return Buffer.concat([lengthPrefix(tag, message.length), message]);
   }
 
   /** Encodes the bytes before and after the items of a list. `itemBytes` is the total size of the items. */

@@ -2,6 +2,7 @@
 import { formatTime, integerOf, parseJson } from '@naru/api';
 import type * as Protobuf from 'protobufjs';
 import type { ProtobufMessages } from './messages.ts';
+import { apiextensionsPackage, schemaUnions } from './schema-unions.ts';
 
 export class ProtobufReader {
   readonly #messages: ProtobufMessages;
@@ -18,7 +19,8 @@ export class ProtobufReader {
 
   /** Converts a decoded message to JSON. Returns undefined if the field should be omitted. */
   #struct(type: Protobuf.Type, message: Record<string, unknown>): unknown {
-    const special = specialMessages[type.fullName.slice(1)];
+    const name = type.fullName.slice(1);
+    const special = specialMessages[name];
     if (special !== undefined) return special(message);
     const { inlined, zeroFields, keys } = this.#messages.shapeOf(type);
     const json: Record<string, unknown> = {};
@@ -35,11 +37,12 @@ export class ProtobufReader {
       const converted = this.#field(field, value);
       if (converted !== undefined) json[key] = converted;
     }
-    return json;
+    const union = schemaUnions[name];
+    return union === undefined ? json : union.toJson(json);
   }
 
   #field(field: Protobuf.Field, value: unknown): unknown {
-    if (Array.isArray(value)) return value.map((each: unknown) => this.#value(field, each));
+    if (Array.isArray(value)) return value.map((each: unknown) => this.#value(field, each) ?? null);
     if (field.map)
       return Object.fromEntries(
         Object.entries(value as Record<string, unknown>).map(([key, each]) => [key, this.#value(field, each)]),
@@ -81,6 +84,7 @@ const specialMessages: Readonly<Record<string, (message: Record<string, unknown>
   'k8s.io.apimachinery.pkg.apis.meta.v1.FieldsV1': rawJson,
   'k8s.io.apimachinery.pkg.apis.meta.v1.Verbs': itemsOf,
   'k8s.io.apimachinery.pkg.runtime.RawExtension': rawJson,
+  [`${apiextensionsPackage}.JSON`]: rawJson,
   'k8s.io.apimachinery.pkg.util.intstr.IntOrString': ({ type, intVal, strVal }) =>
     Number(type ?? 0) === 0 ? (intVal ?? 0) : (strVal ?? ''),
   'k8s.io.api.authentication.v1.ExtraValue': itemsOf,

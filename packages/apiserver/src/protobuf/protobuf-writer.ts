@@ -5,6 +5,7 @@
 import type * as Protobuf from 'protobufjs';
 import { LargeInteger, parseTime } from '@naru/api';
 import type { ProtobufMessages } from './messages.ts';
+import { apiextensionsPackage, schemaUnions } from './schema-unions.ts';
 
 type Json = Readonly<Record<string, unknown>>;
 type WriteValue = (writer: Protobuf.Writer, value: unknown) => void;
@@ -79,10 +80,7 @@ export class ProtobufWriter {
   #valueWriter(field: Protobuf.Field): { readonly wireType: number; readonly write: WriteValue } {
     const type = field.resolvedType;
     if (type !== null) {
-      const special = specialWriters[type.fullName.slice(1)];
-      const plan = special === undefined ? this.#planOf(type as Protobuf.Type) : undefined;
-      const content: WriteValue =
-        special ?? ((writer, value) => (plan === undefined ? undefined : writeStruct(writer, plan, value as Json)));
+      const content = this.#messageWriter(type as Protobuf.Type);
       return {
         wireType: LENGTH_DELIMITED,
         write(writer, value) {
@@ -95,6 +93,16 @@ export class ProtobufWriter {
     const scalar = scalarWriters[field.type];
     if (scalar === undefined) throw new Error(`no writer for the scalar type ${field.type} of ${field.fullName}`);
     return scalar;
+  }
+
+  #messageWriter(type: Protobuf.Type): WriteValue {
+    const name = type.fullName.slice(1);
+    const special = specialWriters[name];
+    if (special !== undefined) return special;
+    const plan = this.#planOf(type);
+    const union = schemaUnions[name];
+    if (union !== undefined) return (writer, value) => writeStruct(writer, plan, union.toFields(value));
+    return (writer, value) => writeStruct(writer, plan, value as Json);
   }
 }
 
@@ -157,6 +165,7 @@ const specialWriters: Readonly<Record<string, WriteValue>> = {
   'k8s.io.apimachinery.pkg.apis.meta.v1.FieldsV1': writeRaw,
   'k8s.io.apimachinery.pkg.apis.meta.v1.Verbs': writeItems,
   'k8s.io.apimachinery.pkg.runtime.RawExtension': writeRaw,
+  [`${apiextensionsPackage}.JSON`]: (writer, value) => (value === null ? undefined : writeRaw(writer, value)),
   'k8s.io.apimachinery.pkg.util.intstr.IntOrString': (writer, value) => {
     const isText = typeof value === 'string';
     writer.uint32(varint.one).int32(isText ? 1 : 0);

@@ -6,10 +6,10 @@ import { encodeYaml } from '@naru/component/configuration';
 import { protobufCodec } from '../protobuf/protobuf-codec.ts';
 import { toStatusError } from '../storage/storage-errors.ts';
 import type { ApiRequest, ApiResponse } from './api-request.ts';
-import { newNotAcceptable, type MediaType } from './negotiation/negotiation.ts';
+import { metaApiVersionOf, newNotAcceptable, type MediaType } from './negotiation/negotiation.ts';
 import { protobufType } from './negotiation/object-body.ts';
 import { viewBytes } from './negotiation/version-view.ts';
-import { includeObjectOf, parseCached, partialMetadata, tableOfOne } from './negotiation/table.ts';
+import { parseCached, partialMetadata, tableOfOne, tableOptionsOf } from './negotiation/table.ts';
 
 /** User agents that get indented JSON by default, as upstream. */
 const prettyAgents = /^(curl|Wget|Mozilla\/5\.0)/u;
@@ -43,12 +43,12 @@ export function writeApiResponse(request: ApiRequest, answer: ApiResponse): void
   const object = parseCached(bytes);
   mediaType = mediaTypeFor(mediaType, object.apiVersion, object.kind);
   if (mediaType.as === 'table') {
-    const text = tableOfOne(object, registry.registration.table, includeObjectOf(request.query), request.nowMs);
+    const text = tableOfOne(object, registry.registration.table, tableOptionsOf(mediaType, request.query), request.nowMs);
     const isYaml = mediaType.encoding === 'yaml';
     writeBody(response, code, isYaml ? encodeYaml(parseJson(text)) : text, mediaType);
     return;
   }
-  const value = mediaType.as === 'metadata' ? partialMetadata(object) : object;
+  const value = mediaType.as === 'metadata' ? partialMetadata(object, metaApiVersionOf(mediaType)) : object;
   writeBody(response, code, encode(value, mediaType, pretty), mediaType);
 }
 

@@ -4,7 +4,7 @@ import { tableFor } from '../../registry/tables/tables.ts';
 import type { VirtualResource } from '../../registry/virtual-resource.ts';
 import type { ApiRequest, ApiResponse } from '../api-request.ts';
 import { verbNotAllowed } from './request-checks.ts';
-import { includeObjectOf, tableHead, tableRow, tableTail } from '../negotiation/table.ts';
+import { tableHead, tableOptionsOf, tableRow, tableTail } from '../negotiation/table.ts';
 
 /** @throws StatusError NotFound or MethodNotAllowed. */
 export async function readComputed(
@@ -27,9 +27,9 @@ export async function readComputed(
   return { type: 'value', code: 200, value: { ...typeMeta, metadata: {}, items: found } };
 }
 
-function tableOf(objects: readonly UnstructuredObject[], resource: Resource, { query, nowMs }: ApiRequest): unknown {
+function tableOf(objects: readonly UnstructuredObject[], resource: Resource, { mediaType, query, nowMs }: ApiRequest): unknown {
   const table = tableFor(resource);
-  const include = includeObjectOf(query);
-  const rows = objects.map((each) => tableRow(each, table, include, nowMs));
-  return JSON.parse(`${tableHead(table, {})}${rows.join(',')}${tableTail}`);
+  const options = tableOptionsOf(mediaType, query);
+  const rows = objects.map((each) => tableRow(each, table, options, nowMs));
+  return JSON.parse(`${tableHead(table, options, {})}${rows.join(',')}${tableTail}`);
 }

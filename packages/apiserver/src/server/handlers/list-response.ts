@@ -17,7 +17,7 @@ import {
   tableHead,
   tableRow,
   tableTail,
-  type IncludeObject,
+  type TableOptions,
 } from '../negotiation/table.ts';
 
 /** Bytes gathered into one write. */
@@ -109,27 +109,27 @@ export function viewListBody(view: ReadView, result: ListResult): ListBody {
 export function tableListBody(
   table: TableConvertor,
   result: ListResult,
-  options: { readonly includeObject: IncludeObject; readonly nowMs: number; readonly read?: ReadView | undefined },
+  options: TableOptions & { readonly nowMs: number; readonly read?: ReadView | undefined },
 ): ListBody {
-  const { includeObject, nowMs, read } = options;
+  const { nowMs, read } = options;
   const rowOf = (object: CachedObject): readonly (string | Buffer)[] =>
     read === undefined
-      ? cachedTableRow(object, table, includeObject, nowMs)
-      : [tableRow(read.fromStored(parseCached(object.bytes)), table, includeObject, nowMs)];
+      ? cachedTableRow(object, table, options, nowMs)
+      : [tableRow(read.fromStored(parseCached(object.bytes)), table, options, nowMs)];
   return {
-    head: Buffer.from(tableHead(table, listMetadata(result))),
+    head: Buffer.from(tableHead(table, options, listMetadata(result))),
     items: joined(result.objects, rowOf),
     tail: Buffer.from(tableTail),
     length: undefined,
   };
 }
 
-export function metadataListBody(result: ListResult): ListBody {
+export function metadataListBody(result: ListResult, apiVersion: string): ListBody {
   return {
     head: Buffer.from(
-      `{"kind":"PartialObjectMetadataList","apiVersion":"meta.k8s.io/v1","metadata":${JSON.stringify(listMetadata(result))},"items":[`,
+      `{"kind":"PartialObjectMetadataList","apiVersion":"${apiVersion}","metadata":${JSON.stringify(listMetadata(result))},"items":[`,
     ),
-    items: joined(result.objects, partialMetadataChunks),
+    items: joined(result.objects, (object) => partialMetadataChunks(object, apiVersion)),
     tail: listTail,
     length: undefined,
   };

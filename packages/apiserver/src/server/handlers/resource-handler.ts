@@ -32,7 +32,7 @@ import { mediaTypeFor } from '../api-responder.ts';
 import { deleteOptionsOf } from '../request-options.ts';
 import type { CacheReads, ListResult } from './cache-reads.ts';
 import { parseListOptions, parseResourceVersion } from './list-options.ts';
-import { isTableOnly, newNotAcceptable } from '../negotiation/negotiation.ts';
+import { isTableOnly, metaApiVersionOf, newNotAcceptable } from '../negotiation/negotiation.ts';
 import {
   metadataListBody,
   objectListBody,
@@ -49,7 +49,7 @@ import { readComputed } from './computed-reads.ts';
 import { checkName, inScope, noSuchResource, verbNotAllowed } from './request-checks.ts';
 import { readObject, type ServedResource, type ServedResources, type StoredResource } from './served-resource.ts';
 import type { SubresourceHandler } from './subresource-handler.ts';
-import { includeObjectOf, metadataEncoder, tableEncoder } from '../negotiation/table.ts';
+import { metadataEncoder, tableEncoder, tableOptionsOf } from '../negotiation/table.ts';
 import { viewEncoder } from '../negotiation/version-view.ts';
 import { serveWatch } from './watch-response.ts';
 
@@ -171,18 +171,18 @@ export class ResourceHandler {
     const mediaType = mediaTypeFor(request.mediaType, apiVersionOf(resource), resource.kind);
     const gzip = (raw.headers['accept-encoding'] ?? '').includes('gzip');
     if (mediaType.encoding === 'protobuf') {
-      const body = await protobufListBody({ resource, view, as: mediaType.as }, result);
+      const body = await protobufListBody({ ...mediaType, resource, view }, result);
       await writeList(response, body, { gzip, contentType: protobufType });
       return;
     }
     const bodyOf = (list: ListResult): ListBody => {
       if (mediaType.as === 'table')
         return tableListBody(registry.registration.table, list, {
-          includeObject: includeObjectOf(query),
+          ...tableOptionsOf(mediaType, query),
           nowMs: request.nowMs,
           read: readView,
         });
-      if (mediaType.as === 'metadata') return metadataListBody(list);
+      if (mediaType.as === 'metadata') return metadataListBody(list, metaApiVersionOf(mediaType));
       return view === undefined ? objectListBody(resource, list) : viewListBody(view, list);
     };
     if (mediaType.encoding === 'yaml') await writeYamlList(response, result, bodyOf);
@@ -197,19 +197,19 @@ export class ResourceHandler {
     const { reads, clock, random, minRequestTimeoutMs, shutdown } = this.#options;
     let encoder: FrameEncoder | undefined;
     const isProtobuf = mediaType.encoding === 'protobuf';
-    if (isProtobuf) encoder = protobufEncoder({ resource, view, as: mediaType.as });
+    if (isProtobuf) encoder = protobufEncoder({ ...mediaType, resource, view });
     else if (mediaType.as === 'table')
-      encoder = tableEncoder(registry.registration.table, includeObjectOf(query), {
+      encoder = tableEncoder(registry.registration.table, tableOptionsOf(mediaType, query), {
         now: () => clock.now(),
         read: readView,
       });
-    else if (mediaType.as === 'metadata') encoder = metadataEncoder;
+    else if (mediaType.as === 'metadata') encoder = metadataEncoder(metaApiVersionOf(mediaType));
     else if (view !== undefined) encoder = viewEncoder(view);
     await serveWatch(response, reads, {
       cache: registry.cache,
       converter,
       resource,
-      asMetadata: mediaType.as === 'metadata',
+      metadataVersion: mediaType.as === 'metadata' ? metaApiVersionOf(mediaType) : undefined,
       namespace: resource.namespaced ? info.namespace : '',
       name: info.name,
       options: parseListOptions(query, served, { watch: true }),

@@ -20,8 +20,8 @@ interface WatchRequestOptions {
   /** Converts cached objects to the watched version. */
   readonly converter?: ObjectConverter | undefined;
   readonly resource: Resource;
-  /** Whether the client requested PartialObjectMetadata. Bookmarks then have that kind too. */
-  readonly asMetadata: boolean;
+  /** The apiVersion of PartialObjectMetadata, if the client requested that. Bookmarks then have that kind too. */
+  readonly metadataVersion: string | undefined;
   readonly namespace: string;
   /** The name of the single object to watch; '' for all. */
   readonly name: string;
@@ -108,7 +108,7 @@ export async function serveWatch(
 
 function bookmarkEncoder({
   resource,
-  asMetadata,
+  metadataVersion,
   encoder,
 }: WatchRequestOptions): (revision: number, initialEventsEnd: boolean) => Buffer {
   return (revision, initialEventsEnd) => {
@@ -117,8 +117,8 @@ function bookmarkEncoder({
       creationTimestamp: null,
       ...(initialEventsEnd ? { annotations: { 'k8s.io/initial-events-end': 'true' } } : {}),
     };
-    const typeMeta = asMetadata
-      ? { kind: 'PartialObjectMetadata', apiVersion: 'meta.k8s.io/v1' }
+    const typeMeta = metadataVersion !== undefined
+      ? { kind: 'PartialObjectMetadata', apiVersion: metadataVersion }
       : { kind: resource.kind, apiVersion: apiVersionOf(resource) };
     return encodeControlFrame('BOOKMARK', { ...typeMeta, metadata }, encoder);
   };

@@ -6,6 +6,8 @@ import { protobufType } from './object-body.ts';
 export interface MediaType {
   readonly encoding: 'json' | 'yaml' | 'protobuf';
   readonly as: 'object' | 'table' | 'metadata';
+  /** The version of meta.k8s.io for `as`, unless it is v1. */
+  readonly metaVersion?: 'v1beta1';
   /** The client's next choice, if any, for kinds without protobuf or table support. Set only for those two formats. */
   readonly fallback?: MediaType | undefined;
 }
@@ -86,6 +88,11 @@ function parseAccept(accept: string): MediaType {
   return first;
 }
 
+/** The apiVersion of a Table or PartialObjectMetadata in this media type. */
+export function metaApiVersionOf({ metaVersion }: Pick<MediaType, 'metaVersion'>): string {
+  return `meta.k8s.io/${metaVersion ?? 'v1'}`;
+}
+
 /** Whether the client accepts only a Table. */
 export function isTableOnly({ as, fallback }: MediaType): boolean {
   return as === 'table' && fallback === undefined;
@@ -105,9 +112,10 @@ function mediaTypeOfClause({ type, parameters }: AcceptClause): MediaType | unde
   const { as: wanted, g: group, v: version } = parameters;
   if (wanted === undefined) return { encoding, as: 'object' };
   const as = transforms[wanted];
-  if (as === undefined || group !== 'meta.k8s.io' || version !== 'v1') return undefined;
+  if (as === undefined || group !== 'meta.k8s.io' || (version !== 'v1' && version !== 'v1beta1')) return undefined;
   // Table has no protobuf message.
-  return as === 'table' && encoding === 'protobuf' ? undefined : { encoding, as };
+  if (as === 'table' && encoding === 'protobuf') return undefined;
+  return version === 'v1' ? { encoding, as } : { encoding, as, metaVersion: version };
 }
 
 function encodingOf(type: string): MediaType['encoding'] | undefined {

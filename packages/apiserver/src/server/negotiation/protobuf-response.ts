@@ -6,7 +6,7 @@ import type { CachedObject } from '../../cache/cached-object.ts';
 import { protobufCodec } from '../../protobuf/protobuf-codec.ts';
 import type { ListResult } from '../handlers/cache-reads.ts';
 import { listKindOf, listMetadata, type ListBody } from '../handlers/list-response.ts';
-import type { MediaType } from './negotiation.ts';
+import { metaApiVersionOf, type MediaType } from './negotiation.ts';
 import { concatChunks, parseCached, partialMetadataChunks } from './table.ts';
 import type { ReadView } from './version-view.ts';
 
@@ -17,14 +17,14 @@ const BYTES_PER_TURN = 1024 * 1024;
 /** Maximum size of the encoded items that one list keeps in memory. */
 const KEPT_BYTES_MAX = 32 * 1024 * 1024;
 
-interface ProtobufForm {
+interface ProtobufForm extends Pick<MediaType, 'as' | 'metaVersion'> {
   readonly resource: Resource;
   readonly view: ReadView | undefined;
-  readonly as: MediaType['as'];
 }
 
-function shownObject({ view, as }: ProtobufForm, bytes: Buffer): Record<string, unknown> {
-  if (as === 'metadata') return parseCached(concatChunks(partialMetadataChunks({ bytes })));
+function shownObject(form: ProtobufForm, bytes: Buffer): Record<string, unknown> {
+  const { view, as } = form;
+  if (as === 'metadata') return parseCached(concatChunks(partialMetadataChunks({ bytes }, metaApiVersionOf(form))));
   const object = parseCached(bytes);
   return view?.fromStored(object) ?? object;
 }
@@ -57,7 +57,7 @@ export async function protobufListBody(
   const { resource, as } = form;
   const typeMeta =
     as === 'metadata'
-      ? { apiVersion: 'meta.k8s.io/v1', kind: 'PartialObjectMetadataList' }
+      ? { apiVersion: metaApiVersionOf(form), kind: 'PartialObjectMetadataList' }
       : { apiVersion: apiVersionOf(resource), kind: listKindOf(resource) };
   const { head, tail } = protobufCodec.encodeList({ ...typeMeta, metadata: listMetadata(result) }, itemBytes);
   return { head, items: items(), tail, length: head.length + itemBytes + tail.length };
@@ -67,7 +67,7 @@ export async function protobufListBody(
 export function protobufEncoder(form: ProtobufForm): FrameEncoder {
   const { resource, as } = form;
   return {
-    key: `protobuf ${as === 'metadata' ? as : apiVersionOf(resource)}`,
+    key: `protobuf ${as === 'metadata' ? metaApiVersionOf(form) : apiVersionOf(resource)}`,
     encode: (type, { bytes }) => protobufCodec.frame(type, protobufCodec.encode(shownObject(form, bytes))),
     encodeControlFrame: (type, object) => protobufCodec.frame(type, protobufCodec.encode(object)),
   };

@@ -1,16 +1,27 @@
-/** Encodes meta.k8s.io/v1 Tables for kubectl, and PartialObjectMetadata for metadata-only clients. */
+/** Encodes meta.k8s.io Tables for kubectl, and PartialObjectMetadata for metadata-only clients. */
 import { newBadRequest, parseJson, type Stored, type UnstructuredObject } from '@naru/api';
 import { frameHead, type CacheEventType, type FrameEncoder } from '../../cache/cache-event.ts';
 import type { CachedObject } from '../../cache/cached-object.ts';
 import type { TableConvertor } from '../../registry/strategy.ts';
 import { Elapsed } from '../../registry/tables/duration.ts';
 import { metadataOf } from '../../storage/object-codec.ts';
+import { metaApiVersionOf, type MediaType } from './negotiation.ts';
 import type { ReadView } from './version-view.ts';
 
-export type IncludeObject = 'None' | 'Metadata' | 'Object';
+export interface TableOptions {
+  /** The apiVersion of the Table and of the PartialObjectMetadata in its rows. */
+  readonly apiVersion: string;
+  readonly includeObject: IncludeObject;
+}
+
+type IncludeObject = 'None' | 'Metadata' | 'Object';
 
 /** @throws StatusError BadRequest. */
-export function includeObjectOf(query: URLSearchParams): IncludeObject {
+export function tableOptionsOf(mediaType: MediaType, query: URLSearchParams): TableOptions {
+  return { apiVersion: metaApiVersionOf(mediaType), includeObject: includeObjectOf(query) };
+}
+
+function includeObjectOf(query: URLSearchParams): IncludeObject {
   const value = query.get('includeObject') ?? '';
   if (value === '') return 'Metadata';
   if (value === 'None' || value === 'Metadata' || value === 'Object') return value;
@@ -31,25 +42,23 @@ export function concatChunks(chunks: readonly (string | Buffer)[]): Buffer {
   return joined;
 }
 
-const partialHead = '{"kind":"PartialObjectMetadata","apiVersion":"meta.k8s.io/v1","metadata":';
-
 /** `partialMetadata` of a cached object as JSON, without parsing it. */
-export function partialMetadataChunks({ bytes }: Pick<CachedObject, 'bytes'>): readonly (string | Buffer)[] {
-  return [partialHead, metadataOf(bytes), '}'];
+export function partialMetadataChunks({ bytes }: Pick<CachedObject, 'bytes'>, apiVersion: string): readonly (string | Buffer)[] {
+  return [`{"kind":"PartialObjectMetadata","apiVersion":"${apiVersion}","metadata":`, metadataOf(bytes), '}'];
 }
 
-export function partialMetadata(object: UnstructuredObject): object {
-  return { kind: 'PartialObjectMetadata', apiVersion: 'meta.k8s.io/v1', metadata: object.metadata };
+export function partialMetadata(object: UnstructuredObject, apiVersion: string): object {
+  return { kind: 'PartialObjectMetadata', apiVersion, metadata: object.metadata };
 }
 
 /** Encodes one Table row as JSON. */
 export function tableRow(
   object: UnstructuredObject,
   table: TableConvertor,
-  includeObject: IncludeObject,
+  { includeObject, apiVersion }: TableOptions,
   nowMs: number,
 ): string {
-  const shown = includeObject === 'None' ? null : includeObject === 'Metadata' ? partialMetadata(object) : object;
+  const shown = includeObject === 'None' ? null : includeObject === 'Metadata' ? partialMetadata(object, apiVersion) : object;
   return `{"cells":${new RowCells(table, object).at(nowMs)},"object":${JSON.stringify(shown)}}`;
 }
 
@@ -57,7 +66,7 @@ export function tableRow(
 export function cachedTableRow(
   object: CachedObject,
   table: TableConvertor,
-  includeObject: IncludeObject,
+  { includeObject, apiVersion }: TableOptions,
   nowMs: number,
 ): readonly (string | Buffer)[] {
   let cells = cellsOfCached.get(object);
@@ -67,7 +76,7 @@ export function cachedTableRow(
   }
   const head = `{"cells":${cells.at(nowMs)},"object":`;
   if (includeObject === 'None') return [head, 'null}'];
-  return includeObject === 'Object' ? [head, object.bytes, '}'] : [head, ...partialMetadataChunks(object), '}'];
+  return includeObject === 'Object' ? [head, object.bytes, '}'] : [head, ...partialMetadataChunks(object, apiVersion), '}'];
 }
 
 const cellsOfCached = new WeakMap<CachedObject, RowCells>();
@@ -98,12 +107,12 @@ class RowCells {
 }
 
 /** Encodes the start of a Table, up to the opening bracket of `rows`. The rows and `tableTail` follow. */
-export function tableHead(table: TableConvertor, metadata: object): string {
-  return openTable(metadata, columnDefinitionsOf(table));
+export function tableHead(table: TableConvertor, { apiVersion }: TableOptions, metadata: object): string {
+  return openTable(apiVersion, metadata, columnDefinitionsOf(table));
 }
 
-function openTable(metadata: object, columnDefinitions: readonly object[] | null): string {
-  const head = { kind: 'Table', apiVersion: 'meta.k8s.io/v1', metadata, columnDefinitions };
+function openTable(apiVersion: string, metadata: object, columnDefinitions: readonly object[] | null): string {
+  const head = { kind: 'Table', apiVersion, metadata, columnDefinitions };
   return `${JSON.stringify(head).slice(0, -1)},"rows":[`;
 }
 
@@ -123,25 +132,25 @@ export const tableTail = ']}';
 export function tableOfOne(
   object: UnstructuredObject,
   table: TableConvertor,
-  includeObject: IncludeObject,
+  options: TableOptions,
   nowMs: number,
   columns: readonly object[] | null = columnDefinitionsOf(table),
 ): string {
   const { resourceVersion } = object.metadata;
-  const head = openTable(resourceVersion === undefined ? {} : { resourceVersion }, columns);
-  return `${head}${tableRow(object, table, includeObject, nowMs)}${tableTail}`;
+  const head = openTable(options.apiVersion, resourceVersion === undefined ? {} : { resourceVersion }, columns);
+  return `${head}${tableRow(object, table, options, nowMs)}${tableTail}`;
 }
 
 /** Encodes watch frames as Tables, converting objects by `read` if it is set. Only the first frame has column definitions. */
 export function tableEncoder(
   table: TableConvertor,
-  includeObject: IncludeObject,
+  options: TableOptions,
   { now, read }: { readonly now: () => number; readonly read?: ReadView | undefined },
 ): FrameEncoder {
-  const key = `table ${includeObject}${read === undefined ? '' : ` ${read.served.version}`}`;
+  const key = `table ${options.apiVersion} ${options.includeObject}${read === undefined ? '' : ` ${read.served.version}`}`;
   const encode = (type: CacheEventType, { bytes }: CachedObject, columns?: null): Buffer => {
     const object = parseCached(bytes);
-    const text = tableOfOne(read?.fromStored(object) ?? object, table, includeObject, now(), columns);
+    const text = tableOfOne(read?.fromStored(object) ?? object, table, options, now(), columns);
     return Buffer.from(`${frameHead(type)}${text}}\n`);
   };
   return {
@@ -152,7 +161,9 @@ export function tableEncoder(
 }
 
 /** Frames of a watch as PartialObjectMetadata. */
-export const metadataEncoder: FrameEncoder = {
-  key: 'metadata',
-  encode: (type, object) => concatChunks([frameHead(type), ...partialMetadataChunks(object), '}\n']),
-};
+export function metadataEncoder(apiVersion: string): FrameEncoder {
+  return {
+    key: `metadata ${apiVersion}`,
+    encode: (type, object) => concatChunks([frameHead(type), ...partialMetadataChunks(object, apiVersion), '}\n']),
+  };
+}

@@ -1,0 +1,10 @@
+import { ProtobufMessages } from '../src/protobuf/messages.ts';
+import { protobufCodec } from '../src/protobuf/protobuf-codec.ts';
+
+const watchEvent = ProtobufMessages.load().messages.ofKind('meta.k8s.io/v1', 'WatchEvent');
+
+/** Decodes a watch frame, given without its length prefix. */
+export function decodeEvent(bytes: Buffer): { readonly type: string; readonly object: Record<string, unknown> } {
+  const { type, object } = watchEvent?.decode(bytes) as unknown as { type: string; object: { raw: Buffer } };
+  return { type, object: protobufCodec.decode(object.raw) };
+}
