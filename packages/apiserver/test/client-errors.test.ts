@@ -1,12 +1,18 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
-import { connect, type AddressInfo } from 'node:net';
+import { connect, type AddressInfo, type Socket } from 'node:net';
+import { text } from 'node:stream/consumers';
+import { connect as connectTls } from 'node:tls';
+import { selfSignedCertificate } from '@naru/testkit';
 import t from 'tap';
 import { handleClientError } from '../src/server/client-errors.ts';
+import { ApiFixture, startStore } from './api-fixture.ts';
 
 await t.test('what is no request is told so; a connection whose request does not come ends silently', async (t) => {
   const server = createServer({ headersTimeout: 100, requestTimeout: 100, connectionsCheckingInterval: 50 });
-  server.on('clientError', handleClientError);
+  const logged: unknown[] = [];
+  const logger = { warn: (fields: unknown) => void logged.push(fields) };
+  server.on('clientError', (error, socket) => handleClientError(error, socket as Socket, logger));
   await once(server.listen(0, '127.0.0.1'), 'listening');
   t.teardown(() => server.close());
   const exchange = async (sent: string): Promise<string> => {
@@ -20,4 +26,30 @@ await t.test('what is no request is told so; a connection whose request does not
   t.match(await exchange('no request\r\n\r\n'), /^HTTP\/1\.1 400 /u);
   t.equal(await exchange(''), '');
   t.equal(await exchange('GET / HTTP/1.1\r\n'), '');
+  t.same(logged, [
+    { code: 'HPE_INVALID_METHOD', reason: 'Parse Error: Invalid method encountered', client: '127.0.0.1' },
+  ]);
+});
+
+await t.test('a large request that arrives while a large response drains is answered', async (t) => {
+  const certificate = await selfSignedCertificate('api', ['localhost']);
+  await using store = await startStore();
+  await using plain = await ApiFixture.start(store);
+  await using secure = await ApiFixture.start(store, { tls: { certificate } });
+  const path = '/api/v1/namespaces/default/configmaps';
+  const configMap = (name: string): object => ({ metadata: { name }, data: { k: 'x'.repeat(900_000) } });
+  // The list must exceed the kernel's socket buffers.
+  for (let i = 0; i < 12; i++) await plain.request('POST', path, { body: configMap(`listed-${i}`) });
+  const socket = connectTls({
+    host: '127.0.0.1',
+    port: secure.server.port,
+    servername: 'localhost',
+    ca: certificate.cert,
+  });
+  const headers = 'host: api\r\nauthorization: Bearer admin\r\ncontent-type: application/json\r\n';
+  socket.write(`GET ${path} HTTP/1.1\r\n${headers}\r\n`);
+  await once(socket, 'readable');
+  const body = JSON.stringify(configMap('next'));
+  socket.write(`POST ${path} HTTP/1.1\r\n${headers}connection: close\r\ncontent-length: ${body.length}\r\n\r\n${body}`);
+  t.same((await text(socket)).match(/HTTP\/1\.1 \d+/gu), ['HTTP/1.1 200', 'HTTP/1.1 201']);
 });

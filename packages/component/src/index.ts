@@ -1,7 +1,7 @@
 export { kubeconfigTls, readKubeconfig, type KubeconfigContext } from './configuration/kubeconfig.ts';
 export { syncDirectory, writeDurably, writeDurablySync } from './durable-file.ts';
 export { hopByHopHeaders } from './http/hop-by-hop-headers.ts';
-export { http, https, refusePlainHttp, withoutSchemas } from './http/http.ts';
+export { http, https, keepParsingWhilePaused, refusePlainHttp, withoutSchemas } from './http/http.ts';
 export { listen } from './http/listen.ts';
 export { cachedLookup, rememberingLookup } from './http/name-lookup.ts';
 export { onUpgrade, upgradeResponse } from './http/upgrades.ts';

@@ -8,6 +8,7 @@ import {
   http,
   listen,
   onUpgrade,
+  keepParsingWhilePaused,
   refusePlainHttp,
   type Clock,
   type Component,
@@ -162,5 +163,6 @@ async function tlsServer(
   server.on('request', proxy.request);
   onUpgrade(server, proxy.upgrade);
   refusePlainHttp(server as never);
+  keepParsingWhilePaused(server as never);
   return server;
 }

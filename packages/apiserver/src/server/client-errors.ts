@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net';
+import type { Logger } from '@naru/component';
 
 /** The status lines that Go's HTTP server sends for malformed requests, by Node's parser error code. */
 const statusByCode: Readonly<Record<string, string>> = {
@@ -6,9 +7,15 @@ const statusByCode: Readonly<Record<string, string>> = {
 };
 
 /** Sends an error response for a malformed request, if the socket is still writable, and closes the connection. */
-export function handleClientError(error: Error, socket: Socket): void {
+export function handleClientError(error: Error, socket: Socket, logger: Pick<Logger, 'warn'>): void {
   const { code = '' } = error as NodeJS.ErrnoException;
   if (code === 'ECONNRESET' || socket.destroyed) return;
+  // The error itself is not logged, because its `rawPacket` can hold credentials.
+  if (code.startsWith('HPE_'))
+    logger.warn(
+      { code, reason: error.message, client: socket.remoteAddress },
+      'closing a connection after an HTTP parse error',
+    );
   // Like Go's server, close a timed-out connection silently. The client may be sending a request just now and would take an error
   // for its response.
   if (code === 'ERR_HTTP_REQUEST_TIMEOUT' || !socket.writable || socket.bytesWritten > 0) {

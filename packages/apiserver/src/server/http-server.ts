@@ -2,10 +2,12 @@
  * The HTTP server and its filter chain: request info, authentication, authorization, then the handler. Errors become a Status.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
 import type { SecureContextOptions } from 'node:tls';
 import { fastify, type FastifyError, type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify';
 import { isForbidden, newBadRequest, newStatusError, newUnauthorized } from '@naru/api';
 import {
+  keepParsingWhilePaused,
   refusePlainHttp,
   renewServer,
   TurnBarrier,
@@ -135,7 +137,7 @@ export function createHttpServer(options: HttpServerOptions): FastifyInstance {
   const app = fastify({
     logger: false,
     bodyLimit: BODY_BYTES_MAX,
-    clientErrorHandler: handleClientError,
+    clientErrorHandler: (error: Error, socket: Socket) => handleClientError(error, socket, logger),
     keepAliveTimeout: KEEP_ALIVE_TIMEOUT_MS,
     forceCloseConnections: 'idle',
     exposeHeadRoutes: false,
@@ -156,7 +158,8 @@ export function createHttpServer(options: HttpServerOptions): FastifyInstance {
   } as Parameters<typeof fastify>[0]) as unknown as FastifyInstance;
   const yamlPool = new YamlWorkerPool(options.clock);
   app.addHook('onClose', async () => await yamlPool[Symbol.asyncDispose]());
-  const filters = new RequestFilters(options, yamlPool);
+  const negotiator = new Negotiator();
+  const filters = new RequestFilters(options, yamlPool, negotiator);
   const refuse = (error: unknown, raw: IncomingMessage, reply: FastifyReply): void => {
     void reply.hijack();
     if (error instanceof TooManyRequests) {
@@ -165,7 +168,7 @@ export function createHttpServer(options: HttpServerOptions): FastifyInstance {
     }
     const { path } = splitUrl(raw.url ?? '');
     if (isForbidden(error)) reply.raw.setHeader('x-content-type-options', 'nosniff');
-    writeError(reply.raw, refusalOf(error), { logger, path });
+    writeError(reply.raw, refusalOf(error), { logger, path, encoding: negotiator.errorEncoding(raw.headers.accept) });
   };
   app.server.headersTimeout = HEADERS_TIMEOUT_MS;
   // The request deadline already covers slow uploads, and long-running proxy requests must have no timeout.
@@ -182,6 +185,7 @@ export function createHttpServer(options: HttpServerOptions): FastifyInstance {
   acceptUpgrades(app);
   if (tls !== undefined) {
     refusePlainHttp(app.server);
+    keepParsingWhilePaused(app.server);
     renewServer(app.server, [tls.certificate, ...clientCasOf(tls)], () => secureContext(tls));
   }
   return app;
@@ -243,11 +247,12 @@ function newShuttingDown(): Error {
 class RequestFilters {
   readonly #options: HttpServerOptions;
   readonly #yamlPool: YamlWorkerPool;
-  readonly #negotiator = new Negotiator();
+  readonly #negotiator: Negotiator;
   readonly #barrier = new TurnBarrier();
   readonly #passed = new WeakMap<IncomingMessage, Passed>();
 
-  constructor(options: HttpServerOptions, yamlPool: YamlWorkerPool) {
+  constructor(options: HttpServerOptions, yamlPool: YamlWorkerPool, negotiator: Negotiator) {
+    this.#negotiator = negotiator;
     this.#yamlPool = yamlPool;
     this.#options = options;
   }

@@ -29,3 +29,16 @@ export function refusePlainHttp(server: Server): void {
     (socket as TLSSocket & { readonly _parent?: Socket })._parent?.end(plainHttpAnswer);
   });
 }
+
+/**
+ * Keeps an HTTPS server from dropping a connection whose next request arrives before a large response has drained. Node then
+ * pauses both the socket and its HTTP parser. TLS still delivers the records that it has already read, and the paused parser
+ * fails on them with HPE_PAUSED. Pausing only the socket is enough backpressure, so this disables the pause of the parser.
+ */
+export function keepParsingWhilePaused(server: Pick<Server, 'on'>): void {
+  server.on('secureConnection', ({ parser }: { readonly parser?: { pause: () => void } | null }) => {
+    if (parser !== undefined && parser !== null) parser.pause = ignorePause;
+  });
+}
+
+function ignorePause(): void {}

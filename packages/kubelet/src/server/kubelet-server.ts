@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import type { SecureContextOptions } from 'node:tls';
 import { isDns1123Subdomain, type Pod } from '@naru/api';
 import {
+  keepParsingWhilePaused,
   refusePlainHttp,
   renewServer,
   withoutSchemas,
@@ -80,6 +81,7 @@ export class KubeletServer implements AsyncDisposable {
     });
     renewServer(this.#app.server, clientCA === undefined ? [tls] : [tls, clientCA], context);
     refusePlainHttp(this.#app.server);
+    keepParsingWhilePaused(this.#app.server);
     if (authenticator !== undefined)
       this.#app.addHook('onRequest', async (request, reply) => await this.#admit(request, reply));
     this.#app.setNotFoundHandler(async (_request, reply) => {

@@ -50,6 +50,15 @@ export class Negotiator {
       return defaultMediaType;
     }
   }
+
+  /** The encoding of an error for a request that has not reached its handler. JSON if none is acceptable. */
+  errorEncoding(accept: string | undefined): MediaType['encoding'] {
+    try {
+      return this.choose(accept).encoding;
+    } catch {
+      return 'json';
+    }
+  }
 }
 
 interface AcceptClause {
