@@ -133,7 +133,12 @@ export class KubeApiserver implements Component {
       clock,
       logger,
     });
-    this.#webhooks = new WebhookClient({ endpointRouting: config.aggregator.endpointRouting, random, uuid });
+    this.#webhooks = new WebhookClient({
+      endpointRouting: config.aggregator.endpointRouting,
+      random,
+      uuid,
+      now: () => clock.now(),
+    });
     const { authorizer, admission, follow } = createAccessControl(options, this.#webhooks);
     this.#flowControl = new FlowControl({
       ...options,

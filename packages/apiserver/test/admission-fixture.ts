@@ -10,7 +10,12 @@ import { MemoryObjects } from './object-fixture.ts';
 export const alice: UserInfo = { name: 'alice', groups: ['system:authenticated'] };
 export const clock = new VirtualClock();
 const random = (): number => 0.5;
-const webhooks = new WebhookClient({ endpointRouting: true, random, uuid: testEnvironment().uuid });
+const webhooks = new WebhookClient({
+  endpointRouting: true,
+  random,
+  uuid: testEnvironment().uuid,
+  now: () => clock.now(),
+});
 
 export function plugins(extra: Partial<Parameters<typeof createAdmissionPlugins>[0]> = {}): readonly AdmissionPlugin[] {
   return createAdmissionPlugins({ clock, random, webhooks, ...extra });

@@ -1,9 +1,10 @@
 /** Calls webhooks by URL or by Service. A Service's serving certificate must be valid for `NAME.NAMESPACE.svc`. */
+import { posix } from 'node:path';
 import { parseJson } from '@naru/api';
-import { trustedAuthorities } from '@naru/component';
 import { Agent, request } from 'undici';
 import type { StoredObjects } from '../cache/stored-objects.ts';
 import { originOf, ServiceResolver, type ServiceResolverOptions } from './service-resolver.ts';
+import { webhookConnector } from './webhook-connector.ts';
 
 export interface WebhookClientConfig {
   readonly url?: string;
@@ -32,13 +33,20 @@ interface Target {
   readonly origin: () => string;
 }
 
+interface WebhookClientOptions extends Omit<ServiceResolverOptions, 'store'> {
+  readonly uuid: () => string;
+  readonly now: () => number;
+}
+
 export class WebhookClient {
   /** Returns the UID for a new AdmissionReview or ConversionReview. */
   readonly newReviewUid: () => string;
   readonly #routing: Omit<ServiceResolverOptions, 'store'>;
+  readonly #now: () => number;
   readonly #agents = new Map<string, Agent>();
 
-  constructor({ uuid, ...routing }: Omit<ServiceResolverOptions, 'store'> & { readonly uuid: () => string }) {
+  constructor({ uuid, now, ...routing }: WebhookClientOptions) {
+    this.#now = now;
     this.newReviewUid = uuid;
     this.#routing = routing;
   }
@@ -79,8 +87,9 @@ export class WebhookClient {
     if (service === undefined) {
       const parsed = new URL(url ?? '');
       if (parsed.protocol !== 'https:') throw new Error(`the scheme of ${JSON.stringify(url)} must be https`);
-      const { host, hostname: serverName, pathname, search, origin } = parsed;
-      return { host, serverName, path: `${pathname}${search}`, origin: () => origin };
+      const { host, hostname, pathname, search, origin } = parsed;
+      const serverName = hostname.replace(/^\[(.*)\]$/u, '$1');
+      return { host, serverName, path: `${cleanPath(pathname)}${search}`, origin: () => origin };
     }
     const { namespace, name, path = '/', port = DEFAULT_PORT } = service;
     const serverName = `${name}.${namespace}.svc`;
@@ -88,7 +97,7 @@ export class WebhookClient {
     return {
       host: `${serverName}:${port}`,
       serverName,
-      path: path.startsWith('/') ? path : `/${path}`,
+      path: cleanPath(path),
       origin: () => originOf(resolver.resolve({ namespace, name, port })),
     };
   }
@@ -105,7 +114,7 @@ export class WebhookClient {
       }
     }
     const ca = Buffer.from(caBundle ?? '', 'base64').toString();
-    const agent = new Agent({ connect: { ...trustedAuthorities(ca), servername: serverName } });
+    const agent = new Agent({ connect: webhookConnector({ ca, serverName, now: this.#now }) });
     this.#agents.set(key, agent);
     return agent;
   }
@@ -114,6 +123,11 @@ export class WebhookClient {
     await Promise.all([...this.#agents.values()].map(async (agent) => await agent.destroy()));
     this.#agents.clear();
   }
+}
+
+/** Removes repeated and trailing slashes, as upstream's client does. A Go server would redirect such a path. */
+function cleanPath(path: string): string {
+  return posix.resolve('/', path);
 }
 
 async function readText(body: AsyncIterable<unknown>): Promise<string> {

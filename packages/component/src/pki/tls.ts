@@ -34,8 +34,12 @@ export async function readTlsFiles(files: TlsFiles): Promise<TlsMaterial> {
  * /etc/ssl/certs), as in Go clients. The system roots are slow to load, so they are installed as the process default on first
  * use. If the host has none, Node's bundled roots remain.
  */
-export function trustedAuthorities(ca: string | undefined): { readonly ca?: string } {
-  if (ca !== undefined && ca !== '') return { ca };
+export function trustedAuthorities(ca: string | undefined): {
+  readonly ca?: string;
+  readonly allowPartialTrustChain?: true;
+} {
+  // Go trusts every certificate of a bundle, also an intermediate or the server's own. OpenSSL's default needs a self-signed root.
+  if (ca !== undefined && ca !== '') return { ca, allowPartialTrustChain: true };
   const machine = new Set([...getCACertificates('system'), ...getCACertificates('extra')]);
   const trusted = getCACertificates('default');
   if (machine.size > 0 && (trusted.length !== machine.size || trusted.some((each) => !machine.has(each))))

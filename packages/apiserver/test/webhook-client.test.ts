@@ -1,0 +1,88 @@
+/** The certificates and URLs with which a webhook can be called. */
+import { once } from 'node:events';
+import { createServer } from 'node:https';
+import type { AddressInfo } from 'node:net';
+import { alternativeNames, CertificateSigner, selfSign, type KeyPairPem } from '@naru/component';
+import t from 'tap';
+import { WebhookClient } from '../src/webhook/webhook-client.ts';
+import { MemoryObjects } from './object-fixture.ts';
+
+type Template = Parameters<typeof selfSign>[0];
+
+const HOUR_MS = 3_600_000;
+const current = { notBeforeMs: Date.now() - HOUR_MS, notAfterMs: Date.now() + HOUR_MS };
+const past = { notBeforeMs: Date.now() - 2 * HOUR_MS, notAfterMs: Date.now() - HOUR_MS };
+const named = (name: string): Partial<Template> => ({ subject: [{ CN: [name] }] });
+
+/** By default, certificates have an empty subject and no key identifiers. */
+const authority = async (changes: Partial<Template> = {}): Promise<KeyPairPem> =>
+  await selfSign({ subject: [], isCa: true, ...current, ...changes });
+
+async function issue(issuer: KeyPairPem, changes: Partial<Template> = {}): Promise<KeyPairPem> {
+  const signer = await CertificateSigner.load(issuer);
+  return await signer.issue({ subject: [], names: alternativeNames(['localhost']), ...current, ...changes });
+}
+
+/** Calls a webhook twice, so that a resumed TLS session would show. Returns the paths that it received, and the errors. */
+async function call(serving: KeyPairPem, trusted: KeyPairPem, url = 'https://localhost:PORT/'): Promise<string[]> {
+  const outcomes: string[] = [];
+  const server = createServer(serving, (request, response) => {
+    outcomes.push(`received ${request.url}`);
+    response.writeHead(200, { connection: 'close' }).end('{}');
+  });
+  await using _server = server.listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  await using client = new WebhookClient({ endpointRouting: false, random: () => 0, uuid: () => '', now: Date.now });
+  const config = {
+    url: url.replace('PORT', String((server.address() as AddressInfo).port)),
+    caBundle: Buffer.from(trusted.cert).toString('base64'),
+  };
+  for (let i = 0; i < 2; i++)
+    await client
+      .post(config, {}, { store: new MemoryObjects(), timeoutMs: 30_000 })
+      .catch((error: Error) => outcomes.push(error.message.replace(/^.*x509: /u, '')));
+  return [...new Set(outcomes)];
+}
+
+const received = ['received /?timeout=30s'];
+const unknownAuthority = ['certificate signed by unknown authority'];
+const expired = ['certificate has expired or is not yet valid'];
+const otherHost = { names: alternativeNames(['other.example.com']) };
+const wrongHost = ['certificate is valid for DNS:other.example.com, not localhost'];
+
+await t.test('any certificate of the chain may be in the bundle', async (t) => {
+  const root = await authority(named('root'));
+  const intermediate = await issue(root, { ...named('intermediate'), isCa: true });
+  const leaf = await issue(intermediate, named('leaf'));
+  t.same(await call(leaf, leaf), received);
+  t.same(await call(leaf, intermediate), received);
+  t.same(await call(leaf, await issue(intermediate, named('leaf'))), unknownAuthority, 'a sibling is not enough');
+  t.notMatch(await call(await issue(leaf, named('child')), leaf), received, 'a trusted leaf cannot issue certificates');
+  const old = await issue(root, { ...named('leaf'), ...past });
+  t.same(await call(old, old), expired);
+  t.same(await call(await issue(root, { ...named('leaf'), ...otherHost }), root), wrongHost);
+});
+
+await t.test('a certificate with the name of its issuer is verified by its signature', async (t) => {
+  const ca = await authority();
+  t.same(await call(await issue(ca), ca), received);
+  const byAddress = await issue(ca, { names: alternativeNames(['127.0.0.1']) });
+  t.same(await call(byAddress, ca, 'https://127.0.0.1:PORT'), received);
+  const namesake = await authority(named('hook'));
+  t.same(await call(await issue(namesake, named('hook')), namesake), received);
+
+  t.same(await call(await issue(await authority()), ca), unknownAuthority, 'signed with another key');
+  t.same(await call(await issue(ca, past), ca), expired);
+  t.same(await call(await issue(ca, otherHost), ca), wrongHost);
+  const noCa = await authority({ isCa: false });
+  t.same(await call(await issue(noCa), noCa), unknownAuthority, 'the issuer is not a CA');
+  const oldCa = await authority(past);
+  t.same(await call(await issue(oldCa), oldCa), expired, 'the issuer has expired');
+  t.notMatch(await call(await issue(ca, { usages: ['client auth'] }), ca), received, 'not for servers');
+});
+
+await t.test('repeated slashes in the URL are removed', async (t) => {
+  const ca = await authority(named('root'));
+  const serving = await issue(ca, named('leaf'));
+  t.same(await call(serving, ca, 'https://localhost:PORT//a//b'), ['received /a/b?timeout=30s']);
+});
