@@ -223,7 +223,7 @@ await t.test('webhooks behind a Service are reached at its endpoints, by the nam
   );
   t.match(await failure('hook', { port: 445 }), 'no service port 445 found for service "hook"');
   t.match(await failure('hook', { port: 444 }), /:444\/\?timeout=10s": .*ECONNREFUSED/u);
-  t.match(await failure('stranger'), 'stranger.default.svc. is not in the cert', 'the certificate is of another name');
+  t.match(await failure('stranger'), ', not stranger.default.svc', 'the certificate is of another name');
 
   answers.set('/deny', ({ request }) =>
     request.object?.metadata['name'] === 'bad'

@@ -5,6 +5,7 @@ const watchEvent = ProtobufMessages.load().messages.ofKind('meta.k8s.io/v1', 'Wa
 
 /** Decodes a watch frame, given without its length prefix. */
 export function decodeEvent(bytes: Buffer): { readonly type: string; readonly object: Record<string, unknown> } {
-  const { type, object } = watchEvent?.decode(bytes) as unknown as { type: string; object: { raw: Buffer } };
+  if (watchEvent === undefined) throw new Error('WatchEvent has no message');
+  const { type, object } = watchEvent.decode(bytes) as unknown as { type: string; object: { raw: Buffer } };
   return { type, object: protobufCodec.decode(object.raw) };
 }

@@ -89,7 +89,11 @@ await t.test('every built-in kind is the same after JSON, protobuf, JSON', (t) =
     });
     fc.assert(property, { seed: 1, numRuns: 8 });
   }
-  const spec = { group: 'a', scope: 'b', versions: [{ name: 'v1', served: true, storage: true, schema: { openAPIV3Schema } }] };
+  const spec = {
+    group: 'a',
+    scope: 'b',
+    versions: [{ name: 'v1', served: true, storage: true, schema: { openAPIV3Schema } }],
+  };
   const definition = { kind: 'CustomResourceDefinition', apiVersion: 'apiextensions.k8s.io/v1', spec };
   t.strictSame(protobufCodec.decode(protobufCodec.encode(definition)), definition);
   t.end();

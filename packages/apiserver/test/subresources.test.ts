@@ -272,6 +272,7 @@ await t.test('proxy: pods and services, any method, redirects, upgrades', async 
     const { headers } = answer.body as unknown as { headers: Record<string, string> };
     t.notOk('authorization' in headers, 'what the caller has shown to the API server stays there');
     t.equal(headers['x-forwarded-uri'], `${base}/a%2Fb/`);
+    t.match((await api.request('OPTIONS', `${base}/a`)).body, { method: 'OPTIONS', url: '/a' });
   }
   const base = '/api/v1/namespaces/default/services/web/proxy';
   for (const encoding of ['identity', 'gzip']) {

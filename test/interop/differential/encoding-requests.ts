@@ -43,7 +43,8 @@ const schema = {
   },
 };
 
-const nested = (depth: number): Json => (depth === 0 ? { type: 'string' } : { type: 'array', items: nested(depth - 1) });
+const nested = (depth: number): Json =>
+  depth === 0 ? { type: 'string' } : { type: 'array', items: nested(depth - 1) };
 const dryRun = { method: 'POST', path: `${definitions}?dryRun=All`, part: ['spec'] } as const;
 const custom = '/apis/apps.example.com/v1/deployments';
 
@@ -63,11 +64,12 @@ const definitionRequests: readonly CorpusRequest[] = [
   },
   {
     name: 'create a definition with a wrong type in an item schema',
+    encoding: 'json',
     ...dryRun,
     part: ['reason'],
     body: definitionOf({ type: 'array', items: { type: 'string', enum: 5 } }),
   },
-  { name: 'create a definition', method: 'POST', path: definitions, body: definitionOf(schema), part: ['spec'] },
+  { name: 'create a definition', method: 'POST', path: definitions, body: definitionOf(schema) },
   { name: 'wait for its resource', method: 'GET', path: custom, part: ['kind'], until: ({ status }) => status === 200 },
   {
     name: 'list definitions',

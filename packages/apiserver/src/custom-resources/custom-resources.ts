@@ -29,7 +29,7 @@ import type { ResourceStack } from '../registry/resource-stack.ts';
 import type { ServedResource, ServedResources } from '../server/handlers/served-resource.ts';
 import { resourcePrefix } from '../storage/keys.ts';
 import { conversionWebhook } from './conversion-webhook.ts';
-import { customVersionsOf, selectablePathsOf, type CustomVersion } from './custom-version.ts';
+import { customVersionsOf, resourceOf, selectablePathsOf, type CustomVersion } from './custom-version.ts';
 import { VersionConversion } from './version-conversion.ts';
 
 /** Maximum time that a request for an unknown resource waits for pending CRDs to be reconciled. */
@@ -198,7 +198,7 @@ export class CustomResources {
     const convert = conversionWebhook(definition, { client, store: stack.caches });
     const conversion = new VersionConversion({ definition, convert });
     const versions = customVersionsOf(definition, conversion);
-    const equivalents = conversion.equivalents(versions.filter((each) => each.served).map(({ resource }) => resource));
+    const equivalents = conversion.equivalents(spec.versions.map((each) => resourceOf(definition, each)));
     const stored = versions.find((each) => each.storage);
     if (stored === undefined) return this.#unserve(name);
     const cache = isSame ? before.cache : this.#newCache(resourcePrefix(stored.resource, etcdPrefix), definition);

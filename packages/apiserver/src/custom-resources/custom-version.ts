@@ -68,7 +68,7 @@ const customVerbs: readonly Verb[] = [
   'watch',
 ];
 
-function resourceOf({ spec, status }: CustomResourceDefinition, version: Version): Resource {
+export function resourceOf({ spec, status }: CustomResourceDefinition, version: Version): Resource {
   const { group } = spec;
   const names = status?.acceptedNames ?? spec.names;
   const { kind, plural, singular, listKind, shortNames = [], categories = [] } = names;

@@ -82,7 +82,7 @@ export class VersionConversion implements KindVersions {
     return schema === undefined ? undefined : { model: this.#definition.spec.names.kind, schema };
   }
 
-  /** The served versions, for admission's `matchPolicy: Equivalent`. Undefined if fewer than two are served. */
+  /** The versions, served or not, for admission's `matchPolicy: Equivalent`. Undefined if there is only one. */
   equivalents(resources: readonly Resource[]): EquivalentResources | undefined {
     if (resources.length < 2) return undefined;
     return { resources, convert: async (object, to) => await this.convert(object, apiVersionOf(to)) };

@@ -74,7 +74,11 @@ class ProtobufCodec {
     const type = messages.ofKind(apiVersion, kind);
     if (type === undefined)
       throw new Error(`no kind ${JSON.stringify(kind)} is registered for version ${JSON.stringify(apiVersion)}`);
-    return { kind, ...(apiVersion === '' ? {} : { apiVersion }), ...reader.read(type, Buffer.from(raw ?? '', 'base64')) };
+    return {
+      kind,
+      ...(apiVersion === '' ? {} : { apiVersion }),
+      ...reader.read(type, Buffer.from(raw ?? '', 'base64')),
+    };
   }
 
   #unknown(messages: ProtobufMessages): Protobuf.Type {

@@ -72,7 +72,8 @@ export class ProtobufWriter {
       };
     if (field.repeated)
       return (writer, value) => {
-        for (const each of value as readonly unknown[]) write(writer.uint32(tag), each);
+        // Earlier releases stored nested CRD schemas without checking their types. One of those must not fail a whole list.
+        if (Array.isArray(value)) for (const each of value) write(writer.uint32(tag), each);
       };
     return (writer, value) => write(writer.uint32(tag), value);
   }

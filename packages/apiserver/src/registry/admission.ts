@@ -4,7 +4,7 @@ import type { StoredObjects } from '../cache/stored-objects.ts';
 
 type AdmissionOperation = 'CREATE' | 'UPDATE' | 'DELETE' | 'CONNECT';
 
-/** The served versions of a resource, and the conversion between them. */
+/** The versions of a resource, in any group, and the conversion between them. */
 export interface EquivalentResources {
   readonly resources: readonly Resource[];
   /** Converts without mutating the argument. @throws StatusError. */
@@ -14,8 +14,8 @@ export interface EquivalentResources {
 export interface AdmissionAttributes {
   readonly operation: AdmissionOperation;
   readonly resource: Resource;
-  /** The resource that the client requested. Set if the objects were converted to another version. */
-  readonly requestResource?: Resource;
+  /** The resource that the client requested. Set if the objects may be in another version. */
+  readonly requestResource?: Resource | undefined;
   /** Undefined if the resource has only one version. */
   readonly equivalents?: EquivalentResources | undefined;
   readonly subresource: string;

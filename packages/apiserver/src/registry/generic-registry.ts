@@ -1,5 +1,6 @@
 /** The generic registry implements create, get, update and patch for every kind (k8s.io/apiserver/pkg/registry/generic). */
 import {
+  apiVersionOf,
   cloneJson,
   equalJson,
   fieldInvalid,
@@ -79,6 +80,14 @@ interface PendingWrite {
   /** The object in the storage version. */
   readonly toStore: UnstructuredObject;
   readonly transition: Transition | undefined;
+}
+
+interface UpdateContext extends RequestContext {
+  /**
+   * Replaces the admission of the updated object, for a request that admission sees as another kind, such as a Scale. It runs
+   * where the validating plugins would. The caller runs the mutating ones.
+   */
+  readonly ownAdmission?: (object: UnstructuredObject, old: UnstructuredObject) => Promise<void>;
 }
 
 export interface GenericRegistryOptions {
@@ -369,7 +378,7 @@ export class GenericRegistry {
     name: string,
     subresource: string,
     make: (old: Stored<UnstructuredObject>) => UnstructuredObject | Promise<UnstructuredObject>,
-    context: RequestContext,
+    context: UpdateContext,
   ): Promise<WrittenObject> {
     return await this.guaranteedUpdate(context.namespace, name, context, async (old) => {
       const object = await make(old);
@@ -386,7 +395,7 @@ export class GenericRegistry {
     object: UnstructuredObject,
     old: Stored<UnstructuredObject>,
     subresource: string,
-    context: RequestContext,
+    context: UpdateContext,
   ): Promise<Transition | undefined> {
     const { strategy, resource } = this;
     ensureNamespace(object, resource, context.namespace);
@@ -399,7 +408,7 @@ export class GenericRegistry {
     strategy.applyDefaults?.(object);
     await this.#trackFields(object, old, context);
     const attributes = this.attributes('UPDATE', subresource, object, old, context);
-    await this.admit(attributes);
+    if (context.ownAdmission === undefined) await this.admit(attributes);
     dropDuplicateOwners(object.metadata, context);
     keepObjectMeta(object.metadata, old.metadata);
     const errors = validateObjectMetaUpdate(object.metadata, old.metadata);
@@ -431,7 +440,7 @@ export class GenericRegistry {
         ),
       ]);
     }
-    await this.validateAdmission(attributes);
+    await (context.ownAdmission?.(object, old) ?? this.validateAdmission(attributes));
     // Skip warnings if the generation is unchanged, so that controllers are not warned about a spec that they did not write.
     const { generation } = object.metadata;
     if (subresource === '' && (generation === undefined || generation !== old.metadata.generation))
@@ -490,10 +499,12 @@ export class GenericRegistry {
     oldObject: UnstructuredObject | undefined,
     context: RequestContext & { readonly options?: unknown },
   ): AdmissionAttributes {
+    const { equivalents } = this.#options;
     return {
       operation,
       resource: this.resource,
-      equivalents: this.#options.equivalents,
+      requestResource: equivalents?.resources.find((each) => apiVersionOf(each) === context.fieldManager?.apiVersion),
+      equivalents,
       subresource,
       namespace: context.namespace,
       name: (object ?? oldObject)?.metadata.name ?? '',

@@ -8,6 +8,7 @@ import {
   type UnstructuredObject,
   type Versioned,
 } from '@naru/api';
+import type { EquivalentResources } from './admission.ts';
 
 export interface KindVersions {
   /** The schema of a version, or undefined if the version does not exist. */
@@ -18,8 +19,7 @@ export interface KindVersions {
 
 /** The versions of a built-in kind: the storage version and those that are converted from it. */
 export function builtInVersions(stored: Resource): KindVersions {
-  const views = builtInResources.filter((each) => conversionOf(each)?.hub === stored);
-  const versions = new Map([stored, ...views].map((each) => [apiVersionOf(each), each]));
+  const versions = new Map([stored, ...viewsOf(stored)].map((each) => [apiVersionOf(each), each]));
   return {
     modelOf: (apiVersion) => versions.get(apiVersion),
     convert: (object, apiVersion) => {
@@ -28,6 +28,21 @@ export function builtInVersions(stored: Resource): KindVersions {
       return (to === undefined ? undefined : conversionOf(to)?.fromHub(hub)) ?? hub;
     },
   };
+}
+
+/** The same versions for admission's `matchPolicy: Equivalent`. Undefined if there is only one. */
+export function builtInEquivalents(stored: Resource): EquivalentResources | undefined {
+  const views = viewsOf(stored);
+  if (views.length === 0) return undefined;
+  const versions = builtInVersions(stored);
+  return {
+    resources: [stored, ...views],
+    convert: async (object, to) => await versions.convert(object, apiVersionOf(to)),
+  };
+}
+
+function viewsOf(stored: Resource): readonly Resource[] {
+  return builtInResources.filter((each) => conversionOf(each)?.hub === stored);
 }
 
 /** Runs a generator to completion, performing each version conversion that it yields. */

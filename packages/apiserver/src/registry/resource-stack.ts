@@ -7,6 +7,7 @@ import { StoreFeed } from '../cache/store-feed.ts';
 import { WatchCache } from '../cache/watch-cache.ts';
 import { ParsedCaches } from './parsed-caches.ts';
 import { GenericRegistry, type GenericRegistryOptions } from './generic-registry.ts';
+import { builtInEquivalents } from './kind-versions.ts';
 import type { ObjectObserver } from '../cache/object-observer.ts';
 import type { StorageHooks } from './storage-hooks.ts';
 import { strategyFor } from './strategies/strategies.ts';
@@ -72,7 +73,10 @@ export class ResourceStack {
       }
       const expires = resource === events || resource === eventsEvents;
       const lease = expires ? async (): Promise<bigint> => await leases.leaseFor(eventTtlSeconds) : undefined;
-      this.#registries.set(resource, this.newRegistry(registration, cache, { lease }));
+      this.#registries.set(
+        resource,
+        this.newRegistry(registration, cache, { lease, equivalents: builtInEquivalents(resource) }),
+      );
     }
   }
 

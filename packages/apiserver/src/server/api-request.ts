@@ -40,7 +40,7 @@ export type ApiResponse =
       readonly view?: ReadView | undefined;
     }
   /** Any other value, such as a Status, a Scale or a discovery document. */
-  | { readonly type: 'value'; readonly code: number; readonly value: unknown }
+  | { readonly type: 'value'; readonly code: number; readonly value: unknown; readonly mediaType?: MediaType }
   /** The handler has written, or is writing, the response itself. */
   | { readonly type: 'streamed' };
 

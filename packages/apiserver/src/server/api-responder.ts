@@ -28,7 +28,7 @@ export function writeApiResponse(request: ApiRequest, answer: ApiResponse): void
   const pretty = isPretty(request);
   if (answer.type === 'value') {
     const { apiVersion = '', kind = '' } = answer.value as { apiVersion?: string; kind?: string };
-    const chosen = mediaTypeFor({ ...mediaType, as: 'object' }, apiVersion, kind);
+    const chosen = mediaTypeFor({ ...(answer.mediaType ?? mediaType), as: 'object' }, apiVersion, kind);
     writeBody(response, answer.code, encode(answer.value, chosen, pretty), chosen);
     return;
   }
@@ -43,7 +43,12 @@ export function writeApiResponse(request: ApiRequest, answer: ApiResponse): void
   const object = parseCached(bytes);
   mediaType = mediaTypeFor(mediaType, object.apiVersion, object.kind);
   if (mediaType.as === 'table') {
-    const text = tableOfOne(object, registry.registration.table, tableOptionsOf(mediaType, request.query), request.nowMs);
+    const text = tableOfOne(
+      object,
+      registry.registration.table,
+      tableOptionsOf(mediaType, request.query),
+      request.nowMs,
+    );
     const isYaml = mediaType.encoding === 'yaml';
     writeBody(response, code, isYaml ? encodeYaml(parseJson(text)) : text, mediaType);
     return;

@@ -139,7 +139,7 @@ function currentObject({ object }: AdmissionAttributes): unknown {
 }
 
 function mutate(attributes: AdmissionAttributes, { patchType }: Mutation, patch: unknown): void {
-  const { object, resource } = attributes;
+  const { object, resource, subresource } = attributes;
   if (object === undefined) return;
   const document = cloneJson(object) as unknown as JsonObject;
   if (patchType === 'JSONPatch') {
@@ -150,7 +150,10 @@ function mutate(attributes: AdmissionAttributes, { patchType }: Mutation, patch:
     throw new CelError('applyConfiguration must evaluate to an object');
   const { kind: _kind, apiVersion: _apiVersion, ...fields } = patch as JsonObject;
   try {
-    applyMutatedObject(attributes, mergeConfiguration(object, cloneJson(fields), resource));
+    applyMutatedObject(
+      attributes,
+      mergeConfiguration(object, cloneJson(fields), subresource === 'scale' ? { model: 'V1Scale' } : resource),
+    );
   } catch (error) {
     throw isStatusError(error)
       ? error

@@ -27,7 +27,11 @@ export function admissionRequestOf(attributes: AdmissionAttributes, uid: string)
     resource: { group, version: resource.version, resource: resource.resource },
     ...sub,
     requestKind: kindOf(requestResource, subresource),
-    requestResource: { group, version: requestResource.version, resource: requestResource.resource },
+    requestResource: {
+      group: requestResource.group,
+      version: requestResource.version,
+      resource: requestResource.resource,
+    },
     ...requestSub,
     ...(shownName === '' ? {} : { name: shownName }),
     ...(namespace === '' ? {} : { namespace }),
@@ -39,7 +43,8 @@ export function admissionRequestOf(attributes: AdmissionAttributes, uid: string)
       ...(user.extra === undefined ? {} : { extra: user.extra }),
     },
     object: ofKind(object, kind),
-    oldObject: ofKind(oldObject, kind),
+    // Built-in plugins get the pod of a Binding as the old object.
+    oldObject: operation === 'CREATE' ? null : ofKind(oldObject, kind),
     dryRun,
     options: optionsOf(attributes),
   };

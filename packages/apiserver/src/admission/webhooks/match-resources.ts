@@ -53,18 +53,19 @@ function resourceByRules(
   { rules, excludeRules = [], matchPolicy }: MatchCriteria,
   attributes: AdmissionAttributes,
 ): Resource | undefined {
-  const { resource, equivalents } = attributes;
-  const { version } = resource;
-  if (excludeRules.some((rule) => matchesRule(rule, attributes, version))) return undefined;
-  if (rules.some((rule) => matchesRule(rule, attributes, version))) return resource;
-  if (matchPolicy === 'Exact') return undefined;
-  return equivalents?.resources.find(
-    (other) => other.version !== version && rules.some((rule) => matchesRule(rule, attributes, other.version)),
+  const { resource, requestResource = resource, subresource, equivalents } = attributes;
+  const others = (matchPolicy === 'Exact' ? [] : (equivalents?.resources ?? [])).filter(
+    (each) => subresource === '' || each.subresources.some(({ name }) => name === subresource),
   );
+  const firstMatch = (list: readonly Rule[]): Resource | undefined => {
+    if (list.some((rule) => matchesRule(rule, attributes, requestResource))) return requestResource;
+    return list.flatMap((rule) => others.filter((each) => matchesRule(rule, attributes, each)))[0];
+  };
+  return firstMatch(excludeRules) === undefined ? firstMatch(rules) : undefined;
 }
 
-function matchesRule(rule: Rule, attributes: AdmissionAttributes, version: string): boolean {
-  const { operation, resource, name, object } = attributes;
+function matchesRule(rule: Rule, attributes: AdmissionAttributes, resource: Resource): boolean {
+  const { operation, name, object } = attributes;
   const has = (list: readonly string[] | undefined, value: string): boolean =>
     list?.includes('*') === true || list?.includes(value) === true;
   if (rule.scope === 'Namespaced' && (!resource.namespaced || isNamespace(resource))) return false;
@@ -74,7 +75,7 @@ function matchesRule(rule: Rule, attributes: AdmissionAttributes, version: strin
   return (
     has(rule.operations, operation) &&
     has(rule.apiGroups, resource.group) &&
-    has(rule.apiVersions, version) &&
+    has(rule.apiVersions, resource.version) &&
     (rule.resources ?? []).some((each) => matchesResource(each, resource.resource, attributes.subresource)) &&
     (names.length === 0 || names.includes(objectName))
   );

@@ -1,18 +1,18 @@
 /** Converts requests for webhooks and policies that match another version of the resource (`matchPolicy: Equivalent`). */
-import type { Resource, UnstructuredObject } from '@naru/api';
+import { apiVersionOf, type Resource, type UnstructuredObject } from '@naru/api';
 import type { AdmissionAttributes } from '../../registry/admission.ts';
-import { applyMutatedObject } from './mutated-object.ts';
+import { applyMutatedObject, hasOwnKind } from './mutated-object.ts';
 
 /** Converts the request's objects to the version of `resource`, which is the requested resource or an equivalent one. */
 export async function inVersion(attributes: AdmissionAttributes, resource: Resource): Promise<AdmissionAttributes> {
   const { equivalents, object, oldObject } = attributes;
-  if (resource === attributes.resource || equivalents === undefined) return attributes;
+  if (apiVersionOf(resource) === apiVersionOf(attributes.resource) || equivalents === undefined) return attributes;
   const convert = async (each: UnstructuredObject | undefined): Promise<UnstructuredObject | undefined> =>
-    each === undefined ? undefined : await equivalents.convert(each, resource);
+    each === undefined || hasOwnKind(attributes) ? each : await equivalents.convert(each, resource);
   return {
     ...attributes,
     resource,
-    requestResource: attributes.resource,
+    requestResource: attributes.requestResource ?? attributes.resource,
     object: await convert(object),
     oldObject: await convert(oldObject),
   };
@@ -24,6 +24,6 @@ export async function applyVersionedMutation(
   versioned: AdmissionAttributes,
 ): Promise<void> {
   const { equivalents, resource } = attributes;
-  if (versioned === attributes || versioned.object === undefined || equivalents === undefined) return;
+  if (versioned.object === attributes.object || versioned.object === undefined || equivalents === undefined) return;
   applyMutatedObject(attributes, await equivalents.convert(versioned.object, resource));
 }

@@ -27,7 +27,11 @@ export async function readComputed(
   return { type: 'value', code: 200, value: { ...typeMeta, metadata: {}, items: found } };
 }
 
-function tableOf(objects: readonly UnstructuredObject[], resource: Resource, { mediaType, query, nowMs }: ApiRequest): unknown {
+function tableOf(
+  objects: readonly UnstructuredObject[],
+  resource: Resource,
+  { mediaType, query, nowMs }: ApiRequest,
+): unknown {
   const table = tableFor(resource);
   const options = tableOptionsOf(mediaType, query);
   const rows = objects.map((each) => tableRow(each, table, options, nowMs));

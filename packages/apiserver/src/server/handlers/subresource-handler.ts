@@ -1,5 +1,6 @@
 /** Requests to subresources. */
 import {
+  apiVersionOf,
   booleanParameter,
   cloneJson,
   newBadRequest,
@@ -17,14 +18,16 @@ import { bindPod } from '../../registry/pod-binding.ts';
 import { evictPod } from '../../registry/pod-eviction.ts';
 import type { RequestContext } from '../../request/request-context.ts';
 import { requestContextOf, requiredBody, type ApiRequest, type ApiResponse } from '../api-request.ts';
+import { mediaTypeFor } from '../api-responder.ts';
 import { checkObject } from '../../registry/object-decoder.ts';
 import { decodeObjectBody, parseBody } from '../negotiation/object-body.ts';
 import type { CacheReads } from './cache-reads.ts';
 import type { KubeletProxy, StreamSubresource } from '../proxy/kubelet-proxy.ts';
 import { parseResourceVersion } from './list-options.ts';
-import { isApply, newApplyPatch, newPatch, newScaleApplyPatch } from './patch.ts';
+import { isApply, newApplyPatch, newPatch } from './patch.ts';
 import { checkName, inScope, noSuchResource, verbNotAllowed } from './request-checks.ts';
-import { builtInScale, scaleKind } from './scale.ts';
+import { updateScale } from './scale-update.ts';
+import { builtInScale } from './scale.ts';
 import { readObject, type ServedResource, type StoredResource } from './served-resource.ts';
 
 /** Subresources that this handler implements. Any others in discovery are virtual subresources. */
@@ -69,7 +72,9 @@ export class SubresourceHandler {
     const { info } = request;
     const definition = served.resource.subresources.find((each) => each.name === info.subresource);
     if (definition === undefined || (served.resource.namespaced && info.namespace === '')) throw noSuchResource();
-    if (!definition.verbs.includes(info.verb)) throw verbNotAllowed();
+    // A proxy forwards OPTIONS too, which has no verb in discovery.
+    const isProxied = info.subresource === 'proxy' && info.verb === 'options';
+    if (!isProxied && !definition.verbs.includes(info.verb)) throw verbNotAllowed();
     const { registry } = served;
     if (registry === undefined) throw noSuchResource();
     if (served.virtualSubresources.has(info.subresource)) return await this.#createVirtual(request, served, registry);
@@ -175,50 +180,14 @@ export class SubresourceHandler {
   }
 
   async #scale(request: ApiRequest, served: StoredResource): Promise<ApiResponse> {
-    const { info } = request;
-    const { registry, view, resource } = served;
-    const { scaleOf, withScale } = served.scale ?? builtInScale;
-    const read = (object: UnstructuredObject): UnstructuredObject => view?.fromStored(object) ?? object;
-    if (info.verb === 'get') {
-      const bytes = await this.#readVersion(request, served);
-      const object = parseJson(bytes.toString()) as UnstructuredObject;
-      return { type: 'value', code: 200, value: scaleOf(served.readView?.fromStored(object) ?? read(object)) };
-    }
-    const context = inScope(requestContextOf(request), resource);
-    if (isApply(context)) return await this.#applyScale(request, served);
-    const patch = info.verb === 'patch' ? newPatch(request, scaleKind, context) : undefined;
-    const body = requiredBody(request);
-    const { object } = await registry.update(
-      info.name,
-      '',
-      (old) => {
-        const scale = patch === undefined ? decodeObjectBody(body, scaleKind, context) : patch(scaleOf(read(old)));
-        const scaled = withScale(cloneJson(read(old)), scale);
-        return view?.toStored(scaled) ?? scaled;
-      },
-      context,
-    );
-    return { type: 'value', code: 200, value: scaleOf(read(object)) };
-  }
-
-  /** Server-side apply of a Scale. The applier takes ownership of the parent object's replicas field. */
-  async #applyScale(request: ApiRequest, served: StoredResource): Promise<ApiResponse> {
-    const { info } = request;
-    const { registry, view, resource } = served;
-    const { scaleOf, withScale } = served.scale ?? builtInScale;
-    const context = inScope(requestContextOf(request), resource);
-    const apply = newScaleApplyPatch(request, served, context, withScale);
-    const { object } = await registry.update(
-      info.name,
-      '',
-      async (old) => {
-        const live = view?.fromStored(cloneJson(old)) ?? old;
-        const applied = checkName(await apply(live), info.name);
-        return view?.toStored(applied) ?? applied;
-      },
-      context,
-    );
-    return { type: 'value', code: 200, value: scaleOf(view?.fromStored(object) ?? object) };
+    const { resource, readView } = served;
+    // The Scale of a custom resource is not served as protobuf, like the resource itself.
+    const mediaType = mediaTypeFor(request.mediaType, apiVersionOf(resource), resource.kind);
+    if (request.info.verb !== 'get')
+      return { type: 'value', code: 200, value: await updateScale(request, served), mediaType };
+    const { scaleOf } = served.scale ?? builtInScale;
+    const object = parseJson((await this.#readVersion(request, served)).toString()) as UnstructuredObject;
+    return { type: 'value', code: 200, value: scaleOf(readView?.fromStored(object) ?? object), mediaType };
   }
 
   async #bind(request: ApiRequest, registry: GenericRegistry): Promise<ApiResponse> {

@@ -117,9 +117,10 @@ function bookmarkEncoder({
       creationTimestamp: null,
       ...(initialEventsEnd ? { annotations: { 'k8s.io/initial-events-end': 'true' } } : {}),
     };
-    const typeMeta = metadataVersion !== undefined
-      ? { kind: 'PartialObjectMetadata', apiVersion: metadataVersion }
-      : { kind: resource.kind, apiVersion: apiVersionOf(resource) };
+    const typeMeta =
+      metadataVersion !== undefined
+        ? { kind: 'PartialObjectMetadata', apiVersion: metadataVersion }
+        : { kind: resource.kind, apiVersion: apiVersionOf(resource) };
     return encodeControlFrame('BOOKMARK', { ...typeMeta, metadata }, encoder);
   };
 }

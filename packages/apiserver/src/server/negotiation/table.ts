@@ -43,7 +43,10 @@ export function concatChunks(chunks: readonly (string | Buffer)[]): Buffer {
 }
 
 /** `partialMetadata` of a cached object as JSON, without parsing it. */
-export function partialMetadataChunks({ bytes }: Pick<CachedObject, 'bytes'>, apiVersion: string): readonly (string | Buffer)[] {
+export function partialMetadataChunks(
+  { bytes }: Pick<CachedObject, 'bytes'>,
+  apiVersion: string,
+): readonly (string | Buffer)[] {
   return [`{"kind":"PartialObjectMetadata","apiVersion":"${apiVersion}","metadata":`, metadataOf(bytes), '}'];
 }
 
@@ -58,7 +61,8 @@ export function tableRow(
   { includeObject, apiVersion }: TableOptions,
   nowMs: number,
 ): string {
-  const shown = includeObject === 'None' ? null : includeObject === 'Metadata' ? partialMetadata(object, apiVersion) : object;
+  const shown =
+    includeObject === 'None' ? null : includeObject === 'Metadata' ? partialMetadata(object, apiVersion) : object;
   return `{"cells":${new RowCells(table, object).at(nowMs)},"object":${JSON.stringify(shown)}}`;
 }
 
@@ -76,7 +80,9 @@ export function cachedTableRow(
   }
   const head = `{"cells":${cells.at(nowMs)},"object":`;
   if (includeObject === 'None') return [head, 'null}'];
-  return includeObject === 'Object' ? [head, object.bytes, '}'] : [head, ...partialMetadataChunks(object, apiVersion), '}'];
+  return includeObject === 'Object'
+    ? [head, object.bytes, '}']
+    : [head, ...partialMetadataChunks(object, apiVersion), '}'];
 }
 
 const cellsOfCached = new WeakMap<CachedObject, RowCells>();
