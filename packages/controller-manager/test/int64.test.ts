@@ -46,7 +46,7 @@ for (const [workload, revision, Controller] of workloads)
       };
       await client.create<KubeObject>(workload, object);
       await running.until(async () => (await periodsIn(revision)).length === 1);
-      await client.patch(workload, 'a', 'merge', { spec: { template: templateOf(second) } }, { namespace });
+      await client.patch<KubeObject>(workload, 'a', 'merge', { spec: { template: templateOf(second) } }, { namespace });
       await running.until(async () => (await periodsIn(revision)).length === 2);
       t.strictSame(await periodsIn(revision), [first, second]);
       t.strictSame(await periodsIn(workload), [second]);

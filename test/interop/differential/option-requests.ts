@@ -78,7 +78,14 @@ const deletes = deletions.flatMap(({ query = '', body }, i): CorpusRequest[] => 
 const collection = `${maps}?labelSelector=name%3Doptions`;
 
 export const optionRequests: readonly CorpusRequest[] = [
-  { name: 'options: create', method: 'POST', path: maps, body: configMap('options') },
+  // Upstream enforces the policies that earlier requests deleted for a moment longer.
+  {
+    name: 'options: create',
+    method: 'POST',
+    path: maps,
+    body: configMap('options'),
+    until: ({ status }) => status === 201,
+  },
   ...writes,
   ...deletes,
   { name: 'options: delete a collection with an empty dryRun', method: 'DELETE', path: `${collection}&dryRun=` },
