@@ -113,6 +113,17 @@ await t.test('an object that is stored with values that are now invalid can be u
   t.equal(await outcome(api.request('DELETE', path)), 'ok');
 });
 
+await t.test('a new default of an immutable field does not block updates of a stored object', async (t) => {
+  await using etcd = new EtcdClient({ endpoints: [store.clientUrl] });
+  const volumes = '/api/v1/persistentvolumes';
+  const spec = { accessModes: ['ReadWriteOnce'], capacity: { storage: '1Gi' }, rbd: { monitors: ['m'], image: 'i' } };
+  const created = await must(post(`${volumes}?dryRun=All`, 'old', { spec }));
+  t.match(created.spec, { rbd: { pool: 'rbd' } });
+  const value = Buffer.from(JSON.stringify({ ...created, spec: { ...created.spec, rbd: spec.rbd } }));
+  await etcd.put({ key: Buffer.from('/registry/persistentvolumes/old'), value });
+  t.equal(await outcome(patch(`${volumes}/old`, { metadata: { finalizers: null } })), 'ok');
+});
+
 await t.test('a Job cannot be both Complete and Failed', async (t) => {
   await must(
     post(`${group('batch')}/jobs`, 'j', { spec: { template: { spec: { containers, restartPolicy: 'Never' } } } }),

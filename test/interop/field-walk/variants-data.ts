@@ -44,6 +44,12 @@ const service = (title: string, spec: Json, only = ['spec']): Variant => ({
   object: { spec },
   only,
 });
+const review = (apiVersion: string, kind: string, spec: Json): Variant => ({
+  apiVersion,
+  kind,
+  object: { metadata: {}, spec },
+  only: ['spec'],
+});
 const job = (title: string, spec: Json, status: Json, only: string[]): Variant => ({
   apiVersion: 'batch/v1',
   kind: 'Job',
@@ -161,10 +167,22 @@ export const variants: readonly Variant[] = [
     },
   },
   { apiVersion: admission, kind: 'MutatingAdmissionPolicyBinding', object: { spec: { policyName: 'none' } } },
+  review('authorization.k8s.io/v1', 'SubjectAccessReview', { user: 'joe', ...access }),
+  review('authorization.k8s.io/v1', 'LocalSubjectAccessReview', { user: 'joe', resourceAttributes: { verb: 'get', namespace: 'localsubjectaccessreview' } }),
+  review('authorization.k8s.io/v1', 'SelfSubjectAccessReview', access),
+  review('authentication.k8s.io/v1', 'TokenReview', { token: 'joe' }),
   {
-    apiVersion: 'authorization.k8s.io/v1',
-    kind: 'SubjectAccessReview',
-    object: { metadata: {}, spec: { user: 'joe', ...access } },
+    apiVersion: 'apiextensions.k8s.io/v1',
+    kind: 'CustomResourceDefinition',
+    name: 'walks.example.com',
+    object: {
+      spec: {
+        group: 'example.com',
+        scope: 'Namespaced',
+        names: { plural: 'walks', kind: 'Walk' },
+        versions: [{ name: 'v1', served: true, storage: true, schema: { openAPIV3Schema: { type: 'object' } } }],
+      },
+    },
     only: ['spec'],
   },
 ];

@@ -82,6 +82,7 @@ function withoutBackgroundWrites({ kind, status }: Json): unknown {
   if (!isObject(status)) return status;
   if (kind === 'ValidatingAdmissionPolicy')
     return { ...status, observedGeneration: undefined, typeChecking: undefined };
+  if (kind === 'CustomResourceDefinition') return { storedVersions: status['storedVersions'] };
   if (kind !== 'FlowSchema') return status;
   const conditions = (status['conditions'] as Json[] | undefined)?.filter(({ type }) => type !== 'Dangling');
   return conditions?.length === 0 ? {} : { conditions };

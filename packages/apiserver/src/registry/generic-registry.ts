@@ -217,9 +217,9 @@ export class GenericRegistry {
     return await this.#written(object, value, result.revision);
   }
 
-  /** Gives an object of a built-in kind the zero values of a decoded one. Returns whether that changed it. */
-  #normalize(object: UnstructuredObject): boolean {
-    return this.resource.schema === undefined && normalizeZeroValues(this.resource.model, object);
+  /** Gives an object of a built-in kind the zero values of a decoded one. */
+  #normalize(object: UnstructuredObject): void {
+    if (this.resource.schema === undefined) normalizeZeroValues(this.resource.model, object);
   }
 
   /** Converts the object to the storage version. Rolls back the hook's transition if the conversion fails. */
@@ -310,8 +310,9 @@ export class GenericRegistry {
       if (current === undefined) throw newNotFound(this.resource, name);
       const stored: StoredValue = current;
       const old = await this.#fromStored(readObject(key, stored));
-      // Earlier releases stored zeros that decoding removes or defaults. They must not count as a change.
-      if (this.#normalize(old)) this.strategy.applyDefaults?.(old);
+      // Earlier releases stored other zeros and fewer defaults. That must not count as a change.
+      this.#normalize(old);
+      if (this.resource.schema === undefined) this.strategy.applyDefaults?.(old);
       try {
         const done = await this.#tryUpdate(key, old, stored, context, step);
         if ('current' in done) {

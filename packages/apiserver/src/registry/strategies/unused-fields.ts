@@ -46,6 +46,10 @@ const unusedFields: Readonly<Record<string, readonly UnusedField[]>> = {
   'statefulsets.apps': ofTemplates,
   'jobs.batch': ofTemplates,
   'cronjobs.batch': below('spec.jobTemplate.spec.template.spec', ofPods),
+  'leases.coordination.k8s.io': [
+    dropped('spec.strategy', 'CoordinatedLeaderElection'),
+    dropped('spec.preferredHolder', 'CoordinatedLeaderElection'),
+  ],
   'csidrivers.storage.k8s.io': [
     {
       path: 'spec.nodeAllocatableUpdatePeriodSeconds',

@@ -4,10 +4,7 @@ import { nonNegative } from '../field-rules.ts';
 
 export const leaseStrategy: Strategy = {
   applyDefaults(object) {
-    const spec = ((object as unknown as Lease).spec ??= {});
-    // Coordinated leader election is off by default in Kubernetes, which then drops its fields.
-    delete spec.strategy;
-    delete spec.preferredHolder;
+    object['spec'] ??= {};
   },
   allowUnconditionalUpdate: false,
   validate(object) {

@@ -1,5 +1,6 @@
 /** Defaults of Services and other core kinds that contain no pod spec; upstream's pkg/apis/core/v1/defaults.go. */
 import {
+  setVolumeSourceDefaults,
   type Endpoints,
   type Namespace,
   type Node,
@@ -102,7 +103,7 @@ export function setPersistentVolumeDefaults(object: UnstructuredObject): void {
   (volume.status ??= {}).phase ||= 'Pending';
   spec.persistentVolumeReclaimPolicy ||= 'Retain';
   spec.volumeMode ??= 'Filesystem';
-  if (spec.hostPath !== undefined) spec.hostPath.type ??= '';
+  setVolumeSourceDefaults(spec);
 }
 
 export function setPersistentVolumeClaimDefaults(object: object): void {

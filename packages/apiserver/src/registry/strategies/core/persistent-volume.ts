@@ -10,25 +10,12 @@ import {
   type UnstructuredObject,
 } from '@naru/api';
 import type { Strategy } from '../../strategy.ts';
-import { noBacksteps } from './file-paths.ts';
 import { setPersistentVolumeDefaults } from './defaults.ts';
-import { dnsSubdomain, immutable, immutableMessage, optionalOneOf, required } from '../field-rules.ts';
+import { dnsSubdomain, immutable, immutableMessage, optionalOneOf } from '../field-rules.ts';
 import { keepFields } from '../keep-fields.ts';
 import { positiveQuantity, validateAccessModes } from './persistent-volume-claim.ts';
 import { validateNodeSelector } from './scheduling.ts';
-import { hostPathTypes } from './volumes.ts';
-
-const volumeFields: ReadonlySet<string> = new Set([
-  'accessModes',
-  'capacity',
-  'claimRef',
-  'mountOptions',
-  'nodeAffinity',
-  'persistentVolumeReclaimPolicy',
-  'storageClassName',
-  'volumeAttributesClassName',
-  'volumeMode',
-]);
+import { sourcesOf, validateSource } from './persistent-volume-sources.ts';
 
 interface VolumeSpec {
   capacity?: Record<string, string>;
@@ -42,12 +29,6 @@ interface VolumeSpec {
   hostPath?: { path?: string; type?: string };
   local?: { path?: string };
   csi?: { controllerExpandSecretRef?: object };
-}
-
-/** Requires a non-empty host path without `..` segments. */
-function hostDirectory(path: string, source: { path?: string } | undefined): FieldError[] {
-  if (source === undefined) return [];
-  return [...required(path, source.path), ...noBacksteps(path, source.path ?? '')];
 }
 
 function validatePersistentVolume(object: UnstructuredObject): FieldError[] {
@@ -76,13 +57,7 @@ function validatePersistentVolume(object: UnstructuredObject): FieldError[] {
     if (nodes === undefined) errors.push(fieldRequired(path, 'must specify required node constraints'));
     else errors.push(...validateNodeSelector(path, nodes.nodeSelectorTerms));
   }
-  const sources = Object.keys(spec).filter((field) => !volumeFields.has(field));
-  if (sources.length === 0) errors.push(fieldRequired('spec', 'must specify a volume type'));
-  errors.push(
-    ...hostDirectory('spec.hostPath.path', spec.hostPath),
-    ...optionalOneOf('spec.hostPath.type', spec.hostPath?.type, hostPathTypes),
-    ...hostDirectory('spec.local.path', spec.local),
-  );
+  errors.push(...validateSource('spec', spec));
   if (spec.local !== undefined && spec.nodeAffinity?.required === undefined)
     errors.push(fieldRequired('spec.nodeAffinity', 'Local volume requires node affinity'));
   if (spec.storageClassName !== undefined && spec.storageClassName !== '')
@@ -96,8 +71,6 @@ function validatePersistentVolume(object: UnstructuredObject): FieldError[] {
     if (spec.csi === undefined)
       errors.push(fieldRequired('spec.csi', 'has to be specified when using volumeAttributesClassName'));
   }
-  for (const extra of sources.slice(1))
-    errors.push(fieldForbidden(`spec.${extra}`, 'may not specify more than 1 volume type'));
   return errors;
 }
 
@@ -115,7 +88,7 @@ export function validateInlineVolumeSpec(path: string, spec: VolumeSpec): FieldE
     forbid('persistentVolumeReclaimPolicy', 'may only be Retain');
   if ((spec.volumeMode ?? 'Filesystem') !== 'Filesystem')
     forbid('volumeMode', 'may not specify volumeMode other than Filesystem');
-  return errors;
+  return [...errors, ...validateSource(path, spec)];
 }
 
 const volumeOf = (object: UnstructuredObject): VolumeSpec => object['spec'] ?? {};
@@ -137,7 +110,8 @@ function validatePersistentVolumeUpdate(object: UnstructuredObject, oldObject: U
   const [spec, old] = [volumeOf(object), volumeOf(oldObject)];
   const errors = validatePersistentVolume(object);
   const sourceOf = ({ csi, ...others }: VolumeSpec): Record<string, unknown> => {
-    const source = Object.fromEntries(Object.entries(others).filter(([field]) => !volumeFields.has(field)));
+    const sources = sourcesOf(others);
+    const source = Object.fromEntries(Object.entries(others).filter(([field]) => sources.includes(field)));
     if (csi === undefined) return source;
     // `controllerExpandSecretRef` may be set after creation if it was unset.
     const { controllerExpandSecretRef: _secret, ...rest } = csi;
@@ -148,6 +122,8 @@ function validatePersistentVolumeUpdate(object: UnstructuredObject, oldObject: U
       fieldForbidden('spec.persistentvolumesource', 'spec.persistentvolumesource is immutable after creation'),
     );
   errors.push(...immutable('volumeMode', spec.volumeMode, old.volumeMode));
+  if (old.volumeAttributesClassName !== undefined && spec.volumeAttributesClassName === undefined)
+    errors.push(fieldForbidden('spec.volumeAttributesClassName', 'update from non-nil value to nil is forbidden'));
   if (old.nodeAffinity !== undefined && !semanticDeepEqual(withNewerLabels(spec), withNewerLabels(old)))
     errors.push(fieldInvalid('nodeAffinity', spec.nodeAffinity ?? null, immutableMessage));
   return errors;

@@ -3,14 +3,12 @@ import {
   fieldForbidden,
   fieldInvalid,
   fieldRequired,
-  fieldTooLong,
   isDns1123Subdomain,
   type FieldError,
   type Pod,
   type Volume,
 } from '@naru/api';
-import { validateAnnotations } from '../../object-meta.ts';
-import { dnsSubdomain, invalidAll, optionalOneOf, required, requiredDnsLabel } from '../field-rules.ts';
+import { dnsSubdomain, driverName, optionalOneOf, required, requiredDnsLabel } from '../field-rules.ts';
 import { pullPolicies } from './containers.ts';
 import { validateFieldRef, validateResourceFieldRef } from './environment.ts';
 import { localPath, noBacksteps } from './file-paths.ts';
@@ -38,7 +36,6 @@ const volumeFieldPaths = [
 const MODE_MAX = 0o777;
 const modeMessage = 'must be a number between 0 and 0777 (octal), both inclusive';
 const TOKEN_SECONDS_MIN = 600;
-const DRIVER_NAME_LENGTH_MAX = 63;
 
 type KeyedSource = Pick<NonNullable<Volume['configMap']>, 'defaultMode' | 'items'>;
 type Item = NonNullable<KeyedSource['items']>[number];
@@ -134,9 +131,7 @@ const sourceRules: SourceRules = {
   },
   persistentVolumeClaim: requires('claimName'),
   csi(path, { driver, nodePublishSecretRef: secret }) {
-    const errors = required(`${path}.driver`, driver);
-    if (driver.length > DRIVER_NAME_LENGTH_MAX) errors.push(fieldTooLong(`${path}.driver`, DRIVER_NAME_LENGTH_MAX));
-    if (driver !== '') errors.push(...invalidAll(`${path}.driver`, driver, isDns1123Subdomain(driver.toLowerCase())));
+    const errors = driverName(`${path}.driver`, driver);
     if (secret === undefined) return errors;
     const { name = '' } = secret;
     const at = `${path}.nodePublishSecretRef.name`;
@@ -144,11 +139,7 @@ const sourceRules: SourceRules = {
   },
   ephemeral(path, { volumeClaimTemplate }) {
     if (volumeClaimTemplate === undefined) return [fieldRequired(`${path}.volumeClaimTemplate`)];
-    const at = `${path}.volumeClaimTemplate`;
-    return [
-      ...validateAnnotations(volumeClaimTemplate.metadata?.annotations, `${at}.metadata.annotations`),
-      ...validateClaimTemplate(at, volumeClaimTemplate),
-    ];
+    return validateClaimTemplate(`${path}.volumeClaimTemplate`, volumeClaimTemplate);
   },
   image: (path, { pullPolicy }) => optionalOneOf(`${path}.pullPolicy`, pullPolicy, pullPolicies),
   ...inTreeVolumeRules,

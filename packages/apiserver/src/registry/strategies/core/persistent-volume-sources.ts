@@ -1,0 +1,71 @@
+/** Validates the source of a PersistentVolume. Most sources follow the rules of the pod volume of the same name. */
+import { fieldForbidden, fieldInvalid, fieldRequired, type FieldError, type PersistentVolume } from '@naru/api';
+import { dnsLabel, dnsSubdomain, driverName, optionalOneOf, required, requiredDnsLabel } from '../field-rules.ts';
+import { noBacksteps } from './file-paths.ts';
+import { inTreeVolumeRules, requires } from './in-tree-volumes.ts';
+import { hostPathTypes } from './volumes.ts';
+
+type VolumeSpec = NonNullable<PersistentVolume['spec']>;
+type Rule = (path: string, source: object) => FieldError[];
+
+const csiSecrets = [
+  'controllerPublishSecretRef',
+  'controllerExpandSecretRef',
+  'nodePublishSecretRef',
+  'nodeExpandSecretRef',
+] as const;
+
+function hostDirectory(path: string, source: { readonly path?: string }): FieldError[] {
+  return [...required(`${path}.path`, source.path), ...noBacksteps(`${path}.path`, source.path ?? '')];
+}
+
+/** A PersistentVolume has no namespace, so its references must name one. */
+function secretOf(...fields: readonly string[]) {
+  return (path: string, { secretRef }: { readonly secretRef?: object }): FieldError[] =>
+    secretRef === undefined ? [] : requires(...fields)(`${path}.secretRef`, secretRef);
+}
+
+/** The rules that apply in addition to those of pod volumes. */
+const ownRules: { readonly [Type in keyof VolumeSpec]?: (path: string, source: NonNullable<VolumeSpec[Type]>) => FieldError[] } = {
+  hostPath: (path, source) => [...hostDirectory(path, source), ...optionalOneOf(`${path}.type`, source.type, hostPathTypes)],
+  local: hostDirectory,
+  csi: (path, source) => [
+    ...driverName(`${path}.driver`, source.driver),
+    ...required(`${path}.volumeHandle`, source.volumeHandle),
+    ...csiSecrets.flatMap((field) => {
+      if (source[field] === undefined) return [];
+      const [at, { name, namespace }] = [`${path}.${field}`, source[field]];
+      return [
+        ...(name === undefined ? [fieldRequired(`${at}.name`)] : dnsSubdomain(`${at}.name`, name)),
+        ...requiredDnsLabel(`${at}.namespace`, namespace),
+      ];
+    }),
+  ],
+  azureFile: (path, { secretNamespace }) => (secretNamespace === '' ? [fieldRequired(`${path}.secretNamespace`)] : []),
+  glusterfs(path, { endpointsNamespace: namespace }) {
+    const at = `${path}.endpointsNamespace`;
+    if (namespace === '') return [fieldInvalid(at, '', 'if the endpointnamespace is set, it must be a valid namespace name')];
+    return namespace === undefined ? [] : dnsLabel(at, namespace);
+  },
+  cinder: secretOf('namespace'),
+  iscsi: secretOf('name'),
+  storageos: secretOf('namespace'),
+};
+
+const ruleTables = [inTreeVolumeRules, ownRules] as readonly Readonly<Record<string, Rule | undefined>>[];
+
+/** The fields of a spec that are volume sources. */
+export function sourcesOf(spec: object): string[] {
+  return Object.keys(spec).filter((field) => ruleTables.some((rules) => Object.hasOwn(rules, field)));
+}
+
+/** Requires exactly one source. As upstream, further sources are refused without being validated. */
+export function validateSource(path: string, spec: object): FieldError[] {
+  const [type, ...others] = sourcesOf(spec);
+  if (type === undefined) return [fieldRequired(path, 'must specify a volume type')];
+  const source = (spec as Readonly<Record<string, object>>)[type] ?? {};
+  return [
+    ...ruleTables.flatMap((rules) => rules[type]?.(`${path}.${type}`, source) ?? []),
+    ...others.map((other) => fieldForbidden(`${path}.${other}`, 'may not specify more than 1 volume type')),
+  ];
+}
