@@ -128,6 +128,7 @@ export function createIdentity(
     anonymous: config.anonymous,
     ...(config.tokens === undefined ? {} : { tokens: parseTokenFile(config.tokens) }),
     ...(issuers.length === 0 ? {} : { serviceAccounts: tokens }),
+    audiences: tokens.audiences,
     others: [configured, ...otherTokens(options, store, tokens.audiences)],
   });
   return {

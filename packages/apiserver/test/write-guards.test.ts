@@ -261,3 +261,10 @@ await t.test('only an approver of the signer can approve a certificate request',
   t.equal(await until(approve, /^ok/u), 'ok');
   t.match(await outcome(patch(`${requests}/r/approval`, { status: { conditions: null } })), 'may not remove');
 });
+
+await t.test('a static token is not valid for the audience of another service', async (t) => {
+  const review = async (spec: object): Promise<unknown> =>
+    (await must(api.request('POST', '/apis/authentication.k8s.io/v1/tokenreviews', { body: { spec } }))).status;
+  t.match(await review({ token: 'joe' }), { authenticated: true });
+  t.same(await review({ token: 'joe', audiences: ['vault'] }), { user: {}, error: 'invalid bearer token' });
+});

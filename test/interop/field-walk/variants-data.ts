@@ -61,6 +61,13 @@ const job = (title: string, spec: Json, status: Json, only: string[]): Variant =
 
 export const variants: readonly Variant[] = [
   { apiVersion: 'v1', kind: 'Pod', object: { spec: pod } },
+  {
+    apiVersion: 'v1',
+    kind: 'Pod',
+    title: 'with a claim',
+    object: { spec: { containers, resourceClaims: [{ name: 'x', resourceClaimTemplateName: 't' }] } },
+    only: ['spec.containers[0].resources.claims', 'status.resourceClaimStatuses'],
+  },
   ...['linux', 'windows'].map((name) => ({
     apiVersion: 'v1',
     kind: 'Pod',
@@ -168,7 +175,10 @@ export const variants: readonly Variant[] = [
   },
   { apiVersion: admission, kind: 'MutatingAdmissionPolicyBinding', object: { spec: { policyName: 'none' } } },
   review('authorization.k8s.io/v1', 'SubjectAccessReview', { user: 'joe', ...access }),
-  review('authorization.k8s.io/v1', 'LocalSubjectAccessReview', { user: 'joe', resourceAttributes: { verb: 'get', namespace: 'localsubjectaccessreview' } }),
+  review('authorization.k8s.io/v1', 'LocalSubjectAccessReview', {
+    user: 'joe',
+    resourceAttributes: { verb: 'get', namespace: 'localsubjectaccessreview' },
+  }),
   review('authorization.k8s.io/v1', 'SelfSubjectAccessReview', access),
   review('authentication.k8s.io/v1', 'TokenReview', { token: 'joe' }),
   {

@@ -41,7 +41,12 @@ export const deviations: readonly ListedFinding[] = [
     finding: /^StatefulSet: \w+ spec\.updateStrategy\.rollingUpdate\.maxUnavailable = .* => stored/u,
   },
   {
-    reason: 'An empty list is the same as none, as it is upstream in protobuf.',
-    finding: /^(Pod|ResourceClaimTemplate): .*\.metadata\.finalizers = \[\] => only upstream refuses/u,
+    reason: 'An empty list or map is the same as none, as it is upstream in protobuf.',
+    finding:
+      /\.(metadata\.finalizers|overhead|resources\.claims|supplementalGroups|ephemeralContainers\[0\]\.[\w.]+) = (\[\]|\{\}) => only upstream refuses/u,
+  },
+  {
+    reason: 'Upstream overlooks flexVolume when it checks that a PersistentVolume has one source.',
+    finding: /^PersistentVolume: .* spec\.flexVolume \(alone\) = .* => only naru refuses/u,
   },
 ];

@@ -62,6 +62,9 @@ export function planOf({ title, resource, object, status, isWanted }: Subject): 
     probes: [
       ...creates,
       ...ofObject.filter((each) => each.isOrdinary).map((each) => patch('update', item, object, each)),
+      ...ofObject
+        .filter((each) => each.path.startsWith('spec.ephemeralContainers'))
+        .map((each) => patch('add', `${item}/ephemeralcontainers`, object, each)),
       ...(hasStatus ? ofStatus.map((each) => patch('update', `${item}/status`, withStatus, each)) : []),
     ],
     tearDown: [request('delete', 'DELETE', item)],

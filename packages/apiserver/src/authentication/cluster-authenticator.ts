@@ -22,10 +22,14 @@ export interface AuthenticationOptions {
   readonly serviceAccounts?: ServiceAccountTokens;
   /** Further token authenticators, tried in order after static and ServiceAccount tokens. */
   readonly others?: readonly TokenAuthenticator[];
+  /** `--api-audiences`. Tokens that name no audience are valid only for these. */
+  readonly audiences?: readonly string[];
 }
 
 /** Authenticates one kind of bearer token. Returns undefined for a token that it does not accept. */
 export interface TokenAuthenticator {
+  /** Whether `authenticateToken` checks the audiences itself. */
+  readonly checksAudiences?: boolean;
   authenticateToken(token: string, audiences: readonly string[]): Promise<UserInfo | undefined> | UserInfo | undefined;
 }
 
@@ -54,6 +58,7 @@ class UnionAuthenticator implements ClusterAuthenticator {
   readonly #tokenFile: TokenFileAuthenticator | undefined;
   readonly #serviceAccounts: ServiceAccountTokens | undefined;
   readonly #others: readonly TokenAuthenticator[];
+  readonly #audiences: readonly string[];
 
   constructor(options: AuthenticationOptions) {
     const { clientAuthority, requestHeader, tokens, serviceAccounts } = options;
@@ -65,6 +70,7 @@ class UnionAuthenticator implements ClusterAuthenticator {
     this.#tokenFile = tokens === undefined ? undefined : new TokenFileAuthenticator(tokens);
     this.#serviceAccounts = serviceAccounts;
     this.#others = options.others ?? [];
+    this.#audiences = options.audiences ?? [];
   }
 
   async authenticate(request: IncomingMessage): Promise<UserInfo> {
@@ -89,11 +95,12 @@ class UnionAuthenticator implements ClusterAuthenticator {
   }
 
   async authenticateToken(token: string, audiences: readonly string[]): Promise<UserInfo | undefined> {
-    let user =
-      this.#tokenFile?.authenticateToken(token) ?? (await this.#serviceAccounts?.authenticate(token, audiences));
+    const isForServer = audiences.length === 0 || audiences.some((each) => this.#audiences.includes(each));
+    let user = isForServer ? this.#tokenFile?.authenticateToken(token) : undefined;
+    user ??= await this.#serviceAccounts?.authenticate(token, audiences);
     for (const other of this.#others) {
       if (user !== undefined) break;
-      user = await other.authenticateToken(token, audiences);
+      if (isForServer || other.checksAudiences === true) user = await other.authenticateToken(token, audiences);
     }
     return user === undefined ? undefined : authenticated(user);
   }

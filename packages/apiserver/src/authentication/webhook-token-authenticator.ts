@@ -29,6 +29,7 @@ interface TokenReviewStatus {
 }
 
 export class WebhookTokenAuthenticator {
+  readonly checksAudiences = true;
   readonly #options: WebhookTokenOptions;
   readonly #logger: Logger;
   readonly #webhook: ReviewWebhook;

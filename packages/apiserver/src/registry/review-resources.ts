@@ -62,7 +62,8 @@ function virtual(
   return {
     resource,
     async create(object, request) {
-      return { ...object, metadata: object.metadata ?? {}, status: await answer(object, request) };
+      const metadata = { ...object.metadata, ...(resource.namespaced ? { namespace: request.namespace } : {}) };
+      return { ...object, metadata, status: await answer(object, request) };
     },
   };
 }

@@ -26,8 +26,13 @@ function secretOf(...fields: readonly string[]) {
 }
 
 /** The rules that apply in addition to those of pod volumes. */
-const ownRules: { readonly [Type in keyof VolumeSpec]?: (path: string, source: NonNullable<VolumeSpec[Type]>) => FieldError[] } = {
-  hostPath: (path, source) => [...hostDirectory(path, source), ...optionalOneOf(`${path}.type`, source.type, hostPathTypes)],
+const ownRules: {
+  readonly [Type in keyof VolumeSpec]?: (path: string, source: NonNullable<VolumeSpec[Type]>) => FieldError[];
+} = {
+  hostPath: (path, source) => [
+    ...hostDirectory(path, source),
+    ...optionalOneOf(`${path}.type`, source.type, hostPathTypes),
+  ],
   local: hostDirectory,
   csi: (path, source) => [
     ...driverName(`${path}.driver`, source.driver),
@@ -44,7 +49,8 @@ const ownRules: { readonly [Type in keyof VolumeSpec]?: (path: string, source: N
   azureFile: (path, { secretNamespace }) => (secretNamespace === '' ? [fieldRequired(`${path}.secretNamespace`)] : []),
   glusterfs(path, { endpointsNamespace: namespace }) {
     const at = `${path}.endpointsNamespace`;
-    if (namespace === '') return [fieldInvalid(at, '', 'if the endpointnamespace is set, it must be a valid namespace name')];
+    if (namespace === '')
+      return [fieldInvalid(at, '', 'if the endpointnamespace is set, it must be a valid namespace name')];
     return namespace === undefined ? [] : dnsLabel(at, namespace);
   },
   cinder: secretOf('namespace'),
