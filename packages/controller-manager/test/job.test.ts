@@ -153,6 +153,14 @@ void t.test('a suspended Job fails no pod, and goes on when it is resumed', asyn
   t.ok((await running.reasons('j')).includes('Suspended'));
 });
 
+void t.test('a Job that fails while it is suspended has a start time', async (t) => {
+  await using world = await JobWorld.start({ backoffLimit: 1, suspend: true });
+  await world.untilStatus(({ conditions }) => findCondition(conditions, 'Suspended')?.status === 'True');
+  const patch = { status: { failed: 2 } };
+  await world.running.client.patch(jobs, 'j', 'merge', patch, { namespace, subresource: 'status' });
+  t.type((await world.untilFinished()).startTime, 'string');
+});
+
 void t.test('an indexed Job that shrinks keeps its first indexes', async (t) => {
   await using world = await JobWorld.start({ completions: 5, parallelism: 5, completionMode: 'Indexed' });
   await world.untilActive(5);

@@ -7,6 +7,12 @@ export const knownDifferences: readonly KnownDifference[] = [
     at: /\.status\.terminatingReplicas$/u,
   },
   {
+    reason: 'Since 1.36, suspending a Job clears its start time.',
+    why: 'newer',
+    request: /: Job \S*to-be-suspended/u,
+    at: /startTime$/u,
+  },
+  {
     reason: 'Upstream applies these where we update them: who owns the fields is called otherwise.',
     why: 'choice',
     request: /: (?:ClusterRole|ServiceCIDR) /u,

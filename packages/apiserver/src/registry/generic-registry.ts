@@ -4,7 +4,6 @@ import {
   cloneJson,
   equalJson,
   fieldInvalid,
-  formatFieldError,
   formatTime,
   generateName,
   ignoreTimestamps,
@@ -39,6 +38,7 @@ import {
 } from './object-meta.ts';
 import { tracksGeneration } from './generations.ts';
 import { builtInVersions, type KindVersions } from './kind-versions.ts';
+import { withoutOldErrors } from './old-errors.ts';
 import type { RequestContext } from '../request/request-context.ts';
 import { keepAllButStatus, resetFieldsOf } from './reset-fields.ts';
 import type { StorageHooks, Transition } from './storage-hooks.ts';
@@ -454,9 +454,7 @@ export class GenericRegistry {
     errors: readonly FieldError[] = [],
     validateOld: () => readonly FieldError[] | undefined,
   ): readonly FieldError[] {
-    if (errors.length === 0 || this.resource.schema !== undefined) return errors;
-    const before = new Set((validateOld() ?? []).map(formatFieldError));
-    return errors.filter((each) => !before.has(formatFieldError(each)));
+    return this.resource.schema === undefined ? withoutOldErrors(errors, () => validateOld() ?? []) : errors;
   }
 
   #prepareMainUpdate(object: UnstructuredObject, old: UnstructuredObject, context: RequestContext): void {

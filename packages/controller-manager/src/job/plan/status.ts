@@ -60,10 +60,12 @@ export function planStatus(observed: ObservedJob, count: JobCount, progress: Job
   const resumed =
     findCondition(stored.conditions, 'Suspended')?.status === 'True' &&
     findCondition(conditions, 'Suspended')?.status === 'False';
-  // Suspending a Job clears its start time, so resuming it restarts activeDeadlineSeconds.
-  const isPaused =
-    isSuspended(job) && findCondition(conditions, 'Suspended')?.status === 'True' && progress.outcome === undefined;
-  const startTime = resumed ? now : isPaused ? undefined : progress.startTime;
+  // Suspending a Job clears its start time, so resuming it restarts activeDeadlineSeconds. The API requires a start time on a
+  // finished Job, unless it had nothing to run.
+  let { startTime } = progress;
+  if (resumed) startTime = now;
+  else if (outcome !== undefined) startTime ??= job.spec?.completions === 0 ? undefined : now;
+  else if (isSuspended(job) && findCondition(conditions, 'Suspended')?.status === 'True') startTime = undefined;
   const succeeded = isIndexed(job) ? succeededIndexes.size : (stored.succeeded ?? 0);
   return {
     untrack,

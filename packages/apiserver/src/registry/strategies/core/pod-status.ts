@@ -15,7 +15,6 @@ import {
 } from '@naru/api';
 import { dnsLabel, dnsSubdomain, immutable, labelName } from '../field-rules.ts';
 import { ipAddress } from '../ip-rules.ts';
-import { withoutOldErrors } from './old-errors.ts';
 import { validatePodAnnotations, validatePodAnnotationsUpdate } from './pod-annotations.ts';
 
 type ExtendedResourceClaim = NonNullable<PodStatus['extendedResourceClaimStatus']>;
@@ -35,7 +34,7 @@ export function validatePodStatusUpdate(pod: Pod, old: Pod): FieldError[] {
   const { qosClass = '', nominatedNodeName = '' } = pod.status ?? {};
   const errors = [
     ...validatePodAnnotationsUpdate(pod, old),
-    ...withoutOldErrors(validateStatus(pod), () => validateStatus(withSyncedIPs(old))),
+    ...validateStatus(pod),
     ...immutable('status.qosClass', qosClass, old.status?.qosClass ?? qosClass),
     ...validateTransitions(pod, old),
   ];
@@ -48,14 +47,10 @@ export function validatePodStatusUpdate(pod: Pod, old: Pod): FieldError[] {
   return errors;
 }
 
-function withSyncedIPs(pod: Pod): Pod {
+function validateStatus(pod: Pod): FieldError[] {
+  // A stored pod, which is validated for ratcheting, may have only `podIP`.
   const status = { ...pod.status };
   syncPodIPs(status);
-  return { ...pod, status };
-}
-
-function validateStatus(pod: Pod): FieldError[] {
-  const status = pod.status ?? {};
   const { conditions = [], podIPs = [], hostIPs = [], hostIP = '' } = status;
   const errors = [
     ...validatePodAnnotations('metadata.annotations', pod),

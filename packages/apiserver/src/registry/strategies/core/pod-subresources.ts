@@ -13,7 +13,7 @@ import {
   type UnstructuredObject,
 } from '@naru/api';
 import type { SubresourceStrategy } from '../../strategy.ts';
-import { withoutOldErrors } from './old-errors.ts';
+import { withoutOldErrors } from '../../old-errors.ts';
 import { validatePod } from './pod-spec.ts';
 
 const specOf = (object: UnstructuredObject): PodSpec => (object as Pod).spec ?? { containers: [] };
