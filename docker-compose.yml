@@ -58,11 +58,12 @@ x-node: &node
   security_opt: ['seccomp=unconfined', 'apparmor=unconfined', 'systempaths=unconfined']
   device_cgroup_rules: ['a *:* rwm']
 
-# Ports on localhost. A changed API port also moves the ingress, to 16448 and 16449, so that two clusters can run side by side.
+# Ports on localhost. A changed API port also moves the others, to 16448, 16449 and 16470, so that two clusters can run side by side.
 x-ports: &ports
   NARU_API_PORT: ${NARU_API_PORT:-6443}
   NARU_HTTP_PORT: ${NARU_HTTP_PORT:-${NARU_API_PORT:+1}6448}
   NARU_HTTPS_PORT: ${NARU_HTTPS_PORT:-${NARU_API_PORT:+1}6449}
+  NARU_DASHBOARD_PORT: ${NARU_DASHBOARD_PORT:-${NARU_API_PORT:+1}6470}
   NARU_NODE_PORTS: ${NARU_NODE_PORTS:-30080-30089}
 
 services:
@@ -85,7 +86,7 @@ services:
     volumes: ['pki:/naru', 'store:/store']
     depends_on: *after-preflight
 
-  # Forwards the published ports, reports the cluster's state, and provides the CLI: `docker compose exec naru naru status`.
+  # Forwards the published ports, reports the cluster's state, serves the dashboard, and provides the CLI: `docker compose exec naru naru status`.
   naru:
     <<: *service
     command: [naru]
@@ -98,6 +99,7 @@ services:
       - 127.0.0.1:${NARU_API_PORT:-6443}:6443
       - 127.0.0.1:${NARU_HTTP_PORT:-${NARU_API_PORT:+1}6448}:6448
       - 127.0.0.1:${NARU_HTTPS_PORT:-${NARU_API_PORT:+1}6449}:6449
+      - 127.0.0.1:${NARU_DASHBOARD_PORT:-${NARU_API_PORT:+1}6470}:6470
       - 127.0.0.1:${NARU_NODE_PORTS:-30080-30089}:30080-30089
     volumes: ['pki:/naru', 'store:/store', 'sockets:/sockets']
     dns_opt: ['timeout:1', 'attempts:1'] # Docker passes the names of stopped services to the upstream resolver.

@@ -116,6 +116,7 @@ const purePaths: readonly string[] = [
   'packages/ingress/src/plan',
   'packages/metrics-server/src/plan',
   'packages/cluster-dns/src/message',
+  'packages/dashboard/src/model',
   'packages/kubelet/src/plan',
   'packages/kubelet/src/runtime/hollow/hollow-life.ts',
   'packages/testkit/src/linearizability',

@@ -36,16 +36,16 @@ async function run(name: string, command: string, args: readonly string[]): Prom
   return { name, ok: code === 0, output, seconds: (performance.now() - start) / 1000 };
 }
 
-async function types(): Promise<Outcome> {
-  const outcome = await run('types', bin('tsc'), [
+async function types(name: string, project: string): Promise<Outcome> {
+  const outcome = await run(name, bin('tsc'), [
     '-p',
-    'tsconfig.json',
+    project,
     '--pretty',
     'false',
     // Only what changed since the last time is checked anew.
     '--incremental',
     '--tsBuildInfoFile',
-    '.cache/types.tsbuildinfo',
+    `.cache/${name}.tsbuildinfo`,
   ]);
   if (outcome.ok || folders.length === 0) return outcome;
   const output = ofFolders(outcome.output.split('\n'));
@@ -62,7 +62,9 @@ async function rules(name: string, check: () => readonly string[] | Promise<read
 const outcomes = await Promise.all([
   run('format', bin('oxfmt'), ['--check', ...folders]),
   run('lint', bin('oxlint'), ['--type-aware', '--quiet', ...folders]),
-  types(),
+  types('types', 'tsconfig.json'),
+  // The dashboard's page has the browser's globals instead of Node's.
+  types('page-types', 'packages/dashboard/page/tsconfig.json'),
   rules('boundaries', async () => await checkBoundaries(root)),
   rules('links', () => checkLinks(root)),
 ]);

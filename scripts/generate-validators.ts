@@ -1,4 +1,4 @@
-// Compiles the schemas of the configuration files with ajv into standalone code, so that no process loads ajv or compiles at run time.
+// Compiles the schemas of the configuration files and the dashboard's routes with ajv into standalone code, so that no process loads ajv or compiles at run time.
 import { Ajv } from 'ajv';
 import standalone from 'ajv/dist/standalone/index.js';
 import type { NamedSchema } from '../packages/component/src/configuration/json-schema.ts';
@@ -10,6 +10,7 @@ import * as authentication from '../packages/apiserver/src/authentication/authen
 import * as authorization from '../packages/apiserver/src/authorization/authorization-config-schema.ts';
 import * as encryption from '../packages/apiserver/src/storage/encryption/encryption-config-schema.ts';
 import * as kubeconfig from '../packages/component/src/configuration/kubeconfig-schema.ts';
+import * as dashboard from '../packages/dashboard/src/route-schema.ts';
 import * as kubeProxy from '../packages/kube-proxy/src/config-schema.ts';
 import * as naru from '../packages/naru/src/options-file-schema.ts';
 import * as scheduler from '../packages/scheduler/src/config/config-schema.ts';
@@ -22,6 +23,7 @@ const modules: readonly object[] = [
   authorization,
   encryption,
   kubeconfig,
+  dashboard,
   kubeProxy,
   naru,
   scheduler,

@@ -21,7 +21,7 @@ echo "$nodes" > /naru/compose-nodes.new && sync /naru/compose-nodes.new && mv /n
 
 # The service `naru` holds this lock: then the ports are its own. Docker's error for a port in use does not name the variable.
 if [ -e /naru/running ] && ! flock --nonblock /naru/running true; then exit 0; fi
-for variable in NARU_API_PORT NARU_HTTP_PORT NARU_HTTPS_PORT NARU_NODE_PORTS; do
+for variable in NARU_API_PORT NARU_HTTP_PORT NARU_HTTPS_PORT NARU_DASHBOARD_PORT NARU_NODE_PORTS; do
   [ -n "${!variable}" ] || continue
   IFS=- read -r first last <<< "${!variable}"
   for ((port = first; port <= ${last:-$first}; port++)); do

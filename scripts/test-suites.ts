@@ -36,6 +36,8 @@ export const systemTests = [
     'packages/kv-raft/test/server/{*differential,grpc-tls}',
     // Go and client-go.
     'test/interop/client-go',
+    // Chromium.
+    'test/e2e/dashboard',
     // curl.
     'test/e2e/start',
   ).filter((each) => !machineTests.includes(each)),

@@ -8,8 +8,10 @@ import t, { type Test } from 'tap';
 import { eventually, ProcessCluster } from '@naru/testkit';
 import { request } from 'undici';
 import { ensureContainerd } from '../../scripts/programs.ts';
+import { dashboardUrlIn } from './browser.ts';
 import { wholeStore } from './cluster-status.ts';
 import { ComposeProject, ports } from './compose-project.ts';
+import { tourDashboard } from './dashboard-tour.ts';
 import { commandsOf, normalizeOutput, textOf } from './manual.ts';
 import { killComponents, reboot } from './misfortunes.ts';
 import type { Terminal } from './shell-session.ts';
@@ -314,6 +316,14 @@ await t.test('without quorum, curl, kubectl and the terminal report the cause', 
   await eventually(async () => cause.test(await type('docker compose logs naru')));
   await type('docker compose start kv-1 kv-2');
   await eventually(async () => written.test(await write('all-up')), patiently);
+});
+
+await t.test('the dashboard', async (t) => {
+  const url = dashboardUrlIn(await inCompose.naru('dashboard'));
+  t.match(await terminal(), `dashboard: ${url}`, 'the terminal shows the same URL');
+  t.match(await type('docker compose port naru 6470'), /^127\.0\.0\.1:16470$/mu, 'it is published only on loopback');
+  await tourDashboard(t, { url, runCommand: type });
+  await type('kubectl delete namespace naru-demo');
 });
 
 await t.test('the tutorial, with the changes that it lists for Compose', async (t) => {

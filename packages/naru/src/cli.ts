@@ -3,6 +3,7 @@ import { helpText, naruVersion, UsageError } from '@naru/component';
 import { backupCommand, restoreCommand } from './commands/backup.ts';
 import { downCommand, killCommand, pauseCommand, restartCommand, resumeCommand } from './commands/control.ts';
 import type { Command } from './commands/command.ts';
+import { dashboardCommand } from './commands/dashboard.ts';
 import { joinCommand } from './commands/join.ts';
 import { loadCommand } from './commands/load.ts';
 import { logsCommand } from './commands/logs.ts';
@@ -18,7 +19,14 @@ import { NotRunningError, RefusedError } from './errors.ts';
 
 /** The commands, under the headings of `naru --help`. */
 const groups: Readonly<Record<string, Readonly<Record<string, Command>>>> = {
-  Cluster: { up: upCommand, down: downCommand, reset: resetCommand, status: statusCommand, logs: logsCommand },
+  Cluster: {
+    up: upCommand,
+    down: downCommand,
+    reset: resetCommand,
+    status: statusCommand,
+    logs: logsCommand,
+    dashboard: dashboardCommand,
+  },
   Store: {
     leader: leaderCommand,
     watch: watchCommand,
@@ -37,7 +45,7 @@ const SECOND_SIGNAL_MS = 500;
 
 function usage(): string {
   const sections = Object.entries(groups).map(([heading, group]) => {
-    const lines = Object.entries(group).map(([name, { summary }]) => `  ${name.padEnd(8)} ${summary}`);
+    const lines = Object.entries(group).map(([name, { summary }]) => `  ${name.padEnd(9)} ${summary}`);
     return `${heading} commands:\n${lines.join('\n')}`;
   });
   return `naru runs a Kubernetes-compatible cluster on this host.

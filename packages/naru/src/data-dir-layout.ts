@@ -35,7 +35,7 @@ export const layouts = {
   cluster: {
     ...supervisor,
     'cluster\\.json(\\.last-good)?|admin\\.pem': 'file',
-    [`(admin|kube-proxy|${CLIENTS})\\.kubeconfig`]: 'file',
+    [`(admin|dashboard|kube-proxy|${CLIENTS})\\.kubeconfig`]: 'file',
     logs: logsOf(`${CLIENTS}|(kv|apiserver|containerd|kube-proxy)-\\d+|kube-proxy-host`),
     pki: {
       ...keyPairs('ca|front-proxy-(ca|client)|apiserver(-etcd-client|-kubelet-client)?|kubelet-\\d+'),

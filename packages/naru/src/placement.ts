@@ -16,6 +16,7 @@ export const portOffsets = {
   ingressHttp: 8,
   ingressHttps: 9,
   kv: 10,
+  dashboard: 30,
 } as const;
 
 export const LOOPBACK = '127.0.0.1';

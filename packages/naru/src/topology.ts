@@ -102,6 +102,7 @@ export const files = {
   pki: 'pki',
   adminKubeconfig: 'admin.kubeconfig',
   adminPem: 'admin.pem',
+  dashboardKubeconfig: 'dashboard.kubeconfig',
   logs: 'logs',
   processes: 'processes.json',
   cluster: 'cluster.json',

@@ -241,6 +241,26 @@ const clusterRoles: Readonly<Record<string, RoleDefinition>> = {
       rule('update', 'gateway.networking.k8s.io', 'gatewayclasses/status gateways/status httproutes/status'),
     ],
   },
+  'system:dashboard': {
+    rules: [
+      rule('list watch', 'core', 'events nodes pods services'),
+      rule('get', 'core', 'pods/log'),
+      rule('list watch', 'apps', 'daemonsets deployments replicasets statefulsets'),
+      rule('list watch', 'discovery.k8s.io', 'endpointslices'),
+      rule('list watch', 'networking.k8s.io', 'ingresses'),
+      rule('list watch', 'coordination.k8s.io', 'leases', 'kube-controller-manager kube-scheduler'),
+      rule('list', 'metrics.k8s.io', 'nodes'),
+    ],
+  },
+  // Bound only in the namespace of the dashboard's example.
+  'system:dashboard-example': {
+    rules: [
+      rule('create get patch', 'apps', 'deployments', 'hello'),
+      rule('create patch', 'core', 'services', 'hello'),
+      rule('create patch', 'networking.k8s.io', 'ingresses', 'hello'),
+      rule('delete', 'core', 'pods'),
+    ],
+  },
   'system:network-policy': {
     rules: [rule('list watch', 'core', 'namespaces pods'), rule('list watch', 'networking.k8s.io', 'networkpolicies')],
   },
@@ -557,6 +577,7 @@ const clusterRoleBindings: Readonly<Record<string, readonly Subject[]>> = {
   'system:cluster-dns': [userSubject('system:cluster-dns')],
   'system:metrics-server': [userSubject('system:metrics-server')],
   'system:ingress': [userSubject('system:ingress')],
+  'system:dashboard': [userSubject('system:dashboard')],
   'system:kube-controller-manager': [userSubject('system:kube-controller-manager')],
   // Upstream leaves this binding to the installer. The user name is the one in kubeadm's kubelet client certificate.
   'system:kubelet-api-admin': [userSubject('kube-apiserver-kubelet-client')],

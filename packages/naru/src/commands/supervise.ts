@@ -10,7 +10,7 @@ import type { StoreKeeper, StoreKeeperOptions } from '../store/store-keeper.ts';
 import { quorumOf } from '../store/store-status.ts';
 import { componentCommand, componentEnvironment } from '../supervisor/component-command.ts';
 import { ControlClient } from '../supervisor/control-client.ts';
-import { ControlServer } from '../supervisor/control-server.ts';
+import { ControlServer, type ReadyServices } from '../supervisor/control-server.ts';
 import type { Prepare } from '../supervisor/managed-process.ts';
 import { killLeftovers } from '../supervisor/process-table.ts';
 import { Supervisor, type ClusterStatus, type Probe } from '../supervisor/supervisor.ts';
@@ -127,7 +127,7 @@ interface SupervisedHere extends Supervised {
   /** Set if the cluster uses the built-in store. */
   readonly store?: SupervisedStore | undefined;
   /** Called once all processes are ready. The result is disposed before they are stopped. */
-  readonly onReady: (status: ClusterStatus) => Promise<AsyncDisposable | undefined>;
+  readonly onReady: (status: ClusterStatus, supervisor: Supervisor) => Promise<ReadyServices | undefined>;
 }
 
 /** Calls `deleted` when the file is deleted, or if it is already missing. */
@@ -189,11 +189,13 @@ async function serve(
   const deadlineMs = DEGRADED_TIMEOUT_SHARE * options.timeoutMs;
   await supervisor.start(probe, { isBusy: () => keeper?.isBusy === true, deadlineMs });
   keeper?.start();
+  control.setServices('starting');
   await control.start();
   const { signal } = stop;
   const ready = await showProgress(() => Promise.resolve(supervisor.status()), options, { print, signal });
   if (!ready && !signal.aborted) return 1;
-  await using _more = ready ? await onReady(supervisor.status()) : undefined;
+  await using services = ready ? await onReady(supervisor.status(), supervisor) : undefined;
+  control.setServices(services);
   if (!signal.aborted)
     await new Promise<void>((done) => signal.addEventListener('abort', () => done(), { once: true }));
   print('stopping…');

@@ -5,6 +5,8 @@ import { join, resolve } from 'node:path';
 import { createLogger, parseFlags, UsageError, type FlagTable, type FlagValues } from '@naru/component';
 import { lowestBindablePort } from '@naru/node';
 import { resolveOptions, saveOptions } from '../cluster-file.ts';
+import { dashboardLine, EXAMPLE_FILE, hostDashboard } from '../dashboard/host-dashboard.ts';
+import { supervisedProcesses } from '../dashboard/supervised-processes.ts';
 import { claimDataDir } from '../data-dir.ts';
 import { refuseCompose } from '../find-cluster.ts';
 import { imageClusterCommand, root, unsupportedSystem } from '../installation.ts';
@@ -16,15 +18,18 @@ import { addressesOf } from '../machine/host-addresses.ts';
 import { missingForEgress } from '../machine/requirements.ts';
 import { describePortConflict } from '../machine/port-conflict.ts';
 import { StoreObserver } from '../observer/store-observer.ts';
+import type { StoreView } from '../observer/store-view.ts';
+import { LOOPBACK, portOffsets } from '../placement.ts';
 import { etcdFlags, parseEtcdFlags } from '../store/etcd-flags.ts';
 import { prepareMember } from '../store/member-launch.ts';
 import { describeDegraded, describeFailedQuorum } from '../store/store-advice.ts';
 import { StoreKeeper } from '../store/store-keeper.ts';
 import { StoreRecord } from '../store/store-record.ts';
 import { ControlClient } from '../supervisor/control-client.ts';
+import type { ReadyServices } from '../supervisor/control-server.ts';
 import { HealthProbe } from '../supervisor/health.ts';
 import { killLeftovers } from '../supervisor/process-table.ts';
-import type { ClusterStatus } from '../supervisor/supervisor.ts';
+import type { ClusterStatus, Supervisor } from '../supervisor/supervisor.ts';
 import { containerRuntimes, describeCluster, files, type ClusterOptions, type Topology } from '../topology.ts';
 import { certificateSubjects, localHosts } from '../pki/certificate-subjects.ts';
 import type { ClusterPkiOptions, keepRenewed } from '../pki/cluster-pki.ts';
@@ -132,6 +137,7 @@ function printReady(topology: Topology, values: UpFlags, status: ClusterStatus, 
     .filter(({ role, state }) => role === 'kv' && state !== 'running')
     .map(({ name }) => name);
   if (down.length > 0) context.print(describeDegraded(down, topology.members.length, storeCommands(topology, context)));
+  if (status.dashboardUrl !== undefined) context.print(dashboardLine(status.dashboardUrl));
   if (values['when-ready'] !== undefined) {
     context.print(values['when-ready'].trimEnd());
     return;
@@ -160,6 +166,31 @@ function supervisedOf(topology: Topology, values: UpFlags, context: CommandConte
   return { dataDir: options.dataDir, processes, timeoutMs: values.timeout, noQuorumAdvice };
 }
 
+/** Starts the store observer and the dashboard. The observer's lines follow the output of `announce`. */
+async function observe(
+  topology: Topology,
+  supervisor: Supervisor,
+  context: CommandContext,
+  announce: (dashboardUrl: string) => void,
+): Promise<ReadyServices> {
+  const { dataDir, portBase } = topology.options;
+  await using cleanup = new AsyncDisposableStack();
+  let print = (_view: StoreView): void => undefined;
+  const observer = cleanup.use(await StoreObserver.start(topology, (view) => print(view)));
+  const dashboard = await hostDashboard(topology, {
+    observer,
+    ...supervisedProcesses(supervisor, (command) => commandLine(command, dataDir, context)),
+    listen: { host: LOOPBACK, port: portBase + portOffsets.dashboard },
+    ingressPort: portBase + portOffsets.ingressHttp,
+    exampleFile: root === context.cwd ? EXAMPLE_FILE : join(root, EXAMPLE_FILE),
+  });
+  announce(cleanup.use(dashboard).url);
+  print = printStore(context.print);
+  print(observer.view);
+  const owned = cleanup.move();
+  return { dashboardUrl: dashboard.url, [Symbol.asyncDispose]: async () => await owned.disposeAsync() };
+}
+
 async function superviseHere(
   topology: Topology,
   values: UpFlags,
@@ -178,11 +209,11 @@ async function superviseHere(
   };
   await using _machine = await ContainerMachine.prepare(topology, context.env);
   await using probe = await HealthProbe.open(topology);
-  const onReady = async (status: ClusterStatus): Promise<AsyncDisposable> => {
-    printReady(topology, values, status, context);
-    context.print('Ctrl-C stops the cluster; its data is kept for the next start.');
-    return await StoreObserver.start(topology, printStore(context.print));
-  };
+  const onReady = async (status: ClusterStatus, supervisor: Supervisor): Promise<ReadyServices> =>
+    await observe(topology, supervisor, context, (dashboardUrl) => {
+      printReady(topology, values, { ...status, dashboardUrl }, context);
+      context.print('Ctrl-C stops the cluster; its data is kept for the next start.');
+    });
   const { members } = topology;
   const record = new StoreRecord(topology);
   const commands = storeCommands(topology, context);

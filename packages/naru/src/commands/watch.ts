@@ -70,13 +70,15 @@ interface FollowOptions {
   readonly healthAddress: string | undefined;
   readonly whenReady: string | undefined;
   readonly json?: boolean;
+  /** Starts what shares the observer, before the cluster is reported as ready. */
+  readonly onObserver?: (observer: StoreObserver) => Promise<AsyncDisposable>;
 }
 
 /** Reports the state of the store until the signal aborts. @returns the exit status */
 export async function followCluster(
   endpoints: ClusterEndpoints,
   context: CommandContext,
-  { waitFor, healthAddress, whenReady, json = false }: FollowOptions,
+  { waitFor, healthAddress, whenReady, json = false, onObserver }: FollowOptions,
 ): Promise<number> {
   let ready = false;
   await using health = healthServer(healthAddress, () => ready);
@@ -84,7 +86,8 @@ export async function followCluster(
   if (waitFor !== undefined) await waitUntilReady(endpoints, waitFor, context);
   if (context.signal.aborted) return 0;
   const print = json ? (view: StoreView) => context.print(JSON.stringify(view)) : printStore(context.print);
-  await using _observer = await StoreObserver.start(endpoints, print);
+  await using observer = await StoreObserver.start(endpoints, print);
+  await using _shared = await onObserver?.(observer);
   ready = true;
   if (whenReady !== undefined) context.print(whenReady.trimEnd());
   if (!context.signal.aborted)

@@ -1,8 +1,12 @@
 /** The Compose service `naru`, which forwards the published ports and reports the cluster's state. */
+import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { cachedLookup } from '@naru/component';
 import type { CommandContext } from '../commands/command.ts';
 import { followCluster } from '../commands/watch.ts';
+import { composeProcesses } from '../dashboard/compose-processes.ts';
+import { dashboardLine, EXAMPLE_FILE, hostDashboard } from '../dashboard/host-dashboard.ts';
+import type { StoreObserver } from '../observer/store-observer.ts';
 import { ANY_ADDRESS, LOOPBACK, portOffsets } from '../placement.ts';
 import { composeCommands, describeDegraded } from '../store/store-advice.ts';
 import { StoreKeeper } from '../store/store-keeper.ts';
@@ -11,7 +15,7 @@ import { HealthProbe } from '../supervisor/health.ts';
 import { files, type ProcessSpec, type Topology } from '../topology.ts';
 import { proxyBeside } from './component-service.ts';
 import { nodeNames, publishedNodePorts } from './compose-cluster.ts';
-import { declareHealthCheck, waitForFiles } from './service-files.ts';
+import { DASHBOARD_FILE, declareHealthCheck, waitForFiles } from './service-files.ts';
 import { TcpBalancer } from './tcp-balancer.ts';
 
 const HEALTH_ADDRESS = `${LOOPBACK}:10240`;
@@ -62,14 +66,38 @@ The cluster is ready. In another terminal:
   docker compose kill "$(docker compose exec -T naru naru leader)"     # kill the leader, and watch the failover here`;
 }
 
+/** The engine publishes a port from the container's own address, so the dashboard cannot listen on the container's loopback. */
+async function serveDashboard(
+  topology: Topology,
+  { observer, probe }: { readonly observer: StoreObserver; readonly probe: HealthProbe },
+  { env, print }: CommandContext,
+): Promise<AsyncDisposable> {
+  const { portBase } = topology.options;
+  const port = portBase + portOffsets.dashboard;
+  const dashboard = await hostDashboard(topology, {
+    observer,
+    processes: composeProcesses(topology, probe),
+    listen: { host: ANY_ADDRESS, port },
+    publishedPort: Number(env['NARU_DASHBOARD_PORT'] ?? port),
+    ingressPort: Number(env['NARU_HTTP_PORT'] ?? portBase + portOffsets.ingressHttp),
+    exampleFile: EXAMPLE_FILE,
+  });
+  await writeFile(DASHBOARD_FILE, dashboard.url, { mode: 0o600 });
+  print(dashboardLine(dashboard.url));
+  return dashboard;
+}
+
 export async function runFront(topology: Topology, context: CommandContext): Promise<number> {
   await declareHealthCheck(`http://${HEALTH_ADDRESS}/readyz`);
+  // A restarted container still has the URL of its last run.
+  await rm(DASHBOARD_FILE, { force: true });
   await using balancers = new AsyncDisposableStack();
   const lookup = cachedLookup();
   for (const { port, hosts } of forwardedPorts(topology))
     await balancers.use(new TcpBalancer({ listen: { host: ANY_ADDRESS, port }, hosts, port, lookup })).start();
-  // admin.pem is the last file that the `pki` service writes.
-  if (!(await waitForFiles([join(topology.pki, files.adminPem)], context))) return 0;
+  // admin.pem is the last file that the `pki` service writes. A volume of an earlier release has it, but no dashboard identity yet.
+  const needed = [files.adminPem, files.dashboardKubeconfig].map((each) => join(topology.pki, each));
+  if (!(await waitForFiles(needed, context))) return 0;
   await using probe = await HealthProbe.open(topology);
   const { members } = topology;
   await using keeper = new StoreKeeper({
@@ -88,5 +116,6 @@ export async function runFront(topology: Topology, context: CommandContext): Pro
     waitFor: { processes: allProcesses(topology), nodes: nodeNames.length, onDegraded },
     healthAddress: HEALTH_ADDRESS,
     whenReady: banner(topology, context.env),
+    onObserver: async (observer) => await serveDashboard(topology, { observer, probe }, context),
   });
 }

@@ -8,6 +8,8 @@ import type { CommandContext } from '../commands/command.ts';
 export const JOIN_FILE = '/token/join';
 /** Holds the container's health check, which scripts/healthy.sh runs. */
 export const HEALTH_FILE = '/run/health-check';
+/** Holds the dashboard's URL and token. It is in no volume, so only the front service's container can read it. */
+export const DASHBOARD_FILE = '/run/dashboard-url';
 const POLL_MS = 50;
 const REPORT_AFTER_POLLS = 200;
 

@@ -1,49 +1,53 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { cachedLookup, RenewedConnections } from '@naru/component';
-import { decodeStatusResponse } from '@naru/etcd';
-import { Agent, buildConnector, Client, request } from 'undici';
-import { storeStatusOf } from '../store/store-status.ts';
+import { cachedLookup } from '@naru/component';
+import type { StoreListener } from '@naru/dashboard';
 import { watchCredentials, storeMembersOf, type ClusterEndpoints } from './cluster-access.ts';
+import { MemberPoller } from './member-poller.ts';
 import type { MemberView, StoreView, WritesView } from './store-view.ts';
+import { NO_API, WriteProbe } from './write-probe.ts';
 
-/** Intervals between status polls of the members: normally, and while writes are being probed. */
+/** Intervals between status polls of the members: normally, during a disruption, and while recording. */
 const CALM_POLL_MS = 1_000;
 const DISTURBED_POLL_MS = 50;
+const RECORDED_POLL_MS = { calm: 200, disturbed: 20 } as const;
 /** A status response slower than this may indicate a failure. Write probing starts, timed from when the request was sent. */
 const SLOW_ANSWER_MS = 150;
-const ANSWER_TIMEOUT_MS = 1_000;
 /** After a false alarm, slow responses are ignored for this long, because probing would add load to a busy host. */
 const FALSE_ALARM_MS = 30_000;
 /** Writes are reported as blocked after this long without a successful one. */
 const WRITES_WAIT_MS = 1_000;
+/** Pauses between probe writes: during a disruption, after a failed write, and otherwise. */
 const WRITE_PAUSE_MS = 20;
 const FAILED_WRITE_PAUSE_MS = 200;
-const WRITE_TIMEOUT_MS = 15_000;
-/** Write probing stops after this long without a disruption. */
+const RECORDED_WRITE_PAUSE_MS = 100;
+/** A disruption ends after this long without a failed or slow write. */
 const SETTLED_MS = 2_000;
 
-const NO_API = 'no API server is reachable';
-
-/** Probe writes go to this Lease, which exists only during probing. */
-const leases = '/apis/coordination.k8s.io/v1/namespaces/kube-system/leases';
-const leaseName = 'naru-watch';
+interface Disruption {
+  lastSuccess: number;
+  disturbedAt: number;
+  /** Reports writes as blocked. */
+  readonly timer: NodeJS.Timeout;
+}
 
 /**
  * Monitors the store's members, and probes writes through the API when a member goes down or there is no leader. It is nearly
- * free while the store is healthy, because a closed connection signals a member's failure.
+ * free while the store is healthy and nothing records it, because a closed connection signals a member's failure.
  */
 export class StoreObserver implements AsyncDisposable {
-  readonly #server: string;
-  readonly #api: RenewedConnections<Agent>;
-  readonly #members: { view: MemberView; readonly client: Client }[];
+  readonly #probe: WriteProbe;
+  readonly #members: { view: MemberView; readonly poller: MemberPoller }[];
   readonly #onChange: (view: StoreView) => void;
   readonly #stop: AbortController;
+  readonly #listeners = new Set<StoreListener>();
+  /** Ends the current pauses between polls and writes. */
   #wake = new AbortController();
   #writes: WritesView | undefined;
   /** The longest time without a successful write since a member last disconnected. */
   #longestGapMs = 0;
   #falseAlarmAt = -Infinity;
-  #measurement: Promise<void> | undefined;
+  #disruption: Disruption | undefined;
+  #probing: Promise<void> | undefined;
   #loop: Promise<void> | undefined;
 
   private constructor(
@@ -53,20 +57,23 @@ export class StoreObserver implements AsyncDisposable {
     stop: AbortController,
   ) {
     this.#stop = stop;
-    this.#server = endpoints.server;
-    // Disable keep-alive, so that each request to the shared port can reach a different API server.
-    this.#api = new RenewedConnections(cluster, (connect) => new Agent({ pipelining: 0, connect }));
+    this.#probe = new WriteProbe(endpoints.server, cluster);
     this.#onChange = onChange;
     const lookup = cachedLookup();
-    this.#members = storeMembersOf(endpoints).map(({ name, url }) => {
-      const client = new Client(url, {
-        connect: (target, callback) => buildConnector({ ...store.current, lookup })(target, callback),
+    this.#members = storeMembersOf(endpoints).map((endpoint) => {
+      const poller = new MemberPoller(endpoint, {
+        tls: store,
+        lookup,
+        signal: stop.signal,
+        onDisconnect: () => {
+          this.#longestGapMs = 0;
+          this.#suspect(performance.now());
+        },
+        onSample: (sample) => {
+          for (const listener of this.#listeners) listener.member(sample);
+        },
       });
-      client.on('disconnect', () => {
-        this.#longestGapMs = 0;
-        this.#suspect(performance.now());
-      });
-      return { client, view: { name, up: true, leads: false, term: 0 } };
+      return { poller, view: { name: endpoint.name, up: true, leads: false, term: 0 } };
     });
   }
 
@@ -88,23 +95,38 @@ export class StoreObserver implements AsyncDisposable {
     };
   }
 
+  /** Polls often and writes continuously, and reports every sample, until the result is disposed. */
+  record(listener: StoreListener): Disposable {
+    this.#listeners.add(listener);
+    // Each member has its own loop, so that a silent member does not delay the samples of the others.
+    const sample = async (poller: MemberPoller): Promise<void> => {
+      while (this.#listeners.has(listener) && !this.#stop.signal.aborted) {
+        await poller.poll();
+        await this.#pause(RECORDED_POLL_MS[this.#disruption === undefined ? 'calm' : 'disturbed']);
+      }
+    };
+    for (const { poller } of this.#members) void sample(poller);
+    this.#startProbing();
+    return { [Symbol.dispose]: () => void this.#listeners.delete(listener) };
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
     this.#stop.abort();
     this.#wake.abort();
     await this.#loop;
-    await this.#measurement;
-    await Promise.all([
-      this.#api[Symbol.asyncDispose](),
-      ...this.#members.map(async ({ client }) => await client.destroy()),
-    ]);
+    await this.#probing;
+    const parts = [this.#probe, ...this.#members.map(({ poller }) => poller)];
+    await Promise.all(parts.map(async (each) => await each[Symbol.asyncDispose]()));
+  }
+
+  async #pause(ms: number): Promise<void> {
+    await delay(ms, undefined, { signal: this.#wake.signal }).catch(() => undefined);
   }
 
   async #follow(): Promise<void> {
     while (!this.#stop.signal.aborted) {
-      const pauseMs = this.#measurement === undefined ? CALM_POLL_MS : DISTURBED_POLL_MS;
-      await delay(pauseMs, undefined, { signal: this.#wake.signal }).catch(() => undefined);
+      await this.#pause(this.#disruption === undefined ? CALM_POLL_MS : DISTURBED_POLL_MS);
       if (this.#stop.signal.aborted) return;
-      this.#wake = new AbortController();
       const before = JSON.stringify(this.view.members);
       await this.#look();
       if (JSON.stringify(this.view.members) === before) continue;
@@ -132,98 +154,83 @@ export class StoreObserver implements AsyncDisposable {
     return this.#members.every(({ view }) => view.up);
   }
 
-  async #ask({ view, client }: { readonly view: MemberView; readonly client: Client }): Promise<MemberView> {
-    try {
-      const { statusCode, body } = await client.request({
-        method: 'POST',
-        path: '/v3/maintenance/status',
-        body: '{}',
-        signal: AbortSignal.any([this.#stop.signal, AbortSignal.timeout(ANSWER_TIMEOUT_MS)]),
-      });
-      const answer = await body.json();
-      if (statusCode !== 200) throw new Error(`status ${statusCode}`);
-      const { name } = view;
-      const { leader, term, alarms } = storeStatusOf(name, decodeStatusResponse(answer));
-      return { name, up: true, leads: leader, term, ...(alarms.length === 0 ? {} : { alarms }) };
-    } catch {
-      return this.#stop.signal.aborted ? view : { name: view.name, up: false, leads: false, term: view.term };
-    }
+  async #ask({ view, poller }: { readonly view: MemberView; readonly poller: MemberPoller }): Promise<MemberView> {
+    const { name } = view;
+    const status = await poller.poll();
+    if (status === undefined)
+      return this.#stop.signal.aborted ? view : { name, up: false, leads: false, term: view.term };
+    const { leader, term, alarms } = status;
+    return { name, up: true, leads: leader, term, ...(alarms.length === 0 ? {} : { alarms }) };
   }
 
   /** Starts fast polling and write probing for a possible failure at time `since`, until the store is stable again. */
   #suspect(since: number): void {
-    if (this.#stop.signal.aborted || this.#measurement !== undefined) return;
-    this.#wake.abort();
-    this.#measurement = this.#measureWrites(since).finally(() => (this.#measurement = undefined));
-  }
-
-  async #measureWrites(since: number): Promise<void> {
-    let lastSuccess = since;
-    let disturbedAt = performance.now();
+    if (this.#stop.signal.aborted || this.#disruption !== undefined) return;
     this.#longestGapMs = 0;
-    const late = setInterval(() => {
-      if (this.#writes?.state !== 'fail' && performance.now() - lastSuccess > WRITES_WAIT_MS)
+    const timer = setInterval(() => {
+      if (this.#writes?.state !== 'fail' && performance.now() - disruption.lastSuccess > WRITES_WAIT_MS)
         this.#setWrites({ state: 'wait', longestGapMs: this.#longestGapMs });
     }, WRITES_WAIT_MS);
-    while (!this.#stop.signal.aborted && performance.now() - disturbedAt < SETTLED_MS) {
-      const message = await this.#write();
-      // During a shutdown the API servers stop before the store. Do not report that as a store failure.
-      if (this.#stop.signal.aborted || (message === NO_API && this.#isWhole && this.#writes?.state !== 'fail')) break;
-      const now = performance.now();
-      if (message === undefined) {
-        this.#longestGapMs = Math.max(this.#longestGapMs, now - lastSuccess);
-        if (now - lastSuccess > SLOW_ANSWER_MS && !this.#isWhole) disturbedAt = now;
-        lastSuccess = now;
-        this.#setWrites({ state: 'succeed', longestGapMs: this.#longestGapMs });
-      } else {
-        disturbedAt = now;
-        this.#setWrites({ state: 'fail', longestGapMs: this.#longestGapMs, message });
-      }
-      await delay(message === undefined ? WRITE_PAUSE_MS : FAILED_WRITE_PAUSE_MS, undefined, {
-        signal: this.#stop.signal,
-      }).catch(() => undefined);
-    }
-    clearInterval(late);
-    await this.#call('DELETE', `${leases}/${leaseName}`).catch(() => undefined);
+    const disruption = { lastSuccess: since, disturbedAt: performance.now(), timer };
+    this.#disruption = disruption;
+    this.#wake.abort();
+    this.#wake = new AbortController();
+    this.#startProbing();
+  }
+
+  #endDisruption(): void {
+    clearInterval(this.#disruption?.timer);
+    this.#disruption = undefined;
     if (this.#isWhole) this.#writes = undefined;
+  }
+
+  get #needsProbing(): boolean {
+    return !this.#stop.signal.aborted && (this.#disruption !== undefined || this.#listeners.size > 0);
+  }
+
+  #startProbing(): void {
+    this.#probing ??= this.#probeWrites().finally(() => {
+      this.#probing = undefined;
+      // A new disruption or recording may have begun while the Lease was being deleted.
+      if (this.#needsProbing) this.#startProbing();
+    });
+  }
+
+  async #probeWrites(): Promise<void> {
+    const { signal } = this.#stop;
+    while (this.#needsProbing) {
+      const fromMs = Date.now();
+      const outcome = await this.#probe.write({ reconnect: this.#disruption !== undefined, signal });
+      if (signal.aborted) break;
+      for (const listener of this.#listeners) listener.write({ fromMs, toMs: Date.now(), ...outcome });
+      if (this.#disruption !== undefined) this.#measure(this.#disruption, outcome.error);
+      if (outcome.error !== undefined) await this.#pause(FAILED_WRITE_PAUSE_MS);
+      else await this.#pause(this.#disruption === undefined ? RECORDED_WRITE_PAUSE_MS : WRITE_PAUSE_MS);
+    }
+    if (signal.aborted) this.#endDisruption();
+    await this.#probe.reset();
+  }
+
+  /** Accounts for a write that has just ended with the error `message`, or has succeeded. */
+  #measure(disruption: Disruption, message: string | undefined): void {
+    // During a shutdown the API servers stop before the store. Do not report that as a store failure.
+    if (message === NO_API && this.#isWhole && this.#writes?.state !== 'fail') return this.#endDisruption();
+    const now = performance.now();
+    if (message !== undefined) {
+      disruption.disturbedAt = now;
+      return this.#setWrites({ state: 'fail', longestGapMs: this.#longestGapMs, message });
+    }
+    const gapMs = now - disruption.lastSuccess;
+    this.#longestGapMs = Math.max(this.#longestGapMs, gapMs);
+    if (gapMs > SLOW_ANSWER_MS && !this.#isWhole) disruption.disturbedAt = now;
+    disruption.lastSuccess = now;
+    this.#setWrites({ state: 'succeed', longestGapMs: this.#longestGapMs });
+    if (now - disruption.disturbedAt >= SETTLED_MS) this.#endDisruption();
   }
 
   #setWrites(writes: WritesView): void {
     const before = this.#writes;
     this.#writes = writes;
     if (JSON.stringify(before) !== JSON.stringify(writes)) this.#onChange(this.view);
-  }
-
-  /** Makes one probe write. @returns the error message, or undefined on success */
-  async #write(): Promise<string | undefined> {
-    const spec = { holderIdentity: leaseName, renewTime: new Date().toISOString().replace('Z', '000Z') };
-    try {
-      const patched = await this.#call('PATCH', `${leases}/${leaseName}`, { spec });
-      if (patched.code !== 404) return patched.message;
-      const created = await this.#call('POST', leases, { metadata: { name: leaseName }, spec });
-      // Observers share the Lease. A conflict means that another one's write has just been committed, so writes succeed.
-      return created.code === 409 ? undefined : created.message;
-    } catch (error) {
-      return (error as Error).name === 'TimeoutError' ? `no response within ${WRITE_TIMEOUT_MS / 1000} s` : NO_API;
-    }
-  }
-
-  async #call(
-    method: 'POST' | 'PATCH' | 'DELETE',
-    path: string,
-    body?: object,
-  ): Promise<{ readonly code: number; readonly message?: string }> {
-    const answer = await request(`${this.#server}${path}`, {
-      method,
-      dispatcher: this.#api.current,
-      headers: { 'content-type': method === 'PATCH' ? 'application/merge-patch+json' : 'application/json' },
-      ...(body === undefined ? {} : { body: JSON.stringify(body) }),
-      signal: AbortSignal.any([
-        AbortSignal.timeout(WRITE_TIMEOUT_MS),
-        ...(method === 'DELETE' ? [] : [this.#stop.signal]),
-      ]),
-    });
-    const { message = `status ${answer.statusCode}` } = (await answer.body.json()) as { readonly message?: string };
-    return answer.statusCode < 300 ? { code: answer.statusCode } : { code: answer.statusCode, message };
   }
 }

@@ -185,6 +185,7 @@ export async function ensureClusterPki(options: ClusterPkiOptions): Promise<void
     kubeconfig('cluster-dns', 'system:cluster-dns', []),
     kubeconfig('ingress', 'system:ingress', []),
     kubeconfig('metrics-server', 'system:metrics-server', []),
+    kubeconfig('dashboard', 'system:dashboard', []),
   ]);
   await writePem(join(kubeconfigDir, 'admin.pem'), admin);
 }

@@ -9,7 +9,7 @@ import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
 import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
-import { basename, join, relative } from 'node:path';
+import { basename, join, parse, relative } from 'node:path';
 import { promisify } from 'node:util';
 import type { BuildOptions, Plugin } from 'esbuild';
 
@@ -49,6 +49,14 @@ const libraries = ['@grpc/grpc-js', 'protobufjs', 'yaml'].map((name) => ({
   out: `internal/${basename(name)}`,
 }));
 
+/** The dashboard's page, which runs in the browser. */
+const pageFiles = [
+  { in: 'main.tsx', out: 'page.mjs' },
+  { in: 'style.css', out: 'style.css' },
+  { in: 'index.html', out: 'index.html' },
+  { in: 'icon.svg', out: 'icon.svg' },
+];
+
 /** Injected into the bundles as a polyfill for the AsyncDisposableStack global, which Node 22 lacks. */
 const missingGlobal = join(import.meta.dirname, 'async-disposable-stack.ts');
 
@@ -70,11 +78,13 @@ const unusedOfUndici: Plugin = {
 type Inputs = Readonly<Record<string, number>>;
 
 const distDirOf = (root: string): string => join(root, 'dist');
+export const pageDirOf = (root: string): string => join(distDirOf(root), 'dashboard');
 const inputsOf = (root: string): string => join(distDirOf(root), 'inputs.json');
 const outputsOf = (root: string): string[] => [
   ...programs.flatMap(({ out }) => [bundleOf(root, out), join(distDirOf(root), 'internal', `${out}.cjs`)]),
   ...modules.map(({ out }) => bundleOf(root, out)),
   ...libraries.map(({ out }) => join(distDirOf(root), `${out}.cjs`)),
+  ...pageFiles.map(({ out }) => join(pageDirOf(root), out)),
 ];
 
 /** Defines `require` in ES module bundles, for the CommonJS packages that they include. */
@@ -193,6 +203,22 @@ export async function makeBundles(root: string, onStart?: () => void): Promise<v
         outExtension: { '.js': '.cjs' },
         format: 'cjs',
       }),
+      build({
+        ...common,
+        entryPoints: pageFiles.map((each) => ({
+          in: join('packages', 'dashboard', 'page', each.in),
+          out: parse(each.out).name,
+        })),
+        outdir: pageDirOf(root),
+        outExtension: { '.js': '.mjs' },
+        loader: { '.html': 'copy', '.svg': 'copy' },
+        platform: 'browser',
+        target: 'es2023',
+        format: 'esm',
+        charset: 'utf8',
+        jsx: 'automatic',
+        jsxImportSource: 'preact',
+      }),
     ]);
     const inputs = new Set([
       'package.json',
@@ -200,7 +226,7 @@ export async function makeBundles(root: string, onStart?: () => void): Promise<v
       ...results.flatMap(({ metafile }) => Object.keys(metafile.inputs)),
     ]);
     const times = [...inputs].map((file) => [file, changedMs(join(root, file))] as const);
-    await mkdir(join(distDirOf(root), 'internal'), { recursive: true });
+    for (const dir of [join(distDirOf(root), 'internal'), pageDirOf(root)]) await mkdir(dir, { recursive: true });
     for (const { path, contents } of results.flatMap(({ outputFiles }) => outputFiles)) {
       await replaceFile(path, contents);
       const name = basename(path, '.cjs');

@@ -8,7 +8,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { withoutSchemas } from '@naru/component';
 import { fastify, type FastifyInstance } from 'fastify';
 import { RefusedError } from '../errors.ts';
-import { UnknownProcessError, type Supervisor } from './supervisor.ts';
+import { UnknownProcessError, type ClusterStatus, type Supervisor } from './supervisor.ts';
 
 /** Unix socket paths are limited to 107 bytes on Linux and 103 on macOS. */
 const SOCKET_PATH_MAX = 100;
@@ -45,11 +45,17 @@ async function followStop(supervisor: Supervisor, response: ServerResponse): Pro
   await finished(response).catch(() => undefined);
 }
 
+/** What runs in the supervisor's own process once the cluster is ready. */
+export interface ReadyServices extends AsyncDisposable {
+  readonly dashboardUrl: string;
+}
+
 /** Serves the other `naru` commands over a unix socket that only this user can open. */
 export class ControlServer implements AsyncDisposable {
   readonly #app: FastifyInstance;
   readonly #path: string;
   readonly #followers: Promise<void>[] = [];
+  #services: ReadyServices | 'starting' | undefined;
 
   constructor(options: {
     readonly supervisor: Supervisor;
@@ -60,7 +66,13 @@ export class ControlServer implements AsyncDisposable {
     const { supervisor } = options;
     this.#path = controlSocketPath(options.dataDir);
     this.#app = fastify({ logger: false, forceCloseConnections: true, schemaController: withoutSchemas });
-    this.#app.get('/status', () => supervisor.status());
+    this.#app.get('/status', (): ClusterStatus => {
+      const status = supervisor.status();
+      const services = this.#services;
+      // `naru up --detach` prints the URL as soon as the status is ready.
+      if (services === 'starting') return { ...status, ready: false };
+      return services === undefined ? status : { ...status, dashboardUrl: services.dashboardUrl };
+    });
     this.#app.post<{ Querystring: { graceMs?: string; follow?: string } }>('/stop', async ({ query }, reply) => {
       if (query.graceMs !== undefined) {
         if (!/^\d{1,15}$/u.test(query.graceMs)) return await reply.code(400).send({ message: 'invalid graceMs' });
@@ -83,6 +95,11 @@ export class ControlServer implements AsyncDisposable {
         return await reply.code(404).send({ message: error.message });
       }
     });
+  }
+
+  /** The status is not reported as ready while the services are `starting`. */
+  setServices(services: ReadyServices | 'starting' | undefined): void {
+    this.#services = services;
   }
 
   async start(): Promise<void> {

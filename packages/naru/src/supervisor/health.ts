@@ -45,6 +45,11 @@ export class HealthProbe implements AsyncDisposable {
     return await passesHealthCheck(spec.healthUrl, (spec.role === 'kv' ? this.#store : this.#cluster).current);
   }
 
+  /** The HTTP status of a process's health check; undefined if it does not respond. */
+  async healthStatus({ role, healthUrl }: Pick<ProcessSpec, 'role' | 'healthUrl'>): Promise<number | undefined> {
+    return await statusOf(healthUrl, (role === 'kv' ? this.#store : this.#cluster).current);
+  }
+
   /** The status of each reachable store member. */
   async storeStatus(): Promise<StoreStatus[]> {
     return await this.store.statuses();
@@ -108,16 +113,17 @@ export async function passesHealthCheck(healthUrl: string, dispatcher?: Agent): 
   // Try a TCP connection first: it usually fails during startup, and is much cheaper than an HTTP request.
   const { hostname, port } = new URL(healthUrl);
   if (!(await acceptsConnections({ host: hostname, port: Number(port) }))) return false;
+  return (await statusOf(healthUrl, dispatcher)) === 200;
+}
+
+async function statusOf(url: string, dispatcher: Agent | undefined): Promise<number | undefined> {
   try {
     const signal = AbortSignal.timeout(HEALTH_TIMEOUT_MS);
-    const { statusCode, body } = await request(healthUrl, {
-      signal,
-      ...(dispatcher === undefined ? {} : { dispatcher }),
-    });
+    const { statusCode, body } = await request(url, { signal, ...(dispatcher === undefined ? {} : { dispatcher }) });
     await body.dump();
-    return statusCode === 200;
+    return statusCode;
   } catch {
-    return false;
+    return undefined;
   }
 }
 

@@ -47,6 +47,8 @@ export interface ClusterStatus {
   readonly processes: readonly ProcessStatus[];
   /** Messages about the store that the supervisor printed before the cluster was ready. */
   readonly notices?: readonly string[];
+  /** Includes the dashboard's token. Set once the cluster is ready. */
+  readonly dashboardUrl?: string;
   /** Set once the cluster is being stopped. */
   readonly stopping?: true;
 }

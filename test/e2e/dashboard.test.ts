@@ -1,0 +1,112 @@
+// The dashboard of `naru up`. compose.test.ts takes the same tour under Compose.
+import { once } from 'node:events';
+import { readdir, readFile } from 'node:fs/promises';
+import { createServer } from 'node:net';
+import { join } from 'node:path';
+import { gzipSync } from 'node:zlib';
+import t from 'tap';
+import { eventually, ProcessCluster } from '@naru/testkit';
+import { pageDirOf } from '../../packages/naru/src/supervisor/bundle.ts';
+import { dashboardUrlIn, launchBrowser, openPage } from './browser.ts';
+import { act, button, goTo, sees, tourDashboard } from './dashboard-tour.ts';
+
+const root = join(import.meta.dirname, '..', '..');
+const PORT_BASE = 22_800;
+const PORT = PORT_BASE + 30;
+t.setTimeout(20 * 60_000);
+
+const cluster = await ProcessCluster.start({ root, portBase: PORT_BASE });
+t.teardown(async () => await cluster[Symbol.asyncDispose]());
+const url = dashboardUrlIn(await cluster.naru('dashboard'));
+
+await t.test('the tour', async (t) => {
+  t.match(url, `http://127.0.0.1:${PORT}/#token=`);
+  await tourDashboard(t, { url });
+  await eventually(async () => !(await cluster.kubectl('get', 'leases', '-n', 'kube-system')).includes('naru-watch'));
+});
+
+await t.test('the page is smaller than 150 KB gzipped', async (t) => {
+  const dir = pageDirOf(root);
+  const sizes = await Promise.all(
+    (await readdir(dir)).map(async (file) => gzipSync(await readFile(join(dir, file))).length),
+  );
+  t.ok(sizes.length > 0 && sizes.reduce((sum, each) => sum + each) < 150_000, String(sizes));
+});
+
+await t.test("the dashboard's identity reads no Secrets, and writes only the example", async (t) => {
+  for (const [request, expected] of [
+    ['list pods --all-namespaces', 'yes'],
+    ['patch deployment/hello -n naru-demo', 'yes'],
+    ['get secrets -n naru-demo', 'no'],
+    ['list secrets --all-namespaces', 'no'],
+    ['create pods -n naru-demo', 'no'],
+    ['create pods --subresource=exec -n naru-demo', 'no'],
+    ['patch deployment/hello -n default', 'no'],
+    ['delete pods -n kube-system', 'no'],
+    ['create rolebindings -n naru-demo', 'no'],
+  ] as const) {
+    const args = ['auth', 'can-i', '--as=system:dashboard', ...request.split(' ')];
+    t.equal((await cluster.kubectlResult(args, { allowFailure: true })).stdout.trim(), expected, request);
+  }
+});
+
+await t.test('a stuck pod, a phone in Korean, and no API server', async (t) => {
+  await using browser = await launchBrowser();
+  const { page, errors } = await openPage(browser, url);
+  await sees(page.locator('.nodes'), /node-2/u);
+  const overrides = { metadata: { annotations: { note: '<b>bold</b>' } }, spec: { nodeSelector: { disk: 'ssd' } } };
+  await cluster.kubectl('run', 'stuck', '--image=naru.dev/hello:1', `--overrides=${JSON.stringify(overrides)}`);
+  await button(page, /^default\/stuck/u).click();
+  await sees(page.getByRole('dialog'), /note: <b>bold<\/b>/u);
+  await button(page, "Show this pod's life").click();
+  await sees(page.locator('.waiting'), /Stopped here\. Waiting for the scheduler[^]*didn't match Pod's node affinity/u);
+  t.equal(await act(page, 'Delete this pod'), 'kubectl -n default delete pod stuck');
+  t.match(
+    await cluster.kubectl('get', 'pod', 'stuck'),
+    /Pending/u,
+    'outside the example, the page only shows the command',
+  );
+
+  const phone = await openPage(browser, url, {
+    locale: 'ko-KR',
+    viewport: { width: 360, height: 700 },
+    colorScheme: 'dark',
+  });
+  for (const [view, content] of [
+    ['파드의 생애', '.step'],
+    ['워크로드', '.route'],
+    ['장애 조치', '.timeline'],
+    ['클러스터', '.node'],
+  ] as const) {
+    await goTo(phone.page, view);
+    await phone.page.locator(content).first().waitFor();
+    t.equal(await phone.page.evaluate('document.documentElement.scrollWidth'), 360, `${view} fits`);
+  }
+  await phone.page.close();
+
+  await goTo(page, 'Cluster');
+  for (const name of ['apiserver-1', 'apiserver-2']) await cluster.naru('kill', name);
+  await sees(page.getByRole('alert'), /as of [^]*no API server is reachable/u);
+  const [, leader = ''] = await sees(page.locator('.store'), /(kv-\d)\s+Leader/u);
+  await act(page, 'Kill the leader');
+  await sees(page.locator('.incident'), new RegExp(`Failover from ${leader} to`, 'u'));
+  await page.locator('[data-process=apiserver-1]').click();
+  await act(page, 'Restart');
+  await sees(page.getByRole('alert'), /^$/u);
+  await cluster.kubectl('delete', 'pod', 'stuck');
+  await button(page, /^default\/stuck/u).waitFor({ state: 'detached' });
+
+  await cluster.naru('down', '--grace-period=0');
+  await sees(page.getByRole('alert'), /server is not responding/u);
+  t.strictSame([...errors, ...phone.errors], []);
+});
+
+await t.test('a cluster starts although the port is taken, with a new token', async (t) => {
+  await using taken = createServer().listen(PORT, '127.0.0.1');
+  await once(taken, 'listening');
+  const printed = dashboardUrlIn(await cluster.up());
+  t.equal(dashboardUrlIn(await cluster.naru('dashboard')), printed);
+  t.not(new URL(printed).port, String(PORT));
+  t.not(new URL(printed).hash, new URL(url).hash);
+  t.equal((await fetch(printed)).status, 200);
+});
