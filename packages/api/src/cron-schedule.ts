@@ -5,6 +5,7 @@
  *     RANGE = (* | ? | N | N-N)[/STEP]               N/STEP runs from N to the field's maximum
  *     @yearly @annually @monthly @weekly @daily @midnight @hourly, @every DURATION
  */
+import { parseGoDurationMs } from './go-duration.ts';
 
 /** An invalid schedule. The message matches upstream's. */
 export class CronScheduleError extends Error {
@@ -47,22 +48,6 @@ const macros: Readonly<Record<string, string>> = {
   '@hourly': '0 * * * *',
 };
 
-/**
- * Go's duration grammar, as in `parseDuration` of @naru/component: neither package may import the other.
- * A test in cron-schedule.test.ts keeps the two in agreement.
- */
-const durationPattern = /^(?:0|[+-]?(?:(?:\d+(?:\.\d*)?|\.\d+)(?:ns|us|µs|ms|s|m|h))+)$/u;
-
-const unitsMs: Readonly<Record<string, number>> = {
-  ns: 1e-6,
-  us: 1e-3,
-  µs: 1e-3,
-  ms: 1,
-  s: 1000,
-  m: 60_000,
-  h: 3_600_000,
-};
-
 const MINUTE_MS = 60_000;
 const HOUR_MS = 3_600_000;
 const DAY_MS = 86_400_000;
@@ -103,12 +88,10 @@ export function parseCronSchedule(text: string, timeZone?: string): CronSchedule
 /** Parses `@every DURATION`. The interval counts from the time passed to `next`, truncated to whole seconds. */
 function everySchedule(text: string): CronSchedule {
   const duration = text.slice('@every '.length);
-  if (!durationPattern.test(duration))
+  const ms = parseGoDurationMs(duration);
+  if (ms === undefined)
     throw new CronScheduleError(`failed to parse duration ${text}: time: invalid duration ${JSON.stringify(duration)}`);
-  let ms = 0;
-  for (const [, amount, unit = ''] of duration.matchAll(/([\d.]+)([a-zµ]+)/gu))
-    ms += Number(amount) * (unitsMs[unit] ?? 0);
-  const delayMs = duration.startsWith('-') ? 1000 : Math.max(1000, Math.floor(ms / 1000) * 1000);
+  const delayMs = Math.max(1000, Math.floor(ms / 1000) * 1000);
   return { next: (from) => Math.floor(from / 1000) * 1000 + delayMs };
 }
 

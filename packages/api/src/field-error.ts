@@ -69,7 +69,7 @@ export const fieldNotSupported = (field: string, value: unknown, supported: read
 export const fieldTooLong = (field: string, maxLength: number): FieldError => ({
   type: 'FieldValueTooLong',
   field,
-  detail: `may not be more than ${maxLength} bytes`,
+  detail: `may not be more than ${maxLength} ${maxLength === 1 ? 'byte' : 'bytes'}`,
 });
 
 /** Formats the error without its path, such as `Required value: must be set`. */
@@ -84,16 +84,20 @@ export function formatFieldError(error: FieldError): string {
   return `${error.field}: ${fieldErrorBody(error)}`;
 }
 
+/** Formats errors as one message, without duplicates. Several are enclosed in brackets. */
+export function formatFieldErrors(errors: readonly FieldError[]): string {
+  const texts = [...new Set(errors.map(formatFieldError))];
+  return texts.length === 1 ? texts.join() : `[${texts.join(', ')}]`;
+}
+
 /** Builds the 422 Invalid error for an object that fails validation. */
 export function newInvalid(
   kind: { readonly group: string; readonly kind: string },
   name: string,
   errors: readonly FieldError[],
 ): StatusError {
-  const texts = [...new Set(errors.map(formatFieldError))];
-  const text = texts.length === 1 ? texts[0] : `[${texts.join(', ')}]`;
   const qualified = kind.group === '' ? kind.kind : `${kind.kind}.${kind.group}`;
-  return newStatusError('Invalid', `${qualified} "${name}" is invalid: ${text}`, {
+  return newStatusError('Invalid', `${qualified} "${name}" is invalid: ${formatFieldErrors(errors)}`, {
     ...(name === '' ? {} : { name }),
     ...(kind.group === '' ? {} : { group: kind.group }),
     ...(kind.kind === '' ? {} : { kind: kind.kind }),

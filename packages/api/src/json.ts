@@ -39,3 +39,13 @@ export function formatGoValue(value: unknown): string {
     .map((key) => `${key}:${formatGoValue(value[key])}`);
   return `map[${entries.join(' ')}]`;
 }
+
+/** The name of the Go type that a JSON value is decoded into, for error messages. */
+export function goTypeName(value: unknown): string {
+  if (Array.isArray(value)) return '[]interface {}';
+  if (isJsonObject(value)) return 'map[string]interface {}';
+  if (value instanceof LargeInteger || Number.isSafeInteger(value)) return 'int64';
+  if (typeof value === 'number') return 'float64';
+  if (typeof value === 'boolean') return 'bool';
+  return typeof value === 'string' ? 'string' : '<nil>';
+}

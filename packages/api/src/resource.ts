@@ -47,6 +47,8 @@ export interface Resource<T extends KubeObject = KubeObject> {
   readonly model: string;
   /** The schema of a custom resource. If it is set, `model` only names the OpenAPI definition. */
   readonly schema?: JsonSchema;
+  /** The fields of a custom resource that field selectors may name besides its name and namespace, such as `spec.color`. */
+  readonly selectableFields?: readonly string[];
   /** The kind of the resource's lists. Default: `kind` followed by `List`. */
   readonly listKind?: string;
   /** The deprecation warning sent to clients that use the resource. */
@@ -79,6 +81,7 @@ type Definition = Pick<Resource, 'resource' | 'kind' | 'model' | 'namespaced'> &
       | 'subresources'
       | 'stored'
       | 'schema'
+      | 'selectableFields'
       | 'listKind'
       | 'deprecation'
       | 'storageVersionHash'

@@ -163,7 +163,7 @@ await t.test('validation in the words of upstream', async (t) => {
       ['a', 1],
       ['f[1]: Invalid value: "integer": f[1] in body must be of type string: "integer"'],
     ],
-    [{ type: 'array', maxItems: 1 }, [1, 2], ['f: Too many: 2: must have at most 1 items']],
+    [{ type: 'array', maxItems: 1 }, [1, 2], ['f: Too many: 2: must have at most 1 item']],
     [{ type: 'array', minItems: 1 }, [], ['f: Invalid value: 0: f in body should have at least 1 items']],
     [
       { type: 'array', uniqueItems: true },
@@ -187,8 +187,8 @@ await t.test('validation in the words of upstream', async (t) => {
       { allOf: [{ minimum: 1 }, { maximum: 2 }] },
       3,
       [
-        '<nil>: Invalid value: "": "f" must validate all the schemas (allOf)',
         'f: Invalid value: 3: f in body should be less than or equal to 2',
+        '<nil>: Invalid value: "": "f" must validate all the schemas (allOf)',
       ],
     ],
   ];

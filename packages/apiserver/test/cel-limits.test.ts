@@ -37,7 +37,7 @@ const rule = (...rules: readonly string[]): object => ({
 });
 const advice =
   '(try simplifying the rule, or adding maxItems, maxProperties, and maxLength where arrays, maps, and strings are declared)';
-const place = 'spec.versions[0].schema.openAPIV3Schema';
+const place = 'spec.validation.openAPIV3Schema';
 
 await t.test('definitions whose rules may cost too much are refused', async (t) => {
   const unbounded = await api.request('POST', definitions, { body: definition('as', rule(eachPair)) });

@@ -240,7 +240,7 @@ await t.test('custom resources are served like others', async (t) => {
     });
     await eventually(async () => {
       const answer = await api.request('POST', widgets, { body: widget('d', { size: 1 }) });
-      if (answer.status !== 405) throw new Error(answer.text);
+      if (answer.status !== 403) throw new Error(answer.text);
     });
     await api.request('PATCH', `${widgets}/c`, {
       body: { metadata: { finalizers: null } },

@@ -88,7 +88,6 @@ await t.test('a protobuf list is the same when its items do not fit in memory', 
 await t.test('a conversion webhook gets a large list in several reviews', async (t) => {
   const reviews: number[] = [];
   const converter = new ObjectConverter({
-    resource: { ...secrets, version: 'v2' },
     selectableFields: {},
     read: async (objects) => {
       reviews.push(objects.length);

@@ -62,6 +62,8 @@ export interface Macro {
   readonly typeCheck: (checker: TypeChecker, macro: unknown, scope: Scope) => CheckedType;
   /** For `has(a.b.c)`, the operand `a.b`. */
   readonly hasOperand?: CelNode;
+  /** For `has(a.b.c)`, the field `c`. */
+  readonly hasField?: string;
   readonly fold?: Fold;
   /** Present only on `cel.bind(name, value, expression)`. */
   readonly bindCtx?: unknown;
@@ -101,6 +103,12 @@ const attributeOps: ReadonlySet<string> = new Set(['id', '.', '.?', '[]', '[?]',
 /** Whether the node is a literal. A negated literal counts as one. */
 export function isLiteral({ op, args }: CelNode): boolean {
   return op === 'value' || (op === '-_' && isNode(args) && args.op === 'value');
+}
+
+/** Whether the expression has an identifier of this name. */
+export function references(node: unknown, name: string): boolean {
+  if (Array.isArray(node)) return node.some((each) => references(each, name));
+  return isNode(node) && (node.op === 'id' ? node.args === name : references(node.args, name));
 }
 
 export interface Call {
@@ -163,7 +171,7 @@ export function useOwnFunctions(node: unknown, seen: Set<object> = new Set()): v
 function presenceOf(select: CelNode): Macro {
   const [hasOperand, field] = select.args as readonly [CelNode, string];
   return {
-    ...(select.op === '.' ? { hasOperand } : {}),
+    ...(select.op === '.' ? { hasOperand, hasField: field } : {}),
     typeCheck(checker, _macro, scope) {
       if (select.op !== '.')
         throw checker.createError('invalid_macro_argument', 'invalid argument to has() macro', select);

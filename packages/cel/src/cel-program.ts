@@ -1,5 +1,5 @@
 import { EvaluationError, ParseError, TypeError as CelTypeError, type Environment } from '@marcbachmann/cel-js';
-import { useOwnFunctions, type CelNode } from './cel-ast.ts';
+import { references, useOwnFunctions, type CelNode } from './cel-ast.ts';
 import { estimateCost } from './cost-estimate.ts';
 import { attachMeter, CostMeter, type CostBudget } from './cost-meter.ts';
 import { PER_CALL_COST_MAX } from './cost-model.ts';
@@ -13,7 +13,11 @@ export interface CelProgram {
    * @throws CelError if evaluation fails; CelBudgetError if the budget is exhausted.
    */
   evaluate(variables: Readonly<Record<string, unknown>>, budget?: CostBudget): unknown;
-  /** Estimates the worst-case cost from the sized types of the variables. */
+  references(variable: string): boolean;
+  /**
+   * Estimates the worst-case cost from the sized types of the variables.
+   * @throws UndefinedFieldError if the expression selects a field that a closed type lacks.
+   */
   estimate(variables: ReadonlyMap<string, SizedType>): number;
   /** The runtime cost of the last evaluation. */
   readonly cost: number;
@@ -58,6 +62,7 @@ export function compileCel(environment: Environment, expression: string, resultT
     attachMeter(root, meter);
     return {
       expression,
+      references: (variable) => references(root, variable),
       estimate: (variables) => estimateCost(root, variables),
       get cost() {
         return meter.cost;

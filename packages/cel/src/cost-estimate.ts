@@ -30,6 +30,7 @@ import {
 import {
   dynType,
   keyType,
+  opened,
   scalarType,
   textOf,
   unboundedProduct,
@@ -47,6 +48,12 @@ interface Estimate {
 }
 
 type Scope = ReadonlyMap<string, SizedType>;
+
+export class UndefinedFieldError extends Error {}
+
+function checkField({ isClosed, fields }: SizedType, name: string): void {
+  if (isClosed === true && fields?.has(name) !== true) throw new UndefinedFieldError(`undefined field '${name}'`);
+}
 
 /** Returns the worst-case cost of an expression, capped at UNBOUNDED. */
 export function estimateCost(root: CelNode, variables: Scope): number {
@@ -114,6 +121,7 @@ function estimateAccess(node: CelNode, scope: Scope): Estimate {
     const found = node.op === '[]' ? items : undeclared(items);
     return { cost: cost + estimate(key, scope).cost + ACCESS_COST, type: found };
   }
+  checkField(type, key);
   const field = type.fields?.get(key);
   if (field !== undefined) return { cost: cost + ACCESS_COST, type: node.op === '.' ? field : undeclared(field) };
   // As upstream, selecting a map value by field name drops the schema's size bounds, and selecting on `dyn` is free.
@@ -123,7 +131,11 @@ function estimateAccess(node: CelNode, scope: Scope): Estimate {
 
 function estimateMacro(node: CelNode, scope: Scope): Estimate {
   const { macro } = node.meta;
-  if (macro?.hasOperand !== undefined) return { cost: estimate(macro.hasOperand, scope).cost, type: scalarType };
+  if (macro?.hasOperand !== undefined) {
+    const { cost, type } = estimate(macro.hasOperand, scope);
+    checkField(type, macro.hasField ?? '');
+    return { cost, type: scalarType };
+  }
   if (macro?.fold !== undefined) return estimateFold(node, macro.fold, scope);
   if (macro?.bindCtx !== undefined) {
     const value = estimate(macro['val'] as CelNode, scope);
@@ -247,6 +259,7 @@ function resultType(node: CelNode, name: string, types: readonly SizedType[]): S
     case 'string':
       return textOf(first.kind === 'bytes' ? upTo(first.size.max) : unknownSize);
     case 'dyn':
+      return opened(first);
     case 'reverse':
     case 'slice':
     case 'distinct':

@@ -8,12 +8,15 @@ import {
   fieldInvalid,
   fieldNotSupported,
   fieldRequired,
+  resolveFieldPath,
   type FieldError,
   type JsonSchema,
 } from '@naru/api';
 import { CelError, type CelProgram } from './cel-program.ts';
+import { UndefinedFieldError } from './cost-estimate.ts';
 import { DEFINITION_ESTIMATE_MAX, RULE_ESTIMATE_MAX } from './cost-model.ts';
-import { ruleReasons, rulesOf, tryRule, withMetadata } from './schema-rules.ts';
+import { ruleReasons, rulesOf, tryRule, type ValidationRule } from './schema-rules.ts';
+import { withMetadata } from './schema-values.ts';
 import { REQUEST_BYTES_MAX, schemaType, type SchemaType } from './sized-type.ts';
 
 interface Expensive {
@@ -23,13 +26,6 @@ interface Expensive {
 
 /** The number of most expensive expressions to report when the total cost limit is exceeded. */
 const NAMED_MAX = 4;
-
-/** Whether the schema has the first field of a `fieldPath` such as `.name` or `['a b']`. This catches typos. */
-function hasField({ properties = {}, ...schema }: JsonSchema, path: string): boolean {
-  const [, name, quoted] = /^\.([^.[]+)|^\['([^']+)'\]/u.exec(path) ?? [];
-  const field = name ?? quoted;
-  return field !== undefined && (Object.hasOwn(properties, field) || additionalOf(schema) !== undefined);
-}
 
 interface RuleErrorOptions {
   /** Skips the cost estimate, because the same rules were accepted before. */
@@ -52,6 +48,43 @@ interface Place {
   /** The maximum number of occurrences of this value in one object; undefined if the schema sets no bound. */
   readonly cardinality: number | undefined;
   readonly isRoot?: boolean;
+  /** The path of the outermost enclosing list whose items cannot be matched with their old values. */
+  readonly uncorrelatable?: string | undefined;
+}
+
+const hasLineBreak = (text: string): boolean => /[\n\r]/u.test(text.trim());
+const isBlank = (text: string): boolean => text !== '' && text.trim() === '';
+
+/** The errors of a rule that can be found without compiling it. */
+function textErrors(source: ValidationRule, schema: JsonSchema, at: string): FieldError[] {
+  const { rule = '', message = '', messageExpression = '', reason, fieldPath = '' } = source;
+  const errors: FieldError[] = [];
+  if (rule.trim() === '') errors.push(fieldRequired(`${at}.rule`, 'rule is not specified'));
+  else if (isBlank(message)) errors.push(fieldInvalid(`${at}.message`, message, 'must be non-empty if specified'));
+  else if (hasLineBreak(message)) errors.push(fieldInvalid(`${at}.message`, message, 'must not contain line breaks'));
+  else if (hasLineBreak(rule) && message === '')
+    errors.push(fieldRequired(`${at}.message`, 'message must be specified if rule contains line breaks'));
+  if (isBlank(messageExpression))
+    errors.push(fieldRequired(`${at}.messageExpression`, 'messageExpression must be non-empty if specified'));
+  if (reason !== undefined && !ruleReasons.includes(reason))
+    errors.push(fieldNotSupported(`${at}.reason`, reason, ruleReasons));
+  if ('problem' in resolveFieldPath(fieldPath, schema))
+    errors.push(fieldInvalid(`${at}.fieldPath`, fieldPath, 'must be a valid path'));
+  return errors;
+}
+
+function oldSelfErrors(
+  source: ValidationRule,
+  program: CelProgram,
+  { path, uncorrelatable }: Omit<Place, 'cardinality'>,
+): FieldError[] {
+  const { rule, optionalOldSelf } = source;
+  if (!program.references('oldSelf'))
+    return optionalOldSelf === undefined
+      ? []
+      : [fieldInvalid(`${path}.optionalOldSelf`, optionalOldSelf, 'may not be set if oldSelf is not used in rule')];
+  const detail = `oldSelf cannot be used on the uncorrelatable portion of the schema within ${uncorrelatable}`;
+  return uncorrelatable === undefined ? [] : [fieldInvalid(`${path}.rule`, rule, detail)];
 }
 
 class RuleReview {
@@ -63,23 +96,17 @@ class RuleReview {
     this.#ignoresCosts = ignoresCosts;
   }
 
-  visit(schema: JsonSchema, { path, cardinality, isRoot = false }: Place): void {
-    const isResource = isRoot || schema['x-kubernetes-embedded-resource'] === true;
+  visit(schema: JsonSchema, { path, cardinality, isRoot = false, uncorrelatable }: Place): void {
     const rules = rulesOf(schema);
-    const type = rules.length === 0 ? undefined : schemaType(isResource ? withMetadata(schema) : schema);
+    const type = rules.length === 0 ? undefined : schemaType(isRoot ? withMetadata(schema) : schema);
     for (const [i, source] of rules.entries()) {
       const at = `${path}.x-kubernetes-validations[${i}]`;
-      const { rule = '', message: text = '', reason } = source;
-      if (rule.trim() === '') {
-        this.errors.push(fieldRequired(`${at}.rule`, 'rule is not specified'));
-        continue;
-      }
-      if (/[\n\r]/u.test(text)) this.errors.push(fieldInvalid(`${at}.message`, text, 'must not contain line breaks'));
-      if (reason !== undefined && !ruleReasons.includes(reason))
-        this.errors.push(fieldNotSupported(`${at}.reason`, reason, ruleReasons));
-      if (source.fieldPath !== undefined && !hasField(schema, source.fieldPath))
-        this.errors.push(fieldInvalid(`${at}.fieldPath`, source.fieldPath, 'must be a valid path'));
+      const wrong = textErrors(source, schema, at);
+      this.errors.push(...wrong);
+      if (wrong.length > 0) continue;
       const { program, message } = tryRule(source);
+      if (!(program instanceof CelError))
+        this.errors.push(...oldSelfErrors(source, program, { path: at, uncorrelatable }));
       const times = cardinality ?? Math.floor(REQUEST_BYTES_MAX / ((type?.minSerializedSize ?? 0) + 1));
       this.#check({ path: `${at}.rule`, name: 'rule', text: source.rule, program, type, times });
       if (message !== undefined)
@@ -98,11 +125,19 @@ class RuleReview {
     const inside = (max: number | undefined): number | undefined =>
       cardinality === undefined || max === undefined ? undefined : cardinality * Math.max(max, 0);
     for (const [name, each] of Object.entries(schema.properties ?? {}))
-      this.visit(each, { path: `${path}.properties[${name}]`, cardinality: inProperties });
+      this.visit(each, { path: `${path}.properties[${name}]`, cardinality: inProperties, uncorrelatable });
     if (additional !== undefined)
-      this.visit(additional, { path: `${path}.additionalProperties`, cardinality: inside(schema.maxProperties) });
+      this.visit(additional, {
+        path: `${path}.additionalProperties`,
+        cardinality: inside(schema.maxProperties),
+        uncorrelatable,
+      });
     if (schema.items !== undefined)
-      this.visit(schema.items, { path: `${path}.items`, cardinality: inside(schema.maxItems) });
+      this.visit(schema.items, {
+        path: `${path}.items`,
+        cardinality: inside(schema.maxItems),
+        uncorrelatable: uncorrelatable ?? (schema['x-kubernetes-list-type'] === 'map' ? undefined : path),
+      });
   }
 
   #check({ path, name, text, program, type, times }: Checked): void {
@@ -115,7 +150,14 @@ class RuleReview {
       ['self', type],
       ['oldSelf', type],
     ]);
-    const cost = program.estimate(variables) * times;
+    let cost: number;
+    try {
+      cost = program.estimate(variables) * times;
+    } catch (error) {
+      if (!(error instanceof UndefinedFieldError)) throw error;
+      this.errors.push(fieldInvalid(path, text ?? '', `compilation failed: ${error.message}`));
+      return;
+    }
     this.#costs.push({ path, cost });
     if (cost > RULE_ESTIMATE_MAX)
       this.errors.push(fieldForbidden(path, excess(`estimated ${name} cost`, cost / RULE_ESTIMATE_MAX)));

@@ -6,9 +6,10 @@
 import { Optional } from '@marcbachmann/cel-js';
 import {
   additionalOf,
-  equalJson,
   fieldInvalid,
+  formatFieldError,
   isJsonObject,
+  isUnchanged,
   listCorrelation,
   propertyOf,
   type FieldError,
@@ -19,9 +20,9 @@ import { celEnvironment } from './cel-environment.ts';
 import { CelBudgetError, CelError, CelLimitError, compileCel, type CelProgram } from './cel-program.ts';
 import { CostBudget } from './cost-meter.ts';
 import { REQUEST_COST_MAX } from './cost-model.ts';
-import { celOfSchema } from './schema-values.ts';
+import { celOfSchema, withMetadata } from './schema-values.ts';
 
-interface ValidationRule {
+export interface ValidationRule {
   readonly rule?: string;
   readonly message?: string;
   readonly messageExpression?: string;
@@ -46,8 +47,11 @@ interface RuleNode {
   readonly items: RuleNode | undefined;
 }
 
-/** Validates an object against all rules of a schema. `old` is undefined on create. */
-type RuleValidator = (value: unknown, old: unknown) => FieldError[];
+/**
+ * Validates an object against all rules of a schema. `old` is undefined on create. Validation ratcheting: if an unchanged value
+ * fails a rule other than a transition rule, the failure goes to `warn` instead.
+ */
+type RuleValidator = (value: unknown, old: unknown, warn?: (message: string) => void) => FieldError[];
 
 const reasons: Readonly<Record<string, FieldErrorType>> = {
   FieldValueDuplicate: 'FieldValueDuplicate',
@@ -59,13 +63,15 @@ const reasons: Readonly<Record<string, FieldErrorType>> = {
 /** The allowed values of a rule's `reason`. */
 export const ruleReasons: readonly string[] = Object.keys(reasons);
 
-export function compileSchemaRules(schema: JsonSchema): RuleValidator | undefined {
-  const node = compileNode(withMetadata(schema));
+/** `isResource` is false for the schema of a field. */
+export function compileSchemaRules(schema: JsonSchema, { isResource = true } = {}): RuleValidator | undefined {
+  const node = compileNode(schema, isResource ? withMetadata(schema) : schema);
   if (node === undefined) return undefined;
-  return (value, old) => {
+  return (value, old, warn) => {
     const errors: FieldError[] = [];
+    const budget = new CostBudget(REQUEST_COST_MAX);
     try {
-      validate(node, value, { old, path: '', errors, budget: new CostBudget(REQUEST_COST_MAX) });
+      validate(node, value, { old, path: '', errors, budget, warn, isRatcheted: false });
     } catch (error) {
       if (!(error instanceof NoFurtherRules)) throw error;
     }
@@ -73,21 +79,15 @@ export function compileSchemaRules(schema: JsonSchema): RuleValidator | undefine
   };
 }
 
-/** Adds the fields that rules can always access on a resource root: `apiVersion`, `kind`, `metadata.name` and `generateName`. */
-export function withMetadata(schema: JsonSchema): JsonSchema {
-  const text: JsonSchema = { type: 'string' };
-  const metadata: JsonSchema = { type: 'object', properties: { name: text, generateName: text } };
-  return { ...schema, properties: { ...schema.properties, apiVersion: text, kind: text, metadata } };
-}
-
-function compileNode(schema: JsonSchema): RuleNode | undefined {
+/** `visible` is the schema by which values are converted to CEL. */
+function compileNode(schema: JsonSchema, visible = schema): RuleNode | undefined {
   const rules = rulesOf(schema).map((source): CompiledRule => {
     const { program, message } = tryRule(source);
     return {
       source,
       program,
       message: message instanceof CelError ? undefined : message,
-      usesOldSelf: /\boldSelf\b/u.test(source.rule ?? ''),
+      usesOldSelf: !(program instanceof CelError) && program.references('oldSelf'),
     };
   });
   const properties = new Map<string, RuleNode>();
@@ -99,7 +99,7 @@ function compileNode(schema: JsonSchema): RuleNode | undefined {
   const additional = additionalSchema === undefined ? undefined : compileNode(additionalSchema);
   const items = schema.items === undefined ? undefined : compileNode(schema.items);
   const isEmpty = rules.length === 0 && properties.size === 0 && additional === undefined && items === undefined;
-  return isEmpty ? undefined : { schema, rules, properties, additional, items };
+  return isEmpty ? undefined : { schema: visible, rules, properties, additional, items };
 }
 
 export const rulesOf = (schema: JsonSchema): readonly ValidationRule[] =>
@@ -133,23 +133,32 @@ interface Validation {
   /** Validation errors are appended to this array. */
   readonly errors: FieldError[];
   readonly budget: CostBudget;
+  readonly warn: ((message: string) => void) | undefined;
+  /** Whether the value, or one that contains it, is unchanged. */
+  readonly isRatcheted: boolean;
 }
 
 /** @throws NoFurtherRules if a cost limit is exceeded. */
-function validate(node: RuleNode, value: unknown, { old, path, errors, budget }: Validation): void {
-  // Validation ratcheting: unchanged values are not revalidated.
-  if (value === null || value === undefined || (old !== undefined && equalJson(value, old))) return;
+function validate(node: RuleNode, value: unknown, outer: Validation): void {
+  if (value === null || value === undefined) return;
+  const { old, path } = outer;
+  const isRatcheted = outer.isRatcheted || (old !== undefined && isUnchanged(value, old, node.schema));
+  const validation = { ...outer, isRatcheted };
   if (node.rules.length > 0) {
     const self = celOfSchema(value, node.schema);
-    const oldSelf = old === undefined || old === null ? undefined : celOfSchema(old, node.schema);
-    const input: RuleInput = { self, oldSelf, path, type: node.schema.type, errors, budget };
+    const needsOld =
+      old !== undefined &&
+      old !== null &&
+      node.rules.some(({ usesOldSelf, message }) => usesOldSelf || message !== undefined);
+    const oldSelf = needsOld ? celOfSchema(old, node.schema) : undefined;
+    const input: RuleInput = { ...validation, self, oldSelf, type: node.schema.type };
     for (const rule of node.rules) checkRule(rule, input);
   }
   if (Array.isArray(value) && node.items !== undefined) {
     const { items } = node;
     const oldOf = listCorrelation(old, node.schema);
     for (const [i, item] of value.entries())
-      validate(items, item, { old: oldOf(item), path: `${path}[${i}]`, errors, budget });
+      validate(items, item, { ...validation, old: oldOf(item), path: `${path}[${i}]` });
   } else if (isJsonObject(value)) {
     const oldFields = isJsonObject(old) ? old : {};
     for (const [name, each] of Object.entries(value)) {
@@ -157,12 +166,16 @@ function validate(node: RuleNode, value: unknown, { old, path, errors, budget }:
       const child = isProperty ? node.properties.get(name) : node.additional;
       if (child === undefined) continue;
       const at = isProperty ? (path === '' ? name : `${path}.${name}`) : `${path}[${name}]`;
-      validate(child, each, { old: oldFields[name], path: at, errors, budget });
+      validate(child, each, {
+        ...validation,
+        old: Object.hasOwn(oldFields, name) ? oldFields[name] : undefined,
+        path: at,
+      });
     }
   }
 }
 
-interface RuleInput extends Pick<Validation, 'path' | 'errors' | 'budget'> {
+interface RuleInput extends Validation {
   readonly self: unknown;
   readonly oldSelf: unknown;
   readonly type: string | undefined;
@@ -176,11 +189,15 @@ function checkRule({ source, program, message, usesOldSelf }: CompiledRule, inpu
   const before = isOptional ? (oldSelf === undefined ? Optional.none() : Optional.of(oldSelf)) : (oldSelf ?? null);
   const variables = { self, oldSelf: before };
   const rule = (source.rule ?? '').trim();
-  const shown = source.message ?? `failed rule: ${rule}`;
+  const shown = source.message?.trim() ?? `failed rule: ${rule}`;
   const where = source.fieldPath === undefined || source.fieldPath === '' ? path : joined(path, source.fieldPath);
   // Upstream prints the root path as `<nil>`.
   const at = where === '' ? '<nil>' : where;
   const add = (detail: string): void => void errors.push(fieldInvalid(at, type, detail));
+  const fail = (error: FieldError): void => {
+    if (input.isRatcheted && !usesOldSelf) input.warn?.(formatFieldError(error));
+    else errors.push(error);
+  };
   try {
     if (program instanceof CelError) throw program;
     if (program.evaluate(variables, budget) === true) return;
@@ -197,7 +214,7 @@ function checkRule({ source, program, message, usesOldSelf }: CompiledRule, inpu
       throw new NoFurtherRules();
     }
     // An evaluation error is reported at the rule's own path, ignoring `fieldPath`, `reason` and `messageExpression`.
-    errors.push(
+    fail(
       fieldInvalid(path === '' ? '<nil>' : path, type, `${error.message} evaluating rule: ${source.message ?? rule}`),
     );
     return;
@@ -206,7 +223,7 @@ function checkRule({ source, program, message, usesOldSelf }: CompiledRule, inpu
   const detail = messageOf(message, variables, budget) ?? shown;
   // Forbidden and Required errors carry no value.
   const isValueless = kind === 'FieldValueForbidden' || kind === 'FieldValueRequired';
-  errors.push(isValueless ? { type: kind, field: at, detail } : { ...fieldInvalid(at, type, detail), type: kind });
+  fail(isValueless ? { type: kind, field: at, detail } : { ...fieldInvalid(at, type, detail), type: kind });
 }
 
 function joined(path: string, fieldPath: string): string {

@@ -1,7 +1,7 @@
 /** Types with size bounds for cost estimation, derived from schemas as in k8s.io/apiserver/pkg/cel/common. */
 import { additionalOf, type JsonSchema } from '@naru/api';
 import type { OperandKind } from './cost-model.ts';
-import { escapedName } from './schema-values.ts';
+import { celNamesOf, withMetadata } from './schema-values.ts';
 
 export interface Size {
   readonly min: number;
@@ -14,6 +14,8 @@ export interface SizedType {
   /** The type of a list's elements or a map's values. */
   readonly items?: SizedType | undefined;
   readonly fields?: ReadonlyMap<string, SizedType>;
+  /** Whether an expression may select only `fields`. */
+  readonly isClosed?: boolean | undefined;
 }
 
 export interface SchemaType extends SizedType {
@@ -74,7 +76,10 @@ export function schemaType(schema: JsonSchema): SchemaType | undefined {
       return { ...declared('list', max, 2), items };
     }
     case 'object':
-      return objectType(schema, maxProperties);
+      return objectType(
+        schema['x-kubernetes-embedded-resource'] === true ? withMetadata(schema) : schema,
+        maxProperties,
+      );
     default:
       return undefined;
   }
@@ -94,12 +99,11 @@ function objectType(schema: JsonSchema, maxProperties: number | undefined): Sche
   for (const [name, each] of Object.entries(schema.properties ?? {})) {
     const type = schemaType(each);
     if (type === undefined) continue;
-    const escaped = escapedName(name);
-    if (escaped !== undefined) fields.set(escaped, type);
+    for (const celName of celNamesOf(name)) fields.set(celName, type);
     if (schema.required?.includes(name) === true && each.default === undefined)
       minSerializedSize += name.length + type.minSerializedSize + 4;
   }
-  return { ...declared('object', 0, minSerializedSize), fields };
+  return { ...declared('object', 0, minSerializedSize), fields, isClosed: true };
 }
 
 const charactersMax = (maxLength: number | undefined): number =>
@@ -112,15 +116,22 @@ function longestOf(values: readonly unknown[] | undefined): number {
 
 /** Returns the same type without the size bounds from its schema. */
 export function undeclared(type: SizedType): SizedType {
-  const { kind, items, fields } = type;
+  const { kind, items, fields, isClosed } = type;
   return {
     kind,
+    isClosed,
     size: kind === 'scalar' ? scalarType.size : unknownSize,
     ...(items === undefined ? {} : { items: undeclared(items) }),
     ...(fields === undefined
       ? {}
       : { fields: new Map([...fields].map(([name, each]) => [name, undeclared(each)] as const)) }),
   };
+}
+
+/** Returns the same type, but with any field selectable at any depth, as after `dyn()`. */
+export function opened({ kind, size, items, fields }: SizedType): SizedType {
+  const open = fields && new Map([...fields].map(([name, each]) => [name, opened(each)] as const));
+  return { kind, size, items: items && opened(items), ...(open && { fields: open }) };
 }
 
 export function unionOf(a: SizedType, b: SizedType): SizedType {

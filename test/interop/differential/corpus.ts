@@ -1,5 +1,7 @@
 import { accessRequests } from './access-requests.ts';
 import { APPLY_NAMESPACE, applyRequests } from './apply-requests.ts';
+import { crdSchemaRequests } from './crd-schema-requests.ts';
+import { customResourceRequests } from './custom-resource-requests.ts';
 import { definitionRequests } from './definition-requests.ts';
 import { int64Requests } from './int64-requests.ts';
 import { encodingRequests } from './encoding-requests.ts';
@@ -56,4 +58,6 @@ export const corpus: readonly CorpusRequest[] = [
   ...mutationRequests,
   ...podRuleRequests,
   ...encodingRequests,
+  ...crdSchemaRequests,
+  ...customResourceRequests,
 ];

@@ -91,13 +91,6 @@ const behaviour: readonly KnownDifference[] = [
     at: /^message$/u,
     request: /^events\.events\.k8s\.io: /u,
   },
-  {
-    reason: 'Errors of definitions with one version name its fields, where upstream names those of v1beta1.',
-    why: 'choice',
-    at: /^message$/u,
-    request: /^(custom: create a|rules: a) definition /u,
-    upstream: /spec\.(validation|additionalPrinterColumns|selectableFields)/u,
-  },
   { reason: 'The address of the server.', why: 'choice', at: /serverAddress$/u },
   {
     reason: 'Who we are.',
@@ -136,13 +129,40 @@ const rules: readonly KnownDifference[] = [
     reason: 'Lists of custom resources are written as all lists: without what is empty.',
     why: 'choice',
     at: /^body\.metadata\.continue$/u,
-    request: /^(custom|rules): /u,
+    request: /^(custom|rules|crd \w+): /u,
+  },
+];
+
+const definitions: readonly KnownDifference[] = [
+  {
+    reason: 'The status and conditions of a CRD have an observedGeneration since 1.36.',
+    why: 'newer',
+    at: /[.:]observedGeneration$/u,
+    request: /^(custom|rules|crd \w+): /u,
+    upstream: /^null$/u,
   },
   {
-    reason: 'A definition is deleted as everything else is.',
+    reason: 'The ranges of the numeric formats are enforced since 1.36.',
+    why: 'newer',
+    at: /^outcome$/u,
+    request: /^crd formats: create with a large (int32|float)$/u,
+  },
+  {
+    reason: 'Decoding errors name other Go types and fields.',
+    why: 'go',
+    at: /^message$/u,
+    request: /^crd (drafts: a wrongly typed keyword in items|herds: put too large a scale)$/u,
+  },
+  {
+    reason: 'The apiVersion and kind of an embedded resource are described like those of any other object.',
     why: 'choice',
-    at: /^body\.metadata\.(generation|deletionGracePeriodSeconds)$/u,
-    request: /^(custom|rules): delete the definition$/u,
+    at: /\.pod\.properties\.(apiVersion|kind)\.description$/u,
+  },
+  {
+    reason: 'The OpenAPI v2 document is not compressed.',
+    why: 'lacking',
+    at: /^headers\.vary$/u,
+    request: /^crd \w+: OpenAPI/u,
   },
 ];
 
@@ -220,6 +240,7 @@ export const knownDifferences: readonly KnownDifference[] = [
   ...ownership,
   ...behaviour,
   ...rules,
+  ...definitions,
   ...chance,
   ...optionsAndPatches,
 ];

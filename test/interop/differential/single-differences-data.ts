@@ -18,6 +18,8 @@ export const singleDifferences: ReadonlySet<string> = new Set([
   // What an update lets go is answered with the revision of its deletion.
   'limits: finalize the namespace @ body.metadata.resourceVersion',
   'custom: let the thing go @ body.metadata.resourceVersion',
+  'crd embers: release the object @ body.metadata.resourceVersion',
+  'crd embers: release the CRD @ body.metadata.resourceVersion',
   // Callers without credentials are nobody by default, and not system:anonymous, but for paths about health.
   'access: nobody gets pods @ outcome',
   // Groups without a user are the client’s fault.
@@ -35,22 +37,15 @@ export const singleDifferences: ReadonlySet<string> = new Set([
   'server: apply a bad type @ outcome',
   // Replicas that nobody owns can be applied by a Scale: upstream makes an earlier owner up.
   'apply: the scale @ outcome',
-  // A definition that is refused has no status yet.
-  'custom: create a definition without versions @ message',
-  // Unknown fields are told in the order in which they stand; of another version, none are.
-  'custom: create a thing with everything @ headers.warning',
+  // Unknown fields of an object in another version are not reported.
   'custom: create a thing of another version @ headers.warning',
-  // A Scale is checked as a Scale.
-  'custom: patch its scale below zero @ message',
-  // A path that is not served is not there, whatever its object.
-  'custom: a subresource that is none @ message',
+  // A path that is not served gets a 404 Status instead of plain text.
   'custom: things without definition @ outcome',
+  'crd relics: list v3 @ outcome',
   // Tokens are not stored: they have no metadata of their own.
   'custom: a token @ body.metadata.uid',
   'custom: a token @ body.metadata.creationTimestamp',
   'custom: a token @ body.metadata.managedFields',
-  // Fields that the schema does not have are found when a rule is evaluated.
-  'rules: a definition with a rule of what is not there @ outcome',
   // An expression that fails says why, and not in which variable.
   'rules: what has no size @ message',
   // A container that is not there is not looked into.

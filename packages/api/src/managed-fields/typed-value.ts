@@ -154,6 +154,8 @@ export function removedFields(old: unknown, value: unknown, type: Typed): FieldS
 /** Merges `config` into `live`. Neither is modified, but the result may share structure with both. */
 export function mergeTyped(live: unknown, config: unknown, type: Typed): unknown {
   if (config === undefined) return live;
+  // Null for a granular map or list of a custom resource sets none of its members, so those of other managers stay.
+  if (config === null && type?.type === 'structural' && shapeOf(type, live) !== 'leaf' && !isEmpty(live)) return live;
   const shape = shapeOf(type, config);
   if (live === undefined || shape === 'leaf' || shapeOf(type, live) !== shape) return config;
   if (shape === 'map') {
@@ -192,10 +194,17 @@ function mergeList(live: List, config: List, type: Typed): unknown[] {
   return merged;
 }
 
-/** Returns the value without the fields in `set`. Lists and maps that become empty are kept. */
+const isEmpty = (container: unknown): boolean => Object.keys(container as object).length === 0;
+
+/** Returns the value without the fields in `set`. As upstream, an emptied list or map of a custom resource becomes null. */
 export function withoutFields(value: unknown, set: FieldSet, type: Typed): unknown {
+  if (shapeOf(type, value) === 'leaf') return value;
+  const rest = withoutMembers(value, set, type);
+  return type?.type === 'structural' && isEmpty(rest) ? null : rest;
+}
+
+function withoutMembers(value: unknown, set: FieldSet, type: Typed): unknown {
   const shape = shapeOf(type, value);
-  if (shape === 'leaf') return value;
   const keep = (element: string, each: unknown, eachType: Typed): unknown => {
     const below = childOf(set, element);
     if (below === undefined) return each;

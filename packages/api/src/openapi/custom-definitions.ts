@@ -1,13 +1,18 @@
 /** OpenAPI definitions of custom resources (k8s.io/apiextensions-apiserver/pkg/controller/openapi/builder). */
+import { equalJson } from '../equality.ts';
 import { apiVersionOf, type Resource } from '../resource.ts';
 import { builtInDocs } from '../schemas.ts';
 import type { JsonSchema } from '../structural/structural-schema.ts';
 import type { OpenApiSchema, OpenApiVersion } from './openapi-schema.ts';
 
 /** Upstream's wording, which clients match on. */
-const METADATA = "Standard object's metadata.";
+const METADATA =
+  "Standard object's metadata. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#metadata";
 /** Keywords of JSON schema that upstream's OpenAPI v2 does not have. */
 const onlyV3: ReadonlySet<string> = new Set(['allOf', 'anyOf', 'oneOf', 'not', 'nullable', 'default']);
+/** Keywords that upstream does not publish. */
+const unpublished: ReadonlySet<string> = new Set(['example', 'externalDocs']);
+const intOrString: readonly JsonSchema[] = [{ type: 'integer' }, { type: 'string' }];
 
 function gvkOf({ group, version }: Resource, kind: string): object[] {
   return [{ group, version, kind }];
@@ -24,15 +29,20 @@ export function customDefinition(
   objectMeta: OpenApiSchema,
   version: OpenApiVersion,
 ): OpenApiSchema {
-  const { schema = {}, kind } = resource;
-  const gvk = { 'x-kubernetes-group-version-kind': gvkOf(resource, kind) };
+  const { schema = {}, kind, selectableFields = [] } = resource;
+  const selectable = selectableFields.map((fieldPath) => ({ fieldPath }));
+  const extensions = {
+    'x-kubernetes-group-version-kind': gvkOf(resource, kind),
+    ...(selectable.length === 0 ? {} : { 'x-kubernetes-selectable-fields': selectable }),
+  };
   // If a schema lists any property, kubectl rejects all unlisted fields, so publish none.
-  if (version === 'v2' && schema['x-kubernetes-preserve-unknown-fields'] === true) return { type: 'object', ...gvk };
+  if (version === 'v2' && schema['x-kubernetes-preserve-unknown-fields'] === true)
+    return { type: 'object', ...extensions };
   // OpenAPI v3 ignores the siblings of a $ref, so wrap it in allOf.
   const reference = version === 'v3' ? { allOf: [objectMeta] } : objectMeta;
   const ownFields = { ...typeMeta(), metadata: { description: METADATA, ...reference } };
   const rendered = new Renderer(version, ownFields).render(schema);
-  return { ...rendered, type: 'object', properties: { ...propertiesOf(rendered), ...ownFields }, ...gvk };
+  return { ...rendered, type: 'object', properties: { ...propertiesOf(rendered), ...ownFields }, ...extensions };
 }
 
 export function customListDefinition(resource: Resource, item: OpenApiSchema, listMeta: OpenApiSchema): OpenApiSchema {
@@ -48,6 +58,12 @@ export function customListDefinition(resource: Resource, item: OpenApiSchema, li
 
 function propertiesOf(schema: OpenApiSchema): OpenApiSchema {
   return (schema['properties'] ?? {}) as OpenApiSchema;
+}
+
+/** Spells out `x-kubernetes-int-or-string` for clients that do not know the extension, unless the schema already does. */
+function intOrStringKeywords({ anyOf, allOf = [] }: JsonSchema): OpenApiSchema {
+  if (equalJson(anyOf, intOrString) || equalJson(allOf[0]?.anyOf, intOrString)) return {};
+  return anyOf === undefined ? { anyOf: intOrString } : { allOf: [{ anyOf: intOrString }, ...allOf] };
 }
 
 class Renderer {
@@ -66,7 +82,7 @@ class Renderer {
     const isOpen = schema.nullable === true || (preserves && schema.type !== 'string');
     const out: Record<string, unknown> = {};
     for (const [key, value] of Object.entries(schema)) {
-      if (isV2 && onlyV3.has(key)) continue;
+      if (unpublished.has(key) || (isV2 && onlyV3.has(key))) continue;
       // v2 cannot express nullable or open-ended values, so omit the keywords that would reject them.
       if (isV2 && isOpen && ['type', 'properties', 'items'].includes(key)) continue;
       if (isV2 && key === 'required') {
@@ -74,6 +90,7 @@ class Renderer {
         if (required.length > 0) out[key] = required;
       } else out[key] = this.#keyword(key, value);
     }
+    if (!isV2 && schema['x-kubernetes-int-or-string'] === true) Object.assign(out, intOrStringKeywords(schema));
     if (schema['x-kubernetes-embedded-resource'] !== true || (isV2 && preserves)) return out;
     const required = [...new Set([...(schema.required ?? []), 'kind', 'apiVersion'])];
     return { ...out, properties: { ...propertiesOf(out), ...this.#objectFields }, required };

@@ -1,8 +1,15 @@
 /** Decodes custom resources: metadata as standard ObjectMeta, everything else by the structural schema. */
 import { validateSchema } from '../decode.ts';
+import { formatFieldError } from '../field-error.ts';
 import { newDecodeError, type DecodeRequest } from '../field-validation.ts';
 import { isJsonObject, type JsonObject } from '../json.ts';
-import { applySchemaDefaults } from './default-values.ts';
+import { applySchemaDefaults, type DefaultingOptions } from './default-values.ts';
+import {
+  decodeEmbeddedResources,
+  dropMalformedEmbeddedMetadata,
+  dropMalformedMetadata,
+  embeddedResourcesOf,
+} from './embedded-resources.ts';
 import { pruneObject } from './prune.ts';
 import type { JsonSchema } from './structural-schema.ts';
 
@@ -14,18 +21,22 @@ import type { JsonSchema } from './structural-schema.ts';
 export function decodeCustomObject(
   object: JsonObject,
   schema: JsonSchema,
-  request: Omit<DecodeRequest, 'model'>,
+  request: Omit<DecodeRequest, 'model'> & DefaultingOptions,
 ): string[] {
   const { gvk, fieldValidation } = request;
   const metadata = (object['metadata'] ??= {});
   const { error, unknownFields } = validateSchema('V1ObjectMeta', metadata);
   if (error !== undefined) throw newDecodeError(gvk, error);
   const pruned = pruneObject(object, schema);
-  applySchemaDefaults(object, schema);
+  const embedded = decodeEmbeddedResources(embeddedResourcesOf(object, schema));
+  if (embedded.error !== undefined) throw newDecodeError(gvk, formatFieldError(embedded.error));
+  applySchemaDefaults(object, schema, request);
   if (fieldValidation === 'Ignore') return [];
   const strict = [
     ...unknownFields.map((path) => `unknown field ${JSON.stringify(`metadata.${path}`)}`),
-    ...pruned.map((path) => `unknown field ${JSON.stringify(path)}`),
+    ...[...pruned.toSorted(), ...embedded.unknownFields.toSorted()].map(
+      (path) => `unknown field ${JSON.stringify(path)}`,
+    ),
     ...(request.strictErrors ?? []),
   ];
   if (fieldValidation === 'Strict' && strict.length > 0)
@@ -33,9 +44,11 @@ export function decodeCustomObject(
   return strict;
 }
 
-/** Prunes and defaults a stored object in place on read, using the version's current schema. */
+/** Prunes and defaults a stored object in place on read, using the version's current schema. Drops malformed metadata. */
 export function readCustomObject(object: unknown, schema: JsonSchema): void {
   if (!isJsonObject(object)) return;
   pruneObject(object, schema);
   applySchemaDefaults(object, schema);
+  dropMalformedMetadata(object);
+  dropMalformedEmbeddedMetadata(object, schema);
 }

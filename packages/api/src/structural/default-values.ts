@@ -1,31 +1,43 @@
 /** Defaulting by a structural schema (k8s.io/apiextensions-apiserver/pkg/apiserver/schema/defaulting). */
 import { cloneJson, isJsonObject, setOwn } from '../json.ts';
+import { dropMalformedEmbeddedMetadata } from './embedded-resources.ts';
 import { additionalOf, propertyOf, type JsonSchema } from './structural-schema.ts';
 
-/** Applies defaults in place. A null in a non-nullable property counts as absent: it is defaulted, or else removed. */
-export function applySchemaDefaults(value: unknown, schema: JsonSchema): void {
+export interface DefaultingOptions {
+  /** Leaves a forbidden null that has no default for validation to reject, as server-side apply does. */
+  readonly keepsNulls?: boolean;
+}
+
+/** Applies defaults in place. A null in a non-nullable field counts as absent: it is defaulted, or else removed. */
+export function applySchemaDefaults(value: unknown, schema: JsonSchema, options: DefaultingOptions = {}): void {
   if (Array.isArray(value)) {
     const { items } = schema;
     if (items === undefined) return;
-    for (const [i, each] of value.entries())
-      if (isForbiddenNull(each, items) && items.default !== undefined) value[i] = cloneJson(items.default);
-      else applySchemaDefaults(each, items);
+    for (const i of value.keys()) {
+      if (isForbiddenNull(value[i], items) && items.default !== undefined) value[i] = defaultOf(items);
+      applySchemaDefaults(value[i], items, options);
+    }
     return;
   }
   if (!isJsonObject(value)) return;
-  for (const [name, property] of Object.entries(schema.properties ?? {})) {
-    if (property.default === undefined) continue;
-    if (!Object.hasOwn(value, name) || isForbiddenNull(value[name], property))
-      setOwn(value, name, cloneJson(property.default));
-  }
+  for (const [name, property] of Object.entries(schema.properties ?? {}))
+    if (property.default !== undefined && !Object.hasOwn(value, name)) setOwn(value, name, defaultOf(property));
   const additional = additionalOf(schema);
   for (const key of Object.keys(value)) {
     const field = propertyOf(schema, key) ?? additional;
     if (field === undefined) continue;
-    if (!isForbiddenNull(value[key], field)) applySchemaDefaults(value[key], field);
-    else if (field.default !== undefined) setOwn(value, key, cloneJson(field.default));
-    else if (propertyOf(schema, key) !== undefined) delete value[key];
+    if (isForbiddenNull(value[key], field)) {
+      if (field.default !== undefined) setOwn(value, key, defaultOf(field));
+      else if (options.keepsNulls !== true) delete value[key];
+    }
+    if (Object.hasOwn(value, key)) applySchemaDefaults(value[key], field, options);
   }
+}
+
+function defaultOf(schema: JsonSchema): unknown {
+  const value = cloneJson(schema.default);
+  if (typeof value === 'object') dropMalformedEmbeddedMetadata(value, schema);
+  return value;
 }
 
 function isForbiddenNull(value: unknown, schema: JsonSchema): boolean {

@@ -32,12 +32,12 @@ function itemErrors(list: readonly unknown[], { items }: JsonSchema, path: strin
 function duplicates(list: readonly unknown[], schema: JsonSchema, path: string): FieldError[] {
   const type = schema['x-kubernetes-list-type'];
   if (type !== 'set' && type !== 'map') return [];
-  const seen = new Set<string>();
+  const counts = new Map<string, number>();
   return list.flatMap((item, i) => {
     const shown = type === 'map' && isJsonObject(item) ? keysOf(item, schema) : item;
     const key = JSON.stringify(shown);
-    if (seen.has(key)) return [fieldDuplicate(`${path}[${i}]`, shown)];
-    seen.add(key);
-    return [];
+    const count = (counts.get(key) ?? 0) + 1;
+    counts.set(key, count);
+    return count === 2 ? [fieldDuplicate(`${path}[${i}]`, shown)] : [];
   });
 }

@@ -12,6 +12,13 @@ export function pruneObject(value: JsonObject, schema: JsonSchema): string[] {
   return pruned;
 }
 
+/** Like `pruneObject`, for any value. It is a resource only if its schema marks it as embedded. */
+export function pruneValue(value: unknown, schema: JsonSchema): string[] {
+  const pruned: string[] = [];
+  prune(value, schema, { path: '', preserves: false, pruned });
+  return pruned;
+}
+
 interface Place {
   readonly path: string;
   readonly isResource: boolean;
@@ -22,23 +29,25 @@ interface Place {
 
 const preservesUnknown = (schema: JsonSchema): boolean => schema['x-kubernetes-preserve-unknown-fields'] === true;
 
-function pruneValue(value: unknown, schema: JsonSchema, place: Omit<Place, 'isResource'>): void {
+function prune(value: unknown, schema: JsonSchema, place: Omit<Place, 'isResource'>): void {
   const preserves = place.preserves || preservesUnknown(schema);
   if (Array.isArray(value)) {
     for (const [i, each] of value.entries())
-      pruneValue(each, schema.items ?? {}, { ...place, path: `${place.path}[${i}]`, preserves });
+      prune(each, schema.items ?? {}, { ...place, path: `${place.path}[${i}]`, preserves });
   } else if (isJsonObject(value))
     pruneFields(value, schema, { ...place, preserves, isResource: schema['x-kubernetes-embedded-resource'] === true });
 }
 
 function pruneFields(value: JsonObject, schema: JsonSchema, place: Place): void {
   const { isResource, preserves, pruned } = place;
+  const isMap = schema.additionalProperties !== undefined;
   for (const key of Object.keys(value)) {
     if (isResource && resourceFields.has(key)) continue;
     const path = place.path === '' ? key : `${place.path}.${key}`;
-    const field = propertyOf(schema, key) ?? additionalOf(schema);
-    if (field !== undefined) pruneValue(value[key], field, { path, preserves: false, pruned });
-    else if (!preserves && schema.additionalProperties !== true) {
+    // A boolean `additionalProperties` keeps the keys but declares no fields in their values.
+    const field = propertyOf(schema, key) ?? additionalOf(schema) ?? (isMap ? {} : undefined);
+    if (field !== undefined) prune(value[key], field, { path, preserves: false, pruned });
+    else if (!preserves) {
       pruned.push(path);
       delete value[key];
     }

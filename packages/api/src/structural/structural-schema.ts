@@ -1,4 +1,5 @@
 /** Schemas of custom resources: `openAPIV3Schema` of a CustomResourceDefinition's version, as JSON. */
+import { isJsonObject } from '../json.ts';
 
 /** The subset of JSON Schema that CustomResourceDefinitions allow (apiextensions.k8s.io/v1 JSONSchemaProps). */
 export interface JsonSchema {
@@ -53,10 +54,24 @@ export function additionalOf(schema: JsonSchema): JsonSchema | undefined {
 
 /** Whether anything in the schema has a default. */
 export function hasDefaults(schema: JsonSchema): boolean {
-  return (
-    schema.default !== undefined ||
-    (schema.items !== undefined && hasDefaults(schema.items)) ||
-    (typeof schema.additionalProperties === 'object' && hasDefaults(schema.additionalProperties)) ||
-    Object.values(schema.properties ?? {}).some(hasDefaults)
-  );
+  return someSchema(schema, (each) => each.default !== undefined);
+}
+
+/** Whether the schema or any schema nested in it passes the test. */
+export function someSchema(schema: JsonSchema, test: (each: JsonSchema) => boolean): boolean {
+  return test(schema) || nestedSchemasOf(schema).some(([, each]) => someSchema(each, test));
+}
+
+/** The schemas directly nested in this one, each with its relative path, such as `properties[a]` or `anyOf[0]`. */
+export function nestedSchemasOf(schema: JsonSchema): [path: string, schema: JsonSchema][] {
+  const { items, additionalProperties, not, properties } = schema;
+  const all = [
+    ...Object.entries(properties ?? {}).map(([name, each]) => [`properties[${name}]`, each]),
+    ...Object.entries({ additionalProperties, items, not }),
+    ...(['allOf', 'oneOf', 'anyOf'] as const).flatMap((keyword) => {
+      const list: unknown = schema[keyword];
+      return Array.isArray(list) ? list.map((each: unknown, i) => [`${keyword}[${i}]`, each]) : [];
+    }),
+  ];
+  return all.filter((entry): entry is [string, JsonSchema] => isJsonObject(entry[1]));
 }

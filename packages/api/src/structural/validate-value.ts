@@ -14,7 +14,7 @@ import {
 import { equalJson } from '../equality.ts';
 import { isJsonObject, type JsonObject } from '../json.ts';
 import { hasFormat } from './formats.ts';
-import { listCorrelation } from './list-correlation.ts';
+import { isUnchanged, listCorrelation } from './list-correlation.ts';
 import { compilePattern, isPattern } from './pattern.ts';
 import { additionalOf, propertyOf, type JsonSchema } from './structural-schema.ts';
 
@@ -23,8 +23,8 @@ import { additionalOf, propertyOf, type JsonSchema } from './structural-schema.t
  * not revalidated, because the CRD may have become stricter since they were stored.
  */
 export function validateValue(value: unknown, schema: JsonSchema, path = '', old?: unknown): FieldError[] {
-  if (old !== undefined && equalJson(value, old)) return [];
-  if (value === null && schema.nullable === true) return [];
+  if (old !== undefined && isUnchanged(value, old, schema)) return [];
+  if (value === null && schema.nullable === true) return enumErrors(value, schema, path);
   const wrongType = typeErrors(value, schema, path);
   if (wrongType.length > 0) return wrongType;
   return [
@@ -37,7 +37,7 @@ export function validateValue(value: unknown, schema: JsonSchema, path = '', old
   ];
 }
 
-const inBody = (path: string): string => (path === '' ? 'in body' : `${path} in body`);
+const inBody = (path: string): string => `${path} in body`;
 
 function typeOf(value: unknown): string {
   if (value === null) return 'null';
@@ -92,8 +92,13 @@ function numberErrors(value: unknown, schema: JsonSchema, path: string): FieldEr
   if (multipleOf !== undefined && multipleOf > 0 && !isMultiple(exact, multipleOf))
     refuse(`a multiple of ${multipleOf}`);
   const { format } = schema;
-  if (format === 'int32' && (exact >= 2 ** 31 || exact < -(2 ** 31)))
-    errors.push(fieldInvalid(path, value, `${inBody(path)} must be of type int32: ${JSON.stringify(String(value))}`));
+  const isOutOfRange =
+    (format === 'int32' && schema.type === 'integer' && (exact >= 2 ** 31 || exact < -(2 ** 31))) ||
+    (format === 'float' && schema.type === 'number' && !Number.isFinite(Math.fround(Number(exact))));
+  if (isOutOfRange)
+    errors.push(
+      fieldInvalid(path, value, `${inBody(path)} must be of type ${format}: ${JSON.stringify(String(value))}`),
+    );
   return errors;
 }
 
@@ -122,7 +127,7 @@ const tooMany = (field: string, value: number, max: number): FieldError => ({
   type: 'FieldValueTooMany',
   field,
   value,
-  detail: `must have at most ${max} items`,
+  detail: `must have at most ${max} ${max === 1 ? 'item' : 'items'}`,
 });
 
 interface Place {
@@ -161,7 +166,10 @@ function objectErrors(value: unknown, schema: JsonSchema, { path, old }: Place):
   if (minProperties !== undefined && count < minProperties)
     errors.push(fieldInvalid(path, count, `${inBody(path)} should have at least ${minProperties} properties`));
   if (maxProperties !== undefined && count > maxProperties) errors.push(tooMany(path, count, maxProperties));
-  if (schema['x-kubernetes-embedded-resource'] === true) errors.push(...embeddedErrors(value, at));
+  if (schema.additionalProperties === false)
+    for (const key of Object.keys(value))
+      if (propertyOf(schema, key) === undefined)
+        errors.push(fieldInvalid(path, key, `${inBody(at(key))} is a forbidden property`));
   return errors;
 }
 
@@ -176,15 +184,6 @@ function propertyErrors(
     return field === undefined
       ? []
       : validateValue(each, field, at(key), Object.hasOwn(old, key) ? old[key] : undefined);
-  });
-}
-
-/** An embedded resource must have an apiVersion and a kind. */
-function embeddedErrors(value: JsonObject, at: (key: string) => string): FieldError[] {
-  return ['apiVersion', 'kind'].flatMap((name) => {
-    const text = value[name];
-    if (text === undefined || text === '') return [fieldRequired(at(name), 'must not be empty')];
-    return [];
   });
 }
 
@@ -213,7 +212,7 @@ function compositionErrors(value: unknown, schema: JsonSchema, path: string): Fi
   const failed = allOf.map((each) => validateValue(value, each, path)).filter((each) => each.length > 0);
   if (failed.length > 0) {
     const none = failed.length === allOf.length ? '. None validated' : '';
-    errors.push(composition(`${quoted} must validate all the schemas (allOf)${none}`), ...failed.flat());
+    errors.push(...failed.flat(), composition(`${quoted} must validate all the schemas (allOf)${none}`));
   }
   if (not !== undefined && validateValue(value, not, path).length === 0)
     errors.push(composition(`${quoted} must not validate the schema (not)`));

@@ -3,7 +3,8 @@ import {
   apiVersionOf,
   cloneJson,
   equalJson,
-  formatFieldError,
+  formatFieldErrors,
+  goTypeName,
   isJsonObject,
   StatusError,
   type CustomResourceDefinition,
@@ -162,7 +163,7 @@ function checkConverted(
 /** The original metadata with the converted object's labels and annotations. @throws Error with upstream's message. */
 function restoredMetadata(original: UnstructuredObject, metadata: unknown): JsonObject {
   if (metadata === undefined) throw new Error('missing metadata in converted object');
-  if (!isJsonObject(metadata)) throw new Error(`invalid metadata of type ${goType(metadata)} in converted object`);
+  if (!isJsonObject(metadata)) throw new Error(`invalid metadata of type ${goTypeName(metadata)} in converted object`);
   const restored = cloneJson(original.metadata) as unknown as JsonObject;
   for (const field of ['labels', 'annotations'] as const) {
     const given = metadata[field];
@@ -170,37 +171,20 @@ function restoredMetadata(original: UnstructuredObject, metadata: unknown): Json
       delete restored[field];
       continue;
     }
-    if (!isJsonObject(given)) throw new Error(`invalid metadata.${field} of type ${goType(given)} in converted object`);
+    if (!isJsonObject(given))
+      throw new Error(`invalid metadata.${field} of type ${goTypeName(given)} in converted object`);
     for (const [key, value] of Object.entries(given))
       if (typeof value !== 'string')
-        throw new Error(`metadata.${field}[${key}] must be a string, but is ${goType(value)} in converted object`);
+        throw new Error(`metadata.${field}[${key}] must be a string, but is ${goTypeName(value)} in converted object`);
     if (!equalJson(given, restored[field])) {
       const strings = given as Record<string, string>;
       const errors =
         field === 'labels'
           ? validateLabels(strings, 'metadata.labels')
           : validateAnnotations(strings, 'metadata.annotation');
-      const texts = errors.map((each) => formatFieldError(each));
-      if (texts.length > 0) throw new Error(texts.length === 1 ? texts[0] : `[${texts.join(', ')}]`);
+      if (errors.length > 0) throw new Error(formatFieldErrors(errors));
     }
     restored[field] = given;
   }
   return restored;
-}
-
-/** The Go type name of a JSON value, for error messages. */
-function goType(value: unknown): string {
-  if (Array.isArray(value)) return '[]interface {}';
-  switch (typeof value) {
-    case 'string':
-      return 'string';
-    case 'boolean':
-      return 'bool';
-    case 'number':
-      return Number.isInteger(value) ? 'int64' : 'float64';
-    case 'object':
-      return value === null ? '<nil>' : 'map[string]interface {}';
-    default:
-      return '<nil>';
-  }
 }

@@ -10,6 +10,9 @@ import {
   formatTime,
   isConditionTrue,
   isNotFound,
+  newForbidden,
+  setCondition,
+  type Resource,
   type CustomResourceDefinition,
   type Stored,
   type UnstructuredObject,
@@ -22,14 +25,14 @@ import { WatchCache } from '../cache/watch-cache.ts';
 import { deleteObject } from '../registry/deletion.ts';
 import type { GenericRegistry } from '../registry/generic-registry.ts';
 import type { ObjectChange } from '../cache/object-observer.ts';
-import { selectableFieldsOf } from '../registry/strategies/custom-resource.ts';
+import type { StorageHooks } from '../registry/storage-hooks.ts';
 import { cleanupFinalizer } from '../registry/strategies/apiextensions/custom-resource-definition.ts';
-import { definitionStatus } from '../registry/strategies/apiextensions/definition-status.ts';
+import { definitionStatus, deletionCompleted } from '../registry/strategies/apiextensions/definition-status.ts';
 import type { ResourceStack } from '../registry/resource-stack.ts';
 import type { ServedResource, ServedResources } from '../server/handlers/served-resource.ts';
 import { resourcePrefix } from '../storage/keys.ts';
 import { conversionWebhook } from './conversion-webhook.ts';
-import { customVersionsOf, resourceOf, selectablePathsOf, type CustomVersion } from './custom-version.ts';
+import { allSelectableFields, customVersionsOf, resourceOf, type CustomVersion } from './custom-version.ts';
 import { VersionConversion } from './version-conversion.ts';
 
 /** Maximum time that a request for an unknown resource waits for pending CRDs to be reconciled. */
@@ -47,8 +50,6 @@ interface CustomResourcesOptions {
 }
 
 interface ServedVersionOptions {
-  /** The definition is being deleted. */
-  readonly isTerminating: boolean;
   readonly equivalents: EquivalentResources | undefined;
   readonly conversion: VersionConversion;
 }
@@ -189,24 +190,21 @@ export class CustomResources {
   async #serve(name: string, definition: Stored<CustomResourceDefinition>, signal: AbortSignal): Promise<void> {
     const { stack, resources, etcdPrefix, webhooks: client } = this.#options;
     const { spec, status, metadata } = definition;
-    const isTerminating = metadata.deletionTimestamp !== undefined;
-    const source = [spec, status?.acceptedNames, status?.storedVersions, metadata.uid];
+    const source = [spec, status?.acceptedNames, metadata.uid];
     const before = this.#served.get(name);
-    const isSame = before !== undefined && equalJson(before.source, source);
-    const wasTerminating = before?.versions.some((each) => each.terminating === true) ?? false;
-    if (isSame && wasTerminating === isTerminating) return;
+    if (before !== undefined && equalJson(before.source, source)) return;
     const convert = conversionWebhook(definition, { client, store: stack.caches });
     const conversion = new VersionConversion({ definition, convert });
     const versions = customVersionsOf(definition, conversion);
     const equivalents = conversion.equivalents(spec.versions.map((each) => resourceOf(definition, each)));
     const stored = versions.find((each) => each.storage);
     if (stored === undefined) return this.#unserve(name);
-    const cache = isSame ? before.cache : this.#newCache(resourcePrefix(stored.resource, etcdPrefix), definition);
+    const cache = newCache(resourcePrefix(stored.resource, etcdPrefix), definition, conversion);
     // Open watches on the previous cache are closed when the new cache replaces it.
-    if (!isSame) await stack.feed.fill(cache, signal);
+    await stack.feed.fill(cache, signal);
     const served = versions
       .filter((each) => each.served)
-      .map((each) => this.#servedVersion(each, cache, { isTerminating, equivalents, conversion }));
+      .map((each) => this.#servedVersion(each, cache, { equivalents, conversion }));
     const { storageVersion } = stored;
     const storage = stack.newRegistry(stored.registration, cache, {
       storageVersion,
@@ -219,19 +217,27 @@ export class CustomResources {
     this.#options.logger.info({ name, versions: served.map(({ resource }) => resource.version) }, 'serving');
   }
 
-  #newCache(prefix: string, definition: Stored<CustomResourceDefinition>): WatchCache {
-    return new WatchCache({ prefix, selectableFields: selectableFieldsOf(selectablePathsOf(definition)) });
+  /** Rejects creation, by any verb, while the resource's CRD is terminating. */
+  #hooksOf(resource: Resource): StorageHooks {
+    return {
+      beforeCreate: async ({ metadata: { name = '' } }) => {
+        if (this.#definition(`${resource.resource}.${resource.group}`)?.metadata.deletionTimestamp !== undefined)
+          throw newForbidden(resource, name, 'create not allowed while custom resource definition is terminating');
+        return undefined;
+      },
+    };
   }
 
   #servedVersion(
     version: CustomVersion,
     cache: WatchCache,
-    { isTerminating: terminating, equivalents, conversion }: ServedVersionOptions,
+    { equivalents, conversion }: ServedVersionOptions,
   ): ServedResource {
     const { resource, registration, storageVersion, readView, converter, scale, selectable, deprecation } = version;
     return {
       resource,
       registry: this.#options.stack.newRegistry(registration, cache, {
+        hooks: this.#hooksOf(resource),
         storageVersion,
         equivalents,
         versions: conversion,
@@ -245,7 +251,6 @@ export class CustomResources {
       triggerFields: [],
       scale,
       deprecation,
-      terminating,
     };
   }
 
@@ -309,18 +314,29 @@ export class CustomResources {
   }
 
   async #removeFinalizer(name: string, uid: string): Promise<void> {
+    const nowMs = this.#options.clock.now();
     const make = (old: UnstructuredObject): UnstructuredObject => {
       const finalizers = (old.metadata.finalizers ?? []).filter((each) => each !== cleanupFinalizer);
       const { finalizers: _finalizers, ...metadata } = old.metadata;
       if (old.metadata.uid !== uid) return old;
-      return { ...old, metadata: finalizers.length === 0 ? metadata : { ...metadata, finalizers } };
+      const { status } = old as unknown as CustomResourceDefinition;
+      const conditions = setCondition(status?.conditions, deletionCompleted, formatTime(nowMs));
+      return {
+        ...old,
+        metadata: finalizers.length === 0 ? metadata : { ...metadata, finalizers },
+        status: { ...status, conditions },
+      };
     };
     try {
-      await this.#definitionRegistry().update(name, '', make, loopbackContext('', this.#options.clock.now()));
+      await this.#definitionRegistry().update(name, 'status', make, loopbackContext('', nowMs, 'status'));
     } catch (error) {
       if (!isNotFound(error)) throw error;
     }
   }
+}
+
+function newCache(prefix: string, definition: CustomResourceDefinition, conversion: VersionConversion): WatchCache {
+  return new WatchCache({ prefix, selectableFields: allSelectableFields(definition, conversion) });
 }
 
 function registriesOf(served: Pick<ServedDefinition, 'versions'> | undefined): GenericRegistry[] {

@@ -1,14 +1,15 @@
 /** Builds the resource, strategy and table for each version of a CustomResourceDefinition. */
 import {
   apiVersionOf,
+  compareVersions,
   defineResource,
   scaleSubresource,
   statusSubresource,
   type CustomResourceDefinition,
-  type JsonSchema,
   type Resource,
   type Verb,
 } from '@naru/api';
+import type { SelectableFields } from '../cache/cached-object.ts';
 import { customResourceStrategy, selectableFieldsOf } from '../registry/strategies/custom-resource.ts';
 import type { ResourceRegistration } from '../registry/strategy.ts';
 import { customTable } from '../registry/tables/custom-table.ts';
@@ -16,6 +17,7 @@ import { customScale, type ObjectScale } from '../server/handlers/scale.ts';
 import { ObjectConverter } from '../server/negotiation/object-converter.ts';
 import type { ReadView } from '../server/negotiation/version-view.ts';
 import { storageVersionHashOf, type StorageVersion } from '../registry/storage-version.ts';
+import { servedSchemaOf } from './served-schema.ts';
 import type { VersionConversion } from './version-conversion.ts';
 
 type Version = CustomResourceDefinition['spec']['versions'][number];
@@ -35,9 +37,13 @@ export interface CustomVersion {
   readonly deprecation: string | undefined;
 }
 
-/** The JSON paths of the selectable fields of all versions. The shared watch cache extracts the values of all of them. */
-export function selectablePathsOf({ spec }: CustomResourceDefinition): string[] {
-  return [...new Set(spec.versions.flatMap((each) => (each.selectableFields ?? []).map(({ jsonPath }) => jsonPath)))];
+/** The getters of the selectable fields of all versions. The shared watch cache extracts the values of all of them. */
+export function allSelectableFields(
+  { spec }: CustomResourceDefinition,
+  conversion: VersionConversion,
+): SelectableFields {
+  const paths = spec.versions.flatMap((each) => (each.selectableFields ?? []).map(({ jsonPath }) => jsonPath));
+  return selectableFieldsOf(paths, (apiVersion) => conversion.schemaOf(apiVersion));
 }
 
 /** The served versions and the storage version. Empty if the CRD has no storage version. */
@@ -46,14 +52,10 @@ export function customVersionsOf(definition: CustomResourceDefinition, conversio
   const storage = spec.versions.find((each) => each.storage);
   if (storage === undefined) return [];
   const stored = resourceOf(definition, storage);
-  const paths = selectablePathsOf(definition);
+  const selectableFields = allSelectableFields(definition, conversion);
   return spec.versions
     .filter(({ served, storage: isStored }) => served || isStored)
-    .map((version) => customVersion(definition, version, { stored, paths, conversion }));
-}
-
-function schemaOf(version: Version): JsonSchema {
-  return version.schema?.openAPIV3Schema ?? {};
+    .map((version) => customVersion(definition, version, { stored, selectableFields, conversion }));
 }
 
 /** The verbs of a custom resource, in upstream's order. */
@@ -89,7 +91,8 @@ export function resourceOf({ spec, status }: CustomResourceDefinition, version: 
     categories,
     verbs: customVerbs,
     subresources,
-    schema: schemaOf(version),
+    schema: servedSchemaOf(spec, version),
+    selectableFields: (version.selectableFields ?? []).map(({ jsonPath }) => jsonPath.slice(1)),
     ...(storage === undefined
       ? {}
       : { storageVersionHash: storageVersionHashOf({ group, version: storage.name, kind }) }),
@@ -100,16 +103,20 @@ export function resourceOf({ spec, status }: CustomResourceDefinition, version: 
 function customVersion(
   definition: CustomResourceDefinition,
   version: Version,
-  options: { readonly stored: Resource; readonly paths: readonly string[]; readonly conversion: VersionConversion },
+  options: {
+    readonly stored: Resource;
+    readonly selectableFields: SelectableFields;
+    readonly conversion: VersionConversion;
+  },
 ): CustomVersion {
-  const { stored, paths, conversion } = options;
+  const { stored, selectableFields, conversion } = options;
   const resource = resourceOf(definition, version);
-  const schema = schemaOf(version);
+  const { schema = {} } = resource;
   const hasStatus = version.subresources?.status !== undefined;
   const scale = version.subresources?.scale;
   const selectable = new Set(['metadata.name', ...(resource.namespaced ? ['metadata.namespace'] : [])]);
-  for (const { jsonPath } of version.selectableFields ?? []) selectable.add(jsonPath.replace(/^\./u, ''));
-  const strategy = customResourceStrategy({ schema, hasStatus, selectablePaths: paths });
+  for (const field of resource.selectableFields ?? []) selectable.add(field);
+  const strategy = customResourceStrategy({ schema, hasStatus, scale, selectableFields });
   const table = customTable(version.additionalPrinterColumns);
   return {
     resource,
@@ -117,28 +124,33 @@ function customVersion(
     served: version.served,
     storage: version.storage,
     storageVersion: conversion.storageVersion(resource, stored),
-    ...readersOf(resource, stored, { conversion, paths }),
+    ...readersOf(resource, conversion, selectableFields),
     scale: scale === undefined ? undefined : customScale(scale),
     selectable,
-    deprecation: deprecationOf(version, resource),
+    deprecation: deprecationOf(version, resource, definition.spec.versions),
   };
 }
 
-function deprecationOf({ deprecated, deprecationWarning }: Version, resource: Resource): string | undefined {
-  if (deprecated !== true) return undefined;
-  return deprecationWarning ?? `${apiVersionOf(resource)} ${resource.kind} is deprecated`;
+/** The default warning recommends the best served version that is not deprecated, if that ranks above this one. */
+function deprecationOf(version: Version, { group, kind }: Resource, all: readonly Version[]): string | undefined {
+  if (version.deprecated !== true) return undefined;
+  const [best] = all
+    .filter(({ name, served, deprecated }) => served && deprecated !== true && compareVersions(name, version.name) < 0)
+    .map(({ name }) => name)
+    .toSorted(compareVersions);
+  const advice = best === undefined ? '' : `; use ${group}/${best} ${kind}`;
+  return version.deprecationWarning ?? `${group}/${version.name} ${kind} is deprecated${advice}`;
 }
 
 /** Chooses how stored objects are converted for reads: by a synchronous view, or by a converter that calls the webhook. */
 function readersOf(
   resource: Resource,
-  stored: Resource,
-  { conversion, paths }: { readonly conversion: VersionConversion; readonly paths: readonly string[] },
+  conversion: VersionConversion,
+  selectableFields: SelectableFields,
 ): Pick<CustomVersion, 'readView' | 'converter'> {
-  if (!conversion.needsWebhook) return { readView: conversion.readView(resource, stored), converter: undefined };
+  if (!conversion.needsWebhook) return { readView: conversion.readView(resource), converter: undefined };
   const converter = new ObjectConverter({
-    resource,
-    selectableFields: selectableFieldsOf(paths),
+    selectableFields,
     read: async (objects) => await conversion.read(objects, apiVersionOf(resource)),
   });
   return { readView: undefined, converter };

@@ -1,11 +1,11 @@
 /**
- * Converts custom resources between versions (k8s.io/apiextensions-apiserver/pkg/apiserver). A stored object is defaulted with
- * the schema of its stored version, converted, and then pruned with the schema of the target version.
+ * Converts custom resources between versions (k8s.io/apiextensions-apiserver/pkg/apiserver). A stored object is pruned and
+ * defaulted with the schema of its stored version, converted, and then pruned with the schema of the target version.
  */
 import {
   apiVersionOf,
   cloneJson,
-  hasDefaults,
+  dropMalformedEmbeddedMetadata,
   isJsonObject,
   pruneObject,
   readCustomObject,
@@ -20,6 +20,7 @@ import type { EquivalentResources } from '../registry/admission.ts';
 import type { StorageVersion } from '../registry/storage-version.ts';
 import type { KindVersions } from '../registry/kind-versions.ts';
 import type { ReadView } from '../server/negotiation/version-view.ts';
+import { servedSchemaOf } from './served-schema.ts';
 
 /** Converts objects to an API version. It is never passed objects already in that version, and may mutate its arguments. */
 export type ConvertObjects = (
@@ -41,19 +42,17 @@ export class VersionConversion implements KindVersions {
   constructor({ definition, convert }: VersionConversionOptions) {
     this.#definition = definition;
     this.#convert = convert;
-    const { group, versions } = definition.spec;
+    const { spec } = definition;
     this.#schemas = new Map(
-      versions.map(({ name, schema }) => [
-        apiVersionOf({ group, version: name }),
-        (schema?.openAPIV3Schema ?? {}) as unknown as JsonSchema,
+      spec.versions.map((each) => [
+        apiVersionOf({ group: spec.group, version: each.name }),
+        servedSchemaOf(spec, each),
       ]),
     );
   }
 
-  /** Whether a stored object may need conversion or defaulting before it is served in this version. */
-  #mayDiffer(served: Resource, stored: Resource): boolean {
-    const isOnlyStored = (this.#definition.status?.storedVersions ?? []).every((each) => each === served.version);
-    return this.needsWebhook || served.version !== stored.version || !isOnlyStored || hasDefaults(served.schema ?? {});
+  schemaOf(apiVersion: string): JsonSchema | undefined {
+    return this.#schemas.get(apiVersion);
   }
 
   /** Whether converting between versions requires calling the webhook. */
@@ -61,25 +60,36 @@ export class VersionConversion implements KindVersions {
     return this.#convert !== undefined && this.#schemas.size > 1;
   }
 
-  /** The view for reading a version without a webhook. Undefined if the stored bytes can be served unchanged. */
-  readView(served: Resource, stored: Resource): ReadView | undefined {
-    if (!this.#mayDiffer(served, stored)) return undefined;
-    return { served, fromStored: (object) => this.#withApiVersion(this.#defaulted(object), apiVersionOf(served)) };
+  /** The view for reading a version without a webhook. */
+  readView(served: Resource): ReadView {
+    const apiVersion = apiVersionOf(served);
+    return {
+      served,
+      fromStored: (object) => this.#withApiVersion(this.#defaulted(cloneJson(object)), apiVersion),
+      unchanged: new WeakSet(),
+    };
   }
 
-  /** Conversion between a served version and the storage version. Undefined if objects are stored unchanged. */
-  storageVersion(served: Resource, stored: Resource): StorageVersion | undefined {
-    if (!this.#mayDiffer(served, stored)) return undefined;
+  /** Conversion between a served version and the storage version. */
+  storageVersion(served: Resource, stored: Resource): StorageVersion {
     return {
       fromStored: async (object) => (await this.read([object], apiVersionOf(served)))[0] ?? object,
-      toStored: async (object) => await this.#convertOne(cloneJson(object), apiVersionOf(stored)),
+      // The copy tells the registry to compare with the stored form, which may lack defaults.
+      toStored: async (object) =>
+        served.version === stored.version ? { ...object } : await this.convert(object, apiVersionOf(stored)),
     };
   }
 
   /** Covers all versions of the CRD, because managedFields entries may refer to versions that are not served. */
   modelOf(apiVersion: string): KindModel | undefined {
     const schema = this.#schemas.get(apiVersion);
-    return schema === undefined ? undefined : { model: this.#definition.spec.names.kind, schema };
+    if (schema === undefined) return undefined;
+    const { names, preserveUnknownFields } = this.#definition.spec;
+    // Without pruning, the schema need not be structural, so ownership is tracked as for unknown fields.
+    return {
+      model: names.kind,
+      schema: preserveUnknownFields === true ? { 'x-kubernetes-preserve-unknown-fields': true } : schema,
+    };
   }
 
   /** The versions, served or not, for admission's `matchPolicy: Equivalent`. Undefined if there is only one. */
@@ -98,7 +108,7 @@ export class VersionConversion implements KindVersions {
     return converted;
   }
 
-  /** Defaults stored objects and converts them to `apiVersion`. */
+  /** Prunes and defaults stored objects in place, and converts them to `apiVersion`. */
   async read(
     objects: readonly Stored<UnstructuredObject>[],
     apiVersion: string,
@@ -127,15 +137,17 @@ export class VersionConversion implements KindVersions {
 
   #pruned(object: UnstructuredObject): UnstructuredObject {
     const schema = this.#schemas.get(object.apiVersion);
-    if (schema !== undefined && isJsonObject(object)) pruneObject(object, schema);
+    if (schema === undefined || !isJsonObject(object)) return object;
+    pruneObject(object, schema);
+    dropMalformedEmbeddedMetadata(object, schema);
     return object;
   }
 
-  /** A copy of a stored object with the current schema of its stored version applied. */
+  /** Applies the current schema of a stored object's version in place. */
   #defaulted(object: UnstructuredObject): UnstructuredObject {
-    const read = cloneJson(object);
-    const schema = this.#schemas.get(read.apiVersion);
-    if (schema !== undefined) readCustomObject(read, schema);
-    return read;
+    const schema = this.#schemas.get(object.apiVersion);
+    if (schema !== undefined) readCustomObject(object, schema);
+    object.metadata.generation ??= 1;
+    return object;
   }
 }

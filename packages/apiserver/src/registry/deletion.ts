@@ -66,8 +66,11 @@ export async function deleteObject(
     const attributes = registry.attributes('DELETE', '', undefined, old, { ...context, options });
     await registry.admit(attributes);
     await registry.validateAdmission(attributes);
-    if (object.metadata.deletionTimestamp === undefined)
+    if (old.metadata.deletionTimestamp === undefined) {
       registry.strategy.prepareForDelete?.(object, strategyContext(context));
+      // A strategy that sets the timestamp itself has marked the object completely.
+      if (object.metadata.deletionTimestamp !== undefined) return { object };
+    }
     const remove = isNamespace(registry.resource)
       ? markNamespace(object, options, registry, context)
       : markObject(object, options, registry, context);

@@ -420,7 +420,7 @@ export class GenericRegistry {
       this.check(object, [
         ...validateObjectMeta(object.metadata, resource, 'path-segment'),
         ...errors,
-        ...this.#ratchetErrors(strategy.validateStatusUpdate?.(object, old), () =>
+        ...this.#ratchetErrors(strategy.validateStatusUpdate?.(object, old, strategyContext(context)), () =>
           strategy.validateStatusUpdate?.(old, old),
         ),
       ]);
@@ -538,7 +538,12 @@ function written(object: UnstructuredObject, value: Buffer, revision: number): W
 }
 
 export function strategyContext(context: RequestContext): StrategyContext {
-  return { now: formatTime(context.nowMs), user: context.user, apiVersion: context.fieldManager?.apiVersion };
+  return {
+    now: formatTime(context.nowMs),
+    user: context.user,
+    warn: (message) => context.warn(message),
+    apiVersion: context.fieldManager?.apiVersion,
+  };
 }
 
 /**

@@ -8,13 +8,14 @@ import {
   newBadRequest,
   newInvalid,
   parseApiVersion,
+  type DefaultingOptions,
   type FieldValidation,
   type Resource,
   type StatusError,
   type UnstructuredObject,
 } from '@naru/api';
 
-export interface DecodeOptions {
+export interface DecodeOptions extends DefaultingOptions {
   readonly fieldValidation: FieldValidation;
   readonly warn: (message: string) => void;
 }
@@ -42,7 +43,7 @@ export function checkObject(
   const warnings =
     kind.schema === undefined
       ? decodeObject(value, { ...request, model: kind.model })
-      : decodeCustomObject(value, kind.schema, request);
+      : decodeCustomObject(value, kind.schema, { ...request, keepsNulls: options.keepsNulls === true });
   for (const warning of warnings.flatMap(warningsOf)) options.warn(warning);
   const object = value as UnstructuredObject;
   object.metadata ??= {};

@@ -23,6 +23,9 @@ import {
 
 const ANNOTATIONS_BYTES_MAX = 256 * 1024;
 
+/** The facts about a resource that the rules for its metadata depend on. */
+type MetaResource = Pick<Resource, 'group' | 'resource' | 'namespaced' | 'schema'>;
+
 type NameRule = 'dns-subdomain' | 'dns-label' | 'path-segment';
 
 /** Name rules of the resources whose names are not validated as DNS subdomains. */
@@ -42,7 +45,7 @@ const nameRules: Readonly<Record<string, NameRule>> = {
   'clusterrolebindings.rbac.authorization.k8s.io': 'path-segment',
 };
 
-export function nameRuleOf(resource: Resource): NameRule {
+export function nameRuleOf(resource: MetaResource): NameRule {
   return nameRules[`${resource.resource}.${resource.group}`] ?? 'dns-subdomain';
 }
 
@@ -118,9 +121,9 @@ const extensionGroups: ReadonlySet<string> = new Set([
   'node.k8s.io',
   'policy',
 ]);
-const standardFinalizers: ReadonlySet<string> = new Set(['orphan', 'foregroundDeletion', 'kubernetes']);
+export const standardFinalizers: ReadonlySet<string> = new Set(['orphan', 'foregroundDeletion', 'kubernetes']);
 
-function validateFinalizers(finalizers: readonly string[] | undefined, { group, schema }: Resource): FieldError[] {
+function validateFinalizers(finalizers: readonly string[] | undefined, { group, schema }: MetaResource): FieldError[] {
   const isExtension = schema !== undefined || extensionGroups.has(group);
   const errors: FieldError[] = [];
   const all = finalizers ?? [];
@@ -144,7 +147,7 @@ function validateFinalizers(finalizers: readonly string[] | undefined, { group, 
 /** Validates ObjectMeta before a write. Updates pass a lenient `rule`, because an existing name may predate the current rule. */
 export function validateObjectMeta(
   meta: ObjectMeta,
-  resource: Resource,
+  resource: MetaResource,
   rule: NameRule = nameRuleOf(resource),
 ): FieldError[] {
   const errors: FieldError[] = [];

@@ -93,7 +93,7 @@ export class ResourceStack {
   newRegistry(
     registration: ResourceRegistration,
     cache: WatchCache,
-    own: Pick<GenericRegistryOptions, 'lease' | 'storageVersion' | 'equivalents' | 'versions'>,
+    own: Pick<GenericRegistryOptions, 'hooks' | 'lease' | 'storageVersion' | 'equivalents' | 'versions'>,
   ): GenericRegistry {
     const { hooksOf, admission, enabledGates, random, uuid } = this.#options;
     return new GenericRegistry({

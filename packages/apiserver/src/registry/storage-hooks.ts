@@ -18,7 +18,7 @@ export interface HookContext {
  * admission and validation, may set fields of the object, and reject the request by throwing a StatusError.
  */
 export interface StorageHooks {
-  beforeCreate?(object: UnstructuredObject, context: HookContext): Promise<Transition>;
+  beforeCreate?(object: UnstructuredObject, context: HookContext): Promise<Transition | undefined>;
   beforeUpdate?(object: UnstructuredObject, old: UnstructuredObject, context: HookContext): Promise<Transition>;
   /** Called after the object has been deleted from the store. */
   afterDelete?(object: UnstructuredObject): Promise<void>;

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import type { Resource, Stored, UnstructuredObject } from '@naru/api';
 
 /**
- * Converts objects between the served version and the storage version. Neither method mutates its argument. Both reject with a
+ * Converts objects between the served version and the storage version. Only `fromStored` may mutate its argument. Both reject with a
  * StatusError to be returned to the client.
  */
 export interface StorageVersion {

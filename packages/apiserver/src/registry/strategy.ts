@@ -9,6 +9,8 @@ export interface StrategyContext {
   readonly user?: UserInfo;
   /** The API version that the client wrote, for kinds that are served in several. Undefined means the object's version. */
   readonly apiVersion?: string | undefined;
+  /** Sends the client a warning that depends on the old object or on validation. Others belong in `warnings`. */
+  readonly warn?: (message: string) => void;
 }
 
 /** The strategy of a subresource that updates part of an object, such as `pods/resize`. */
@@ -44,7 +46,11 @@ export interface Strategy {
    * Prepares an update of the status subresource. Default: restores all but `status` and `metadata`, then applies `resetFields`.
    */
   prepareForStatusUpdate?(object: UnstructuredObject, old: UnstructuredObject, context: StrategyContext): void;
-  validateStatusUpdate?(object: UnstructuredObject, old: UnstructuredObject): readonly FieldError[];
+  validateStatusUpdate?(
+    object: UnstructuredObject,
+    old: UnstructuredObject,
+    context?: StrategyContext,
+  ): readonly FieldError[];
   /**
    * Fields that a write cannot change, such as `spec` or `metadata.labels`, keyed by subresource ('' for the main resource).
    * Default: `spec` for the status subresource; otherwise `status`, if there is a status subresource.

@@ -3,6 +3,7 @@ import type { AuditEntry } from '../audit/auditor.ts';
 import type { UserInfo } from '../authentication/authenticator.ts';
 import { FIELD_MANAGER_BYTES_MAX } from '../registry/object-meta.ts';
 import type { RequestContext } from '../request/request-context.ts';
+import type { TableConvertor } from '../registry/strategy.ts';
 import type { GenericRegistry } from '../registry/generic-registry.ts';
 import { apiVersionOf, newBadRequest, patchTypes } from '@naru/api';
 import type { MediaType } from './negotiation/negotiation.ts';
@@ -40,7 +41,13 @@ export type ApiResponse =
       readonly view?: ReadView | undefined;
     }
   /** Any other value, such as a Status, a Scale or a discovery document. */
-  | { readonly type: 'value'; readonly code: number; readonly value: unknown; readonly mediaType?: MediaType }
+  | {
+      readonly type: 'value';
+      readonly code: number;
+      readonly value: unknown;
+      readonly mediaType?: MediaType;
+      readonly table?: TableConvertor | undefined;
+    }
   /** The handler has written, or is writing, the response itself. */
   | { readonly type: 'streamed' };
 

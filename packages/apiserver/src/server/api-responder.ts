@@ -1,6 +1,14 @@
 /** Writes API responses in the negotiated media type. */
 import type { ServerResponse } from 'node:http';
-import { isStatusError, newBadRequest, newInternalError, parseJson, type StatusError } from '@naru/api';
+import {
+  isStatusError,
+  newBadRequest,
+  newInternalError,
+  parseJson,
+  type StatusError,
+  type UnstructuredObject,
+} from '@naru/api';
+import type { TableConvertor } from '../registry/strategy.ts';
 import type { Logger } from '@naru/component';
 import { encodeYaml } from '@naru/component/configuration';
 import { protobufCodec } from '../protobuf/protobuf-codec.ts';
@@ -27,6 +35,12 @@ export function writeApiResponse(request: ApiRequest, answer: ApiResponse): void
   let { mediaType } = request;
   const pretty = isPretty(request);
   if (answer.type === 'value') {
+    if (mediaType.as === 'table' && answer.table !== undefined)
+      return writeTable(
+        request,
+        { code: answer.code, object: answer.value as UnstructuredObject, table: answer.table },
+        mediaType,
+      );
     const { apiVersion = '', kind = '' } = answer.value as { apiVersion?: string; kind?: string };
     const chosen = mediaTypeFor({ ...(answer.mediaType ?? mediaType), as: 'object' }, apiVersion, kind);
     writeBody(response, answer.code, encode(answer.value, chosen, pretty), chosen);
@@ -42,19 +56,23 @@ export function writeApiResponse(request: ApiRequest, answer: ApiResponse): void
   }
   const object = parseCached(bytes);
   mediaType = mediaTypeFor(mediaType, object.apiVersion, object.kind);
-  if (mediaType.as === 'table') {
-    const text = tableOfOne(
-      object,
-      registry.registration.table,
-      tableOptionsOf(mediaType, request.query),
-      request.nowMs,
-    );
-    const isYaml = mediaType.encoding === 'yaml';
-    writeBody(response, code, isYaml ? encodeYaml(parseJson(text)) : text, mediaType);
-    return;
-  }
+  if (mediaType.as === 'table')
+    return writeTable(request, { code, object, table: registry.registration.table }, mediaType);
   const value = mediaType.as === 'metadata' ? partialMetadata(object, metaApiVersionOf(mediaType)) : object;
   writeBody(response, code, encode(value, mediaType, pretty), mediaType);
+}
+
+function writeTable(
+  request: ApiRequest,
+  {
+    code,
+    object,
+    table,
+  }: { readonly code: number; readonly object: UnstructuredObject; readonly table: TableConvertor },
+  mediaType: MediaType,
+): void {
+  const text = tableOfOne(object, table, tableOptionsOf(mediaType, request.query), request.nowMs);
+  writeBody(request.response, code, mediaType.encoding === 'yaml' ? encodeYaml(parseJson(text)) : text, mediaType);
 }
 
 function encode(value: unknown, { encoding }: MediaType, pretty: boolean): Buffer | string {

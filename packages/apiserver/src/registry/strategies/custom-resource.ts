@@ -1,9 +1,12 @@
 import {
   equalJson,
-  findJsonPath,
+  formatFieldError,
   isJsonNumber,
+  isJsonObject,
   listUniquenessErrors,
-  parseJsonPath,
+  propertyOf,
+  additionalOf,
+  someSchema,
   validateValue,
   type FieldError,
   type FieldErrorType,
@@ -11,14 +14,19 @@ import {
   type UnstructuredObject,
 } from '@naru/api';
 import { compileSchemaRules } from '@naru/cel';
-import type { Strategy } from '../strategy.ts';
+import { standardFinalizers } from '../object-meta.ts';
+import { keepAllButStatusAndManagedFields } from '../reset-fields.ts';
+import type { Strategy, StrategyContext } from '../strategy.ts';
+import { embeddedResourceErrors } from './embedded-resource-rules.ts';
+import { errorsBelow } from './errors-below.ts';
+import { scaleErrors, type ScalePaths } from './custom-scale-rules.ts';
 
 interface CustomStrategyOptions {
   readonly schema: JsonSchema;
   /** Whether the version has the status subresource. */
   readonly hasStatus: boolean;
-  /** JSON paths of `selectableFields`. */
-  readonly selectablePaths: readonly string[];
+  readonly scale: ScalePaths | undefined;
+  readonly selectableFields: NonNullable<Strategy['selectableFields']>;
 }
 
 /** Schema errors of these types prevent the CEL validation rules from being evaluated. */
@@ -38,27 +46,75 @@ const unchecked: FieldError = {
 };
 
 /** The strategy of one version of a custom resource. Objects are already pruned and defaulted during decoding. */
-export function customResourceStrategy({ schema, hasStatus, selectablePaths }: CustomStrategyOptions): Strategy {
+export function customResourceStrategy({
+  schema,
+  hasStatus,
+  scale,
+  selectableFields,
+}: CustomStrategyOptions): Strategy {
   const rules = compileSchemaRules(schema);
-  const validate = (object: UnstructuredObject, old?: UnstructuredObject): FieldError[] => {
-    const errors = validateValue(object, schema, '', old);
-    // Validation ratcheting: list uniqueness is not enforced if the old object already violated it.
-    if (old === undefined || listUniquenessErrors(old, schema).length === 0)
-      errors.push(...listUniquenessErrors(object, schema));
+  const hasEmbedded = someSchema(schema, (each) => each['x-kubernetes-embedded-resource'] === true);
+  const implicitErrors = (object: UnstructuredObject, isStatus: boolean): FieldError[] => [
+    ...(scale === undefined ? [] : scaleErrors(object, scale)),
+    // As upstream, a status update does not check embedded resources.
+    ...(hasEmbedded && !isStatus ? embeddedResourceErrors(object, schema) : []),
+  ];
+  const validate = (object: UnstructuredObject, { old, warn, isStatus = false }: Validation): FieldError[] => {
+    if (!isStatus) for (const warning of finalizerWarnings(object, old)) warn?.(warning);
+    const errors = isStatus
+      ? statusErrors(object, old, schema)
+      : errorsBelow('', validateValue(object, schema, '', old));
+    // Validation ratcheting: errors that the stored object already had do not block an update.
+    const implicit = implicitErrors(object, isStatus);
+    const before = new Set(
+      old === undefined || implicit.length === 0 ? [] : implicitErrors(old, isStatus).map(formatFieldError),
+    );
+    errors.push(...implicit.filter((each) => !before.has(formatFieldError(each))));
+    const duplicates = listUniquenessErrors(object, schema);
+    if (duplicates.length > 0 && listUniquenessErrors(old, schema).length === 0) errors.push(...duplicates);
     if (rules === undefined) return errors;
     // CEL rules assume that required fields are present and have the declared type and size.
     if (errors.some(({ type }) => blocking.has(type))) return [...errors, unchecked];
-    return [...errors, ...rules(object, old)];
+    return [...errors, ...rules(object, old, warn)];
   };
   return {
     allowUnconditionalUpdate: false,
-    validate: (object) => validate(object),
-    validateUpdate: validate,
-    resetFields: { status: ['spec', 'metadata'] },
-    validateStatusUpdate: validate,
+    validate: (object, context) => validate(object, { warn: context?.warn }),
+    validateUpdate: (object, old, context) => validate(object, { old, warn: context?.warn }),
+    resetFields: { status: ['spec'] },
+    prepareForStatusUpdate: keepAllButStatusAndManagedFields,
+    validateStatusUpdate: (object, old, context) => validate(object, { old, warn: context?.warn, isStatus: true }),
     ...(hasStatus ? {} : { specChanged: differsBeyondMetadata }),
-    selectableFields: selectableFieldsOf(selectablePaths),
+    selectableFields,
   };
+}
+
+interface Validation {
+  readonly old?: UnstructuredObject;
+  readonly warn: StrategyContext['warn'];
+  readonly isStatus?: boolean;
+}
+
+/** A status update validates only the status, so its messages have paths relative to that. */
+function statusErrors(
+  { status }: UnstructuredObject,
+  old: UnstructuredObject | undefined,
+  root: JsonSchema,
+): FieldError[] {
+  const schema = propertyOf(root, 'status');
+  if (status === undefined || schema === undefined) return [];
+  return errorsBelow('status', validateValue(status, schema, '', old?.['status']));
+}
+
+function finalizerWarnings({ metadata }: UnstructuredObject, old: UnstructuredObject | undefined): string[] {
+  const added = new Set(metadata.finalizers).difference(new Set(old?.metadata.finalizers));
+  return [...added]
+    .filter((name) => !name.includes('/') && !standardFinalizers.has(name))
+    .toSorted()
+    .map(
+      (name) =>
+        `metadata.finalizers: ${JSON.stringify(name)}: prefer a domain-qualified finalizer name${name.includes('.') ? ' including a path (/)' : ''} to avoid accidental conflicts with other finalizer writers`,
+    );
 }
 
 function differsBeyondMetadata(object: UnstructuredObject, old: UnstructuredObject): boolean {
@@ -67,19 +123,28 @@ function differsBeyondMetadata(object: UnstructuredObject, old: UnstructuredObje
   return !equalJson(rest, oldRest);
 }
 
-/** Maps JSON paths to field selector getters. The path `.spec.color` becomes the field `spec.color`. */
+/**
+ * Maps paths such as `.spec.color` to the getters of fields such as `spec.color`. The getters see stored objects, so they apply the
+ * defaults of the object's version on the way.
+ */
 export function selectableFieldsOf(
   paths: readonly string[],
+  schemaOf: (apiVersion: string) => JsonSchema | undefined,
 ): Readonly<Record<string, (object: UnstructuredObject) => string>> {
   return Object.fromEntries(
-    paths.map((text) => {
-      const path = parseJsonPath(text);
+    paths.map((path) => {
+      const names = path.split('.').slice(1);
       const valueOf = (object: UnstructuredObject): string => {
-        const [value] = findJsonPath(object, path);
-        if (typeof value === 'string') return value;
-        return isJsonNumber(value) || typeof value === 'boolean' ? String(value) : '';
+        let value: unknown = object;
+        let schema = schemaOf(object.apiVersion);
+        for (const name of names) {
+          if (!isJsonObject(value)) return '';
+          schema &&= propertyOf(schema, name) ?? additionalOf(schema);
+          value = Object.hasOwn(value, name) ? value[name] : schema?.default;
+        }
+        return isJsonNumber(value) || typeof value === 'string' || typeof value === 'boolean' ? String(value) : '';
       };
-      return [text.replace(/^\./u, ''), valueOf];
+      return [names.join('.'), valueOf];
     }),
   );
 }

@@ -1,11 +1,12 @@
 /** Tables of custom resources: the name, then their additionalPrinterColumns. */
 import {
   findJsonPath,
+  hasFormat,
   isJsonNumber,
+  isJsonObject,
   JsonPathError,
   LargeInteger,
   parseJsonPath,
-  type JsonPath,
   type UnstructuredObject,
 } from '@naru/api';
 import type { TableColumn, TableConvertor } from '../strategy.ts';
@@ -30,12 +31,19 @@ const age: PrinterColumn = {
 
 export function customTable(columns: readonly PrinterColumn[] | undefined): TableConvertor {
   const shown = columns === undefined || columns.length === 0 ? [age] : columns;
-  return tableOf<UnstructuredObject>([nameColumn(), ...shown.map(customColumn)]);
+  const all: ColumnOf<UnstructuredObject>[] = [nameColumn()];
+  try {
+    for (const each of shown) all.push(customColumn(each));
+  } catch (error) {
+    // CRD validation does not parse paths. As upstream, the table ends before the first one that is invalid.
+    if (!(error instanceof JsonPathError)) throw error;
+  }
+  return tableOf(all);
 }
 
 function customColumn(definition: PrinterColumn): ColumnOf<UnstructuredObject> {
   const { name, type, jsonPath, format, priority } = definition;
-  const path = pathOf(jsonPath);
+  const path = parseJsonPath(jsonPath);
   const cell = (object: UnstructuredObject): unknown => cellOf(findJsonPath(object, path), type);
   return column(name, cell, {
     type: type as TableColumn['type'],
@@ -45,20 +53,10 @@ function customColumn(definition: PrinterColumn): ColumnOf<UnstructuredObject> {
   });
 }
 
-/** An unparsable path, which another version of this server may have accepted, is replaced by one that matches nothing. */
-function pathOf(text: string): JsonPath {
-  try {
-    return parseJsonPath(text);
-  } catch (error) {
-    if (error instanceof JsonPathError) return { steps: [{ type: 'index', index: 0 }] };
-    throw error;
-  }
-}
-
-/** The cell for the values found at a path. Null if there is no value, or if its type does not match the column's. */
+/** The cell for the first value found at a path. Null if there is no value, or if its type does not match the column's. */
 function cellOf(found: readonly unknown[], type: string): unknown {
   const [value] = found;
-  if (value === undefined || value === null) return null;
+  if (value === undefined) return null;
   switch (type) {
     case 'integer':
       if (value instanceof LargeInteger) return value;
@@ -70,14 +68,23 @@ function cellOf(found: readonly unknown[], type: string): unknown {
     case 'date':
       return typeof value === 'string' ? dateCell(value) : null;
     default:
-      return found.map(textOf).join(' ');
+      return textOf(value);
   }
 }
 
+/** A value as kubectl's JSONPath prints it. Lists and maps are Go's JSON: keys are sorted, and HTML characters are escaped. */
 function textOf(value: unknown): string {
-  return typeof value === 'string' ? value : JSON.stringify(value);
+  if (value === null) return '<no value>';
+  if (typeof value === 'string') return value;
+  // The raw JSON of a large integer has no prototype, and must pass as it is.
+  const sorted = (_key: string, each: unknown): unknown =>
+    isJsonObject(each) && Object.getPrototypeOf(each) !== null
+      ? Object.fromEntries(Object.entries(each).toSorted(([a], [b]) => (a < b ? -1 : 1)))
+      : each;
+  return JSON.stringify(value, sorted).replaceAll(/[<>&]/gu, (each) => `\\u00${each.charCodeAt(0).toString(16)}`);
 }
 
 function dateCell(value: string): Elapsed | string {
-  return Number.isNaN(Date.parse(value)) ? '<invalid>' : ageOf(value);
+  if (value === '') return '<unknown>';
+  return hasFormat('date-time', value) ? ageOf(value) : '<invalid>';
 }

@@ -8,7 +8,7 @@ import { encodeYaml } from '@naru/component/configuration';
 import type { CachedObject } from '../../cache/cached-object.ts';
 import type { TableConvertor } from '../../registry/strategy.ts';
 import type { ListResult } from './cache-reads.ts';
-import type { ReadView } from '../negotiation/version-view.ts';
+import { viewBytes, type ReadView } from '../negotiation/version-view.ts';
 import {
   cachedTableRow,
   concatChunks,
@@ -95,9 +95,8 @@ export function viewListBody(view: ReadView, result: ListResult): ListBody {
       `{"kind":"${listKindOf(view.served)}","apiVersion":"${apiVersionOf(view.served)}","metadata":${metadata},"items":[`,
     ),
     items: joined(result.objects, (object) => {
-      const converted = view.fromStored(parseCached(object.bytes));
-      if (view.served.schema !== undefined) return [JSON.stringify(converted)];
-      const { kind: _kind, apiVersion: _apiVersion, ...rest } = converted;
+      if (view.served.schema !== undefined) return [viewBytes(view, object.bytes)];
+      const { kind: _kind, apiVersion: _apiVersion, ...rest } = view.fromStored(parseCached(object.bytes));
       return [JSON.stringify(rest)];
     }),
     tail: listTail,
@@ -113,7 +112,7 @@ export function tableListBody(
 ): ListBody {
   const { nowMs, read } = options;
   const rowOf = (object: CachedObject): readonly (string | Buffer)[] =>
-    read === undefined
+    read === undefined || viewBytes(read, object.bytes) === object.bytes
       ? cachedTableRow(object, table, options, nowMs)
       : [tableRow(read.fromStored(parseCached(object.bytes)), table, options, nowMs)];
   return {

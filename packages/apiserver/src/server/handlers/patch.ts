@@ -34,8 +34,13 @@ export function newPatch(
   request: ApiRequest,
   kind: BodyKind,
   context: RequestContext,
+  resource: Pick<Resource, 'schema'> = kind,
 ): (old: UnstructuredObject) => UnstructuredObject {
   const body = requiredBody(request);
+  // Custom resources have no merge keys, so neither they nor their subresources support strategic merge patch.
+  const customTypes = [patchTypes.json, patchTypes.merge, patchTypes.apply];
+  if (resource.schema !== undefined && !customTypes.some((each) => each === body.mediaType))
+    throw unsupportedMediaType(customTypes);
   const apply = applierOf(body.mediaType, kind);
   const patch = new PatchBody(body, context);
   return (old) => patch.decode(apply(old, patch.value), kind);
@@ -64,7 +69,7 @@ export function newApplyPatch(
   else checkFields(cloneJson(given), kind, context);
   const config = configurationOf(given, kind);
   const application = applicationOf(request, context, { config, kind, registry });
-  const options = isCustom ? context : { ...context, fieldValidation: 'Ignore' as const };
+  const options = isCustom ? { ...context, keepsNulls: true } : { ...context, fieldValidation: 'Ignore' as const };
   return async (old) => {
     const applied = await runWithConversion(applyConfiguration(old, application), registry.versions);
     return checkObject(applied, kind, options);
@@ -163,8 +168,6 @@ function applierOf(type: string, kind: BodyKind): Apply {
       // Clone first. Otherwise the result shares unpatched parts with the old object, and defaulting could mutate them.
       return (old, patch) => applyMergePatch(cloneJson(old), patch);
     case patchTypes.strategicMerge:
-      // Custom resources have no merge keys, so they do not support strategic merge patch.
-      if (kind.schema !== undefined) throw unsupportedMediaType([patchTypes.json, patchTypes.merge, patchTypes.apply]);
       return (old, patch) => applyStrategicMergePatch(old, patch, kind.model);
     default:
       throw unsupportedMediaType([patchTypes.json, patchTypes.merge, patchTypes.strategicMerge, patchTypes.apply]);

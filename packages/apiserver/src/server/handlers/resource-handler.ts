@@ -5,7 +5,6 @@ import {
   isAlreadyExists,
   isNotFound,
   newConflict,
-  newStatusError,
   statusReasons,
   type DeleteOptions,
   type ObjectMeta,
@@ -226,7 +225,6 @@ export class ResourceHandler {
 
   async #create(request: ApiRequest, served: StoredResource): Promise<ApiResponse> {
     const { registry, view, resource } = served;
-    if (served.terminating === true) throw newTerminating(resource, 'create');
     const context = requestContextOf(request);
     const body = requiredBody(request);
     const object = decodeObjectBody(body, resource, context);
@@ -377,14 +375,6 @@ async function updateOrCreate(
       if (!isAlreadyExists(error)) throw error;
     }
   }
-}
-
-/** The 405 for a create while the resource's CRD is terminating. */
-function newTerminating({ group, resource }: Resource, action: string): Error {
-  return newStatusError('MethodNotAllowed', `${action} not allowed while custom resource definition is terminating`, {
-    ...(group === '' ? {} : { group }),
-    kind: resource,
-  });
 }
 
 /** Warns if the request sets no propagation policy and the kind orphans its dependents by default. */

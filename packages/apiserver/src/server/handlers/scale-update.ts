@@ -16,7 +16,7 @@ export async function updateScale(request: ApiRequest, served: StoredResource): 
   const { scaleOf, withScale } = served.scale ?? builtInScale;
   const context = inScope(requestContextOf(request), resource);
   const attributesOf = (scale: UnstructuredObject, old: UnstructuredObject): AdmissionAttributes => ({
-    ...registry.attributes('UPDATE', 'scale', scale, scaleOf(old), context),
+    ...registry.attributes('UPDATE', 'scale', scale, scaleOf(old, 0), context),
     name,
   });
   const mutate = async (scale: UnstructuredObject, old: UnstructuredObject): Promise<UnstructuredObject> => {
@@ -33,10 +33,13 @@ export async function updateScale(request: ApiRequest, served: StoredResource): 
       return equalJson(scale['spec'], scaleOf(applied)['spec']) ? applied : withScale(cloneJson(applied), scale);
     };
   } else {
-    const patch = verb === 'patch' ? newPatch(request, scaleKind, context) : undefined;
+    const patch = verb === 'patch' ? newPatch(request, scaleKind, context, resource) : undefined;
     const body = requiredBody(request);
     make = async (old) => {
-      const scale = patch === undefined ? decodeObjectBody(body, scaleKind, context) : patch(scaleOf(old));
+      const scale =
+        patch === undefined
+          ? decodeObjectBody(body, scaleKind, context)
+          : (served.scale?.patchScale?.(old, patch) ?? patch(scaleOf(old)));
       return withScale(cloneJson(old), await mutate(scale, old));
     };
   }

@@ -1,15 +1,16 @@
 /** autoscaling/v1 Scale of the kinds that have spec.replicas. */
 import {
   fieldInvalid,
-  findJsonPath,
   labelSelectorFrom,
   newBadRequest,
   newInternalError,
   newInvalid,
-  parseJsonPath,
   setAtJsonPath,
   type UnstructuredObject,
 } from '@naru/api';
+import { valueAt, type ScalePaths } from '../../registry/strategies/custom-scale-rules.ts';
+import type { TableConvertor } from '../../registry/strategy.ts';
+import { customTable } from '../../registry/tables/custom-table.ts';
 
 export const scaleKind = { group: 'autoscaling', version: 'v1', kind: 'Scale', model: 'V1Scale' } as const;
 
@@ -20,36 +21,52 @@ interface Scalable {
 
 /** How the Scale of a kind is read and written. */
 export interface ObjectScale {
-  scaleOf(object: UnstructuredObject): UnstructuredObject;
+  /** The Table of the Scale, if it has one. */
+  readonly table?: TableConvertor;
+  /** `absent` stands in for the replicas of a custom resource that has none. Without it, that is an error. */
+  scaleOf(object: UnstructuredObject, absent?: number): UnstructuredObject;
   /** Sets the object's replicas from the Scale. Mutates the object. */
   withScale(object: UnstructuredObject, scale: UnstructuredObject): UnstructuredObject;
+  /** Patches the object's Scale. Set for kinds whose objects may lack replicas, and so have no Scale to read. */
+  patchScale?(object: UnstructuredObject, patch: (scale: UnstructuredObject) => UnstructuredObject): UnstructuredObject;
 }
 
+/** Stands for absent replicas in a Scale that is being patched, where 0 would be a valid value. */
+const UNSET_REPLICAS = -(2 ** 31);
+
 /** The scale subresource of a custom resource, using the JSON paths in its CRD. */
-export function customScale(paths: {
-  readonly specReplicasPath: string;
-  readonly statusReplicasPath: string;
-  readonly labelSelectorPath?: string;
-}): ObjectScale {
-  const replicasPath = parseJsonPath(paths.specReplicasPath);
-  const statusPath = parseJsonPath(paths.statusReplicasPath);
-  const selectorPath = paths.labelSelectorPath === undefined ? undefined : parseJsonPath(paths.labelSelectorPath);
+export function customScale(paths: ScalePaths): ObjectScale {
+  const { specReplicasPath, statusReplicasPath, labelSelectorPath = '' } = paths;
+  const field = `the spec replicas field ${JSON.stringify(specReplicasPath)}`;
+  const steps = specReplicasPath
+    .split('.')
+    .slice(1)
+    .map((name) => ({ type: 'field', name }) as const);
+  const read = (object: UnstructuredObject, absent?: number): UnstructuredObject => {
+    const replicas = valueAt(object, specReplicasPath) ?? absent;
+    if (typeof replicas !== 'number') throw newInternalError(`${field} does not exist`);
+    const [current, selector] = [valueAt(object, statusReplicasPath), valueAt(object, labelSelectorPath)];
+    return newScale(object, {
+      replicas,
+      current: typeof current === 'number' ? current : 0,
+      selector: typeof selector === 'string' ? selector : '',
+    });
+  };
   return {
-    scaleOf(object) {
-      const [replicas] = findJsonPath(object, replicasPath);
-      if (typeof replicas !== 'number')
-        throw newInternalError(`the spec replicas field ${JSON.stringify(paths.specReplicasPath)} does not exist`);
-      const [current] = findJsonPath(object, statusPath);
-      const [selector] = selectorPath === undefined ? [] : findJsonPath(object, selectorPath);
-      return newScale(object, {
-        replicas,
-        current: typeof current === 'number' ? current : 0,
-        selector: typeof selector === 'string' ? selector : '',
-      });
+    table: customTable([
+      { name: 'Desired', type: 'integer', description: 'Number of desired replicas', jsonPath: '.spec.replicas' },
+      { name: 'Available', type: 'integer', description: 'Number of actual replicas', jsonPath: '.status.replicas' },
+      { name: 'Age', type: 'date', jsonPath: '.metadata.creationTimestamp' },
+    ]),
+    scaleOf: read,
+    patchScale(object, patch) {
+      const scale = patch(read(object, UNSET_REPLICAS));
+      if ((scale as Scalable).spec?.replicas === UNSET_REPLICAS) throw newBadRequest(`${field} cannot be empty`);
+      return scale;
     },
     withScale(object, scale) {
-      const replicas = checkScale(object, scale);
-      setAtJsonPath(object, replicasPath, replicas);
+      // The object's strategy checks the range.
+      setAtJsonPath(object, { steps }, replicasOf(object, scale));
       return withPreconditions(object, scale);
     },
   };
@@ -85,21 +102,23 @@ function selectorText(object: UnstructuredObject, selector: unknown): string {
 
 /** Sets `spec.replicas` from the Scale. @throws StatusError BadRequest or Invalid. */
 function withScale(object: UnstructuredObject, scale: UnstructuredObject): UnstructuredObject {
-  const replicas = checkScale(object, scale);
+  const replicas = replicasOf(object, scale);
+  if (replicas < 0)
+    throw newInvalid(scaleKind, scale.metadata.name ?? '', [
+      fieldInvalid('spec.replicas', replicas, 'must be greater than or equal to 0'),
+    ]);
   (object as Scalable).spec = { ...(object as Scalable).spec, replicas };
   return withPreconditions(object, scale);
 }
 
-/** Validates a Scale and returns its desired replicas. @throws StatusError BadRequest or Invalid. */
-function checkScale(object: UnstructuredObject, scale: UnstructuredObject): number {
+/** The desired replicas of a Scale. @throws StatusError BadRequest if it is another object's. */
+function replicasOf(object: UnstructuredObject, scale: UnstructuredObject): number {
   const { replicas = 0 } = (scale as Scalable).spec ?? {};
   const { name = '' } = scale.metadata;
   if (name !== '' && name !== object.metadata.name)
     throw newBadRequest(
       `the name of the object (${name}) does not match the name on the URL (${object.metadata.name ?? ''})`,
     );
-  if (replicas < 0)
-    throw newInvalid(scaleKind, name, [fieldInvalid('spec.replicas', replicas, 'must be greater than or equal to 0')]);
   return replicas;
 }
 

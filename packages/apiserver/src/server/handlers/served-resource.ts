@@ -27,8 +27,6 @@ export interface ServedResource {
   readonly scale?: ObjectScale | undefined;
   /** The deprecation warning that every request for the resource gets. */
   readonly deprecation?: string | undefined;
-  /** True while the CRD is being deleted. Creates are rejected. */
-  readonly terminating?: boolean;
 }
 
 /** All served resources by group, version and plural name. */

@@ -4,6 +4,8 @@ import {
   booleanParameter,
   cloneJson,
   newBadRequest,
+  newMethodNotSupported,
+  newNotFound,
   parseJson,
   type DeleteOptions,
   type Pod,
@@ -71,6 +73,10 @@ export class SubresourceHandler {
   async handle(request: ApiRequest, served: ServedResource): Promise<ApiResponse> {
     const { info } = request;
     const definition = served.resource.subresources.find((each) => each.name === info.subresource);
+    if (served.resource.schema !== undefined) {
+      if (definition === undefined) throw newNotFound(served.resource, info.name);
+      if (!definition.verbs.includes(info.verb)) throw newMethodNotSupported(served.resource, info.verb);
+    }
     if (definition === undefined || (served.resource.namespaced && info.namespace === '')) throw noSuchResource();
     // A proxy forwards OPTIONS too, which has no verb in discovery.
     const isProxied = info.subresource === 'proxy' && info.verb === 'options';
@@ -185,9 +191,9 @@ export class SubresourceHandler {
     const mediaType = mediaTypeFor(request.mediaType, apiVersionOf(resource), resource.kind);
     if (request.info.verb !== 'get')
       return { type: 'value', code: 200, value: await updateScale(request, served), mediaType };
-    const { scaleOf } = served.scale ?? builtInScale;
+    const { scaleOf, table } = served.scale ?? builtInScale;
     const object = parseJson((await this.#readVersion(request, served)).toString()) as UnstructuredObject;
-    return { type: 'value', code: 200, value: scaleOf(readView?.fromStored(object) ?? object), mediaType };
+    return { type: 'value', code: 200, value: scaleOf(readView?.fromStored(object) ?? object), mediaType, table };
   }
 
   async #bind(request: ApiRequest, registry: GenericRegistry): Promise<ApiResponse> {

@@ -21,6 +21,8 @@ export interface ReadView {
   readonly served: Resource;
   /** Converts to the served version without mutating the argument. */
   fromStored(object: UnstructuredObject): UnstructuredObject;
+  /** Remembers the encoded objects that `fromStored` leaves as they are, so that each is parsed only once. */
+  readonly unchanged?: WeakSet<Buffer>;
 }
 
 /** Returns the view for a resource, or undefined if the resource is the storage version. */
@@ -38,7 +40,11 @@ export function viewOf(resource: Resource): VersionView | undefined {
 
 /** Converts a stored object's JSON bytes to the view's version. */
 export function viewBytes(view: ReadView, bytes: Buffer): Buffer {
-  return Buffer.from(JSON.stringify(view.fromStored(parseJson(bytes.toString()) as UnstructuredObject)));
+  if (view.unchanged?.has(bytes) === true) return bytes;
+  const converted = Buffer.from(JSON.stringify(view.fromStored(parseJson(bytes.toString()) as UnstructuredObject)));
+  if (!converted.equals(bytes)) return converted;
+  view.unchanged?.add(bytes);
+  return bytes;
 }
 
 /** Encodes watch frames in the view's version. */

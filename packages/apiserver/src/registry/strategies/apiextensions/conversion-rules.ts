@@ -4,6 +4,7 @@
  */
 import {
   fieldForbidden,
+  fieldInvalid,
   fieldNotSupported,
   fieldRequired,
   type CustomResourceDefinition,
@@ -40,4 +41,29 @@ export function conversionErrors(conversion: Conversion | undefined): FieldError
       ? []
       : [fieldForbidden(`${path}.conversionReviewVersions`, why)]),
   ];
+}
+
+/** A conversion webhook's `caBundle`, if there is one, must hold at least one PEM certificate. */
+export function caBundleErrors(conversion: Conversion | undefined): FieldError[] {
+  const caBundle = conversion?.webhook?.clientConfig?.caBundle ?? '';
+  const pem = Buffer.from(caBundle, 'base64').toString();
+  const blocks = [...pem.matchAll(/^-----BEGIN ([A-Z\d ]+)-----([^-]*)-----END \1-----/gmu)];
+  if (caBundle === '' || blocks.some(([, type, text = '']) => type === 'CERTIFICATE' && isDerSequence(text))) return [];
+  const problem =
+    blocks.length === 0 ? 'unable to parse bytes as PEM block' : 'no valid certificate authority data seen';
+  return [
+    fieldInvalid(
+      'spec.conversion.webhookClientConfig.caBundle',
+      caBundle,
+      `unable to load root certificates: ${problem}`,
+    ),
+  ];
+}
+
+/** Whether base64 text has the outer structure of a certificate: one DER sequence with a length of one or two bytes. */
+function isDerSequence(text: string): boolean {
+  const der = Buffer.from(text, 'base64');
+  const lengthBytes = (der[1] ?? 0) - 0x80;
+  if (der[0] !== 0x30 || der.length < 4 || (lengthBytes !== 1 && lengthBytes !== 2)) return false;
+  return der.length === 2 + lengthBytes + der.readUIntBE(2, lengthBytes);
 }

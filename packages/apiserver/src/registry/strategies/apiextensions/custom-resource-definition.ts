@@ -1,26 +1,31 @@
 /** CustomResourceDefinitions (k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/validation). */
 import {
+  cloneJson,
   equalJson,
-  fieldDuplicate,
   fieldInvalid,
   fieldNotSupported,
   fieldRequired,
   isConditionTrue,
   isDns1035Label,
   isDns1123Subdomain,
-  parseJsonPath,
+  isJsonObject,
+  isKnownFormat,
+  jsonTypeOf,
+  nestedSchemasOf,
+  newDecodeError,
   setCondition,
   type CustomResourceDefinition,
   type FieldError,
   type JsonSchema,
   type UnstructuredObject,
 } from '@naru/api';
-import { schemaRuleErrors } from '@naru/cel';
-import type { Strategy } from '../../strategy.ts';
-import { immutableMessage, invalidAll, required, tooMany } from '../field-rules.ts';
+import type { Strategy, StrategyContext } from '../../strategy.ts';
+import { immutableMessage, invalidAll } from '../field-rules.ts';
+import { keepFields } from '../keep-fields.ts';
 import { approvalErrors } from './api-approval.ts';
-import { conversionErrors } from './conversion-rules.ts';
-import { structuralErrors } from './structural-rules.ts';
+import { caBundleErrors, conversionErrors } from './conversion-rules.ts';
+import { decodeNestedSchemas } from './schema-rules.ts';
+import { schemaOfVersion, versionErrors } from './version-rules.ts';
 
 export const cleanupFinalizer = 'customresourcecleanup.apiextensions.k8s.io';
 
@@ -36,25 +41,36 @@ export const customResourceDefinitionStrategy: Strategy = {
   applyDefaults(object) {
     const { spec } = object as { spec?: Spec };
     if (spec === undefined) return;
+    decodeSchemas(object);
     const { names } = spec as { names?: Spec['names'] };
     if (names !== undefined && (names.kind ?? '') !== '') {
       if ((names.singular ?? '') === '') names.singular = names.kind.toLowerCase();
       if ((names.listKind ?? '') === '') names.listKind = `${names.kind}List`;
     }
+    // The status subresource is an empty struct, which the API's model leaves untyped.
+    for (const { subresources } of specOf(object).versions ?? [])
+      if (isJsonObject(subresources?.status)) subresources.status = {};
     spec.conversion ??= { strategy: 'None' };
-    const service = spec.conversion.webhook?.clientConfig?.service;
+    const { clientConfig, conversionReviewVersions } = spec.conversion.webhook ?? {};
+    if (clientConfig === undefined && (conversionReviewVersions ?? []).length === 0) delete spec.conversion.webhook;
+    const service = clientConfig?.service;
     if (service !== undefined) service.port ??= 443;
   },
   prepareForCreate(object) {
+    checkDecoding(object, undefined);
     object['status'] = { storedVersions: storageVersionsOf(object) };
   },
   prepareForUpdate(object, old) {
+    checkDecoding(object, old);
     const status = (old['status'] ?? {}) as { storedVersions?: string[] };
     const stored = status.storedVersions ?? [];
     const added = storageVersionsOf(object).filter((each) => !stored.includes(each));
     object['status'] = added.length === 0 ? status : { ...status, storedVersions: [...stored, ...added] };
   },
+  // As upstream, a status update may change metadata, so that one write can finish the cleanup and remove its finalizer.
+  prepareForStatusUpdate: (object, old) => keepFields(object, old, 'spec'),
   prepareForDelete(object, { now }) {
+    object.metadata.deletionTimestamp = now;
     const finalizers = object.metadata.finalizers ?? [];
     if (!finalizers.includes(cleanupFinalizer)) object.metadata.finalizers = [...finalizers, cleanupFinalizer];
     const status = (object['status'] ?? {}) as { conditions?: Condition[] };
@@ -66,20 +82,79 @@ export const customResourceDefinitionStrategy: Strategy = {
     };
     object['status'] = { ...status, conditions: [...setCondition(status.conditions, terminating as Condition, now)] };
   },
-  validate: (object) => [
-    ...nameErrors(typed(object)),
-    ...specErrors(typed(object).spec),
-    ...approvalErrors(typed(object)),
-  ],
-  validateUpdate: (object, old) => [
-    ...nameErrors(typed(object)),
-    ...specErrors(typed(object).spec, specOf(old).versions),
+  validate: (object, context) => definitionErrors(typed(object), undefined, context?.warn),
+  validateUpdate: (object, old, context) => [
+    ...definitionErrors(typed(object), typed(old), context?.warn),
     ...immutableErrors(typed(object), typed(old)),
-    ...approvalErrors(typed(object), typed(old)),
-    ...storedVersionErrors(typed(object)),
+    ...changedCaBundleErrors(typed(object), typed(old)),
   ],
-  validateStatusUpdate: (object) => storedVersionErrors(typed(object)),
+  validateStatusUpdate: (object) => namesErrors(typed(object).status?.acceptedNames ?? {}, 'status.acceptedNames'),
 };
+
+function definitionErrors(
+  definition: CustomResourceDefinition,
+  old: CustomResourceDefinition | undefined,
+  warn: StrategyContext['warn'],
+): FieldError[] {
+  if (warn !== undefined) {
+    const known = new Set(old === undefined ? [] : unknownFormatsOf(old));
+    for (const format of unknownFormatsOf(definition))
+      if (!known.has(format)) warn(`unrecognized format ${JSON.stringify(format)}`);
+  }
+  return [
+    ...nameErrors(definition),
+    ...specErrors(definition, specOf(old ?? {}).versions),
+    ...storedVersionErrors(definition),
+    ...approvalErrors(definition, old),
+    ...(definition.spec?.preserveUnknownFields === true ? [preserveUnknownFieldsError] : []),
+  ];
+}
+
+const preserveUnknownFieldsError = fieldInvalid(
+  'spec.preserveUnknownFields',
+  true,
+  'cannot set to true, set x-kubernetes-preserve-unknown-fields to true in spec.versions[*].schema instead',
+);
+
+const schemasOf = (object: object): JsonSchema[] =>
+  (specOf(object).versions ?? []).flatMap((version) => schemaOfVersion(version) ?? []);
+
+/** Completes the decoding of the schemas in place, and returns the first error. */
+function decodeSchemas(object: object): string | undefined {
+  return schemasOf(object)
+    .map(decodeNestedSchemas)
+    .find((error) => error !== undefined);
+}
+
+function decodingError(object: UnstructuredObject): string | undefined {
+  const statuses = (specOf(object).versions ?? []).map(({ subresources }): unknown => subresources?.status ?? {});
+  const wrong = statuses.find((status) => !isJsonObject(status));
+  if (wrong === undefined) return decodeSchemas(object);
+  return `json: cannot unmarshal ${jsonTypeOf(wrong)} into Go struct field CustomResourceSubresources.spec.versions.subresources.status of type v1.CustomResourceSubresourceStatus`;
+}
+
+/** @throws StatusError BadRequest if a version cannot be decoded, unless the CRD was stored with that error. */
+function checkDecoding(object: UnstructuredObject, old: UnstructuredObject | undefined): void {
+  const error = decodingError(object);
+  if (error !== undefined && (old === undefined || error !== decodingError(cloneJson(old))))
+    throw newDecodeError({ group: 'apiextensions.k8s.io', version: 'v1', kind: object.kind }, error);
+}
+
+function unknownFormatsOf(definition: CustomResourceDefinition): string[] {
+  const within = (schema: JsonSchema): string[] => {
+    const { type, format } = schema;
+    const isUnknown = type === 'string' && typeof format === 'string' && !isKnownFormat(format);
+    return [...(isUnknown ? [format] : []), ...nestedSchemasOf(schema).flatMap(([, each]) => within(each))];
+  };
+  return schemasOf(definition).flatMap(within);
+}
+
+/** An invalid caBundle is allowed until the CRD is established, because injectors fill it in after the CRD is created. */
+function changedCaBundleErrors({ spec }: CustomResourceDefinition, old: CustomResourceDefinition): FieldError[] {
+  const wasValid =
+    isConditionTrue(old.status?.conditions, 'Established') && caBundleErrors(specOf(old).conversion).length === 0;
+  return wasValid ? caBundleErrors(spec?.conversion) : [];
+}
 
 /** The spec before validation, in which any field may be missing. */
 function specOf(object: object): Partial<Spec> {
@@ -98,12 +173,10 @@ function nameErrors({ metadata, spec }: CustomResourceDefinition): FieldError[] 
 }
 
 /** On update, `before` holds the versions of the old CRD. */
-function specErrors(spec: Spec | undefined, before: readonly Version[] = []): FieldError[] {
-  if (spec === undefined) return [fieldRequired('spec')];
-  const { group, scope, versions, conversion } = spec;
-  if ((versions as unknown) === undefined) return [fieldRequired('spec.versions')];
+function specErrors(definition: CustomResourceDefinition, before: readonly Version[] = []): FieldError[] {
+  const { group, scope, names, versions = [], conversion, preserveUnknownFields } = specOf(definition);
   const errors: FieldError[] = [];
-  if ((group ?? '') === '') errors.push(fieldRequired('spec.group'));
+  if (group === undefined || group === '') errors.push(fieldRequired('spec.group'));
   else if (isDns1123Subdomain(group).length > 0)
     errors.push(...invalidAll('spec.group', group, isDns1123Subdomain(group)));
   else if (!group.includes('.'))
@@ -111,31 +184,34 @@ function specErrors(spec: Spec | undefined, before: readonly Version[] = []): Fi
   if ((scope ?? '') === '') errors.push(fieldRequired('spec.scope'));
   else if (scope !== 'Cluster' && scope !== 'Namespaced')
     errors.push(fieldNotSupported('spec.scope', scope, ['Cluster', 'Namespaced']));
-  if (spec.preserveUnknownFields === true)
+  // Schemas that were stored before their nested parts were decoded may have keywords of any type.
+  const decoded = cloneJson(versions);
+  const isDecodable = decodeSchemas({ spec: { versions: decoded } }) === undefined;
+  const isLegacy = preserveUnknownFields === true;
+  if (isLegacy && conversion?.strategy === 'Webhook')
     errors.push(
-      fieldInvalid(
-        'spec.preserveUnknownFields',
-        true,
-        'cannot set to true, set x-kubernetes-preserve-unknown-fields to true in spec.versions[*].schema instead',
-      ),
+      fieldInvalid('spec.conversion.strategy', 'Webhook', 'must be None if spec.preserveUnknownFields is true'),
     );
-  errors.push(...namesErrors(spec.names), ...versionListErrors(versions));
-  for (const [i, version] of versions.entries()) {
-    const old = before.find(({ name }) => name === version.name);
-    errors.push(...versionErrors(version, `spec.versions[${i}]`, old));
-  }
-  return [...errors, ...conversionErrors(conversion)];
+  const missing = (['plural', 'singular', 'kind', 'listKind'] as const).filter(
+    (field) => (names?.[field] ?? '') === '',
+  );
+  return [
+    ...errors,
+    ...versionListErrors(versions),
+    ...missing.map((field) => fieldRequired(`spec.names.${field}`)),
+    ...namesErrors(names ?? {}, 'spec.names'),
+    ...(isDecodable ? versionErrors(decoded, { before, isLegacy }) : []),
+    ...conversionErrors(conversion),
+  ];
 }
 
-function namesErrors(names: Spec['names'] | undefined): FieldError[] {
-  const path = 'spec.names';
-  if (names === undefined) return [fieldRequired(path)];
+/** Validates the names that are set. */
+function namesErrors(names: Partial<Spec['names']>, path: string): FieldError[] {
   const { plural, singular, kind, listKind, shortNames = [], categories = [] } = names;
   const label = (field: string, value: string): FieldError[] => invalidAll(field, value, isDns1035Label(value));
   const errors: FieldError[] = [];
   for (const [field, value] of Object.entries({ plural, singular, kind, listKind })) {
-    if (value === undefined || value === '') errors.push(fieldRequired(`${path}.${field}`));
-    else {
+    if (value !== undefined && value !== '') {
       // Kinds must be DNS labels, except that they may contain uppercase letters.
       const messages = isDns1035Label(field.toLowerCase().endsWith('kind') ? value.toLowerCase() : value);
       const prefix = field.toLowerCase().endsWith('kind') ? 'may have mixed case, but should otherwise match: ' : '';
@@ -155,106 +231,10 @@ function versionListErrors(versions: readonly Version[]): FieldError[] {
   const names = versions.map(({ name }) => name);
   if (new Set(names).size !== names.length) errors.push(fieldInvalid(path, names, 'must contain unique version names'));
   if (versions.filter(({ storage }) => storage).length !== 1)
-    errors.push(fieldInvalid(path, names, 'must have exactly one version marked as storage version'));
-  return errors;
-}
-
-function versionErrors(version: Version, path: string, old: Version | undefined): FieldError[] {
-  const { name, schema, additionalPrinterColumns = [], subresources, selectableFields = [] } = version;
-  const errors = [...invalidAll(`${path}.name`, name ?? '', isDns1035Label(name ?? ''))];
-  const openApi = schema?.openAPIV3Schema as unknown as JsonSchema | undefined;
-  if (openApi === undefined) errors.push(fieldRequired(`${path}.schema.openAPIV3Schema`));
-  else
     errors.push(
-      ...structuralErrors(openApi, `${path}.schema.openAPIV3Schema`),
-      ...schemaRuleErrors(openApi, `${path}.schema.openAPIV3Schema`, {
-        isUnchanged: equalJson(schema, old?.schema),
-      }),
+      fieldInvalid(path, names.length === 0 ? null : names, 'must have exactly one version marked as storage version'),
     );
-  for (const [i, each] of additionalPrinterColumns.entries())
-    errors.push(...columnErrors(each, `${path}.additionalPrinterColumns[${i}]`));
-  const scale = subresources?.scale;
-  if (scale !== undefined) {
-    const at = `${path}.subresources.scale`;
-    errors.push(...scalePathErrors(`${at}.specReplicasPath`, scale.specReplicasPath, '.spec'));
-    errors.push(...scalePathErrors(`${at}.statusReplicasPath`, scale.statusReplicasPath, '.status'));
-    if (scale.labelSelectorPath !== undefined && !/^\.(spec|status)\./u.test(scale.labelSelectorPath))
-      errors.push(
-        fieldInvalid(
-          `${at}.labelSelectorPath`,
-          scale.labelSelectorPath,
-          'should be a json path under either .spec or .status',
-        ),
-      );
-  }
-  return [...errors, ...selectableErrors(selectableFields, `${path}.selectableFields`, openApi)];
-}
-
-const SELECTABLE_FIELDS_MAX = 8;
-
-/** Validates `selectableFields`: each must point to a string, integer or boolean field of the schema. */
-function selectableErrors(
-  fields: NonNullable<Version['selectableFields']>,
-  path: string,
-  schema: JsonSchema | undefined,
-): FieldError[] {
-  const errors = fields.length > SELECTABLE_FIELDS_MAX ? [tooMany(path, fields.length, SELECTABLE_FIELDS_MAX)] : [];
-  const seen = new Set<string>();
-  for (const [i, { jsonPath }] of fields.entries()) {
-    const at = `${path}[${i}].jsonPath`;
-    const wrong = pathErrors(at, jsonPath);
-    errors.push(...wrong);
-    if (wrong.length > 0) continue;
-    const field = schemaAt(schema, jsonPath);
-    if (field === undefined)
-      errors.push(fieldInvalid(at, jsonPath, 'is an invalid path: does not refer to a valid field'));
-    else if (!['boolean', 'integer', 'string'].includes(field.type ?? ''))
-      errors.push(
-        fieldInvalid(
-          at,
-          jsonPath,
-          'must point to a field of type string, boolean or integer. Enum string fields and strings with formats are allowed.',
-        ),
-      );
-    if (seen.has(jsonPath)) errors.push(fieldDuplicate(at, jsonPath));
-    seen.add(jsonPath);
-  }
   return errors;
-}
-
-function schemaAt(schema: JsonSchema | undefined, jsonPath: string): JsonSchema | undefined {
-  let found = schema;
-  for (const name of jsonPath.split('.').slice(1)) found = found?.properties?.[name];
-  return found;
-}
-
-const columnTypes = ['boolean', 'date', 'integer', 'number', 'string'];
-
-function columnErrors(column: NonNullable<Version['additionalPrinterColumns']>[number], path: string): FieldError[] {
-  const { name, type, jsonPath } = column;
-  const errors = required(`${path}.name`, name);
-  if ((type ?? '') === '') errors.push(fieldRequired(`${path}.type`, `must be one of ${columnTypes.join(',')}`));
-  else if (!columnTypes.includes(type))
-    errors.push(fieldInvalid(`${path}.type`, type, `must be one of ${columnTypes.join(',')}`));
-  return [...errors, ...pathErrors(`${path}.jsonPath`, jsonPath)];
-}
-
-function pathErrors(path: string, text: string | undefined): FieldError[] {
-  if (text === undefined || text === '') return [fieldRequired(path)];
-  if (!text.startsWith('.')) return [fieldInvalid(path, text, 'must be a simple json path starting with .')];
-  try {
-    parseJsonPath(text);
-    return [];
-  } catch (error) {
-    return [fieldInvalid(path, text, `is an invalid path: ${(error as Error).message}`)];
-  }
-}
-
-function scalePathErrors(path: string, text: string | undefined, below: string): FieldError[] {
-  if (text === undefined || text === '') return [fieldRequired(path)];
-  const errors = pathErrors(path, text);
-  if (errors.length > 0) return errors;
-  return text.startsWith(`${below}.`) ? [] : [fieldInvalid(path, text, `should be a json path under ${below}`)];
 }
 
 function immutableErrors(definition: CustomResourceDefinition, old: CustomResourceDefinition): FieldError[] {
@@ -273,7 +253,10 @@ function immutableErrors(definition: CustomResourceDefinition, old: CustomResour
 
 function storedVersionErrors(definition: CustomResourceDefinition): FieldError[] {
   const names = (specOf(definition).versions ?? []).map(({ name }) => name);
-  return (definition.status?.storedVersions ?? []).flatMap((version, i) =>
+  const stored = definition.status?.storedVersions ?? [];
+  if (stored.length === 0)
+    return [fieldInvalid('status.storedVersions', null, 'must have at least one stored version')];
+  return stored.flatMap((version, i) =>
     names.includes(version)
       ? []
       : [

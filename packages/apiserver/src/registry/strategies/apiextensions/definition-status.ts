@@ -1,6 +1,21 @@
 /** Computes a CRD's accepted names and conditions (k8s.io/apiextensions-apiserver/pkg/controller/status). */
-import { findCondition, isConditionTrue, setCondition, type CustomResourceDefinition, type Resource } from '@naru/api';
+import {
+  cloneJson,
+  fieldInvalid,
+  findCondition,
+  formatFieldErrors,
+  isConditionTrue,
+  removeCondition,
+  setCondition,
+  type CustomResourceDefinition,
+  type JsonSchema,
+  type Resource,
+} from '@naru/api';
 import { approvalCondition } from './api-approval.ts';
+import { caBundleErrors } from './conversion-rules.ts';
+import { cleanupFinalizer } from './custom-resource-definition.ts';
+import { decodeNestedSchemas } from './schema-rules.ts';
+import { structuralErrors } from './structural-rules.ts';
 
 type Status = NonNullable<CustomResourceDefinition['status']>;
 type Names = CustomResourceDefinition['spec']['names'];
@@ -13,8 +28,9 @@ interface TakenNames {
 }
 
 /**
- * Computes the desired status of a CRD. Names that no other resource in the group uses are accepted. Once all names are accepted,
- * the CRD is Established and stays so. The result equals the current status if that is up to date.
+ * Computes the desired status of a CRD. Names that no other resource in the group uses are accepted. Once all names are accepted
+ * and its caBundle is valid, the CRD is Established and stays so.
+ * The result equals the current status if that is up to date.
  */
 export function definitionStatus(
   definition: CustomResourceDefinition,
@@ -22,7 +38,7 @@ export function definitionStatus(
   builtIn: readonly Resource[],
   now: string,
 ): Status {
-  const { spec, status } = definition;
+  const { metadata, spec, status } = definition;
   const before = status ?? {};
   const taken = takenNames(definition, others, builtIn);
   const { accepted, conflict } = acceptNames(spec.names, before.acceptedNames, taken);
@@ -30,32 +46,64 @@ export function definitionStatus(
     conflict === undefined
       ? { type: 'NamesAccepted', status: 'True', reason: 'NoConflicts', message: 'no conflicts found' }
       : { type: 'NamesAccepted', status: 'False', ...conflict };
-  const approval = approvalCondition(definition);
-  const approved = approval === undefined ? before.conditions : setCondition(before.conditions, approval, now);
-  let conditions = setCondition(approved, namesAccepted, now);
-  if (conflict === undefined)
-    conditions = setCondition(
-      conditions,
-      {
-        type: 'Established',
-        status: 'True',
-        reason: 'InitialNamesAccepted',
-        message: 'the initial names have been accepted',
-      },
-      now,
-    );
-  else if (!isConditionTrue(conditions, 'Established') && findCondition(conditions, 'Established') === undefined)
-    conditions = setCondition(
-      conditions,
-      {
-        type: 'Established',
-        status: 'False',
-        reason: 'NotAccepted',
-        message: 'not all names are accepted',
-      },
-      now,
-    );
-  return { ...before, acceptedNames: accepted, conditions: [...conditions] };
+  const isDeleting =
+    metadata.deletionTimestamp !== undefined && metadata.finalizers?.includes(cleanupFinalizer) === true;
+  const nonStructural = nonStructuralCondition(definition);
+  const wanted: readonly (Condition | undefined)[] = [
+    approvalCondition(definition),
+    namesAccepted,
+    establishedCondition(definition, conflict),
+    nonStructural,
+    isDeleting ? deletionInProgress : undefined,
+  ];
+  const observed = metadata.generation === undefined ? {} : { observedGeneration: metadata.generation };
+  let conditions =
+    nonStructural === undefined ? removeCondition(before.conditions, 'NonStructuralSchema') : (before.conditions ?? []);
+  for (const each of wanted)
+    if (each !== undefined) conditions = setCondition(conditions, { ...each, ...observed }, now);
+  return { ...before, ...observed, acceptedNames: accepted, conditions: [...conditions] };
+}
+
+const deletionInProgress: Condition = {
+  type: 'Terminating',
+  status: 'True',
+  reason: 'InstanceDeletionInProgress',
+  message: 'CustomResource deletion is in progress',
+};
+
+export const deletionCompleted: Condition = {
+  type: 'Terminating',
+  status: 'False',
+  reason: 'InstanceDeletionCompleted',
+  message: 'removed all instances',
+};
+
+function establishedCondition(
+  { spec, status }: CustomResourceDefinition,
+  conflict: Conflict | undefined,
+): Condition | undefined {
+  const type = 'Established';
+  if (isConditionTrue(status?.conditions, type)) return findCondition(status?.conditions, type);
+  if (conflict !== undefined)
+    return { type, status: 'False', reason: 'NotAccepted', message: 'not all names are accepted' };
+  return caBundleErrors(spec.conversion).length > 0
+    ? { type, status: 'False', reason: 'InvalidCABundle', message: 'The conversion webhook CABundle is invalid' }
+    : { type, status: 'True', reason: 'InitialNamesAccepted', message: 'the initial names have been accepted' };
+}
+
+/** Only CRDs that were stored under laxer rules, such as those of v1beta1, can have this condition. */
+function nonStructuralCondition({ spec }: CustomResourceDefinition): Condition | undefined {
+  const errors =
+    spec.preserveUnknownFields === true ? [fieldInvalid('spec.preserveUnknownFields', true, 'must be false')] : [];
+  for (const [i, version] of spec.versions.entries()) {
+    const schema = cloneJson(version.schema?.openAPIV3Schema) as JsonSchema | undefined;
+    const path = `spec.versions[${i}].schema.openAPIV3Schema`;
+    if (schema === undefined) continue;
+    const error = decodeNestedSchemas(schema);
+    errors.push(...(error === undefined ? structuralErrors(schema, path) : [fieldInvalid(path, '', error)]));
+  }
+  if (errors.length === 0) return undefined;
+  return { type: 'NonStructuralSchema', status: 'True', reason: 'Violations', message: formatFieldErrors(errors) };
 }
 
 function takenNames(

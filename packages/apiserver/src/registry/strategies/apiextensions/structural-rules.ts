@@ -1,154 +1,175 @@
-/**
- * Validates that a CRD schema is structural (k8s.io/apiextensions-apiserver/pkg/apiserver/schema, apis/apiextensions/validation).
- */
+/** Validates that a CRD schema is structural (k8s.io/apiextensions-apiserver/pkg/apiserver/schema). */
 import {
-  isPattern,
+  additionalOf,
+  compilePattern,
+  equalJson,
   fieldForbidden,
   fieldInvalid,
-  fieldNotSupported,
   fieldRequired,
-  validateValue,
+  formatFieldError,
+  nestedSchemasOf,
+  propertyOf,
   type FieldError,
   type JsonSchema,
 } from '@naru/api';
 
-const types = ['array', 'boolean', 'integer', 'number', 'object', 'string'];
-const unsupported = ['$ref', '$schema', 'id', 'additionalItems', 'definitions', 'dependencies', 'patternProperties'];
-/** Structural keywords, which are forbidden inside allOf, anyOf, oneOf and not. */
-const structural = [
-  'title',
-  'description',
-  'type',
-  'default',
-  'additionalProperties',
-  'nullable',
-  'x-kubernetes-preserve-unknown-fields',
-  'x-kubernetes-embedded-resource',
-  'x-kubernetes-int-or-string',
-] as const;
+/** Where a schema stands, in the words of upstream's message for a missing type. */
+type Level = 'at the root' | 'for specified array items' | 'for specified object fields';
 
-/** Validates the root schema of a custom resource. */
+/** Keywords that are forbidden inside allOf, anyOf, oneOf and not, with the name of their zero value. */
+const structuralKeywords = {
+  type: 'empty',
+  title: 'empty',
+  description: 'empty',
+  default: 'undefined',
+  additionalProperties: 'undefined',
+  nullable: 'false',
+  'x-kubernetes-preserve-unknown-fields': 'false',
+  'x-kubernetes-embedded-resource': 'false',
+  'x-kubernetes-int-or-string': 'false',
+  'x-kubernetes-list-map-keys': 'empty',
+  'x-kubernetes-list-type': 'undefined',
+  'x-kubernetes-map-type': 'undefined',
+  'x-kubernetes-validations': 'empty',
+} as const satisfies Partial<Record<keyof JsonSchema, string>>;
+
+/** The only `anyOf` that may name types. */
+const intOrString = [{ type: 'integer' }, { type: 'string' }];
+
+/** Validates the root schema of a custom resource. The errors are sorted. */
 export function structuralErrors(schema: JsonSchema, path: string): FieldError[] {
-  if (schema.type === undefined || schema.type === '')
-    return [fieldRequired(`${path}.type`, 'must not be empty at the root'), ...keywordErrors(schema, path)];
-  if (schema.type !== 'object')
-    return [fieldInvalid(`${path}.type`, schema.type, 'must be object at the root'), ...keywordErrors(schema, path)];
-  return nodeErrors(schema, path);
+  const undeclared = junctorsOf(schema).flatMap(([at, inner]) =>
+    undeclaredErrors(inner, schema, { path: `${path}.${at}`, outside: path }),
+  );
+  return [...nodeErrors(schema, path, 'at the root'), ...undeclared].toSorted((a, b) =>
+    formatFieldError(a) < formatFieldError(b) ? -1 : 1,
+  );
 }
 
-function nodeErrors(schema: JsonSchema, path: string): FieldError[] {
-  const errors = [...keywordErrors(schema, path), ...extensionErrors(schema, path), ...junctorErrors(schema, path)];
-  const { items, properties, additionalProperties } = schema;
-  if (schema.type === 'array' && items === undefined) errors.push(fieldRequired(`${path}.items`, 'must be specified'));
-  if (items !== undefined) {
-    if (Array.isArray(items))
-      errors.push(fieldForbidden(`${path}.items`, 'items must be a schema object and not an array'));
-    else errors.push(...childErrors(items, `${path}.items`, 'array items'));
-  }
-  for (const [name, each] of Object.entries(properties ?? {}))
-    errors.push(...childErrors(each, `${path}.properties[${name}]`, 'object fields'));
-  if (additionalProperties === undefined) return errors;
-  if (properties !== undefined && Object.keys(properties).length > 0)
+/** The error for a keyword that must have one value: Required if it is absent, Invalid otherwise. */
+export function wrongKeyword(path: string, value: string | undefined, detail: string): FieldError {
+  return value === undefined || value === '' ? fieldRequired(path, detail) : fieldInvalid(path, value, detail);
+}
+
+const isJunctor = (path: string): boolean => /^(allOf|anyOf|oneOf|not)/u.test(path);
+const junctorsOf = (schema: JsonSchema): [string, JsonSchema][] =>
+  nestedSchemasOf(schema).filter(([at]) => isJunctor(at));
+
+function nodeErrors(schema: JsonSchema, path: string, level: Level): FieldError[] {
+  const errors = [
+    ...typeErrors(schema, path, level),
+    ...resourceErrors(schema, path, level),
+    ...patternErrors(schema, path),
+  ];
+  if (schema.type === 'array' && schema.items === undefined)
+    errors.push(fieldRequired(`${path}.items`, 'must be specified'));
+  if (schema['x-kubernetes-int-or-string'] === true)
+    for (const keyword of ['x-kubernetes-preserve-unknown-fields', 'x-kubernetes-embedded-resource'] as const)
+      if (schema[keyword] === true)
+        errors.push(fieldInvalid(`${path}.${keyword}`, true, 'must be false if x-kubernetes-int-or-string is true'));
+  for (const [at, each] of nestedSchemasOf(withoutIntOrString(schema))) {
+    const below = at === 'items' ? 'for specified array items' : 'for specified object fields';
     errors.push(
-      fieldForbidden(`${path}.additionalProperties`, 'additionalProperties and properties are mutual exclusive'),
+      ...(isJunctor(at) ? constraintErrors(each, `${path}.${at}`) : nodeErrors(each, `${path}.${at}`, below)),
     );
-  if (additionalProperties === false)
-    errors.push(fieldForbidden(`${path}.additionalProperties`, 'additionalProperties cannot be set to false'));
-  else if (additionalProperties !== true)
-    errors.push(...childErrors(additionalProperties, `${path}.additionalProperties`, 'object fields'));
+  }
   return errors;
 }
 
-function childErrors(schema: JsonSchema, path: string, what: string): FieldError[] {
-  const errors = nodeErrors(schema, path);
+function withoutIntOrString(schema: JsonSchema): JsonSchema {
+  const strip = (each: JsonSchema): JsonSchema => (equalJson(each.anyOf, intOrString) ? { ...each, anyOf: [] } : each);
+  const [first, ...rest] = schema.allOf ?? [];
+  return first === undefined ? strip(schema) : { ...strip(schema), allOf: [strip(first), ...rest] };
+}
+
+function typeErrors(schema: JsonSchema, path: string, level: Level): FieldError[] {
+  const { type = '' } = schema;
+  const at = `${path}.type`;
+  if (schema['x-kubernetes-embedded-resource'] === true && type !== 'object')
+    return [wrongKeyword(at, type, 'must be object if x-kubernetes-embedded-resource is true')];
+  if (type !== '')
+    return level === 'at the root' && type !== 'object' ? [fieldInvalid(at, type, 'must be object at the root')] : [];
   const mayBeUntyped =
     schema['x-kubernetes-int-or-string'] === true || schema['x-kubernetes-preserve-unknown-fields'] === true;
-  if ((schema.type ?? '') === '' && !mayBeUntyped)
-    errors.unshift(fieldRequired(`${path}.type`, `must not be empty for specified ${what}`));
-  return errors;
+  return mayBeUntyped ? [] : [fieldRequired(at, `must not be empty ${level}`)];
 }
 
-function keywordErrors(schema: JsonSchema, path: string): FieldError[] {
+/** The root and embedded resources implicitly have `apiVersion`, `kind` and `metadata`. */
+function resourceErrors(schema: JsonSchema, path: string, level: Level): FieldError[] {
+  const [isRoot, isEmbedded] = [level === 'at the root', schema['x-kubernetes-embedded-resource'] === true];
+  if (!isRoot && !isEmbedded) return [];
   const errors: FieldError[] = [];
-  for (const keyword of unsupported)
-    if (Object.hasOwn(schema, keyword))
-      errors.push(fieldForbidden(`${path}.${keyword}`, `${keyword} is not supported`));
-  const { type, pattern, default: value } = schema;
-  if (type !== undefined && type !== '' && !types.includes(type))
-    errors.push(fieldNotSupported(`${path}.type`, type, types));
-  if (schema.uniqueItems === true)
+  if (schema.additionalProperties !== undefined) {
+    const where = isRoot ? 'at the root' : 'if x-kubernetes-embedded-resource is set';
+    errors.push(fieldForbidden(`${path}.additionalProperties`, `must not be used ${where}`));
+  }
+  for (const [name, wanted] of Object.entries({ apiVersion: 'string', kind: 'string', metadata: 'object' })) {
+    const { type = '' } = propertyOf(schema, name) ?? { type: wanted };
+    if (type !== wanted) errors.push(fieldInvalid(`${path}.properties[${name}].type`, type, `must be ${wanted}`));
+  }
+  if (isRoot && restrictsMoreThanNames(propertyOf(schema, 'metadata') ?? {}))
     errors.push(
       fieldForbidden(
-        `${path}.uniqueItems`,
-        'uniqueItems cannot be set to true since the runtime complexity becomes quadratic',
+        `${path}.properties[metadata]`,
+        'must not specify anything other than name and generateName, but metadata is implicitly specified',
       ),
     );
-  if (pattern !== undefined && !isPattern(pattern))
-    errors.push(fieldInvalid(`${path}.pattern`, pattern, 'must be a valid regular expression'));
-  if (value !== undefined)
-    errors.push(...validateValue(value, schema, `${path}.default`).map((error) => ({ ...error })));
+  if (isEmbedded && schema['x-kubernetes-preserve-unknown-fields'] !== true && schema.properties === undefined)
+    errors.push(
+      fieldRequired(
+        `${path}.properties`,
+        'must not be empty if x-kubernetes-embedded-resource is true without x-kubernetes-preserve-unknown-fields',
+      ),
+    );
   return errors;
 }
 
-function extensionErrors(schema: JsonSchema, path: string): FieldError[] {
-  const errors: FieldError[] = [];
-  const { type } = schema;
-  if (schema['x-kubernetes-embedded-resource'] === true && type !== 'object')
-    errors.push(fieldInvalid(`${path}.type`, type ?? '', 'must be object if x-kubernetes-embedded-resource is true'));
-  const listType = schema['x-kubernetes-list-type'];
-  const keys = schema['x-kubernetes-list-map-keys'] ?? [];
-  if (listType !== undefined) {
-    if (!['atomic', 'set', 'map'].includes(listType))
-      errors.push(fieldNotSupported(`${path}.x-kubernetes-list-type`, listType, ['atomic', 'set', 'map']));
-    if (type !== 'array')
-      errors.push(fieldInvalid(`${path}.type`, type ?? '', 'must be array if x-kubernetes-list-type is specified'));
-    if (listType === 'map' && keys.length === 0)
-      errors.push(
-        fieldRequired(`${path}.x-kubernetes-list-map-keys`, 'must not be empty if x-kubernetes-list-type is map'),
-      );
+function restrictsMoreThanNames({ properties = {}, ...keywords }: JsonSchema): boolean {
+  return (
+    Object.keys(keywords).some((keyword) => !['type', 'default', 'example', 'externalDocs'].includes(keyword)) ||
+    Object.keys(properties).some((name) => name !== 'name' && name !== 'generateName')
+  );
+}
+
+function patternErrors({ pattern = '' }: JsonSchema, path: string): FieldError[] {
+  try {
+    compilePattern(pattern);
+    return [];
+  } catch (error) {
+    const detail = `must be a valid regular expression, but isn't: ${(error as Error).message}`;
+    return [fieldInvalid(`${path}.pattern`, pattern, detail)];
   }
-  const mapType = schema['x-kubernetes-map-type'];
-  if (mapType !== undefined && !['atomic', 'granular'].includes(mapType))
-    errors.push(fieldNotSupported(`${path}.x-kubernetes-map-type`, mapType, ['atomic', 'granular']));
-  return errors;
 }
 
-/** Schemas inside allOf, anyOf, oneOf and not may only constrain fields that are also declared outside of them. */
-function junctorErrors(schema: JsonSchema, path: string): FieldError[] {
-  const errors: FieldError[] = [];
-  for (const name of ['allOf', 'anyOf', 'oneOf'] as const)
-    for (const [i, each] of (schema[name] ?? []).entries())
-      errors.push(...narrowingErrors(each, schema, { path: `${path}.${name}[${i}]`, outside: path }));
-  if (schema.not !== undefined)
-    errors.push(...narrowingErrors(schema.not, schema, { path: `${path}.not`, outside: path }));
-  return errors;
+/** Validates a schema inside allOf, anyOf, oneOf or not, which may only constrain values. */
+function constraintErrors(schema: JsonSchema, path: string): FieldError[] {
+  const errors = patternErrors(schema, path);
+  for (const [keyword, zero] of Object.entries(structuralKeywords)) {
+    const value = schema[keyword as keyof JsonSchema];
+    if (value !== undefined && (zero === 'undefined' || (value !== false && value !== '')))
+      errors.push(fieldForbidden(`${path}.${keyword}`, `must be ${zero} to be structural`));
+  }
+  if (propertyOf(schema, 'metadata') !== undefined)
+    errors.push(fieldForbidden(`${path}.properties[metadata]`, 'must not be specified in a nested context'));
+  return [...errors, ...nestedSchemasOf(schema).flatMap(([at, each]) => constraintErrors(each, `${path}.${at}`))];
 }
 
-function narrowingErrors(
+/** Fields constrained inside allOf, anyOf, oneOf or not must be declared outside too. Upstream checks only those of the root. */
+function undeclaredErrors(
   inner: JsonSchema,
-  outer: JsonSchema,
+  outer: JsonSchema | undefined,
   { path, outside }: { readonly path: string; readonly outside: string },
 ): FieldError[] {
-  const errors: FieldError[] = [];
-  const mayHaveType = outer['x-kubernetes-int-or-string'] === true;
-  for (const keyword of structural)
-    if (inner[keyword] !== undefined && inner[keyword] !== '' && inner[keyword] !== false)
-      if (keyword !== 'type' || !mayHaveType)
-        errors.push(fieldForbidden(`${path}.${keyword}`, 'must be empty to be structural'));
-  for (const [name, each] of Object.entries(inner.properties ?? {})) {
-    const property = outer.properties?.[name];
-    const at = { path: `${path}.properties[${name}]`, outside: `${outside}.properties[${name}]` };
-    if (property === undefined) errors.push(fieldRequired(at.outside, `because it is defined in ${at.path}`));
-    else errors.push(...narrowingErrors(each, property, at));
-  }
-  if (inner.items !== undefined) {
-    const at = { path: `${path}.items`, outside: `${outside}.items` };
-    if (outer.items === undefined) errors.push(fieldRequired(at.outside, `because it is defined in ${at.path}`));
-    else errors.push(...narrowingErrors(inner.items, outer.items, at));
-  }
-  for (const name of ['allOf', 'anyOf', 'oneOf'] as const)
-    for (const [i, each] of (inner[name] ?? []).entries())
-      errors.push(...narrowingErrors(each, outer, { path: `${path}.${name}[${i}]`, outside }));
-  if (inner.not !== undefined) errors.push(...narrowingErrors(inner.not, outer, { path: `${path}.not`, outside }));
-  return errors;
+  if (outer === undefined) return [fieldRequired(outside, `because it is defined in ${path}`)];
+  const below = (at: string): { path: string; outside: string } => ({
+    path: `${path}.${at}`,
+    outside: `${outside}.${at}`,
+  });
+  return [
+    ...junctorsOf(inner).flatMap(([at, each]) => undeclaredErrors(each, outer, { ...below(at), outside })),
+    ...(inner.items === undefined ? [] : undeclaredErrors(inner.items, outer.items, below('items'))),
+    ...Object.entries(inner.properties ?? {}).flatMap(([name, each]) =>
+      undeclaredErrors(each, propertyOf(outer, name) ?? additionalOf(outer), below(`properties[${name}]`)),
+    ),
+  ];
 }

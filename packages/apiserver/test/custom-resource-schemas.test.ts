@@ -1,0 +1,159 @@
+/** The schema of a custom resource over its life: writes, reads after a schema change, and data stored under laxer rules. */
+import t from 'tap';
+import { EtcdClient } from '@naru/etcd-client';
+import { eventually } from '@naru/testkit';
+import { ApiFixture, startStore, type Answer } from './api-fixture.ts';
+
+const definitions = '/apis/apiextensions.k8s.io/v1/customresourcedefinitions';
+const string = { type: 'string' };
+const preserve = { 'x-kubernetes-preserve-unknown-fields': true };
+const embedded = { type: 'object', 'x-kubernetes-embedded-resource': true, ...preserve };
+
+await using store = await startStore();
+await using etcd = new EtcdClient({ endpoints: [store.clientUrl] });
+await using api = await ApiFixture.start(store);
+
+const versionsOf = (properties: object, more: object = {}): object[] => [
+  { name: 'v1', served: true, storage: true, schema: { openAPIV3Schema: { type: 'object', properties } }, ...more },
+];
+const definitionOf = (plural: string, versions: object[], spec: object = {}): Record<string, unknown> => ({
+  kind: 'CustomResourceDefinition',
+  apiVersion: 'apiextensions.k8s.io/v1',
+  metadata: { name: `${plural}.example.com`, uid: plural, generation: 1 },
+  spec: {
+    group: 'example.com',
+    scope: 'Cluster',
+    names: { plural, singular: `a-${plural}`, kind: plural, listKind: `${plural}List` },
+    conversion: { strategy: 'None' },
+    versions,
+    ...spec,
+  },
+  status: { storedVersions: ['v1'] },
+});
+const objectOf = (kind: string, fields: object): object => ({
+  kind,
+  apiVersion: 'example.com/v1',
+  metadata: { name: 'one' },
+  ...fields,
+});
+const pathOf = (plural: string): string => `/apis/example.com/v1/${plural}`;
+const merge = async (path: string, body: object): Promise<Answer> =>
+  await api.request('PATCH', path, { type: 'application/merge-patch+json', body });
+const apply = async (plural: string, fields: object): Promise<Answer> =>
+  await api.request('PATCH', `${pathOf(plural)}/one?fieldManager=ann`, {
+    type: 'application/apply-patch+yaml',
+    body: objectOf(plural, fields),
+  });
+const plant = async (key: string, value: object): Promise<unknown> =>
+  await etcd.put({ key: Buffer.from(`/registry/${key}`), value: Buffer.from(JSON.stringify(value)) });
+const plantDefinition = async (plural: string, versions: object[], spec: object = {}): Promise<unknown> =>
+  await plant(
+    `apiextensions.k8s.io/customresourcedefinitions/${plural}.example.com`,
+    definitionOf(plural, versions, spec),
+  );
+
+async function define(plural: string, versions: object[], spec: object = {}): Promise<void> {
+  const answer = await api.request('POST', definitions, { body: definitionOf(plural, versions, spec) });
+  if (answer.status !== 201) throw new Error(answer.text);
+}
+
+async function until(path: string, test: (answer: Answer) => boolean): Promise<Answer> {
+  return await eventually(async () => {
+    const answer = await api.request('GET', path);
+    if (!test(answer)) throw new Error(answer.text);
+    return answer;
+  });
+}
+
+await t.test('preserved lists keep their items, and applying null to a plain field is refused', async (t) => {
+  await define(
+    'crates',
+    versionsOf({ anything: preserve, things: { type: 'array', items: { type: 'object' }, ...preserve }, a: string }),
+  );
+  const lists = { anything: [{ colour: 'red' }], things: [{ colour: 'blue' }] };
+  const made = await api.request('POST', `${pathOf('crates')}?fieldValidation=Strict`, {
+    body: objectOf('crates', lists),
+  });
+  t.match(made, { status: 201, body: lists });
+  t.match(await apply('crates', { a: null }), { status: 422, text: /must be of type string/u });
+});
+
+await t.test('reads follow the current schema, and the generation does not notice', async (t) => {
+  const one = `${pathOf('shelves')}/one`;
+  const revise = async (versions: object[]): Promise<Answer> =>
+    await merge(`${definitions}/shelves.example.com`, { spec: { versions } });
+  await define('shelves', versionsOf({ old: string }));
+  await apply('shelves', { old: 'kept in the store' });
+  await until(one, ({ text }) => text.includes('kept in the store'));
+  await revise(versionsOf({ size: string }));
+  await until(one, ({ text }) => !text.includes('kept in the store'));
+  t.notMatch((await api.request('GET', pathOf('shelves'))).text, 'kept in the store');
+  await revise(versionsOf({ size: { ...string, default: 'M' } }, { selectableFields: [{ jsonPath: '.size' }] }));
+  await until(`${pathOf('shelves')}?fieldSelector=size%3DM`, ({ text }) => text.includes('"name":"one"'));
+  t.match((await merge(one, { metadata: { labels: { a: 'b' } } })).body, { size: 'M', metadata: { generation: 1 } });
+  await until(`${definitions}/shelves.example.com`, ({ text }) => !/"observedGeneration":[12]/u.test(text));
+  t.match((await api.request('GET', `${definitions}/shelves.example.com`)).body.status, { observedGeneration: 3 });
+});
+
+await t.test('an object that is invalid under the rules for embedded resources and scale stays usable', async (t) => {
+  const scale = { specReplicasPath: '.spec.replicas', statusReplicasPath: '.status.replicas' };
+  await define('nests', versionsOf({ pod: embedded, spec: preserve, a: string }, { subresources: { scale } }));
+  const pod = { apiVersion: 'v1', kind: 'Pod', metadata: { labels: { a: 'x y' } } };
+  const spec = { replicas: -1 };
+  t.match(await apply('nests', { pod }), { status: 422, text: /pod\.metadata\.labels/u });
+  t.match(await apply('nests', { spec }), { status: 422, text: /non-negative/u });
+  const malformed = { ...pod, metadata: { ...pod.metadata, annotations: { a: 1 }, unknown: 1 } };
+  await plant('example.com/nests/one', objectOf('nests', { pod: malformed, spec }));
+  const one = `${pathOf('nests')}/one`;
+  t.same(((await api.request('GET', one)).body as { pod?: unknown }).pod, pod);
+  t.equal((await merge(one, { a: 'x' })).status, 200);
+  t.equal((await merge(one, { spec: { replicas: -2 } })).status, 422);
+  t.equal((await api.request('DELETE', one)).status, 200);
+});
+
+await t.test('a CRD that was stored with a schema that is now invalid is served, updated and deleted', async (t) => {
+  const schemas = {
+    described: { metadata: { type: 'object', description: 'not structural' } },
+    undecodable: { list: { type: 'array', items: { type: 'string', maxLength: 'ten' } } },
+  };
+  for (const [plural, properties] of Object.entries(schemas)) {
+    const self = `${definitions}/${plural}.example.com`;
+    const refused = await api.request('POST', definitions, { body: definitionOf(plural, versionsOf(properties)) });
+    t.equal(refused.status, plural === 'described' ? 422 : 400, refused.text);
+    await plantDefinition(plural, versionsOf(properties));
+    await until(self, ({ text }) => text.includes('NonStructuralSchema'));
+    t.equal((await apply(plural, {})).status, 201);
+    t.equal((await merge(self, { spec: { names: { categories: ['all'] } } })).status, 200);
+    await api.request('DELETE', self);
+    await until(self, ({ status }) => status === 404);
+  }
+});
+
+await t.test('a CRD that was stored with preserveUnknownFields prunes nothing', async (t) => {
+  await plantDefinition('legacies', versionsOf({ a: { type: 'object' } }), { preserveUnknownFields: true });
+  const fields = { a: { b: 1 }, c: [{ d: 1 }] };
+  t.match(await apply('legacies', fields), { status: 201, body: fields });
+});
+
+await t.test('a CRD is not established until its caBundle is valid', async (t) => {
+  const webhook = { conversionReviewVersions: ['v1'], clientConfig: { url: 'https://localhost', caBundle: 'Cg==' } };
+  const self = `${definitions}/bundles.example.com`;
+  const setBundle = async (caBundle: string | null): Promise<Answer> =>
+    await merge(self, { spec: { conversion: { webhook: { clientConfig: { caBundle } } } } });
+  await define('bundles', versionsOf({}), { conversion: { strategy: 'Webhook', webhook } });
+  await until(self, ({ text }) => text.includes('InvalidCABundle'));
+  t.equal((await api.request('GET', pathOf('bundles'))).status, 404);
+  await setBundle(null);
+  await until(pathOf('bundles'), ({ status }) => status === 200);
+  t.equal((await setBundle('Cg==')).status, 422);
+});
+
+await t.test('apply cannot create an object while its CRD is terminating', async (t) => {
+  const self = `${definitions}/embers.example.com`;
+  await define('embers', versionsOf({}));
+  await merge(self, { metadata: { finalizers: ['example.com/hold'] } });
+  await until(pathOf('embers'), ({ status }) => status === 200);
+  await api.request('DELETE', self);
+  await until(self, ({ text }) => text.includes('InstanceDeletionCompleted'));
+  t.equal((await apply('embers', {})).status, 403);
+});
