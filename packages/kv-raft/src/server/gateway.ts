@@ -3,7 +3,7 @@ import { Readable } from 'node:stream';
 import type { SecureContextOptions } from 'node:tls';
 import { fastify, type FastifyInstance, type FastifyReply } from 'fastify';
 import * as etcd from '@naru/etcd';
-import { renewServer, withoutSchemas, type DynamicTls, type Logger } from '@naru/component';
+import { keepParsingWhilePaused, renewServer, withoutSchemas, type DynamicTls, type Logger } from '@naru/component';
 import { EtcdError, isEtcdError } from '@naru/etcd';
 import type { AuthGuard, Credentials, CredentialsOf } from './auth-guard.ts';
 import { adminOnly, authMethods, encodeAuthResponse } from './auth-methods.ts';
@@ -94,6 +94,7 @@ function newSecureServer(
   const handshake = { ALPNProtocols: [...alpnProtocols], requestCert, rejectUnauthorized: requestCert };
   const app = fastify({ ...base, https: { ...limits, ...context(), ...handshake } });
   renewServer(app.server, [tls], context);
+  keepParsingWhilePaused(app.server);
   return app;
 }
 
