@@ -116,6 +116,13 @@ await t.test('zeros that were meant come through, those that were not set do not
     spec: { replicas: 0, template: { spec: { containers: [{ name: '', ports: [{ containerPort: 0 }] }] } } },
     status: {},
   });
+  const webhooks = [{ rules: [{ scope: '' }] }];
+  const configuration = {
+    kind: 'ValidatingWebhookConfiguration',
+    apiVersion: 'admissionregistration.k8s.io/v1',
+    webhooks,
+  };
+  t.strictSame(protobufCodec.decode(protobufCodec.encode(configuration)), configuration, 'in an inlined struct');
   t.end();
 });
 

@@ -17,18 +17,25 @@ export class ProtobufReader {
     return this.#struct(type, message) as Record<string, unknown>;
   }
 
-  /** Converts a decoded message to JSON. Returns undefined if the field should be omitted. */
-  #struct(type: Protobuf.Type, message: Record<string, unknown>): unknown {
+  /**
+   * Converts a decoded message to JSON. Returns undefined if the field should be omitted. An inlined message has no schema of
+   * its own, so it gets the `zeroFields` of its parent.
+   */
+  #struct(type: Protobuf.Type, message: Record<string, unknown>, parentZeroFields?: ReadonlySet<string>): unknown {
     const name = type.fullName.slice(1);
     const special = specialMessages[name];
     if (special !== undefined) return special(message);
-    const { inlined, zeroFields, keys } = this.#messages.shapeOf(type);
+    const { inlined, keys, zeroFields: own } = this.#messages.shapeOf(type);
+    const zeroFields = parentZeroFields ?? own;
     const json: Record<string, unknown> = {};
     for (const field of type.fieldsArray) {
       const value = message[field.name];
       if (value === undefined) continue;
       if (inlined.has(field)) {
-        Object.assign(json, this.#value(field, value));
+        Object.assign(
+          json,
+          this.#struct(field.resolvedType as Protobuf.Type, value as Record<string, unknown>, zeroFields),
+        );
         continue;
       }
       const isZero = value === '' || value === 0 || value === 0n || value === false;
