@@ -95,7 +95,7 @@ function conversion(hook: ConversionHook): Step[] {
     stored('later', 'after create'),
     ...lists('in mixed versions'),
     crd.ask('list as Table', 'GET', crd.path('?includeObject=Object', 'v3'), { headers: AS_TABLE }),
-    crd.ask('watch', 'GET', crd.path('?watch=1&fieldSelector=spec.shade%3Dv1', 'v3'), { events: 1 }),
+    crd.ask('watch', 'GET', crd.path('?watch=1&resourceVersion=0&fieldSelector=spec.shade%3Dv1', 'v3'), { events: 1 }),
     crd.patch('an empty patch migrates', '/v1', {}),
     stored('v1', 'after migration'),
     crd.ask('patch the status', 'PATCH', crd.path('/v2/status', 'v3'), {

@@ -185,7 +185,9 @@ function readsFromStorage(): Topic {
     crd.ask(`get the status ${when}`, 'GET', crd.path('/one/status')),
     crd.ask(`list ${when}`, 'GET', crd.path()),
     crd.ask(`list as Table ${when}`, 'GET', crd.path('?includeObject=Object'), { headers: AS_TABLE }),
-    crd.ask(`watch ${when}`, 'GET', crd.path('?watch=1&fieldSelector=metadata.name%3Done'), { events: 1 }),
+    crd.ask(`watch ${when}`, 'GET', crd.path('?watch=1&resourceVersion=0&fieldSelector=metadata.name%3Done'), {
+      events: 1,
+    }),
   ];
   return {
     install: crd.install([version(before, withStatus)]),
@@ -313,11 +315,10 @@ function subresources(): Topic {
       ),
       crd.patch('unknown patch of the object', '/one', {}, { type: types.unknown }),
       crd.patch('apply the scale with a conflict', '/one/scale?fieldManager=ann', scale(6), { type: APPLY }),
-      crd.patch('apply the scale', '/one/scale?fieldManager=ann&force=true', scale(6), { type: APPLY }),
-      crd.ask('get after applying the scale', 'GET', crd.path('/one')),
+      crd.patch('apply the scale', '/one/scale?fieldManager=ann&force=true&dryRun=All', scale(6), { type: APPLY }),
       crd.ask('put the scale', 'PUT', crd.path('/one/scale'), { body: scale(4) }),
       crd.ask('put a negative scale', 'PUT', crd.path('/one/scale'), { body: scale(-1) }),
-      crd.ask('put too large a scale', 'PUT', crd.path('/one/scale'), { body: scale(2 ** 31) }),
+      crd.ask('put too large a scale', 'PUT', crd.path('/one/scale'), { body: scale(2 ** 31), encoding: 'json' }),
       crd.ask('put a stale scale', 'PUT', crd.path('/one/scale'), { body: scale(5, { resourceVersion: '1' }) }),
       crd.ask('get after scaling', 'GET', crd.path('/one')),
       crd.ask('get the scale as Table', 'GET', crd.path('/one/scale'), { headers: AS_TABLE }),

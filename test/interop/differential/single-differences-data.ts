@@ -37,6 +37,9 @@ export const singleDifferences: ReadonlySet<string> = new Set([
   'server: apply a bad type @ outcome',
   // Replicas that nobody owns can be applied by a Scale: upstream makes an earlier owner up.
   'apply: the scale @ outcome',
+  // Kubernetes 1.34 fails to apply the Scale of a custom resource (500), and names the Scale's version in a conflict.
+  'crd herds: apply the scale @ outcome',
+  'crd herds: apply the scale with a conflict @ message',
   // Unknown fields of an object in another version are not reported.
   'custom: create a thing of another version @ headers.warning',
   // A path that is not served gets a 404 Status instead of plain text.

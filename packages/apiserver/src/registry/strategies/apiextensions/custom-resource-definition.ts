@@ -231,9 +231,7 @@ function versionListErrors(versions: readonly Version[]): FieldError[] {
   const names = versions.map(({ name }) => name);
   if (new Set(names).size !== names.length) errors.push(fieldInvalid(path, names, 'must contain unique version names'));
   if (versions.filter(({ storage }) => storage).length !== 1)
-    errors.push(
-      fieldInvalid(path, names.length === 0 ? null : names, 'must have exactly one version marked as storage version'),
-    );
+    errors.push(fieldInvalid(path, names, 'must have exactly one version marked as storage version'));
   return errors;
 }
 
