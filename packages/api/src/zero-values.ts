@@ -37,13 +37,8 @@ export function zeroValueOf(type: FieldType): unknown {
   }
 }
 
-interface Walk {
-  changed: boolean;
-  /** The metadata of the top-level object. */
-  readonly metadata: unknown;
-}
-
-type Visit = (value: unknown, walk: Walk) => void;
+/** `metadata` is that of the top-level object. */
+type Visit = (value: unknown, metadata: unknown) => void;
 
 interface FieldPlan {
   readonly isOmitted: ((value: unknown) => boolean) | undefined;
@@ -85,8 +80,8 @@ function omissionOf(field: FieldSchema): FieldPlan['isOmitted'] {
 
 function visitorOfModel(model: string): Visit {
   let plan: ModelPlan | undefined;
-  return (value, walk) => {
-    if (isJsonObject(value)) normalizeFields((plan ??= planOf(model)), value, walk);
+  return (value, metadata) => {
+    if (isJsonObject(value)) normalizeFields((plan ??= planOf(model)), value, metadata);
   };
 }
 
@@ -97,21 +92,16 @@ function visitorOf(type: FieldType, visitAny: Visit | undefined): Visit | undefi
   if (type.type !== 'array' && type.type !== 'map') return undefined;
   const visit = visitorOf(type.items, visitAny);
   if (visit === undefined) return undefined;
-  return (value, walk) => {
-    if (Array.isArray(value)) for (const each of value) visit(each, walk);
-    else if (isJsonObject(value)) for (const key in value) visit(value[key], walk);
+  return (value, metadata) => {
+    if (Array.isArray(value)) for (const each of value) visit(each, metadata);
+    else if (isJsonObject(value)) for (const key in value) visit(value[key], metadata);
   };
-}
-
-/** Upstream rounds in defaulting. Doing it here also covers stored objects, for which rounding must not count as a change. */
-function visitResourceList(value: unknown, walk: Walk): void {
-  if (roundResourceList(value)) walk.changed = true;
 }
 
 function visitorOfSchemaUnion(): Visit {
   const visit = visitorOfModel(JSON_SCHEMA);
-  return (value, walk) => {
-    for (const each of Array.isArray(value) ? value : [value]) visit(each, walk);
+  return (value, metadata) => {
+    for (const each of Array.isArray(value) ? value : [value]) visit(each, metadata);
   };
 }
 
@@ -131,7 +121,8 @@ function planOf(model: string): ModelPlan {
     fields.set(name, {
       // Defaulting replaces absent scaling policies, whereas validation refuses an empty list of them.
       isOmitted: model === 'V2HPAScalingRules' && name === 'policies' ? undefined : omissionOf(field),
-      visit: isRounded ? visitResourceList : visitorOf(field, visitAny),
+      // Upstream rounds in defaulting. Doing it here also covers stored objects and templates.
+      visit: isRounded ? roundResourceList : visitorOf(field, visitAny),
     });
   }
   const filled = entries
@@ -142,33 +133,24 @@ function planOf(model: string): ModelPlan {
   return plan;
 }
 
-function normalizeFields({ fields, filled }: ModelPlan, object: JsonObject, walk: Walk): void {
+function normalizeFields({ fields, filled }: ModelPlan, object: JsonObject, metadata: unknown): void {
   for (const name in object) {
     const field = fields.get(name);
     if (field === undefined) continue;
     const value = object[name];
-    if (value !== null && field.isOmitted?.(value) !== true) field.visit?.(value, walk);
+    if (value !== null && field.isOmitted?.(value) !== true) field.visit?.(value, metadata);
     // An empty managedFields list clears the entries, whereas an absent one preserves them.
-    else if (name !== 'managedFields' || object !== walk.metadata) {
-      delete object[name];
-      walk.changed = true;
-    }
+    else if (name !== 'managedFields' || object !== metadata) delete object[name];
   }
-  for (const { name, type } of filled)
-    if (object[name] === undefined) {
-      object[name] = zeroValueOf(type);
-      walk.changed = true;
-    }
+  for (const { name, type } of filled) if (object[name] === undefined) object[name] = zeroValueOf(type);
 }
 
 /**
  * Gives `object`, of a model such as `V1Pod`, Go's form of zero values, in place. It removes nulls, empty lists and maps, and the
  * zeros of `omitempty` fields, and adds the zeros that Go always serializes. Zeros of pointer fields stay, and so do unknown
- * fields and values of the wrong type. Returns whether anything changed. Throws an Error if the model is unknown.
+ * fields and values of the wrong type. Throws an Error if the model is unknown.
  */
-export function normalizeZeroValues(model: string, object: object): boolean {
+export function normalizeZeroValues(model: string, object: object): void {
   const fields = object as JsonObject;
-  const walk = { changed: false, metadata: model === 'V1ObjectMeta' ? fields : fields['metadata'] };
-  normalizeFields(planOf(model), fields, walk);
-  return walk.changed;
+  normalizeFields(planOf(model), fields, model === 'V1ObjectMeta' ? fields : fields['metadata']);
 }

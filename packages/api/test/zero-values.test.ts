@@ -1,5 +1,5 @@
 import t from 'tap';
-import { builtInSchemas, normalizeZeroValues } from '../src/index.ts';
+import { normalizeZeroValues } from '../src/index.ts';
 
 function normalized(model: string, value: object): object {
   const copy = structuredClone(value);
@@ -52,15 +52,5 @@ await t.test('each kind of Go field has one form of its zero value', (t) => {
     ['unknown fields and wrong types', 'V1PodSpec', { other: '', containers: 'x' }, { other: '', containers: 'x' }],
   ];
   for (const [why, model, given, wanted] of table) t.strictSame(normalized(model, given), wanted, `${why}: ${model}`);
-  t.end();
-});
-
-await t.test('it reports a change once', (t) => {
-  const pod = { spec: { hostNetwork: false } };
-  t.strictSame([normalizeZeroValues('V1Pod', pod), normalizeZeroValues('V1Pod', pod)], [true, false]);
-  t.strictSame(
-    Object.keys(builtInSchemas()).filter((model) => normalizeZeroValues(model, normalized(model, {}))),
-    [],
-  );
   t.end();
 });

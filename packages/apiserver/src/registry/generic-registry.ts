@@ -191,7 +191,7 @@ export class GenericRegistry {
     if (strategy.prepareForCreate !== undefined) strategy.prepareForCreate(object, strategyContext(context));
     else if (this.#hasStatus) delete object['status'];
     if (strategy.emptyStatus !== undefined) object['status'] ??= structuredClone(strategy.emptyStatus);
-    this.#normalize(object);
+    if (resource.schema === undefined) normalizeZeroValues(resource.model, object);
     this.check(object, [
       ...validateObjectMeta(object.metadata, resource),
       ...(strategy.validate?.(object, strategyContext(context)) ?? []),
@@ -217,9 +217,14 @@ export class GenericRegistry {
     return await this.#written(object, value, result.revision);
   }
 
-  /** Gives an object of a built-in kind the zero values of a decoded one. */
-  #normalize(object: UnstructuredObject): void {
-    if (this.resource.schema === undefined) normalizeZeroValues(this.resource.model, object);
+  /**
+   * Decodes and defaults a stored object of a built-in kind like a request body. An earlier release may have stored other zero
+   * values or fewer defaults, which must not count as a change.
+   */
+  #normalizeStored(object: UnstructuredObject): void {
+    if (this.resource.schema !== undefined) return;
+    normalizeZeroValues(this.resource.model, object);
+    this.strategy.applyDefaults?.(object);
   }
 
   /** Converts the object to the storage version. Rolls back the hook's transition if the conversion fails. */
@@ -310,9 +315,7 @@ export class GenericRegistry {
       if (current === undefined) throw newNotFound(this.resource, name);
       const stored: StoredValue = current;
       const old = await this.#fromStored(readObject(key, stored));
-      // Earlier releases stored other zeros and fewer defaults. That must not count as a change.
-      this.#normalize(old);
-      if (this.resource.schema === undefined) this.strategy.applyDefaults?.(old);
+      this.#normalizeStored(old);
       try {
         const done = await this.#tryUpdate(key, old, stored, context, step);
         if ('current' in done) {

@@ -254,7 +254,7 @@ class ObjectTrial {
     if (this.#resource.kind === 'Namespace')
       await this.#send('PUT', `${this.#path}/finalize`, { body: { ...this.#base, spec: {} } });
     // No controller is there to take these off.
-    if (this.#resource.kind.startsWith('PersistentVolume'))
+    if (/^(?:PersistentVolume|VolumeAttributesClass)/u.test(this.#resource.kind))
       await this.#send('PATCH', this.#path, { type: patchTypes.merge, body: { metadata: { finalizers: null } } });
     // Definitions go after their objects.
     if (this.#resource.kind === 'CustomResourceDefinition')
@@ -305,6 +305,17 @@ function storedForm(kind: string, sent: JsonObject): JsonObject {
       for (const port of (spec['ports'] ?? []) as JsonObject[]) if (port['targetPort'] === 0) delete port['targetPort'];
       const takesConfig = spec['sessionAffinity'] === 'ClientIP' && config !== undefined;
       return { ...sent, spec: takesConfig ? { ...spec, sessionAffinityConfig: config } : spec };
+    }
+    case 'ServiceAccount': {
+      // Only the names of its Secrets are kept.
+      const { secrets = [] } = sent as { readonly secrets?: readonly JsonObject[] };
+      const names = secrets.map(({ name }) => (name === undefined ? {} : { name }));
+      return names.length === 0 ? sent : { ...sent, secrets: names };
+    }
+    case 'Lease': {
+      // Coordinated leader election is off.
+      const { strategy: _s, preferredHolder: _p, ...spec } = objectAt(sent, 'spec');
+      return { ...sent, spec };
     }
     case 'Secret': {
       // Text is for writing only: it is kept as data.

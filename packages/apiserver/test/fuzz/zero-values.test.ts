@@ -66,6 +66,14 @@ await t.test(`a protobuf round trip changes nothing (seed ${SEED})`, async (t) =
     if (read !== written) throw new Error(`${what}: ${read} became ${written}`);
   };
 
+  const overwrite = async (key: Buffer, object: object, path: string): Promise<void> => {
+    const { header } = await etcd.put({ key, value: Buffer.from(JSON.stringify(object)) });
+    await eventually(async () => {
+      const { resourceVersion } = (await api.request('GET', path)).body.metadata;
+      if (Number(resourceVersion) < header.revision) throw new Error('the cache is behind');
+    });
+  };
+
   /** Rewrites a stored object with the zeros of `omitempty` fields, as earlier releases stored them. */
   const storeWithZeros = async (name: string, path: string): Promise<void> => {
     const all = { key: Buffer.from('/registry/'), rangeEnd: Buffer.from('/registry0'), keysOnly: true };
@@ -78,11 +86,7 @@ await t.test(`a protobuf round trip changes nothing (seed ${SEED})`, async (t) =
     // Those releases removed the empty strings of ObjectMeta too.
     const metadata = structuredClone(stored['metadata']);
     addZeros({ type: 'ref', ref: model }, stored, ({ zero }) => zero === 'omitted');
-    const { header } = await etcd.put({ key, value: Buffer.from(JSON.stringify({ ...stored, metadata })) });
-    await eventually(async () => {
-      const { resourceVersion } = (await api.request('GET', path)).body.metadata;
-      if (Number(resourceVersion) < header.revision) throw new Error('the cache is behind');
-    });
+    await overwrite(key, { ...stored, metadata }, path);
   };
 
   for (const resource of builtInResources.filter(hasMinimalObject)) {
@@ -119,4 +123,15 @@ await t.test(`a protobuf round trip changes nothing (seed ${SEED})`, async (t) =
     t.equal(failure, undefined, kind);
     t.ok(accepted > 0, `${kind}: ${accepted} of ${RUNS} accepted`);
   }
+
+  const path = `/api/v1/namespaces/${NAMESPACE}/pods/without-default`;
+  const body = { metadata: { name: 'without-default' }, spec: { containers: [{ name: 'c', image: 'i' }] } };
+  const { body: pod } = await api.request('POST', `/api/v1/namespaces/${NAMESPACE}/pods`, { body });
+  const { enableServiceLinks: _, ...spec } = pod.spec ?? {};
+  await overwrite(
+    Buffer.from(`/registry/pods/${NAMESPACE}/without-default`),
+    { ...pod, metadata: { ...pod.metadata, resourceVersion: undefined }, spec },
+    path,
+  );
+  await t.resolves(expectNoChange('a pod', path), 'a default that the stored object lacks is no change');
 });
