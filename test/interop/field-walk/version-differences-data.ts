@@ -30,7 +30,7 @@ interface ListedFinding {
 export const versionDifferences: readonly ListedFinding[] = [
   {
     reason: 'Since 1.35, shared counters are in another slice than the devices that consume them.',
-    finding: /^ResourceSlice: .*(must reference a counterSet defined|only one of `sharedCounters` or `devices`)/u,
+    finding: /^ResourceSlice\b.*: .*(must reference a counterSet defined|only one of `sharedCounters` or `devices`)/u,
   },
 ];
 
@@ -38,7 +38,7 @@ export const versionDifferences: readonly ListedFinding[] = [
 export const deviations: readonly ListedFinding[] = [
   {
     reason: 'naru implements maxUnavailable of StatefulSets, whose feature gate is off by default.',
-    finding: /^StatefulSet: \w+ spec\.updateStrategy\.rollingUpdate\.maxUnavailable = .* => stored/u,
+    finding: /^StatefulSet\b.*: \w+ spec\.updateStrategy\.rollingUpdate\.maxUnavailable = .* => stored/u,
   },
   {
     reason: 'An empty list or map is the same as none, as it is upstream in protobuf.',
@@ -47,6 +47,6 @@ export const deviations: readonly ListedFinding[] = [
   },
   {
     reason: 'Upstream overlooks flexVolume when it checks that a PersistentVolume has one source.',
-    finding: /^PersistentVolume: .* spec\.flexVolume \(alone\) = .* => only naru refuses/u,
+    finding: /^PersistentVolume\b.*: .* spec\.flexVolume \(alone\) = .* => only naru refuses/u,
   },
 ];

@@ -31,6 +31,14 @@ function describe({ path, value }: Probe): string {
   return `${path} = ${text.replaceAll(/a{64,}/gu, (run) => `a×${run.length}`)}`;
 }
 
+/** Validation does not depend on the encoding, so protobuf needs only ordinary values and zeros. */
+const testsEncoding = ({ isOrdinary, value }: Probe): boolean => isOrdinary || value === '';
+
+/** A patch stays JSON, and only its response is protobuf. */
+function inProtobuf(request: CorpusRequest): CorpusRequest {
+  return { ...request, name: request.name.replace(': ', ' in protobuf: '), encoding: 'protobuf' };
+}
+
 export function planOf({ title, resource, object, status, isWanted }: Subject): Plan {
   // The samples of events refer to this namespace. A quota or a limit range must not affect other subjects.
   const namespace = resource.kind === 'Event' ? 'corpus' : title.toLowerCase().replaceAll(/\W/gu, '-');
@@ -50,9 +58,10 @@ export function planOf({ title, resource, object, status, isWanted }: Subject): 
   const ofObject = probesOf(resource.model, object, (path) => path !== 'status' && isWanted(path));
   const withStatus = { status };
   const ofStatus = probesOf(resource.model, withStatus, (path) => path.startsWith('status') && isWanted(path));
-  const creates = ofObject.map((each) =>
-    request(`create ${describe(each)}`, 'POST', `${list}?dryRun=All`, each.object),
-  );
+  const create = (each: Probe): CorpusRequest =>
+    request(`create ${describe(each)}`, 'POST', `${list}?dryRun=All`, each.object);
+  const updateStatus = (each: Probe): CorpusRequest => patch('update', `${item}/status`, withStatus, each);
+  const creates = [...ofObject.map(create), ...ofObject.filter(testsEncoding).map(create).map(inProtobuf)];
   if (!resource.stored) return { setUp: [], probes: creates, tearDown: [] };
   return {
     setUp: [
@@ -65,7 +74,9 @@ export function planOf({ title, resource, object, status, isWanted }: Subject): 
       ...ofObject
         .filter((each) => each.path.startsWith('spec.ephemeralContainers'))
         .map((each) => patch('add', `${item}/ephemeralcontainers`, object, each)),
-      ...(hasStatus ? ofStatus.map((each) => patch('update', `${item}/status`, withStatus, each)) : []),
+      ...(hasStatus
+        ? [...ofStatus.map(updateStatus), ...ofStatus.filter(testsEncoding).map(updateStatus).map(inProtobuf)]
+        : []),
     ],
     tearDown: [request('delete', 'DELETE', item)],
   };

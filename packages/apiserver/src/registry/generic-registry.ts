@@ -431,6 +431,8 @@ export class GenericRegistry {
       const own = strategy.subresources?.[subresource];
       if (own === undefined) throw new Error(`${resource.resource} have no strategy for ${subresource}`);
       own.prepareForUpdate(object, old, strategyContext(context));
+      for (const warning of dropDisabledFields(resource, { object, old }, this.#options.enabledGates))
+        context.warn(warning);
       this.#bumpGeneration(object, old);
       this.check(object, [...errors, ...own.validateUpdate(object, old)]);
     } else {

@@ -25,7 +25,7 @@ const ofPods: readonly UnusedField[] = [
   dropped('schedulingGroup', 'GenericWorkload'),
   dropped('volumes[].projected.sources[].clusterTrustBundle', 'ClusterTrustBundleProjection'),
   dropped('volumes[].projected.sources[].podCertificate', 'PodCertificateRequest'),
-  ...['containers', 'initContainers'].map((list) => ({
+  ...['containers', 'initContainers', 'ephemeralContainers'].map((list) => ({
     ...dropped(`${list}[].lifecycle.stopSignal`, 'ContainerStopSignals'),
     dropsEmptyParent: true,
   })),

@@ -6,7 +6,7 @@ import { inTreeVolumeRules, requires } from './in-tree-volumes.ts';
 import { hostPathTypes } from './volumes.ts';
 
 type VolumeSpec = NonNullable<PersistentVolume['spec']>;
-type Rule = (path: string, source: object) => FieldError[];
+type Rule = (path: string, source: never) => FieldError[];
 
 const csiSecrets = [
   'controllerPublishSecretRef',
@@ -58,7 +58,7 @@ const ownRules: {
   storageos: secretOf('namespace'),
 };
 
-const ruleTables = [inTreeVolumeRules, ownRules] as readonly Readonly<Record<string, Rule | undefined>>[];
+const ruleTables: readonly Readonly<Record<string, Rule | undefined>>[] = [inTreeVolumeRules, ownRules];
 
 /** The fields of a spec that are volume sources. */
 export function sourcesOf(spec: object): string[] {
@@ -69,7 +69,8 @@ export function sourcesOf(spec: object): string[] {
 export function validateSource(path: string, spec: object): FieldError[] {
   const [type, ...others] = sourcesOf(spec);
   if (type === undefined) return [fieldRequired(path, 'must specify a volume type')];
-  const source = (spec as Readonly<Record<string, object>>)[type] ?? {};
+  // The field's name determines the type of its source.
+  const source = (spec as Readonly<Record<string, unknown>>)[type] as never;
   return [
     ...ruleTables.flatMap((rules) => rules[type]?.(`${path}.${type}`, source) ?? []),
     ...others.map((other) => fieldForbidden(`${path}.${other}`, 'may not specify more than 1 volume type')),
