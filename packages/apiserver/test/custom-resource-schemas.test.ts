@@ -157,3 +157,14 @@ await t.test('apply cannot create an object while its CRD is terminating', async
   await until(self, ({ text }) => text.includes('InstanceDeletionCompleted'));
   t.equal((await apply('embers', {})).status, 403);
 });
+
+await t.test('a CRD whose names are all taken can be deleted', async (t) => {
+  const self = `${definitions}/copies.example.com`;
+  await define('originals', versionsOf({}));
+  await until(pathOf('originals'), ({ status }) => status === 200);
+  const names = { plural: 'copies', singular: 'a-originals', kind: 'originals', listKind: 'originalsList' };
+  await define('copies', versionsOf({}), { names });
+  await until(self, ({ text }) => text.includes('ListKindConflict'));
+  t.equal((await api.request('DELETE', self)).status, 200);
+  await until(self, ({ status }) => status === 404);
+});

@@ -161,9 +161,10 @@ function acceptNames(
   return {
     accepted: {
       plural,
-      singular,
       kind,
-      listKind,
+      // Empty optional names are not stored. With them, the stored status would never equal this one.
+      ...(singular === '' ? {} : { singular }),
+      ...(listKind === '' ? {} : { listKind }),
       ...(short.length === 0 ? {} : { shortNames: short }),
       ...(wanted.categories === undefined ? {} : { categories: wanted.categories }),
     },
