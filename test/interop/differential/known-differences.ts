@@ -121,11 +121,6 @@ const rules: readonly KnownDifference[] = [
     upstream: /(compilation failed: ERROR: <input>|must evaluate to bool but got)/u,
   },
   {
-    reason: 'Conditions of a definition are owned together with what is in them.',
-    why: 'choice',
-    at: /managedFields\.kube-apiserver Update apiextensions\S+ status\.fields\.f:status\.f:conditions\.\.$/u,
-  },
-  {
     reason: 'Lists of custom resources are written as all lists: without what is empty.',
     why: 'choice',
     at: /^body\.metadata\.continue$/u,

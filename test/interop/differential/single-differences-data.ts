@@ -9,6 +9,8 @@ export const singleDifferences: ReadonlySet<string> = new Set([
   'endpoints: patch that is JSON only @ headers.warning',
   // The label of a Namespace’s name is a default, before it has a name.
   'namespaces: create with a generated name @ body.metadata.managedFields.corpus Update v1.fields.f:metadata.f:labels.f:kubernetes.io/metadata.name',
+  // Go prints an empty list as [] and an absent one as null. Decoding here makes them the same.
+  'custom: create a definition without versions @ message',
   // Go prints maps in the order of their keys.
   'jobs.batch: create with a selector of its own @ message',
   // Upstream names the resource of the request instead of the one that is not there.
