@@ -264,6 +264,33 @@ await t.test('init containers run in order, sidecars beside the rest; a pod that
   for (const name of ['job', 'fails', 'deadline']) await gone(name);
 });
 
+await t.test('a RestartAllContainers rule runs init containers and finished containers again', async (t) => {
+  const volumeMounts = [{ name: 'v', mountPath: '/v' }];
+  const run = (name: string, script: string) => ({ ...shell(script), name, volumeMounts });
+  const rule = { action: 'RestartAllContainers', exitCodes: { operator: 'In', values: [42] } };
+  await create('restart-all', {
+    restartPolicy: 'Never',
+    volumes: [{ name: 'v', emptyDir: {} }],
+    initContainers: [run('init', 'echo >> v/rounds')],
+    containers: [
+      run('beside', 'touch v/ran'),
+      {
+        ...run('main', 'until [ -e v/ran ]; do sleep 0.1; done; [ $(wc -l < v/rounds) = 2 ] || exit 42'),
+        restartPolicy: 'Never',
+        restartPolicyRules: [rule],
+      },
+    ],
+  });
+  const { status } = await until('restart-all', (pod) => pod.status?.phase === 'Succeeded');
+  const all = [...(status?.initContainerStatuses ?? []), ...(status?.containerStatuses ?? [])];
+  t.same(
+    all.map(({ restartCount }) => restartCount),
+    [1, 1, 1],
+  );
+  await remove('restart-all', 0);
+  await gone('restart-all');
+});
+
 await t.test('an ephemeral container is started beside the others, once, and says how it ended', async (t) => {
   await create('debugged', { containers: [shell('sleep 300')] });
   await until('debugged', isReady);

@@ -416,6 +416,9 @@ export class GenericRegistry {
     dropDuplicateOwners(object.metadata, context);
     keepObjectMeta(object.metadata, old.metadata);
     const errors = validateObjectMetaUpdate(object.metadata, old.metadata);
+    if (subresource !== 'status')
+      for (const warning of dropDisabledFields(resource, { object, old }, this.#options.enabledGates))
+        context.warn(warning);
     if (subresource === 'status') {
       if (strategy.prepareForStatusUpdate !== undefined)
         strategy.prepareForStatusUpdate(object, old, strategyContext(context));
@@ -463,9 +466,7 @@ export class GenericRegistry {
   }
 
   #prepareMainUpdate(object: UnstructuredObject, old: UnstructuredObject, context: RequestContext): void {
-    const { strategy, resource } = this;
-    for (const warning of dropDisabledFields(resource, { object, old }, this.#options.enabledGates))
-      context.warn(warning);
+    const { strategy } = this;
     if (strategy.prepareForUpdate !== undefined) strategy.prepareForUpdate(object, old, strategyContext(context));
     else if (this.#hasStatus) {
       if (old['status'] === undefined) delete object['status'];
