@@ -60,6 +60,10 @@ async function useCluster(
     const post = ['--cacert', '.naru/admin.pem', '--cert', '.naru/admin.pem', '-H', 'content-type: application/yaml'];
     const url = `https://127.0.0.1:${PORT_BASE + 3}/api/v1/namespaces/default/configmaps`;
     t.match(await run(cwd, 'curl', '-s', ...post, '--data-binary', '@large.yaml', url), /"text": ?"x{20000}"/u);
+    const [, dashboard = '', token = ''] = /^dashboard: (\S+)#token=(\S+)$/mu.exec(banner) ?? [];
+    t.match(await run(cwd, 'curl', '-sf', `${dashboard}page.mjs`), /Kill the leader/u);
+    await run(cwd, 'curl', '-sf', '--oauth2-bearer', token, '--json', '{}', `${dashboard}api/example/deploy`);
+    await kubectl('rollout', 'status', '-n', 'naru-demo', 'deployment/hello', '--timeout=60s');
     t.match(await run(cwd, program, ...args, 'down'), /stopped/u);
   } finally {
     await run(cwd, program, ...args, 'reset');
@@ -80,7 +84,7 @@ await t.test('the tarball, installed globally, runs a cluster', async (t) => {
       t.fail(`${entry.name} names the folder it was made in`);
   t.match(await run(prefix, join(prefix, 'bin', 'naru'), '--version'), /^naru \d+\.\d+\.\d+\n$/u);
   const notices = await readFile(join(installed, 'dist', 'THIRD-PARTY-NOTICES.txt'), 'utf8');
-  for (const name of ['fastify', 'pino', 'undici', 'protobufjs'])
+  for (const name of ['fastify', 'pino', 'undici', 'protobufjs', 'preact'])
     t.match(notices, new RegExp(`^${name} \\d.*\\n\\n[^]{0,300}Copyright`, 'mu'), `the licence of ${name}`);
   await useCluster(t, await emptyFolder('anywhere'), join(installed, 'examples'), join(prefix, 'bin', 'naru'));
 

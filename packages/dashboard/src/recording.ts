@@ -28,6 +28,16 @@ interface NodeMetricsList {
   readonly items: readonly { readonly metadata: { readonly name: string }; readonly usage: ResourceList }[];
 }
 
+/** Leaves out managedFields, as kubectl does. */
+function yamlOf({
+  apiVersion,
+  kind,
+  metadata: { managedFields: _managedFields, ...metadata },
+  ...rest
+}: Stored): string {
+  return encodeYaml({ apiVersion, kind, metadata, ...rest });
+}
+
 export class Recording implements AsyncDisposable {
   readonly #options: RecordingOptions;
   readonly #environment: Environment;
@@ -40,6 +50,8 @@ export class Recording implements AsyncDisposable {
   readonly #summaries = new Map<string, Summary>();
   /** The UIDs of the objects that have changed since the last update. */
   readonly #dirty = new Set<string>();
+  /** The page asks for a selected object again whenever any object changes, and encoding is slow. */
+  readonly #yaml = new WeakMap<Stored, string>();
   #version = 0;
   #processes: readonly ProcessView[] = [];
   #usage: ControlPlaneView['usage'] = {};
@@ -97,16 +109,16 @@ export class Recording implements AsyncDisposable {
   }
 
   detailsOf(object: Stored): ObjectDetails {
-    const { managedFields: _managedFields, ...metadata } = object.metadata;
     const events = this.#watcher.eventsOf(object).map((event) => {
       const { type = '', reason = '', message = '', series, count = series?.count ?? 1 } = event;
       return { atMs: eventTimeMs(event), type, reason, message, count };
     });
-    const { apiVersion, kind, metadata: _metadata, ...rest } = object;
+    const yaml = this.#yaml.get(object) ?? yamlOf(object);
+    this.#yaml.set(object, yaml);
     return {
-      yaml: encodeYaml({ apiVersion, kind, metadata, ...rest }),
+      yaml,
       events: events.toSorted((a, b) => a.atMs - b.atMs).slice(-EVENTS_SHOWN_MAX),
-      containers: kind === 'Pod' ? allContainers((object as Pod).spec).map(({ name }) => name) : [],
+      containers: object.kind === 'Pod' ? allContainers((object as Pod).spec).map(({ name }) => name) : [],
     };
   }
 
