@@ -552,7 +552,8 @@ const controllerRules: Readonly<Record<string, readonly PolicyRule[]>> = {
   'certificate-controller': [
     rule('delete get list watch', 'certificates.k8s.io', 'certificatesigningrequests'),
     rule('update', 'certificates.k8s.io', 'certificatesigningrequests/approval certificatesigningrequests/status'),
-    rule('approve', 'certificates.k8s.io', 'signers', signerNames.kubeletClient),
+    // Unlike upstream, the approver also handles serving certificates, for nodes that may create `selfnodeserver`.
+    rule('approve', 'certificates.k8s.io', 'signers', `${signerNames.kubeletClient} ${signerNames.kubeletServing}`),
     rule(
       'sign',
       'certificates.k8s.io',
