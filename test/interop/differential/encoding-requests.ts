@@ -134,7 +134,12 @@ const olderVersionRequests: readonly CorpusRequest[] = [
   ].flatMap(([type = '', kind = '', listKind = '']) => [
     { name: `get a v1beta1 ${kind} as ${type}`, path: `${pods}/encoding`, ...v1beta1(type, kind) },
     { name: `list a v1beta1 ${listKind} as ${type}`, path: selected, ...v1beta1(type, listKind) },
-    { name: `watch a v1beta1 ${kind} as ${type}`, path: `${selected}&watch=true&resourceVersion=0`, ...v1beta1(type, kind), events: 1 },
+    {
+      name: `watch a v1beta1 ${kind} as ${type}`,
+      path: `${selected}&watch=true&resourceVersion=0`,
+      ...v1beta1(type, kind),
+      events: 1,
+    },
   ]),
   {
     name: 'evict with policy/v1beta1',
