@@ -9,6 +9,9 @@ import type { AuthorizationConfig } from './authorization/authorization-config.t
 import type { WebhookAuthorizerOptions } from './authorization/webhook-authorizer.ts';
 import type { Encryption } from './storage/encryption/encryption-config.ts';
 
+/** Gates that are off by default in Kubernetes, but guard fields that released versions of naru honor. */
+export const defaultEnabledGates: readonly string[] = ['ContainerStopSignals'];
+
 /** `Tls` is the form of certificates, keys and CA bundles. Other credentials are text. */
 export interface ApiserverConfig<Tls = DynamicTls> {
   readonly etcdServers: readonly string[];
@@ -18,7 +21,7 @@ export interface ApiserverConfig<Tls = DynamicTls> {
   readonly encryption: Encryption | undefined;
   readonly compactionIntervalMs: number;
   readonly eventTtlMs: number;
-  /** Feature gates that are off by default, and were turned on. */
+  /** Feature gates whose fields are kept. Default: `defaultEnabledGates`. */
   readonly enabledGates?: readonly string[];
   /** IP addresses to listen on; at least one. */
   readonly bindAddresses: readonly string[];

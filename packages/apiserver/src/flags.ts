@@ -24,7 +24,7 @@ import {
   type AuthorizationConfig,
 } from './authorization/authorization-config.ts';
 import { authorizationWebhookFlags, readAuthorizationWebhook } from './authorization/webhook-flags.ts';
-import type { ApiserverConfig } from './config.ts';
+import { defaultEnabledGates, type ApiserverConfig } from './config.ts';
 import { parseEncryptionConfig } from './storage/encryption/encryption-config.ts';
 import { parseCidr } from '@naru/api';
 
@@ -270,7 +270,7 @@ export const apiserverFlags = {
     type: 'list',
     default: [],
     description:
-      'Feature gates, as NAME=true|false. ContainerStopSignals (default false) and PodTopologyLabelsAdmission (default true) have an effect; others are logged as a warning.',
+      'Feature gates, as NAME=true|false. ContainerStopSignals and PodTopologyLabelsAdmission (both default true) have an effect; others are logged as a warning.',
   },
   'runtime-config': {
     type: 'list',
@@ -339,7 +339,7 @@ export async function toOptions(flags: ApiserverFlags): Promise<ApiserverConfig>
       ...flags['disable-admission-plugins'],
       ...(gates.get('PodTopologyLabelsAdmission') === false ? ['PodTopologyLabels'] : []),
     ],
-    enabledGates: honoredGates.filter((name) => gates.get(name) === true),
+    enabledGates: defaultEnabledGates.filter((name) => gates.get(name) !== false),
     admissionConfig: admissionFile === '' ? undefined : await readAdmissionConfig(admissionFile),
     serviceClusterIpRange: flags['service-cluster-ip-range'],
     allowedLoopbackCidrs: allowedLoopbackCidrsOf(flags),

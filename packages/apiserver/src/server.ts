@@ -15,7 +15,13 @@ import { createBootstrapObjects } from './bootstrap.ts';
 import { FlowControl } from './flowcontrol/flow-control.ts';
 import { PolicyTypeChecks } from './admission/policies/policy-type-checks.ts';
 import { CustomResources } from './custom-resources/custom-resources.ts';
-import { tlsCredentialsOf, withDynamicTls, type ApiserverConfig, type ApiserverStartOptions } from './config.ts';
+import {
+  defaultEnabledGates,
+  tlsCredentialsOf,
+  withDynamicTls,
+  type ApiserverConfig,
+  type ApiserverStartOptions,
+} from './config.ts';
 import { checkStoreEndpoints } from './endpoint-check.ts';
 import { KubernetesService } from './kubernetes-service.ts';
 import { createServiceAllocation, type ServiceAllocation } from './registry/allocator/service-allocation.ts';
@@ -154,7 +160,7 @@ export class KubeApiserver implements Component {
       random,
       uuid,
       eventTtlMs: config.eventTtlMs,
-      enabledGates: config.enabledGates,
+      enabledGates: config.enabledGates ?? defaultEnabledGates,
       etcdPrefix: config.etcdPrefix,
       registrations: builtInResources.filter((each) => each.stored && viewOf(each) === undefined).map(registrationFor),
       hooksOf: (resource) => (resource === services ? this.#allocation.hooks : undefined),

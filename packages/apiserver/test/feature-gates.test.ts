@@ -4,9 +4,9 @@ import { apiserverFlags, toOptions } from '../src/flags.ts';
 import { ignoredRuntimeConfig } from '../src/runtime-config.ts';
 
 void t.test('the honored feature gates change the configuration', async (t) => {
-  const gates = '--feature-gates=ContainerStopSignals=true,PodTopologyLabelsAdmission=false,GenericWorkload=true';
+  const gates = '--feature-gates=ContainerStopSignals=false,PodTopologyLabelsAdmission=false,GenericWorkload=true';
   const config = await toOptions(parseFlags(apiserverFlags, ['--etcd-servers=http://127.0.0.1:1', gates]));
-  t.same(config.enabledGates, ['ContainerStopSignals']);
+  t.same(config.enabledGates, []);
   t.same(config.disableAdmissionPlugins, ['PodTopologyLabels']);
 });
 

@@ -114,12 +114,14 @@ await t.test("a pod gets its node's zone and region labels when it is bound", as
 await t.test('the field of a disabled feature is dropped with a warning, unless it is enabled or in use', async (t) => {
   const spec = { containers: [{ ...container, lifecycle: { stopSignal: 'SIGINT' } }] };
   const signalOf = (answer: Answer): unknown => podOf(answer).spec?.containers[0]?.lifecycle?.stopSignal;
-  const dropped = await create('dropped', spec);
+  t.equal(signalOf(await create('kept', spec)), 'SIGINT', 'stop signals are enabled by default');
+  await using disabled = await ApiFixture.start(store, { enabledGates: [] });
+  const dropped = await disabled.request('POST', pods, { body: { metadata: { name: 'dropped' }, spec } });
   t.equal(podOf(dropped).spec?.containers[0]?.lifecycle, undefined);
   t.match(dropped.headers.get('warning'), 'spec.containers[0].lifecycle.stopSignal: has no effect');
-  await using enabled = await ApiFixture.start(store, { enabledGates: ['ContainerStopSignals'] });
-  t.equal(signalOf(await enabled.request('POST', pods, { body: { metadata: { name: 'kept' }, spec } })), 'SIGINT');
-  t.equal(signalOf(await patch('kept', { metadata: { labels: { a: 'b' } } })), 'SIGINT');
+  const stored = podOf(await disabled.request('GET', `${pods}/kept`));
+  const body = { ...stored, metadata: { ...stored.metadata, labels: { a: 'b' } } };
+  t.equal(signalOf(await disabled.request('PUT', `${pods}/kept`, { body })), 'SIGINT');
 });
 
 await t.test('a stored pod that breaks newer rules can be read, updated and deleted', async (t) => {

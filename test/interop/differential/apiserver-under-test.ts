@@ -32,6 +32,8 @@ const withMutations = [
   '--feature-gates=MutatingAdmissionPolicy=true',
   '--runtime-config=admissionregistration.k8s.io/v1beta1=true',
 ];
+/** Turns off what naru enables by default and Kubernetes does not. */
+const upstreamDefaults = ['--feature-gates=ContainerStopSignals=false'];
 const mutationVersions: Readonly<Record<Side, string>> = { ours: 'v1', upstream: 'v1beta1' };
 
 interface Ports {
@@ -107,7 +109,7 @@ export class ApiserverUnderTest implements AsyncDisposable {
       '--allow-privileged',
       // Without it, kube-apiserver does not start in a network namespace that has no default route.
       '--advertise-address=192.0.2.1',
-      ...(side === 'upstream' ? withMutations : []),
+      ...(side === 'upstream' ? withMutations : upstreamDefaults),
       ...moreFlags,
     ];
     const child = spawn(program, [...first, ...flags], { cwd: folder, stdio: ['ignore', 'pipe', 'pipe'] });
