@@ -3,6 +3,7 @@ import {
   builtInResources,
   cloneJson,
   isJsonObject,
+  normalizeZeroValues,
   schemaOf,
   type FieldType,
   type UnstructuredObject,
@@ -82,6 +83,8 @@ void t.test('an object that lacks all but one field is refused or stored, never 
         try {
           const object = layOver(under, fields) as UnstructuredObject;
           const old = cloneJson(base) as UnstructuredObject;
+          // Decoding does this before a strategy sees an object.
+          for (const each of [object, old]) normalizeZeroValues(resource.model, each);
           strategy.applyDefaults?.(object);
           strategy.prepareForCreate?.(object, context);
           strategy.validate?.(object);
