@@ -1,25 +1,25 @@
 import type { Difference } from './compare.ts';
 
-/** A rule about differences that may be: where they are, and why. A rule that explains nothing fails the test. */
+/** A permitted difference, with its location and reason. A rule that matches nothing fails the test. */
 export interface KnownDifference {
   readonly reason: string;
   /**
-   * `newer`: Kubernetes 1.36 answers as we do, 1.34 does not. `go`: what Go's types, decoders and printers make of it.
-   * `choice`: we answer otherwise on purpose. `lacking`: we should answer as upstream does.
+   * `newer`: Kubernetes 1.36 responds like naru, and 1.34 does not. `go`: an effect of Go's types, decoders or printers.
+   * `choice`: naru differs on purpose. `lacking`: naru should respond like upstream.
    */
   readonly why: 'newer' | 'go' | 'choice' | 'lacking';
   /** Matches the name of the request. Default: all. */
   readonly request?: RegExp;
   /** Matches the place. */
   readonly at: RegExp;
-  /** Match what each says, as JSON. */
+  /** Match each server's value, as JSON. */
   readonly ours?: RegExp;
   readonly upstream?: RegExp;
-  /** Upstream does not always answer alike: the rule may explain nothing. */
+  /** The difference depends on timing or map order, so the rule may match nothing. */
   readonly sometimes?: true;
 }
 
-/** A difference as the list of those that no rule explains has it. */
+/** The key of a difference in `singleDifferences`. */
 export function placeOf({ request, at }: Difference): string {
   return `${request} @ ${at.replaceAll(/\[\d+\]/gu, '[]')}`;
 }

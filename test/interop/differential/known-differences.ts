@@ -1,39 +1,42 @@
 import type { KnownDifference } from './known-difference.ts';
 
-/** What Go's structs, zeros and printers make of an object. */
+/** Effects of Go's structs, zero values and printers. */
 const go: readonly KnownDifference[] = [
   {
-    reason: 'Values in messages are printed with the names of fields of Go’s internal types, and with all their zeros.',
+    reason:
+      'In messages, upstream prints a value with the field names and zero values of its internal Go type. naru prints the API object.',
     why: 'go',
     at: /^message$/u,
     upstream: /value: [[{]+[^:]*\\"[A-Z][A-Za-z]+\\":/u,
   },
   {
-    reason: 'What changed in a spec that may not change is a diff of Go’s internal types.',
+    reason:
+      'For a change to an immutable spec, upstream’s message has a diff of internal Go types. naru’s does not have that diff.',
     why: 'go',
     at: /^message$/u,
     upstream: /\\n@@ -\d+,\d+ /u,
   },
   {
-    reason: 'The annotation of a DaemonSet’s template is made by a conversion that metadata does not pass.',
+    reason:
+      'Upstream omits a DaemonSet’s template generation annotation from Table and metadata-only responses. naru includes it.',
     why: 'go',
     at: /metadata\.annotations$/u,
     request: /^daemonsets\.apps: (get|list|watch) (as Table|metadata)$/u,
     upstream: /^null$/u,
   },
   {
-    reason: 'Some strategies validate twice, which only says the same causes twice.',
+    reason: 'Upstream validates some kinds twice and repeats the causes. naru lists each cause once.',
     why: 'go',
     at: /^body\.details\.causes$/u,
   },
   {
-    reason: 'The order of fields of YAML.',
+    reason: 'The servers order the fields of a YAML response differently.',
     why: 'go',
     at: /^body$/u,
     request: /^server: (discovery as YAML|an answer of YAML)$/u,
   },
   {
-    reason: 'Errors of parsers of JSON and YAML are in the words of ours.',
+    reason: 'Each server quotes the error of its own parser.',
     why: 'choice',
     at: /^message$/u,
     request:
@@ -43,57 +46,50 @@ const go: readonly KnownDifference[] = [
 
 const tables: readonly KnownDifference[] = [
   {
-    reason: 'Columns have no description but the name’s, which is short: clients show the names of columns only.',
+    reason: 'Upstream describes every Table column. naru describes only the name column, and more briefly.',
     why: 'lacking',
     at: /columnDefinitions\[\d+\]\.description$/u,
-  },
-];
-
-const ownership: readonly KnownDifference[] = [
-  {
-    reason: 'What is owned by a Scale is owned since some time, which upstream loses.',
-    why: 'choice',
-    at: /managedFields\.\w+ Update \S+ scale\.time$/u,
-    upstream: /^"undefined"$/u,
   },
 ];
 
 const behaviour: readonly KnownDifference[] = [
   {
     reason:
-      'Negotiation of bodies: upstream’s router refuses before the handler does, which would say what is accepted.',
+      'For an unsupported media type, upstream’s router gives only the status text. naru lists the accepted types.',
     why: 'choice',
     at: /^message$/u,
     upstream: /(406: Not Acceptable|415: Unsupported Media Type)/u,
   },
   {
-    reason: 'A dry run answers with the resourceVersion that it was given.',
+    reason: 'Upstream returns the resourceVersion that a dry-run create was given. naru omits it.',
     why: 'lacking',
     at: /^body\.metadata\.resourceVersion$/u,
     request: /: create with a resourceVersion$/u,
   },
   {
-    reason: 'The stores are at other revisions.',
+    reason: 'The message quotes a revision, and the two stores are at different revisions.',
     why: 'choice',
     at: /^message$/u,
     ours: /(match the ResourceVersion in record \(|ResourceVersion in object meta: |Too large resource version: \d+, current: )\d+/u,
   },
   {
-    reason: 'Applying the same claim again is no change, which upstream takes it for.',
+    reason:
+      'Upstream gives a new claim another resourceVersion when it is applied again, although its content stays the same. naru writes nothing.',
     why: 'choice',
     at: /^body(\.metadata\.resourceVersion)?$/u,
     request:
       /^persistentvolumeclaims: (apply (again|with force|less)|delete what was applied|watch all that happened)$/u,
   },
   {
-    reason: 'Messages about Events name the core group, in which they are stored.',
+    reason:
+      'Messages about events.k8s.io Events name that group upstream. naru names the core group, in which they are stored.',
     why: 'lacking',
     at: /^message$/u,
     request: /^events\.events\.k8s\.io: /u,
   },
-  { reason: 'The address of the server.', why: 'choice', at: /serverAddress$/u },
+  { reason: 'Each server reports its own address.', why: 'choice', at: /serverAddress$/u },
   {
-    reason: 'Who we are.',
+    reason: 'Each server reports its own version and build.',
     why: 'choice',
     at: /^body\.(minor|git\w+|goVersion|compiler|buildDate|emulation\w+|minCompatibility\w+)$/u,
   },
@@ -110,18 +106,23 @@ const behaviour: readonly KnownDifference[] = [
     at: /^message$/u,
     request: /^services: create with a bad name$/u,
   },
-  { reason: 'Other health checks are there.', why: 'choice', at: /^body\.paths$/u, request: /^server: \/$/u },
+  {
+    reason: 'The servers list different health checks and diagnostic paths.',
+    why: 'choice',
+    at: /^body\.paths$/u,
+    request: /^server: \/$/u,
+  },
 ];
 
 const rules: readonly KnownDifference[] = [
   {
-    reason: 'What is wrong with an expression is told in the words of our parser, without a picture.',
+    reason: 'Each server quotes the error of its own CEL compiler. Only upstream adds an excerpt of the source.',
     why: 'choice',
     at: /^message$/u,
     upstream: /(compilation failed: ERROR: <input>|must evaluate to bool but got)/u,
   },
   {
-    reason: 'Lists of custom resources are written as all lists: without what is empty.',
+    reason: 'Upstream sends an empty `continue` in a list of custom resources. naru omits it.',
     why: 'choice',
     at: /^body\.metadata\.continue$/u,
     request: /^(custom|rules|crd \w+): /u,
@@ -143,18 +144,19 @@ const definitions: readonly KnownDifference[] = [
     request: /^crd formats: create with a large (int32|float)$/u,
   },
   {
-    reason: 'Decoding errors name other Go types and fields.',
+    reason: 'The servers name different Go types and fields in these decoding errors.',
     why: 'go',
     at: /^message$/u,
     request: /^crd (drafts: a wrongly typed keyword in items|herds: put too large a scale)$/u,
   },
   {
-    reason: 'The apiVersion and kind of an embedded resource are described like those of any other object.',
+    reason:
+      'In OpenAPI, upstream has special descriptions for the apiVersion and kind of an embedded resource. naru uses the usual ones.',
     why: 'choice',
     at: /\.pod\.properties\.(apiVersion|kind)\.description$/u,
   },
   {
-    reason: 'The OpenAPI v2 document is not compressed.',
+    reason: 'Upstream can compress the OpenAPI v2 document, and says so in Vary. naru does not compress it.',
     why: 'lacking',
     at: /^headers\.vary$/u,
     request: /^crd \w+: OpenAPI/u,
@@ -163,14 +165,22 @@ const definitions: readonly KnownDifference[] = [
 
 const chance: readonly KnownDifference[] = [
   {
-    reason: 'Which of two bindings allows what both allow is the order of a map.',
+    reason:
+      'On either server, the CRD finalizer owns this time only if it runs in a later second than the deletion that first set it.',
+    why: 'go',
+    at: /managedFields\..*\{"type":"Terminating"\}\.f:lastTransitionTime$/u,
+    request: /^crd embers: /u,
+    sometimes: true,
+  },
+  {
+    reason: 'If several bindings apply, upstream reports them in the random order of a Go map.',
     why: 'go',
     at: /^body\.status\.(reason|nonResourceRules)/u,
     request: /^access: (may eve get the version|what may I)/u,
     sometimes: true,
   },
   {
-    reason: 'Conflicts with several managers or about several fields come in the order of a map.',
+    reason: 'Upstream lists apply conflicts in the random order of a Go map. naru sorts them.',
     why: 'go',
     at: /^(message|body\.(message|details\.causes\[\d+\]\.(field|message)))$/u,
     request:
@@ -178,7 +188,8 @@ const chance: readonly KnownDifference[] = [
     sometimes: true,
   },
   {
-    reason: 'A watch from now on may begin before upstream’s cache has heard of now.',
+    reason:
+      'Upstream sometimes sends an ERROR event on a watch without a resourceVersion, when its cache lags behind the store.',
     why: 'go',
     at: /^body\[\d+\]\./u,
     request: /^server: a watch without a version$/u,
@@ -188,51 +199,37 @@ const chance: readonly KnownDifference[] = [
 
 const optionsAndPatches: readonly KnownDifference[] = [
   {
-    reason: 'When a patched object cannot be decoded, we quote the patch. Upstream quotes the object or a Go map.',
+    reason:
+      'Both refuse a patch that removes apiVersion. Upstream also warns that metadata, spec and status are unknown fields.',
+    why: 'go',
+    at: /^headers\.warning$/u,
+    request: /^patches: merge +\{"apiVersion":null/u,
+  },
+  {
+    reason: 'When a patched object cannot be decoded, naru quotes the patch. Upstream quotes the object or a Go map.',
     why: 'go',
     at: /^message$/u,
     ours: /is invalid: patch: Invalid value/u,
     upstream: /is invalid: patch: Invalid value/u,
   },
   {
-    reason: 'Undecodable DeleteOptions are refused with 400, where upstream refuses them with 500.',
-    why: 'choice',
-    at: /^outcome$/u,
-    request: /^options: delete with \{/u,
-    ours: /^"400 /u,
-    upstream: /^"500 /u,
-  },
-  {
-    reason: 'A number outside int64 is quoted as the nearest float.',
+    reason: 'naru quotes a number outside int64 as the nearest float. Upstream quotes its digits.',
     why: 'go',
     at: /^message$/u,
     ours: /cannot unmarshal number -?9223372036854776000 /u,
   },
   {
-    reason: 'Upstream converts the result of a merge patch that names a removed API version. We refuse it.',
-    why: 'lacking',
-    at: /^outcome$/u,
-    request: /^patches: merge .*extensions\/v1beta1/u,
-  },
-  {
-    reason: 'Upstream fails on a merge patch that removes kind and apiVersion. We restore them.',
-    why: 'go',
-    at: /^outcome$/u,
-    request: /^patches: merge .*"kind":null/u,
-  },
-  {
     reason:
-      'The JSON Patch library of 1.34 panics on a test without a value, and ignores a scalar that replaces the document.',
+      'Kubernetes 1.34 panics and closes the connection when a JSON Patch tests a missing field without a value. naru compares with null.',
     why: 'go',
     at: /^outcome$/u,
-    request: /^patches: json +\[\{"op":("test","path":"[^"]+none"|"replace","path":"","value":1)\}\]$/u,
+    request: /^patches: json +\[\{"op":"test","path":"[^"]+none"\}\]$/u,
   },
 ];
 
 export const knownDifferences: readonly KnownDifference[] = [
   ...go,
   ...tables,
-  ...ownership,
   ...behaviour,
   ...rules,
   ...definitions,

@@ -61,6 +61,7 @@ const deletions: readonly { readonly query?: string; readonly body?: string }[] 
   { body: '{"kind":"DeleteOptions","apiVersion":"apps/v1"}' },
   { body: '{"kind":"DeleteOptions","apiVersion":"example.com/v1"}' },
   { body: '{"kind":"ConfigMap","apiVersion":"v1"}' },
+  { body: '{"kind":"CreateOptions","apiVersion":"meta.k8s.io/v1"}' },
   { body: 'null' },
 ];
 

@@ -1,60 +1,57 @@
 /**
- * Differences that no rule explains, each by its request and place, under its reason. Whoever makes one go away deletes its
- * line, as the test demands; none may be added without a reason.
+ * Differences that no rule explains, by request and location, each under its reason. The test fails on an entry that no longer
+ * differs. Every entry needs a reason.
  */
 export const singleDifferences: ReadonlySet<string> = new Set([
-  // Upstream says twice that an address is none.
+  // Upstream reports the invalid IP address twice, naru once.
   'endpoints: create with an address that is no address @ message',
-  // Upstream’s router refuses what comes in the wrong form before anybody warns.
+  // Both refuse the media type. Only naru adds the deprecation warning for Endpoints.
   'endpoints: patch that is JSON only @ headers.warning',
-  // The label of a Namespace’s name is a default, before it has a name.
-  'namespaces: create with a generated name @ body.metadata.managedFields.corpus Update v1.fields.f:metadata.f:labels.f:kubernetes.io/metadata.name',
-  // Go prints an empty list as [] and an absent one as null. Decoding here makes them the same.
+  // Upstream quotes the absent list of versions as null, naru as [].
   'custom: create a definition without versions @ message',
-  // Go prints maps in the order of their keys.
+  // Upstream prints the labels sorted by key, naru in insertion order.
   'jobs.batch: create with a selector of its own @ message',
-  // Upstream names the resource of the request instead of the one that is not there.
+  // Both return 404 for the missing Node. Upstream's message calls it a pod.
   'pods: a budget that allows nothing @ message',
-  // Upstream cuts the grace of a Pod before it deletes it, and watchers see both.
+  // Upstream stores a Pod's zero grace period before it removes the Pod, so watchers get one more MODIFIED event.
   'pods: watch its life @ body',
-  // What an update lets go is answered with the revision of its deletion.
+  // An update that removes the last finalizer returns the previous resourceVersion upstream, and that of the deletion in naru.
   'limits: finalize the namespace @ body.metadata.resourceVersion',
   'custom: let the thing go @ body.metadata.resourceVersion',
   'crd embers: release the object @ body.metadata.resourceVersion',
   'crd embers: release the CRD @ body.metadata.resourceVersion',
-  // Callers without credentials are nobody by default, and not system:anonymous, but for paths about health.
+  // Upstream treats a request without credentials as system:anonymous (403). In naru, anonymous access is off by default (401).
   'access: nobody gets pods @ outcome',
-  // Groups without a user are the client’s fault.
+  // Both return 500: upstream as plain text, naru as a Status.
   'access: groups without a user @ outcome',
-  // One health check by its name says nothing of its form.
+  // Only naru sets this header on the response of a single health check.
   'server: /healthz/ping @ headers.x-content-type-options',
-  // HEAD is answered as GET is.
+  // Upstream refuses HEAD with 405. naru handles it like GET, as earlier releases did, so existence checks keep working.
   'server: head of a collection @ outcome',
-  // Lengths are counted in bytes, and 1.36 says so.
+  // Kubernetes 1.34 states the limit in characters. naru states it in bytes, as 1.36 does.
   'server: a long name @ message',
-  // A resourceVersion that is no number is the client’s fault.
-  'server: a get of a bad version @ outcome',
-  'server: a watch of a bad version @ outcome',
-  // What an apply makes is decoded strictly before anything else: a type that is wrong is a 400.
-  'server: apply a bad type @ outcome',
-  // Replicas that nobody owns can be applied by a Scale: upstream makes an earlier owner up.
+  // Both return 500. Upstream names the path of the value, naru the Go struct field.
+  'server: apply a bad type @ message',
+  // If no manager owns the replicas, upstream attributes them to before-first-apply and returns 409 unless the apply is forced.
+  // naru applies the Scale, as earlier releases did, so clients that scale this way keep working.
   'apply: the scale @ outcome',
-  // Kubernetes 1.34 fails to apply the Scale of a custom resource (500), and names the Scale's version in a conflict.
+  // Kubernetes 1.34 fails with 500 on this valid apply of a custom resource's Scale. naru applies it.
   'crd herds: apply the scale @ outcome',
+  // In the conflict, upstream names the Scale's API version, and naru that of the custom resource.
   'crd herds: apply the scale with a conflict @ message',
-  // Unknown fields of an object in another version are not reported.
+  // Both refuse the object. Only upstream also warns about its unknown fields.
   'custom: create a thing of another version @ headers.warning',
-  // A path that is not served gets a 404 Status instead of plain text.
+  // Both return 404 for a resource that is not served: upstream as plain text, naru as a Status.
   'custom: things without definition @ outcome',
   'crd relics: list v3 @ outcome',
-  // Tokens are not stored: they have no metadata of their own.
+  // Upstream fills in these fields of a TokenRequest, which neither server stores. naru omits them.
   'custom: a token @ body.metadata.uid',
   'custom: a token @ body.metadata.creationTimestamp',
   'custom: a token @ body.metadata.managedFields',
-  // An expression that fails says why, and not in which variable.
+  // Upstream names the policy variable whose evaluation failed. naru gives only the cause.
   'rules: what has no size @ message',
-  // A container that is not there is not looked into.
+  // Both refuse the added container. Upstream also reports that it has no image.
   'parts: resize a container that is not there @ message',
-  // Upstream says which operation of a JSON patch does not apply.
+  // Upstream names the JSON Patch operation that failed. naru gives a generic message.
   'mutations: a ConfigMap by failing @ message',
 ]);

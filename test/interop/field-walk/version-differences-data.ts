@@ -41,12 +41,9 @@ export const deviations: readonly ListedFinding[] = [
     finding: /^StatefulSet\b.*: \w+ spec\.updateStrategy\.rollingUpdate\.maxUnavailable = .* => stored/u,
   },
   {
-    reason: 'An empty list or map is the same as none, as it is upstream in protobuf.',
+    reason:
+      'Upstream refuses an empty list or map in these fields in JSON, though not in protobuf. naru treats it as unset, so that manifests that earlier releases accepted keep working.',
     finding:
       /\.(metadata\.finalizers|overhead|resources\.claims|supplementalGroups|ephemeralContainers\[0\]\.[\w.]+) = (\[\]|\{\}) => only upstream refuses/u,
-  },
-  {
-    reason: 'Upstream overlooks flexVolume when it checks that a PersistentVolume has one source.',
-    finding: /^PersistentVolume\b.*: .* spec\.flexVolume \(alone\) = .* => only naru refuses/u,
   },
 ];

@@ -53,9 +53,9 @@ export function* applyConfiguration(
   }
   const rest = others.flatMap((entry) => withoutOverwrittenFields(entry, changesBy));
   const isChanged = !equalJson(live, pruned);
-  const { time: _now, ...meta } = metaOf('Apply', apiVersion, application);
+  const { time: now, ...meta } = metaOf('Apply', apiVersion, application);
   // The entry's time is that of its last change, so a no-op apply does not set it.
-  const time = isChanged ? application.now : own?.meta.time;
+  const time = isChanged ? now : own?.meta.time;
   setEntries(object, [...rest, { meta: time === undefined ? meta : { ...meta, time }, set }]);
   return withLastApplied(object, application);
 }

@@ -191,5 +191,7 @@ export function isEntryOf(
 
 export function metaOf(operation: 'Apply' | 'Update', apiVersion: string, owner: FieldOwnership): Entry['meta'] {
   const { manager, subresource, now } = owner;
+  // As upstream, an entry of the scale subresource has no time.
+  if (subresource === 'scale') return { manager, operation, apiVersion, subresource };
   return { manager, operation, apiVersion, time: now, ...(subresource === '' ? {} : { subresource }) };
 }

@@ -5,7 +5,7 @@
  * - A negative index counts from the end of a list, and an index may have a sign or leading zeros.
  * - A missing `value` is null. So is a missing member of an object, for `test` and `copy`; `replace` adds it.
  * - Whatever precedes the first `/` of a path is ignored.
- * - Only `replace` and `test` can address the whole document.
+ * - Only `replace` and `test` can address the whole document. Replacing it with a scalar has no effect.
  */
 import { equalJson } from '../equality.ts';
 import { cloneJson, isJsonObject, jsonTypeOf, setOwn, type JsonObject } from '../json.ts';
@@ -85,8 +85,8 @@ function applyAll(original: JsonObject, patch: readonly (JsonObject | null)[]): 
         remove(locate(document, path));
         break;
       case 'replace':
-        if (path === '') document = cloneJson(value);
-        else replace(locate(document, path), cloneJson(value));
+        if (path !== '') replace(locate(document, path), cloneJson(value));
+        else if (value === null || isJsonObject(value) || Array.isArray(value)) document = cloneJson(value);
         break;
       case 'move': {
         const moved = remove(locate(document, from));

@@ -154,6 +154,12 @@ export class GenericRegistry {
   /** Stores a new object. Takes ownership of `object` and mutates it. */
   async create(object: UnstructuredObject, context: RequestContext): Promise<WrittenObject> {
     ensureNamespace(object, this.resource, context.namespace);
+    // Upstream checks this in the storage layer, which a dry run does not reach.
+    if ((object.metadata.resourceVersion ?? '') !== '' && !context.dryRun)
+      throw newUnknownError('resourceVersion should not be set on objects to be created');
+    // Defaults and field ownership come before the name is generated, so they do not depend on it.
+    this.strategy.applyDefaults?.(object);
+    await this.#trackFields(object, undefined, context);
     const { metadata } = object;
     const generated = (metadata.name ?? '') === '' && (metadata.generateName ?? '') !== '';
     if (!generated) return await this.#createOnce(object, context);
@@ -177,11 +183,6 @@ export class GenericRegistry {
     mayRetry = false,
   ): Promise<WrittenObject | undefined> {
     const { strategy, resource } = this;
-    // Upstream checks this in the storage layer, which a dry run does not reach.
-    if ((object.metadata.resourceVersion ?? '') !== '' && !context.dryRun)
-      throw newUnknownError('resourceVersion should not be set on objects to be created');
-    strategy.applyDefaults?.(object);
-    await this.#trackFields(object, undefined, context);
     const attributes = this.attributes('CREATE', '', object, undefined, context);
     await this.admit(attributes);
     for (const warning of dropDisabledFields(resource, { object }, this.#options.enabledGates)) context.warn(warning);

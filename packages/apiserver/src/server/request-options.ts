@@ -7,8 +7,8 @@ import {
   fieldRequired,
   fieldTooLong,
   integerParameter,
-  newBadRequest,
   newInvalid,
+  newUnknownError,
   validateSchema,
   type DeleteOptions,
   type FieldError,
@@ -74,13 +74,22 @@ export function deleteOptionsOf(query: URLSearchParams, body: RequestBody | unde
   return options;
 }
 
+/** Source location of upstream's scheme for options, which its "no kind is registered" error quotes. */
+const OPTIONS_SCHEME = 'pkg/apis/meta/internalversion/scheme/register.go:27';
+
 function bodyDeleteOptions(body: RequestBody): DeleteOptions {
   const { value } = parseBody(body, 'DeleteOptions');
   const { error } = validateSchema('V1DeleteOptions', value);
-  if (error !== undefined) throw newBadRequest(error);
+  // Upstream does not classify these errors, so they are 500s.
+  if (error !== undefined) throw newUnknownError(error);
   const options: DeleteOptions = value;
-  if ((options.kind ?? '') !== '' && options.kind !== 'DeleteOptions')
-    throw newBadRequest('decoded object cannot be converted to DeleteOptions');
+  const { kind = '', apiVersion = '' } = options;
+  if (kind !== '' && kind !== 'DeleteOptions')
+    throw newUnknownError(
+      kind.endsWith('Options')
+        ? `converting (v1.${kind}) to (v1.DeleteOptions): unknown conversion`
+        : `no kind ${JSON.stringify(kind)} is registered for version ${JSON.stringify(apiVersion)} in scheme "${OPTIONS_SCHEME}"`,
+    );
   return options;
 }
 

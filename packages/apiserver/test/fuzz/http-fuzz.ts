@@ -35,6 +35,8 @@ const expectedFailures: readonly (readonly [number, RegExp])[] = [
   // whose elements lack their keys, and pages of a list of a revision that is still to come.
   [500, /"status":"Failure","message":"(?:[^"\\]|\\.)*","code":500\}/u],
   [500, /failed to create typed patch object|required revision is a future revision/u],
+  // Impersonation headers that name no user.
+  [500, /without impersonating a user/u],
   // The proxy to a service without endpoints, or without such a port.
   [503, /no endpoints available for service|no service port/u],
 ];

@@ -1,6 +1,6 @@
 /** User impersonation through the `Impersonate-*` headers. */
 import type { IncomingMessage } from 'node:http';
-import { isDns1123Label, isDns1123Subdomain, newBadRequest } from '@naru/api';
+import { isDns1123Label, isDns1123Subdomain, newInternalError } from '@naru/api';
 import { unescapeExtraKey } from '../../authentication/extra-key.ts';
 import { decodeHeader } from '../../authentication/header-text.ts';
 import { serviceAccountGroups, type UserInfo } from '../../authentication/authenticator.ts';
@@ -18,7 +18,7 @@ interface Impersonation {
 
 /**
  * Authorizes impersonation and returns the impersonated user, or undefined if the request impersonates no user.
- * @throws StatusError BadRequest or Forbidden.
+ * @throws StatusError Forbidden; InternalError, as upstream, for groups, a UID or extras without a user.
  */
 export function impersonatedUser(
   request: IncomingMessage,
@@ -31,7 +31,7 @@ export function impersonatedUser(
   if (wanted.name !== '') return impersonate(wanted, user, authorizer);
   const { uid, groups, extra } = wanted;
   if (groups.length === 0 && uid === '' && Object.keys(extra).length === 0) return undefined;
-  throw newBadRequest(`requested ${JSON.stringify({ groups, uid, extra })} without impersonating a user`);
+  throw newInternalError(`requested ${JSON.stringify({ groups, uid, extra })} without impersonating a user`);
 }
 
 /** Reads the impersonation headers. Values are not split at commas, which LDAP group names contain. */

@@ -8,6 +8,7 @@ import {
   newExpired,
   newInvalid,
   newFieldSelector,
+  newUnknownError,
   parseFieldSelector,
   parseLabelSelector,
   StatusError,
@@ -61,7 +62,7 @@ export function parseListOptions(
     fieldSelector: fieldSelector?.empty === true ? undefined : fieldSelector,
     limit: Math.max(0, integerParameter(query, 'limit') ?? 0),
     continue: query.get('continue') ?? '',
-    resourceVersion: parseResourceVersion(resourceVersionText),
+    resourceVersion: parseResourceVersion(resourceVersionText, options.watch ? 'watch' : 'list'),
     resourceVersionMatch: match as ResourceVersionMatch,
     allowWatchBookmarks: booleanParameter(query, 'allowWatchBookmarks') ?? false,
     sendInitialEvents,
@@ -100,13 +101,14 @@ function unknownField(
   );
 }
 
-/** Parses a resourceVersion, or returns undefined for ''. @throws StatusError BadRequest. */
-export function parseResourceVersion(text: string): number | undefined {
+/** Parses a resourceVersion, or returns undefined for ''. @throws StatusError BadRequest for a list; otherwise a 500, as upstream. */
+export function parseResourceVersion(text: string, verb: 'get' | 'list' | 'watch' = 'get'): number | undefined {
   if (text === '') return undefined;
   const revision = Number(text);
-  if (!/^\d+$/u.test(text) || !Number.isSafeInteger(revision))
-    throw newBadRequest(`invalid resource version: strconv.ParseUint: parsing ${JSON.stringify(text)}: invalid syntax`);
-  return revision;
+  if (/^\d+$/u.test(text) && Number.isSafeInteger(revision)) return revision;
+  const quoted = JSON.stringify(text);
+  const invalid = `resourceVersion: Invalid value: ${quoted}: strconv.ParseUint: parsing ${quoted}: invalid syntax`;
+  throw verb === 'list' ? newBadRequest(`invalid resource version: ${invalid}`) : newUnknownError(invalid);
 }
 
 function checkCombination(given: {

@@ -14,6 +14,8 @@ import {
 import { checkObject, type BodyKind, type DecodeOptions } from '../../registry/object-decoder.ts';
 import { parseJsonBody } from '../negotiation/object-body.ts';
 import type { RequestBody } from '../negotiation/request-body.ts';
+import { convertRemovedVersion } from './removed-versions.ts';
+import { newMissingName } from './request-checks.ts';
 
 /** Maximum number of unknown fields of operations that are reported, as upstream. */
 const UNKNOWN_FIELDS_MAX = 100;
@@ -39,10 +41,14 @@ export class PatchBody {
   }
 
   /** Decodes the patched object in place. @throws StatusError Invalid, where the same object as a body would be a BadRequest. */
-  decode(patched: JsonObject, kind: BodyKind): UnstructuredObject {
-    if (this.#body.mediaType === patchTypes.strategicMerge)
+  decode(patched: JsonObject, kind: BodyKind, name: string): UnstructuredObject {
+    if (this.#body.mediaType === patchTypes.strategicMerge) {
       // Upstream converts the result to the resource's type, whichever type the patch names.
       for (const field of ['kind', 'apiVersion']) if (typeof patched[field] === 'string') patched[field] = '';
+    } else if (kind.schema === undefined && (patched['apiVersion'] ?? '') === '') {
+      // Without an apiVersion, upstream cannot decode the metadata of a built-in kind, and so finds no name.
+      throw newMissingName(name);
+    } else convertRemovedVersion(patched, kind);
     try {
       return checkObject(patched, kind, this.#options, this.#strictErrors);
     } catch (error) {

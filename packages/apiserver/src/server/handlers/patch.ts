@@ -8,6 +8,7 @@ import {
   applyStrategicMergePatch,
   cloneJson,
   formatTime,
+  isStatusError,
   newBadRequest,
   newTypedPatchError,
   patchTypes,
@@ -43,7 +44,7 @@ export function newPatch(
     throw unsupportedMediaType(customTypes);
   const apply = applierOf(body.mediaType, kind);
   const patch = new PatchBody(body, context);
-  return (old) => patch.decode(apply(old, patch.value), kind);
+  return (old) => patch.decode(apply(old, patch.value), kind, request.info.name);
 }
 
 /** Whether the request is a server-side apply, which creates the object if it does not exist. */
@@ -66,7 +67,7 @@ export function newApplyPatch(
   const isCustom = kind.schema !== undefined;
   // Validate a copy, so that pruning, defaulting and normalization do not affect which fields the client owns.
   if (isCustom) checkObject(cloneJson(given), { ...kind, schema: {} }, { ...context, fieldValidation: 'Ignore' });
-  else checkFields(cloneJson(given), kind, context);
+  else checkFields(given, kind, context);
   const config = configurationOf(given, kind);
   const application = applicationOf(request, context, { config, kind, registry });
   const options = isCustom ? { ...context, keepsNulls: true } : { ...context, fieldValidation: 'Ignore' as const };
@@ -117,19 +118,30 @@ function checkConfiguration(given: Record<string, unknown>, kind: BodyKind): voi
     throw newBadRequest('metadata.managedFields must be nil');
 }
 
-/** Rejects unknown fields regardless of `fieldValidation`, because a field outside the schema cannot have an owner. */
+/**
+ * Rejects wrong types and unknown fields, the latter regardless of `fieldValidation`, because a field outside the schema cannot
+ * have an owner.
+ */
 function checkFields(given: Record<string, unknown>, kind: BodyKind, context: RequestContext): void {
-  const unknown: string[] = [];
-  const object = checkObject(given, kind, {
-    fieldValidation: 'Warn',
-    warn: (message) => {
-      const field = /^unknown field "(.*)"$/u.exec(message)?.[1];
-      if (field === undefined) context.warn(message);
-      else unknown.push(`.${field}: field not declared in schema`);
-    },
-  });
-  if (unknown.length > 0) throw newTypedPatchError(object, unknown);
+  const problems: string[] = [];
+  try {
+    checkObject(cloneJson(given), kind, {
+      fieldValidation: 'Warn',
+      warn: (message) => {
+        const field = /^unknown field "(.*)"$/u.exec(message)?.[1];
+        if (field === undefined) context.warn(message);
+        else problems.push(`.${field}: field not declared in schema`);
+      },
+    });
+  } catch (error) {
+    const wrongType = isStatusError(error) ? wrongTypeError.exec(error.message)?.[1] : undefined;
+    if (wrongType === undefined) throw error;
+    problems.push(wrongType);
+  }
+  if (problems.length > 0) throw newTypedPatchError(configurationOf(given, kind), problems);
 }
+
+const wrongTypeError = / cannot be handled as a \S+: json: (cannot unmarshal .*)$/su;
 
 /**
  * Server-side apply for the scale subresource. It applies a configuration with only the name and replicas to the parent object.

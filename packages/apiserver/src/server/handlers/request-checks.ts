@@ -16,14 +16,18 @@ export function inScope<T extends { readonly namespace: string }>(context: T, re
   return resource.namespaced ? context : { ...context, namespace: '' };
 }
 
+/** The 400 for a body without a name. `name` is the one in the URL. */
+export function newMissingName(name: string): Error {
+  return newStatusError(
+    'BadRequest',
+    `the name of the object (${name} based on URL) was undeterminable: name must be provided`,
+  );
+}
+
 /** Checks that the body has a name and that it matches the URL. @throws StatusError BadRequest. */
 export function checkName(object: UnstructuredObject, name: string): UnstructuredObject {
   const given = object.metadata.name ?? '';
-  if (given === '')
-    throw newStatusError(
-      'BadRequest',
-      `the name of the object (${name} based on URL) was undeterminable: name must be provided`,
-    );
+  if (given === '') throw newMissingName(name);
   if (given !== name)
     throw newStatusError(
       'BadRequest',

@@ -65,8 +65,27 @@ export function sourcesOf(spec: object): string[] {
   return Object.keys(spec).filter((field) => ruleTables.some((rules) => Object.hasOwn(rules, field)));
 }
 
+/** Sources beside which upstream also accepts `flexVolume`, because it checks them first and does not count them for it. */
+const checkedBeforeFlexVolume: ReadonlySet<string> = new Set([
+  'awsElasticBlockStore',
+  'cephfs',
+  'cinder',
+  'fc',
+  'flocker',
+  'gcePersistentDisk',
+  'glusterfs',
+  'hostPath',
+  'iscsi',
+  'nfs',
+  'quobyte',
+  'rbd',
+]);
+
 /** Requires exactly one source. As upstream, further sources are refused without being validated. */
 export function validateSource(path: string, spec: object): FieldError[] {
+  const { flexVolume, ...rest } = spec as { readonly flexVolume?: unknown };
+  if (flexVolume !== undefined && sourcesOf(rest).some((each) => checkedBeforeFlexVolume.has(each)))
+    return [...validateSource(path, rest), ...validateSource(path, { flexVolume })];
   const [type, ...others] = sourcesOf(spec);
   if (type === undefined) return [fieldRequired(path, 'must specify a volume type')];
   // The field's name determines the type of its source.
