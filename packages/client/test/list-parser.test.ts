@@ -2,7 +2,7 @@ import { Readable } from 'node:stream';
 import { isDeepStrictEqual } from 'node:util';
 import fc from 'fast-check';
 import t from 'tap';
-import { configMaps } from '@naru/api';
+import { configMaps, parseJson } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { FakeApiServer } from '@naru/testkit';
 import { parseList } from '../src/list-parser.ts';
@@ -13,7 +13,7 @@ function chunksOf(text: string, size: number): Readable {
   return Readable.from(Array.from({ length: count }, (_, i) => bytes.subarray(i * size, (i + 1) * size)));
 }
 
-await t.test('a list parsed an item at a time is what JSON.parse makes of it', async (t) => {
+await t.test('a list parsed an item at a time is the same as one parsed whole', async (t) => {
   const tricky = fc.string({ unit: fc.constantFrom('"', '\\', '{', '}', '[', ']', ',', 'é', 'a') });
   const items = fc.array(fc.record({ tricky, any: fc.jsonValue({ maxDepth: 2 }) }));
   const property = fc.asyncProperty(
@@ -23,7 +23,7 @@ await t.test('a list parsed an item at a time is what JSON.parse makes of it', a
     fc.boolean(),
     async (list, token, size, pretty) => {
       const text = JSON.stringify({ kind: 'List', items: list, metadata: { continue: token } }, null, pretty ? 2 : 0);
-      return isDeepStrictEqual(await parseList(chunksOf(text, size), 10), JSON.parse(text));
+      return isDeepStrictEqual(await parseList(chunksOf(text, size), 10), parseJson(text));
     },
   );
   await t.resolves(fc.assert(property, { seed: 1, numRuns: 200 }));
