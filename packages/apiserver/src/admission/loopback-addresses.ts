@@ -18,6 +18,9 @@ import { isResource } from './refusal.ts';
 /** A cluster without root keeps its nodes, Services and pods in one block of 127.0.0.0/8 with this prefix length. */
 const CLUSTER_BLOCK_BITS = 14;
 
+/** The API servers and cluster-dns listen on the host, and publish their own endpoints. */
+const controlPlaneServices: ReadonlySet<string> = new Set(['default/kubernetes', 'kube-system/kube-dns']);
+
 type Address = readonly [path: string, text: string];
 
 function isLoopback(text: string): boolean {
@@ -72,7 +75,7 @@ function outside(addresses: readonly Address[], ranges: readonly Cidr[]): Addres
 
 /**
  * Refuses loopback addresses as endpoints and external IPs, as upstream's validation does, so it cannot be disabled. Unlike
- * upstream, it allows the cluster's own: `allowed`, those of its nodes and their pods, and those of the `kubernetes` Service.
+ * upstream, it allows the cluster's own: `allowed`, those of its nodes and their pods, and those of the control plane's Services.
  */
 export function loopbackAddresses(allowed: readonly string[]): AdmissionPlugin {
   const ranges = parseAll(allowed);
@@ -85,7 +88,7 @@ export function loopbackAddresses(allowed: readonly string[]): AdmissionPlugin {
         isResource(resource, '', 'endpoints') ||
         isResource(resource, 'discovery.k8s.io', 'endpointslices')),
     validate({ resource, namespace, name, object, oldObject }, store) {
-      if (namespace === 'default' && name === 'kubernetes') return;
+      if (controlPlaneServices.has(`${namespace}/${name}`)) return;
       const loopback = [...addressesOf(resource.resource, object)].filter(([, text]) => isLoopback(text));
       const unknown = outside(loopback, ranges);
       if (unknown.length === 0) return;
