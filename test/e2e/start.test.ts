@@ -28,7 +28,7 @@ await t.test('npm start, kubectl and curl', async (t) => {
   await terminal.sees(/Ctrl-C stops the cluster/u);
   t.match(
     terminal.shown.replaceAll(/ \(\d.*\)$/gmu, ''),
-    /generating API and configuration schemas[^]*generating certificates\n[^]*  store ready\n[^]*  API ready\n[^]*  nodes ready\nready in /u,
+    /generating API and configuration schemas[^]*generating certificates\n[^]*  store ready\n[^]*  API ready\n[^]*  nodes ready\ndashboard: http:\S+\nready in /u,
     'a line for each phase',
   );
   t.equal(others.length, 2);
