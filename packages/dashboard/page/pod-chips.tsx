@@ -6,7 +6,7 @@ import { StateIcon } from './state-badge.tsx';
 
 /** Larger groups are drawn without names. */
 const NAMED_MAX = 12;
-const SHOWN_MAX = 60;
+const SHOWN_MAX = 32;
 
 const lifecycle: readonly PodState[] = ['pending', 'starting', 'ready', 'failing', 'terminating', 'completed'];
 const urgency: readonly PodState[] = ['failing', 'pending', 'starting', 'terminating', 'ready', 'completed'];
