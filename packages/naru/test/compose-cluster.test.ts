@@ -9,6 +9,7 @@ import { describeCompose, nodeNames, type ComposeNodes } from '../src/compose/co
 import { forwardedPorts } from '../src/compose/front-service.ts';
 import { SOCKET_DIR } from '../src/compose/image-socket.ts';
 import { HEALTH_FILE, JOIN_FILE } from '../src/compose/service-files.ts';
+import { portOffsets } from '../src/placement.ts';
 import { defaultOptions, describeCluster, files, type ProcessSpec, type Topology } from '../src/topology.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
@@ -78,13 +79,13 @@ await t.test('the address ranges are those that existing volumes hold', async (t
   });
 });
 
-await t.test('every published port is forwarded', async (t) => {
+await t.test('every published port but the dashboard's is forwarded', async (t) => {
   const published = (base['naru']?.ports ?? []).flatMap((each) => {
     const [first = 0, last = first] = (each.split(':').at(-1) ?? '').split('-').map(Number);
     return Array.from({ length: last - first + 1 }, (_, i) => first + i);
   });
   t.strictSame(
-    published,
+    published.filter((port) => port !== defaultOptions.portBase + portOffsets.dashboard),
     forwardedPorts(compose('images')).map(({ port }) => port),
   );
 });
