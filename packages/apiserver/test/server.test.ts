@@ -177,9 +177,9 @@ await t.test('one server', async (t) => {
     });
     const patched = await api.request('PATCH', `${other}/e`, {
       type: 'application/merge-patch+json',
-      body: { metadata: { labels: { a: 'b' } } },
+      body: { metadata: { labels: { a: 'b' } }, note: 'changed' },
     });
-    t.match(patched.body, { apiVersion: 'events.k8s.io/v1', note: 'hello' });
+    t.match(patched.body, { apiVersion: 'events.k8s.io/v1', note: 'changed' });
     t.match((await api.request('GET', `${events}/e`)).body, {
       apiVersion: 'v1',
       metadata: { labels: { a: 'b' } },
