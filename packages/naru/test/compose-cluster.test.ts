@@ -79,7 +79,7 @@ await t.test('the address ranges are those that existing volumes hold', async (t
   });
 });
 
-await t.test('every published port but the dashboard's is forwarded', async (t) => {
+await t.test("every published port but the dashboard's is forwarded", async (t) => {
   const published = (base['naru']?.ports ?? []).flatMap((each) => {
     const [first = 0, last = first] = (each.split(':').at(-1) ?? '').split('-').map(Number);
     return Array.from({ length: last - first + 1 }, (_, i) => first + i);
