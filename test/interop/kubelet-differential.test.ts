@@ -1,5 +1,5 @@
 // Kubernetes' own kubelet joins a naru cluster by a token of `naru token create`. The same pods run on it and on our kubelet, and
-// have the same mounts, modes, owners and statuses. CASES=REGEXP selects cases; OBSERVED=DIRECTORY keeps what both nodes did.
+// have the same mounts, modes, owners, statuses and events. CASES=REGEXP selects cases; OBSERVED=DIRECTORY keeps what both nodes did.
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
@@ -9,6 +9,7 @@ import { ensureContainerd } from '../../scripts/programs.ts';
 import { CaseRunner } from './kubelets/case-runner.ts';
 import { CSI_DRIVER, startCsiDriver } from './kubelets/csi-driver.ts';
 import { IMAGE, KubeletCluster, nodeNames } from './kubelets/kubelet-cluster.ts';
+import { lifecycleCases } from './kubelets/lifecycle-cases.ts';
 import { volumeCases } from './kubelets/volume-cases.ts';
 import { withoutUpstream } from './upstream-programs.ts';
 
@@ -16,7 +17,8 @@ const UPSTREAM_ERRORS_SHOWN = 30;
 const TIMEOUT_MS = 900_000;
 const programs = withoutUpstream === false ? await ensureContainerd() : undefined;
 const skip = withoutUpstream === false && programs === undefined ? 'needs root and containerd' : withoutUpstream;
-const cases = volumeCases.filter(({ name }) => new RegExp(process.env['CASES'] ?? '', 'u').test(name));
+const allCases = [...volumeCases, ...lifecycleCases];
+const cases = allCases.filter(({ name }) => new RegExp(process.env['CASES'] ?? '', 'u').test(name));
 
 /** Runs a pod on Kubernetes' kubelet, reads its log and executes a command in it, all through our API server. */
 async function hostnameOnUpstream(cluster: KubeletCluster): Promise<string> {

@@ -6,7 +6,7 @@ import { promisify } from 'node:util';
 import { parseQuantity, type CoreEvent, type Node, type PersistentVolumeClaim, type Pod } from '@naru/api';
 import { mountsAt } from '@naru/node';
 import { eventually } from '@naru/testkit';
-import { shellFunctions, type KubeletCase, type Outcome, type Step } from './kubelet-case.ts';
+import { shellFunctions, type KubeletCase, type Outcome, type StatusDetail, type Step } from './kubelet-case.ts';
 import type { KubeletCluster } from './kubelet-cluster.ts';
 
 /** For one step. All pods of both nodes start at once. */
@@ -50,8 +50,11 @@ export class CaseRunner {
     const run: Run = { host, pods: new Map() };
     const lines: string[] = [];
     try {
-      for (const step of steps)
-        lines.push(...(await this.#step(JSON.parse(JSON.stringify(step).replaceAll('$HOST', host)) as Step, run)));
+      for (const step of steps) {
+        const resolved =
+          'observe' in step ? step : (JSON.parse(JSON.stringify(step).replaceAll('$HOST', host)) as Step);
+        lines.push(...(await this.#step(resolved, run)));
+      }
       await Promise.all([...run.pods.keys()].map(async (name) => await this.#delete(name, run)));
     } catch (error) {
       lines.push(`FAILED: ${String(error)}`);
@@ -61,13 +64,18 @@ export class CaseRunner {
 
   async #step(step: Step, run: Run): Promise<readonly string[]> {
     if ('pod' in step) return await this.#pod(step, run);
+    if ('events' in step) return await this.#events(step, run);
+    if ('exec' in step) return await this.#exec(step);
+    if ('observe' in step) return await step.observe({ cluster: this.#cluster, node: this.#node, pods: run.pods });
     if ('host' in step) {
       const { stdout } = await promisify(execFile)('sh', ['-ec', shellFunctions + step.host], { cwd: run.host });
       return linesOf(stdout).map((line) => `host: ${line}`);
     }
     if ('delete' in step) await this.#delete(step.delete, run);
+    else if ('killSandbox' in step) await this.#killSandbox(step.killSandbox, run);
     else if ('claim' in step) await this.#claim(step);
-    else if ('secret' in step) await this.#put('secrets', step.secret, { stringData: step.stringData }, run);
+    else if ('secret' in step)
+      await this.#put('secrets', step.secret, { stringData: step.stringData, type: step.type }, run);
     else await this.#put('configmaps', step.configMap, { data: step.data }, run);
     return [];
   }
@@ -106,29 +114,72 @@ export class CaseRunner {
     }, deadline);
   }
 
-  async #pod({ pod: name, spec, until }: StepWith<'pod'>, run: Run): Promise<readonly string[]> {
+  async #pod(
+    { pod: name, metadata, spec, until, details = [] }: StepWith<'pod'>,
+    run: Run,
+  ): Promise<readonly string[]> {
     if (spec !== undefined) {
       const defaults = {
         restartPolicy: 'Never',
         terminationGracePeriodSeconds: 1,
         automountServiceAccountToken: false,
       };
-      const pod = { metadata: { name }, spec: { ...defaults, ...spec, nodeName: this.#node } };
+      const pod = { metadata: { ...metadata, name }, spec: { ...defaults, ...spec, nodeName: this.#node } };
       const created = JSON.parse(await this.#cluster.send('POST', `${this.#namespace}/pods`, pod)) as Pod;
       run.pods.set(name, created.metadata.uid ?? '');
     }
     return await eventually(async () => {
       const { pods, events } = await this.#look();
-      const pod = pods.find(({ metadata }) => metadata.uid === run.pods.get(name));
+      const pod = pods.find((each) => each.metadata.uid === run.pods.get(name));
       if (pod === undefined) return false;
       const failedMounts = failedMountsOf(pod, events);
-      const status = [...statusOf(pod), ...failedMounts.map((message) => `FailedMount: ${message}`)];
-      if (!hasReached(pod, until, failedMounts.length)) throw new Error([name, ...status].join('\n'));
+      const status = [
+        ...statusOf(pod),
+        ...details.flatMap((detail) => detailOf(pod, detail)),
+        ...failedMounts.map((message) => `FailedMount: ${message}`),
+      ];
+      if (!hasReached(pod, until, { status, failedMounts: failedMounts.length }))
+        throw new Error([name, ...status].join('\n'));
       const logs = await this.#logs(pod);
       const ready = logs.filter((line) => line.endsWith(': ready')).length;
       if (until === 'runs' && !hasEnded(pod) && ready < (pod.spec?.containers.length ?? 0)) return false;
       return [`pod ${name}`, ...status, ...logs];
     }, deadline);
+  }
+
+  async #events({ events: name, reasons }: StepWith<'events'>, run: Run): Promise<readonly string[]> {
+    return await eventually(async () => {
+      const all = (await this.#look()).events.filter(
+        ({ involvedObject }) => involvedObject?.uid === run.pods.get(name),
+      );
+      const describe = (events: readonly CoreEvent[]): string[] =>
+        events.map(({ type, reason, message }) => `event ${type} ${reason}: ${normaliseIds(message ?? '')}`);
+      if (!reasons.every((reason) => all.some((each) => each.reason === reason)))
+        throw new Error([name, ...describe(all)].join('\n'));
+      return [...new Set(describe(all.filter(({ reason = '' }) => reasons.includes(reason))))].toSorted();
+    }, deadline);
+  }
+
+  async #exec({ exec: name, container, command }: StepWith<'exec'>): Promise<readonly string[]> {
+    const target = [
+      `--namespace=${this.#node}`,
+      name,
+      ...(container === undefined ? [] : [`--container=${container}`]),
+    ];
+    const { stdout, stderr, code } = await this.#cluster.kubectl('exec', ...target, '--', ...command).then(
+      (output) => ({ stdout: output, stderr: '', code: 0 }),
+      (error: unknown) => error as { readonly stdout: string; readonly stderr: string; readonly code: number },
+    );
+    return [...linesOf(stdout), ...linesOf(stderr), `exit code ${code}`].map((line) => `exec: ${line}`);
+  }
+
+  async #killSandbox(name: string, run: Run): Promise<void> {
+    const filter = `labels."io.kubernetes.pod.uid"==${run.pods.get(name)},labels."io.cri-containerd.kind"==sandbox`;
+    const sandboxes = linesOf(await this.#cluster.ctr(this.#node, 'containers', 'list', '--quiet', filter));
+    const tasks = linesOf(await this.#cluster.ctr(this.#node, 'tasks', 'list', '--quiet'));
+    const id = sandboxes.find((each) => tasks.includes(each));
+    if (id === undefined) throw new Error(`${name} has no running sandbox`);
+    await this.#cluster.ctr(this.#node, 'tasks', 'kill', '--signal=SIGKILL', id);
   }
 
   async #logs({ metadata, status }: Pod): Promise<readonly string[]> {
@@ -157,7 +208,7 @@ export class CaseRunner {
       (await this.#cluster.get<{ readonly items: readonly T[] }>(`${this.#namespace}/${resource}`)).items;
     const read = async (): Promise<Snapshot> => ({
       pods: await list<Pod>('pods'),
-      events: await list<CoreEvent>('events?fieldSelector=reason%3DFailedMount'),
+      events: await list<CoreEvent>('events'),
     });
     if (this.#snapshot === undefined || performance.now() - this.#snapshot.atMs > SNAPSHOT_MS)
       this.#snapshot = { atMs: performance.now(), value: read() };
@@ -167,7 +218,7 @@ export class CaseRunner {
   async #normalise(text: string, host: string): Promise<string> {
     const { status } = await this.#cluster.get<Node>(`/api/v1/nodes/${this.#node}`);
     const allocatableKiB = parseQuantity(status?.allocatable?.['memory'] ?? '0').value() / 1024;
-    return text
+    return normaliseIds(text)
       .replaceAll(host, '$HOST')
       .replaceAll(basename(host), 'CASE')
       .replaceAll(this.#cluster.rootOf(this.#node), '$ROOT')
@@ -180,13 +231,22 @@ export class CaseRunner {
 
 const linesOf = (text: string): readonly string[] => text.split('\n').filter((line) => line !== '');
 
+/** Replaces the ids of containers, sandboxes and execs. */
+const normaliseIds = (text: string): string => text.replaceAll(/(?<![\da-f]|sha256:)[\da-f]{64}(?![\da-f])/gu, 'ID');
+
 const hasEnded = ({ status }: Pod): boolean => status?.phase === 'Succeeded' || status?.phase === 'Failed';
 
-/** A pod that has ended reaches nothing else, so it is observed as it is. */
-function hasReached(pod: Pod, outcome: Outcome, failedMounts: number): boolean {
+/** Except with `matches`, a pod that has ended is observed as it is, since it reaches nothing else. */
+function hasReached(
+  pod: Pod,
+  outcome: Outcome,
+  { status, failedMounts }: { readonly status: readonly string[]; readonly failedMounts: number },
+): boolean {
+  if (typeof outcome === 'object' && 'matches' in outcome)
+    return new RegExp(outcome.matches, 'u').test(status.join('\n'));
+  if (hasEnded(pod)) return true;
   const states = pod.status?.containerStatuses?.map(({ state }) => state) ?? [];
   if (states.length === 0) return false;
-  if (hasEnded(pod)) return true;
   if (outcome === 'ends') return false;
   if (outcome === 'runs') return states.every((state) => state?.running !== undefined);
   if (outcome === 'waits')
@@ -196,7 +256,7 @@ function hasReached(pod: Pod, outcome: Outcome, failedMounts: number): boolean {
 
 function failedMountsOf(pod: Pod, events: readonly CoreEvent[]): readonly string[] {
   const messages = events
-    .filter(({ involvedObject }) => involvedObject?.uid === pod.metadata.uid)
+    .filter(({ involvedObject, reason }) => involvedObject?.uid === pod.metadata.uid && reason === 'FailedMount')
     .map(({ message = '' }) => message)
     .filter((message) => !TRANSIENT.test(message));
   return [...new Set(messages)].toSorted();
@@ -206,6 +266,7 @@ function statusOf({ status }: Pod): readonly string[] {
   const containers = [...(status?.initContainerStatuses ?? []), ...(status?.containerStatuses ?? [])];
   return [
     `phase ${status?.phase}`,
+    ...(status?.reason === undefined ? [] : [`reason ${status.reason}: ${status.message}`]),
     ...containers.map(({ name, state: { waiting, terminated } = {}, restartCount }) => {
       const state =
         waiting === undefined
@@ -216,4 +277,17 @@ function statusOf({ status }: Pod): readonly string[] {
       return `container ${name}, ${restartCount} restarts: ${state}`;
     }),
   ];
+}
+
+function detailOf({ status = {} }: Pod, detail: StatusDetail): readonly string[] {
+  if (detail === 'qosClass') return [`qosClass ${status.qosClass}`];
+  if (detail === 'podIP') return [status.podIP === undefined ? 'no pod IP' : 'has a pod IP'];
+  if (detail === 'conditions')
+    return (status.conditions ?? [])
+      .map((each) => `condition ${each.type} ${each.status} ${each.reason ?? ''}`.trim())
+      .toSorted();
+  return [...(status.initContainerStatuses ?? []), ...(status.containerStatuses ?? [])].map(
+    ({ name, lastState: { terminated } = {} }) =>
+      `last state of ${name}: ${terminated === undefined ? 'none' : `${terminated.reason} ${terminated.exitCode}`}`,
+  );
 }

@@ -1,25 +1,52 @@
 // What a case of the kubelet differential test is made of.
-import type { ConfigMap, PersistentVolume, PodSpec, Secret } from '@naru/api';
+import type { ConfigMap, PersistentVolume, Pod, PodSpec, Secret } from '@naru/api';
+import type { KubeletCluster } from './kubelet-cluster.ts';
 
 /**
  * When a pod is observed:
- * - `ends`: it has succeeded or failed;
+ * - `ends`: it has succeeded or failed, which includes a rejection at admission;
  * - `runs`: all its containers have printed the line `ready`;
  * - `waits`: all its containers wait with an error;
- * - `{ failedMounts }`: it has that many different FailedMount events.
+ * - `{ failedMounts }`: it has that many different FailedMount events;
+ * - `{ matches }`: its status lines match this regular expression.
  */
-export type Outcome = 'ends' | 'runs' | 'waits' | { readonly failedMounts: number };
+export type Outcome = 'ends' | 'runs' | 'waits' | { readonly failedMounts: number } | { readonly matches: string };
+
+/** Parts of a pod's status that are observed only on request. */
+export type StatusDetail = 'qosClass' | 'conditions' | 'podIP' | 'lastState';
+
+interface StepContext {
+  readonly cluster: KubeletCluster;
+  /** The node's name, which is also the namespace of its pods. */
+  readonly node: string;
+  /** The uids of the case's pods, by name. */
+  readonly pods: ReadonlyMap<string, string>;
+}
 
 export type Step =
   /** Runs a shell script in the case's host directory, and observes its output. */
   | { readonly host: string }
   /** Creates the object or replaces its data, then makes the case's pods sync. */
   | { readonly configMap: string; readonly data: NonNullable<ConfigMap['data']> }
-  | { readonly secret: string; readonly stringData: NonNullable<Secret['stringData']> }
+  | { readonly secret: string; readonly stringData: NonNullable<Secret['stringData']>; readonly type?: string }
   /** Creates a PersistentVolume and a claim of this name, and waits until they are bound. */
   | { readonly claim: string; readonly volume: NonNullable<PersistentVolume['spec']> }
   /** Creates a pod if there is a `spec`; then observes its status, logs and FailedMount events. */
-  | { readonly pod: string; readonly spec?: PodSpec; readonly until: Outcome }
+  | {
+      readonly pod: string;
+      readonly metadata?: Pod['metadata'];
+      readonly spec?: PodSpec;
+      readonly until: Outcome;
+      readonly details?: readonly StatusDetail[];
+    }
+  /** Waits until a pod has an event with each of the reasons, and observes the distinct events with those reasons. */
+  | { readonly events: string; readonly reasons: readonly string[] }
+  /** Runs `kubectl exec` in a pod, and observes its output and exit code. */
+  | { readonly exec: string; readonly container?: string; readonly command: readonly string[] }
+  /** Sends SIGKILL to the pause process of a pod's sandbox. */
+  | { readonly killSandbox: string }
+  /** Observes the lines that a function returns. */
+  | { readonly observe: (context: StepContext) => Promise<readonly string[]> }
   /** Deletes a pod, and waits until it has gone and its mounts with it. The pods that a case leaves are deleted the same way. */
   | { readonly delete: string };
 

@@ -24,6 +24,7 @@ export const IMAGE = 'naru.test/busybox:1';
 /** Each is the name of a machine, of its node, and of the namespace of that node's pods. */
 export const nodeNames = { ours: 'node-ours', upstream: 'node-real' } as const;
 const names = Object.values(nodeNames);
+const containerdSocketOf = (node: string): string => `/run/naru-${node}/containerd.sock`;
 
 export class KubeletCluster implements AsyncDisposable {
   readonly #directory: string;
@@ -96,6 +97,11 @@ export class KubeletCluster implements AsyncDisposable {
     return await this.#machines.within(CONTROL, 'kubectl', this.#kubeconfigFlag, ...args);
   }
 
+  /** Runs containerd's client against a node's containerd. */
+  async ctr(node: string, ...args: readonly string[]): Promise<string> {
+    return (await run('ctr', [`--address=${containerdSocketOf(node)}`, '--namespace=k8s.io', ...args])).stdout;
+  }
+
   /** A request of the administrator; a PATCH is a merge patch. @throws Error unless it succeeds */
   async send(
     method: string,
@@ -156,7 +162,7 @@ export class KubeletCluster implements AsyncDisposable {
       authentication: { webhook: { enabled: true }, x509: { clientCAFile: join(data, 'pki', 'ca.crt') } },
       authorization: { mode: 'Webhook' },
       serverTLSBootstrap: true,
-      containerRuntimeEndpoint: `unix:///run/naru-${node}/containerd.sock`,
+      containerRuntimeEndpoint: `unix://${containerdSocketOf(node)}`,
       cgroupDriver: 'cgroupfs',
       failCgroupV1: false,
       // The machine's cgroups are not the test's, nor is its swap.
