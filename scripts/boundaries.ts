@@ -91,6 +91,7 @@ const folders: Readonly<Record<string, readonly string[]>> = {
 
 /** What packages offer beside their main entry. */
 const entries: ReadonlySet<string> = new Set([
+  '@naru/api/rules',
   '@naru/component/configuration',
   '@naru/component/self-signed-certificate',
 ]);

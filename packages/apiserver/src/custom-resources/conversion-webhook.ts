@@ -11,9 +11,9 @@ import {
   type JsonObject,
   type UnstructuredObject,
 } from '@naru/api';
+import { validateAnnotations, validateLabels } from '@naru/api/rules';
 import type { StoredObjects } from '../cache/stored-objects.ts';
 import type { WebhookClient } from '../webhook/webhook-client.ts';
-import { validateAnnotations, validateLabels } from '../registry/object-meta.ts';
 import type { ConvertObjects } from './version-conversion.ts';
 
 /** The timeout of upstream's webhook clients. */

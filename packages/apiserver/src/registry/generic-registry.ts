@@ -21,6 +21,7 @@ import {
   type Stored,
   type UnstructuredObject,
 } from '@naru/api';
+import { validateObjectMeta } from '@naru/api/rules';
 import type { AdmissionChain } from './admission-chain.ts';
 import type { AdmissionAttributes } from './admission.ts';
 import type { CachedObject } from '../cache/cached-object.ts';
@@ -34,7 +35,6 @@ import {
   ensureNamespace,
   fillObjectMeta,
   keepObjectMeta,
-  validateObjectMeta,
   validateObjectMetaUpdate,
 } from './object-meta.ts';
 import { tracksGeneration } from './generations.ts';

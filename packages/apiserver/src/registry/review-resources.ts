@@ -13,14 +13,13 @@ import {
   type Resource,
   type UnstructuredObject,
 } from '@naru/api';
+import { required, validateRequirement } from '@naru/api/rules';
 import type { UserInfo } from '../authentication/authenticator.ts';
 import type { ClusterAuthenticator } from '../authentication/cluster-authenticator.ts';
 import { decide, type AuthorizationAttributes } from '../authorization/authorizer.ts';
 import type { ObservingAuthorizer } from '../authorization/cluster-authorizer.ts';
 import { reviewedSelectors, type ReviewedSelector } from '../authorization/selectors.ts';
 import type { VirtualRequest, VirtualResource } from './virtual-resource.ts';
-import { validateRequirement } from './strategies/label-selectors.ts';
-import { required } from './strategies/field-rules.ts';
 
 interface ReviewOptions {
   readonly authenticator: ClusterAuthenticator;

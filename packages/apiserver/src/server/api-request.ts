@@ -1,11 +1,11 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { AuditEntry } from '../audit/auditor.ts';
 import type { UserInfo } from '../authentication/authenticator.ts';
-import { FIELD_MANAGER_BYTES_MAX } from '../registry/object-meta.ts';
 import type { RequestContext } from '../request/request-context.ts';
 import type { TableConvertor } from '../registry/strategy.ts';
 import type { GenericRegistry } from '../registry/generic-registry.ts';
 import { apiVersionOf, newBadRequest, patchTypes } from '@naru/api';
+import { FIELD_MANAGER_BYTES_MAX } from '@naru/api/rules';
 import type { MediaType } from './negotiation/negotiation.ts';
 import { mediaTypeOf, type RequestBody } from './negotiation/request-body.ts';
 import type { RequestInfo } from '../request/request-info.ts';

@@ -14,8 +14,8 @@ import {
   type FieldError,
   type FieldValidation,
 } from '@naru/api';
+import { FIELD_MANAGER_BYTES_MAX } from '@naru/api/rules';
 import { dryRunErrors, validateDeleteOptions } from '../registry/deletion.ts';
-import { FIELD_MANAGER_BYTES_MAX } from '../registry/object-meta.ts';
 import { UNSAFE_DELETE_OPTION } from '../registry/unsafe-deletion.ts';
 import { parseBody } from './negotiation/object-body.ts';
 import type { RequestBody } from './negotiation/request-body.ts';

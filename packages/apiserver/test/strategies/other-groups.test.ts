@@ -1,8 +1,6 @@
-import { builtInResources, validateValue } from '@naru/api';
-import type { UnstructuredObject } from '@naru/api';
-import t from 'tap';
+import { builtInResources, validateValue, type UnstructuredObject } from '@naru/api';
+import { nameProblems, nameRuleOf } from '@naru/api/rules';
 import { csrStrategy } from '../../src/registry/strategies/certificates/certificate-signing-request.ts';
-import { nameProblems, nameRuleOf } from '../../src/registry/object-meta.ts';
 import { registrationFor } from '../../src/registry/resource-stack.ts';
 import { clientConfigErrors } from '../../src/registry/strategies/admissionregistration/webhook-client-config.ts';
 import { structuralErrors } from '../../src/registry/strategies/apiextensions/structural-rules.ts';
@@ -17,6 +15,7 @@ import {
   checkErrors,
   checkUpdates,
 } from './strategy-fixture.ts';
+import t from 'tap';
 
 const cidrMessage = 'must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)';
 

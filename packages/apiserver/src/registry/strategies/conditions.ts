@@ -1,5 +1,5 @@
 import { fieldInvalid, fieldRequired, type FieldError } from '@naru/api';
-import { duplicates, eachOf, labelName, maxBytes, optionalOneOf } from './field-rules.ts';
+import { duplicates, eachOf, labelName, maxBytes, optionalOneOf } from '@naru/api/rules';
 
 export interface Condition {
   readonly type?: string;

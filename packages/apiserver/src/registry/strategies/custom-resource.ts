@@ -12,8 +12,8 @@ import {
   type JsonSchema,
   type UnstructuredObject,
 } from '@naru/api';
+import { standardFinalizers } from '@naru/api/rules';
 import { compileSchemaRules } from '@naru/cel';
-import { standardFinalizers } from '../object-meta.ts';
 import { withoutOldErrors } from '../old-errors.ts';
 import { keepAllButStatusAndManagedFields } from '../reset-fields.ts';
 import type { Strategy, StrategyContext } from '../strategy.ts';

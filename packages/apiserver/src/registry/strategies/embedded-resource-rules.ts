@@ -8,7 +8,7 @@ import {
   type JsonSchema,
   type KubeObject,
 } from '@naru/api';
-import { validateObjectMeta } from '../object-meta.ts';
+import { validateObjectMeta } from '@naru/api/rules';
 
 /** The embedded resources in `value` must already be decoded. */
 export function embeddedResourceErrors(value: unknown, schema: JsonSchema): FieldError[] {

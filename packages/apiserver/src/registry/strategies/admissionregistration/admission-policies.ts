@@ -13,9 +13,6 @@ import {
   type LabelSelector,
   type UnstructuredObject,
 } from '@naru/api';
-import { celEnvironment, checkTypes, withoutMessages } from '@naru/cel';
-import type { Strategy } from '../../strategy.ts';
-import { webhookRuleErrors, type WebhookRule } from './webhook-rules.ts';
 import {
   dnsSubdomain,
   duplicates,
@@ -26,10 +23,13 @@ import {
   optionalOneOf,
   pathSegment,
   required,
-} from '../field-rules.ts';
+  validateLabelSelector,
+} from '@naru/api/rules';
+import { celEnvironment, checkTypes, withoutMessages } from '@naru/cel';
+import type { Strategy } from '../../strategy.ts';
+import { webhookRuleErrors, type WebhookRule } from './webhook-rules.ts';
 import { statusOf } from '../spec-of.ts';
 import { validateConditions, type Condition } from '../conditions.ts';
-import { validateLabelSelector } from '../label-selectors.ts';
 import { expressionErrors, validateMatchConditions, webhookVariables, type NamedExpression } from './expressions.ts';
 
 interface MatchResources {

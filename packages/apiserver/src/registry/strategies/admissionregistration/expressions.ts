@@ -1,7 +1,7 @@
 /** Validates the CEL expressions of admission policies and webhooks. */
 import { fieldInvalid, fieldRequired, type FieldError } from '@naru/api';
+import { duplicates, eachOf, labelName, maxItems } from '@naru/api/rules';
 import { celEnvironment, CelError, compileCel, withoutMessages } from '@naru/cel';
-import { duplicates, eachOf, labelName, maxItems } from '../field-rules.ts';
 
 const MATCH_CONDITIONS_MAX = 64;
 

@@ -6,11 +6,10 @@ import {
   type LabelSelector,
   type UnstructuredObject,
 } from '@naru/api';
+import { dnsSubdomain, optionalOneOf, validateLabelSelector } from '@naru/api/rules';
 import { clientConfigErrors, type ClientConfig } from './webhook-client-config.ts';
 import { reviewVersionErrors, webhookRuleErrors, type WebhookRule } from './webhook-rules.ts';
 import type { Strategy } from '../../strategy.ts';
-import { dnsSubdomain, optionalOneOf } from '../field-rules.ts';
-import { validateLabelSelector } from '../label-selectors.ts';
 import { validateMatchConditions, webhookVariables, type NamedExpression } from './expressions.ts';
 
 const WEBHOOK_TIMEOUT_SECONDS = 10;

@@ -1,6 +1,6 @@
 /** Validates a webhook's rules and review versions (pkg/apis/admissionregistration/validation). */
 import { fieldInvalid, fieldNotSupported, fieldRequired, isDns1035Label, type FieldError } from '@naru/api';
-import { invalidAll, optionalOneOf } from '../field-rules.ts';
+import { invalidAll, optionalOneOf } from '@naru/api/rules';
 
 export interface WebhookRule {
   operations?: string[];

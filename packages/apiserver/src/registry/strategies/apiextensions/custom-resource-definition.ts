@@ -19,8 +19,8 @@ import {
   type JsonSchema,
   type UnstructuredObject,
 } from '@naru/api';
+import { immutableMessage, invalidAll } from '@naru/api/rules';
 import type { Strategy, StrategyContext } from '../../strategy.ts';
-import { immutableMessage, invalidAll } from '../field-rules.ts';
 import { keepFields } from '../keep-fields.ts';
 import { approvalErrors } from './api-approval.ts';
 import { caBundleErrors, conversionErrors } from './conversion-rules.ts';

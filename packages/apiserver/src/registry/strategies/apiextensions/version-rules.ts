@@ -11,7 +11,7 @@ import {
   type FieldError,
   type JsonSchema,
 } from '@naru/api';
-import { invalidAll, required, tooMany } from '../field-rules.ts';
+import { invalidAll, required, tooMany } from '@naru/api/rules';
 import { schemaErrors } from './schema-rules.ts';
 
 type Version = CustomResourceDefinition['spec']['versions'][number];

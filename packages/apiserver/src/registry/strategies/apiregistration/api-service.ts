@@ -8,8 +8,8 @@ import {
   type FieldError,
   type UnstructuredObject,
 } from '@naru/api';
+import { eachOf, invalidAll, optionalOneOf } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
-import { eachOf, invalidAll, optionalOneOf } from '../field-rules.ts';
 import { statusOf } from '../spec-of.ts';
 import { conditionStatuses, type Condition } from '../conditions.ts';
 

@@ -1,6 +1,6 @@
 import { fieldRequired, isJsonObject, type FieldError, type UnstructuredObject } from '@naru/api';
+import { immutable, nonNegative } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
-import { immutable, nonNegative } from '../field-rules.ts';
 
 const isOfAnotherType = (data: unknown): boolean => (data ?? undefined) !== undefined && !isJsonObject(data);
 

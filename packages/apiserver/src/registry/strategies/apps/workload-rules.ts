@@ -8,8 +8,7 @@ import {
   type LabelSelector,
   type PodTemplateSpec,
 } from '@naru/api';
-import { isEmptySelector, selectorExcludes, validateLabelSelector } from '../label-selectors.ts';
-import { validatePodTemplate } from '../core/pod-spec.ts';
+import { isEmptySelector, selectorExcludes, validateLabelSelector, validatePodTemplate } from '@naru/api/rules';
 
 /** Requires a non-empty selector that matches the template's labels, and validates the template. */
 export function validateSelectorAndTemplate(

@@ -1,6 +1,6 @@
 /** Validates the status of the workload kinds. */
 import { fieldInvalid, type FieldError, type UnstructuredObject } from '@naru/api';
-import { nonNegative } from '../field-rules.ts';
+import { nonNegative } from '@naru/api/rules';
 import { statusOf } from '../spec-of.ts';
 
 type Counts = Readonly<Record<string, number>>;

@@ -15,12 +15,19 @@ import {
   type UnstructuredObject,
   type Volume,
 } from '@naru/api';
+import {
+  dnsLabel,
+  immutable,
+  intOrPercent,
+  nonNegative,
+  notOver100Percent,
+  optionalOneOf,
+  validateClaimSpec,
+  validatePodTemplate,
+} from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
-import { dnsLabel, immutable, intOrPercent, nonNegative, notOver100Percent, optionalOneOf } from '../field-rules.ts';
-import { validatePodTemplate } from '../core/pod-spec.ts';
 import { podWarnings } from '../core/pod-warnings.ts';
 import { keepFields } from '../keep-fields.ts';
-import { validateClaimSpec } from '../core/persistent-volume-claim.ts';
 import {
   setDaemonSetDefaults,
   setDeploymentDefaults,

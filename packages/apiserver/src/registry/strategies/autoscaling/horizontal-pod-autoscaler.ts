@@ -1,6 +1,6 @@
 import { fieldInvalid, type FieldError, type UnstructuredObject } from '@naru/api';
+import { nonNegative, requiredPathSegment } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
-import { nonNegative, requiredPathSegment } from '../field-rules.ts';
 import { specOf, statusOf } from '../spec-of.ts';
 import {
   setBehaviorDefaults,

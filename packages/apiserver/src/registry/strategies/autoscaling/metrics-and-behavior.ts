@@ -8,8 +8,7 @@ import {
   parseQuantity,
   type FieldError,
 } from '@naru/api';
-import { pathSegment, requiredPathSegment, requiredDnsLabel } from '../field-rules.ts';
-import { validateContainerResourceName } from '../core/resource-requirements.ts';
+import { pathSegment, requiredDnsLabel, requiredPathSegment, validateContainerResourceName } from '@naru/api/rules';
 
 interface MetricTarget {
   type?: string;

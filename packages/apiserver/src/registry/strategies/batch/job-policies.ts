@@ -1,7 +1,7 @@
 /** Validates the policies in a Job's spec: pod failure, pod replacement, success, and limits per index. */
 import { fieldInvalid, fieldRequired, fieldTooLong, type FieldError, type Job } from '@naru/api';
+import { duplicates, eachOf, labelName, maxItems, nonNegative, oneOf, optionalOneOf } from '@naru/api/rules';
 import { conditionStatuses } from '../conditions.ts';
-import { duplicates, eachOf, labelName, maxItems, nonNegative, oneOf, optionalOneOf } from '../field-rules.ts';
 import { parseIndexList } from './index-list.ts';
 
 type JobSpec = NonNullable<Job['spec']>;

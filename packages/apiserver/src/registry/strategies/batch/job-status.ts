@@ -8,7 +8,7 @@ import {
   type Job,
   type UnstructuredObject,
 } from '@naru/api';
-import { immutableMessage, nonNegative } from '../field-rules.ts';
+import { immutableMessage, nonNegative } from '@naru/api/rules';
 import { specOf, statusOf } from '../spec-of.ts';
 import { firstCommonIndex, parseIndexList } from './index-list.ts';
 

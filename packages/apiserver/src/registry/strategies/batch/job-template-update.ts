@@ -8,7 +8,7 @@ import {
   type Job,
   type PodSpec,
 } from '@naru/api';
-import { immutableMessage } from '../field-rules.ts';
+import { immutableMessage } from '@naru/api/rules';
 
 export function validateTemplateUpdate(job: Job, old: Job): FieldError[] {
   const [template, before] = [job.spec?.template, old.spec?.template];

@@ -10,10 +10,18 @@ import {
   type Job,
   type UnstructuredObject,
 } from '@naru/api';
+import {
+  domainPrefixedPath,
+  immutable,
+  maxBytes,
+  nonNegative,
+  oneOf,
+  optionalOneOf,
+  selectorExcludes,
+  validateLabelSelector,
+  validatePodTemplate,
+} from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
-import { domainPrefixedPath, immutable, maxBytes, nonNegative, oneOf, optionalOneOf } from '../field-rules.ts';
-import { selectorExcludes, validateLabelSelector } from '../label-selectors.ts';
-import { validatePodTemplate } from '../core/pod-spec.ts';
 import { podWarnings } from '../core/pod-warnings.ts';
 import { setCronJobDefaults, setJobDefaults } from '../apps/workload-defaults.ts';
 import { validateJobPolicies } from './job-policies.ts';

@@ -1,7 +1,7 @@
 import { fieldDuplicate, fieldInvalid, fieldRequired, type FieldError } from '@naru/api';
+import { optionalOneOf } from '@naru/api/rules';
 import { keepAllButStatus } from '../../reset-fields.ts';
 import type { Strategy } from '../../strategy.ts';
-import { optionalOneOf } from '../field-rules.ts';
 import { keepFields } from '../keep-fields.ts';
 import { specOf } from '../spec-of.ts';
 import {

@@ -7,8 +7,8 @@ import {
   type FieldError,
   type UnstructuredObject,
 } from '@naru/api';
+import { oneOf, required } from '@naru/api/rules';
 import { conditionStatuses } from '../conditions.ts';
-import { oneOf, required } from '../field-rules.ts';
 import { statusOf } from '../spec-of.ts';
 
 type Status = NonNullable<CertificateSigningRequest['status']>;

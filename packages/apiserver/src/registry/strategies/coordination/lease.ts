@@ -1,6 +1,6 @@
 import { fieldInvalid, type FieldError, type Lease } from '@naru/api';
+import { nonNegative } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
-import { nonNegative } from '../field-rules.ts';
 
 export const leaseStrategy: Strategy = {
   applyDefaults(object) {

@@ -10,9 +10,9 @@ import {
   type Secret,
   type UnstructuredObject,
 } from '@naru/api';
+import { dataKey, immutable } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
 import { setSecretDefaults } from './defaults.ts';
-import { dataKey, immutable } from '../field-rules.ts';
 
 const DATA_BYTES_MAX = 1024 * 1024;
 

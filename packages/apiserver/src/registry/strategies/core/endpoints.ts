@@ -1,9 +1,8 @@
 import { fieldRequired, type Endpoints, type FieldError, type UnstructuredObject } from '@naru/api';
+import { dnsLabel, dnsSubdomain, endpointAddress, labelName, oneOf, portNumber } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
 import { setEndpointsDefaults } from './defaults.ts';
-import { dnsLabel, dnsSubdomain, labelName, oneOf, portNumber } from '../field-rules.ts';
 import { protocols } from '../networking/protocols.ts';
-import { endpointAddress } from '../ip-rules.ts';
 
 function validateEndpoints(object: UnstructuredObject): FieldError[] {
   return ((object as unknown as Endpoints).subsets ?? []).flatMap((subset, i) => {

@@ -1,6 +1,6 @@
 /** Validates Events. Requests to events.k8s.io get stricter rules than those to the core group, which must stay compatible. */
 import { equalJson, fieldInvalid, fieldRequired, type CoreEvent, type FieldError } from '@naru/api';
-import { dnsSubdomain, immutable, labelName } from '../field-rules.ts';
+import { dnsSubdomain, immutable, labelName } from '@naru/api/rules';
 
 const REPORT_BYTES_MAX = 128;
 const NOTE_BYTES_MAX = 1024;

@@ -1,8 +1,7 @@
 import { fieldDuplicate, fieldForbidden, fieldInvalid, fieldRequired, type FieldError } from '@naru/api';
+import { labelName, quantityAt, validateContainerResourceName } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
 import { setLimitRangeDefaults } from './defaults.ts';
-import { labelName } from '../field-rules.ts';
-import { quantityAt, validateContainerResourceName } from './resource-requirements.ts';
 import { specOf } from '../spec-of.ts';
 
 type Resources = Record<string, string>;

@@ -1,7 +1,7 @@
 import { fieldInvalid, type Namespace } from '@naru/api';
+import { labelName } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
 import { setNamespaceDefaults } from './defaults.ts';
-import { labelName } from '../field-rules.ts';
 import { keepFields } from '../keep-fields.ts';
 
 const standardFinalizers: ReadonlySet<string> = new Set(['kubernetes', 'orphan', 'foregroundDeletion']);

@@ -6,14 +6,11 @@ import {
   type Node,
   type UnstructuredObject,
 } from '@naru/api';
+import { cidr, duplicates, eachOf, validateResourceAmount, validateTaints } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
 import { setNodeDefaults } from './defaults.ts';
-import { cidr } from '../ip-rules.ts';
 import { keepFields } from '../keep-fields.ts';
-import { validateTaints } from './scheduling.ts';
-import { eachOf, duplicates } from '../field-rules.ts';
 import { statusOf } from '../spec-of.ts';
-import { validateResourceAmount } from './resource-requirements.ts';
 
 type NodeStatus = NonNullable<Node['status']>;
 

@@ -1,142 +1,22 @@
-/** The PersistentVolumeClaim strategy, and validation of claim templates in other kinds. */
+/** The PersistentVolumeClaim strategy. */
+import { equalJson, fieldForbidden, volumeAnnotations, type FieldError, type UnstructuredObject } from '@naru/api';
 import {
-  equalJson,
-  fieldForbidden,
-  fieldInvalid,
-  fieldRequired,
-  semanticDeepEqual,
-  volumeAnnotations,
-  type FieldError,
-  type LabelSelector,
-  type ObjectMeta,
-  type UnstructuredObject,
-} from '@naru/api';
+  immutable,
+  labelName,
+  optionalOneOf,
+  quantityAt,
+  storageOf,
+  validateClaimSpec,
+  validateResourceAmount,
+  type ClaimSpec,
+  type DataSource,
+} from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
 import { setPersistentVolumeClaimDefaults } from './defaults.ts';
-import { dnsLabel, dnsSubdomain, immutable, labelName, labelsOf, optionalOneOf, required } from '../field-rules.ts';
-import { validateLabelSelector } from '../label-selectors.ts';
-import { quantityAt, validateResourceAmount } from './resource-requirements.ts';
-import { validateAnnotations } from '../../object-meta.ts';
 import { statusOf } from '../spec-of.ts';
 import { keepFields } from '../keep-fields.ts';
 
-const accessModes = ['ReadOnlyMany', 'ReadWriteMany', 'ReadWriteOnce', 'ReadWriteOncePod'];
-
-export function validateAccessModes(path: string, modes: readonly string[] = [], whyRequired = ''): FieldError[] {
-  if (modes.length === 0) return [fieldRequired(path, whyRequired)];
-  const errors = modes.flatMap((mode) => optionalOneOf(path, mode, accessModes));
-  const known = modes.filter((mode) => accessModes.includes(mode));
-  if (known.includes('ReadWriteOncePod') && known.some((mode) => mode !== 'ReadWriteOncePod'))
-    errors.push(fieldForbidden(path, 'may not use ReadWriteOncePod with other access modes'));
-  return errors;
-}
-
-export function positiveQuantity(path: string, amount: string): FieldError[] {
-  const errors: FieldError[] = [];
-  const quantity = quantityAt(path, amount, errors);
-  if (quantity !== undefined && quantity.sign <= 0)
-    errors.push(fieldInvalid(path, quantity.toString(), 'must be greater than zero'));
-  return errors;
-}
-
-interface DataSource {
-  apiGroup?: string;
-  kind?: string;
-  name?: string;
-  namespace?: string;
-}
-
-interface ClaimSpec {
-  accessModes?: string[];
-  resources?: { requests?: Record<string, string> };
-  selector?: LabelSelector;
-  volumeName?: string;
-  storageClassName?: string;
-  volumeMode?: string;
-  volumeAttributesClassName?: string;
-  dataSource?: DataSource;
-  dataSourceRef?: DataSource;
-}
-
 const claimOf = (object: UnstructuredObject): ClaimSpec => object['spec'] ?? {};
-const storageOf = ({ resources }: ClaimSpec): string | undefined => resources?.requests?.['storage'];
-
-function validateDataSource(path: string, source: DataSource | undefined): FieldError[] {
-  if (source === undefined) return [];
-  const { apiGroup = '', kind, name, namespace = '' } = source;
-  const errors = [...required(`${path}.name`, name), ...required(`${path}.kind`, kind)];
-  if (apiGroup !== '') errors.push(...dnsSubdomain(`${path}.apiGroup`, apiGroup));
-  else if (kind !== 'PersistentVolumeClaim')
-    errors.push(
-      fieldInvalid(path, kind ?? '', "must be 'PersistentVolumeClaim' when referencing the default apiGroup"),
-    );
-  return namespace === '' ? errors : [...errors, ...dnsLabel(`${path}.namespace`, namespace)];
-}
-
-function validateDataSources(path: string, { dataSource, dataSourceRef }: ClaimSpec): FieldError[] {
-  const errors = [
-    ...validateDataSource(`${path}.dataSource`, dataSource),
-    ...validateDataSource(`${path}.dataSourceRef`, dataSourceRef),
-  ];
-  if (dataSource === undefined || dataSourceRef === undefined) return errors;
-  const { namespace = '', ...reference } = dataSourceRef;
-  const field = `${path}.dataSource`;
-  if (namespace !== '')
-    errors.push(fieldInvalid(path, field, 'may not be specified when dataSourceRef.namespace is specified'));
-  else if (!semanticDeepEqual(dataSource, reference))
-    errors.push(fieldInvalid(path, field, 'must match dataSourceRef'));
-  return errors;
-}
-
-/** Validates the spec of a claim or claim template. */
-export function validateClaimSpec(path: string, spec: ClaimSpec = {}): FieldError[] {
-  const storage = storageOf(spec);
-  const className = (field: 'storageClassName' | 'volumeAttributesClassName'): FieldError[] => {
-    const name = spec[field] ?? '';
-    return name === '' ? [] : dnsSubdomain(`${path}.${field}`, name);
-  };
-  return [
-    ...validateLabelSelector(`${path}.selector`, spec.selector),
-    ...validateAccessModes(`${path}.accessModes`, spec.accessModes, 'at least 1 access mode is required'),
-    ...(storage === undefined
-      ? [fieldRequired(`${path}.resources[storage]`)]
-      : [
-          ...validateResourceAmount(`${path}.resources[storage]`, 'storage', storage).filter(
-            ({ type }) => type === 'FieldValueInvalid',
-          ),
-          ...positiveQuantity(`${path}.resources[storage]`, storage),
-        ]),
-    ...className('storageClassName'),
-    ...optionalOneOf(`${path}.volumeMode`, spec.volumeMode, ['Block', 'Filesystem']),
-    ...validateDataSources(path, spec),
-    ...className('volumeAttributesClassName'),
-  ];
-}
-
-/** The claim template of an ephemeral volume. The claim's name and owner are derived from the pod. */
-export interface ClaimTemplate {
-  readonly metadata?: ObjectMeta;
-  readonly spec?: ClaimSpec;
-}
-
-/** Validates the metadata of a template that may have only labels and annotations. */
-export function validateTemplateMetadata(path: string, metadata: ObjectMeta = {}): FieldError[] {
-  const { labels, annotations, ...others } = metadata;
-  const fields = Object.entries(others).filter(
-    ([, value]) => !semanticDeepEqual(value, '') && !semanticDeepEqual(value, undefined),
-  );
-  return [
-    ...validateAnnotations(annotations, `${path}.annotations`),
-    ...labelsOf(`${path}.labels`, labels),
-    ...fields.map(([name]) =>
-      fieldForbidden(`${path}.${name.slice(0, 1).toUpperCase()}${name.slice(1)}`, 'cannot be set'),
-    ),
-  ];
-}
-
-export function validateClaimTemplate(path: string, { metadata, spec }: ClaimTemplate): FieldError[] {
-  return [...validateTemplateMetadata(`${path}.metadata`, metadata), ...validateClaimSpec(`${path}.spec`, spec)];
-}
 
 /** Whether the update may set `storageClassName`: the claim had no class, or had the same class in the beta annotation. */
 function maySetStorageClass(object: UnstructuredObject, old: UnstructuredObject): boolean {

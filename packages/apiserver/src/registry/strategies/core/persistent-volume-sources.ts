@@ -1,9 +1,17 @@
 /** Validates the source of a PersistentVolume. Most sources follow the rules of the pod volume of the same name. */
 import { fieldForbidden, fieldInvalid, fieldRequired, type FieldError, type PersistentVolume } from '@naru/api';
-import { dnsLabel, dnsSubdomain, driverName, optionalOneOf, required, requiredDnsLabel } from '../field-rules.ts';
-import { noBacksteps } from './file-paths.ts';
-import { inTreeVolumeRules, requires } from './in-tree-volumes.ts';
-import { hostPathTypes } from './volumes.ts';
+import {
+  dnsLabel,
+  dnsSubdomain,
+  driverName,
+  hostPathTypes,
+  inTreeVolumeRules,
+  noBacksteps,
+  optionalOneOf,
+  required,
+  requiredDnsLabel,
+  requires,
+} from '@naru/api/rules';
 
 type VolumeSpec = NonNullable<PersistentVolume['spec']>;
 type Rule = (path: string, source: never) => FieldError[];

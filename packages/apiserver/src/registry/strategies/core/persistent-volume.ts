@@ -9,12 +9,18 @@ import {
   type NodeSelectorTerm,
   type UnstructuredObject,
 } from '@naru/api';
+import {
+  dnsSubdomain,
+  immutable,
+  immutableMessage,
+  optionalOneOf,
+  positiveQuantity,
+  validateAccessModes,
+  validateNodeSelector,
+} from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
 import { setPersistentVolumeDefaults } from './defaults.ts';
-import { dnsSubdomain, immutable, immutableMessage, optionalOneOf } from '../field-rules.ts';
 import { keepFields } from '../keep-fields.ts';
-import { positiveQuantity, validateAccessModes } from './persistent-volume-claim.ts';
-import { validateNodeSelector } from './scheduling.ts';
 import { sourcesOf, validateSource } from './persistent-volume-sources.ts';
 
 interface VolumeSpec {

@@ -13,9 +13,15 @@ import {
   type Pod,
   type PodStatus,
 } from '@naru/api';
-import { dnsLabel, dnsSubdomain, immutable, labelName } from '../field-rules.ts';
-import { ipAddress } from '../ip-rules.ts';
-import { validatePodAnnotations, validatePodAnnotationsUpdate } from './pod-annotations.ts';
+import {
+  dnsLabel,
+  dnsSubdomain,
+  immutable,
+  ipAddress,
+  labelName,
+  validatePodAnnotations,
+  validatePodAnnotationsUpdate,
+} from '@naru/api/rules';
 
 type ExtendedResourceClaim = NonNullable<PodStatus['extendedResourceClaimStatus']>;
 

@@ -12,9 +12,9 @@ import {
   type PodSpec,
   type UnstructuredObject,
 } from '@naru/api';
+import { validatePod } from '@naru/api/rules';
 import type { SubresourceStrategy } from '../../strategy.ts';
 import { withoutOldErrors } from '../../old-errors.ts';
-import { validatePod } from './pod-spec.ts';
 
 const specOf = (object: UnstructuredObject): PodSpec => (object as Pod).spec ?? { containers: [] };
 

@@ -1,6 +1,6 @@
 import type { FieldError, PodTemplateSpec, UnstructuredObject } from '@naru/api';
+import { validatePodTemplate } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
-import { validatePodTemplate } from './pod-spec.ts';
 import { podWarnings } from './pod-warnings.ts';
 import { setTemplateDefaults } from '../apps/workload-defaults.ts';
 

@@ -9,7 +9,7 @@ import {
   type PodSpec,
   type PodTemplateSpec,
 } from '@naru/api';
-import { appArmorPrefix } from './pod-annotations.ts';
+import { appArmorPrefix } from '@naru/api/rules';
 
 const deprecatedLabels: Readonly<Record<string, string>> = {
   [wellKnownLabels.betaArch]: 'deprecated since v1.14; use "kubernetes.io/arch" instead',

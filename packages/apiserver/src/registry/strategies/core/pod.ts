@@ -13,11 +13,15 @@ import {
   type PodSpec,
   type UnstructuredObject,
 } from '@naru/api';
+import {
+  copyAppArmorAnnotations,
+  mergeLabelKeys,
+  validateNewPod,
+  validatePod,
+  validatePodAnnotationsUpdate,
+} from '@naru/api/rules';
 import type { Strategy, StrategyContext } from '../../strategy.ts';
-import { mergeLabelKeys } from './label-keys.ts';
-import { copyAppArmorAnnotations, validatePodAnnotationsUpdate, validateProfilesMatch } from './pod-annotations.ts';
 import { statusLists, syncPodIPs, validatePodStatusUpdate } from './pod-status.ts';
-import { validatePod } from './pod-spec.ts';
 import { podWarnings } from './pod-warnings.ts';
 import { ephemeralContainersStrategy, resizeStrategy } from './pod-subresources.ts';
 
@@ -58,17 +62,6 @@ function prepareForCreate(object: UnstructuredObject, { now }: StrategyContext):
         message: 'Scheduling is blocked due to non-empty scheduling gates',
       },
     ];
-}
-
-function validate(object: UnstructuredObject): FieldError[] {
-  const pod = asPod(object);
-  const { ephemeralContainers = [], schedulingGates = [], nodeName = '' } = specOf(object);
-  const errors = [...validatePod(pod), ...validateProfilesMatch('spec', pod)];
-  if (ephemeralContainers.length > 0)
-    errors.push(fieldForbidden('spec.ephemeralContainers', 'cannot be set on create'));
-  if (nodeName !== '' && schedulingGates.length > 0)
-    errors.push(fieldForbidden('spec.nodeName', 'cannot be set until all schedulingGates have been cleared'));
-  return errors;
 }
 
 function validateUpdate(object: UnstructuredObject, oldObject: UnstructuredObject): FieldError[] {
@@ -237,7 +230,7 @@ export const podStrategy: Strategy = {
     setPodSpecDefaults(spec, { isPod: true });
   },
   prepareForCreate,
-  validate,
+  validate: (object) => validateNewPod(asPod(object)),
   prepareForUpdate(object, old) {
     const status = asPod(old).status;
     if (status === undefined) delete asPod(object).status;

@@ -1,7 +1,6 @@
 import { fieldInvalid, fieldRequired, type FieldError, type UnstructuredObject } from '@naru/api';
+import { immutable, labelName, validateResourceAmount } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
-import { immutable, labelName } from '../field-rules.ts';
-import { validateResourceAmount } from './resource-requirements.ts';
 import { statusOf } from '../spec-of.ts';
 
 interface ScopeRequirement {

@@ -12,23 +12,25 @@ import {
   type ServicePort,
   type UnstructuredObject,
 } from '@naru/api';
-import type { Strategy } from '../../strategy.ts';
-import { cidr, endpointAddress, ipAddress } from '../ip-rules.ts';
-import { setServiceDefaults } from './defaults.ts';
 import {
+  cidr,
   dnsLabel,
   dnsSubdomain,
   duplicates,
   eachOf,
+  endpointAddress,
   immutableMessage,
   invalidAll,
+  ipAddress,
   labelName,
   labelsOf,
   oneOf,
   optionalOneOf,
   portNumber,
   portNumberOrName,
-} from '../field-rules.ts';
+} from '@naru/api/rules';
+import type { Strategy } from '../../strategy.ts';
+import { setServiceDefaults } from './defaults.ts';
 import { keepFields } from '../keep-fields.ts';
 import { keepAllocatedFields, needsHealthCheckNodePort } from './service-fields.ts';
 

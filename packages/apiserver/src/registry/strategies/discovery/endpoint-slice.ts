@@ -10,22 +10,24 @@ import {
   type FieldError,
   type UnstructuredObject,
 } from '@naru/api';
-import type { Strategy } from '../../strategy.ts';
-import { setEndpointSliceDefaults } from '../core/defaults.ts';
 import {
+  canonicalIpAddress,
   dnsLabel,
   dnsSubdomain,
   duplicates,
   eachOf,
+  endpointAddress,
   immutable,
   invalidAll,
+  ipAddress,
   labelName,
   labelValue,
   maxItems,
   oneOf,
   tooMany,
-} from '../field-rules.ts';
-import { canonicalIpAddress, endpointAddress, ipAddress } from '../ip-rules.ts';
+} from '@naru/api/rules';
+import type { Strategy } from '../../strategy.ts';
+import { setEndpointSliceDefaults } from '../core/defaults.ts';
 import { protocols } from '../networking/protocols.ts';
 
 const ENDPOINTS_PER_SLICE_MAX = 1000;

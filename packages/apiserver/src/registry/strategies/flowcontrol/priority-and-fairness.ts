@@ -10,8 +10,6 @@ import {
   type PriorityLevelConfiguration,
   type UnstructuredObject,
 } from '@naru/api';
-import { mandatoryFlowSchemas, mandatoryPriorityLevels } from './bootstrap-configuration-data.ts';
-import type { Strategy } from '../../strategy.ts';
 import {
   dnsLabel,
   dnsSubdomain,
@@ -22,9 +20,11 @@ import {
   optionalOneOf,
   positive,
   required,
-} from '../field-rules.ts';
+} from '@naru/api/rules';
+import { mandatoryFlowSchemas, mandatoryPriorityLevels } from './bootstrap-configuration-data.ts';
+import type { Strategy } from '../../strategy.ts';
 import { statusOf } from '../spec-of.ts';
-import { type Condition } from '../conditions.ts';
+import type { Condition } from '../conditions.ts';
 
 const PRECEDENCE_DEFAULT = 1000;
 const PRECEDENCE_MAX = 10_000;

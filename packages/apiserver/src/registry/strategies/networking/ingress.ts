@@ -9,7 +9,6 @@ import {
   type FieldError,
   type UnstructuredObject,
 } from '@naru/api';
-import type { Strategy } from '../../strategy.ts';
 import {
   dnsLabel,
   dnsSubdomain,
@@ -17,14 +16,15 @@ import {
   eachOf,
   immutable,
   invalidAll,
+  ipAddress,
   maxBytes,
   optionalOneOf,
   portNumber,
   portNumberOrName,
   requiredPathSegment,
-} from '../field-rules.ts';
+} from '@naru/api/rules';
+import type { Strategy } from '../../strategy.ts';
 import { specOf, statusOf } from '../spec-of.ts';
-import { ipAddress } from '../ip-rules.ts';
 
 interface Backend {
   service?: { name?: string; port?: { name?: string; number?: number } };

@@ -1,7 +1,6 @@
 import { fieldRequired, isValidPathSegmentName, type FieldError, type UnstructuredObject } from '@naru/api';
+import { canonicalIpAddress, dnsSubdomain, immutable, invalidAll } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
-import { dnsSubdomain, immutable, invalidAll } from '../field-rules.ts';
-import { canonicalIpAddress } from '../ip-rules.ts';
 import { specOf } from '../spec-of.ts';
 
 interface IpAddressSpec {

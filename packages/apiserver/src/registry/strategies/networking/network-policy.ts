@@ -6,10 +6,15 @@ import {
   type IntOrString,
   type LabelSelector,
 } from '@naru/api';
+import {
+  cidr,
+  isStrictSubset,
+  optionalOneOf,
+  portNumber,
+  portNumberOrName,
+  validateLabelSelector,
+} from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
-import { cidr, isStrictSubset } from '../ip-rules.ts';
-import { optionalOneOf, portNumber, portNumberOrName } from '../field-rules.ts';
-import { validateLabelSelector } from '../label-selectors.ts';
 
 interface PolicyPort {
   protocol?: string;

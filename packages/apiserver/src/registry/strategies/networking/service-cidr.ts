@@ -7,10 +7,9 @@ import {
   type FieldError,
   type UnstructuredObject,
 } from '@naru/api';
+import { cidr, immutable } from '@naru/api/rules';
 import { keepAllButStatusAndManagedFields } from '../../reset-fields.ts';
 import type { Strategy } from '../../strategy.ts';
-import { cidr } from '../ip-rules.ts';
-import { immutable } from '../field-rules.ts';
 
 function validateServiceCidr(object: UnstructuredObject): FieldError[] {
   const { cidrs = [] } = (object['spec'] ?? {}) as { cidrs?: string[] };

@@ -1,8 +1,13 @@
-import { type FieldError, type Toleration, type UnstructuredObject } from '@naru/api';
+import type { FieldError, Toleration, UnstructuredObject } from '@naru/api';
+import {
+  dnsLabel,
+  duplicates,
+  immutable,
+  labelsOf,
+  validateResourceRequirements,
+  validateTolerations,
+} from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
-import { dnsLabel, duplicates, immutable, labelsOf } from '../field-rules.ts';
-import { validateResourceRequirements } from '../core/resource-requirements.ts';
-import { validateTolerations } from '../core/scheduling.ts';
 
 type RuntimeClass = UnstructuredObject & {
   readonly handler?: string;

@@ -1,7 +1,6 @@
 import { fieldInvalid, type FieldError, type IntOrString, type LabelSelector } from '@naru/api';
+import { intOrPercent, nonNegative, notOver100Percent, optionalOneOf, validateLabelSelector } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
-import { intOrPercent, nonNegative, notOver100Percent, optionalOneOf } from '../field-rules.ts';
-import { validateLabelSelector } from '../label-selectors.ts';
 import { specOf, statusOf } from '../spec-of.ts';
 import { validateConditions, type Condition } from '../conditions.ts';
 

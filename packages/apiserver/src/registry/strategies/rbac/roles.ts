@@ -8,9 +8,8 @@ import {
   semanticDeepEqual,
   type UnstructuredObject,
 } from '@naru/api';
+import { dnsSubdomain, invalidAll, validateLabelSelector } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
-import { dnsSubdomain, invalidAll } from '../field-rules.ts';
-import { validateLabelSelector } from '../label-selectors.ts';
 
 const group = 'rbac.authorization.k8s.io';
 

@@ -1,6 +1,6 @@
 /** Defaults and validates the spec of a ResourceClaim. */
 import { fieldInvalid, fieldNotSupported, fieldRequired, type FieldError } from '@naru/api';
-import { dnsLabel, dnsSubdomain, eachOf, labelName, labelValue, oneOf, optionalOneOf } from '../field-rules.ts';
+import { dnsLabel, dnsSubdomain, eachOf, labelName, labelValue, oneOf, optionalOneOf } from '@naru/api/rules';
 import {
   boundedList,
   taintEffects,

@@ -9,9 +9,17 @@ import {
   type NodeSelectorTerm,
   type UnstructuredObject,
 } from '@naru/api';
+import {
+  dnsLabel,
+  driverName,
+  immutableMessage,
+  maxBytes,
+  maxItems,
+  oneOf,
+  required,
+  validateNodeSelector,
+} from '@naru/api/rules';
 import { validateConditions, type Condition } from '../conditions.ts';
-import { validateNodeSelector } from '../core/scheduling.ts';
-import { dnsLabel, driverName, immutableMessage, maxBytes, maxItems, oneOf, required } from '../field-rules.ts';
 import { specOf, statusOf } from '../spec-of.ts';
 import { RequestNames, type ClaimSpec, type DeviceToleration } from './claim-spec.ts';
 import {

@@ -1,6 +1,5 @@
 /** Validators that claims, classes and slices of dynamic resource allocation share. */
 import { fieldInvalid, fieldRequired, fieldTooLong, isCIdentifier, isJsonObject, type FieldError } from '@naru/api';
-import { celEnvironment, CelError, compileCel } from '@naru/cel';
 import {
   dnsSubdomain,
   driverName,
@@ -10,7 +9,8 @@ import {
   labelName,
   maxBytes,
   maxItems,
-} from '../field-rules.ts';
+} from '@naru/api/rules';
+import { celEnvironment, CelError, compileCel } from '@naru/cel';
 
 /** The limit of most lists: requests, constraints, selectors, configurations and results. */
 export const ITEMS_MAX = 32;

@@ -1,9 +1,8 @@
 /** The strategies of ResourceClaim and ResourceClaimTemplate. */
 import { equalJson, fieldInvalid, type FieldError, type ObjectMeta, type UnstructuredObject } from '@naru/api';
+import { immutableMessage, validateTemplateMetadata } from '@naru/api/rules';
 import { keepAllButStatusAndManagedFields } from '../../reset-fields.ts';
 import type { Strategy } from '../../strategy.ts';
-import { validateTemplateMetadata } from '../core/persistent-volume-claim.ts';
-import { immutableMessage } from '../field-rules.ts';
 import { specOf, statusOf } from '../spec-of.ts';
 import { setClaimDefaults, setTolerationDefaults, validateClaimSpec, type ClaimSpec } from './claim-spec.ts';
 import { dropDeallocatedDevices, validateClaimStatus, type ClaimStatus } from './claim-status.ts';

@@ -6,8 +6,6 @@ import {
   type NodeSelectorTerm,
   type UnstructuredObject,
 } from '@naru/api';
-import type { Strategy, StrategyContext } from '../../strategy.ts';
-import { validateNodeSelector } from '../core/scheduling.ts';
 import {
   dnsLabel,
   dnsSubdomain,
@@ -19,7 +17,9 @@ import {
   maxItems,
   oneOf,
   requiredDnsLabel,
-} from '../field-rules.ts';
+  validateNodeSelector,
+} from '@naru/api/rules';
+import type { Strategy, StrategyContext } from '../../strategy.ts';
 import { specOf } from '../spec-of.ts';
 import { validateRequestPolicy, type DeviceCapacity } from './device-capacity.ts';
 import {

@@ -1,6 +1,6 @@
 import { fieldForbidden, type FieldError } from '@naru/api';
+import { immutable, optionalOneOf } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
-import { immutable, optionalOneOf } from '../field-rules.ts';
 
 const SYSTEM_PRIORITY_MIN = 1_000_000_000;
 

@@ -8,8 +8,6 @@ import {
   type UnstructuredObject,
   type VolumeAttachment,
 } from '@naru/api';
-import type { Strategy } from '../../strategy.ts';
-import { validateResourceAmount } from '../core/resource-requirements.ts';
 import {
   dnsSubdomain,
   driverName,
@@ -21,9 +19,11 @@ import {
   nonNegative,
   optionalOneOf,
   required,
-} from '../field-rules.ts';
+  validateLabelSelector,
+  validateResourceAmount,
+} from '@naru/api/rules';
+import type { Strategy } from '../../strategy.ts';
 import { specOf, statusOf } from '../spec-of.ts';
-import { validateLabelSelector } from '../label-selectors.ts';
 import { validateInlineVolumeSpec } from '../core/persistent-volume.ts';
 
 interface AttachmentSpec {

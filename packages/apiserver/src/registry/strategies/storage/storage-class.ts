@@ -8,8 +8,8 @@ import {
   type StorageClass,
   type UnstructuredObject,
 } from '@naru/api';
+import { duplicates, eachOf, immutable, labelName, maxBytes, optionalOneOf } from '@naru/api/rules';
 import type { Strategy } from '../../strategy.ts';
-import { duplicates, eachOf, immutable, labelName, maxBytes, optionalOneOf } from '../field-rules.ts';
 
 const PARAMETERS_MAX = 512;
 const PARAMETERS_BYTES_MAX = 256 * 1024;

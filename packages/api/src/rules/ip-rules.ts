@@ -1,14 +1,6 @@
 /** Validators for IP address and CIDR fields. */
-import {
-  cidrCovers,
-  fieldInvalid,
-  formatIp,
-  maskedCidr,
-  parseCidr,
-  parseIp,
-  type FieldError,
-  type IpAddress,
-} from '@naru/api';
+import { fieldInvalid, type FieldError } from '../field-error.ts';
+import { cidrCovers, formatIp, maskedCidr, parseCidr, parseIp, type IpAddress } from '../ip.ts';
 
 const ipMessage = 'must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)';
 const cidrMessage = 'must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)';

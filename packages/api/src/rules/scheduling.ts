@@ -1,21 +1,10 @@
 /** Validation of scheduling constraints: node selectors, affinity, tolerations, taints and topology spread. */
-import {
-  fieldDuplicate,
-  fieldInvalid,
-  fieldNotSupported,
-  fieldRequired,
-  isDns1123Subdomain,
-  isValidLabelValue,
-  type Affinity,
-  type FieldError,
-  type NodeSelectorTerm,
-  type PodSpec,
-  type Taint,
-  type Toleration,
-} from '@naru/api';
-import { dnsLabel, invalidAll, labelName, optionalOneOf, required } from '../field-rules.ts';
-import { validateLabelSelector, validateRequirement } from '../label-selectors.ts';
+import { fieldDuplicate, fieldInvalid, fieldNotSupported, fieldRequired, type FieldError } from '../field-error.ts';
+import type { Affinity, NodeSelectorTerm, PodSpec, Taint, Toleration } from '../object.ts';
+import { isDns1123Subdomain, isValidLabelValue } from '../validation.ts';
+import { dnsLabel, invalidAll, labelName, optionalOneOf, required } from './field-rules.ts';
 import { validateLabelKeys } from './label-keys.ts';
+import { validateLabelSelector, validateRequirement } from './label-selectors.ts';
 
 const effects = ['NoSchedule', 'PreferNoSchedule', 'NoExecute'];
 

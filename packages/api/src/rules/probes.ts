@@ -1,13 +1,6 @@
-import {
-  fieldForbidden,
-  fieldInvalid,
-  fieldRequired,
-  isHttpHeaderName,
-  type Container,
-  type FieldError,
-  type IntOrString,
-  type Probe,
-} from '@naru/api';
+import { fieldForbidden, fieldInvalid, fieldRequired, type FieldError } from '../field-error.ts';
+import type { Container, IntOrString, Probe } from '../object.ts';
+import { isHttpHeaderName } from '../validation.ts';
 import {
   invalidAll,
   nonNegative,
@@ -16,7 +9,7 @@ import {
   portNumberOrName,
   positive,
   required,
-} from '../field-rules.ts';
+} from './field-rules.ts';
 
 interface Handler {
   exec?: { command?: string[] };

@@ -1,10 +1,15 @@
 /** Field validators shared by many kinds. Each returns upstream's errors for the field at `path`, or none if it is valid. */
+import { semanticDeepEqual } from '../equality.ts';
 import {
   fieldDuplicate,
   fieldInvalid,
   fieldNotSupported,
   fieldRequired,
   fieldTooLong,
+  type FieldError,
+} from '../field-error.ts';
+import type { IntOrString } from '../object.ts';
+import {
   isConfigMapKey,
   isDns1123Label,
   isDns1123Subdomain,
@@ -15,10 +20,7 @@ import {
   isValidPercent,
   isValidPortName,
   isValidPortNum,
-  semanticDeepEqual,
-  type FieldError,
-  type IntOrString,
-} from '@naru/api';
+} from '../validation.ts';
 
 export const immutableMessage = 'field is immutable';
 

@@ -1,17 +1,8 @@
 /** Validation of a pod's `resources` and `resourceClaims`. */
-import {
-  amountsOf,
-  containerTotals,
-  fieldDuplicate,
-  fieldForbidden,
-  fieldInvalid,
-  fieldNotSupported,
-  isHugePages,
-  isPodLevelResource,
-  type FieldError,
-  type PodSpec,
-} from '@naru/api';
-import { dnsSubdomain, requiredDnsLabel } from '../field-rules.ts';
+import { fieldDuplicate, fieldForbidden, fieldInvalid, fieldNotSupported, type FieldError } from '../field-error.ts';
+import type { PodSpec } from '../object.ts';
+import { amountsOf, containerTotals, isHugePages, isPodLevelResource } from '../pod-resources.ts';
+import { dnsSubdomain, requiredDnsLabel } from './field-rules.ts';
 import { validateResourceRequirements } from './resource-requirements.ts';
 
 export function validatePodLevelResources(spec: PodSpec, specPath: string): FieldError[] {

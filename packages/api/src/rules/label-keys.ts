@@ -1,6 +1,7 @@
 /** `matchLabelKeys` and `mismatchLabelKeys` of pod affinity terms and topology spread constraints. */
-import { fieldForbidden, fieldInvalid, type FieldError, type LabelSelector, type Pod } from '@naru/api';
-import { labelName } from '../field-rules.ts';
+import { fieldForbidden, fieldInvalid, type FieldError } from '../field-error.ts';
+import type { LabelSelector, Pod } from '../object.ts';
+import { labelName } from './field-rules.ts';
 
 interface KeyedSelector {
   labelSelector?: LabelSelector;

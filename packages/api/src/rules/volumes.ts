@@ -1,19 +1,12 @@
-import {
-  fieldDuplicate,
-  fieldForbidden,
-  fieldInvalid,
-  fieldRequired,
-  isDns1123Subdomain,
-  type FieldError,
-  type Pod,
-  type Volume,
-} from '@naru/api';
-import { dnsSubdomain, driverName, optionalOneOf, required, requiredDnsLabel } from '../field-rules.ts';
+import { fieldDuplicate, fieldForbidden, fieldInvalid, fieldRequired, type FieldError } from '../field-error.ts';
+import type { Pod, Volume } from '../object.ts';
+import { isDns1123Subdomain } from '../validation.ts';
+import { validateClaimTemplate } from './claim-spec.ts';
 import { pullPolicies } from './containers.ts';
 import { validateFieldRef, validateResourceFieldRef } from './environment.ts';
+import { dnsSubdomain, driverName, optionalOneOf, required, requiredDnsLabel } from './field-rules.ts';
 import { localPath, noBacksteps } from './file-paths.ts';
 import { inTreeVolumeRules, requires, type SourceRules } from './in-tree-volumes.ts';
-import { validateClaimTemplate } from './persistent-volume-claim.ts';
 import { quantityAt } from './resource-requirements.ts';
 
 export const hostPathTypes = [

@@ -1,6 +1,7 @@
 /** Validation of the pod volume sources that predate CSI. The kubelet mounts none of them. */
-import { fieldInvalid, fieldRequired, type FieldError, type Volume } from '@naru/api';
-import { dnsLabel, optionalOneOf, required } from '../field-rules.ts';
+import { fieldInvalid, fieldRequired, type FieldError } from '../field-error.ts';
+import type { Volume } from '../object.ts';
+import { dnsLabel, optionalOneOf, required } from './field-rules.ts';
 import { descendingPath } from './file-paths.ts';
 
 /** A validator for each of some volume sources. */

@@ -1,6 +1,7 @@
 /** Validation of a container's `volumeMounts` and `volumeDevices`. */
-import { fieldForbidden, fieldInvalid, fieldNotFound, type Container, type FieldError, type Volume } from '@naru/api';
-import { optionalOneOf, required } from '../field-rules.ts';
+import { fieldForbidden, fieldInvalid, fieldNotFound, type FieldError } from '../field-error.ts';
+import type { Container, Volume } from '../object.ts';
+import { optionalOneOf, required } from './field-rules.ts';
 import { descendingPath } from './file-paths.ts';
 
 /** A pod's volumes by name. */

@@ -1,7 +1,8 @@
 /** Validation of `spec.os`, of the fields that depend on it, and of Windows options. */
-import { fieldForbidden, fieldInvalid, fieldRequired, type FieldError, type PodSpec } from '@naru/api';
-import { dnsSubdomain, optionalOneOf } from '../field-rules.ts';
+import { fieldForbidden, fieldInvalid, fieldRequired, type FieldError } from '../field-error.ts';
+import type { PodSpec } from '../object.ts';
 import { containersWithPaths } from './container-paths.ts';
+import { dnsSubdomain, optionalOneOf } from './field-rules.ts';
 
 type WindowsOptions = NonNullable<PodSpec['securityContext']>['windowsOptions'];
 

@@ -5,22 +5,20 @@ import {
   fieldInvalid,
   fieldRequired,
   type FieldError,
-  type Pod,
-  type PodSpec,
-  isMirrorPod,
-  type PodTemplateSpec,
-} from '@naru/api';
-import { validateAnnotations } from '../../object-meta.ts';
-import { dnsLabel, dnsSubdomain, labelName, labelsOf, oneOf, optionalOneOf, required } from '../field-rules.ts';
-import { ipAddress } from '../ip-rules.ts';
+} from '../field-error.ts';
+import type { Pod, PodSpec, PodTemplateSpec } from '../object.ts';
+import { isMirrorPod } from '../pod-references.ts';
 import { containersWithPaths } from './container-paths.ts';
 import { validateContainers } from './containers.ts';
+import { dnsLabel, dnsSubdomain, labelName, labelsOf, oneOf, optionalOneOf, required } from './field-rules.ts';
+import { ipAddress } from './ip-rules.ts';
+import { validateAnnotations } from './metadata.ts';
 import { validatePodAnnotations, validateProfilesMatch } from './pod-annotations.ts';
 import { validateHostProcess, validateOs } from './pod-os.ts';
 import { validatePodLevelResources, validatePodResourceClaims } from './pod-resources.ts';
 import { validateResourceRequirements } from './resource-requirements.ts';
-import { validatePodSecurityContext } from './security-context.ts';
 import { validateAffinity, validateTolerations, validateTopologySpread } from './scheduling.ts';
+import { validatePodSecurityContext } from './security-context.ts';
 import { validateVolumes, validateVolumesOfPod } from './volumes.ts';
 
 const ACTIVE_DEADLINE_SECONDS_MAX = 2_147_483_647;
@@ -35,6 +33,17 @@ const searchFormat = String.raw`${searchLabel}(\.${searchLabel})*`;
 const searchPattern = new RegExp(`^${searchFormat}$`, 'u');
 const restartPolicies = ['Always', 'OnFailure', 'Never'];
 const dnsPolicies = ['ClusterFirstWithHostNet', 'ClusterFirst', 'Default', 'None'];
+
+/** Validates the annotations and spec of a pod that is being created. */
+export function validateNewPod(pod: Pod): FieldError[] {
+  const { ephemeralContainers = [], schedulingGates = [], nodeName = '' } = pod.spec ?? {};
+  const errors = [...validatePod(pod), ...validateProfilesMatch('spec', pod)];
+  if (ephemeralContainers.length > 0)
+    errors.push(fieldForbidden('spec.ephemeralContainers', 'cannot be set on create'));
+  if (nodeName !== '' && schedulingGates.length > 0)
+    errors.push(fieldForbidden('spec.nodeName', 'cannot be set until all schedulingGates have been cleared'));
+  return errors;
+}
 
 /** Validates a pod's annotations and spec, on create and on update. */
 export function validatePod(pod: Pod): FieldError[] {

@@ -1,16 +1,10 @@
 /** The annotations that have a meaning on pods and pod templates. */
-import {
-  allContainers,
-  equalJson,
-  fieldForbidden,
-  fieldInvalid,
-  isJsonObject,
-  mirrorAnnotation,
-  type FieldError,
-  type Pod,
-  type PodSpec,
-  type PodTemplateSpec,
-} from '@naru/api';
+import { equalJson } from '../equality.ts';
+import { fieldForbidden, fieldInvalid, type FieldError } from '../field-error.ts';
+import { isJsonObject } from '../json.ts';
+import type { Pod, PodSpec, PodTemplateSpec } from '../object.ts';
+import { allContainers } from '../pod-containers.ts';
+import { mirrorAnnotation } from '../pod-references.ts';
 import { containersWithPaths } from './container-paths.ts';
 import { descendingPath } from './file-paths.ts';
 import { validateAppArmorProfile, type SecurityProfile } from './security-context.ts';

@@ -4,15 +4,13 @@ import {
   fieldInvalid,
   fieldNotFound,
   fieldRequired,
-  initAndRegularContainers,
-  isSidecar,
-  isValidPortName,
-  type Container,
   type FieldError,
-  type PodSpec,
-} from '@naru/api';
-import { invalidAll, oneOf, optionalOneOf, portNumber, required, requiredDnsLabel, tooMany } from '../field-rules.ts';
+} from '../field-error.ts';
+import type { Container, PodSpec } from '../object.ts';
+import { initAndRegularContainers, isSidecar } from '../pod-containers.ts';
+import { isValidPortName } from '../validation.ts';
 import { validateEnv, validateEnvFrom } from './environment.ts';
+import { invalidAll, oneOf, optionalOneOf, portNumber, required, requiredDnsLabel, tooMany } from './field-rules.ts';
 import { validateLifecycle, validateProbes } from './probes.ts';
 import { validateClaimReferences, validateResourceRequirements } from './resource-requirements.ts';
 import { validateSecurityContext } from './security-context.ts';

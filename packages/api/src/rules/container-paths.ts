@@ -1,4 +1,4 @@
-import type { Container, PodSpec } from '@naru/api';
+import type { Container, PodSpec } from '../object.ts';
 
 /** The init, regular and ephemeral containers of the spec at `path`, each with its field path. */
 export function containersWithPaths(spec: PodSpec, path: string): (readonly [string, Container])[] {

@@ -3,19 +3,15 @@ import {
   fieldForbidden,
   fieldInvalid,
   fieldNotFound,
-  isHugePages,
-  isQualifiedName,
   fieldRequired,
   fieldTypeInvalid,
-  isExtendedResource,
-  isNegativeErrorMessage,
-  parseQuantity,
-  QuantityError,
-  type Container,
   type FieldError,
-  type Quantity,
-} from '@naru/api';
-import { dnsLabel, labelName } from '../field-rules.ts';
+} from '../field-error.ts';
+import type { Container } from '../object.ts';
+import { isHugePages, isExtendedResource } from '../pod-resources.ts';
+import { parseQuantity, QuantityError, type Quantity } from '../quantity.ts';
+import { isQualifiedName, isNegativeErrorMessage } from '../validation.ts';
+import { dnsLabel, labelName } from './field-rules.ts';
 
 const standardContainerResources = ['cpu', 'memory', 'ephemeral-storage'];
 /** All standard resource names without a domain prefix, including those that are not valid for containers. */

@@ -1,12 +1,7 @@
-import {
-  fieldForbidden,
-  fieldInvalid,
-  fieldRequired,
-  isValidLabelValue,
-  labelSelectorFrom,
-  type FieldError,
-  type LabelSelector,
-} from '@naru/api';
+import { fieldForbidden, fieldInvalid, fieldRequired, type FieldError } from '../field-error.ts';
+import { labelSelectorFrom } from '../label-selector.ts';
+import type { LabelSelector } from '../object.ts';
+import { isValidLabelValue } from '../validation.ts';
 import { invalidAll, labelName, labelsOf } from './field-rules.ts';
 
 /** Validates a metav1.LabelSelector. */

@@ -1,14 +1,7 @@
 /** Validation of the security contexts of pods and containers. */
-import {
-  fieldDuplicate,
-  fieldInvalid,
-  fieldRequired,
-  fieldTooLong,
-  type Container,
-  type FieldError,
-  type PodSpec,
-} from '@naru/api';
-import { optionalOneOf } from '../field-rules.ts';
+import { fieldDuplicate, fieldInvalid, fieldRequired, fieldTooLong, type FieldError } from '../field-error.ts';
+import type { Container, PodSpec } from '../object.ts';
+import { optionalOneOf } from './field-rules.ts';
 import { descendingPath } from './file-paths.ts';
 import { validateWindowsOptions } from './pod-os.ts';
 

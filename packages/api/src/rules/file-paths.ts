@@ -1,5 +1,5 @@
 /** Validators of the file paths in pods and volumes. */
-import { fieldInvalid, type FieldError } from '@naru/api';
+import { fieldInvalid, type FieldError } from '../field-error.ts';
 
 export function noBacksteps(path: string, value: string): FieldError[] {
   return value.split('/').includes('..') ? [fieldInvalid(path, value, "must not contain '..'")] : [];

@@ -1,16 +1,9 @@
 /** Validation of a container's environment, and of references to the downward API. */
-import {
-  fieldInvalid,
-  fieldNotFound,
-  fieldNotSupported,
-  fieldRequired,
-  isQualifiedName,
-  isRelaxedEnvVarName,
-  parseQuantity,
-  type Container,
-  type FieldError,
-} from '@naru/api';
-import { dataKey, dnsSubdomain, invalidAll, requiredDnsLabel } from '../field-rules.ts';
+import { fieldInvalid, fieldNotFound, fieldNotSupported, fieldRequired, type FieldError } from '../field-error.ts';
+import type { Container } from '../object.ts';
+import { parseQuantity } from '../quantity.ts';
+import { isQualifiedName, isRelaxedEnvVarName } from '../validation.ts';
+import { dataKey, dnsSubdomain, invalidAll, requiredDnsLabel } from './field-rules.ts';
 import { noBacksteps } from './file-paths.ts';
 import type { Volumes } from './volume-mounts.ts';
 
