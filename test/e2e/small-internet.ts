@@ -1,13 +1,16 @@
 // Stands in for the internet: every name resolves to this process, which is an image registry and echoes its client's address.
 //
 //   small-internet.ts ADDRESS OCI-LAYOUT [TLS-CERTIFICATE TLS-KEY]      with a certificate it serves only HTTPS
+//
+// With ADDRESS:PORT it is only a registry, on that address and port.
 import { createSocket } from 'node:dgram';
 import { readFileSync } from 'node:fs';
 import { createServer, type RequestListener } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
 import { join } from 'node:path';
 
-const [address = '', layout = '', cert, key = ''] = process.argv.slice(2);
+const [target = '', layout = '', cert, key = ''] = process.argv.slice(2);
+const [address = '', port] = target.split(':');
 const TYPE_A = 1;
 
 interface Descriptor {
@@ -23,7 +26,7 @@ names.on('message', (query, from) => {
   const answer = Buffer.from([0xc0, 12, 0, TYPE_A, 0, 1, 0, 0, 0, 60, 0, 4, ...address.split('.').map(Number)]);
   names.send(Buffer.concat([header, query.subarray(12, end), ...(isA ? [answer] : [])]), from.port, from.address);
 });
-names.bind(53);
+if (port === undefined) names.bind(53);
 
 const index = JSON.parse(readFileSync(join(layout, 'index.json'), 'utf8')) as { readonly manifests: Descriptor[] };
 const serve: RequestListener = (request, response) => {
@@ -44,4 +47,7 @@ const web =
   cert === undefined
     ? createServer(serve)
     : createTlsServer({ cert: readFileSync(cert), key: readFileSync(key) }, serve);
-web.listen(cert === undefined ? 80 : 443, '0.0.0.0', () => process.stdout.write('ready\n'));
+const defaultPort = cert === undefined ? 80 : 443;
+web.listen(port === undefined ? { port: defaultPort, host: '0.0.0.0' } : { port: Number(port), host: address }, () =>
+  process.stdout.write('ready\n'),
+);

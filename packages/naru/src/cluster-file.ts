@@ -55,6 +55,7 @@ function merge(dataDir: string, chosen: Chosen, made: Chosen | undefined): Clust
     listen: chosen.listen ?? made?.listen,
     joinable: chosen.joinable ?? made?.joinable,
     egress: chosen.egress ?? made?.egress,
+    registries: { ...made?.registries, ...chosen.registries },
     nodeCapacity: chosen.nodeCapacity ?? made?.nodeCapacity,
     legacyTokens: chosen.legacyTokens ?? made?.legacyTokens,
     certificateValidityMs: chosen.certificateValidityMs ?? made?.certificateValidityMs,

@@ -5,7 +5,17 @@
 import { jsonSchema } from '@naru/component/configuration';
 import { containerRuntimes } from './topology.ts';
 
-const { boolean, enumOf, integer, named, nonEmptyString, number, object, string, strings } = jsonSchema;
+const { array, boolean, enumOf, integer, named, nonEmptyString, number, object, string, strings } = jsonSchema;
+
+const registries = object(
+  {
+    mirrors: array(object({ registry: nonEmptyString, url: nonEmptyString }, { required: ['registry', 'url'] })),
+    insecure: strings,
+    cas: array(object({ registry: nonEmptyString, pem: nonEmptyString }, { required: ['registry', 'pem'] })),
+    containerdConfig: string,
+  },
+  { additionalProperties: true },
+);
 
 export const clusterFileSchema = named(
   'cluster-file',
@@ -24,6 +34,7 @@ export const clusterFileSchema = named(
       listen: string,
       joinable: boolean,
       egress: boolean,
+      registries,
       nodeCapacity: string,
       legacyTokens: boolean,
       certificateValidityMs: number,
@@ -49,6 +60,7 @@ export const nodeFileSchema = named(
       findsIp: boolean,
       labels: strings,
       extraConfig: strings,
+      registries,
       network,
     },
     { required: ['server', 'nodeName', 'nodeIp', 'labels', 'network'], additionalProperties: true },

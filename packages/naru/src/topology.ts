@@ -16,6 +16,7 @@ import {
   type Placement,
   type StoreMember,
 } from './placement.ts';
+import type { RegistryOptions } from './registries/registry-hosts.ts';
 
 export type Role =
   | 'kv'
@@ -57,6 +58,7 @@ export interface ClusterOptions {
   readonly joinable?: boolean | undefined;
   /** Whether container nodes can reach external networks through NAT. */
   readonly egress?: boolean | undefined;
+  readonly registries?: RegistryOptions | undefined;
   /** The capacity that each Node reports, in the format of the kubelet's --node-capacity. */
   readonly nodeCapacity?: string | undefined;
   /** Whether ServiceAccounts get Secrets with tokens, as before Kubernetes 1.24. */

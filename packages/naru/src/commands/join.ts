@@ -15,6 +15,8 @@ import { requireContainers } from '../machine/container-runtimes.ts';
 import { JoinedMachine } from '../machine/joined-machine.ts';
 import { refuseOtherOwner } from '../machine/machine-claim.ts';
 import { describePortConflict } from '../machine/port-conflict.ts';
+import { parseRegistryFlags, registryFlags } from '../registries/registry-flags.ts';
+import type { RegistryOptions } from '../registries/registry-hosts.ts';
 import { componentCommand } from '../supervisor/component-command.ts';
 import { ControlClient } from '../supervisor/control-client.ts';
 import { killLeftovers } from '../supervisor/process-table.ts';
@@ -42,6 +44,7 @@ const joinFlags = {
     description: 'IPv4 address of the node. (default the source address of the route to SERVER)',
   },
   'node-labels': { type: 'list', description: 'Labels of the Node, as KEY=VALUE.' },
+  ...registryFlags,
   ...extraConfigFlag,
   detach: { type: 'boolean', default: false, description: 'Run in the background, and return when the node is ready.' },
   timeout: { type: 'duration', default: 120_000, description: 'How long to wait for the node to become ready.' },
@@ -84,7 +87,12 @@ function chosen({ 'node-ip': nodeIp, 'node-labels': labels, 'extra-config': extr
 }
 
 /** Joins the cluster with a bootstrap token, and saves the node's credentials and options. @throws UsageError */
-async function joinCluster(dataDir: string, server: string, values: JoinFlags): Promise<JoinOptions> {
+async function joinCluster(
+  dataDir: string,
+  server: string,
+  values: JoinFlags,
+  registries: RegistryOptions,
+): Promise<JoinOptions> {
   const { token, 'ca-hash': caHash } = values;
   if (!/^https:\/\/[^/]+$/u.test(server) || !URL.canParse(server))
     throw new UsageError(`invalid server URL ${JSON.stringify(server)}: must be https://ADDRESS:PORT`);
@@ -93,6 +101,7 @@ async function joinCluster(dataDir: string, server: string, values: JoinFlags): 
   const recordClaim = await claimDataDir(dataDir, 'joined-node');
   // Loaded lazily, because only the first join needs discovery.
   const { discover } = await import('../joining/discovery.ts');
+  const cluster = await discover({ server, token, caHash }, dataDir);
   const options = {
     dataDir,
     server,
@@ -101,7 +110,8 @@ async function joinCluster(dataDir: string, server: string, values: JoinFlags): 
     findsIp: true,
     labels: [],
     ...choice,
-    network: await discover({ server, token, caHash }, dataDir),
+    registries: { ...cluster.registries, ...registries },
+    network: cluster.network,
   };
   await recordClaim();
   await saveJoinOptions(options);
@@ -109,9 +119,9 @@ async function joinCluster(dataDir: string, server: string, values: JoinFlags): 
 }
 
 /** Updates the options of a node that has already joined. The host's address may have changed since. */
-async function joinAgain(before: JoinOptions, values: JoinFlags): Promise<JoinOptions> {
+async function joinAgain(before: JoinOptions, values: JoinFlags, registries: RegistryOptions): Promise<JoinOptions> {
   await checkIdentityFiles(before);
-  const options = { ...before, ...chosen(values) };
+  const options = { ...before, ...chosen(values), registries: { ...before.registries, ...registries } };
   const nodeIp = options.findsIp === true ? await sourceAddressFor(await addressOf(options.server)) : options.nodeIp;
   await saveJoinOptions({ ...options, nodeIp });
   return { ...options, nodeIp };
@@ -160,10 +170,11 @@ async function joinMachine(context: CommandContext): Promise<number> {
     context.print(`a node is already running in ${dataDir}; see \`naru status\``);
     return values.detach ? 0 : 1;
   }
+  const registries = await parseRegistryFlags(values, context.cwd);
   const options =
     server === undefined && joined !== undefined
-      ? await joinAgain(joined, values)
-      : await joinCluster(dataDir, server ?? '', values);
+      ? await joinAgain(joined, values, registries)
+      : await joinCluster(dataDir, server ?? '', values, registries);
   const node = describeJoinedNode(options);
   refuseOtherOwner({ runFolder: node.runFolder, dataDir });
   const leftovers = await killLeftovers(join(dataDir, files.processes));

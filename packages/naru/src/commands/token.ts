@@ -14,7 +14,7 @@ import {
   PROXY_TOKEN,
   TOKEN_NAMESPACE,
   tokenSecret,
-  type ClusterNetwork,
+  type ClusterSettings,
   type JoinToken,
 } from '../joining/cluster-objects.ts';
 import { openToJoinedHosts } from '../machine/joined-hosts.ts';
@@ -56,10 +56,9 @@ async function adminClient(dataDir: string, server: string | undefined): Promise
 }
 
 /** The details of a cluster that a joining node needs. */
-interface JoinableCluster {
+interface JoinableCluster extends ClusterSettings {
   readonly server: string;
   readonly pki: string;
-  readonly network: ClusterNetwork;
   /** Sets up the routes and firewall rules that let other hosts reach the cluster's nodes. */
   readonly open: () => Promise<void>;
 }
@@ -78,6 +77,7 @@ async function ownCluster(dataDir: string): Promise<JoinableCluster> {
     server: `https://${address}:${apiserverPort}`,
     pki,
     network: { podCidr, serviceCidr, loadBalancerCidr, nodeCidr, dnsServiceIp },
+    registries: options.registries,
     async open() {
       await openToJoinedHosts(containers, options.listen ?? '');
       await saveOptions({ ...options, joinable: true });
@@ -119,7 +119,7 @@ async function untilProxyToken(client: RestClient): Promise<void> {
 }
 
 async function create(
-  { server, pki, network, open }: JoinableCluster,
+  { server, pki, open, ...settings }: JoinableCluster,
   client: RestClient,
   ttlMs: number,
   context: CommandContext,
@@ -128,7 +128,7 @@ async function create(
   if (!parses(() => caCertHash(ca))) throw damagedCredentials(join(pki, 'ca.crt'));
   const cluster = { server, 'certificate-authority-data': Buffer.from(ca).toString('base64') };
   const kubeconfig = { apiVersion: 'v1', kind: 'Config', clusters: [{ name: '', cluster }], users: [], contexts: [] };
-  for (const { resource, object } of clusterObjects(network, JSON.stringify(kubeconfig))) {
+  for (const { resource, object } of clusterObjects(settings, JSON.stringify(kubeconfig))) {
     const { name, namespace } = object.metadata;
     await client.patch(resource, name, 'apply', object, { namespace, fieldManager: FIELD_MANAGER, force: true });
   }

@@ -20,6 +20,7 @@ import { describePortConflict } from '../machine/port-conflict.ts';
 import { StoreObserver } from '../observer/store-observer.ts';
 import type { StoreView } from '../observer/store-view.ts';
 import { LOOPBACK, portOffsets } from '../placement.ts';
+import { givenRegistryFlag, parseRegistryFlags, registryFlags } from '../registries/registry-flags.ts';
 import { etcdFlags, parseEtcdFlags } from '../store/etcd-flags.ts';
 import { prepareMember } from '../store/member-launch.ts';
 import { describeDegraded, describeFailedQuorum } from '../store/store-advice.ts';
@@ -90,6 +91,7 @@ const upFlags = {
     description:
       'Allow container nodes and their pods to reach external networks through NAT. Required to pull images.',
   },
+  ...registryFlags,
   'node-capacity': {
     type: 'list',
     description: 'Capacity that each node reports, for example cpu=4,memory=8Gi,pods=110.',
@@ -268,6 +270,7 @@ async function up(context: CommandContext): Promise<number> {
     runtime: values.runtime as ClusterOptions['runtime'] | undefined,
     listen: values.listen,
     egress: values.egress,
+    registries: await parseRegistryFlags(values, context.cwd),
     nodeCapacity: values['node-capacity']?.join(),
     legacyTokens: values['legacy-tokens'],
     certificateValidityMs: values['certificate-validity-period'],
@@ -277,6 +280,9 @@ async function up(context: CommandContext): Promise<number> {
     throw new UsageError('--kv cannot be used with an external etcd (--etcd-servers)');
   if (options.egress === true && options.runtime !== 'containerd')
     throw new UsageError("--egress requires --runtime containerd; the other runtimes already use the host's network");
+  const registryFlag = givenRegistryFlag(values);
+  if (registryFlag !== undefined && options.runtime !== 'containerd')
+    throw new UsageError(`--${registryFlag} requires a runtime that runs images; see \`naru doctor\``);
   const missing = options.egress === true ? missingForEgress(context.env) : undefined;
   if (missing !== undefined)
     throw new UsageError(`this host does not meet the requirements of --egress:\n  ${missing}`);

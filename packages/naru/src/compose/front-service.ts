@@ -16,7 +16,7 @@ import { files, type ProcessSpec, type Topology } from '../topology.ts';
 import { proxyBeside } from './component-service.ts';
 import { nodeNames, publishedNodePorts } from './compose-cluster.ts';
 import { DASHBOARD_FILE, declareHealthCheck, waitForFiles } from './service-files.ts';
-import { TcpBalancer } from './tcp-balancer.ts';
+import { TcpBalancer } from '../tcp-balancer.ts';
 
 const HEALTH_ADDRESS = `${LOOPBACK}:10240`;
 

@@ -14,6 +14,7 @@ import {
   type Resource,
   type Secret,
 } from '@naru/api';
+import type { RegistryOptions } from '../registries/registry-hosts.ts';
 
 export const INFO = { namespace: 'kube-public', name: 'cluster-info' } as const;
 export const NETWORK = { namespace: 'kube-system', name: 'naru-network' } as const;
@@ -29,6 +30,21 @@ export type ClusterNetwork = Readonly<
   /** The CIDR of the container nodes on the control-plane host; undefined if there are none. */
   readonly nodeCidr?: string;
 };
+
+/** What a node takes from the cluster when it joins. */
+export interface ClusterSettings {
+  readonly network: ClusterNetwork;
+  readonly registries?: RegistryOptions | undefined;
+}
+
+/** The data of the `NETWORK` ConfigMap. The containerd configuration is left out, because it refers to one host's programs. */
+function encodeSettings({ network, registries = {} }: ClusterSettings): Readonly<Record<string, string>> {
+  return { ...network, registries: JSON.stringify({ ...registries, containerdConfig: undefined }) };
+}
+
+export function decodeSettings({ registries = '{}', ...network }: Readonly<Record<string, string>>): ClusterSettings {
+  return { network: network as ClusterNetwork, registries: JSON.parse(registries) as RegistryOptions };
+}
 
 /** A bootstrap token, written as `ID.SECRET`. */
 export interface JoinToken {
@@ -77,13 +93,13 @@ const grantToAll = (name: string, role: string, subject: ReturnType<typeof group
   });
 
 /** All objects except the token Secrets. `kubeconfig` holds the server URL and CA, and no credentials. */
-export function clusterObjects(network: ClusterNetwork, kubeconfig: string): readonly Kept[] {
+export function clusterObjects(settings: ClusterSettings, kubeconfig: string): readonly Kept[] {
   const proxy = { kind: 'ServiceAccount', name: PROXY_ACCOUNT, namespace: PROXY_TOKEN.namespace };
   const requests = 'system:certificates.k8s.io:certificatesigningrequests';
   return [
     kept(configMaps, { metadata: INFO, data: { kubeconfig } }),
     ...grant({ ...INFO, name: 'naru:cluster-info' }, 'system:unauthenticated', { configmaps: INFO.name }),
-    kept(configMaps, { metadata: NETWORK, data: { ...network } }),
+    kept(configMaps, { metadata: NETWORK, data: encodeSettings(settings) }),
     ...grant({ ...NETWORK, name: 'naru:join' }, BOOTSTRAPPERS, {
       configmaps: NETWORK.name,
       secrets: PROXY_TOKEN.name,

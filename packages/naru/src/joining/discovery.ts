@@ -4,7 +4,7 @@ import { configMaps, isStatusError, secrets, type ConfigMap } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { UsageError, writeDurably } from '@naru/component';
 import { caCertHash } from './ca-cert-hash.ts';
-import { INFO, NETWORK, PROXY_TOKEN, type ClusterNetwork } from './cluster-objects.ts';
+import { decodeSettings, INFO, NETWORK, PROXY_TOKEN, type ClusterSettings } from './cluster-objects.ts';
 import { identityFiles } from './joined-node.ts';
 
 interface JoinRequest {
@@ -54,7 +54,7 @@ const kubeconfigOf = (server: string, ca: string, token: string): string => {
  * @returns the cluster's network settings
  * @throws UsageError if the server is unreachable, or the CA hash or token is wrong
  */
-export async function discover(request: JoinRequest, dataDir: string): Promise<ClusterNetwork> {
+export async function discover(request: JoinRequest, dataDir: string): Promise<ClusterSettings> {
   const { server, token } = request;
   const ca = await fetchClusterCa(request);
   await using client = new RestClient({ server, tls: { ca }, bearerToken: token });
@@ -72,5 +72,5 @@ export async function discover(request: JoinRequest, dataDir: string): Promise<C
   await write(identityFiles.authority, ca);
   await write(identityFiles.bootstrap, kubeconfigOf(server, ca, token));
   await write(identityFiles.kubeProxy, kubeconfigOf(server, ca, proxyToken));
-  return data as ClusterNetwork;
+  return decodeSettings(data);
 }

@@ -1,5 +1,6 @@
 /** Derives the processes of a joined node from its join options. Pure. */
 import { join } from 'node:path';
+import type { RegistryOptions } from '../registries/registry-hosts.ts';
 import {
   configure,
   containerNodeFlags,
@@ -25,6 +26,7 @@ export interface JoinOptions {
   readonly labels: readonly string[];
   /** Flags that add to or override the components' defaults, as `ROLE.FLAG=VALUE`. */
   readonly extraConfig?: readonly string[] | undefined;
+  readonly registries?: RegistryOptions | undefined;
   readonly network: ClusterNetwork;
 }
 

@@ -1,4 +1,6 @@
 import { removeCgroup, removeTree, unmountTree } from '@naru/node';
+import { relayLoopback } from '../registries/loopback-relay.ts';
+import { loopbackPorts } from '../registries/registry-hosts.ts';
 import { clusterDnsAddress, containerdDirOf, type ClusterOptions, type Topology } from '../topology.ts';
 import type { ContainerNetwork } from './container-network.ts';
 import { ContainerRuntimes, requireContainers } from './container-runtimes.ts';
@@ -11,14 +13,10 @@ type Cluster = Pick<ClusterOptions, 'dataDir' | 'listen'>;
 
 /** The host resources of a cluster with container nodes. Disposal releases them. */
 export class ContainerMachine implements AsyncDisposable {
-  readonly #network: ContainerNetwork;
-  readonly #cluster: Cluster;
-  readonly #runtimes: ContainerRuntimes;
+  readonly #resources: AsyncDisposableStack;
 
-  private constructor(network: ContainerNetwork, cluster: Cluster, runtimes: ContainerRuntimes) {
-    this.#cluster = cluster;
-    this.#network = network;
-    this.#runtimes = runtimes;
+  private constructor(resources: AsyncDisposableStack) {
+    this.#resources = resources;
   }
 
   /**
@@ -33,6 +31,10 @@ export class ContainerMachine implements AsyncDisposable {
     const claimant = { runFolder: containers.runFolder, dataDir: options.dataDir };
     if (ownsMachine(claimant)) await removeRoutesOfEarlierRelease(containers, options);
     await claimMachine(claimant, async () => await removeAll(containers, options));
+    await using resources = new AsyncDisposableStack();
+    resources.defer(async () => {
+      await releaseMachine(containers, options);
+    });
     await createNetwork(containers, {
       dns: options.egress === true ? clusterDnsAddress(topology) : undefined,
       machines: options.joinable === true ? options.listen : undefined,
@@ -42,14 +44,16 @@ export class ContainerMachine implements AsyncDisposable {
       runFolder,
       bridge,
     }));
-    const runtimes = await ContainerRuntimes.prepare(nodes, { plugins });
-    return new ContainerMachine(containers, options, runtimes);
+    const { registries = {} } = options;
+    const namespaces = containers.nodes.map(({ namespace }) => namespace);
+    resources.use(await relayLoopback(namespaces, loopbackPorts(registries), env));
+    resources.use(await ContainerRuntimes.prepare(nodes, { plugins, registries }));
+    return new ContainerMachine(resources.move());
   }
 
   /** Must be called after the cluster's processes have exited. */
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.#runtimes[Symbol.asyncDispose]();
-    await releaseMachine(this.#network, this.#cluster);
+    await this.#resources.disposeAsync();
   }
 }
 

@@ -8,6 +8,9 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { UsageError } from '@naru/component';
 import { locateImage } from '@naru/node';
+import { prepareHostsDirectory } from '../registries/hosts-directory.ts';
+import type { RegistryOptions } from '../registries/registry-hosts.ts';
+import { withDropIn } from './containerd-drop-in.ts';
 import { repairCniConfig } from './cni-config.ts';
 import { cniTemplate, containerdConfig, containerdSocket } from './containerd-config.ts';
 import { builtInImages } from './built-in-images.ts';
@@ -81,13 +84,15 @@ export class ContainerRuntimes implements AsyncDisposable {
   /** Writes the containerd and CNI configuration of each node. */
   static async prepare(
     nodes: readonly RuntimeDirs[],
-    { plugins }: { readonly plugins: string },
+    { plugins, registries = {} }: { readonly plugins: string; readonly registries?: RegistryOptions | undefined },
   ): Promise<ContainerRuntimes> {
     for (const { containerdDir, runFolder, bridge } of nodes) {
       await mkdir(containerdDir, { recursive: true, mode: 0o711 });
       await mkdir(runFolder, { recursive: true, mode: 0o711 });
       const config = { containerdDir, runFolder, cniPluginDir: plugins, restrictOomScoreAdj: !mayLowerOomScore() };
-      await writeFile(join(containerdDir, 'config.toml'), containerdConfig(config));
+      const hostsDir = await prepareHostsDirectory(registries, config);
+      const text = withDropIn(containerdConfig({ ...config, hostsDir }), registries.containerdConfig);
+      await writeFile(join(containerdDir, 'config.toml'), text);
       await writeFile(join(containerdDir, 'cni.template'), cniTemplate(containerdDir, bridge));
       await repairCniConfig(containerdDir);
     }

@@ -7,6 +7,8 @@ interface ContainerdOptions {
   /** Holds containerd's socket and the state that does not survive a reboot. */
   readonly runFolder: string;
   readonly cniPluginDir: string;
+  /** Holds a hosts.toml for each configured registry. */
+  readonly hostsDir: string;
   /** Set if the host does not allow lowering oom_score_adj. Containers then get no lower value than containerd's own. */
   readonly restrictOomScoreAdj: boolean;
 }
@@ -24,6 +26,7 @@ export function containerdConfig({
   containerdDir,
   runFolder,
   cniPluginDir,
+  hostsDir,
   restrictOomScoreAdj,
 }: ContainerdOptions): string {
   const cri = 'plugins."io.containerd.grpc.v1.cri"';
@@ -54,7 +57,7 @@ disabled_plugins = [
     conf_dir = ${quote(join(containerdDir, 'cni'))}
     conf_template = ${quote(join(containerdDir, 'cni.template'))}
   [${cri}.registry]
-    config_path = ${quote(join(containerdDir, 'certs.d'))}
+    config_path = ${quote(hostsDir)}
 `;
 }
 

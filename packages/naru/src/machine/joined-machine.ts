@@ -69,7 +69,8 @@ export class JoinedMachine implements AsyncDisposable {
     // Route the Service ranges locally, so that packets for them never leave the host.
     for (const cidr of serviceRanges(network)) await setRoute({ cidr, src: nodeIp });
     await addRules(rulesOf(node), node.bridge);
-    return new JoinedMachine(node, await ContainerRuntimes.prepare([node], { plugins }), kubeProxy);
+    const runtimes = await ContainerRuntimes.prepare([node], { plugins, registries: node.options.registries });
+    return new JoinedMachine(node, runtimes, kubeProxy);
   }
 
   /** Must be called after the node's processes have exited. */

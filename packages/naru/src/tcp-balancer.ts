@@ -9,7 +9,8 @@ const KEEP_ALIVE_MS = 15_000;
 const socketOptions = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS };
 
 interface BalancerOptions {
-  readonly listen: { readonly host: string; readonly port: number };
+  /** An address, or a server whose listening socket to take over. */
+  readonly listen: { readonly host: string; readonly port: number } | Server;
   /** Backend host names, in order of preference. The addresses of one name are used round-robin. */
   readonly hosts: readonly string[];
   readonly port: number;

@@ -1,0 +1,60 @@
+/** Translates the registry options into containerd's hosts.toml files. Pure. */
+import { join } from 'node:path';
+import { stringify } from 'smol-toml';
+
+/** A registry is named as in an image reference: `HOST` or `HOST:PORT`. */
+export interface RegistryOptions {
+  /** Tried in order, before the registry itself. */
+  readonly mirrors?: readonly { readonly registry: string; readonly url: string }[];
+  /** Registries and mirrors that may use plain HTTP or an unverified certificate. */
+  readonly insecure?: readonly string[];
+  readonly cas?: readonly { readonly registry: string; readonly pem: string }[];
+  /** TOML to merge into containerd's configuration. */
+  readonly containerdConfig?: string;
+}
+
+/** Docker Hub's API is not at the name that its images have. */
+const apiHostOf = (registry: string): string => (registry === 'docker.io' ? 'registry-1.docker.io' : registry);
+
+/** The files of a containerd `config_path` directory at `directory`, by path relative to it. */
+export function hostsFiles(options: RegistryOptions, directory: string): ReadonlyMap<string, string> {
+  const { mirrors = [], insecure = [], cas = [] } = options;
+  const files = new Map<string, string>();
+  for (const { registry, pem } of cas) {
+    const path = join(registry, 'ca.crt');
+    files.set(path, (files.get(path) ?? '') + pem);
+  }
+  const tlsOf = (host: string) => ({
+    ...(insecure.includes(host) ? { skip_verify: true } : {}),
+    ...(files.has(join(host, 'ca.crt')) ? { ca: join(directory, host, 'ca.crt') } : {}),
+  });
+  const capabilities = ['pull', 'resolve'];
+  for (const registry of new Set([...insecure, ...[...mirrors, ...cas].map((each) => each.registry)])) {
+    const host: Record<string, object> = {};
+    for (const { url } of mirrors.filter((each) => each.registry === registry)) {
+      const { host: name, pathname } = new URL(url);
+      host[url] = { capabilities, ...(pathname === '/' ? {} : { override_path: true }), ...tlsOf(name) };
+    }
+    // containerd tries the hosts in order, and the server last. As with Docker, an insecure registry is tried with TLS first.
+    const secure = `https://${apiHostOf(registry)}`;
+    const isInsecure = insecure.includes(registry);
+    // containerd 1.6 rejects a file without hosts, so the registry is always listed as one.
+    host[secure] ??= { capabilities, ...tlsOf(registry) };
+    const server = isInsecure ? { server: `http://${apiHostOf(registry)}` } : { server: secure, ...tlsOf(registry) };
+    files.set(join(registry, 'hosts.toml'), `${stringify({ ...server, host })}\n`);
+  }
+  return files;
+}
+
+/** The ports of the registries and mirrors that are on the host's loopback address. */
+export function loopbackPorts({ mirrors = [], insecure = [], cas = [] }: RegistryOptions): readonly number[] {
+  const urls = [
+    ...mirrors.map(({ url }) => url),
+    ...insecure.flatMap((each) => [`https://${each}`, `http://${each}`]),
+    ...cas.map(({ registry }) => `https://${registry}`),
+  ].map((each) => new URL(each));
+  const ports = urls
+    .filter(({ hostname }) => hostname === 'localhost' || hostname === '127.0.0.1')
+    .map(({ port, protocol }) => Number(port || (protocol === 'https:' ? 443 : 80)));
+  return [...new Set(ports)];
+}

@@ -1,0 +1,73 @@
+import { parse } from 'smol-toml';
+import t from 'tap';
+import { parseFlags } from '@naru/component';
+import { withDropIn } from '#naru/src/machine/containerd-drop-in.ts';
+import { CertificateAuthority } from '#naru/src/pki/certificate-authority.ts';
+import { parseRegistryFlags, registryFlags } from '#naru/src/registries/registry-flags.ts';
+import { hostsFiles, loopbackPorts, type RegistryOptions } from '#naru/src/registries/registry-hosts.ts';
+
+const ca = await CertificateAuthority.create('ca', Date.now());
+const cwd = t.testdir({
+  'with-key.pem': ca.pem.key + ca.pem.cert,
+  'text.txt': 'not = = TOML',
+  'v3.toml': 'version = 3',
+  'root.toml': 'root = "/elsewhere"',
+  'mirrors.toml': '[plugins."io.containerd.grpc.v1.cri".registry.mirrors."docker.io"]',
+});
+const optionsOf = async (...argv: readonly string[]): Promise<RegistryOptions> =>
+  await parseRegistryFlags(parseFlags(registryFlags, argv), cwd);
+
+await t.test('invalid registry flags are refused with the reason', async (t) => {
+  const cases = {
+    '--registry-mirror=https://mirror.example': /must be REGISTRY=URL/u,
+    '--registry-mirror=docker.io=mirror.example:5000': /must be REGISTRY=URL/u,
+    '--registry-mirror=../x=https://mirror.example': /must be REGISTRY=URL/u,
+    '--registry-mirror=docker.io=https://me:secret@mirror.example': /no credentials/u,
+    '--insecure-registry=http://localhost:5000': /without a scheme/u,
+    '--insecure-registry=localhost:70000': /HOST:PORT/u,
+    '--registry-ca=with-key.pem': /HOST\[:PORT\]=FILE/u,
+    '--registry-ca=r.example=absent.pem': /ENOENT/u,
+    '--registry-ca=r.example=text.txt': /PEM certificates/u,
+    '--containerd-config=text.txt': /text\.txt: Invalid TOML/u,
+    '--containerd-config=v3.toml': /version 2/u,
+    '--containerd-config=root.toml': /root cannot be set/u,
+    '--containerd-config=mirrors.toml': /use --registry-mirror/u,
+  };
+  for (const [flag, message] of Object.entries(cases))
+    await t.rejects(optionsOf(flag), { name: 'UsageError', message }, flag);
+});
+
+await t.test('only given flags set options, and an empty value clears one', async (t) => {
+  t.strictSame(await optionsOf(), {});
+  t.strictSame(await optionsOf('--registry-mirror=', '--containerd-config='), { mirrors: [], containerdConfig: '' });
+});
+
+await t.test("a private key in a CA's file is not saved", async (t) => {
+  const { cas } = await optionsOf('--registry-ca=r.example=with-key.pem');
+  t.equal(cas?.[0]?.pem.trim(), ca.pem.cert.trim());
+});
+
+await t.test("a mirror's path is its API root, and the registry comes last", async (t) => {
+  const options = await optionsOf('--registry-mirror=docker.io=https://z.example/v2/hub/,docker.io=http://a.example');
+  const { server, host } = parse(hostsFiles(options, '/hosts').get('docker.io/hosts.toml') ?? '');
+  t.equal(server, 'https://registry-1.docker.io');
+  t.strictSame(
+    Object.entries(host as Record<string, { override_path?: boolean }>).map(([url, each]) => [url, each.override_path]),
+    [
+      ['https://z.example/v2/hub', true],
+      ['http://a.example', undefined],
+      ['https://registry-1.docker.io', undefined],
+    ],
+  );
+});
+
+await t.test('only the ports of registries on localhost are relayed', async (t) => {
+  const flags = ['--registry-mirror=a.example=http://127.0.0.1:5000', '--insecure-registry=localhost,b.example:6000'];
+  t.strictSame(loopbackPorts(await optionsOf(...flags)), [5000, 443, 80]);
+});
+
+await t.test('a drop-in file is merged key by key, and keeps the types of numbers', (t) => {
+  const merged = withDropIn('version = 2\n[a]\nkept = 1\nlist = [1]\n', '[a]\nlist = [2]\nratio = 1.0\n');
+  t.equal(merged.trim(), 'version = 2\n\n[a]\nkept = 1\nlist = [ 2 ]\nratio = 1.0');
+  t.end();
+});
