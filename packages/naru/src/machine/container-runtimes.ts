@@ -14,7 +14,7 @@ import { withDropIn } from './containerd-drop-in.ts';
 import { repairCniConfig } from './cni-config.ts';
 import { cniTemplate, containerdConfig, containerdSocket } from './containerd-config.ts';
 import { builtInImages } from './built-in-images.ts';
-import { mayLowerOomScore, missingRequirements, findCniPluginDir } from './requirements.ts';
+import { mayLowerOomScore, missingAsRoot, findCniPluginDir } from './requirements.ts';
 
 const run = promisify(execFile);
 /** The containerd namespace that CRI uses. */
@@ -57,7 +57,7 @@ export async function importImages(runFolder: string, archive: string | Readable
  * @throws UsageError that lists all unmet requirements
  */
 export function requireContainers(env: NodeJS.ProcessEnv, wish: string): string {
-  const missing = missingRequirements(env);
+  const missing = missingAsRoot(env);
   const plugins = findCniPluginDir();
   if (missing.length > 0 || plugins === undefined)
     throw new UsageError(`this host does not meet the requirements of ${wish}:\n  ${missing.join('\n  ')}`);

@@ -1,33 +1,57 @@
+/** What a host needs for container nodes. Each unmet requirement is one line that names the problem and its remedy. */
+import { spawnSync } from 'node:child_process';
 import { accessSync, constants, existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { cgroupControllers, hasCapability } from '@naru/node';
+import { isInUserNamespace, missingForUser } from '../rootless/host-requirements.ts';
 
-/** The programs that a container node needs, each with its Debian package. nft is optional: kube-proxy falls back to iptables. */
-const programs = [
+type Programs = readonly (readonly [program: string, debianPackage: string])[];
+
+/** The programs that a container node needs. nft is optional: kube-proxy falls back to iptables. */
+const nodePrograms: Programs = [
   ['containerd', 'containerd'],
-  ['ctr', 'containerd'],
   ['runc', 'runc'],
   ['ip', 'iproute2'],
   ['nsenter', 'util-linux'],
   ['sysctl', 'procps'],
   ['iptables', 'iptables'],
   ['conntrack', 'conntrack'],
-] as const;
+];
+const rootlessPrograms: Programs = [
+  ['nft', 'nftables'],
+  ['rootlesskit', 'rootlesskit'],
+  ['slirp4netns', 'slirp4netns'],
+  ['newuidmap', 'uidmap'],
+  ['newgidmap', 'uidmap'],
+];
 
 const plugins = ['bridge', 'host-local', 'loopback', 'portmap'] as const;
 const cniPluginDirs = ['/opt/cni/bin', '/usr/lib/cni', '/usr/libexec/cni'] as const;
-const controllers = ['cpu', 'memory', 'pids'] as const;
+/** The cgroup controllers that resource limits need. */
+export const requiredControllers = ['cpu', 'memory', 'pids'] as const;
+const NOT_LINUX = 'not running Linux: use --runtime docker instead';
 
-/** Whether the program is in `path`, a PATH-style directory list. */
-export function hasProgram(name: string, path: string): boolean {
-  return path.split(delimiter).some((dir) => {
-    try {
-      accessSync(join(dir, name), constants.X_OK);
-      return true;
-    } catch {
-      return false;
-    }
-  });
+/** Searches `path`, a PATH-style directory list. */
+export function findProgram(name: string, path: string): string | undefined {
+  return path
+    .split(delimiter)
+    .map((dir) => join(dir, name))
+    .find((file) => {
+      try {
+        accessSync(file, constants.X_OK);
+        return true;
+      } catch {
+        return false;
+      }
+    });
+}
+
+export const hasProgram = (name: string, path: string): boolean => findProgram(name, path) !== undefined;
+
+/** Adds the directories of nft, iptables, sysctl and runc, which Debian puts only on root's PATH. */
+export function withSystemPath(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
+  const dirs = [...(env['PATH'] ?? '').split(delimiter), '/usr/local/sbin', '/usr/sbin', '/sbin'];
+  return { ...env, PATH: [...new Set(dirs)].filter((each) => each !== '').join(delimiter) };
 }
 
 /** The first standard directory that contains all required CNI plugins. */
@@ -35,28 +59,73 @@ export function findCniPluginDir(): string | undefined {
   return cniPluginDirs.find((dir) => plugins.every((each) => existsSync(join(dir, each))));
 }
 
-/** Lists every requirement for container nodes that this host does not meet, with remedies. */
-export function missingRequirements(env: NodeJS.ProcessEnv): readonly string[] {
-  if (process.platform !== 'linux') return ['not running Linux: use `docker compose up` instead'];
+/** Names only the packages of missing programs: Debian's containerd and runc conflict with Docker CE's containerd.io. */
+function missingPrograms(programs: Programs, path: string): readonly string[] {
+  const missing = programs.filter(([name]) => !hasProgram(name, path));
+  if (findCniPluginDir() === undefined) missing.push(['CNI plugins', 'containernetworking-plugins']);
+  if (missing.length === 0) return [];
+  const packages = new Set(missing.map(([, debian]) => debian));
+  const remedy = `sudo apt-get install ${[...packages].join(' ')}`;
+  const names = missing.map(([name]) => name).join(', ');
+  return [
+    hasProgram('apt-get', path)
+      ? `missing ${names}: ${remedy}`
+      : `missing ${names}: install them with your package manager (on Debian and Ubuntu: ${remedy})`,
+  ];
+}
+
+/** The problems of an installed containerd. */
+function missingInContainerd(path: string): readonly string[] {
+  const containerd = findProgram('containerd', path);
+  if (containerd === undefined) return [];
   const missing: string[] = [];
-  if (process.getuid?.() !== 0) missing.push('not running as root: use sudo');
-  const packages = new Set(
-    programs.filter(([name]) => !hasProgram(name, env['PATH'] ?? '')).map(([, debian]) => debian),
-  );
-  if (findCniPluginDir() === undefined) packages.add('containernetworking-plugins' as never);
-  if (packages.size > 0) missing.push(`missing programs: apt-get install ${[...packages].join(' ')}`);
-  const there = cgroupControllers();
-  const off = controllers.filter((each) => !there.includes(each));
-  if (off.length > 0) missing.push(`missing cgroup controllers: ${off.join(', ')}`);
+  if (!hasProgram('ctr', path))
+    missing.push(`missing ctr: add the ctr that was released with ${containerd} to the PATH`);
+  const { stdout } = spawnSync(containerd, ['--version'], { encoding: 'utf8' });
+  const [version] = /(?<= v?)1\.[0-5]\.\d+/u.exec(stdout ?? '') ?? [];
+  if (version !== undefined) missing.push(`${containerd} is version ${version}: upgrade it to 1.6 or later`);
   return missing;
+}
+
+/** The unmet requirements of container nodes that run as root, as those of `naru join` always do. */
+export function missingAsRoot(env: NodeJS.ProcessEnv): readonly string[] {
+  if (process.platform !== 'linux') return [NOT_LINUX];
+  const isRoot = process.getuid?.() === 0;
+  const path = (isRoot ? env : withSystemPath(env))['PATH'] ?? '';
+  const there = cgroupControllers();
+  // Without root, a cluster runs even if it has no cgroups.
+  const off = isInUserNamespace() ? [] : requiredControllers.filter((each) => !there.includes(each));
+  const parameters = off.map((each) => `cgroup_enable=${each}`).join(' ');
+  return [
+    ...(isRoot ? [] : ['not running as root: use sudo']),
+    ...missingPrograms(nodePrograms, path),
+    ...missingInContainerd(path),
+    ...(off.length === 0
+      ? []
+      : [`missing cgroup controllers ${off.join(', ')}: add ${parameters} to the kernel command line, and reboot`]),
+  ];
+}
+
+/** The unmet requirements of `naru up --runtime containerd` for the current user, with or without root. */
+export function missingRequirements(env: NodeJS.ProcessEnv): readonly string[] {
+  if (process.platform !== 'linux' || process.getuid?.() === 0) return missingAsRoot(env);
+  const path = withSystemPath(env)['PATH'] ?? '';
+  return [
+    ...missingPrograms([...nodePrograms, ...rootlessPrograms], path),
+    ...missingInContainerd(path),
+    ...missingForUser({ rootlessKit: findProgram('rootlesskit', path) }),
+  ];
 }
 
 /** The unmet additional requirement of `--egress`, if any, with its remedy. Nodes need nftables to redirect DNS queries. */
 export function missingForEgress(env: NodeJS.ProcessEnv): string | undefined {
-  return hasProgram('nft', env['PATH'] ?? '') ? undefined : 'missing programs: apt-get install nftables';
+  // Without root, `missingRequirements` lists nft together with the other programs.
+  return process.getuid?.() !== 0 || hasProgram('nft', env['PATH'] ?? '')
+    ? undefined
+    : 'missing nft: sudo apt-get install nftables';
 }
 
-/** Whether this process may lower oom_score_adj. Even root needs CAP_SYS_RESOURCE for that. */
+/** Whether this process may lower oom_score_adj. That needs CAP_SYS_RESOURCE in the host's user namespace, even for root. */
 export function mayLowerOomScore(): boolean {
-  return hasCapability('SYS_RESOURCE');
+  return hasCapability('SYS_RESOURCE') && !isInUserNamespace();
 }

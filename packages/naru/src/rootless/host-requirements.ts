@@ -1,0 +1,125 @@
+/** The kernel settings and files that container nodes need without root. */
+import { accessSync, constants, existsSync, globSync, readFileSync, realpathSync } from 'node:fs';
+import { userInfo } from 'node:os';
+import { join } from 'node:path';
+
+/** Images use IDs up to 65534 (nobody). */
+const ID_COUNT = 65_536;
+/** SUB_UID_MIN of login.defs(5). */
+const FIRST_SUBORDINATE_ID = 100_000;
+
+interface User {
+  readonly uid: number;
+  readonly username: string;
+}
+
+interface Host {
+  /** The path of rootlesskit, if it is installed. */
+  readonly rootlessKit: string | undefined;
+  /** The directory that contains /etc, /proc and /dev. */
+  readonly root?: string;
+  readonly user?: User | undefined;
+}
+
+function read(path: string): string {
+  try {
+    return readFileSync(path, 'utf8').trim();
+  } catch {
+    return '';
+  }
+}
+
+/** Root in a user namespace has all capabilities, but none over the host's resources. */
+export function isInUserNamespace(): boolean {
+  return !/^(?:0\s+0\s+4294967295)?$/u.test(read('/proc/self/uid_map'));
+}
+
+function currentUser(): User | undefined {
+  try {
+    return userInfo();
+  } catch {
+    return undefined;
+  }
+}
+
+function missingSubordinateIds(root: string, user: User | undefined): readonly string[] {
+  if (user === undefined) return ['this user ID has no account: create one with `sudo useradd --uid $(id -u) NAME`'];
+  // A directory service such as SSSD supplies the ranges.
+  if (/^subid:\s*(?!files\b)\w/mu.test(read(join(root, 'etc/nsswitch.conf')))) return [];
+  const { uid, username } = user;
+  return ['subuid', 'subgid'].flatMap((name) => {
+    const ranges = [...read(join(root, 'etc', name)).matchAll(/^([^#:\s]+):(\d+):(\d+)\s*$/gmu)].map(
+      ([, owner, start, count]) => ({ owner, start: Number(start), count: Number(count) }),
+    );
+    const own = ranges
+      .filter(({ owner }) => owner === username || owner === String(uid))
+      .reduce((sum, { count }) => sum + count, 0);
+    if (own >= ID_COUNT) return [];
+    const free = ranges.reduce((end, { start, count }) => Math.max(end, start + count), FIRST_SUBORDINATE_ID);
+    const create = existsSync(join(root, 'etc', name)) ? '' : `sudo touch /etc/${name} && `;
+    return [
+      `${username} has ${own} subordinate IDs in /etc/${name}, but needs ${ID_COUNT}: ` +
+        `${create}sudo usermod --add-${name}s ${free}-${free + ID_COUNT - 1} ${username}`,
+    ];
+  });
+}
+
+function missingTun(root: string): readonly string[] {
+  try {
+    accessSync(join(root, 'dev/net/tun'), constants.R_OK | constants.W_OK);
+    return [];
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === 'ENOENT'
+      ? ['/dev/net/tun does not exist: sudo modprobe tun']
+      : ['no permission to open /dev/net/tun: sudo chmod 666 /dev/net/tun'];
+  }
+}
+
+function missingUserNamespaces(root: string): readonly string[] {
+  return Object.entries({ 'kernel.unprivileged_userns_clone': 1, 'user.max_user_namespaces': 28_633 })
+    .filter(([name]) => read(join(root, 'proc/sys', name.replace('.', '/'))) === '0')
+    .map(
+      ([name, value]) =>
+        `user namespaces are disabled: echo ${name}=${value} | sudo tee -a /etc/sysctl.d/99-rootless.conf && sudo sysctl --system`,
+    );
+}
+
+/** Since 23.10, Ubuntu grants capabilities in a user namespace only to programs whose AppArmor profile has a `userns` rule. */
+function missingAppArmorProfile(root: string, rootlessKit: string | undefined): readonly string[] {
+  const isRestricted = read(join(root, 'proc/sys/kernel/apparmor_restrict_unprivileged_userns')) === '1';
+  if (!isRestricted || rootlessKit === undefined) return [];
+  const program = realpathSync(rootlessKit);
+  const profiles = globSync(join(root, 'etc/apparmor.d/*')).map(read);
+  if (profiles.some((each) => each.split(/[\s"]+/u).includes(program) && /^[^#\n]*\buserns\b/mu.test(each))) return [];
+  const file = `/etc/apparmor.d/${program.slice(1).replaceAll(/[^\w-]/gu, '.')}`;
+  const profile = `abi <abi/4.0>, "${program}" flags=(unconfined) { userns, }`;
+  return [
+    `AppArmor denies user namespaces to ${program}: echo '${profile}' | sudo tee ${file} && sudo apparmor_parser -r ${file}`,
+  ];
+}
+
+function missingInKernel(root: string): readonly string[] {
+  const missing: string[] = [];
+  const release = read(join(root, 'proc/sys/kernel/osrelease'));
+  if (/^(?:[2-4]\.|5\.(?:\d|10)\.)/u.test(release))
+    missing.push(`Linux ${release} cannot mount overlayfs in a user namespace: upgrade to 5.11 or later, or use sudo`);
+  // The kernel loads the other modules on demand.
+  if (!existsSync(join(root, 'proc/sys/net/bridge')))
+    missing.push(
+      'the kernel module br_netfilter is not loaded: ' +
+        'sudo modprobe br_netfilter && echo br_netfilter | sudo tee /etc/modules-load.d/naru.conf',
+    );
+  return missing;
+}
+
+/** The unmet requirements other than programs, each with its remedy. */
+export function missingForUser(host: Host): readonly string[] {
+  const { root = '/', user = currentUser(), rootlessKit } = host;
+  return [
+    ...missingUserNamespaces(root),
+    ...missingAppArmorProfile(root, rootlessKit),
+    ...missingSubordinateIds(root, user),
+    ...missingTun(root),
+    ...missingInKernel(root),
+  ];
+}
