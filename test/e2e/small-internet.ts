@@ -30,7 +30,7 @@ if (port === undefined) names.bind(53);
 
 const index = JSON.parse(readFileSync(join(layout, 'index.json'), 'utf8')) as { readonly manifests: Descriptor[] };
 const serve: RequestListener = (request, response) => {
-  const path = request.url ?? '';
+  const [path = ''] = (request.url ?? '').split('?');
   const [manifest] = index.manifests;
   const [, kind, reference = ''] = /^\/v2\/.+\/(manifests|blobs)\/(.+)$/u.exec(path) ?? [];
   if (kind === undefined || manifest === undefined) {
