@@ -410,8 +410,8 @@ export interface AuthConfig {
 export interface ImageService {
   /** The image if it is present, undefined if it would have to be pulled. */
   imageStatus(image: string): Promise<Image | undefined>;
-  /** Rejects with a StartError. */
-  pullImage(image: string, auth?: AuthConfig): Promise<void>;
+  /** Rejects with a StartError. CRI-O selects the signature policy by the namespace of `sandbox`. */
+  pullImage(image: string, auth?: AuthConfig, sandbox?: PodSandboxConfig): Promise<void>;
 }
 
 export interface StoredImage {

@@ -45,9 +45,15 @@ export class GrpcClient<Service extends string = string> implements Disposable {
   readonly #options: GrpcClientOptions;
   readonly #sockets = new Set<Socket>();
   #client: Grpc.Client | undefined;
+  #connectionCount = 0;
 
   constructor(options: GrpcClientOptions) {
     this.#options = options;
+  }
+
+  /** How many connections were made so far. A change means that the server may have been restarted. */
+  get connectionCount(): number {
+    return this.#connectionCount;
   }
 
   /**
@@ -128,6 +134,7 @@ export class GrpcClient<Service extends string = string> implements Disposable {
     const options = this.#options;
     const credentials = observeSockets(grpc.credentials.createInsecure(), (socket) => {
       if (this.#client !== client) socket.destroy();
+      this.#connectionCount++;
       this.#sockets.add(socket.once('close', () => this.#sockets.delete(socket)));
     });
     const target =

@@ -5,6 +5,10 @@
  *   timestamp = RFC 3339 with nanoseconds
  *   stream    = "stdout" | "stderr"
  *   tags      = tag *( ":" tag )      the first one is "F" (full line) or "P" (partial: continued in the stream's next entry)
+ *
+ * Docker's json-file driver writes one JSON object per line instead. An entry is partial unless `log` ends with a line feed:
+ *
+ *   {"log":"text\n","stream":"stdout","time":"2026-01-01T00:00:00.5Z"}
  */
 
 export type LogStream = 'stdout' | 'stderr';
@@ -24,6 +28,7 @@ export const LOG_LINE_BYTES_MAX = 16 * 1024;
 
 const LF = 0x0a;
 const SPACE = 0x20;
+const OPENING_BRACE = 0x7b;
 
 /** RFC 3339 with nanoseconds, always nine digits, so that entries sort as text. */
 function formatLogTime(timeMs: number): string {
@@ -63,8 +68,31 @@ export function encodeLogEntries(
   return { entries, used };
 }
 
-/** Parses one line, without its line feed; undefined if it is not an entry. */
+/** Formats an entry's timestamp as upstream prints it: with nine fractional digits, and `Z` for UTC. Runtimes differ in both. */
+export function normalizeTimestamp(timestamp: string): string {
+  const [, seconds, fraction = '', zone = ''] = /^(.{19})(?:\.(\d+))?(Z|[+-]\d\d:\d\d)$/u.exec(timestamp) ?? [];
+  if (seconds === undefined) return timestamp;
+  return `${seconds}.${fraction.padEnd(9, '0').slice(0, 9)}${zone.endsWith('00:00') ? 'Z' : zone}`;
+}
+
+function parseDockerEntry(line: Buffer): LogEntry | undefined {
+  let fields: Readonly<Record<string, unknown>>;
+  try {
+    fields = JSON.parse(line.toString()) as typeof fields;
+  } catch {
+    return undefined;
+  }
+  const { log = '', stream, time } = fields;
+  if (typeof log !== 'string' || typeof time !== 'string') return undefined;
+  const timeMs = Date.parse(time);
+  if ((stream !== 'stdout' && stream !== 'stderr') || Number.isNaN(timeMs)) return undefined;
+  const partial = !log.endsWith('\n');
+  return { timestamp: time, timeMs, stream, partial, content: Buffer.from(partial ? log : log.slice(0, -1)) };
+}
+
+/** Parses one line in either format, without its line feed; undefined if it is not an entry. */
 export function parseLogEntry(line: Buffer): LogEntry | undefined {
+  if (line[0] === OPENING_BRACE) return parseDockerEntry(line);
   const afterTime = line.indexOf(SPACE);
   const afterStream = line.indexOf(SPACE, afterTime + 1);
   if (afterTime === -1 || afterStream === -1) return undefined;

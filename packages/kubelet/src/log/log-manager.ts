@@ -1,4 +1,4 @@
-import { existsSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs';
+import { existsSync, lstatSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import type { Clock, Logger } from '@naru/component';
 import type { RuntimeService } from '../runtime-service.ts';
@@ -52,19 +52,34 @@ export class LogManager {
     clock.after(PERIOD_MS, tick);
   }
 
+  /** A failure is logged, and does not affect the other containers' logs. */
   async rotateAll(): Promise<void> {
-    for (const { id, state, logPath } of await this.#options.runtime.listContainers()) {
+    const { runtime, logger } = this.#options;
+    for (const { id, state, logPath } of await runtime.listContainers()) {
       if (state !== 'CONTAINER_RUNNING' || logPath === '') continue;
-      const size = statSync(logPath, { throwIfNoEntry: false })?.size ?? 0;
-      if (size > (this.#options.maxBytes ?? MAX_BYTES)) await this.#rotate(id, logPath);
+      await this.#rotateIfLarge(id, logPath).catch((error: unknown) =>
+        logger.warn({ err: error, path: logPath }, 'failed to rotate container log'),
+      );
     }
   }
 
-  async #rotate(id: string, path: string): Promise<void> {
-    const now = new Date(this.#options.clock.now()).toISOString();
-    const stamp = now.replaceAll(/[-:]|\..*$/gu, '').replace('T', '-');
-    renameSync(path, `${path}.${stamp}`);
-    await this.#options.runtime.reopenContainerLog(id);
+  async #rotateIfLarge(id: string, path: string): Promise<void> {
+    const { runtime, clock, maxBytes = MAX_BYTES } = this.#options;
+    const stats = lstatSync(path, { throwIfNoEntry: false });
+    // The kubelet was killed between the rename and the reopen.
+    if (stats === undefined && rotatedLogs(path).length > 0) return await runtime.reopenContainerLog(id);
+    // cri-dockerd cannot reopen logs. It links to Docker's own file, which Docker rotates.
+    if (stats?.isFile() !== true || stats.size <= maxBytes) return;
+    const now = new Date(clock.now()).toISOString();
+    const renamed = `${path}.${now.replaceAll(/[-:]|\..*$/gu, '').replace('T', '-')}`;
+    renameSync(path, renamed);
+    try {
+      await runtime.reopenContainerLog(id);
+    } catch (error) {
+      // Unless only the response was lost, the runtime is still writing to the old file.
+      if (!existsSync(path)) renameSync(renamed, path);
+      throw error;
+    }
     const rotated = rotatedLogs(path);
     const tooMany = rotated.length + 1 - (this.#options.maxFiles ?? MAX_FILES);
     for (const name of rotated.slice(0, Math.max(0, tooMany))) rmSync(join(dirname(path), name), { force: true });

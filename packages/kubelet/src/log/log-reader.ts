@@ -1,6 +1,6 @@
 import { watch } from 'node:fs';
 import { open, stat, type FileHandle } from 'node:fs/promises';
-import { parseLogEntry, type LogEntry, type LogStream } from './cri-log.ts';
+import { normalizeTimestamp, parseLogEntry, type LogEntry, type LogStream } from './cri-log.ts';
 
 /** Parameters of GET /containerLogs, which correspond to the flags of `kubectl logs`. */
 export interface LogOptions {
@@ -29,6 +29,7 @@ export async function* readLog(path: string, options: LogOptions): AsyncGenerato
   let left = options.limitBytes ?? Infinity;
   let file = await open(path, 'r');
   let next: FileHandle | undefined;
+  const format = entryFormatter(options);
   try {
     let offset = options.tailLines === undefined ? 0 : await tailOffset(file, options.tailLines);
     options.onOpen?.();
@@ -37,7 +38,7 @@ export async function* readLog(path: string, options: LogOptions): AsyncGenerato
       const mayGrow = options.follow && (await options.isRunning());
       for await (const { entries, end } of readEntries(file, offset)) {
         offset = end;
-        const text = format(entries, options);
+        const text = format(entries);
         if (text.length > 0) yield text.length > left ? text.subarray(0, left) : text;
         left -= text.length;
         if (left <= 0 || options.signal.aborted) return;
@@ -60,16 +61,21 @@ export async function* readLog(path: string, options: LogOptions): AsyncGenerato
   }
 }
 
-function format(entries: readonly LogEntry[], options: LogOptions): Buffer {
-  const parts: Buffer[] = [];
-  for (const { timestamp, timeMs, content, partial, stream } of entries) {
-    if (options.stream !== undefined && options.stream !== stream) continue;
-    if (options.sinceMs !== undefined && timeMs < options.sinceMs) continue;
-    if (options.timestamps) parts.push(Buffer.from(`${timestamp} `));
-    parts.push(content);
-    if (!partial) parts.push(Buffer.of(LF));
-  }
-  return Buffer.concat(parts);
+/** Returns a function that formats consecutive batches of entries. A line that spans several entries gets one timestamp. */
+function entryFormatter(options: LogOptions): (entries: readonly LogEntry[]) => Buffer {
+  let startsLine = true;
+  return (entries) => {
+    const parts: Buffer[] = [];
+    for (const { timestamp, timeMs, content, partial, stream } of entries) {
+      if (options.stream !== undefined && options.stream !== stream) continue;
+      if (options.sinceMs !== undefined && timeMs < options.sinceMs) continue;
+      if (options.timestamps && startsLine) parts.push(Buffer.from(`${normalizeTimestamp(timestamp)} `));
+      parts.push(content);
+      if (!partial) parts.push(Buffer.of(LF));
+      startsLine = !partial;
+    }
+    return Buffer.concat(parts);
+  };
 }
 
 async function* readEntries(

@@ -1,6 +1,15 @@
 import { messageOf, RuntimeError, StartError } from '../../errors.ts';
-import type { AuthConfig, Image, ImageService, ImageStore, Int64Value, StoredImage } from '../../runtime-service.ts';
+import type {
+  AuthConfig,
+  Image,
+  ImageService,
+  ImageStore,
+  Int64Value,
+  PodSandboxConfig,
+  StoredImage,
+} from '../../runtime-service.ts';
 import type { CriClient } from './cri-client.ts';
+import { sandboxMessage } from './sandbox-message.ts';
 
 interface ImageMessage {
   readonly id: string;
@@ -24,9 +33,12 @@ interface FsInfoMessage {
 /** Image operations of a CRI v1 runtime. */
 export class CriImages implements ImageService, ImageStore {
   readonly #client: CriClient;
+  readonly #isForeign: (id: string) => boolean;
 
-  constructor(client: CriClient) {
+  /** @param isForeign selects the images of the runtime's other users, which are listed as pinned */
+  constructor(client: CriClient, isForeign: (id: string) => boolean = () => false) {
     this.#client = client;
+    this.#isForeign = isForeign;
   }
 
   async imageStatus(image: string): Promise<Image | undefined> {
@@ -55,7 +67,7 @@ export class CriImages implements ImageService, ImageStore {
       id,
       names: [...repoDigests, ...repoTags],
       sizeBytes: size,
-      isPinned: pinned,
+      isPinned: pinned || this.#isForeign(id),
     }));
   }
 
@@ -71,9 +83,10 @@ export class CriImages implements ImageService, ImageStore {
   }
 
   /** Pulls without a deadline: layers can be large, and the runtime aborts a stalled pull itself. */
-  async pullImage(image: string, auth?: AuthConfig): Promise<void> {
+  async pullImage(image: string, auth?: AuthConfig, sandbox?: PodSandboxConfig): Promise<void> {
+    const request = { image: { image }, auth, sandboxConfig: sandbox && sandboxMessage(sandbox) };
     try {
-      await this.#client.call('ImageService', 'PullImage', { image: { image }, auth }, { timeoutMs: 0 });
+      await this.#client.call('ImageService', 'PullImage', request, { timeoutMs: 0 });
     } catch (error) {
       const isName = error instanceof RuntimeError && error.code === 'invalid-argument';
       throw new StartError(isName ? 'InvalidImageName' : 'ErrImagePull', messageOf(error), { cause: error });

@@ -24,6 +24,7 @@ import {
   type RuntimeVersion,
 } from '../../runtime-service.ts';
 import type { CriClient } from './cri-client.ts';
+import { sandboxMessage } from './sandbox-message.ts';
 import { attachByUrl, execByUrl, forwardByUrl } from './stream-client.ts';
 
 /** The polling interval for runtimes without GetContainerEvents: upstream's PLEG relist period. */
@@ -41,6 +42,8 @@ interface CriRuntimeOptions {
   /** The IP of hostNetwork pods. */
   readonly nodeIP: string;
   readonly podLogsDir: string;
+  /** Labels that are added to every sandbox and container. Those without them are never listed. */
+  readonly ownerLabels?: Readonly<Record<string, string>>;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -69,7 +72,13 @@ interface EventMessage {
   readonly containerEventType: ContainerEventType;
 }
 
-const milliseconds = (nanoseconds: number): number => Math.floor(nanoseconds / 1e6);
+interface SandboxStatusMessage {
+  readonly network?: { readonly ip: string } | null;
+  readonly linux?: { readonly namespaces?: { readonly options?: { readonly network: string } | null } | null } | null;
+}
+
+/** cri-dockerd reports "not yet" as Go's zero time, which is negative in nanoseconds. */
+const milliseconds = (nanoseconds: number): number => Math.max(0, Math.floor(nanoseconds / 1e6));
 
 /** Resolves with undefined if the call fails with NotFound. */
 async function ignoreNotFound<T>(call: Promise<T>): Promise<T | undefined> {
@@ -111,7 +120,7 @@ export class CriRuntime implements RuntimeService {
   async runPodSandbox(config: PodSandboxConfig): Promise<string> {
     mkdirSync(config.logDirectory, { recursive: true });
     const { runtimeHandler = '' } = config;
-    const request = { config: sandboxMessage(config), runtimeHandler };
+    const request = { config: this.#sandboxMessage(config), runtimeHandler };
     return (await this.#call<{ readonly podSandboxId: string }>('RunPodSandbox', request)).podSandboxId;
   }
 
@@ -126,7 +135,8 @@ export class CriRuntime implements RuntimeService {
   }
 
   async listPodSandbox(filter: LabelFilter = {}): Promise<readonly PodSandbox[]> {
-    const { items } = await this.#call<{ readonly items: readonly Sandbox[] }>('ListPodSandbox', { filter });
+    const request = { filter: { ...filter, labelSelector: this.#withOwner(filter.labelSelector) } };
+    const { items } = await this.#call<{ readonly items: readonly Sandbox[] }>('ListPodSandbox', request);
     const sandboxes = items.map(async (item) => {
       const ip = item.state === 'SANDBOX_READY' ? await ignoreNotFound(this.#address(item.id)) : '';
       return ip === undefined ? undefined : { ...item, createdAt: milliseconds(item.createdAt), ip };
@@ -140,9 +150,10 @@ export class CriRuntime implements RuntimeService {
     this.#checkMounts(config.mounts);
     const { containerId } = await this.#call<{ readonly containerId: string }>('CreateContainer', {
       podSandboxId,
-      sandboxConfig: sandboxMessage(sandbox),
+      sandboxConfig: this.#sandboxMessage(sandbox),
       config: {
         ...rest,
+        labels: this.#withOwner(config.labels),
         image: { image: imageRef, userSpecifiedImage: image },
         envs: config.envs.map(({ key, value }) => ({ key, value: Buffer.from(value) })),
         ...(stopSignal === undefined ? {} : { stopSignal: signalName(stopSignal) }),
@@ -259,12 +270,20 @@ export class CriRuntime implements RuntimeService {
     return await this.#options.client.call<T>('RuntimeService', method, request, options);
   }
 
+  #withOwner(given: Readonly<Record<string, string>> = {}): Readonly<Record<string, string>> {
+    return { ...given, ...this.#options.ownerLabels };
+  }
+
+  #sandboxMessage(config: PodSandboxConfig): object {
+    return sandboxMessage({ ...config, labels: this.#withOwner(config.labels) });
+  }
+
   async #url(method: 'Exec' | 'Attach' | 'PortForward', request: object): Promise<string> {
     return (await this.#call<{ readonly url: string }>(method, request)).url;
   }
 
   async #list(filter: LabelFilter, id = ''): Promise<readonly ContainerSummary[]> {
-    const request = { filter: { ...filter, id } };
+    const request = { filter: { ...filter, id, labelSelector: this.#withOwner(filter.labelSelector) } };
     return (await this.#call<{ readonly containers: readonly ContainerSummary[] }>('ListContainers', request))
       .containers;
   }
@@ -273,12 +292,13 @@ export class CriRuntime implements RuntimeService {
   async #address(podSandboxId: string): Promise<string> {
     const known = this.#addresses.get(podSandboxId);
     if (known !== undefined) return known;
-    const { status } = await this.#call<{ readonly status?: { readonly network?: { readonly ip: string } } }>(
-      'PodSandboxStatus',
-      { podSandboxId },
-    );
-    const ip = status?.network?.ip || this.#options.nodeIP;
-    this.#addresses.set(podSandboxId, ip);
+    const { status } = await this.#call<{ readonly status?: SandboxStatusMessage | null }>('PodSandboxStatus', {
+      podSandboxId,
+    });
+    const isHostNetwork = status?.linux?.namespaces?.options?.network === 'NODE';
+    const ip = isHostNetwork ? this.#options.nodeIP : (status?.network?.ip ?? '');
+    // cri-dockerd lists a sandbox as ready before its network is set up.
+    if (ip !== '') this.#addresses.set(podSandboxId, ip);
     return ip;
   }
 
@@ -369,9 +389,4 @@ function eventOf(state: ContainerState): ContainerEventType {
 /** Converts a signal name to CRI's enum name: `SIGRTMIN+1` becomes SIGRTMINPLUS1. */
 function signalName(signal: string): string {
   return signal.replace('+', 'PLUS').replace('-', 'MINUS');
-}
-
-/** A hostNetwork pod gets no hostname of its own, because runtimes reject one. */
-function sandboxMessage({ hostNetwork, hostname, ...config }: PodSandboxConfig): object {
-  return { ...config, hostname: hostNetwork ? '' : hostname };
 }

@@ -30,10 +30,10 @@ interface CriStatusOptions {
   readonly client: CriClient;
   readonly clock: Clock;
   readonly logger: Logger;
-  /**
-   * Called before each status check until one succeeds, at startup and after an outage, since the runtime may have been replaced.
-   */
+  /** Called at startup and after each reconnection, since the runtime may have been replaced. A failure is retried. */
   readonly onAvailable: () => Promise<void>;
+  /** Called before the pod CIDR is sent. A failure makes the node NotReady, and is retried. */
+  readonly onPodCIDR?: (podCIDR: string) => Promise<void>;
 }
 
 /** Polls a CRI runtime's Status, and sends it the node's pod CIDR. */
@@ -47,6 +47,8 @@ export class CriStatus implements Disposable {
   #failure: string | undefined = 'container runtime status check may not have completed yet';
   #podCIDR: string | undefined;
   #sentPodCIDR: string | undefined;
+  /** The client's connection count when the runtime was last initialized. */
+  #connectionCount: number | undefined;
 
   constructor(options: CriStatusOptions) {
     this.#options = options;
@@ -65,7 +67,7 @@ export class CriStatus implements Disposable {
     void this.#run();
   }
 
-  /** Queues the pod CIDR for UpdateRuntimeConfig. Only runtimes with a CNI config template use it. */
+  /** Queues the pod CIDR for UpdateRuntimeConfig. It is sent again whenever the runtime restarts. */
   setPodCIDR(podCIDR: string): void {
     this.#podCIDR = podCIDR;
     this.#wake.abort();
@@ -97,17 +99,26 @@ export class CriStatus implements Disposable {
   }
 
   async #poll(): Promise<void> {
-    const { client, logger, onAvailable } = this.#options;
+    const { client, logger, onAvailable, onPodCIDR } = this.#options;
     const options = { timeoutMs: TIMEOUT_MS, signal: this.#stop.signal };
     try {
-      if (this.#failure !== undefined) await onAvailable();
+      const readStatus = async (): Promise<StatusMessage> => await client.call('RuntimeService', 'Status', {}, options);
+      let answer = await readStatus();
+      // A restart between two polls shows only as a new connection.
+      const { connectionCount } = client;
+      if (connectionCount !== this.#connectionCount) {
+        await onAvailable();
+        this.#sentPodCIDR = undefined;
+        this.#connectionCount = connectionCount;
+      }
       const podCIDR = this.#podCIDR;
       if (podCIDR !== undefined && podCIDR !== this.#sentPodCIDR) {
+        await onPodCIDR?.(podCIDR);
         const request = { runtimeConfig: { networkConfig: { podCidr: podCIDR } } };
         await client.call('RuntimeService', 'UpdateRuntimeConfig', request, options);
         this.#sentPodCIDR = podCIDR;
+        answer = await readStatus();
       }
-      const answer = await client.call<StatusMessage>('RuntimeService', 'Status', {}, options);
       this.#conditions = answer.status.conditions;
       this.#features = featuresOf(answer);
       this.#failure = undefined;
