@@ -15,6 +15,7 @@ import { parseLogEntry } from '../../packages/kubelet/src/log/cri-log.ts';
 import { podCgroup } from '../../packages/kubelet/src/plan/linux-resources.ts';
 import { handlerSupports } from '../../packages/kubelet/src/plan/runtime-features.ts';
 import { LinuxPods } from '../../packages/kubelet/src/pod/linux-pods.ts';
+import { PodCgroups } from '../../packages/kubelet/src/pod/pod-cgroups.ts';
 import { openRuntime, type OpenedRuntime } from '../../packages/kubelet/src/runtime/open-runtime.ts';
 import type {
   ContainerConfig,
@@ -212,7 +213,13 @@ function linuxPods(cgroupRoot: string): LinuxPods {
   const options = { cgroupRoot, resolvConf: '', seccompProfileRoot: folder, clusterDomain: '', clusterDNS: [] };
   const podsFolder = join(folder, 'pods');
   mkdirSync(podsFolder, { recursive: true });
-  return new LinuxPods(options, podsFolder);
+  const cgroups = new PodCgroups({
+    root: cgroupRoot,
+    runtimeDriver: () => undefined,
+    pods: () => [],
+    logger: silentLogger(),
+  });
+  return new LinuxPods(options, podsFolder, cgroups);
 }
 
 /** Whether it is containerd 2.1 or later: CRI does not tell who can mount images. */
@@ -269,7 +276,7 @@ async function usersAreMapped(t: Test, runtime: RuntimeService): Promise<void> {
   t.equal(statSync(join(data, 'x')).uid, 0, 'as other pods will see it');
   await runtime.stopPodSandbox(sandbox.id);
   await runtime.removePodSandbox(sandbox.id);
-  limits.removeCgroup(metadata.uid);
+  await limits.cgroups.remove(metadata.uid);
   removeCgroup(cgroupRoot);
 }
 
@@ -283,8 +290,8 @@ async function limitsHold(t: Test, runtime: RuntimeService): Promise<void> {
   const [main, hungry] = [container('main', '32Mi'), container('hungry', '16Mi')];
   const metadata = { name: 'limited', namespace: 'default', uid: `limited-${process.pid}` };
   const pod: Stored<Pod> = { apiVersion: 'v1', kind: 'Pod', metadata, spec: { containers: [main, hungry] } };
+  await limits.cgroups.limit(pod);
   const sandbox = await new TestPod(runtime, limits.sandbox(pod)).start();
-  limits.limit(pod);
   const image = { id: '' };
   const id = await sandbox.run('exec sleep 600', 'main', { linux: limits.container(pod, main, { image }) });
   const files = 'memory/memory.limit_in_bytes memory.max cpu/cpu.cfs_quota_us cpu.max';
@@ -305,7 +312,7 @@ async function limitsHold(t: Test, runtime: RuntimeService): Promise<void> {
   t.match(await sandbox.exited(eats), { exitCode: 137, reason: 'OOMKilled' });
   await runtime.stopPodSandbox(sandbox.id);
   await runtime.removePodSandbox(sandbox.id);
-  limits.removeCgroup(metadata.uid);
+  await limits.cgroups.remove(metadata.uid);
   removeCgroup(cgroupRoot);
 }
 

@@ -12,6 +12,7 @@ import {
   type FlagValues,
   type HostPort,
 } from '@naru/component';
+import { cgroupFlags, cgroupOptions, checkHost } from './cgroup-flags.ts';
 import type { CleanupCommandOptions } from './cleanup-command.ts';
 import type { EvictionPolicy } from './node/eviction-manager.ts';
 import type { ShutdownPolicy } from './node/shutdown-manager.ts';
@@ -70,6 +71,7 @@ export const flags = {
     default: '/',
     description: 'Parent cgroup of pods, with --container-runtime=remote.',
   },
+  ...cgroupFlags,
   'resolv-conf': {
     type: 'string',
     default: '/etc/resolv.conf',
@@ -319,14 +321,17 @@ function runtimeOptions(values: Values) {
   if (runtime === 'remote' && elsewhere !== undefined)
     throw invalid('cluster-dns', formatHostPort(elsewhere), `must use port ${DNS_PORT} with a CRI runtime`);
   const rootDir = resolve(values['root-dir']);
+  const { reserved, cgroups } = cgroupOptions(values);
   return {
     runtime,
+    reserved,
     dnsServer: clusterDNS[0] === undefined ? undefined : formatHostPort(clusterDNS[0]),
     containerRuntimeEndpoint: endpoint ?? DEFAULT_ENDPOINT,
     linux: {
       clusterDNS: clusterDNS.map(({ host }) => host),
       clusterDomain: values['cluster-domain'],
       cgroupRoot: values['cgroup-root'],
+      cgroups,
       resolvConf: values['resolv-conf'],
       seccompProfileRoot: join(rootDir, 'seccomp'),
     },
@@ -420,6 +425,7 @@ function nodeOptions(values: Values) {
 /** Validates the flags and reads the certificates that they name. @throws UsageError that names the flag */
 export async function toOptions(values: Values): Promise<StartOptions> {
   const node = nodeOptions(values);
+  checkHost(values, node.capacity);
   const {
     kubeconfig,
     'client-ca-file': clientCAFile = '',

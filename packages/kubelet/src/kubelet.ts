@@ -26,6 +26,7 @@ import { measureVolumes } from './node/volume-usage.ts';
 import { UsageReader } from './node/usage-reader.ts';
 import type { DirectApiAccess } from './plan/api-endpoint.ts';
 import { admit, admitResize, type Refusal } from './plan/admit.ts';
+import type { Reserved } from './plan/node-allocatable.ts';
 import { createPodWorkers } from './pod/create-pod-workers.ts';
 import type { LinuxPodsOptions } from './pod/linux-pods.ts';
 import { StaticPods } from './pod/static-pods.ts';
@@ -61,6 +62,8 @@ export interface KubeletOptions {
   readonly maxPods: number;
   /** Overrides the detected capacity, by resource name. */
   readonly capacity?: Readonly<Record<string, string>>;
+  /** Resources that are not allocatable to pods. Default: none. */
+  readonly reserved?: Reserved;
   /** Overrides the Node's spec.podCIDR. */
   readonly podCIDR?: string | undefined;
   readonly runtime: RuntimeName;
@@ -389,6 +392,7 @@ export class Kubelet implements AsyncDisposable {
       taints,
       maxPods,
       capacity,
+      reservation: { reserved: this.#options.reserved, thresholds: this.#options.eviction?.thresholds },
       rootDir,
       kubeletVersion,
       containerRuntimeVersion: () => `${runtime.version.runtimeName}://${runtime.version.runtimeVersion}`,

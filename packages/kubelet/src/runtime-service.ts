@@ -102,7 +102,11 @@ export interface LinuxContainerResources {
   readonly cpuQuota?: number;
   readonly cpuShares?: number;
   readonly memoryLimitInBytes?: number;
+  /** Memory and swap together. */
+  readonly memorySwapLimitInBytes?: number;
   readonly oomScoreAdj?: number;
+  /** Values of cgroup v2 files, by file name. */
+  readonly unified?: StringMap;
 }
 
 export interface DNSConfig {

@@ -8,6 +8,7 @@ import t from 'tap';
 import { GrpcServer } from '../src/grpc/grpc-server.ts';
 import { refuseGroupsPolicy, userNamespaceProblem } from '../src/plan/runtime-features.ts';
 import { LinuxPods } from '../src/pod/linux-pods.ts';
+import { PodCgroups } from '../src/pod/pod-cgroups.ts';
 import { userNamespaceOf } from '../src/pod/user-namespaces.ts';
 import { openRuntime, type OpenedRuntime } from '../src/runtime/open-runtime.ts';
 import type { ContainerConfig, PodSandboxConfig } from '../src/runtime-service.ts';
@@ -135,10 +136,11 @@ await t.test('a container is asked for in CRI’s words', async (t) => {
 
 await t.test('each pod with users of its own has a range of IDs, until its folder goes', (t) => {
   const podsDir = join(dir, 'pods');
+  const cgroups = new PodCgroups({ root: '/', runtimeDriver: () => undefined, pods: () => [], logger: silentLogger() });
   const options = { cgroupRoot: '/', resolvConf: '', seccompProfileRoot: '', clusterDomain: '', clusterDNS: [] };
   mkdirSync(podsDir);
   const usersOf = (pod: Stored<Pod>): unknown =>
-    new LinuxPods(options, podsDir).sandbox(pod).linux?.securityContext.namespaceOptions.usernsOptions;
+    new LinuxPods(options, podsDir, cgroups).sandbox(pod).linux?.securityContext.namespaceOptions.usernsOptions;
   const pod = newPod({ hostUsers: false });
   const range = { hostId: Number, containerId: 0, length: 65_536 };
   const given = usersOf(pod);

@@ -135,7 +135,11 @@ await t.test('pod-level resources are resized, but not below the memory in use',
   node.runtime.memoryUsage = 100;
   await node.clock.advance(10_000);
   t.same(state(), ['500', '500', '']);
-  t.same(calls(node), ['0 start main-0']);
+  t.same(
+    calls(node),
+    ['0 start main-0', '1 update main-0 2000', '10 update main-0 500'],
+    'the container inherits the limit',
+  );
 });
 
 await t.test('a running init container is resized', async (t) => {

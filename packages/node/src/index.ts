@@ -1,4 +1,14 @@
-export { cgroupControllers, limitCgroup, removeCgroup, type CgroupLimits } from './cgroups.ts';
+export {
+  cgroupControllers,
+  cgroupExists,
+  cgroupsLimitSwap,
+  cgroupWorkingSet,
+  createCgroup,
+  isCgroupV2,
+  limitCgroup,
+  removeCgroup,
+  type CgroupLimits,
+} from './cgroups.ts';
 export { DEFAULT_REGISTRY, HELLO_IMAGE, locateImage, parseImage } from './image-name.ts';
 export {
   isMountPoint,
@@ -13,4 +23,5 @@ export { readNetworkPolicyState, writeNetworkPolicyState, type NetworkPolicyStat
 export { allowPortCommand, hasCapability, lowestBindablePort } from './privileges.ts';
 export { removeFolder, removeTree } from './remove-tree.ts';
 export { removeRoutes, setRoute } from './routes.ts';
+export { ensureSlice, hasSystemd, removeCgroupOrSlice, slicePath } from './slices.ts';
 export { attachmentNameOf, uniqueVolumeNameOf } from './volume-attachment.ts';

@@ -50,6 +50,7 @@ interface NodeAgentOptions {
   readonly taints: readonly Taint[];
   readonly maxPods: number;
   readonly capacity: Readonly<Record<string, string>>;
+  readonly reservation?: NonNullable<NodeFacts['reservation']>;
   readonly rootDir: string;
   readonly kubeletVersion: string;
   /** A function, because the version is known only after the runtime has responded. */

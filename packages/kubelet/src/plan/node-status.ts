@@ -1,6 +1,7 @@
 import { canonicalQuantity, equalJson, wellKnownAnnotations, wellKnownLabels, type Node, type Taint } from '@naru/api';
 import type { RuntimeFeatures, StoredImage } from '../runtime-service.ts';
 import type { Pressure } from './eviction.ts';
+import { allocatable, type Reservation } from './node-allocatable.ts';
 
 type NodeStatus = NonNullable<Node['status']>;
 type NodeCondition = NonNullable<NodeStatus['conditions']>[number];
@@ -28,6 +29,8 @@ export interface NodeFacts {
   readonly maxPods: number;
   /** Overrides the detected capacity, by resource name. */
   readonly capacity?: Readonly<Record<string, string>>;
+  /** The part of the capacity that is not allocatable; default: none. */
+  readonly reservation?: Reservation;
   readonly kubeletVersion: string;
   readonly containerRuntimeVersion: string;
   readonly port: number;
@@ -90,7 +93,7 @@ function extendedResources(old: NodeStatus | undefined): Record<string, string> 
 
 /** Computes the Node's status. Transition times and extended resources are kept from `old`; the latter are fully allocatable. */
 export function nodeStatus(facts: NodeFacts, old: NodeStatus | undefined): NodeStatus {
-  const { machine, maxPods, devices = {} } = facts;
+  const { machine, maxPods, devices = {}, reservation = {} } = facts;
   const devicesBy = (kind: 'capacity' | 'allocatable'): Record<string, string> =>
     Object.fromEntries(Object.entries(devices).map(([name, counts]) => [name, String(counts[kind])]));
   const capacity = {
@@ -107,12 +110,10 @@ export function nodeStatus(facts: NodeFacts, old: NodeStatus | undefined): NodeS
   return {
     capacity: canonical(capacity),
     allocatable: canonical({
-      ...capacity,
-      // Reserve the amounts of the default hard eviction thresholds.
-      memory: `${Math.max(0, Math.floor(machine.memoryBytes / 1024) - 100 * 1024)}Ki`,
-      'ephemeral-storage': String(Math.floor(machine.ephemeralStorageBytes * 0.9)),
+      ...allocatable(capacity, reservation),
       ...devicesBy('allocatable'),
-      ...facts.capacity,
+      // Eviction thresholds refer to the real machine, not to an overridden capacity.
+      ...allocatable(facts.capacity ?? {}, { reserved: reservation.reserved }),
     }),
     conditions: conditions(facts).map((condition) => {
       const before = old?.conditions?.find(({ type }) => type === condition.type);

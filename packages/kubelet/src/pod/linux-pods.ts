@@ -1,9 +1,6 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { totalmem } from 'node:os';
 import { join } from 'node:path';
 import type { Container, Pod, Stored } from '@naru/api';
-import { limitCgroup, removeCgroup } from '@naru/node';
-import { containerResources, podCgroup, podCgroups, podResources, maxResources } from '../plan/linux-resources.ts';
 import {
   dnsConfig,
   hostsFile,
@@ -14,14 +11,8 @@ import {
 } from '../plan/pod-network.ts';
 import { specOf } from '../plan/pod-spec.ts';
 import { containerSecurityContext, sandboxSecurityContext } from '../plan/security-context.ts';
-import type {
-  ContainerConfig,
-  Image,
-  LinuxContainerResources,
-  Mount,
-  PodSandboxConfig,
-  UserNamespace,
-} from '../runtime-service.ts';
+import type { ContainerConfig, Image, Mount, PodSandboxConfig, UserNamespace } from '../runtime-service.ts';
+import type { CgroupPolicy, PodCgroups } from './pod-cgroups.ts';
 import { userNamespaceOf } from './user-namespaces.ts';
 
 const HOSTS_PATH = '/etc/hosts';
@@ -29,6 +20,7 @@ const HOSTS_PATH = '/etc/hosts';
 export interface LinuxPodsOptions extends ClusterNames {
   /** The parent cgroup of the node's pods (`--cgroup-root`). */
   readonly cgroupRoot: string;
+  readonly cgroups?: CgroupPolicy;
   /** Path of the node's resolv.conf; '' for none. */
   readonly resolvConf: string;
   readonly seccompProfileRoot: string;
@@ -36,11 +28,13 @@ export interface LinuxPodsOptions extends ClusterNames {
 
 /** Builds the Linux-specific CRI config of sandboxes and containers: namespaces, users, cgroups and DNS. */
 export class LinuxPods {
+  readonly cgroups: PodCgroups;
   readonly #options: LinuxPodsOptions;
   readonly #podsDir: string;
 
   /** @param podsDir holds one directory per pod, named for its uid */
-  constructor(options: LinuxPodsOptions, podsDir: string) {
+  constructor(options: LinuxPodsOptions, podsDir: string, cgroups: PodCgroups) {
+    this.cgroups = cgroups;
     this.#options = options;
     this.#podsDir = podsDir;
   }
@@ -53,29 +47,11 @@ export class LinuxPods {
       dnsConfig: dnsConfig(pod, this.#options, parseResolvConf(readText(this.#options.resolvConf))),
       portMappings: portMappings(pod),
       linux: {
-        cgroupParent: podCgroup(pod, this.#options.cgroupRoot),
+        cgroupParent: this.cgroups.parentOf(pod),
         securityContext: sandboxSecurityContext(pod, { userNamespace: this.#userNamespace(pod) }),
         sysctls: Object.fromEntries(sysctls.map(({ name, value }) => [name, value])),
       },
     };
-  }
-
-  /**
-   * Sets the limits of the pod-level cgroup. Call it after creating the sandbox, which creates the cgroup.
-   * @param before the pod before a resize in progress; the larger limits of the two apply
-   */
-  limit(pod: Stored<Pod>, before: Stored<Pod> = pod): void {
-    const limits = maxResources(podResources(pod), podResources(before));
-    limitCgroup(podCgroup(pod, this.#options.cgroupRoot), limits);
-  }
-
-  resources(pod: Stored<Pod>, container: Container): LinuxContainerResources {
-    return containerResources(pod, container, { memoryCapacityBytes: totalmem() });
-  }
-
-  /** Removes the pod's cgroup, which runtimes leave behind. */
-  removeCgroup(podUid: string): void {
-    for (const group of podCgroups(podUid, this.#options.cgroupRoot)) removeCgroup(group);
   }
 
   /** @param targetId the container whose PID namespace an ephemeral container joins */
@@ -87,7 +63,7 @@ export class LinuxPods {
     const { seccompProfileRoot } = this.#options;
     const options = { image, targetId, seccompProfileRoot, userNamespace: this.#userNamespace(pod) };
     return {
-      resources: this.resources(pod, container),
+      resources: this.cgroups.resources(pod, container),
       securityContext: containerSecurityContext(pod, container, options),
     };
   }

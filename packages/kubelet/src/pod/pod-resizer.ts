@@ -38,6 +38,8 @@ export class PodResizer {
   readonly #options: PodResizerOptions;
   readonly #outdated = new Map<string, ResourceRequirements>();
   #outdatedPod: ResourceRequirements | undefined;
+  /** The pod before its last allocation, until the pod's cgroup is large enough for both. */
+  #toRaise: Stored<Pod> | undefined;
   #runningIds: readonly string[] = [];
   #allocated: Allocation;
   #pending: Verdict | undefined;
@@ -80,26 +82,34 @@ export class PodResizer {
     }
     this.#pending = undefined;
     if (before !== wanted) {
-      // Raise the pod-level cgroup's limits first, since a container's limits must not exceed them.
-      this.#options.limits?.limit(wanted, before);
+      this.#toRaise ??= before;
       const now = desiredResources(wanted);
+      const ofPod = this.#allocated.get(POD_LEVEL);
+      const podLimits = changedResources({ limits: now.get(POD_LEVEL)?.limits ?? {} }, { limits: ofPod?.limits ?? {} });
       for (const { id, metadata } of running) {
         const allocated = this.#allocated.get(metadata.name);
-        if (
-          allocated !== undefined &&
-          !this.#outdated.has(id) &&
-          changedResources(now.get(metadata.name), allocated).length > 0
-        )
+        if (allocated === undefined || this.#outdated.has(id)) continue;
+        const inheritsLimit = podLimits.some((name) => parseQuantity(allocated.limits?.[name] ?? 0).isZero);
+        if (inheritsLimit || changedResources(now.get(metadata.name), allocated).length > 0)
           this.#outdated.set(id, allocated);
       }
-      const ofPod = this.#allocated.get(POD_LEVEL);
       if (changedResources(now.get(POD_LEVEL), ofPod).length > 0) this.#outdatedPod ??= ofPod;
       this.#allocated = now;
       this.#isUnderWay = true;
       this.#error = undefined;
       this.#event(wanted, 'Normal', 'ResizeStarted', resizeMessage(wanted, 'started'));
     }
-    return this.#finish(wanted);
+    return undefined;
+  }
+
+  /**
+   * Raises the limits of the pod's cgroup after an allocation, since a container's limits must not exceed them. Completes the
+   * resize if no running container needs an update. Returns the time of the next retry, if any.
+   */
+  async resizePod(pod: Stored<Pod>): Promise<number | undefined> {
+    if (this.#toRaise !== undefined) await this.#options.limits?.limit(pod, this.#toRaise);
+    this.#toRaise = undefined;
+    return await this.#finish(pod);
   }
 
   /** Applies the allocated resources to running containers and the pod. Returns the time of the next retry, if any. */
@@ -117,7 +127,7 @@ export class PodResizer {
     } catch (error) {
       return this.#failed(pod, error);
     }
-    return this.#finish(pod);
+    return await this.#finish(pod);
   }
 
   /** Rejects a new memory limit below a container's current usage, which would cause an OOM kill. */
@@ -159,10 +169,10 @@ export class PodResizer {
   }
 
   /** Once all containers are resized, sets the pod-level cgroup to its final limits and completes the resize. */
-  #finish(pod: Stored<Pod>): number | undefined {
+  async #finish(pod: Stored<Pod>): Promise<number | undefined> {
     if (!this.#isUnderWay || this.#outdated.size > 0 || this.#outdatedPod !== undefined) return undefined;
     try {
-      this.#options.limits?.limit(pod);
+      await this.#options.limits?.limit(pod);
     } catch (error) {
       return this.#failed(pod, error);
     }

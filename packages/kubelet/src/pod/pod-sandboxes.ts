@@ -56,6 +56,7 @@ export class PodSandboxes {
       const reason = specOf(pod).hostNetwork === true ? undefined : networkNotReady();
       if (reason !== undefined) throw new Error(`network is not ready: ${reason}`);
       const handler = await setup.selectHandler?.(pod);
+      await setup.prepareSandbox?.(pod);
       await runtime.runPodSandbox({ ...this.config(pod, attempt), ...handler });
       setup.sandboxCreated?.(pod);
     } catch (error) {
@@ -90,6 +91,6 @@ export class PodSandboxes {
     const { runtime, setup } = this.#options;
     const { sandboxes } = await readRuntimePod(runtime, podUid);
     for (const { id } of sandboxes) await runtime.removePodSandbox(id);
-    setup.podRemoved?.(podUid);
+    await setup.podRemoved?.(podUid);
   }
 }

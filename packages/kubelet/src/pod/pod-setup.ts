@@ -47,14 +47,16 @@ export interface SandboxSetup {
   selectHandler?(pod: Stored<Pod>): Promise<Pick<PodSandboxConfig, 'runtimeHandler'>>;
   /** Overrides fields of the sandbox's config. */
   sandboxConfig?(pod: Stored<Pod>): Partial<PodSandboxConfig>;
+  /** Creates what the sandbox's config refers to. */
+  prepareSandbox?(pod: Stored<Pod>): Promise<void>;
   sandboxCreated?(pod: Stored<Pod>): void;
   /** Runs after the pod's last sandbox has been removed. */
-  podRemoved?(podUid: string): void;
+  podRemoved?(podUid: string): Promise<void>;
 }
 
 export interface ResourceLimits {
   /** Sets the limits of the pod's cgroup to the larger of `pod` and `before`. */
-  limit(pod: Stored<Pod>, before?: Stored<Pod>): void;
+  limit(pod: Stored<Pod>, before?: Stored<Pod>): Promise<void>;
   resources(pod: Stored<Pod>, container: Container): LinuxContainerResources;
 }
 
@@ -63,5 +65,5 @@ export interface PodSetup extends SandboxSetup, ContainerSetup {
   /** Rejects a pod at admission if it needs a feature that the runtime lacks. */
   refusal?(pod: Stored<Pod>): Refusal | undefined;
   /** Absent if the runtime enforces no limits. */
-  readonly limits?: ResourceLimits;
+  readonly limits?: ResourceLimits | undefined;
 }

@@ -222,8 +222,9 @@ export class PodWorker {
       await this.#stopPod(runtime);
       return undefined;
     }
-    const resize = this.#options.resizer.allocate(this.#desired, runtime);
+    const deferred = this.#options.resizer.allocate(this.#desired, runtime);
     this.#pod = this.#options.resizer.allocated(this.#desired);
+    const resize = this.#earliest(deferred, await this.#options.resizer.resizePod(this.#pod));
     this.#syncProbes(runtime);
     this.#report(runtime);
     return this.#earliest(this.#earliest(deadline, resize), await this.#act(runtime));

@@ -5,6 +5,9 @@ import type { Clock, Logger } from '@naru/component';
 import { POD_LOGS_DIRECTORY } from '../log/log-path.ts';
 import { ImagePuller } from '../pod/image-puller.ts';
 import { LinuxPods } from '../pod/linux-pods.ts';
+import { PodCgroups, type CgroupDriver, type CgroupPolicy } from '../pod/pod-cgroups.ts';
+import { readCgroupDriver } from './cri/cgroup-driver.ts';
+import { withCgroups } from './cri/cgroup-parts.ts';
 import { CriClient } from './cri/cri-client.ts';
 import { CriImages } from './cri/cri-images.ts';
 import { CriPodSetup } from './cri/cri-pod-setup.ts';
@@ -35,6 +38,7 @@ export interface OpenRuntimeOptions {
   readonly containerRuntimeEndpoint: string;
   /** For the `process` runtime: ADDRESS:PORT of the cluster DNS, which containers get as $NARU_DNS. */
   readonly dnsServer?: string | undefined;
+  readonly linux?: { readonly cgroups?: CgroupPolicy };
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -133,7 +137,17 @@ function networkNotReady(network: PodNetwork): string | undefined {
 
 function openRemote(options: OpenRuntimeOptions): OpenedRuntime {
   const client = new CriClient(options.containerRuntimeEndpoint.replace(/^unix:\/\//u, ''));
-  const status = new CriStatus({ ...options, client, onAvailable: async () => await runtime.readVersion() });
+  let driver: CgroupDriver | undefined;
+  const refreshDriver = async (): Promise<void> => {
+    const found = await readCgroupDriver(client, options.linux?.cgroups?.driver);
+    if (found !== driver) options.logger.info({ cgroupDriver: found }, 'cgroup driver selected');
+    driver = found;
+  };
+  const onAvailable = async (): Promise<void> => {
+    await runtime.readVersion();
+    await refreshDriver();
+  };
+  const status = new CriStatus({ ...options, client, onAvailable });
   const runtime = new CriRuntime({ ...options, client, status, podLogsDir: join(options.rootDir, POD_LOGS_DIRECTORY) });
   const images = new CriImages(client);
   return {
@@ -152,7 +166,14 @@ function openRemote(options: OpenRuntimeOptions): OpenedRuntime {
     createParts(dependencies) {
       const { client: api, recorder, clock, signal } = dependencies;
       const podsDir = join(options.rootDir, 'pods');
-      return createHostParts(
+      const cgroups = new PodCgroups({
+        ...dependencies.linux.cgroups,
+        root: dependencies.linux.cgroupRoot,
+        runtimeDriver: () => driver,
+        pods: () => dependencies.workers().active.map(({ pod }) => pod),
+        logger: options.logger,
+      });
+      const parts = createHostParts(
         {
           runtime,
           imageStore: images,
@@ -162,7 +183,8 @@ function openRemote(options: OpenRuntimeOptions): OpenedRuntime {
             new CriPodSetup({
               runtime,
               features: () => status.features,
-              linux: new LinuxPods(dependencies.linux, podsDir),
+              linux: new LinuxPods(dependencies.linux, podsDir, cgroups),
+              refreshDriver,
               puller: new ImagePuller({ images, objects, clock, rootDir: options.rootDir }),
               inputs,
               client: api,
@@ -174,6 +196,7 @@ function openRemote(options: OpenRuntimeOptions): OpenedRuntime {
         options,
         dependencies,
       );
+      return withCgroups(parts, cgroups, clock);
     },
   };
 }

@@ -23,6 +23,7 @@ import { CsiDrivers } from '../../src/volume/csi/csi-drivers.ts';
 import { ImagePuller } from '../../src/pod/image-puller.ts';
 import { LifecycleHooks } from '../../src/pod/lifecycle-hooks.ts';
 import type { LinuxPods } from '../../src/pod/linux-pods.ts';
+import type { PodCgroups } from '../../src/pod/pod-cgroups.ts';
 import { ObjectCache } from '../../src/object-cache.ts';
 import { LocalVolumes } from '../../src/volume/local-volumes.ts';
 import type { PodWorkers } from '../../src/pod/pod-workers.ts';
@@ -52,9 +53,14 @@ export const ownUsers = { mode: 'POD', uids: ids, gids: ids } as const;
 /** Nothing of the kernel is asked for. */
 const noLinuxPods: Partial<LinuxPods> = {
   sandbox: ({ metadata: { name } }) => ({ hostname: name }),
-  limit: () => undefined,
-  resources: (_pod, { resources: { limits } = {} }) => ({ memoryLimitInBytes: Number(limits?.['memory'] ?? 0) }),
-  removeCgroup: () => undefined,
+  cgroups: {
+    areEnabled: true,
+    limit: async () => {},
+    resources: ({ spec }, { resources }) => ({
+      memoryLimitInBytes: Number(resources?.limits?.['memory'] ?? spec?.resources?.limits?.['memory'] ?? 0),
+    }),
+    remove: async () => {},
+  } satisfies Partial<PodCgroups> as unknown as PodCgroups,
   container: ({ spec }) => {
     const namespaces = { network: 'POD', pid: 'CONTAINER', ipc: 'POD' } as const;
     const usernsOptions = spec?.hostUsers === false ? ownUsers : ({ mode: 'NODE' } as const);

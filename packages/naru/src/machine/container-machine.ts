@@ -1,4 +1,4 @@
-import { removeCgroup, removeTree, unmountTree } from '@naru/node';
+import { removeCgroupOrSlice, removeTree, unmountTree } from '@naru/node';
 import { relayLoopback } from '../registries/loopback-relay.ts';
 import { loopbackPorts } from '../registries/registry-hosts.ts';
 import { clusterDnsAddress, containerdDirOf, type ClusterOptions, type Topology } from '../topology.ts';
@@ -72,7 +72,7 @@ async function removeAll(network: ContainerNetwork, cluster: Cluster): Promise<v
   await killStrayContainers(network);
   await removeRoutesOfEarlierRelease(network, cluster);
   await removeNetwork(network);
-  removeCgroup(network.cgroup);
+  await removeCgroupOrSlice(network.cgroup);
   await unmountTree(network.runFolder);
   await removeTree(network.runFolder);
 }

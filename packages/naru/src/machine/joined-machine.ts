@@ -2,7 +2,7 @@
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { promisify } from 'node:util';
-import { removeCgroup, removeRoutes, removeTree, setRoute, unmountTree } from '@naru/node';
+import { removeCgroupOrSlice, removeRoutes, removeTree, setRoute, unmountTree } from '@naru/node';
 import type { JoinedNode } from '../joining/joined-node.ts';
 import { ContainerRuntimes, requireContainers } from './container-runtimes.ts';
 import { addRules, removeRules, type Rule } from './firewall.ts';
@@ -111,7 +111,7 @@ async function removeAll(node: JoinedNode, kubeProxy: readonly string[]): Promis
   await run('ip', ['link', 'del', bridge]).catch(ignore);
   await removeHostPortChains();
   await restoreSysctls(runFolder);
-  removeCgroup(cgroup);
+  await removeCgroupOrSlice(cgroup);
   await unmountTree(runFolder);
   await removeTree(runFolder);
 }

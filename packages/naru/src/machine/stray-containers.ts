@@ -6,7 +6,7 @@ import { globSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { unmountTree } from '@naru/node';
+import { slicePath, unmountTree } from '@naru/node';
 import { namespaceFile } from './container-network.ts';
 
 const POLL_MS = 50;
@@ -41,7 +41,8 @@ function isShim(pid: string, { runFolder }: Nodes): boolean {
 }
 
 function isInPod(pid: string, { cgroup }: Nodes): boolean {
-  return read(pid, 'cgroup').includes(`:${cgroup}/`) && read(pid, 'cmdline') !== '';
+  const own = read(pid, 'cgroup');
+  return [cgroup, slicePath(cgroup)].some((each) => own.includes(`:${each}/`)) && read(pid, 'cmdline') !== '';
 }
 
 function kill(pid: string): void {

@@ -4,6 +4,7 @@ import type { Client } from '@naru/client';
 import { unlessAborted } from '../../abort.ts';
 import { StartError } from '../../errors.ts';
 import type { Refusal } from '../../plan/admit.ts';
+import { hasLimits } from '../../plan/linux-resources.ts';
 import { specOf } from '../../plan/pod-spec.ts';
 import { handlerSupports, refuseGroupsPolicy, userNamespaceProblem } from '../../plan/runtime-features.ts';
 import { newestContainer } from '../../plan/runtime-pod.ts';
@@ -33,6 +34,8 @@ interface CriPodSetupOptions {
   readonly runtime: RuntimeService;
   readonly features: () => RuntimeFeatures;
   readonly linux: LinuxPods;
+  /** Asks the runtime for its cgroup driver again, since a quick restart may have changed it unnoticed. */
+  readonly refreshDriver?: () => Promise<void>;
   readonly puller: ImagePuller;
   readonly inputs: ContainerInputs;
   readonly client: Client;
@@ -43,12 +46,13 @@ interface CriPodSetupOptions {
 
 /** Sets up pods for a CRI runtime: image pulls, RuntimeClass, security contexts and the pod's cgroup. */
 export class CriPodSetup implements PodSetup {
-  readonly limits: ResourceLimits;
+  readonly limits: ResourceLimits | undefined;
   readonly #options: CriPodSetupOptions;
 
   constructor(options: CriPodSetupOptions) {
     this.#options = options;
-    this.limits = options.linux;
+    const { cgroups } = options.linux;
+    this.limits = cgroups.areEnabled ? cgroups : undefined;
   }
 
   refusal(pod: Stored<Pod>): Refusal | undefined {
@@ -68,12 +72,19 @@ export class CriPodSetup implements PodSetup {
     return this.#options.linux.sandbox(pod);
   }
 
-  sandboxCreated(pod: Stored<Pod>): void {
-    this.#options.linux.limit(pod);
+  async prepareSandbox(pod: Stored<Pod>): Promise<void> {
+    await this.#options.refreshDriver?.();
+    await this.limits?.limit(pod);
   }
 
-  podRemoved(podUid: string): void {
-    this.#options.linux.removeCgroup(podUid);
+  sandboxCreated(pod: Stored<Pod>): void {
+    if (this.limits !== undefined || !hasLimits(pod)) return;
+    const message = 'this node does not enforce resources.limits, because it has no writable cgroups';
+    this.#options.recorder.event(pod, { type: 'Warning', reason: 'NotEnforced', message });
+  }
+
+  async podRemoved(podUid: string): Promise<void> {
+    await this.#options.linux.cgroups.remove(podUid);
     this.#options.puller.forget(podUid);
   }
 
