@@ -1,4 +1,4 @@
-import { createHash, X509Certificate } from 'node:crypto';
+import { createHash, createPublicKey, X509Certificate } from 'node:crypto';
 import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { once } from 'node:events';
 import { createServer } from 'node:https';
@@ -260,6 +260,7 @@ await t.test('certificates: two authorities, right identities, kept on the next 
   const pem = await readFile(join(dir, 'admin.pem'), 'utf8');
   t.match(pem, /^(-----BEGIN (CERTIFICATE|PRIVATE KEY)-----\n[^-]+-----END \2-----\n){3}$/u);
   t.ok(new X509Certificate(pem).verify(ca.publicKey), 'the certificate comes first');
+  t.equal(createPublicKey(await read('sa.pub')).asymmetricKeyType, 'rsa', 'tokens are signed with RS256');
   for (const name of ['admin.pem', 'admin.kubeconfig', 'pki/ca.key', 'pki/sa.key', 'pki/apiserver.key'])
     t.equal((await stat(join(dir, name))).mode & 0o777, 0o600, name);
 });

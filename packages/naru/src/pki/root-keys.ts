@@ -2,8 +2,9 @@
  * Manages the cluster's root keys: the CAs and the service account key. Replacing one invalidates everything that it has signed.
  * A damaged key is therefore an error, and a new one is created only when both of its files are absent.
  */
-import { createPrivateKey, createPublicKey, generateKeyPairSync, X509Certificate } from 'node:crypto';
+import { createPrivateKey, createPublicKey, generateKeyPair, X509Certificate } from 'node:crypto';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import { RefusedError } from '../errors.ts';
 import { CertificateAuthority } from './certificate-authority.ts';
 import { needsRenewal } from './certificate-expiry.ts';
@@ -49,7 +50,7 @@ export async function ensureServiceAccountKey(dir: string, onRebuilt: (path: str
   const [keyFile, publicFile] = [join(dir, 'sa.key'), join(dir, 'sa.pub')];
   const [found, publicKey] = await Promise.all([readPem(keyFile), readPem(publicFile)]);
   const isNew = found === undefined && publicKey === undefined;
-  const key = isNew ? newKey() : found;
+  const key = isNew ? await newKey() : found;
   if (key === undefined || !parses(() => createPrivateKey(key)))
     throw new RefusedError(
       `${keyFile} is ${stateOf(key)}\nRestore it from a backup, or delete both ${keyFile} and ${publicFile} to create a new key. ` +
@@ -61,7 +62,8 @@ export async function ensureServiceAccountKey(dir: string, onRebuilt: (path: str
   if (publicKey !== undefined) onRebuilt(publicFile);
 }
 
-function newKey(): string {
-  const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
+/** An RSA key, as kubeadm creates: RS256 is the only algorithm that every OpenID Connect client accepts. */
+async function newKey(): Promise<string> {
+  const { privateKey } = await promisify(generateKeyPair)('rsa', { modulusLength: 2048 });
   return privateKey.export({ type: 'pkcs8', format: 'pem' }).toString();
 }
