@@ -1,12 +1,13 @@
 // kubectl exec, cp, attach and port-forward on real processes.
-import { spawn } from 'node:child_process';
+import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
+import { promisify } from 'node:util';
 import t from 'tap';
-import { ProcessCluster } from '@naru/testkit';
+import { eventually, ProcessCluster } from '@naru/testkit';
 import { request } from 'undici';
 
 const root = join(import.meta.dirname, '..', '..');
@@ -43,6 +44,28 @@ await t.test('exec: output, exit code and stdin', async (t) => {
   t.equal(stdout === input, true, 'all of it comes back');
   const wrong = await cluster.kubectlResult(['exec', 'web', '-c', 'other', '--', 'true'], { allowFailure: true });
   t.match(wrong.stderr, /container other is not valid for pod web/u);
+});
+
+await t.test('exec: a long command, over WebSocket and SPDY', async (t) => {
+  const words = Array.from({ length: 8 }, () => '0'.repeat(100_000));
+  const command = ['exec', 'web', '--', 'sh', '-c', 'echo $# ${#8}', 'sh', ...words];
+  for (const webSockets of ['true', 'false']) {
+    const env = { ...process.env, KUBECTL_REMOTE_COMMAND_WEBSOCKETS: webSockets };
+    const { stdout } = await promisify(execFile)('kubectl', [`--kubeconfig=${cluster.kubeconfig}`, ...command], {
+      env,
+    });
+    t.equal(stdout, '8 100000\n');
+  }
+});
+
+await t.test('exec and logs: a pod with a long name', async (t) => {
+  const name = 'n'.repeat(200);
+  const containers = [{ name: 'main', image: 'host', command: ['sh', '-c', 'echo started; exec sleep 600'] }];
+  const input = JSON.stringify({ ...pod, metadata: { name }, spec: { containers, terminationGracePeriodSeconds: 1 } });
+  await cluster.kubectlResult(['apply', '-f', '-'], { input });
+  await cluster.kubectl('wait', '--for=condition=Ready', `pod/${name}`, '--timeout=60s');
+  t.equal(await cluster.kubectl('exec', name, '--', 'echo', 'inside'), 'inside\n');
+  await eventually(async () => (await cluster.kubectl('logs', name)) === 'started\n');
 });
 
 await t.test('exec: who may only read pods may not', async (t) => {

@@ -292,13 +292,19 @@ export interface TerminalSize {
   readonly height: number;
 }
 
+export interface ExecOptions {
+  /** Whether the caller has input for the program; by default it has. */
+  readonly stdin?: boolean;
+  readonly tty: boolean;
+}
+
 /** A process started by exec. The caller must read stdout and stderr to the end, or kill it. */
 export interface ExecProcess {
   readonly stdin: Writable;
   readonly stdout: Readable;
   /** Empty with a TTY, where all output goes to stdout. */
   readonly stderr: Readable;
-  /** The exit code, once all output has been read. */
+  /** The exit code, once all output has been read. Rejects if the runtime failed to run the program or lost track of it. */
   readonly exited: Promise<number>;
   /** Resizes the TTY; a no-op without one. */
   resize(size: TerminalSize): void;
@@ -381,7 +387,7 @@ export interface RuntimeService extends AsyncDisposable {
     options: { readonly timeoutSeconds: number },
   ): Promise<ExecSyncResponse>;
   /** CRI's Exec, returning the streams instead of a streaming URL. */
-  exec(containerId: string, command: readonly string[], options: { readonly tty: boolean }): Promise<ExecProcess>;
+  exec(containerId: string, command: readonly string[], options: ExecOptions): Promise<ExecProcess>;
   /** CRI's Attach, returning the streams. If a runtime lacks it, attach follows the container's log instead. */
   attach?(containerId: string, options: { readonly stdin: boolean; readonly tty: boolean }): Promise<Attachment>;
   /** CRI's PortForward: connects to a port in the pod's network. If a runtime lacks it, the kubelet connects to the pod IP. */

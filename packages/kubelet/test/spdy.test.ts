@@ -1,4 +1,5 @@
 // SPDY, by bytes that nobody sent: a session reads them or ends, and what is cut anywhere arrives whole.
+import { once } from 'node:events';
 import fc from 'fast-check';
 import t from 'tap';
 import { SpdyHeaders } from '../src/streaming/spdy-headers.ts';
@@ -73,14 +74,13 @@ await t.test('streams arrive whole and in order, wherever their bytes are cut', 
     fc.asyncProperty(pieces, fc.array(fc.nat({ max: 90 }), { minLength: 1 }), async (sent, cuts) => {
       const frames = new SpdyFrames();
       const received = new Map<number, string>();
-      const ended: number[] = [];
+      const ends: Promise<number>[] = [];
       using session = open((stream) => {
         received.set(stream.id, stream.headers.get('streamtype') ?? '');
-        stream.onData = (chunk) => {
-          received.set(stream.id, `${received.get(stream.id)} ${chunk.toString('hex')}`);
-          return undefined;
-        };
-        stream.onEnd = () => void ended.push(stream.id);
+        stream.incoming.on('data', (chunk: Buffer) =>
+          received.set(stream.id, `${received.get(stream.id)} ${chunk.toString('hex')}`),
+        );
+        ends.push(once(stream.incoming, 'end').then(() => stream.id));
       });
       const expected = new Map([1, 3, 5].map((id) => [id, `type-${id}`]));
       const all: Buffer[] = [];
@@ -96,8 +96,8 @@ await t.test('streams arrive whole and in order, wherever their bytes are cut', 
         await session.receive(whole.subarray(at, at + length));
         at += length;
       }
+      t.strictSame(await Promise.all(ends), [1, 3, 5]);
       t.strictSame(received, expected);
-      t.strictSame(ended, [1, 3, 5]);
     }),
     { ...run, numRuns: 100 },
   );

@@ -341,6 +341,51 @@ await t.test('SPDY itself: exec, with input, output, errors and the exit code', 
   });
 });
 
+await t.test('SPDY: input that arrives before the program has started is kept, and so is its end', async (t) => {
+  const client = await SpdyClient.open(port, execPath(['cat'], 'input=1&output=1'), ['v4.channel.k8s.io']);
+  await client.openStream(1, { streamType: 'error' });
+  await client.openStream(3, { streamType: 'stdin' });
+  client.write(3, Buffer.from('word'), true);
+  await client.openStream(5, { streamType: 'stdout' });
+  await client.closed;
+  t.equal(client.frames.stream(5).bytes.toString(), 'word');
+  t.match(JSON.parse(client.frames.stream(1).bytes.toString()), { status: 'Success' });
+});
+
+await t.test('attach: a client that requests only stdin stays attached until the container exits', async (t) => {
+  const id = await runContainer('reader', 'read word; test "$word" = word && exit 9', { stdin: true });
+  const client = await SpdyClient.open(port, '/attach/default/pod/reader?input=1', ['v4.channel.k8s.io']);
+  await client.openStream(1, { streamType: 'error' });
+  await client.openStream(3, { streamType: 'stdin' });
+  client.write(3, Buffer.from('word\n'));
+  await client.closed;
+  t.match(await runtime.containerStatus(id), { state: 'CONTAINER_EXITED', exitCode: 9 });
+});
+
+await t.test('port-forward: a server that closes first ends the connection', async (t) => {
+  const { ip = '' } = (await runtime.listPodSandbox())[0] ?? {};
+  const server = createServer((socket) => socket.once('data', (name) => socket.end(`bye ${name.toString()}`)));
+  await once(server.listen(0, ip), 'listening');
+  t.teardown(() => void server.close());
+  const { port: podPort } = server.address() as AddressInfo;
+
+  const spdy = await SpdyClient.open(port, '/portForward/default/pod', ['portforward.k8s.io']);
+  const headers = { port: String(podPort), requestID: '0' };
+  await spdy.openStream(1, { ...headers, streamType: 'data' });
+  // This data arrives before the pair of streams is complete.
+  spdy.write(1, Buffer.from('spdy'));
+  await spdy.openStream(3, { ...headers, streamType: 'error' });
+  await eventually(() => spdy.frames.stream(1).ended && spdy.frames.stream(3).ended);
+  t.equal(spdy.frames.stream(1).bytes.toString(), 'bye spdy');
+  t.equal(spdy.frames.stream(3).bytes.length, 0);
+  spdy.write(1, Buffer.alloc(0), true);
+
+  const channels = await open(`/portForward/default/pod?port=${podPort}`, ['v4.channel.k8s.io']);
+  channels.socket.send(Buffer.from('\0channels'));
+  await channels.closed;
+  t.match(channels.text(0), /bye channels$/u);
+});
+
 await t.test('port-forward on channels: bytes of a port, and why there are none', async (t) => {
   const { ip = '' } = (await runtime.listPodSandbox())[0] ?? {};
   const server = createServer((socket) => socket.pipe(socket));

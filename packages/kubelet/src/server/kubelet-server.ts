@@ -24,6 +24,9 @@ import type { KubeletAuthorizer } from './kubelet-authorizer.ts';
 import { parseLogQuery, type LogQuery } from './log-query.ts';
 import { serveSystemLogs } from './system-logs.ts';
 
+/** The limit on a request's URL and headers, as upstream. The URL of an exec request contains the whole command. */
+const HEADER_BYTES_MAX = 1024 * 1024;
+
 export interface KubeletServerOptions {
   readonly host: string;
   readonly port: number;
@@ -74,7 +77,9 @@ export class KubeletServer implements AsyncDisposable {
       logger: false,
       forceCloseConnections: true,
       schemaController: withoutSchemas,
+      routerOptions: { maxParamLength: HEADER_BYTES_MAX },
       https: {
+        maxHeaderSize: HEADER_BYTES_MAX,
         ...context(),
         ...(clientCA === undefined ? {} : { requestCert: true, rejectUnauthorized: false }),
       },

@@ -43,7 +43,7 @@ export function serveChannelPortForward(
     socket.pause();
     received = received.then(async () => {
       const target = await connection;
-      if (target !== undefined && !target.destroyed && !target.write(payload)) await drained(target);
+      if (target?.writable === true && !target.write(payload)) await drained(target);
       socket.resume();
     });
   });
@@ -82,6 +82,8 @@ async function forward(
       send(channel, chunk, () => connection.resume());
     }
   });
+  // These channels have no half-close.
+  connection.once('end', () => connection.end());
   connection.once('error', fail);
   connection.once('close', onClosed);
   return connection;

@@ -1,14 +1,13 @@
-import { once } from 'node:events';
 import type { Writable } from 'node:stream';
 
-/** Resolves when a stream emits `drain` or `close`. */
-export async function drained(stream: Writable): Promise<void> {
-  const settled = new AbortController();
-  const { signal } = settled;
-  const wait = async (event: 'drain' | 'close'): Promise<void> => {
-    await once(stream, event, { signal }).catch(() => undefined);
-  };
-  await Promise.race([wait('drain'), wait('close')]);
-  // Remove the other listener.
-  settled.abort();
+/** Resolves when a stream emits `drain` or `close`, or `signal` aborts. */
+export async function drained(stream: Writable, signal?: AbortSignal): Promise<void> {
+  if (signal?.aborted === true) return;
+  const { promise, resolve } = Promise.withResolvers<void>();
+  const done = (): void => resolve();
+  stream.on('drain', done).on('close', done);
+  signal?.addEventListener('abort', done);
+  await promise;
+  stream.off('drain', done).off('close', done);
+  signal?.removeEventListener('abort', done);
 }

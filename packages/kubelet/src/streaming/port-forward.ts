@@ -1,7 +1,6 @@
-import { once } from 'node:events';
+import { addAbortListener, once } from 'node:events';
 import { connect } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { drained } from './drained.ts';
 import { messageOf } from '../errors.ts';
 import { SpdySession, type SpdyStream } from './spdy-session.ts';
 
@@ -47,7 +46,9 @@ export function startForwarding(target: PortForwardTarget): (stream: SpdyStream)
     const other = waiting.get(requestId);
     if (other === undefined) {
       waiting.set(requestId, stream);
-      stream.onReset = () => waiting.delete(requestId);
+      addAbortListener(stream.resetSignal, () => {
+        if (waiting.get(requestId) === stream) waiting.delete(requestId);
+      });
       return;
     }
     waiting.delete(requestId);
@@ -66,21 +67,16 @@ function forward(data: SpdyStream, error: SpdyStream, options: PortForwardTarget
     void error.write(Buffer.from(`error forwarding port ${port} to pod ${options.podName}: ${why}`));
     close();
   };
-  error.onReset = () => undefined;
+  const refuse = (why: string): void => {
+    data.incoming.resume();
+    fail(why);
+  };
+  error.incoming.resume();
   if (!Number.isInteger(port) || port < 1 || port > 65_535) {
-    fail(`invalid port ${JSON.stringify(data.headers.get('port') ?? '')}`);
+    refuse(`invalid port ${JSON.stringify(data.headers.get('port') ?? '')}`);
     return;
   }
-  const connected = options.connect(port);
-  const ignore = (): void => undefined;
-  data.onData = async (chunk) => {
-    const socket = await connected.catch(ignore);
-    if (socket === undefined || socket.destroyed || socket.write(chunk)) return;
-    await drained(socket);
-  };
-  data.onEnd = () => void connected.then((socket) => socket.end(), ignore);
-  data.onReset = () => void connected.then((socket) => socket.destroy(), ignore);
-  connected.then(
+  options.connect(port).then(
     (socket) => {
       socket.on('data', (chunk: Buffer) => {
         const sent = data.write(chunk);
@@ -88,10 +84,13 @@ function forward(data: SpdyStream, error: SpdyStream, options: PortForwardTarget
         socket.pause();
         void sent.then(() => socket.resume());
       });
-      socket.once('end', () => data.end());
+      // kubectl closes its local connection only after both streams have ended.
+      socket.once('end', close);
       socket.once('error', (reason) => fail(reason.message));
       socket.once('close', close);
+      const copied = data.copyTo(socket);
+      addAbortListener(data.resetSignal, () => void copied.then(() => socket.destroy()));
     },
-    (reason: unknown) => fail(messageOf(reason)),
+    (reason: unknown) => refuse(messageOf(reason)),
   );
 }

@@ -1,5 +1,5 @@
 import type { Writable } from 'node:stream';
-import { newInternalError, type Status } from '@naru/api';
+import { newInternalError, StatusError, type Status } from '@naru/api';
 import type { WebSocket } from 'ws';
 import { messageOf } from '../errors.ts';
 import { channelCodecOf, type ChannelCodec } from './channel-codec.ts';
@@ -165,6 +165,8 @@ export function exitStatus(exitCode: number): Status {
   };
 }
 
+/** The Status that reports a failed session. A container runtime's own Status is passed on unchanged. */
 export function failureStatus(what: string, error: unknown): Status {
+  if (error instanceof StatusError) return error.status;
   return newInternalError(`${what}: ${messageOf(error)}`).status;
 }

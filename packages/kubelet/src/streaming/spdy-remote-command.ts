@@ -1,4 +1,4 @@
-import type { Duplex, Writable } from 'node:stream';
+import type { Duplex } from 'node:stream';
 import type { Status } from '@naru/api';
 import { drained } from './drained.ts';
 import {
@@ -14,7 +14,7 @@ export const spdyCommandProtocol = 'v4.channel.k8s.io';
 /** How long the client may take to open its streams, as upstream. */
 const STREAMS_TIMEOUT_MS = 30_000;
 
-/** Runs a SPDY session on an upgraded socket. The session is disposed when the socket closes. */
+/** Runs a SPDY session on an upgraded socket. The session ends when the socket closes. */
 export function openSpdySession(
   socket: Duplex,
   options: { readonly head: Buffer; readonly stop: AbortSignal; readonly onStream: (stream: SpdyStream) => void },
@@ -31,13 +31,13 @@ export function openSpdySession(
   stop.addEventListener('abort', leave, { once: true });
   socket.once('close', () => {
     stop.removeEventListener('abort', leave);
-    session[Symbol.dispose]();
+    session.disconnect();
   });
-  let received = Promise.resolve();
+  socket.on('error', leave);
   const receive = (bytes: Buffer): void => {
     // Backpressure: pause the socket until this chunk is processed.
     socket.pause();
-    received = received.then(async () => await session.receive(bytes)).then(() => void socket.resume(), leave);
+    session.receive(bytes).then(() => void socket.resume(), leave);
   };
   socket.on('data', receive);
   if (head.length > 0) receive(head);
@@ -80,7 +80,10 @@ export class SpdyConnection implements RemoteCommandConnection {
     openSpdySession(socket, {
       ...options,
       onStream: (stream) => {
-        connection.#streams.set(stream.headers.get('streamtype') ?? '', stream);
+        const type = stream.headers.get('streamtype') ?? '';
+        // Input waits in its stream's buffer until `open`.
+        if (type !== 'stdin' && type !== 'resize') stream.incoming.resume();
+        connection.#streams.set(type, stream);
         connection.#onStream();
       },
     });
@@ -95,17 +98,12 @@ export class SpdyConnection implements RemoteCommandConnection {
   open(input: RemoteCommandInput | undefined, streams: RemoteCommandStreams): void {
     if (!streams.stdin) input?.stdin.end();
     const stdin = this.#streams.get('stdin');
-    if (stdin !== undefined && input !== undefined) {
-      stdin.onData = (chunk) => writeTo(input.stdin, chunk);
-      stdin.onEnd = () => input.stdin.end();
-    }
-    const resize = this.#streams.get('resize');
-    if (resize !== undefined)
-      resize.onData = (chunk) => {
-        const size = parseSize(chunk);
-        if (size !== undefined) input?.resize(size);
-        return undefined;
-      };
+    if (input === undefined) stdin?.incoming.resume();
+    else void stdin?.copyTo(input.stdin);
+    this.#streams.get('resize')?.incoming.on('data', (chunk: Buffer) => {
+      const size = parseSize(chunk);
+      if (size !== undefined) input?.resize(size);
+    });
   }
 
   async send(channel: 'stdout' | 'stderr', source: AsyncIterable<Buffer>): Promise<void> {
@@ -122,12 +120,11 @@ export class SpdyConnection implements RemoteCommandConnection {
     const error = this.#streams.get('error');
     // In v4 an empty error stream also means success, but upstream sends the Status anyway.
     void error?.write(Buffer.from(JSON.stringify(status)));
-    for (const stream of this.#streams.values()) stream.end();
+    for (const stream of this.#streams.values()) {
+      stream.end();
+      // Unread input would keep the socket paused, and hide the client's close.
+      stream.incoming.resume();
+    }
     this.#socket.end();
   }
-}
-
-function writeTo(stdin: Writable, chunk: Buffer): Promise<void> | undefined {
-  if (stdin.writableEnded || stdin.destroyed || stdin.write(chunk)) return undefined;
-  return drained(stdin);
 }

@@ -1,3 +1,5 @@
+import { PassThrough, type Readable, type Writable } from 'node:stream';
+import { drained } from './drained.ts';
 import { SpdyHeaders } from './spdy-headers.ts';
 
 const frameTypes = { synStream: 1, synReply: 2, rstStream: 3, ping: 6, goAway: 7 } as const;
@@ -23,16 +25,12 @@ interface SpdySessionOptions {
 export class SpdyStream {
   readonly id: number;
   readonly headers: ReadonlyMap<string, string>;
-  /** Called for each data frame. A returned promise pauses the whole session until it resolves. */
-  onData: (chunk: Buffer) => Promise<void> | undefined = () => undefined;
-  /** Called when the peer half-closes the stream. */
-  onEnd: () => void = () => undefined;
-  /** Called when the peer resets the stream, or the session ends. */
-  onReset: () => void = () => undefined;
+  readonly #incoming = new PassThrough();
+  readonly #reset = new AbortController();
   readonly #send: SpdySessionOptions['send'];
   readonly #onClosed: () => void;
   #ended = false;
-  #remoteClosed = false;
+  #isHalfClosed = false;
 
   constructor(
     id: number,
@@ -45,6 +43,31 @@ export class SpdyStream {
     this.#onClosed = session.onClosed;
   }
 
+  /**
+   * The peer's data, which is buffered until it is read. It ends when the peer half-closes or resets the stream. A full buffer
+   * pauses the whole session, so every stream must be read or resumed.
+   */
+  get incoming(): Readable {
+    return this.#incoming;
+  }
+
+  /** Aborts when the peer resets the stream, or the session ends while the stream is open. */
+  get resetSignal(): AbortSignal {
+    return this.#reset.signal;
+  }
+
+  /** Whether the peer has ended its data in order, rather than by a reset or a lost connection. */
+  get isHalfClosed(): boolean {
+    return this.#isHalfClosed;
+  }
+
+  /** Writes the peer's data to `destination` and ends it. Data is discarded once `destination` has closed. */
+  async copyTo(destination: Writable): Promise<void> {
+    for await (const chunk of this.#incoming as AsyncIterable<Buffer>)
+      if (destination.writable && !destination.write(chunk)) await drained(destination, this.resetSignal);
+    destination.end();
+  }
+
   write(chunk: Buffer): Promise<void> | undefined {
     return this.#ended ? undefined : this.#send(dataFrame(this.id, chunk, 0));
   }
@@ -53,24 +76,27 @@ export class SpdyStream {
     if (this.#ended) return;
     this.#ended = true;
     void this.#send(dataFrame(this.id, Buffer.alloc(0), FLAG_FIN));
-    if (this.#remoteClosed) this.#onClosed();
+    if (this.#isHalfClosed) this.#onClosed();
   }
 
-  /** Called by the session for each incoming data frame. */
-  async receive(chunk: Buffer, isLast: boolean): Promise<void> {
-    if (this.#remoteClosed) return;
-    if (chunk.length > 0) await this.onData(chunk);
-    if (!isLast) return;
-    this.#remoteClosed = true;
-    this.onEnd();
+  /** Called by the session for each incoming data frame. Waits while the buffer is full, unless `disconnected` has aborted. */
+  async receive(chunk: Buffer, isLast: boolean, disconnected: AbortSignal): Promise<void> {
+    if (this.#incoming.writableEnded) return;
+    const isFull = chunk.length > 0 && !this.#incoming.write(chunk);
+    if (!isLast) {
+      if (isFull && !this.#incoming.destroyed) await drained(this.#incoming, disconnected);
+      return;
+    }
+    this.#isHalfClosed = true;
+    this.#incoming.end();
     if (this.#ended) this.#onClosed();
   }
 
   /** Called by the session on RST_STREAM and at disposal. */
   reset(): void {
     this.#ended = true;
-    this.#remoteClosed = true;
-    this.onReset();
+    this.#incoming.end();
+    this.#reset.abort();
     this.#onClosed();
   }
 }
@@ -83,6 +109,9 @@ export class SpdySession implements Disposable {
   readonly #options: SpdySessionOptions;
   readonly #headers = new SpdyHeaders();
   readonly #streams = new Map<number, SpdyStream>();
+  readonly #disconnected = new AbortController();
+  /** Resolves when all bytes received so far have been processed. */
+  #processed: Promise<unknown> = Promise.resolve();
   #rest: Buffer = Buffer.alloc(0);
   /** The id of the next stream that this side opens. Client-initiated streams have odd ids. */
   #nextId = 1;
@@ -91,8 +120,9 @@ export class SpdySession implements Disposable {
     this.#options = options;
   }
 
-  /** Opens a stream as a client. Header names must be lowercase. Calls must not overlap. */
+  /** Opens a stream as a client. Header names must be lowercase. Calls must not overlap. Rejects if the session has ended. */
   async open(headers: ReadonlyMap<string, string>): Promise<SpdyStream> {
+    if (this.#disconnected.signal.aborted) throw new Error('SPDY: the connection has closed');
     const id = this.#nextId;
     this.#nextId += 2;
     const { send } = this.#options;
@@ -104,8 +134,26 @@ export class SpdySession implements Disposable {
     return stream;
   }
 
-  /** Processes bytes from the peer. Calls must be in order and must not overlap. Rejects on a protocol error. */
+  /** Processes bytes from the peer. Rejects on a protocol error, as do all later calls. */
   async receive(bytes: Buffer): Promise<void> {
+    this.#processed = this.#processed.then(async () => await this.#process(bytes));
+    await this.#processed;
+  }
+
+  /** Ends the session after its connection has closed. Frames that were already received still reach their streams. */
+  disconnect(): void {
+    this.#disconnected.abort();
+    const dispose = (): void => this[Symbol.dispose]();
+    this.#processed.then(dispose, dispose);
+  }
+
+  [Symbol.dispose](): void {
+    this.#disconnected.abort();
+    for (const stream of this.#streams.values()) stream.reset();
+    this.#headers[Symbol.dispose]();
+  }
+
+  async #process(bytes: Buffer): Promise<void> {
     let rest = this.#rest.length === 0 ? bytes : Buffer.concat([this.#rest, bytes]);
     while (rest.length >= HEADER_BYTES) {
       const length = rest.readUIntBE(5, 3);
@@ -118,14 +166,9 @@ export class SpdySession implements Disposable {
     this.#rest = rest;
   }
 
-  [Symbol.dispose](): void {
-    for (const stream of this.#streams.values()) stream.reset();
-    this.#headers[Symbol.dispose]();
-  }
-
   async #onFrame(frame: Buffer, payload: Buffer, isLast: boolean): Promise<void> {
     if (((frame[0] ?? 0) & 0x80) === 0) {
-      await this.#streams.get(frame.readUInt32BE(0))?.receive(payload, isLast);
+      await this.#streams.get(frame.readUInt32BE(0))?.receive(payload, isLast, this.#disconnected.signal);
       return;
     }
     if ((frame.readUInt16BE(0) & 0x7fff) !== VERSION) throw new Error('SPDY: unsupported version, must be 3');
@@ -161,7 +204,7 @@ export class SpdySession implements Disposable {
     const reply = await this.#headers.encode(new Map());
     void send(controlFrame(frameTypes.synReply, Buffer.concat([integers(id), reply])));
     onStream(stream);
-    if (isLast) await stream.receive(Buffer.alloc(0), true);
+    if (isLast) await stream.receive(Buffer.alloc(0), true, this.#disconnected.signal);
   }
 }
 

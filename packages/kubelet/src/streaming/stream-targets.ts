@@ -4,7 +4,7 @@ import { readLog } from '../log/log-reader.ts';
 import type { LogStream } from '../log/cri-log.ts';
 import { newestContainer, readySandbox } from '../plan/runtime-pod.ts';
 import { readRuntimePod } from '../read-runtime-pod.ts';
-import type { Attachment, ExecProcess, RuntimeService } from '../runtime-service.ts';
+import type { Attachment, ExecOptions, ExecProcess, RuntimeService } from '../runtime-service.ts';
 import { portsAt, type PortForwardTarget } from './port-forward.ts';
 
 /** The polling interval while waiting for a container's log file to be created. */
@@ -62,7 +62,7 @@ export class StreamTargets {
   }
 
   /** Rejects with a RuntimeError. */
-  async exec(id: string, command: readonly string[], options: { readonly tty: boolean }): Promise<ExecProcess> {
+  async exec(id: string, command: readonly string[], options: ExecOptions): Promise<ExecProcess> {
     return await this.#options.runtime.exec(id, command, options);
   }
 

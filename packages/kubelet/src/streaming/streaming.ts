@@ -1,5 +1,6 @@
 import type { IncomingMessage } from 'node:http';
-import type { Duplex } from 'node:stream';
+import { Readable, type Duplex } from 'node:stream';
+import { finished } from 'node:stream/promises';
 import type { Socket } from 'node:net';
 import { onUpgrade, upgradeResponse } from '@naru/component';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
@@ -115,7 +116,7 @@ class Streaming {
     const id = await targets.container(request.params);
     const connection = await this.#channels(request, reply, streams);
     try {
-      const process = await targets.exec(id, command, { tty: streams.tty });
+      const process = await targets.exec(id, command, { stdin: streams.stdin, tty: streams.tty });
       if (connection.signal.aborted) process.kill();
       connection.signal.addEventListener('abort', () => process.kill(), { once: true });
       connection.open(process, streams);
@@ -123,8 +124,9 @@ class Streaming {
         if (streams[name]) await connection.send(name, process[name]);
         else process[name].resume();
       };
-      const [, , exitCode] = await Promise.all([send('stdout'), send('stderr'), process.exited]);
-      connection.finish(exitStatus(exitCode));
+      // All output precedes the status, even that of a failure.
+      await Promise.all([send('stdout'), send('stderr'), process.exited.catch(() => undefined)]);
+      connection.finish(exitStatus(await process.exited));
     } catch (error) {
       connection.finish(failureStatus('error executing command in container', error));
     }
@@ -142,9 +144,13 @@ class Streaming {
       if (connection.signal.aborted) stdin?.destroy();
       connection.signal.addEventListener('abort', () => stdin?.destroy(), { once: true });
       const send = async (name: 'stdout' | 'stderr'): Promise<void> => {
-        if (streams[name]) await connection.send(name, attachment.output(name, connection.signal));
+        const output = attachment.output(name, connection.signal);
+        // Output that the client did not request is discarded, so that it does not block the rest.
+        await (streams[name] ? connection.send(name, output) : finished(Readable.from(output).resume()));
       };
-      await Promise.all([send('stdout'), send('stderr')]);
+      const sent = [send('stdout'), send('stderr')];
+      await Promise.allSettled(sent);
+      await Promise.all(sent);
       connection.finish(exitStatus(0));
     } catch (error) {
       connection.finish(failureStatus('error attaching to container', error));
@@ -249,17 +255,14 @@ function tunnel(socket: WebSocket, target: PortForwardTarget): void {
       return socket.bufferedAmount > UNSENT_BYTES_MAX ? sent : undefined;
     },
   });
-  socket.once('close', () => session[Symbol.dispose]());
-  let received = Promise.resolve();
+  socket.once('close', () => session.disconnect());
   socket.on('message', (data) => {
     // Backpressure: pause the client until this message is processed.
     socket.pause();
-    received = received
-      .then(async () => await session.receive(data as Buffer))
-      .then(
-        () => socket.resume(),
-        () => socket.terminate(),
-      );
+    session.receive(data as Buffer).then(
+      () => socket.resume(),
+      () => socket.terminate(),
+    );
   });
 }
 

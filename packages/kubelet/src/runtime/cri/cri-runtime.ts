@@ -13,6 +13,7 @@ import {
   type ContainerState,
   type ContainerStats,
   type ContainerStatus,
+  type ExecOptions,
   type ExecProcess,
   type ExecSyncResponse,
   type Int64Value,
@@ -221,10 +222,10 @@ export class CriRuntime implements RuntimeService {
   async exec(
     containerId: string,
     command: readonly string[],
-    { tty }: { readonly tty: boolean },
+    { stdin = true, tty }: ExecOptions,
   ): Promise<ExecProcess> {
-    const streams = { tty, stdin: true, stdout: true, stderr: !tty };
-    return await execByUrl(await this.#url('Exec', { containerId, cmd: command, ...streams }), { tty });
+    const streams = { tty, stdin, stdout: true, stderr: !tty };
+    return await execByUrl(await this.#url('Exec', { containerId, cmd: command, ...streams }), streams);
   }
 
   async attach(containerId: string, options: { readonly stdin: boolean; readonly tty: boolean }): Promise<Attachment> {
