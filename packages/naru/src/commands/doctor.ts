@@ -1,0 +1,64 @@
+import { parseFlags, type FlagTable } from '@naru/component';
+import { allowPortCommand, lowestBindablePort } from '@naru/node';
+import { missingForDocker } from '../docker/requirements.ts';
+import { invocation } from '../installation.ts';
+import { missingForEgress, missingRequirements } from '../machine/requirements.ts';
+import type { Command, CommandContext } from './command.ts';
+
+const DNS_PORT = 53;
+const runtimes = ['process', 'hollow', 'containerd', 'docker'] as const;
+type Runtime = (typeof runtimes)[number];
+
+const doctorFlags = {
+  runtime: { type: 'string', values: runtimes, description: 'Check only this runtime.' },
+} as const satisfies FlagTable;
+
+interface Diagnosis {
+  /** The flags of `naru up` that select the runtime. */
+  readonly flags: string;
+  /** Unmet requirements, each with its remedy. */
+  readonly missing: readonly string[];
+  /** Limits of a runtime that works. */
+  readonly notes: readonly string[];
+}
+
+function processNotes(): readonly string[] {
+  const lowest = lowestBindablePort();
+  return [
+    'pods are host processes; images such as nginx do not run',
+    ...(lowest > DNS_PORT ? [`Service ports below ${lowest} refuse connections: ${allowPortCommand(DNS_PORT)}`] : []),
+  ];
+}
+
+async function diagnose(runtime: Runtime, env: NodeJS.ProcessEnv): Promise<Diagnosis> {
+  const flags = `--runtime ${runtime}`;
+  if (runtime === 'docker') return { flags, missing: await missingForDocker(env), notes: [] };
+  if (process.platform !== 'linux')
+    return { flags, missing: ['not running Linux: use --runtime docker instead'], notes: [] };
+  if (runtime === 'process') return { flags, missing: [], notes: processNotes() };
+  if (runtime === 'hollow') return { flags, missing: [], notes: ['pods are simulated'] };
+  const missing = [...missingRequirements(env), missingForEgress(env) ?? []].flat();
+  return { flags: `${flags} --egress`, missing, notes: [] };
+}
+
+async function doctor(context: CommandContext): Promise<number> {
+  const { runtime: chosen } = parseFlags(doctorFlags, context.argv);
+  let isAnyAvailable = false;
+  for (const runtime of runtimes.filter((each) => each === (chosen ?? each))) {
+    const { flags, missing, notes } = await diagnose(runtime, context.env);
+    const isAvailable = missing.length === 0;
+    isAnyAvailable ||= isAvailable;
+    context.print(`${runtime}: ${isAvailable ? `available (${invocation(context)} up ${flags})` : 'not available'}`);
+    for (const line of isAvailable ? notes : missing) context.print(`  - ${line}`);
+  }
+  return isAnyAvailable ? 0 : 1;
+}
+
+export const doctorCommand: Command = {
+  summary: 'Check which runtimes work on this host',
+  details: `For each runtime, the command prints how to start it or how to meet its requirements. It checks for the
+current user, and changes nothing. The exit status is 1 if none of the checked runtimes is available.`,
+  usage: 'naru doctor [flags]',
+  flags: doctorFlags,
+  run: doctor,
+};
