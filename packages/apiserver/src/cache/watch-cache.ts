@@ -31,6 +31,8 @@ const HISTORY_FRESH_MS = 75_000;
 const HISTORY_EVENTS_MIN = 100;
 /** Maximum snapshots kept for continuing paginated lists. */
 const SNAPSHOTS_MAX = 16;
+/** Below the default compaction interval, so that the store decides when a continue token expires, however often it is used. */
+const SNAPSHOT_AGE_MS_MAX = 240_000;
 
 export interface WatchCacheOptions {
   /** The key prefix of the resource's objects, with a trailing slash. */
@@ -76,6 +78,8 @@ export interface CacheLoader {
 
 interface KeptSnapshot {
   readonly tree: Tree;
+  /** Time of the first `evictStale` call since the snapshot was taken. */
+  keptSinceMs?: number;
   /** Time of the first `evictStale` call since a page of the snapshot was last read. */
   unusedSinceMs?: number | undefined;
 }
@@ -262,8 +266,8 @@ export class WatchCache {
   }
 
   /**
-   * Evicts events and unused snapshots older than HISTORY_FRESH_MS. Call it periodically, because ages are measured between
-   * calls.
+   * Evicts events and unused snapshots older than HISTORY_FRESH_MS, and any snapshot older than SNAPSHOT_AGE_MS_MAX. Call it
+   * periodically, because ages are measured between calls.
    */
   evictStale(nowMs: number): void {
     const at = this.#marks.findLastIndex(({ ms }) => nowMs - ms >= HISTORY_FRESH_MS);
@@ -273,7 +277,9 @@ export class WatchCache {
     for (let i = 0; i < count; i++) this.#evictOldest();
     for (const [revision, snapshot] of this.#snapshots) {
       snapshot.unusedSinceMs ??= nowMs;
-      if (nowMs - snapshot.unusedSinceMs >= HISTORY_FRESH_MS) this.#snapshots.delete(revision);
+      snapshot.keptSinceMs ??= nowMs;
+      if (nowMs - snapshot.unusedSinceMs >= HISTORY_FRESH_MS || nowMs - snapshot.keptSinceMs >= SNAPSHOT_AGE_MS_MAX)
+        this.#snapshots.delete(revision);
     }
   }
 

@@ -161,7 +161,7 @@ await t.test('changes leave the window after 75 s, but for the last hundred', as
   t.throws(() => new Client(cache, 1), { message: 'too old resource version: 1 (500)' });
 });
 
-await t.test('the snapshot of a paged list goes 75 s after its last page', async (t) => {
+await t.test('the snapshot of a paged list is evicted 75 s after its last page, or after four minutes', async (t) => {
   const cache = newCache();
   cache.replace([], 1);
   cache.put(`${prefix}a/p`, pod('a', 'p'), 2);
@@ -174,6 +174,13 @@ await t.test('the snapshot of a paged list goes 75 s after its last page', async
   t.equal(objectsAfter(0, 74_000), 1);
   t.equal(objectsAfter(80_000), 1, 'a page keeps it');
   t.equal(objectsAfter(90_000, 165_000), undefined);
+  cache.keepSnapshot(2);
+  const inUse = [200_000, 260_000, 320_000, 380_000, 439_000, 440_000].map((ms) => objectsAfter(ms) !== undefined);
+  t.strictSame(
+    inUse,
+    [true, true, true, true, true, false],
+    'pages do not keep a continue token valid past compaction',
+  );
 });
 
 await t.test('a watch resumes from the window, and is told when the window no longer reaches back', async (t) => {
