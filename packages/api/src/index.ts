@@ -8,6 +8,7 @@ export * from './equality.ts';
 export * from './field-error.ts';
 export * from './field-selector.ts';
 export * from './field-validation.ts';
+export { imageReferenceProblem } from './image-reference.ts';
 export * from './int-or-string.ts';
 export * from './int64.ts';
 export * from './ip.ts';

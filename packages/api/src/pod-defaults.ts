@@ -2,7 +2,7 @@
 import type { Container, PodSpec, Probe, Volume } from './object.ts';
 import { allContainers } from './pod-containers.ts';
 import { containerTotals, isHugePages, isPodLevelResource } from './pod-resources.ts';
-import { defaultPullPolicy } from './pull-policy.ts';
+import { defaultPullPolicy } from './image-reference.ts';
 
 const DEFAULT_MODE = 0o644;
 const DEFAULT_TERMINATION_GRACE_PERIOD_SECONDS = 30;

@@ -17,6 +17,7 @@ import type { CleanupCommandOptions } from './cleanup-command.ts';
 import type { EvictionPolicy } from './node/eviction-manager.ts';
 import type { ShutdownPolicy } from './node/shutdown-manager.ts';
 import { parseThresholds, type Threshold } from './plan/eviction.ts';
+import { sysctlPatternProblem } from './plan/sysctl-allowlist.ts';
 import { runtimeNames, type RuntimeName } from './runtime/open-runtime.ts';
 import type { StartOptions } from './server.ts';
 
@@ -159,6 +160,10 @@ export const flags = {
     type: 'string',
     description:
       'Static pod manifest, or a directory of them. The kubelet runs these pods and creates mirror pods in the API.',
+  },
+  'allowed-unsafe-sysctls': {
+    type: 'list',
+    description: 'Namespaced sysctls, or patterns that end in *, that pods may set besides the safe ones.',
   },
   'pod-infra-container-image': {
     type: 'string',
@@ -339,6 +344,13 @@ function runtimeOptions(values: Values) {
 }
 
 /** @throws UsageError */
+function parseSysctlPattern(pattern: string): string {
+  const problem = sysctlPatternProblem(pattern);
+  if (problem !== undefined) throw invalid('allowed-unsafe-sysctls', pattern, problem);
+  return pattern;
+}
+
+/** @throws UsageError */
 function imageOptions(values: Values) {
   const [high, low] = [values['image-gc-high-threshold'], values['image-gc-low-threshold']];
   if (low >= high) throw invalid('image-gc-low-threshold', String(low), 'must be below --image-gc-high-threshold');
@@ -411,6 +423,7 @@ function nodeOptions(values: Values) {
     eviction: evictionPolicy(values),
     shutdown: shutdownPolicy(values),
     systemLogFolder: values['enable-system-log-handler'] && runtime.runtime !== 'hollow' ? '/var/log' : undefined,
+    allowedUnsafeSysctls: (values['allowed-unsafe-sysctls'] ?? []).map(parseSysctlPattern),
     staticPodPath: values['pod-manifest-path'] === undefined ? undefined : resolve(values['pod-manifest-path']),
     capacity: {
       ...(runtime.runtime === 'hollow' ? hollowCapacity : {}),

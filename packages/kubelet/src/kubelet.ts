@@ -25,7 +25,8 @@ import { ShutdownManager, type ShutdownPolicy } from './node/shutdown-manager.ts
 import { measureVolumes } from './node/volume-usage.ts';
 import { UsageReader } from './node/usage-reader.ts';
 import type { DirectApiAccess } from './plan/api-endpoint.ts';
-import { admit, admitResize, type Refusal } from './plan/admit.ts';
+import { admit, admitResize, refuseOperatingSystem, type Refusal } from './plan/admit.ts';
+import { refuseSysctls } from './plan/sysctl-allowlist.ts';
 import type { Reserved } from './plan/node-allocatable.ts';
 import { createPodWorkers } from './pod/create-pod-workers.ts';
 import type { LinuxPodsOptions } from './pod/linux-pods.ts';
@@ -99,6 +100,8 @@ export interface KubeletOptions {
   readonly statusUpdateMs: number;
   /** A static pod manifest, or a directory of them. */
   readonly staticPodPath?: string | undefined;
+  /** Names, or patterns that end in `*`, of the sysctls that pods may set besides the safe ones. */
+  readonly allowedUnsafeSysctls?: readonly string[];
   /** The default PATH of containers. */
   readonly path: string;
   readonly logger: Logger;
@@ -354,7 +357,8 @@ export class Kubelet implements AsyncDisposable {
   #admit(pod: Stored<Pod>): Refusal | undefined {
     if (this.#shutdown?.isShuttingDown === true)
       return { reason: 'NodeShutdown', message: 'Pod was rejected as the node is shutting down.' };
-    const refused = this.#parts.pods.setup.refusal?.(pod);
+    const refused =
+      refuseSysctls(pod, this.#options.allowedUnsafeSysctls ?? []) ?? refuseOperatingSystem(pod) ?? this.#parts.pods.setup.refusal?.(pod);
     if (refused !== undefined) return refused;
     const node = this.#nodeAgent?.node;
     if (node === undefined) return undefined;

@@ -1,3 +1,4 @@
+export { canLoadAppArmorProfiles, isAppArmorEnabled } from './apparmor.ts';
 export {
   cgroupControllers,
   cgroupExists,

@@ -72,6 +72,7 @@ export class CaseRunner {
       return linesOf(stdout).map((line) => `host: ${line}`);
     }
     if ('delete' in step) await this.#delete(step.delete, run);
+    else if ('awaitStatus' in step) await this.#pod({ pod: step.awaitStatus, until: { matches: step.matches } }, run);
     else if ('killSandbox' in step) await this.#killSandbox(step.killSandbox, run);
     else if ('claim' in step) await this.#claim(step);
     else if ('secret' in step)

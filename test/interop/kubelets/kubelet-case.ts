@@ -39,6 +39,8 @@ export type Step =
       readonly until: Outcome;
       readonly details?: readonly StatusDetail[];
     }
+  /** Waits until a pod's status lines match a regular expression, and observes nothing. */
+  | { readonly awaitStatus: string; readonly matches: string }
   /** Waits until a pod has an event with each of the reasons, and observes the distinct events with those reasons. */
   | { readonly events: string; readonly reasons: readonly string[] }
   /** Runs `kubectl exec` in a pod, and observes its output and exit code. */

@@ -21,6 +21,10 @@ const CONTROL = 'control';
 const LOG_LINKS = '/var/log/containers';
 
 export const IMAGE = 'naru.test/busybox:1';
+/** Runs on the control plane's machine; see private-registry.ts. */
+export const REGISTRY = '198.51.100.1:5000';
+export const REGISTRY_CREDENTIALS = 'me:made:up';
+const ALLOWED_UNSAFE_SYSCTLS = ['kernel.msgmnb', 'net.core.*'];
 /** Each is the name of a machine, of its node, and of the namespace of that node's pods. */
 export const nodeNames = { ours: 'node-ours', upstream: 'node-real' } as const;
 const names = Object.values(nodeNames);
@@ -56,13 +60,19 @@ export class KubeletCluster implements AsyncDisposable {
     const machines = this.#machines;
     await this.#shareHostDirectory();
     const flags = ['--kv=1', '--apiservers=1', '--nodes=0', '--runtime=containerd', `--port-base=${PORT_BASE}`];
-    await machines.naru(CONTROL, 'up', '--detach', `--listen=${machines.addressOf(CONTROL)}`, ...flags);
+    await machines.naru(CONTROL, 'up', '--detach', `--listen=${machines.addressOf(CONTROL)}`, `--insecure-registry=${REGISTRY}`, ...flags);
     this.#spawn(CONTROL, 'kubectl', [this.#kubeconfigFlag, 'proxy', `--unix-socket=${this.#socket}`]).stderr?.resume();
     const archive = join(this.#directory, 'busybox.tar');
     await writeBusyboxImage(archive, { name: IMAGE, busybox });
+    await this.#startRegistry(archive);
     const [, , ...words] = (await machines.naru(CONTROL, 'token', 'create')).trim().split(' ');
     for (const node of names) {
-      await machines.naru(node, 'join', ...words, '--detach', `--node-name=${node}`);
+      await mkdir(this.manifestDirectoryOf(node));
+      const kubeletFlags = [
+        `pod-manifest-path=${this.manifestDirectoryOf(node)}`,
+        ...ALLOWED_UNSAFE_SYSCTLS.map((pattern) => `allowed-unsafe-sysctls=${pattern}`),
+      ].map((flag) => `--extra-config=kubelet.${flag}`);
+      await machines.naru(node, 'join', ...words, '--detach', `--node-name=${node}`, ...kubeletFlags);
       if (node === nodeNames.upstream) await this.#replaceKubelet(node);
       await machines.naru(node, 'load', archive);
       await this.send('POST', '/api/v1/namespaces', { metadata: { name: node } });
@@ -83,6 +93,11 @@ export class KubeletCluster implements AsyncDisposable {
   /** Where a node's hostPath and local volumes are. It is on a shared mount, as every directory is under systemd. */
   hostDirectoryOf(node: string): string {
     return join(this.#directory, 'hosts', node);
+  }
+
+  /** Where a node's static pods are. */
+  manifestDirectoryOf(node: string): string {
+    return join(this.#directory, `manifests-${node}`);
   }
 
   /** The errors that Kubernetes' kubelet has logged. */
@@ -142,6 +157,14 @@ export class KubeletCluster implements AsyncDisposable {
     return `--kubeconfig=${join(this.#directory, CONTROL, 'admin.kubeconfig')}`;
   }
 
+  async #startRegistry(archive: string): Promise<void> {
+    const layout = join(this.#directory, 'layout');
+    await mkdir(layout);
+    await run('tar', ['-xf', archive, '-C', layout]);
+    const script = join(import.meta.dirname, 'private-registry.ts');
+    this.#spawn(CONTROL, process.execPath, [script, REGISTRY, layout, REGISTRY_CREDENTIALS]).stderr?.pipe(process.stderr);
+  }
+
   async #shareHostDirectory(): Promise<void> {
     const hosts = join(this.#directory, 'hosts');
     for (const node of names) await mkdir(this.hostDirectoryOf(node), { recursive: true });
@@ -172,6 +195,8 @@ export class KubeletCluster implements AsyncDisposable {
       oomScoreAdj: 0,
       evictionHard: { 'memory.available': '10Mi' },
       clusterDNS: ['10.96.0.10'],
+      staticPodPath: this.manifestDirectoryOf(node),
+      allowedUnsafeSysctls: ALLOWED_UNSAFE_SYSCTLS,
       clusterDomain: 'cluster.local',
       podLogsDir: join(this.#directory, 'logs'),
       volumePluginDir: join(root, 'volume-plugins'),

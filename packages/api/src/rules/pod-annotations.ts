@@ -2,7 +2,7 @@
 import { equalJson } from '../equality.ts';
 import { fieldForbidden, fieldInvalid, type FieldError } from '../field-error.ts';
 import { isJsonObject } from '../json.ts';
-import type { Pod, PodSpec, PodTemplateSpec } from '../object.ts';
+import type { Container, Pod, PodSpec, PodTemplateSpec } from '../object.ts';
 import { allContainers } from '../pod-containers.ts';
 import { mirrorAnnotation } from '../pod-references.ts';
 import { containersWithPaths } from './container-paths.ts';
@@ -94,7 +94,16 @@ export function validateProfilesMatch(path: string, { metadata, spec }: PodTempl
   ];
 }
 
-/** Copies a new pod's AppArmor annotations to its containers' `appArmorProfile` fields, which the kubelet reads. */
+/** A container's effective AppArmor profile: its own field, or else its annotation, or else the pod's field. */
+export function appArmorProfileOf({ metadata, spec }: Pod, { name, securityContext }: Container): SecurityProfile | undefined {
+  return (
+    securityContext?.appArmorProfile ??
+    profileOf(metadata.annotations?.[appArmorPrefix + name] ?? '') ??
+    spec?.securityContext?.appArmorProfile
+  );
+}
+
+/** Copies a new pod's AppArmor annotations to its containers' `appArmorProfile` fields. */
 export function copyAppArmorAnnotations(spec: PodSpec, annotations: Annotations | undefined): void {
   if (annotations === undefined || spec.os?.name === 'windows') return;
   for (const container of allContainers(spec)) {

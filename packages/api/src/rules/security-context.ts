@@ -1,18 +1,14 @@
 /** Validation of the security contexts of pods and containers. */
-import { fieldDuplicate, fieldInvalid, fieldRequired, fieldTooLong, type FieldError } from '../field-error.ts';
+import { fieldInvalid, fieldRequired, fieldTooLong, type FieldError } from '../field-error.ts';
 import type { Container, PodSpec } from '../object.ts';
 import { optionalOneOf } from './field-rules.ts';
 import { descendingPath } from './file-paths.ts';
 import { validateWindowsOptions } from './pod-os.ts';
+import { validateSysctls } from './sysctls.ts';
 
 const ID_MAX = 2_147_483_647;
-const SYSCTL_LENGTH_MAX = 253;
 const APP_ARMOR_PROFILE_BYTES_MAX = 4095;
 const profileTypes = ['Localhost', 'RuntimeDefault', 'Unconfined'];
-const sysctlSegment = '[a-z0-9]([-_a-z0-9]*[a-z0-9])?';
-const sysctlFormat = String.raw`^(${sysctlSegment}[\./])*${sysctlSegment}$`;
-const sysctlPattern = new RegExp(sysctlFormat, 'u');
-const ipcSysctls = /^(?:kernel\.(?:sem|msg(?:max|mnb|mni)?|shm(?:all|max|mni|_rmid_forced)?)$|fs\.mqueue\.)/u;
 
 /** A seccomp or AppArmor profile. */
 export interface SecurityProfile {
@@ -50,27 +46,6 @@ export function validatePodSecurityContext(path: string, spec: PodSpec): FieldEr
     ...optionalOneOf(`${path}.supplementalGroupsPolicy`, context.supplementalGroupsPolicy, ['Merge', 'Strict']),
     ...optionalOneOf(`${path}.seLinuxChangePolicy`, context.seLinuxChangePolicy, ['Recursive']),
   ];
-}
-
-function validateSysctls(path: string, { securityContext, hostNetwork, hostIPC }: PodSpec): FieldError[] {
-  const names = new Set<string>();
-  return (securityContext?.sysctls ?? []).flatMap(({ name }, i) => {
-    const at = `${path}[${i}].name`;
-    if (name === '') return [fieldRequired(at)];
-    if (name.length > SYSCTL_LENGTH_MAX || !sysctlPattern.test(name))
-      return [
-        fieldInvalid(at, name, `must have at most ${SYSCTL_LENGTH_MAX} characters and match regex ${sysctlFormat}`),
-      ];
-    const errors = names.has(name) ? [fieldDuplicate(at, name)] : [];
-    names.add(name);
-    // A namespaced sysctl would change the host if the pod shares that namespace.
-    const dotted = name.replaceAll('/', '.');
-    if (hostNetwork === true && dotted.startsWith('net.'))
-      errors.push(fieldInvalid(at, name, "may not be specified when 'hostNetwork' is true"));
-    if (hostIPC === true && ipcSysctls.test(dotted))
-      errors.push(fieldInvalid(at, name, "may not be specified when 'hostIPC' is true"));
-    return errors;
-  });
 }
 
 export function validateSecurityContext(path: string, { securityContext }: Container, spec: PodSpec): FieldError[] {

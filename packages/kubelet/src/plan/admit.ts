@@ -1,4 +1,5 @@
 import {
+  allContainers,
   isTolerated,
   longRunningContainers,
   matchesNodeAffinity,
@@ -9,6 +10,7 @@ import {
   type Node,
   type Pod,
 } from '@naru/api';
+import { appArmorProfileOf } from '@naru/api/rules';
 
 type ContainerPort = NonNullable<Container['ports']>[number];
 
@@ -37,6 +39,27 @@ function collide(a: ContainerPort, b: ContainerPort): boolean {
   if (a.hostPort !== b.hostPort || (a.protocol ?? 'TCP') !== (b.protocol ?? 'TCP')) return false;
   const addresses = [addressOf(a), addressOf(b)];
   return addresses[0] === addresses[1] || addresses.includes(everyAddress);
+}
+
+/** Rejects a pod that is meant for another operating system, by its own `kubernetes.io/os` label or by `spec.os`. */
+export function refuseOperatingSystem({ metadata, spec }: Pod): Refusal | undefined {
+  if ((metadata.labels?.['kubernetes.io/os'] ?? 'linux') !== 'linux')
+    return {
+      reason: 'PodOSSelectorNodeLabelDoesNotMatch',
+      message: "Failed to admit pod as the `kubernetes.io/os` label doesn't match node label",
+    };
+  if ((spec?.os?.name ?? 'linux') === 'linux') return undefined;
+  return { reason: 'PodOSNotSupported', message: "Failed to admit pod as the OS field doesn't match node OS" };
+}
+
+/** For a host without AppArmor: rejects a pod that names any profile but Unconfined. */
+export function refuseAppArmor(pod: Pod): Refusal | undefined {
+  const profiles = [
+    pod.spec?.securityContext?.appArmorProfile,
+    ...allContainers(pod.spec).map((container) => appArmorProfileOf(pod, container)),
+  ];
+  if (profiles.every((profile) => profile === undefined || profile.type === 'Unconfined')) return undefined;
+  return { reason: 'AppArmor', message: 'Cannot enforce AppArmor: AppArmor is not enabled on the host' };
 }
 
 /**

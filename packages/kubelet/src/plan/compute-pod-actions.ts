@@ -1,6 +1,6 @@
-import { isSidecar, type Container, type Pod } from '@naru/api';
+import { initAndRegularContainers, isSidecar, type Container, type Pod } from '@naru/api';
 import { annotations, type ContainerStatus } from '../runtime-service.ts';
-import { allContainerStatuses, containerHash, specOf } from './pod-spec.ts';
+import { allContainerStatuses, containerHash, isInitContainer, specOf } from './pod-spec.ts';
 import { needsRestart, noResize, type ResizeProgress } from './resize.ts';
 import { isRestartable, lastRestartAllAt, shouldRestart, type KilledContainers } from './restart-policy.ts';
 import { hasExited, isRunning, newestContainer, readySandbox, type RuntimePod } from './runtime-pod.ts';
@@ -42,8 +42,12 @@ export interface ContainerToStart {
 export interface PodActions {
   /** Whether to stop the sandbox and all containers, because the sandbox is not ready or the pod has finished. */
   readonly killPod: boolean;
-  /** Set if a new sandbox is needed, with its attempt number. */
-  readonly createSandbox?: { readonly attempt: number };
+  /** Set if a new sandbox is needed. */
+  readonly createSandbox?: {
+    readonly attempt: number;
+    /** The containers that outlived the old sandbox, and are restarted in the new one regardless of their exit codes. */
+    readonly survivors: readonly ContainerStatus[];
+  };
   readonly containersToKill: readonly ContainerToKill[];
   readonly containersToUpdate: readonly ContainerToUpdate[];
   readonly containersToStart: readonly ContainerToStart[];
@@ -84,14 +88,25 @@ const only = (runtime: RuntimePod, is: (status: ContainerStatus) => boolean): Ru
 });
 
 function planNewSandbox({ pod, runtime, killed = noneKilled }: PlanInput): PodActions {
-  const none = { killPod: runtime.sandboxes.length > 0, ...noContainers };
-  const attempt = (runtime.sandboxes[0]?.metadata.attempt ?? -1) + 1;
-  const wanted = specOf(pod).containers.some((each) =>
-    shouldRestart(pod, each, { status: newestContainer(runtime, each.name), killed }),
+  const spec = specOf(pod);
+  const running = initAndRegularContainers(spec).flatMap((container) => {
+    const status = newestContainer(runtime, container.name);
+    return status !== undefined && isRunning(status) ? [{ container, status }] : [];
+  });
+  const survivors = running.filter(({ container }) => isRestartable(pod, container)).map(({ status }) => status);
+  const failsInitialization = running.some(
+    ({ container }) => isInitContainer(pod, container.name) && !isRestartable(pod, container),
   );
-  // A pod needs no new sandbox if none of its containers will be restarted.
-  if (!wanted) return { ...none, killPod: runtime.sandboxes.some(({ state }) => state === 'SANDBOX_READY') };
-  return { ...none, createSandbox: { attempt } };
+  const hasWork = spec.containers.some((container) => {
+    const status = newestContainer(runtime, container.name);
+    return survivors.some((each) => each === status) || shouldRestart(pod, container, { status, killed });
+  });
+  if (failsInitialization || !hasWork) {
+    const isAlive = runtime.containers.some(isRunning) || runtime.sandboxes.some(({ state }) => state === 'SANDBOX_READY');
+    return { killPod: isAlive, ...noContainers };
+  }
+  const attempt = (runtime.sandboxes[0]?.metadata.attempt ?? -1) + 1;
+  return { killPod: runtime.sandboxes.length > 0, ...noContainers, createSandbox: { attempt, survivors } };
 }
 
 class PodPlan {

@@ -20,7 +20,7 @@ import {
 } from './pod-conditions.ts';
 import { isTerminalPhase, specOf } from './pod-spec.ts';
 import { isRestartingAll, restartsWhenLost, lastRestartAllAt, shouldRestart } from './restart-policy.ts';
-import { newestContainer, readySandbox } from './runtime-pod.ts';
+import { isRunning, newestContainer, readySandbox, type RuntimePod } from './runtime-pod.ts';
 
 type PodPhase = 'Pending' | 'Running' | 'Succeeded' | 'Failed';
 
@@ -30,6 +30,8 @@ export interface PodFailure {
   readonly message: string;
   /** Whether the node caused the failure. This adds the DisruptionTarget condition, which a Job's podFailurePolicy can match. */
   readonly isDisruption?: boolean;
+  /** Whether the pod was rejected at admission. */
+  readonly isRejection?: boolean;
 }
 
 /** The control plane also sets DisruptionTarget; this reason marks the condition as the kubelet's. */
@@ -98,6 +100,9 @@ export function podStatus(input: StatusInput): PodStatus {
   const { pod, runtime, nowMs } = input;
   const spec = specOf(pod);
   const old = pod.status ?? {};
+  const wasRejected = old.phase === 'Failed' && old.containerStatuses === undefined && runtime.sandboxes.length === 0;
+  if (wasRejected) return old;
+  if (input.failure?.isRejection === true) return rejectedStatus(input, input.failure);
   const init = containerStatuses(input, spec.initContainers ?? []);
   const regular = containerStatuses(input, spec.containers).map((each) =>
     input.isTerminated === true && each.state?.waiting !== undefined ? unknownTermination(each) : each,
@@ -110,7 +115,7 @@ export function podStatus(input: StatusInput): PodStatus {
   // A terminal phase never changes.
   if (isTerminalPhase(old.phase)) phase = old.phase as PodPhase;
   const sandbox = readySandbox(runtime);
-  const podIP = sandbox === undefined || sandbox.ip === '' ? terminalIP(old, phase) : sandbox.ip;
+  const podIP = sandbox === undefined || sandbox.ip === '' ? retainedIP(old, phase, runtime) : sandbox.ip;
   const verdicts = conditionVerdicts({
     pod,
     phase,
@@ -139,6 +144,21 @@ export function podStatus(input: StatusInput): PodStatus {
     ...(ephemeral.length === 0 ? {} : { ephemeralContainerStatuses: byName(ephemeral) }),
     qosClass: podQosClass(specOf(pod)),
     ...podLevelResources(input),
+  };
+}
+
+/** A rejected pod has no container statuses, addresses or conditions of the kubelet, as upstream. */
+function rejectedStatus({ pod, nowMs }: StatusInput, { reason, message }: PodFailure): PodStatus {
+  const { generation: observedGeneration } = pod.metadata;
+  const { conditions = [], startTime = formatTime(nowMs) } = pod.status ?? {};
+  return {
+    ...(observedGeneration === undefined ? {} : { observedGeneration }),
+    phase: 'Failed',
+    conditions: conditions.filter(({ type }) => !(ownedConditions as readonly string[]).includes(type)),
+    reason,
+    message,
+    startTime,
+    qosClass: podQosClass(specOf(pod)),
   };
 }
 
@@ -213,9 +233,9 @@ export function withProbeResults(
   };
 }
 
-/** A pod in a terminal phase keeps its last IP. */
-function terminalIP(old: PodStatus, phase: PodPhase): string | undefined {
-  return isTerminalPhase(phase) ? old.podIP : undefined;
+/** Without a ready sandbox, a pod keeps its last IP while containers still use it, and in a terminal phase. */
+function retainedIP(old: PodStatus, phase: PodPhase, { containers }: RuntimePod): string | undefined {
+  return isTerminalPhase(phase) || containers.some(isRunning) ? old.podIP : undefined;
 }
 
 /**

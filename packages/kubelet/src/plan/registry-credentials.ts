@@ -1,14 +1,7 @@
-import type { Secret } from '@naru/api';
+import { isJsonObject, type Secret } from '@naru/api';
 import { DEFAULT_REGISTRY, locateImage } from '@naru/node';
+import { messageOf } from '../errors.ts';
 import type { AuthConfig } from '../runtime-service.ts';
-
-interface Entry {
-  readonly username?: string;
-  readonly password?: string;
-  readonly auth?: string;
-  readonly identitytoken?: string;
-  readonly registrytoken?: string;
-}
 
 /** A credential for a registry, and the Secret that holds it. */
 export interface PullCredential {
@@ -46,37 +39,57 @@ function globMatches(pattern: string, label: string): boolean {
   return label.startsWith(head) && label.endsWith(tail) && label.length >= head.length + tail.length;
 }
 
-function entriesOf(secret: Secret): readonly (readonly [string, Entry])[] {
-  const read = (key: string): Record<string, unknown> => {
-    const data = secret.data?.[key];
-    try {
-      return data === undefined ? {} : (JSON.parse(Buffer.from(data, 'base64').toString()) as Record<string, unknown>);
-    } catch {
-      return {};
-    }
-  };
-  const { auths = {} } = read('.dockerconfigjson') as { readonly auths?: Record<string, Entry> };
-  return [...Object.entries(auths), ...Object.entries(read('.dockercfg') as Record<string, Entry>)];
+/** The properties of a JSON object, or none for null. @throws Error for any other value */
+function propertiesOf(value: unknown, subject: string): readonly (readonly [string, unknown])[] {
+  if (value === undefined || value === null) return [];
+  if (!isJsonObject(value)) throw new Error(`${subject} must be a JSON object`);
+  return Object.entries(value);
 }
 
-/** The credentials in the pull secrets that match an image, longest registry key first. */
+/** Field names are case-insensitive, as for Go's JSON decoder. */
+const fieldOf = (value: unknown, name: string, subject: string): unknown =>
+  propertiesOf(value, subject).findLast(([key]) => key.toLowerCase() === name)?.[1];
+
+/** Decodes the entry of one registry. `auth` overrides `username` and `password`. */
+function authOf(entry: unknown, registry: string): AuthConfig {
+  const subject = `the entry for ${JSON.stringify(registry)}`;
+  const text = (name: string): string => {
+    const value = fieldOf(entry, name, subject) ?? '';
+    if (typeof value !== 'string') throw new Error(`${name} in ${subject} must be a string`);
+    return value;
+  };
+  const tokens = { identityToken: text('identitytoken'), registryToken: text('registrytoken') };
+  if (text('auth') === '') return { username: text('username'), password: text('password'), ...tokens };
+  const [username = '', ...password] = Buffer.from(text('auth'), 'base64').toString().split(':');
+  if (password.length === 0) throw new Error(`auth in ${subject} must be formatted as base64(username:password)`);
+  return { username, password: password.join(':'), ...tokens };
+}
+
+/** The registries of a Secret with their credentials. Errors never quote the Secret's content, except for a registry's name. */
+function entriesOf({ metadata, data = {} }: Secret): readonly { readonly key: string; readonly auth: AuthConfig }[] {
+  const read = (key: string): unknown => {
+    const text = Buffer.from(data[key] ?? '', 'base64').toString();
+    try {
+      return text === '' ? undefined : JSON.parse(text);
+    } catch {
+      throw new Error(`${key} is not valid JSON`);
+    }
+  };
+  try {
+    return [
+      ...propertiesOf(fieldOf(read('.dockerconfigjson'), 'auths', '.dockerconfigjson'), 'auths'),
+      ...propertiesOf(read('.dockercfg'), '.dockercfg'),
+    ].map(([key, entry]) => ({ key, auth: authOf(entry, key) }));
+  } catch (error) {
+    throw new Error(`invalid image pull secret ${JSON.stringify(metadata.name)}: ${messageOf(error)}`, { cause: error });
+  }
+}
+
+/** The credentials in the pull secrets that match an image, longest registry key first. @throws Error if a Secret is malformed */
 export function registryCredentials(image: string, secrets: readonly Secret[]): readonly PullCredential[] {
   return secrets
-    .flatMap((secret) =>
-      entriesOf(secret).map(([key, entry]) => ({ key, entry, secretUid: secret.metadata.uid ?? '' })),
-    )
+    .flatMap((secret) => entriesOf(secret).map((entry) => ({ ...entry, secretUid: secret.metadata.uid ?? '' })))
     .filter(({ key }) => matches(key, image))
     .toSorted((a, b) => b.key.length - a.key.length)
-    .map(({ entry, secretUid }) => {
-      const [username, ...password] = Buffer.from(entry.auth ?? '', 'base64')
-        .toString()
-        .split(':');
-      const auth = {
-        username: entry.username ?? username ?? '',
-        password: entry.password ?? password.join(':'),
-        identityToken: entry.identitytoken ?? '',
-        registryToken: entry.registrytoken ?? '',
-      };
-      return { auth, secretUid };
-    });
+    .map(({ auth, secretUid }) => ({ auth, secretUid }));
 }

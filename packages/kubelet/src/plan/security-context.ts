@@ -1,4 +1,5 @@
 import { allContainers, type Container, type Pod } from '@naru/api';
+import { appArmorProfileOf } from '@naru/api/rules';
 import type {
   Image,
   Int64Value,
@@ -88,7 +89,8 @@ export function sandboxSecurityContext(pod: Pod, options: PodSecurityOptions): L
     namespaceOptions: podNamespaces(pod, options),
     selinuxOptions: own.seLinuxOptions,
     runAsUser: int64(own.runAsUser),
-    runAsGroup: int64(own.runAsGroup),
+    // containerd 1.x refuses a sandbox that has a group but no user.
+    runAsGroup: own.runAsUser === undefined ? undefined : int64(own.runAsGroup),
     supplementalGroups: groupsOf(own),
     supplementalGroupsPolicy: own.supplementalGroupsPolicy as 'Merge' | 'Strict' | undefined,
     // The sandbox must be privileged if any of its containers is.
@@ -113,7 +115,7 @@ export function containerSecurityContext(
   return present({
     namespaceOptions: targetId === undefined ? namespaces : { ...namespaces, pid: 'TARGET' as const, targetId },
     selinuxOptions: own.seLinuxOptions ?? ofPod.seLinuxOptions,
-    runAsUser: runAsUser ?? int64(image.uid),
+    runAsUser: runAsUser ?? int64(image.uid ?? (image.username === undefined ? 0 : undefined)),
     runAsUsername: runAsUser === undefined && image.uid === undefined ? image.username : undefined,
     runAsGroup: int64(own.runAsGroup ?? ofPod.runAsGroup),
     supplementalGroups: groupsOf(ofPod),
@@ -128,7 +130,7 @@ export function containerSecurityContext(
     maskedPaths: isUnmasked ? [] : maskedPaths,
     readonlyPaths: isUnmasked ? [] : readonlyPaths,
     seccomp: seccompOf(own.seccompProfile ?? ofPod.seccompProfile, options),
-    apparmor: appArmorOf(own.appArmorProfile ?? ofPod.appArmorProfile),
+    apparmor: appArmorOf(appArmorProfileOf(pod, container)),
   });
 }
 

@@ -1,9 +1,12 @@
 /** Static pods and their mirror pods (k8s.io/kubernetes/pkg/kubelet/config, pkg/kubelet/pod). */
 import {
+  cloneJson,
   equalJson,
-  isDns1123Subdomain,
+  formatFieldErrors,
   isJsonObject,
   mirrorAnnotation,
+  normalizeZeroValues,
+  pods,
   referencedKind,
   setPodSpecDefaults,
   validateSchema,
@@ -11,6 +14,7 @@ import {
   type Pod,
   type Stored,
 } from '@naru/api';
+import { validateNewPod, validateObjectMeta } from '@naru/api/rules';
 
 const hashAnnotation = 'kubernetes.io/config.hash';
 const sourceAnnotation = 'kubernetes.io/config.source';
@@ -30,12 +34,9 @@ export function staticPod(manifest: unknown, { nodeName, hash }: Manifest): Stor
   const { error } = validateSchema('V1Pod', manifest);
   if (error !== undefined) throw new Error(error);
   const { metadata = {}, spec } = manifest as unknown as Partial<Pod>;
-  const name = `${metadata.name ?? ''}-${nodeName}`;
-  const [wrong] = metadata.name === undefined ? ['metadata.name is required'] : isDns1123Subdomain(name);
-  if (wrong !== undefined) throw new Error(wrong);
-  if (spec === undefined || (spec.containers ?? []).length === 0) throw new Error('spec.containers is required');
-  const nameless = spec.containers.find((each) => (each.name ?? '') === '' || (each.image ?? '') === '');
-  if (nameless !== undefined) throw new Error('each container needs a name and an image');
+  if ((metadata.name ?? '') === '') throw new Error('metadata.name: Required value');
+  if (spec?.containers === undefined) throw new Error('spec.containers: Required value');
+  const name = `${metadata.name}-${nodeName}`;
   setPodSpecDefaults(spec, { isPod: true });
   spec.nodeName = nodeName;
   const tolerations = spec.tolerations ?? [];
@@ -55,7 +56,17 @@ export function staticPod(manifest: unknown, { nodeName, hash }: Manifest): Stor
   };
   const kind = referencedKind(pod);
   if (kind !== undefined) throw new Error(`static pods may not reference ${kind}`);
+  validate(pod);
   return pod;
+}
+
+/** Applies the rules that the API server will apply to the mirror pod. @throws Error that names the invalid fields */
+function validate(pod: Stored<Pod>): void {
+  const mirror = cloneJson(pod);
+  mirror.metadata.annotations = { ...mirror.metadata.annotations, [mirrorAnnotation]: pod.metadata.uid };
+  normalizeZeroValues('V1Pod', mirror);
+  const errors = [...validateObjectMeta(mirror.metadata, pods), ...validateNewPod(mirror)];
+  if (errors.length > 0) throw new Error(`invalid pod: ${formatFieldErrors(errors)}`);
 }
 
 /** Any client can set the source annotation, so this also checks that the pod has no resourceVersion. */

@@ -4,7 +4,7 @@ import { StartError } from '../errors.ts';
 import { expandCommand } from '../plan/environment.ts';
 import { containerHash, specOf } from '../plan/pod-spec.ts';
 import { sidecarAnnotation } from '../plan/restored-pod.ts';
-import { annotations, labels, type ContainerConfig, type RuntimeService } from '../runtime-service.ts';
+import { annotations, labels, type ContainerConfig, type PodSandboxConfig, type RuntimeService } from '../runtime-service.ts';
 import type { ContainerKiller } from './container-killer.ts';
 import { hookFailure, type Hooks } from './lifecycle-hooks.ts';
 import { startFailure } from './pod-events.ts';
@@ -34,9 +34,10 @@ export class ContainerStarter {
    * @throws StartError with the waiting reason of the container
    */
   async start(request: ContainerRequest, terminating: AbortSignal): Promise<void> {
-    const { runtime, setup } = this.#options;
-    const { container, emit } = request;
-    const id = await this.#create(request, await setup.ensureImages(request));
+    const { runtime, setup, sandboxes } = this.#options;
+    const { pod, sandbox, container, emit } = request;
+    const sandboxConfig = sandboxes.config(pod, sandbox.metadata.attempt);
+    const id = await this.#create(request, await setup.ensureImages(request, sandboxConfig), sandboxConfig);
     try {
       await runtime.startContainer(id);
     } catch (error) {
@@ -46,8 +47,8 @@ export class ContainerStarter {
     await this.#postStart(request, id, terminating);
   }
 
-  async #create(request: ContainerRequest, images: ContainerImages): Promise<string> {
-    const { runtime, sandboxes, logger } = this.#options;
+  async #create(request: ContainerRequest, images: ContainerImages, sandboxConfig: PodSandboxConfig): Promise<string> {
+    const { runtime, logger } = this.#options;
     const { pod, sandbox, container, emit } = request;
     let config: ContainerConfig;
     try {
@@ -61,7 +62,7 @@ export class ContainerStarter {
       throw startFailure(emit, 'CreateContainerConfigError', error);
     }
     try {
-      const id = await runtime.createContainer(sandbox.id, config, sandboxes.config(pod, sandbox.metadata.attempt));
+      const id = await runtime.createContainer(sandbox.id, config, sandboxConfig);
       emit({ type: 'Normal', reason: 'Created', message: `Created container: ${container.name}` });
       return id;
     } catch (error) {

@@ -1,10 +1,10 @@
-import { namespaceOf, type Pod, type Secret, type Stored } from '@naru/api';
+import { imageReferenceProblem, namespaceOf, type Pod, type Secret, type Stored } from '@naru/api';
 import type { Clock } from '@naru/component';
 import { messageOf, StartError } from '../errors.ts';
 import { CrashLoopBackoff } from '../plan/crash-loop-backoff.ts';
 import { specOf } from '../plan/pod-spec.ts';
 import { registryCredentials, type PullCredential } from '../plan/registry-credentials.ts';
-import type { Image } from '../runtime-service.ts';
+import type { Image, PodSandboxConfig } from '../runtime-service.ts';
 import type { ObjectCache } from '../object-cache.ts';
 import { ImagePullRecords, type RecordedImages } from './image-pull-records.ts';
 import type { EmitEvent } from './pod-events.ts';
@@ -21,6 +21,8 @@ interface WantedImage {
   readonly name: string;
   /** The pull policy: Always, IfNotPresent or Never. */
   readonly policy: string | undefined;
+  /** Runtimes select signature policies and handlers by it. */
+  readonly sandboxConfig?: PodSandboxConfig;
 }
 
 /** Pulls images for containers and volumes according to their pull policies, one at a time (upstream's image manager). */
@@ -37,11 +39,19 @@ export class ImagePuller {
   }
 
   /** @throws StartError with the waiting reason of the container */
-  async ensure(pod: Stored<Pod>, { name, policy }: WantedImage, emit: EmitEvent): Promise<Image> {
+  async ensure(pod: Stored<Pod>, wanted: WantedImage, emit: EmitEvent): Promise<Image> {
+    const { name, policy } = wanted;
     const { images } = this.#options;
     const quoted = JSON.stringify(name);
+    const problem = imageReferenceProblem(name);
+    if (problem !== undefined) {
+      const message = `Failed to apply default image tag ${quoted}: couldn't parse image name ${quoted}: ${problem}`;
+      emit({ type: 'Warning', reason: 'InspectFailed', message });
+      throw new StartError('InvalidImageName', message);
+    }
     const present = await images.imageStatus(name);
-    const credentials = async (): Promise<readonly PullCredential[]> => await this.#credentialsOf(pod, name);
+    // A malformed Secret grants nothing. The pull then reports it.
+    const credentials = async (): Promise<readonly PullCredential[]> => await this.#credentialsOf(pod, name).catch(() => []);
     if (
       present !== undefined &&
       policy !== 'Always' &&
@@ -56,10 +66,18 @@ export class ImagePuller {
       throw new StartError('ErrImageNeverPull', message);
     }
     this.#checkBackoff(pod, name, emit);
-    await this.#pull(pod, name, emit);
+    await this.#pull(pod, wanted, emit);
     const pulled = await images.imageStatus(name);
     if (pulled === undefined) throw new StartError('ErrImagePull', `image ${quoted} not found after it was pulled`);
     return pulled;
+  }
+
+  /** Records an event if any of the pod's pull secrets cannot be read. Pulls go ahead, since they may not need them. */
+  async reportMissingSecrets(pod: Stored<Pod>, emit: EmitEvent): Promise<void> {
+    const { missing } = await this.#pullSecrets(pod);
+    if (missing.length === 0) return;
+    const message = `Unable to retrieve some image pull secrets (${missing.join(', ')}); attempting to pull the image may not succeed.`;
+    emit({ type: 'Warning', reason: 'FailedToRetrieveImagePullSecret', message });
   }
 
   /** Clears a pod's pull failures and backoff. */
@@ -80,7 +98,8 @@ export class ImagePuller {
     throw new StartError('ImagePullBackOff', `${message}: ${reason}: ${why}`);
   }
 
-  async #pull(pod: Stored<Pod>, name: string, emit: EmitEvent): Promise<void> {
+  async #pull(pod: Stored<Pod>, wanted: WantedImage, emit: EmitEvent): Promise<void> {
+    const { name } = wanted;
     const { clock } = this.#options;
     const key = `${pod.metadata.uid}/${name}`;
     const quoted = JSON.stringify(name);
@@ -91,7 +110,7 @@ export class ImagePuller {
       await before;
       const began = clock.monotonic();
       const credentials = await this.#credentialsOf(pod, name);
-      await this.#records.record(name, async () => await this.#tryCredentials(name, credentials));
+      await this.#records.record(name, async () => await this.#tryCredentials(wanted, credentials));
       return began;
     })();
     this.#last = pull.catch(() => undefined);
@@ -113,24 +132,29 @@ export class ImagePuller {
   }
 
   async #credentialsOf(pod: Stored<Pod>, name: string): Promise<readonly PullCredential[]> {
-    const { objects } = this.#options;
-    const { uid } = pod.metadata;
-    const namespace = namespaceOf(pod);
-    const secrets: Secret[] = [];
-    for (const { name: secret = '' } of specOf(pod).imagePullSecrets ?? []) {
-      // A missing pull secret is skipped, as upstream, since the pull may not need it.
-      const found = await objects.secret({ namespace, uid }, secret);
-      if (found !== undefined) secrets.push(found);
+    return registryCredentials(name, (await this.#pullSecrets(pod)).found);
+  }
+
+  async #pullSecrets(pod: Stored<Pod>): Promise<{ readonly found: readonly Secret[]; readonly missing: readonly string[] }> {
+    const reference = { namespace: namespaceOf(pod), uid: pod.metadata.uid };
+    const found: Secret[] = [];
+    const missing: string[] = [];
+    for (const { name = '' } of specOf(pod).imagePullSecrets ?? []) {
+      // The API accepts an empty name, which Helm charts often produce.
+      if (name === '') continue;
+      const secret = await this.#options.objects.secret(reference, name).catch(() => undefined);
+      if (secret === undefined) missing.push(name);
+      else found.push(secret);
     }
-    return registryCredentials(name, secrets);
+    return { found, missing };
   }
 
   /** Pulls with each credential until one succeeds, and returns that one. Without credentials, the pull is anonymous. */
-  async #tryCredentials(name: string, credentials: readonly PullCredential[]): Promise<PullCredential | undefined> {
+  async #tryCredentials({ name, sandboxConfig }: WantedImage, credentials: readonly PullCredential[]): Promise<PullCredential | undefined> {
     let failure: unknown;
     for (const credential of credentials.length === 0 ? [undefined] : credentials) {
       try {
-        await this.#options.images.pullImage(name, credential?.auth);
+        await this.#options.images.pullImage(name, credential?.auth, sandboxConfig);
         return credential;
       } catch (error) {
         failure = error;

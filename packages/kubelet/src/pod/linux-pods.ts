@@ -1,6 +1,7 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Container, Pod, Stored } from '@naru/api';
+import { dottedSysctl } from '@naru/api/rules';
 import {
   dnsConfig,
   hostsFile,
@@ -49,7 +50,7 @@ export class LinuxPods {
       linux: {
         cgroupParent: this.cgroups.parentOf(pod),
         securityContext: sandboxSecurityContext(pod, { userNamespace: this.#userNamespace(pod) }),
-        sysctls: Object.fromEntries(sysctls.map(({ name, value }) => [name, value])),
+        sysctls: Object.fromEntries(sysctls.map(({ name, value }) => [dottedSysctl(name), value])),
       },
     };
   }

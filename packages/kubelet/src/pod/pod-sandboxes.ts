@@ -62,6 +62,8 @@ export class PodSandboxes {
     } catch (error) {
       const message = `Failed to create pod sandbox: ${messageOf(error)}`;
       recorder.event(pod, { type: 'Warning', reason: 'FailedCreatePodSandBox', message });
+      // Some runtimes leave a stopped sandbox behind after each failure. The next failure or success retries the removal.
+      await this.collectGarbage(pod.metadata.uid).catch(() => undefined);
       throw error;
     }
   }

@@ -36,7 +36,7 @@ export type RuntimeContainerConfig = Pick<
 
 export interface ContainerSetup {
   /** Pulls images as the pull policies require. @throws StartError */
-  ensureImages(request: ContainerRequest): Promise<ContainerImages>;
+  ensureImages(request: ContainerRequest, sandboxConfig: PodSandboxConfig): Promise<ContainerImages>;
   /** Also creates the host files and mounts that the config refers to. */
   containerConfig(request: ContainerRequest, images: ContainerImages): Promise<RuntimeContainerConfig>;
 }

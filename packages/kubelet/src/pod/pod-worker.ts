@@ -1,4 +1,4 @@
-import { allContainers, parseTime, type Pod, type PodStatus, type Stored } from '@naru/api';
+import { allContainers, equalJson, parseTime, type Pod, type PodStatus, type Stored } from '@naru/api';
 import { backoffMs, type Cancel, type Environment } from '@naru/component';
 import { messageOf, StartError } from '../errors.ts';
 import type { Refusal } from '../plan/admit.ts';
@@ -32,6 +32,13 @@ const retry = { baseMs: 1000, maxMs: 60_000, jitter: 0.2 };
 const START_RETRY_MS = 10_000;
 const BACKOFF_EVENT_REASON = 'BackOff';
 
+/** A failed start of a container. */
+interface FailedStart {
+  readonly retryAt: number;
+  /** See `ContainerToStart`. */
+  readonly lastFinishedAt: number | undefined;
+}
+
 interface PodWorkerOptions extends Omit<Environment, 'uuid'> {
   readonly runtime: RuntimeService;
   readonly sandboxes: PodSandboxes;
@@ -61,6 +68,8 @@ export class PodWorker {
   readonly uid: string;
   readonly #options: PodWorkerOptions;
   readonly #waiting = new Map<string, WaitingReason>();
+  /** By container name. It keeps other triggers, such as the status write that reports a failure, from repeating the start. */
+  readonly #failedStarts = new Map<string, FailedStart>();
   /** By container name, the id of the last container that the kubelet killed in order to restart it. */
   readonly #killed = new Map<string, string>();
   /** Aborts when the pod starts to terminate, which cancels the wait for a postStart hook. */
@@ -117,6 +126,7 @@ export class PodWorker {
   }
 
   update(pod: Stored<Pod>): void {
+    if (!equalJson(pod.spec, this.#desired.spec)) this.#failedStarts.clear();
     this.#desired = pod;
     this.#pod = this.#options.resizer.allocated(pod);
     if (pod.metadata.deletionTimestamp !== undefined) this.#terminating.abort();
@@ -149,6 +159,17 @@ export class PodWorker {
   /** Resolves when the API has the pod's latest status. */
   async reported(): Promise<void> {
     await this.#options.statuses.flushed(this.uid);
+  }
+
+  /** Schedules a sync that retries failed starts immediately, because something that the pod depends on has changed. */
+  retry(): void {
+    this.#failedStarts.clear();
+    this.wake();
+  }
+
+  /** Schedules a sync, unless the last one failed: a failed sandbox creation must not cut its own backoff short. */
+  sandboxStopped(): void {
+    if (this.#failures === 0) this.wake();
   }
 
   /** Schedules a sync. */
@@ -265,7 +286,7 @@ export class PodWorker {
     if (runtime.sandboxes.length > 0 || phase !== 'Pending') return;
     const refusal = await this.#options.admit(this.#pod);
     if (refusal === undefined) return;
-    this.#failure = { reason: refusal.reason, message: `Pod was rejected: ${refusal.message}` };
+    this.#failure = { reason: refusal.reason, message: `Pod was rejected: ${refusal.message}`, isRejection: true };
     this.#event('Warning', refusal.reason, refusal.message);
   }
 
@@ -311,6 +332,9 @@ export class PodWorker {
     const actions = this.#actions(runtime);
     const sandbox = readySandbox(runtime);
     if (actions.killPod) {
+      if (actions.createSandbox !== undefined)
+        this.#event('Normal', 'SandboxChanged', 'Pod sandbox changed, it will be killed and re-created.');
+      for (const { id, metadata } of actions.createSandbox?.survivors ?? []) this.#killed.set(metadata.name, id);
       await killer.killPod(this.#pod, runtime, gracePeriodSeconds(this.#pod));
       await this.#stopSandboxes(runtime);
       if (actions.createSandbox === undefined) {
@@ -374,7 +398,7 @@ export class PodWorker {
       this.#options.signal.throwIfAborted();
       // Start no more containers if the pod was deleted in the meantime.
       if (this.#isGone || this.#pod.metadata.deletionTimestamp !== undefined) return undefined;
-      const wait = this.#inBackoff(start);
+      const wait = this.#retryTime(start) ?? this.#inBackoff(start);
       if (wait !== undefined) {
         next = this.#earliest(next, wait);
         continue;
@@ -387,11 +411,16 @@ export class PodWorker {
         await this.#options.starter.start(request, this.#terminating.signal);
         this.#waiting.delete(start.name);
         this.#killed.delete(start.name);
+        this.#failedStarts.delete(start.name);
       } catch (error) {
         if (!(error instanceof StartError)) throw error;
         this.#waiting.set(start.name, { reason: error.reason, message: error.message });
         // A container that was created but failed to start exits, which triggers the retry. Other failures need this timer.
-        next = this.#earliest(next, this.#options.clock.now() + START_RETRY_MS);
+        const retryAt = this.#options.clock.now() + START_RETRY_MS;
+        next = this.#earliest(next, retryAt);
+        // Image pulls have their own backoff, which the next sync reports.
+        if (error.reason !== 'ErrImagePull')
+          this.#failedStarts.set(start.name, { retryAt, lastFinishedAt: start.lastFinishedAt });
       }
       started = true;
     }
@@ -411,6 +440,13 @@ export class PodWorker {
     const next = await this.#options.resizer.update(this.#pod, containers);
     this.#report(await this.#readRuntime());
     return next;
+  }
+
+  /** When a failed start may be repeated, or undefined if now. If it left an exited container, the restart backoff applies. */
+  #retryTime({ name, lastFinishedAt }: ContainerToStart): number | undefined {
+    const failed = this.#failedStarts.get(name);
+    if (failed === undefined || failed.lastFinishedAt !== lastFinishedAt) return undefined;
+    return this.#options.clock.now() < failed.retryAt ? failed.retryAt : undefined;
   }
 
   /** The key includes the container's hash, so that a new image resets the backoff. */

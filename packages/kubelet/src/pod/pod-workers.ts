@@ -2,7 +2,7 @@ import { isMirrorPod, type Pod, type Stored } from '@naru/api';
 import type { Informer } from '@naru/client';
 import type { Clock, Logger } from '@naru/component';
 import { restoredPod } from '../plan/restored-pod.ts';
-import { labels, type RuntimeService } from '../runtime-service.ts';
+import { labels, type PodSandbox, type RuntimeService } from '../runtime-service.ts';
 import type { PodStorage } from './pod-storage.ts';
 import type { PodWorker } from './pod-worker.ts';
 import type { StatusManager } from './status-manager.ts';
@@ -11,6 +11,8 @@ import type { StatusManager } from './status-manager.ts';
 export interface SyncPolicy {
   /** The period of the container relist, which catches missed runtime events. */
   readonly relistMs: number;
+  /** The period of the sandbox relist. Absent if sandboxes cannot stop on their own. */
+  readonly sandboxRelistMs?: number | undefined;
   /** The period at which every pod is synced without a trigger; undefined for never. */
   readonly resyncMs: number | undefined;
   /** Whether an update from the API triggers a sync. */
@@ -38,6 +40,8 @@ export class PodWorkers implements AsyncDisposable {
   #hasAllPods = false;
   /** The containers seen at the last relist, by id. */
   #seen = new Map<string, { readonly state: string; readonly podUid: string }>();
+  /** The sandboxes seen at the last relist, by id. */
+  #sandboxes = new Map<string, PodSandbox>();
 
   constructor(options: PodWorkersOptions) {
     this.#options = options;
@@ -94,27 +98,31 @@ export class PodWorkers implements AsyncDisposable {
   watchRuntime(): void {
     if (this.#watchesRuntime) return;
     this.#watchesRuntime = true;
-    const { runtime, signal, clock, syncPolicy } = this.#options;
-    const { relistMs, resyncMs } = syncPolicy;
-    runtime.onContainerEvent(({ podUid }) => this.wake(podUid));
-    const relist = (): void => {
-      if (signal.aborted) return;
-      this.#relist()
-        .catch((error: unknown) => this.#options.logger.warn({ err: error }, 'failed to list containers'))
-        .finally(() => clock.after(relistMs, relist));
-    };
-    clock.after(relistMs, relist);
-    if (resyncMs === undefined) return;
-    const resync = (): void => {
-      if (signal.aborted) return;
+    const { runtime, logger, syncPolicy } = this.#options;
+    runtime.onContainerEvent(({ podUid }) => this.#workers.get(podUid)?.wake());
+    this.#repeat(syncPolicy.relistMs, async () => {
+      await this.#relist().catch((error: unknown) => logger.warn({ err: error }, 'failed to list containers'));
+    });
+    this.#repeat(syncPolicy.sandboxRelistMs, async () => {
+      await this.#relistSandboxes().catch((error: unknown) => logger.debug({ err: error }, 'failed to list sandboxes'));
+    });
+    this.#repeat(syncPolicy.resyncMs, async () => {
       for (const worker of this.#workers.values()) worker.wake();
-      clock.after(resyncMs, resync);
-    };
-    clock.after(resyncMs, resync);
+    });
   }
 
+  /** Runs a task that does not reject with a pause of `periodMs` before each run; never if that is undefined. */
+  #repeat(periodMs: number | undefined, task: () => Promise<void>): void {
+    const { clock, signal } = this.#options;
+    if (periodMs === undefined) return;
+    clock.after(periodMs, () => {
+      if (!signal.aborted) void task().then(() => this.#repeat(periodMs, task));
+    });
+  }
+
+  /** Syncs a pod because something that it depends on has changed, such as a volume or a Secret. */
   wake(podUid: string): void {
-    this.#workers.get(podUid)?.wake();
+    this.#workers.get(podUid)?.retry();
   }
 
   /** Waits for the syncs in progress. The signal must have aborted, or new ones can start. */
@@ -167,7 +175,17 @@ export class PodWorkers implements AsyncDisposable {
     }
     for (const [id, { podUid }] of this.#seen) if (!now.has(id)) changed.add(podUid);
     this.#seen = now;
-    for (const uid of changed) this.wake(uid);
+    for (const uid of changed) this.#workers.get(uid)?.wake();
+  }
+
+  /** Wakes the pods whose sandboxes have stopped or disappeared since the last relist. No container event reports that. */
+  async #relistSandboxes(): Promise<void> {
+    const before = this.#sandboxes;
+    const now = new Map((await this.#options.runtime.listPodSandbox()).map((each) => [each.id, each]));
+    this.#sandboxes = now;
+    for (const [id, { metadata }] of new Map([...before, ...now]))
+      if (before.get(id)?.state !== 'SANDBOX_NOTREADY' && now.get(id)?.state !== 'SANDBOX_READY')
+        this.#workers.get(metadata.uid)?.sandboxStopped();
   }
 
   /** Gracefully terminates the pods that were deleted while the kubelet was down, and removes the files of unknown pods. */

@@ -30,6 +30,8 @@ import type { PartsDependencies, RuntimeParts } from './runtime-parts.ts';
 export const userAgent = `kube-probe/${kubernetesRelease.major}.${kubernetesRelease.minor}`;
 /** Pods are synced this often even without an event, in case a change to a volume's source was missed. */
 const RESYNC_MS = 60_000;
+/** How soon the death of a sandbox's pause process is noticed. */
+const SANDBOX_RELIST_MS = 2000;
 
 interface HostRuntime {
   readonly runtime: RuntimeService;
@@ -127,7 +129,7 @@ export function createHostParts(
       hooks,
       recorder,
       devices,
-      syncPolicy: { relistMs, resyncMs: RESYNC_MS, needsSync: () => true, reportsFinalStatus: true },
+      syncPolicy: { relistMs, sandboxRelistMs: isolates ? SANDBOX_RELIST_MS : undefined, resyncMs: RESYNC_MS, needsSync: () => true, reportsFinalStatus: true },
     },
     volumes,
     localVolumes,

@@ -1,4 +1,5 @@
 import { join } from 'node:path';
+import { canLoadAppArmorProfiles } from '@naru/node';
 import { pauseImageName } from './built-in-images.ts';
 
 interface ContainerdOptions {
@@ -43,7 +44,7 @@ disabled_plugins = [
   sandbox_image = ${quote(pauseImageName)}
   stream_server_address = "127.0.0.1"
   stream_server_port = "0"
-  disable_apparmor = true
+  disable_apparmor = ${!canLoadAppArmorProfiles()}
   restrict_oom_score_adj = ${restrictOomScoreAdj}
   [${cri}.containerd]
     default_runtime_name = "runc"

@@ -1,9 +1,10 @@
 import { join } from 'node:path';
 import { runtimeClasses, type Pod, type Stored } from '@naru/api';
 import type { Client } from '@naru/client';
+import { isAppArmorEnabled } from '@naru/node';
 import { unlessAborted } from '../../abort.ts';
 import { StartError } from '../../errors.ts';
-import type { Refusal } from '../../plan/admit.ts';
+import { refuseAppArmor, type Refusal } from '../../plan/admit.ts';
 import { hasLimits } from '../../plan/linux-resources.ts';
 import { specOf } from '../../plan/pod-spec.ts';
 import { handlerSupports, refuseGroupsPolicy, userNamespaceProblem } from '../../plan/runtime-features.ts';
@@ -56,7 +57,7 @@ export class CriPodSetup implements PodSetup {
   }
 
   refusal(pod: Stored<Pod>): Refusal | undefined {
-    return refuseGroupsPolicy(pod, this.#options.features());
+    return refuseGroupsPolicy(pod, this.#options.features()) ?? (isAppArmorEnabled() ? undefined : refuseAppArmor(pod));
   }
 
   async selectHandler(pod: Stored<Pod>): Promise<Pick<PodSandboxConfig, 'runtimeHandler'>> {
@@ -88,13 +89,22 @@ export class CriPodSetup implements PodSetup {
     this.#options.puller.forget(podUid);
   }
 
-  async ensureImages(request: ContainerRequest): Promise<ContainerImages> {
-    const { puller, signal } = this.#options;
+  async ensureImages(request: ContainerRequest, sandboxConfig: PodSandboxConfig): Promise<ContainerImages> {
+    const { puller, recorder, signal } = this.#options;
     const { pod, container, emit } = request;
-    // A pull can take minutes, and must not delay the kubelet's shutdown.
-    const volumes = await unlessAborted(this.#ensureImageVolumes(request), signal);
-    const wanted = { name: container.image ?? '', policy: container.imagePullPolicy };
-    return { image: await unlessAborted(puller.ensure(pod, wanted, emit), signal), volumes };
+    const ensure = async (): Promise<ContainerImages> => {
+      await puller.reportMissingSecrets(pod, (event) => recorder.event(pod, event));
+      const volumes = await this.#ensureImageVolumes(request, sandboxConfig);
+      const wanted = { name: container.image ?? '', policy: container.imagePullPolicy, sandboxConfig };
+      return { image: await puller.ensure(pod, wanted, emit), volumes };
+    };
+    try {
+      // A pull can take minutes, and must not delay the kubelet's shutdown.
+      return await unlessAborted(ensure(), signal);
+    } catch (error) {
+      if (error instanceof StartError) emit({ type: 'Warning', reason: 'Failed', message: `Error: ${error.reason}` });
+      throw error;
+    }
   }
 
   async containerConfig(request: ContainerRequest, images: ContainerImages): Promise<RuntimeContainerConfig> {
@@ -123,25 +133,19 @@ export class CriPodSetup implements PodSetup {
     };
   }
 
-  /**
-   * Pulls the image volumes that the container mounts. Pull events are recorded on the pod, and a failure also on the container.
-   */
-  async #ensureImageVolumes(request: ContainerRequest): Promise<ReadonlyMap<string, ImageSpec>> {
+  /** Pulls the image volumes that the container mounts. Their events are recorded on the pod. */
+  async #ensureImageVolumes(request: ContainerRequest, sandboxConfig: PodSandboxConfig): Promise<ReadonlyMap<string, ImageSpec>> {
     const { puller, recorder } = this.#options;
-    const { pod, container, sandbox, emit } = request;
+    const { pod, container, sandbox } = request;
     const found = new Map<string, ImageSpec>();
     for (const { name, image } of specOf(pod).volumes ?? []) {
       if (image === undefined || container.volumeMounts?.some((mount) => mount.name === name) !== true) continue;
       const { reference = '', pullPolicy: policy } = image;
-      try {
-        const { id } = await puller.ensure(pod, { name: reference, policy }, (event) => recorder.event(pod, event));
+const wanted = { name: reference, policy, sandboxConfig };
+const { id } = await puller.ensure(pod, wanted, (event) => recorder.event(pod, event));
         const { runtimeHandler = '' } = sandbox;
         const annotations = pod.metadata.annotations ?? {};
         found.set(name, { image: id, userSpecifiedImage: reference, runtimeHandler, annotations });
-      } catch (error) {
-        if (error instanceof StartError) emit({ type: 'Warning', reason: 'Failed', message: `Error: ${error.reason}` });
-        throw error;
-      }
     }
     return found;
   }

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { defaultPullPolicy } from '../src/pull-policy.ts';
+import { defaultPullPolicy } from '../src/image-reference.ts';
 
 const digest = `@sha256:${'0'.repeat(64)}`;
 
