@@ -358,7 +358,9 @@ export class Kubelet implements AsyncDisposable {
     if (this.#shutdown?.isShuttingDown === true)
       return { reason: 'NodeShutdown', message: 'Pod was rejected as the node is shutting down.' };
     const refused =
-      refuseSysctls(pod, this.#options.allowedUnsafeSysctls ?? []) ?? refuseOperatingSystem(pod) ?? this.#parts.pods.setup.refusal?.(pod);
+      refuseSysctls(pod, this.#options.allowedUnsafeSysctls ?? []) ??
+      refuseOperatingSystem(pod) ??
+      this.#parts.pods.setup.refusal?.(pod);
     if (refused !== undefined) return refused;
     const node = this.#nodeAgent?.node;
     if (node === undefined) return undefined;

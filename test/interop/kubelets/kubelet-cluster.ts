@@ -60,7 +60,14 @@ export class KubeletCluster implements AsyncDisposable {
     const machines = this.#machines;
     await this.#shareHostDirectory();
     const flags = ['--kv=1', '--apiservers=1', '--nodes=0', '--runtime=containerd', `--port-base=${PORT_BASE}`];
-    await machines.naru(CONTROL, 'up', '--detach', `--listen=${machines.addressOf(CONTROL)}`, `--insecure-registry=${REGISTRY}`, ...flags);
+    await machines.naru(
+      CONTROL,
+      'up',
+      '--detach',
+      `--listen=${machines.addressOf(CONTROL)}`,
+      `--insecure-registry=${REGISTRY}`,
+      ...flags,
+    );
     this.#spawn(CONTROL, 'kubectl', [this.#kubeconfigFlag, 'proxy', `--unix-socket=${this.#socket}`]).stderr?.resume();
     const archive = join(this.#directory, 'busybox.tar');
     await writeBusyboxImage(archive, { name: IMAGE, busybox });
@@ -162,7 +169,9 @@ export class KubeletCluster implements AsyncDisposable {
     await mkdir(layout);
     await run('tar', ['-xf', archive, '-C', layout]);
     const script = join(import.meta.dirname, 'private-registry.ts');
-    this.#spawn(CONTROL, process.execPath, [script, REGISTRY, layout, REGISTRY_CREDENTIALS]).stderr?.pipe(process.stderr);
+    this.#spawn(CONTROL, process.execPath, [script, REGISTRY, layout, REGISTRY_CREDENTIALS]).stderr?.pipe(
+      process.stderr,
+    );
   }
 
   async #shareHostDirectory(): Promise<void> {

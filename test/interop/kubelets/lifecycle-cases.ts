@@ -43,7 +43,11 @@ const sandboxCases: readonly KubeletCase[] = [
   {
     name: 'a sandbox dies under the restart policy Never',
     steps: [
-      ...deadSandbox('sandbox-never', { containers: [container('trap "exit 7" TERM; echo ready; sleep 1000 & wait')] }, 'phase Failed'),
+      ...deadSandbox(
+        'sandbox-never',
+        { containers: [container('trap "exit 7" TERM; echo ready; sleep 1000 & wait')] },
+        'phase Failed',
+      ),
       { pod: 'sandbox-never', until: 'ends' },
       { events: 'sandbox-never', reasons: ['Killing'] },
     ],
@@ -61,7 +65,9 @@ const sandboxCases: readonly KubeletCase[] = [
             container('echo init >> /v/runs', { name: 'init', volumeMounts: [{ name: 'v', mountPath: '/v' }] }),
             container(STAY_UNTIL_TERM, { name: 'side', restartPolicy: 'Always' }),
           ],
-          containers: [container(`cat /v/runs; ${STAY_UNTIL_TERM}`, { volumeMounts: [{ name: 'v', mountPath: '/v' }] })],
+          containers: [
+            container(`cat /v/runs; ${STAY_UNTIL_TERM}`, { volumeMounts: [{ name: 'v', mountPath: '/v' }] }),
+          ],
         },
         'container c, 1 restarts: running',
       ),
@@ -71,11 +77,21 @@ const sandboxCases: readonly KubeletCase[] = [
   },
 ];
 
-function rejected(name: string, reason: string, { metadata = {}, spec }: { readonly metadata?: Pod['metadata']; readonly spec?: Partial<PodSpec> }): KubeletCase {
+function rejected(
+  name: string,
+  reason: string,
+  { metadata = {}, spec }: { readonly metadata?: Pod['metadata']; readonly spec?: Partial<PodSpec> },
+): KubeletCase {
   return {
     name: `admission: ${name}`,
     steps: [
-      { pod: name, metadata, spec: { containers: [container('true')], ...spec }, until: 'ends', details: ['qosClass', 'conditions', 'podIP'] },
+      {
+        pod: name,
+        metadata,
+        spec: { containers: [container('true')], ...spec },
+        until: 'ends',
+        details: ['qosClass', 'conditions', 'podIP'],
+      },
       { events: name, reasons: [reason] },
     ],
     expected: new RegExp(`phase Failed\nreason ${reason}: Pod was rejected: `, 'u'),
@@ -100,10 +116,16 @@ function withSysctls(name: string, values: Readonly<Record<string, string>>): Ku
 const appArmorAnnotation = 'container.apparmor.security.beta.kubernetes.io/c';
 
 /** What a host without AppArmor does. With it, the default profile runs and a missing one fails at the container's creation. */
-const appArmorCases: readonly KubeletCase[] = isAppArmorEnabled() ? [] : [
-  rejected('apparmor-field', 'AppArmor', { spec: { securityContext: { appArmorProfile: { type: 'RuntimeDefault' } } } }),
-  rejected('apparmor-annotation', 'AppArmor', { metadata: { annotations: { [appArmorAnnotation]: 'localhost/none' } } }),
-];
+const appArmorCases: readonly KubeletCase[] = isAppArmorEnabled()
+  ? []
+  : [
+      rejected('apparmor-field', 'AppArmor', {
+        spec: { securityContext: { appArmorProfile: { type: 'RuntimeDefault' } } },
+      }),
+      rejected('apparmor-annotation', 'AppArmor', {
+        metadata: { annotations: { [appArmorAnnotation]: 'localhost/none' } },
+      }),
+    ];
 
 const admissionCases: readonly KubeletCase[] = [
   rejected('unsafe-sysctl', 'SysctlForbidden', { spec: sysctls({ 'kernel.msgmax': '9000' }) }),
@@ -124,7 +146,9 @@ const admissionCases: readonly KubeletCase[] = [
     'net.ipv4.tcp_wmem': '4096 8192 32768',
   }),
   rejected('windows', 'PodOSNotSupported', { spec: { os: { name: 'windows' } } }),
-  rejected('windows-label', 'PodOSSelectorNodeLabelDoesNotMatch', { metadata: { labels: { 'kubernetes.io/os': 'windows' } } }),
+  rejected('windows-label', 'PodOSSelectorNodeLabelDoesNotMatch', {
+    metadata: { labels: { 'kubernetes.io/os': 'windows' } },
+  }),
   rejected('windows-selector', 'NodeAffinity', { spec: { nodeSelector: { 'kubernetes.io/os': 'windows' } } }),
   ...appArmorCases,
   {
@@ -149,11 +173,18 @@ const admissionCases: readonly KubeletCase[] = [
           const fileOf = (name: string): string => join(cluster.manifestDirectoryOf(node), `${name}.json`);
           for (const [name, spec] of Object.entries(specs)) {
             const metadata = { name, namespace: node, labels: { static: 'yes' } };
-            const pod = { apiVersion: 'v1', kind: 'Pod', metadata, spec: { ...spec, containers: [container(STAY_UNTIL_TERM)] } };
+            const pod = {
+              apiVersion: 'v1',
+              kind: 'Pod',
+              metadata,
+              spec: { ...spec, containers: [container(STAY_UNTIL_TERM)] },
+            };
             await writeFile(fileOf(name), JSON.stringify(pod));
           }
           const mirror = `/api/v1/namespaces/${node}/pods/b-valid-${node}`;
-          await eventually(async () => (await cluster.get<Pod>(mirror)).status?.phase === 'Running', { deadlineMs: 180_000 });
+          await eventually(async () => (await cluster.get<Pod>(mirror)).status?.phase === 'Running', {
+            deadlineMs: 180_000,
+          });
           const sandboxes = await cluster.ctr(node, 'containers', 'list', '--quiet', 'labels.static==yes');
           for (const name of Object.keys(specs)) await rm(fileOf(name));
           return [`sandboxes: ${sandboxes.trim().split('\n').length}`];
@@ -217,7 +248,10 @@ const imageCases: readonly KubeletCase[] = [
     steps: [
       {
         pod: 'bad-name',
-        spec: { imagePullSecrets: [{ name: 'absent' }, { name: 'absent-too' }], containers: [container('true', { image: 'UPPER' })] },
+        spec: {
+          imagePullSecrets: [{ name: 'absent' }, { name: 'absent-too' }],
+          containers: [container('true', { image: 'UPPER' })],
+        },
         until: 'waits',
       },
       { events: 'bad-name', reasons: ['InspectFailed', 'Failed', 'FailedToRetrieveImagePullSecret'] },
@@ -227,7 +261,11 @@ const imageCases: readonly KubeletCase[] = [
   {
     name: 'a missing pull secret does not keep a present image from running',
     steps: [
-      { pod: 'no-secret', spec: { imagePullSecrets: [{ name: 'absent' }], containers: [container('true')] }, until: 'ends' },
+      {
+        pod: 'no-secret',
+        spec: { imagePullSecrets: [{ name: 'absent' }], containers: [container('true')] },
+        until: 'ends',
+      },
       { events: 'no-secret', reasons: ['FailedToRetrieveImagePullSecret'] },
     ],
     expected: /phase Succeeded.*\(absent\)/su,
@@ -267,7 +305,13 @@ const imageCases: readonly KubeletCase[] = [
   },
   {
     name: 'an image without a command',
-    steps: [{ pod: 'no-command', spec: { containers: [{ name: 'c', image: `${REGISTRY}/public/no-command:1` }] }, until: 'waits' }],
+    steps: [
+      {
+        pod: 'no-command',
+        spec: { containers: [{ name: 'c', image: `${REGISTRY}/public/no-command:1` }] },
+        until: 'waits',
+      },
+    ],
     expected: /waiting CreateContainerError .*no command specified/u,
   },
 ];
@@ -278,12 +322,24 @@ export const lifecycleCases: readonly KubeletCase[] = [
   ...imageCases,
   {
     name: "a container's group without a user",
-    steps: [{ pod: 'group', spec: { containers: [container('id -u; id -g', { securityContext: { runAsGroup: 2000 } })] }, until: 'ends' }],
+    steps: [
+      {
+        pod: 'group',
+        spec: { containers: [container('id -u; id -g', { securityContext: { runAsGroup: 2000 } })] },
+        until: 'ends',
+      },
+    ],
     expected: /c: 0\nc: 2000$/u,
   },
   {
     name: "a pod's group without a user",
-    steps: [{ pod: 'pod-group', spec: { securityContext: { runAsGroup: 2000 }, containers: [container('id -u; id -g')] }, until: 'ends' }],
+    steps: [
+      {
+        pod: 'pod-group',
+        spec: { securityContext: { runAsGroup: 2000 }, containers: [container('id -u; id -g')] },
+        until: 'ends',
+      },
+    ],
     expected: /c: 0\nc: 2000$/u,
     differs: "Kubernetes' kubelet gives the sandbox the group too, which containerd 1.x refuses.",
   },

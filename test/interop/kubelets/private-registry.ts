@@ -13,7 +13,8 @@ interface Descriptor {
 
 const [address = '', layout = '', credentials = ''] = process.argv.slice(2);
 const generated = new Map<string, Buffer>();
-const blob = (digest: string): Buffer => generated.get(digest) ?? readFileSync(join(layout, 'blobs', digest.replace(':', '/')));
+const blob = (digest: string): Buffer =>
+  generated.get(digest) ?? readFileSync(join(layout, 'blobs', digest.replace(':', '/')));
 const parse = (data: Buffer): unknown => JSON.parse(data.toString());
 
 function store(value: object): { readonly digest: string; readonly size: number } {

@@ -95,7 +95,10 @@ export function validateProfilesMatch(path: string, { metadata, spec }: PodTempl
 }
 
 /** A container's effective AppArmor profile: its own field, or else its annotation, or else the pod's field. */
-export function appArmorProfileOf({ metadata, spec }: Pod, { name, securityContext }: Container): SecurityProfile | undefined {
+export function appArmorProfileOf(
+  { metadata, spec }: Pod,
+  { name, securityContext }: Container,
+): SecurityProfile | undefined {
   return (
     securityContext?.appArmorProfile ??
     profileOf(metadata.annotations?.[appArmorPrefix + name] ?? '') ??

@@ -39,7 +39,9 @@ export function validateSysctls(path: string, spec: PodSpec): FieldError[] {
     names.add(name);
     const shared = hostNamespaceOf(name, spec);
     if (shared !== undefined)
-      errors.push(fieldInvalid(at, name, `may not be specified when '${shared === 'Net' ? 'hostNetwork' : 'hostIPC'}' is true`));
+      errors.push(
+        fieldInvalid(at, name, `may not be specified when '${shared === 'Net' ? 'hostNetwork' : 'hostIPC'}' is true`),
+      );
     return errors;
   });
 }

@@ -102,7 +102,8 @@ function planNewSandbox({ pod, runtime, killed = noneKilled }: PlanInput): PodAc
     return survivors.some((each) => each === status) || shouldRestart(pod, container, { status, killed });
   });
   if (failsInitialization || !hasWork) {
-    const isAlive = runtime.containers.some(isRunning) || runtime.sandboxes.some(({ state }) => state === 'SANDBOX_READY');
+    const isAlive =
+      runtime.containers.some(isRunning) || runtime.sandboxes.some(({ state }) => state === 'SANDBOX_READY');
     return { killPod: isAlive, ...noContainers };
   }
   const attempt = (runtime.sandboxes[0]?.metadata.attempt ?? -1) + 1;

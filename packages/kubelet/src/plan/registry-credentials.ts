@@ -81,7 +81,9 @@ function entriesOf({ metadata, data = {} }: Secret): readonly { readonly key: st
       ...propertiesOf(read('.dockercfg'), '.dockercfg'),
     ].map(([key, entry]) => ({ key, auth: authOf(entry, key) }));
   } catch (error) {
-    throw new Error(`invalid image pull secret ${JSON.stringify(metadata.name)}: ${messageOf(error)}`, { cause: error });
+    throw new Error(`invalid image pull secret ${JSON.stringify(metadata.name)}: ${messageOf(error)}`, {
+      cause: error,
+    });
   }
 }
 

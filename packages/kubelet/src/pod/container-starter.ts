@@ -4,7 +4,13 @@ import { StartError } from '../errors.ts';
 import { expandCommand } from '../plan/environment.ts';
 import { containerHash, specOf } from '../plan/pod-spec.ts';
 import { sidecarAnnotation } from '../plan/restored-pod.ts';
-import { annotations, labels, type ContainerConfig, type PodSandboxConfig, type RuntimeService } from '../runtime-service.ts';
+import {
+  annotations,
+  labels,
+  type ContainerConfig,
+  type PodSandboxConfig,
+  type RuntimeService,
+} from '../runtime-service.ts';
 import type { ContainerKiller } from './container-killer.ts';
 import { hookFailure, type Hooks } from './lifecycle-hooks.ts';
 import { startFailure } from './pod-events.ts';

@@ -51,7 +51,8 @@ export class ImagePuller {
     }
     const present = await images.imageStatus(name);
     // A malformed Secret grants nothing. The pull then reports it.
-    const credentials = async (): Promise<readonly PullCredential[]> => await this.#credentialsOf(pod, name).catch(() => []);
+    const credentials = async (): Promise<readonly PullCredential[]> =>
+      await this.#credentialsOf(pod, name).catch(() => []);
     if (
       present !== undefined &&
       policy !== 'Always' &&
@@ -135,7 +136,9 @@ export class ImagePuller {
     return registryCredentials(name, (await this.#pullSecrets(pod)).found);
   }
 
-  async #pullSecrets(pod: Stored<Pod>): Promise<{ readonly found: readonly Secret[]; readonly missing: readonly string[] }> {
+  async #pullSecrets(
+    pod: Stored<Pod>,
+  ): Promise<{ readonly found: readonly Secret[]; readonly missing: readonly string[] }> {
     const reference = { namespace: namespaceOf(pod), uid: pod.metadata.uid };
     const found: Secret[] = [];
     const missing: string[] = [];
@@ -150,7 +153,10 @@ export class ImagePuller {
   }
 
   /** Pulls with each credential until one succeeds, and returns that one. Without credentials, the pull is anonymous. */
-  async #tryCredentials({ name, sandboxConfig }: WantedImage, credentials: readonly PullCredential[]): Promise<PullCredential | undefined> {
+  async #tryCredentials(
+    { name, sandboxConfig }: WantedImage,
+    credentials: readonly PullCredential[],
+  ): Promise<PullCredential | undefined> {
     let failure: unknown;
     for (const credential of credentials.length === 0 ? [undefined] : credentials) {
       try {

@@ -401,7 +401,13 @@ export class TestNode implements AsyncDisposable {
         hooks,
         recorder,
         devices,
-        syncPolicy: { relistMs: 10_000, sandboxRelistMs: 2000, resyncMs: 60_000, needsSync: () => true, reportsFinalStatus: true },
+        syncPolicy: {
+          relistMs: 10_000,
+          sandboxRelistMs: 2000,
+          resyncMs: 60_000,
+          needsSync: () => true,
+          reportsFinalStatus: true,
+        },
       },
       { clock, random, logger, signal },
     );

@@ -134,18 +134,21 @@ export class CriPodSetup implements PodSetup {
   }
 
   /** Pulls the image volumes that the container mounts. Their events are recorded on the pod. */
-  async #ensureImageVolumes(request: ContainerRequest, sandboxConfig: PodSandboxConfig): Promise<ReadonlyMap<string, ImageSpec>> {
+  async #ensureImageVolumes(
+    request: ContainerRequest,
+    sandboxConfig: PodSandboxConfig,
+  ): Promise<ReadonlyMap<string, ImageSpec>> {
     const { puller, recorder } = this.#options;
     const { pod, container, sandbox } = request;
     const found = new Map<string, ImageSpec>();
     for (const { name, image } of specOf(pod).volumes ?? []) {
       if (image === undefined || container.volumeMounts?.some((mount) => mount.name === name) !== true) continue;
       const { reference = '', pullPolicy: policy } = image;
-const wanted = { name: reference, policy, sandboxConfig };
-const { id } = await puller.ensure(pod, wanted, (event) => recorder.event(pod, event));
-        const { runtimeHandler = '' } = sandbox;
-        const annotations = pod.metadata.annotations ?? {};
-        found.set(name, { image: id, userSpecifiedImage: reference, runtimeHandler, annotations });
+      const wanted = { name: reference, policy, sandboxConfig };
+      const { id } = await puller.ensure(pod, wanted, (event) => recorder.event(pod, event));
+      const { runtimeHandler = '' } = sandbox;
+      const annotations = pod.metadata.annotations ?? {};
+      found.set(name, { image: id, userSpecifiedImage: reference, runtimeHandler, annotations });
     }
     return found;
   }
