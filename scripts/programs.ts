@@ -186,6 +186,20 @@ export async function ensureContainerd(): Promise<{ readonly busybox: string } |
   }
 }
 
+/** Like `ensureContainerd`, and also installs what container nodes need without root. */
+export async function ensureRootless(): ReturnType<typeof ensureContainerd> {
+  const programs = await ensureContainerd();
+  if (programs === undefined) return undefined;
+  for (const [program, debian] of [
+    ['rootlesskit', 'rootlesskit'],
+    ['slirp4netns', 'slirp4netns'],
+    ['newuidmap', 'uidmap'],
+    ['curl', 'curl'],
+  ] as const)
+    if ((await onPath(program)) === undefined) await installDebian(program, debian);
+  return programs;
+}
+
 /**
  * A Docker engine with Compose, and what makes a Debian image, kept in the cache: unpacked, since an installed engine is a
  * service that starts by itself. @returns the folder that holds their `usr`; undefined where they cannot be had, as `ensureNft`

@@ -1,6 +1,8 @@
 /** A TLS registry that answers to Docker Hub's name inside a compose network, and serves Debian's nginx as every image. */
+import { execFile } from 'node:child_process';
 import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join, relative } from 'node:path';
+import { promisify } from 'node:util';
 import { imageArchive } from '../../packages/naru/src/machine/oci-archive.ts';
 import { imageArchitecture } from '../../packages/naru/src/machine/built-in-images.ts';
 import { CertificateAuthority } from '../../packages/naru/src/pki/certificate-authority.ts';
@@ -56,4 +58,40 @@ export async function prepareRegistry(
   });
   await writeFile(join(dir, 'image.tar'), archive);
   await type(`tar -xf ${join(dir, 'image.tar')} -C ${layout}`);
+}
+
+const NGINX_CONF = `user nobody nogroup;
+events {}
+http { server { listen 80; return 200 "Welcome to nginx $nginx_version\\n"; } }
+`;
+
+/** Like `prepareRegistry`, but without a container engine: writes an OCI layout of this host's `nginx`, for small-internet.ts. */
+export async function writeNginxLayout(layout: string, nginx: string): Promise<void> {
+  const run = promisify(execFile);
+  const libraries = (await run('ldd', [nginx])).stdout.match(/\/\S+/gu) ?? [];
+  const programs = await Promise.all(
+    [nginx, ...libraries].map(async (path) => ({
+      name: path === nginx ? 'usr/sbin/nginx' : path.slice(1),
+      data: await readFile(path),
+      mode: 0o755,
+    })),
+  );
+  const texts = {
+    'etc/nginx/nginx.conf': NGINX_CONF,
+    'etc/passwd': 'root:x:0:0::/:\nnobody:x:65534:65534::/:\n',
+    'etc/group': 'root:x:0:\nnogroup:x:65534:\n',
+  };
+  const archive = imageArchive({
+    name: 'docker.io/library/nginx:latest',
+    architecture: imageArchitecture(),
+    config: { Cmd: ['/usr/sbin/nginx', '-g', 'daemon off;'] },
+    files: [
+      ...programs,
+      ...Object.entries(texts).map(([name, text]) => ({ name, data: Buffer.from(text) })),
+      ...['run', 'var/log/nginx', 'var/lib/nginx'].map((each) => ({ name: `${each}/.keep` })),
+    ],
+  });
+  await mkdir(layout, { recursive: true });
+  await writeFile(`${layout}.tar`, archive);
+  await run('tar', ['-xf', `${layout}.tar`, '-C', layout]);
 }

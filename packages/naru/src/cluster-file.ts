@@ -56,6 +56,7 @@ function merge(dataDir: string, chosen: Chosen, made: Chosen | undefined): Clust
     joinable: chosen.joinable ?? made?.joinable,
     egress: chosen.egress ?? made?.egress,
     registries: { ...made?.registries, ...chosen.registries },
+    rootless: made?.rootless,
     nodeCapacity: chosen.nodeCapacity ?? made?.nodeCapacity,
     legacyTokens: chosen.legacyTokens ?? made?.legacyTokens,
     certificateValidityMs: chosen.certificateValidityMs ?? made?.certificateValidityMs,

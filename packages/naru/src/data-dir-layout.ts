@@ -44,6 +44,7 @@ export const layouts = {
     },
     store: { 'state|restoring|kv-\\d+\\.(empty|prepared|replacement)': 'file' },
     'kv-\\d+(\\.(before-restore|interrupted-restore|restoring))?': { 'member(\\.restoring|\\.replaced-\\w+)?': 'tree' },
+    'rootlesskit-state': 'tree',
     'node-\\d+': kubeletRoot,
     'containerd-\\d+': containerd,
   },

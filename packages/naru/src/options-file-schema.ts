@@ -35,6 +35,10 @@ export const clusterFileSchema = named(
       joinable: boolean,
       egress: boolean,
       registries,
+      rootless: object(
+        { cgroups: enumOf(['systemd', 'current', 'none'] as const) },
+        { required: ['cgroups'], additionalProperties: true },
+      ),
       nodeCapacity: string,
       legacyTokens: boolean,
       certificateValidityMs: number,

@@ -141,6 +141,14 @@ export function machinePlacement(options: ClusterOptions): Placement {
       health: LOOPBACK,
     },
     advertiseAddress: hostAddress,
+    ...(options.rootless === undefined
+      ? {}
+      : {
+          publishedIngressPorts: {
+            http: portBase + portOffsets.ingressHttp,
+            https: portBase + portOffsets.ingressHttps,
+          },
+        }),
     hostProxy: hostAddress === undefined ? undefined : { address: hostAddress, ownsFirewall: false },
   };
 }

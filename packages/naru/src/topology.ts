@@ -59,6 +59,11 @@ export interface ClusterOptions {
   /** Whether container nodes can reach external networks through NAT. */
   readonly egress?: boolean | undefined;
   readonly registries?: RegistryOptions | undefined;
+  /**
+   * Set if container nodes run without root, in a user namespace. `cgroups` is decided at each start: a new scope of the user's
+   * systemd instance, the current cgroup, or none, and so no resource limits.
+   */
+  readonly rootless?: { readonly cgroups: 'systemd' | 'current' | 'none' } | undefined;
   /** The capacity that each Node reports, in the format of the kubelet's --node-capacity. */
   readonly nodeCapacity?: string | undefined;
   /** Whether ServiceAccounts get Secrets with tokens, as before Kubernetes 1.24. */
@@ -432,6 +437,7 @@ function nodeProcesses(base: Placement, i: number, address: string): ProcessSpec
     'authentication-token-webhook': 'true',
     'authorization-mode': 'Webhook',
     'healthz-bind-address': `${address}:${KUBELET_HEALTH_PORT}`,
+    ...(base.options.rootless?.cgroups === 'none' ? { 'cgroup-driver': 'none' } : {}),
     ...(runtime === 'hollow' ? { 'max-pods': '5000' } : {}),
     ...(nodeCapacity === undefined ? {} : { 'node-capacity': nodeCapacity }),
   };

@@ -10,6 +10,9 @@ import { describeJoinedNode } from '../joining/joined-node.ts';
 import { lastGoodJoinOptions } from '../joining/node-file.ts';
 import { releaseMachine } from '../machine/container-machine.ts';
 import { releaseJoinedMachine } from '../machine/joined-machine.ts';
+import { isInNamespaces } from '../rootless/namespace-processes.ts';
+import { isOutsideNamespaces } from '../rootless/rootless-options.ts';
+import { stopNamespaces } from '../rootless/rootlesskit.ts';
 import { componentCommand } from '../supervisor/component-command.ts';
 import { ControlClient } from '../supervisor/control-client.ts';
 import type { ControlAction } from '../supervisor/control-server.ts';
@@ -99,6 +102,10 @@ async function stopInstallation(
 ): Promise<readonly string[] | undefined> {
   const client = new ControlClient(dataDir);
   const ofSupervisor = (await client.isRunning()) ? await stopSupervisor(client, graceMs, context) : undefined;
+  if (isOutsideNamespaces(await lastGoodOptions(dataDir), context.env)) {
+    const ofNamespaces = await stopNamespaces(dataDir, graceMs, context);
+    return ofNamespaces === undefined ? ofSupervisor : [...(ofSupervisor ?? []), ...ofNamespaces];
+  }
   if (ofSupervisor !== undefined && ofSupervisor.length > 0) return ofSupervisor;
   const installation = await findInstallation(dataDir, context);
   if (installation === undefined) return ofSupervisor;
@@ -143,6 +150,12 @@ To shorten a shutdown in progress, run this command again with --grace-period.`,
     const values = parseFlags(downFlags, flags);
     const dataDir = resolve(context.cwd, values['data-dir']);
     await refuseCompose(dataDir, 'run `docker compose down`');
+    if (isInNamespaces(context.env)) {
+      // `stopNamespaces` runs this command, removes whatever it leaves, and reports the outcome.
+      for (const error of (await stopInstallation(dataDir, values['grace-period'], context)) ?? [])
+        context.remark(error);
+      return 0;
+    }
     context.signal.addEventListener('abort', () => context.remark(SECOND_CTRL_C));
     const shorter = commandLine('down --grace-period 5s', dataDir, context);
     const hint = setTimeout(() => context.remark(`to shorten the wait: ${shorter}`), HINT_MS);

@@ -10,6 +10,7 @@ import { importImages } from '../machine/container-runtimes.ts';
 import { ImageArchive, type ArchivedImage } from '../machine/image-archive.ts';
 import { refuseOtherOwner } from '../machine/machine-claim.ts';
 import { imageArchitecture } from '../machine/built-in-images.ts';
+import { clusterRoot } from '../rootless/namespace-processes.ts';
 import { dataDirFlag, splitArguments, type Command, type CommandContext } from './command.ts';
 
 interface Target {
@@ -33,6 +34,10 @@ async function findTargets(dataDir: string): Promise<readonly Target[]> {
     return [localTarget({ name: joined.nodeName, runFolder })];
   }
   const { containers, options } = await findCluster(dataDir);
+  if (containers !== undefined && options.rootless !== undefined) {
+    const root = await clusterRoot(dataDir);
+    return containers.nodes.map(({ name, runFolder }) => localTarget({ name, runFolder: root + runFolder }));
+  }
   if (containers !== undefined) {
     refuseOtherOwner({ runFolder: containers.runFolder, dataDir });
     return containers.nodes.map(localTarget);

@@ -4,6 +4,8 @@ import { lastGoodOptions } from '../cluster-file.ts';
 import { emptyDataDir, readOwnership } from '../data-dir.ts';
 import { RefusedError } from '../errors.ts';
 import { refuseCompose } from '../find-cluster.ts';
+import { findClusterProcesses, isInNamespaces } from '../rootless/namespace-processes.ts';
+import { resetInUserNamespace } from '../rootless/rootlesskit.ts';
 import { dataDirFlag, parseWords, type Command, type CommandContext } from './command.ts';
 import { findInstallation, stopAll } from './control.ts';
 
@@ -21,9 +23,13 @@ async function removeIfUnused(dataDir: string, cwd: string): Promise<boolean> {
 async function reset(dataDir: string, context: CommandContext): Promise<void> {
   const ownership = await readOwnership(dataDir);
   if (ownership === undefined) return context.print(`nothing to delete: no cluster found in ${dataDir}`);
-  await stopAll(dataDir, context);
-  const etcd = (await lastGoodOptions(dataDir))?.etcd;
-  await (await findInstallation(dataDir, context))?.release();
+  // In a user namespace, this command only deletes: the one that started it has stopped the cluster.
+  if (!isInNamespaces(context.env)) await stopAll(dataDir, context);
+  const { etcd, rootless } = (await lastGoodOptions(dataDir)) ?? {};
+  if (rootless === undefined) await (await findInstallation(dataDir, context))?.release();
+  else if (process.getuid?.() !== 0) return await resetInUserNamespace(dataDir, context);
+  else if (!isInNamespaces(context.env) && (await findClusterProcesses(dataDir)).length > 0)
+    throw new Error('the cluster is still running');
   const left = await emptyDataDir(dataDir, ownership);
   if (left.length > 0) {
     context.print(`deleted naru's files in ${dataDir}; kept these, which naru did not create:`);

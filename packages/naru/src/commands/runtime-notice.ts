@@ -13,7 +13,7 @@ interface Machine {
 
 /** The lines of the start banner that name the runtime and its limits on this machine. */
 export function runtimeNotice(
-  { runtime, egress }: Pick<ClusterOptions, 'runtime' | 'egress'>,
+  { runtime, egress, rootless }: Pick<ClusterOptions, 'runtime' | 'egress' | 'rootless'>,
   { lowestPort, imageCommand }: Machine,
 ): readonly string[] {
   const forImages = `To run images, stop this cluster and run: ${imageCommand}`;
@@ -23,6 +23,7 @@ export function runtimeNotice(
         egress === true
           ? 'Runtime: containerd. Nodes pull images from registries.'
           : 'Runtime: containerd. Import images with `naru load`, or restart with --egress to pull from registries.',
+        ...rootlessNotice(rootless),
       ];
     case 'hollow':
       return ['Runtime: hollow. Pods are reported as Running, but nothing is executed.', forImages];
@@ -35,6 +36,17 @@ export function runtimeNotice(
     default:
       return runtime satisfies never;
   }
+}
+
+function rootlessNotice(rootless: ClusterOptions['rootless']): readonly string[] {
+  if (rootless === undefined) return [];
+  const network =
+    'Without root, this host reaches pods only through the ingress and NodePorts on localhost, or kubectl port-forward.';
+  if (rootless.cgroups !== 'none') return [network];
+  return [
+    network,
+    'CPU and memory limits are not enforced, and pod usage is not measured: that needs a delegated cgroup v2 with cpu, memory and pids.',
+  ];
 }
 
 function lowPortNotice(lowestPort: number): readonly string[] {

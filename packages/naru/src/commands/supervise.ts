@@ -231,7 +231,16 @@ export async function stopLeftovers(
 
 /** Reruns the command as a detached process and waits for readiness. @returns the cluster's status, or undefined on timeout */
 export async function superviseInBackground(
-  { command, dataDir, ...supervised }: Supervised & { readonly command: readonly string[] },
+  {
+    command,
+    launcher = [],
+    dataDir,
+    ...supervised
+  }: Supervised & {
+    readonly command: readonly string[];
+    /** A program, with its arguments, that runs the supervisor. */
+    readonly launcher?: readonly string[] | undefined;
+  },
   context: CommandContext,
 ): Promise<ClusterStatus | undefined> {
   // Build the bundles in the foreground, where the user sees the progress.
@@ -240,7 +249,8 @@ export async function superviseInBackground(
   const logFile = join(dataDir, files.logs, 'supervisor.log');
   const log = openSync(logFile, 'w');
   const args = [...command, `--data-dir=${dataDir}`, `--timeout=${supervised.timeoutMs}ms`];
-  const child = spawn(process.execPath, [commandFile, ...args], {
+  const [program = '', ...rest] = [...launcher, process.execPath, commandFile, ...args];
+  const child = spawn(program, rest, {
     stdio: ['ignore', log, log],
     detached: true,
     env: context.env,

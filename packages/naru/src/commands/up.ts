@@ -21,6 +21,9 @@ import { StoreObserver } from '../observer/store-observer.ts';
 import type { StoreView } from '../observer/store-view.ts';
 import { LOOPBACK, portOffsets } from '../placement.ts';
 import { givenRegistryFlag, parseRegistryFlags, registryFlags } from '../registries/registry-flags.ts';
+import { prepareNamespaces } from '../rootless/namespace-setup.ts';
+import { isOutsideNamespaces, withRootless } from '../rootless/rootless-options.ts';
+import { fixedPorts, prepareLauncher, runLaunched, stopNamespaces } from '../rootless/rootlesskit.ts';
 import { etcdFlags, parseEtcdFlags } from '../store/etcd-flags.ts';
 import { prepareMember } from '../store/member-launch.ts';
 import { describeDegraded, describeFailedQuorum } from '../store/store-advice.ts';
@@ -79,7 +82,7 @@ const upFlags = {
     type: 'string',
     values: containerRuntimes,
     description:
-      'Pod runtime: process (host processes), hollow (simulated pods) or containerd (requires root). (default process)',
+      'Pod runtime: process (host processes), hollow (simulated pods) or containerd (containers). (default process)',
   },
   listen: {
     type: 'string',
@@ -209,6 +212,7 @@ async function superviseHere(
       await renewal;
     },
   };
+  await using _namespaces = await prepareNamespaces(topology, logger);
   await using _machine = await ContainerMachine.prepare(topology, context.env);
   await using probe = await HealthProbe.open(topology);
   const onReady = async (status: ClusterStatus, supervisor: Supervisor): Promise<ReadyServices> =>
@@ -233,8 +237,9 @@ async function superviseHere(
 
 async function superviseDetached(topology: Topology, values: UpFlags, context: CommandContext): Promise<number> {
   const { options } = topology;
+  const launcher = isOutsideNamespaces(options, context.env) ? await prepareLauncher(topology, context.env) : undefined;
   const status = await superviseInBackground(
-    { ...supervisedOf(topology, values, context), command: ['up', '--existing'] },
+    { ...supervisedOf(topology, values, context), launcher, command: ['up', '--existing'] },
     context,
   );
   if (status === undefined) return 1;
@@ -243,6 +248,13 @@ async function superviseDetached(topology: Topology, values: UpFlags, context: C
   context.print(`  To watch the store: ${commandLine('watch', options.dataDir, context)}`);
   context.print(`  To stop the cluster: ${commandLine('down', options.dataDir, context)}`);
   return 0;
+}
+
+/** Runs the supervisor of a cluster without root in the foreground. */
+async function superviseInNamespaces(topology: Topology, values: UpFlags, context: CommandContext): Promise<number> {
+  const flags = [`--data-dir=${topology.options.dataDir}`, `--timeout=${values.timeout}ms`];
+  if (values['when-ready'] !== undefined) flags.push(`--when-ready=${values['when-ready']}`);
+  return await runLaunched(await prepareLauncher(topology, context.env), ['up', '--existing', ...flags], context);
 }
 
 async function up(context: CommandContext): Promise<number> {
@@ -261,7 +273,7 @@ async function up(context: CommandContext): Promise<number> {
   await refuseCompose(dataDir, 'run `docker compose up`');
   if (values.existing && !existsSync(join(dataDir, files.cluster)))
     throw new UsageError(`--existing: no cluster found in ${dataDir}`);
-  const options: ClusterOptions = await resolveOptions(dataDir, {
+  const requested = await resolveOptions(dataDir, {
     portBase: values['port-base'],
     kv: values.kv,
     etcd: parseEtcdFlags(values, context.cwd),
@@ -276,6 +288,8 @@ async function up(context: CommandContext): Promise<number> {
     certificateValidityMs: values['certificate-validity-period'],
     extraConfig: values['extra-config'],
   });
+  const options = await withRootless(requested, context.env);
+  const needsNamespaces = isOutsideNamespaces(options, context.env);
   if (options.etcd !== undefined && values.kv !== undefined)
     throw new UsageError('--kv cannot be used with an external etcd (--etcd-servers)');
   if (options.egress === true && options.runtime !== 'containerd')
@@ -297,12 +311,22 @@ async function up(context: CommandContext): Promise<number> {
     return values.detach ? 0 : 1;
   }
   // Before the options are saved: the runtime of a data directory cannot be changed afterwards.
-  if (topology.containers !== undefined) requireContainers(context.env, '--runtime containerd');
+  if (topology.containers !== undefined && !needsNamespaces) requireContainers(context.env, '--runtime containerd');
   const recordClaim = await claimDataDir(dataDir, 'cluster');
-  if (topology.containers !== undefined) refuseOtherOwner({ runFolder: topology.containers.runFolder, dataDir });
+  if (topology.containers !== undefined && options.rootless === undefined)
+    refuseOtherOwner({ runFolder: topology.containers.runFolder, dataDir });
+  if (needsNamespaces && requested.rootless !== undefined) {
+    // New namespaces cannot adopt the pods that a killed supervisor has left.
+    const errors = await stopNamespaces(dataDir, undefined, context);
+    if (errors !== undefined) context.print(['stopped what was left over from a previous run', ...errors].join('\n  '));
+  }
   const leftovers = await killLeftovers(join(dataDir, files.processes));
   if (leftovers.length > 0) context.print(`killed processes left over from a previous run: ${leftovers.join(', ')}`);
-  const taken = await describePortConflict(topology.processes, options.portBase);
+  const taken = await describePortConflict(
+    topology.processes,
+    options.portBase,
+    needsNamespaces ? fixedPorts(topology) : [],
+  );
   if (taken !== undefined) {
     context.print(taken);
     return 1;
@@ -311,6 +335,7 @@ async function up(context: CommandContext): Promise<number> {
   await recordClaim();
   await saveOptions(options);
   await openStoreRecord(topology);
+  if (needsNamespaces && !values.detach) return await superviseInNamespaces(topology, values, context);
   if (!existsSync(join(dataDir, files.adminPem))) context.print('generating certificates');
   // Loaded lazily: the X.509 library is large, and the other commands do not need it.
   const { ensureClusterPki, keepRenewed } = await import('../pki/cluster-pki.ts');

@@ -47,7 +47,8 @@ export class ContainerMachine implements AsyncDisposable {
     const { registries = {} } = options;
     const namespaces = containers.nodes.map(({ namespace }) => namespace);
     resources.use(await relayLoopback(namespaces, loopbackPorts(registries), env));
-    resources.use(await ContainerRuntimes.prepare(nodes, { plugins, registries }));
+    const disableCgroup = options.rootless?.cgroups === 'none';
+    resources.use(await ContainerRuntimes.prepare(nodes, { plugins, registries, disableCgroup }));
     return new ContainerMachine(resources.move());
   }
 

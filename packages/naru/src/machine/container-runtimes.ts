@@ -84,14 +84,22 @@ export class ContainerRuntimes implements AsyncDisposable {
   /** Writes the containerd and CNI configuration of each node. */
   static async prepare(
     nodes: readonly RuntimeDirs[],
-    { plugins, registries = {} }: { readonly plugins: string; readonly registries?: RegistryOptions | undefined },
+    {
+      plugins,
+      registries = {},
+      disableCgroup,
+    }: {
+      readonly plugins: string;
+      readonly disableCgroup?: boolean;
+      readonly registries?: RegistryOptions | undefined;
+    },
   ): Promise<ContainerRuntimes> {
     for (const { containerdDir, runFolder, bridge } of nodes) {
       await mkdir(containerdDir, { recursive: true, mode: 0o711 });
       await mkdir(runFolder, { recursive: true, mode: 0o711 });
       const config = { containerdDir, runFolder, cniPluginDir: plugins, restrictOomScoreAdj: !mayLowerOomScore() };
       const hostsDir = await prepareHostsDirectory(registries, config);
-      const text = withDropIn(containerdConfig({ ...config, hostsDir }), registries.containerdConfig);
+      const text = withDropIn(containerdConfig({ ...config, hostsDir, disableCgroup }), registries.containerdConfig);
       await writeFile(join(containerdDir, 'config.toml'), text);
       await writeFile(join(containerdDir, 'cni.template'), cniTemplate(containerdDir, bridge));
       await repairCniConfig(containerdDir);

@@ -12,6 +12,8 @@ interface ContainerdOptions {
   readonly hostsDir: string;
   /** Set if the host does not allow lowering oom_score_adj. Containers then get no lower value than containerd's own. */
   readonly restrictOomScoreAdj: boolean;
+  /** Set if no cgroup can be created. */
+  readonly disableCgroup?: boolean | undefined;
 }
 
 export const containerdSocket = (runFolder: string): string => join(runFolder, 'containerd.sock');
@@ -29,6 +31,7 @@ export function containerdConfig({
   cniPluginDir,
   hostsDir,
   restrictOomScoreAdj,
+  disableCgroup = false,
 }: ContainerdOptions): string {
   const cri = 'plugins."io.containerd.grpc.v1.cri"';
   return `version = 2
@@ -45,6 +48,7 @@ disabled_plugins = [
   stream_server_address = "127.0.0.1"
   stream_server_port = "0"
   disable_apparmor = ${!canLoadAppArmorProfiles()}
+  disable_cgroup = ${disableCgroup}
   restrict_oom_score_adj = ${restrictOomScoreAdj}
   [${cri}.containerd]
     default_runtime_name = "runc"

@@ -1,5 +1,6 @@
 /** Checks that a cluster's ports are free before any process is started. */
 import { createServer } from 'node:net';
+import { LOOPBACK } from '../placement.ts';
 import type { ProcessSpec } from '../topology.ts';
 
 interface Listener {
@@ -31,14 +32,19 @@ async function isTaken({ host, port }: Listener): Promise<boolean> {
 
 /**
  * A one-line message that names the first port already in use and the remedy; undefined if all ports are free. `portBase` is used
- * to suggest another port range.
+ * to suggest another port range. `others` are further ports of 127.0.0.1.
  */
 export async function describePortConflict(
   processes: readonly ProcessSpec[],
   portBase: number,
+  others: readonly { readonly name: string; readonly port: number }[] = [],
 ): Promise<string | undefined> {
-  for (const spec of processes)
-    for (const listener of listenersOf(spec)) {
+  const users = [
+    ...processes.map((each) => ({ name: each.name, node: each.node, listeners: listenersOf(each) })),
+    ...others.map(({ name, port }) => ({ name, node: undefined, listeners: [{ host: LOOPBACK, port }] })),
+  ];
+  for (const spec of users)
+    for (const listener of spec.listeners) {
       if (!(await isTaken(listener))) continue;
       const { host, port } = listener;
       const advice =
