@@ -4,6 +4,7 @@ import { backupCommand, restoreCommand } from './commands/backup.ts';
 import { downCommand, killCommand, pauseCommand, restartCommand, resumeCommand } from './commands/control.ts';
 import type { Command } from './commands/command.ts';
 import { dashboardCommand } from './commands/dashboard.ts';
+import { doctorCommand } from './commands/doctor.ts';
 import { joinCommand } from './commands/join.ts';
 import { loadCommand } from './commands/load.ts';
 import { logsCommand } from './commands/logs.ts';
@@ -26,6 +27,7 @@ const groups: Readonly<Record<string, Readonly<Record<string, Command>>>> = {
     status: statusCommand,
     logs: logsCommand,
     dashboard: dashboardCommand,
+    doctor: doctorCommand,
   },
   Store: {
     leader: leaderCommand,

@@ -9,7 +9,8 @@ const directory = t.testdir({
   denied: { docker: '#!/bin/sh\necho "permission denied while trying to connect" >&2\nexit 1\n' },
   old: { containerd: '#!/bin/sh\necho containerd github.com/containerd/containerd v1.4.13 abc\n' },
 });
-for (const program of ['working/docker', 'denied/docker', 'old/containerd']) await chmod(join(directory, program), 0o755);
+for (const program of ['working/docker', 'denied/docker', 'old/containerd'])
+  await chmod(join(directory, program), 0o755);
 
 /** Runs `naru doctor` with one directory on the PATH. @returns its exit status and output */
 async function doctor(bin: string, ...argv: readonly string[]): Promise<string> {
