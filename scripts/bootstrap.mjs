@@ -3,7 +3,7 @@
 //
 //   node scripts/bootstrap.mjs FILE.ts [ARGUMENT…]
 
-import { execFileSync, spawn } from 'node:child_process';
+import { execFileSync, execSync, spawn } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { createHash } from 'node:crypto';
 import { dirname, join } from 'node:path';
@@ -48,10 +48,10 @@ function isInstalled() {
 function install() {
   if (isInstalled()) return;
   process.stderr.write('naru: installing dependencies (npm ci)…\n');
-  const npm = process.platform === 'win32' ? 'npm.cmd' : 'npm';
   // Without scripts: `prepare` makes the package, which nobody asked for.
   const options = ['--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error'];
-  execFileSync(npm, ['ci', ...options], { cwd: root, stdio: ['ignore', 2, 2] });
+  // Through a shell, because npm is a batch file on Windows.
+  execSync(`npm ci ${options.join(' ')}`, { cwd: root, stdio: ['ignore', 2, 2] });
 }
 
 /** Adds `file` and all that it imports by relative path, other than types, to `found`. */

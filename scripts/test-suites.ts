@@ -14,7 +14,7 @@ export const machineTests = filesOf(
   'test/e2e/compose*',
   'test/e2e/stateful-apps',
   'test/interop/conformance*',
-  'test/e2e/{autoscaling,containers*,egress,join,kernel-proxy*,landing,package,rootless,runtime-contract,topology,tour}',
+  'test/e2e/{autoscaling,containers*,docker-runtime,egress,join,kernel-proxy*,landing,package,rootless,runtime-contract,topology,tour}',
   'test/interop/{kube-proxy,kubelet-differential}',
 );
 

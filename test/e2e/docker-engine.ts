@@ -7,12 +7,13 @@
  */
 import { execFile, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { cp, mkdir, mkdtemp, realpath, rm, symlink, writeFile } from 'node:fs/promises';
+import { chmod, cp, mkdir, mkdtemp, realpath, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, delimiter, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { eventually } from '@naru/testkit';
 import { debianMirror, ensureDocker, onPath } from '../../scripts/programs.ts';
+import { cachedArchive } from './image-cache.ts';
 
 const run = promisify(execFile);
 const START_TIMEOUT_MS = 60_000;
@@ -63,13 +64,13 @@ export class DockerEngine implements AsyncDisposable {
     };
   }
 
-  /** @returns undefined where there can be none */
-  static async start(): Promise<DockerEngine | undefined> {
+  /** `group` is the ID of a group that may use the engine. @returns undefined where there can be none */
+  static async start({ group }: { readonly group?: number } = {}): Promise<DockerEngine | undefined> {
     const programs = await ensureDocker();
     if (programs === undefined) return undefined;
     const engine = new DockerEngine(await mkdtemp(join(tmpdir(), 'naru-engine-')), programs);
     try {
-      await engine.#start();
+      await engine.#start(group);
       return engine;
     } catch (error) {
       await engine[Symbol.asyncDispose]();
@@ -77,8 +78,9 @@ export class DockerEngine implements AsyncDisposable {
     }
   }
 
-  async #start(): Promise<void> {
+  async #start(group: number | undefined): Promise<void> {
     const folder = this.folder;
+    if (group !== undefined) await chmod(folder, 0o711);
     await mkdir(join(folder, 'config'));
     await symlink(
       join(this.#programs, 'usr', 'libexec', 'docker', 'cli-plugins'),
@@ -93,6 +95,7 @@ export class DockerEngine implements AsyncDisposable {
       '--iptables=false',
       '--ip6tables=false',
       '--ip-forward=false',
+      ...(group === undefined ? [] : [`--group=${group}`]),
     ];
     this.#process = spawn('setpriv', ['--pdeathsig=TERM', 'sh', '-c', GUARDIAN, 'sh', ...flags], {
       env: { ...this.env, FOLDER: folder, BRIDGE: this.bridge },
@@ -129,6 +132,11 @@ export class DockerEngine implements AsyncDisposable {
    * certificates for npm.
    */
   async importNodeImage(name: string): Promise<void> {
+    const archive = await cachedArchive(`node-${process.version}`, async (file) => await this.#writeNodeImage(file));
+    await run('docker', ['import', '--change', 'CMD ["node"]', archive, name], { env: this.env });
+  }
+
+  async #writeNodeImage(archive: string): Promise<void> {
     const layer = join(this.folder, 'layer');
     const local = join(layer, 'usr', 'local');
     const npm = dirname(dirname(await realpath((await onPath('npm')) ?? '')));
@@ -146,7 +154,6 @@ export class DockerEngine implements AsyncDisposable {
     }
     await mkdir(join(local, 'etc'), { recursive: true });
     await writeFile(join(local, 'etc', 'npmrc'), `${settings.join('\n')}\n`);
-    const archive = join(this.folder, 'base.tar');
     const flags = [
       '--quiet',
       '--mode=root',
@@ -158,8 +165,7 @@ export class DockerEngine implements AsyncDisposable {
       env: this.env,
       signal: this.#stop.signal,
     });
-    await run('docker', ['import', '--change', 'CMD ["node"]', archive, name], { env: this.env });
-    await Promise.all([rm(archive), rm(layer, { recursive: true })]);
+    await rm(layer, { recursive: true });
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -44,7 +44,7 @@ async function useCluster(
     const banner = await run(cwd, program, ...args, 'up', '--detach', ...flags);
     t.match(banner, /^ready in /mu);
     t.equal(banner.includes('npx'), program === 'npx', 'npx is suggested only in a project that has naru');
-    t.match(banner, /^To run images, .*: sudo \S+ \S+naru\.mjs up --runtime containerd/mu);
+    t.match(banner, /^To run images, .*: (?:npx )?\S*naru\S* up --runtime (?:docker|containerd)/mu);
     // The demo's cluster may have its NodePort.
     const hello = await readFile(resolve(cwd, examples, 'hello.yaml'), 'utf8');
     await writeFile(join(cwd, 'hello.yaml'), hello.replaceAll('30080', '30082'));
@@ -101,7 +101,7 @@ await t.test('the tarball, installed globally, runs a cluster', async (t) => {
   ]);
   t.strictSame(await pretend('platform', "'darwin'"), [
     1,
-    'naru up requires Linux, but this host runs darwin; use `docker compose up` in a checkout of naru instead\n',
+    'this host runs darwin, but nodes need Linux; run `naru up --runtime docker` to start the cluster in a Docker container\n',
   ]);
 });
 

@@ -31,6 +31,8 @@ export async function writeDurably(path: string, text: string, options: WriteOpt
 
 /** Fsyncs a directory, so that changes to its entries, such as a rename, survive a power loss. */
 export async function syncDirectory(path: string): Promise<void> {
+  // Windows refuses to fsync a directory.
+  if (process.platform === 'win32') return;
   await using directory = await open(path);
   await directory.sync();
 }

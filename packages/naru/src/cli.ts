@@ -2,7 +2,7 @@
 import { helpText, naruVersion, UsageError } from '@naru/component';
 import { backupCommand, restoreCommand } from './commands/backup.ts';
 import { downCommand, killCommand, pauseCommand, restartCommand, resumeCommand } from './commands/control.ts';
-import type { Command } from './commands/command.ts';
+import type { Command, CommandContext } from './commands/command.ts';
 import { dashboardCommand } from './commands/dashboard.ts';
 import { doctorCommand } from './commands/doctor.ts';
 import { joinCommand } from './commands/join.ts';
@@ -16,6 +16,7 @@ import { leaderCommand, statusCommand } from './commands/status.ts';
 import { tokenCommand } from './commands/token.ts';
 import { upCommand } from './commands/up.ts';
 import { watchCommand } from './commands/watch.ts';
+import { runInDocker } from './docker/docker-commands.ts';
 import { NotRunningError, RefusedError } from './errors.ts';
 
 /** The commands, under the headings of `naru --help`. */
@@ -116,7 +117,7 @@ async function main(argv: readonly string[]): Promise<number> {
       stage.abort();
     });
   }
-  return await command.run({
+  const context: CommandContext = {
     argv: rest,
     signal: stop.signal,
     secondSignal: second.signal,
@@ -128,7 +129,8 @@ async function main(argv: readonly string[]): Promise<number> {
     stdout: process.stdout,
     print: (line) => process.stdout.write(`${line}\n`),
     remark: (line) => process.stderr.write(`${line}\n`),
-  });
+  };
+  return (await runInDocker(name, command, context)) ?? (await command.run(context));
 }
 
 async function run(): Promise<void> {

@@ -61,6 +61,7 @@ function merge(dataDir: string, chosen: Chosen, made: Chosen | undefined): Clust
     legacyTokens: chosen.legacyTokens ?? made?.legacyTokens,
     certificateValidityMs: chosen.certificateValidityMs ?? made?.certificateValidityMs,
     extraConfig: chosen.extraConfig ?? made?.extraConfig,
+    launcher: chosen.launcher,
   };
 }
 

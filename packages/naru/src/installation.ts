@@ -31,9 +31,12 @@ export function invocation({ cwd, env }: { readonly cwd: string; readonly env: N
 }
 
 /** The command to suggest for starting a cluster that runs container images. Only a checkout has the Compose file. */
-export function imageClusterCommand(cwd: string): string {
-  if (!existsSync(join(root, 'docker-compose.yml')))
-    return `${scriptAsRoot} up --runtime containerd --egress --data-dir /var/lib/naru`;
+export function imageClusterCommand(place: Parameters<typeof invocation>[0]): string {
+  const { cwd, env } = place;
+  if (!existsSync(join(root, 'docker-compose.yml'))) {
+    const runtime = hasProgram('docker', env['PATH'] ?? '') ? 'docker' : 'containerd --egress';
+    return `${invocation(place)} up --runtime ${runtime} --data-dir .naru-images`;
+  }
   return root === cwd ? 'docker compose up' : `docker compose --project-directory ${root} up`;
 }
 
@@ -41,7 +44,7 @@ export function imageClusterCommand(cwd: string): string {
 export function unsupportedSystem(platform: NodeJS.Platform): string | undefined {
   return platform === 'linux'
     ? undefined
-    : `naru up requires Linux, but this host runs ${platform}; use \`docker compose up\` in a checkout of naru instead`;
+    : `this host runs ${platform}, but nodes need Linux; run \`naru up --runtime docker\` to start the cluster in a Docker container`;
 }
 
 /** The V8 compile cache directory. It defaults to the user's cache, because the package directory may not be writable. */

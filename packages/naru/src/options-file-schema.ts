@@ -1,5 +1,5 @@
 /**
- * Schemas of cluster.json, node.json and ownership.json. Unknown fields are ignored, so that files from later releases stay
+ * Schemas of cluster.json, node.json, docker.json and ownership.json. Unknown fields are ignored, so that files from later releases stay
  * readable.
  */
 import { jsonSchema } from '@naru/component/configuration';
@@ -68,6 +68,21 @@ export const nodeFileSchema = named(
       network,
     },
     { required: ['server', 'nodeName', 'nodeIp', 'labels', 'network'], additionalProperties: true },
+  ),
+);
+
+export const dockerFileSchema = named(
+  'docker-file',
+  object(
+    {
+      name: nonEmptyString,
+      dataDir: nonEmptyString,
+      options: object(
+        { portBase: integer({ minimum: 0, maximum: 65_535 }), nodePorts: string, egress: boolean, listen: string },
+        { required: ['portBase', 'nodePorts', 'egress'], additionalProperties: true },
+      ),
+    },
+    { required: ['name', 'dataDir'], additionalProperties: true },
   ),
 );
 

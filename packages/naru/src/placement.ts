@@ -69,7 +69,7 @@ export interface Placement {
   };
   /** The address that the API server advertises to pods. Default: its first bind address. */
   readonly advertiseAddress: string | undefined;
-  /** The NodePort range to allocate from first, because Compose publishes only these ports. */
+  /** The NodePort range to allocate from first, because Docker publishes only these ports. */
   readonly publishedNodePorts?: string;
   /**
    * The state directory of every store member and kubelet, if each has its own file system. By default each uses a subdirectory
@@ -111,7 +111,7 @@ export function routedNetwork(network: ContainerNetwork): ReturnType<typeof loop
 
 /** The placement of `naru up`: all processes on this machine. */
 export function machinePlacement(options: ClusterOptions): Placement {
-  const { portBase, listen } = options;
+  const { portBase, listen, launcher } = options;
   const block = 4 * (1 + (Math.floor(portBase / PORTS_PER_CLUSTER) % LOOPBACK_BLOCKS));
   const apiserverPort = portBase + portOffsets.apiserver;
   const containers = options.runtime === 'containerd' ? containerNetwork(options) : undefined;
@@ -140,6 +140,15 @@ export function machinePlacement(options: ClusterOptions): Placement {
       metricsServer: LOOPBACK,
       health: LOOPBACK,
     },
+    ...(launcher === undefined
+      ? {}
+      : {
+          publishedNodePorts: launcher.nodePorts,
+          publishedIngressPorts: {
+            http: portBase + portOffsets.ingressHttp,
+            https: portBase + portOffsets.ingressHttps,
+          },
+        }),
     advertiseAddress: hostAddress,
     ...(options.rootless === undefined
       ? {}

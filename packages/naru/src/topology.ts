@@ -4,6 +4,7 @@
  */
 import { join } from 'node:path';
 import { formatHostPort } from '@naru/component';
+import type { LauncherSettings } from './docker/launcher-settings.ts';
 import type { ContainerNode } from './machine/container-network.ts';
 import { containerdSocket } from './machine/containerd-config.ts';
 import { pauseImageName } from './machine/built-in-images.ts';
@@ -72,6 +73,8 @@ export interface ClusterOptions {
   readonly certificateValidityMs?: number | undefined;
   /** Flags that add to or override the components' defaults, as `ROLE.FLAG=VALUE`. */
   readonly extraConfig?: readonly string[] | undefined;
+  /** Set in the container of `naru up --runtime docker`, at each start. */
+  readonly launcher?: LauncherSettings | undefined;
 }
 
 export const defaultOptions = { portBase: 6440, kv: 3, apiservers: 2, nodes: 2, runtime: 'process' } as const;

@@ -28,8 +28,8 @@ await t.test('npx is suggested only where it finds this naru, and never with sud
   t.equal(invocation({ cwd: folder, env: { PATH: npmBin } }), script, 'only npm scripts have that folder on the PATH');
   t.equal(invocation({ cwd: root, env: { SUDO_USER: 'ann' } }), `sudo ${process.execPath} ${script}`);
   t.equal(invocation({ cwd: folder, env: { SUDO_USER: 'ann', PATH: bin } }), 'sudo naru');
-  t.equal(imageClusterCommand(root), 'docker compose up');
-  t.equal(imageClusterCommand(folder), `docker compose --project-directory ${root} up`);
+  t.equal(imageClusterCommand({ cwd: root, env: {} }), 'docker compose up');
+  t.equal(imageClusterCommand({ cwd: folder, env: {} }), `docker compose --project-directory ${root} up`);
 });
 
 await t.test('the banner names the runtime, and low ports only where they cannot be bound', (t) => {

@@ -2,6 +2,7 @@ import { resolve } from 'node:path';
 import { parseFlags, UsageError } from '@naru/component';
 import { nodeNames } from '../compose/compose-cluster.ts';
 import { listImageSockets, sendImages, SOCKET_DIR, type ImportImages } from '../compose/image-socket.ts';
+import { imageSource } from '../docker/image-source.ts';
 import { RefusedError } from '../errors.ts';
 import { findCluster } from '../find-cluster.ts';
 import { runFolderOf } from '../joining/joined-node.ts';
@@ -44,7 +45,7 @@ async function findTargets(dataDir: string): Promise<readonly Target[]> {
   }
   if (options.runtime !== 'containerd')
     throw new UsageError(
-      `the ${options.runtime} runtime does not run images; create a cluster with --runtime containerd`,
+      `the ${options.runtime} runtime does not run images; create a cluster with --runtime docker or containerd`,
     );
   // A Compose cluster. The default nodes are always included, so that a stopped node, which has no socket, is reported.
   return [...new Set([...nodeNames, ...(await listImageSockets(SOCKET_DIR))])].map((name) => ({
@@ -96,13 +97,15 @@ async function loadArchive(
 }
 
 export const loadCommand: Command = {
-  summary: 'Load image archives into all container nodes',
-  details: `FILE is a tar archive from \`docker save\` or in OCI layout, optionally compressed with gzip or zstd.
+  summary: 'Load Docker images or image archives into all container nodes',
+  details: `IMAGE is the name of an image in the local Docker engine; a file of that name takes precedence.
+FILE is a tar archive from \`docker save\` or in OCI layout, optionally compressed with gzip or zstd.
 With - as FILE, the archive is read from stdin. Load images separately on each joined host.
 
-Example:
+Examples:
+  naru load my-app:1
   docker save my-app:1 | naru load -`,
-  usage: 'naru load FILE... [flags]',
+  usage: 'naru load (IMAGE | FILE)... [flags]',
   flags: dataDirFlag,
   async run(context) {
     const { words, flags } = splitArguments(context.argv);
@@ -111,10 +114,7 @@ Example:
     const targets = await findTargets(dataDir);
     for (const word of words)
       try {
-        await using archive = await ImageArchive.open(
-          word === '-' ? context.stdin : resolve(context.cwd, word),
-          dataDir,
-        );
+        await using archive = await ImageArchive.open(await imageSource(word, context), dataDir);
         if (!(await loadArchive(archive, targets, context))) return 1;
       } catch (error) {
         throw new RefusedError(`failed to load ${word === '-' ? 'stdin' : word}: ${messageOf(error)}`, {

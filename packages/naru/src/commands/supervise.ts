@@ -5,6 +5,7 @@ import { access, mkdir } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { createLogger, type Logger } from '@naru/component';
+import { launcherSettings } from '../docker/launcher-settings.ts';
 import { commandFile, invocation } from '../installation.ts';
 import type { StoreKeeper, StoreKeeperOptions } from '../store/store-keeper.ts';
 import { quorumOf } from '../store/store-status.ts';
@@ -110,6 +111,8 @@ async function showProgress(
 
 /** The command line that the user would type to run `naru COMMAND` on this data directory. */
 export function commandLine(command: string, dataDir: string, context: CommandContext): string {
+  const onHost = launcherSettings(context.env)?.commandLine;
+  if (onHost !== undefined) return onHost.join(command);
   const isDefault = dataDir === resolve(context.cwd, dataDirFlag['data-dir'].default);
   return `${invocation(context)} ${command}${isDefault ? '' : ` --data-dir ${dataDir}`}`;
 }

@@ -5,11 +5,12 @@ import { join, resolve } from 'node:path';
 import { createLogger, parseFlags, UsageError, type FlagTable, type FlagValues } from '@naru/component';
 import { lowestBindablePort } from '@naru/node';
 import { resolveOptions, saveOptions } from '../cluster-file.ts';
-import { dashboardLine, EXAMPLE_FILE, hostDashboard } from '../dashboard/host-dashboard.ts';
+import { dashboardLine, exampleFileFrom, hostDashboard } from '../dashboard/host-dashboard.ts';
 import { supervisedProcesses } from '../dashboard/supervised-processes.ts';
 import { claimDataDir } from '../data-dir.ts';
+import { launcherSettings } from '../docker/launcher-settings.ts';
 import { refuseCompose } from '../find-cluster.ts';
-import { imageClusterCommand, root, unsupportedSystem } from '../installation.ts';
+import { imageClusterCommand, unsupportedSystem } from '../installation.ts';
 import { ContainerMachine } from '../machine/container-machine.ts';
 import { CONTAINER_NODES_MAX } from '../machine/container-network.ts';
 import { requireContainers } from '../machine/container-runtimes.ts';
@@ -19,7 +20,7 @@ import { missingForEgress } from '../machine/requirements.ts';
 import { describePortConflict } from '../machine/port-conflict.ts';
 import { StoreObserver } from '../observer/store-observer.ts';
 import type { StoreView } from '../observer/store-view.ts';
-import { LOOPBACK, portOffsets } from '../placement.ts';
+import { ANY_ADDRESS, LOOPBACK, portOffsets } from '../placement.ts';
 import { givenRegistryFlag, parseRegistryFlags, registryFlags } from '../registries/registry-flags.ts';
 import { prepareNamespaces } from '../rootless/namespace-setup.ts';
 import { isOutsideNamespaces, withRootless } from '../rootless/rootless-options.ts';
@@ -46,6 +47,7 @@ import {
   type CommandContext,
 } from './command.ts';
 import { runtimeNotice } from './runtime-notice.ts';
+import { backgroundLines, exampleCommands } from './start-banner.ts';
 import { checkStore, openStoreRecord } from './store-preflight.ts';
 import { storeCommands } from './store-commands.ts';
 import { supervise, superviseInBackground, commandLine, type Supervised, type SupervisedStore } from './supervise.ts';
@@ -80,19 +82,24 @@ const upFlags = {
   },
   runtime: {
     type: 'string',
-    values: containerRuntimes,
+    values: [...containerRuntimes, 'docker'],
     description:
-      'Pod runtime: process (host processes), hollow (simulated pods) or containerd (containers). (default process)',
+      'Pod runtime: process (host processes), hollow (simulated pods), containerd, or docker (the cluster in one container). (default process)',
   },
   listen: {
     type: 'string',
     description:
       'IPv4 address on which to serve the API, the ingress and NodePorts in addition to localhost; 0.0.0.0 for all interfaces.',
   },
+  'node-ports': {
+    type: 'string',
+    description:
+      'With --runtime docker, the NodePorts to publish, as FIRST-LAST. (default ten ports; 30080-30089 for the default --port-base)',
+  },
   egress: {
     type: 'boolean',
     description:
-      'Allow container nodes and their pods to reach external networks through NAT. Required to pull images.',
+      'Allow container nodes and their pods to reach external networks through NAT. Required to pull images. (default true with --runtime docker)',
   },
   ...registryFlags,
   'node-capacity': {
@@ -112,7 +119,18 @@ const upFlags = {
   timeout: { type: 'duration', default: 120_000, description: 'How long to wait for the cluster to become ready.' },
 } as const satisfies FlagTable;
 
-type UpFlags = FlagValues<typeof upFlags>;
+export type UpFlags = FlagValues<typeof upFlags>;
+
+/** @throws UsageError */
+export function parseUpFlags(argv: readonly string[]): UpFlags {
+  const values = parseFlags(upFlags, argv);
+  checkExtraConfig(values['extra-config']);
+  if (values.listen !== undefined && !isIPv4(values.listen))
+    throw new UsageError(
+      `invalid argument ${JSON.stringify(values.listen)} for "--listen" flag: must be an IPv4 address`,
+    );
+  return values;
+}
 
 function pkiOptions(topology: Topology): ClusterPkiOptions {
   const { options } = topology;
@@ -128,6 +146,7 @@ function pkiOptions(topology: Topology): ClusterPkiOptions {
         topology.kubernetesServiceIp,
         ...(topology.advertiseAddress === undefined ? [] : [topology.advertiseAddress]),
         ...addressesOf(options.listen),
+        ...(options.launcher?.hosts ?? []),
       ],
       kv: options.kv,
       nodeAddresses: topology.nodeAddresses,
@@ -147,18 +166,12 @@ function printReady(topology: Topology, values: UpFlags, status: ClusterStatus, 
     context.print(values['when-ready'].trimEnd());
     return;
   }
-  const pem = join(dataDir, files.adminPem);
+  const last = commandLine(topology.etcd === undefined ? 'kill kv-leader' : 'status', dataDir, context);
   const lines = [
-    `ready in ${status.readySeconds?.toFixed(1)} s. In another terminal:`,
-    '',
-    `  curl --cacert ${pem} --cert ${pem} ${topology.server}/api/v1/nodes`,
-    `  export KUBECONFIG=${join(dataDir, files.adminKubeconfig)}`,
-    `  kubectl apply -f ${join(root, 'examples', 'hello.yaml')}`,
-    `  ${commandLine(topology.etcd === undefined ? 'kill kv-leader' : 'status', dataDir, context)}`,
-    '',
+    ...exampleCommands({ dataDir, server: topology.server, seconds: status.readySeconds, last }),
     ...runtimeNotice(topology.options, {
       lowestPort: lowestBindablePort(),
-      imageCommand: imageClusterCommand(context.cwd),
+      imageCommand: imageClusterCommand(context),
     }),
     '',
   ];
@@ -178,16 +191,17 @@ async function observe(
   context: CommandContext,
   announce: (dashboardUrl: string) => void,
 ): Promise<ReadyServices> {
-  const { dataDir, portBase } = topology.options;
+  const { dataDir, portBase, launcher } = topology.options;
   await using cleanup = new AsyncDisposableStack();
   let print = (_view: StoreView): void => undefined;
   const observer = cleanup.use(await StoreObserver.start(topology, (view) => print(view)));
   const dashboard = await hostDashboard(topology, {
     observer,
     ...supervisedProcesses(supervisor, (command) => commandLine(command, dataDir, context)),
-    listen: { host: LOOPBACK, port: portBase + portOffsets.dashboard },
+    // Docker forwards a published port to the container's own address.
+    listen: { host: launcher === undefined ? LOOPBACK : ANY_ADDRESS, port: portBase + portOffsets.dashboard },
     ingressPort: portBase + portOffsets.ingressHttp,
-    exampleFile: root === context.cwd ? EXAMPLE_FILE : join(root, EXAMPLE_FILE),
+    exampleFile: launcher?.exampleFile ?? exampleFileFrom(context.cwd),
   });
   announce(cleanup.use(dashboard).url);
   print = printStore(context.print);
@@ -244,9 +258,7 @@ async function superviseDetached(topology: Topology, values: UpFlags, context: C
   );
   if (status === undefined) return 1;
   printReady(topology, values, status, context);
-  context.print('The cluster is running in the background.');
-  context.print(`  To watch the store: ${commandLine('watch', options.dataDir, context)}`);
-  context.print(`  To stop the cluster: ${commandLine('down', options.dataDir, context)}`);
+  for (const line of backgroundLines((command) => commandLine(command, options.dataDir, context))) context.print(line);
   return 0;
 }
 
@@ -258,17 +270,13 @@ async function superviseInNamespaces(topology: Topology, values: UpFlags, contex
 }
 
 async function up(context: CommandContext): Promise<number> {
-  const values = parseFlags(upFlags, context.argv);
+  const values = parseUpFlags(context.argv);
   const unsupported = unsupportedSystem(process.platform);
   if (unsupported !== undefined) {
     context.print(unsupported);
     return 1;
   }
-  checkExtraConfig(values['extra-config']);
-  if (values.listen !== undefined && !isIPv4(values.listen))
-    throw new UsageError(
-      `invalid argument ${JSON.stringify(values.listen)} for "--listen" flag: must be an IPv4 address`,
-    );
+  if (values['node-ports'] !== undefined) throw new UsageError('--node-ports requires --runtime docker');
   const dataDir = resolve(context.cwd, values['data-dir']);
   await refuseCompose(dataDir, 'run `docker compose up`');
   if (values.existing && !existsSync(join(dataDir, files.cluster)))
@@ -287,6 +295,7 @@ async function up(context: CommandContext): Promise<number> {
     legacyTokens: values['legacy-tokens'],
     certificateValidityMs: values['certificate-validity-period'],
     extraConfig: values['extra-config'],
+    launcher: launcherSettings(context.env),
   });
   const options = await withRootless(requested, context.env);
   const needsNamespaces = isOutsideNamespaces(options, context.env);
@@ -360,6 +369,7 @@ metrics-server, kubelet and kube-proxy.
 Examples:
   naru up --detach --nodes 3
   naru up --data-dir ~/naru-2 --port-base 6540                         # a second cluster
+  naru up --runtime docker                                             # run images, in a Docker container
   sudo naru up --runtime containerd --egress --data-dir /var/lib/naru  # pull and run images`,
   usage: 'naru up [flags]',
   flags: upFlags,

@@ -17,6 +17,9 @@ const EXAMPLE_ROLE = 'system:dashboard-example';
 const GRANT_TIMEOUT_MS = 10_000;
 export const EXAMPLE_FILE = join('examples', 'dashboard.yaml');
 
+/** The example's path as a user in `cwd` would type it. */
+export const exampleFileFrom = (cwd: string): string => (root === cwd ? EXAMPLE_FILE : join(root, EXAMPLE_FILE));
+
 export interface HostOptions extends Pick<ControlPlane, 'processes' | 'control'> {
   readonly observer: StoreObserver;
   readonly listen: HostPort;

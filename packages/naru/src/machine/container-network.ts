@@ -51,9 +51,13 @@ const PORTS_PER_CLUSTER = 100;
 /** Nodes share one /24, whose last two addresses belong to the host. */
 export const CONTAINER_NODES_MAX = 250;
 
+/** The number of a cluster's address block; 0 for the default port base. */
+export const addressBlockOf = (portBase: number): number =>
+  (Math.floor(portBase / PORTS_PER_CLUSTER) + BLOCKS - (DEFAULT_BLOCK % BLOCKS)) % BLOCKS;
+
 export function containerNetwork(options: { readonly portBase: number; readonly nodes: number }): ContainerNetwork {
   const { portBase, nodes } = options;
-  const block = (Math.floor(portBase / PORTS_PER_CLUSTER) + BLOCKS - (DEFAULT_BLOCK % BLOCKS)) % BLOCKS;
+  const block = addressBlockOf(portBase);
   const prefix = `naru-${portBase}`;
   const podBlock = 244 - block;
   return {

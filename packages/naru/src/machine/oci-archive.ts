@@ -30,7 +30,8 @@ function tarHeader({ name, data = Buffer.alloc(0), mode = 0o644, link }: ImageFi
   return header;
 }
 
-function tar(entries: readonly ImageFile[]): Buffer {
+/** A reproducible tar archive. Names must not exceed 100 bytes. */
+export function tar(entries: readonly ImageFile[]): Buffer {
   const parts = entries.flatMap((entry) => {
     const { data = Buffer.alloc(0) } = entry;
     return [tarHeader(entry), data, Buffer.alloc((BLOCK_BYTES - (data.length % BLOCK_BYTES)) % BLOCK_BYTES)];

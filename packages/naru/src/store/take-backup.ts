@@ -24,7 +24,7 @@ interface BackupOptions {
 }
 
 /** Writes the file atomically. Its mode is 0600, because it contains the cluster's Secrets. */
-async function writeWhole(file: string, content: AsyncIterable<Buffer>): Promise<void> {
+export async function writeWhole(file: string, content: AsyncIterable<Buffer>): Promise<void> {
   const unfinished = `${file}.part`;
   await using handle = await open(unfinished, 'w', 0o600).catch((error: Error) => {
     throw new RefusedError(`failed to write ${file}: ${error.message}`);

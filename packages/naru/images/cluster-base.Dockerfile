@@ -1,0 +1,10 @@
+# The base image of `naru up --runtime docker`. The launcher adds naru's own files on top of it.
+FROM node:24-bookworm-slim
+RUN apt-get update \
+  && apt-get install -y --no-install-recommends \
+    ca-certificates conntrack containerd containernetworking-plugins iproute2 iptables kmod mount nftables procps runc \
+  && rm -rf /var/lib/apt/lists/*
+# The package's dependencies are native, and the host's copies may be for another platform.
+COPY package.json /opt/naru/
+RUN cd /opt/naru && npm install --no-package-lock --ignore-scripts --no-audit --no-fund && npm cache clean --force \
+  && ln -s /opt/naru/bin/naru.mjs /usr/local/bin/naru

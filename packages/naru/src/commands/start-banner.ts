@@ -1,0 +1,35 @@
+/** The lines that `naru up` prints when the cluster is ready, whatever its runtime. */
+import { join } from 'node:path';
+import { root } from '../installation.ts';
+import { files } from '../topology.ts';
+
+interface ReadyCluster {
+  readonly dataDir: string;
+  readonly server: string;
+  /** How long the start took. */
+  readonly seconds: number | undefined;
+  /** A naru command to try. */
+  readonly last: string;
+}
+
+export function exampleCommands({ dataDir, server, seconds, last }: ReadyCluster): readonly string[] {
+  const pem = join(dataDir, files.adminPem);
+  const kubeconfig = join(dataDir, files.adminKubeconfig);
+  return [
+    `ready in ${seconds?.toFixed(1)} s. In another terminal:`,
+    '',
+    `  curl --cacert ${pem} --cert ${pem} ${server}/api/v1/nodes`,
+    process.platform === 'win32' ? `  $env:KUBECONFIG = '${kubeconfig}'` : `  export KUBECONFIG=${kubeconfig}`,
+    `  kubectl apply -f ${join(root, 'examples', 'hello.yaml')}`,
+    `  ${last}`,
+    '',
+  ];
+}
+
+export function backgroundLines(commandLine: (command: string) => string): readonly string[] {
+  return [
+    'The cluster is running in the background.',
+    `  To watch the store: ${commandLine('watch')}`,
+    `  To stop the cluster: ${commandLine('down')}`,
+  ];
+}
