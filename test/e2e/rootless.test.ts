@@ -146,6 +146,7 @@ await t.test('a NodePort that is taken on the host is reported, and served once 
 });
 
 await t.test('the commands work from outside the namespaces', async (t) => {
+  t.match(await naru('doctor', '--runtime=containerd'), /^containerd: available.*\n {2}- .* limits are not enforced/u);
   t.match(await naru('leader'), /kv-1/u);
   t.match(await naru('status'), /kubelet-2 .*running/u);
   t.match(await naru('logs', 'scheduler'), /listening/u);

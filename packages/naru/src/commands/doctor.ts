@@ -3,6 +3,7 @@ import { allowPortCommand, lowestBindablePort } from '@naru/node';
 import { missingForDocker } from '../docker/requirements.ts';
 import { invocation } from '../installation.ts';
 import { missingForEgress, missingRequirements } from '../machine/requirements.ts';
+import { missingForLimits } from '../rootless/rootless-options.ts';
 import type { Command, CommandContext } from './command.ts';
 
 const DNS_PORT = 53;
@@ -38,7 +39,7 @@ async function diagnose(runtime: Runtime, env: NodeJS.ProcessEnv): Promise<Diagn
   if (runtime === 'process') return { flags, missing: [], notes: processNotes() };
   if (runtime === 'hollow') return { flags, missing: [], notes: ['pods are simulated'] };
   const missing = [...missingRequirements(env), missingForEgress(env) ?? []].flat();
-  return { flags: `${flags} --egress`, missing, notes: [] };
+  return { flags: `${flags} --egress`, missing, notes: [(await missingForLimits(env)) ?? []].flat() };
 }
 
 async function doctor(context: CommandContext): Promise<number> {

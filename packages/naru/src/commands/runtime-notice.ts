@@ -45,7 +45,7 @@ function rootlessNotice(rootless: ClusterOptions['rootless']): readonly string[]
   if (rootless.cgroups !== 'none') return [network];
   return [
     network,
-    'CPU and memory limits are not enforced, and pod usage is not measured: that needs a delegated cgroup v2 with cpu, memory and pids.',
+    'CPU and memory limits are not enforced, and pod usage is not measured; `naru doctor` shows the remedy.',
   ];
 }
 

@@ -2,20 +2,23 @@
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { access, constants, readFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { UsageError } from '@naru/component';
 import { missingRequirements, requiredControllers } from '../machine/requirements.ts';
 import { files, type ClusterOptions } from '../topology.ts';
 import { isInNamespaces } from './namespace-processes.ts';
 
-export type CgroupSource = NonNullable<ClusterOptions['rootless']>['cgroups'];
+type CgroupSource = NonNullable<ClusterOptions['rootless']>['cgroups'];
 
 export const CGROUP_ROOT = '/sys/fs/cgroup';
+const DELEGATE_FILE = '/etc/systemd/system/user@.service.d/delegate.conf';
 const SYSTEMD_TIMEOUT_MS = 30_000;
 
 /** Runs the command that follows in a new scope, whose cgroup the user's systemd instance delegates to it. */
 export const inDelegatedScope = ['systemd-run', '--user', '--scope', '--quiet', '--property=Delegate=yes'] as const;
+
+const hasCgroupV2 = (): boolean => existsSync(join(CGROUP_ROOT, 'cgroup.controllers'));
 
 /** Whether the user may create cgroups with limits below this cgroup v2. */
 async function isDelegated(cgroup: string): Promise<boolean> {
@@ -30,14 +33,25 @@ async function isDelegated(cgroup: string): Promise<boolean> {
 }
 
 /** Prefers a new scope: below a user's systemd instance all cgroups are writable, but only delegated ones may be changed. */
-export async function findCgroupSource(env: NodeJS.ProcessEnv): Promise<CgroupSource> {
-  if (!existsSync(join(CGROUP_ROOT, 'cgroup.controllers'))) return 'none';
+async function findCgroupSource(env: NodeJS.ProcessEnv): Promise<CgroupSource> {
+  if (!hasCgroupV2()) return 'none';
   const [program, ...args] = [...inDelegatedScope, 'cat', '/proc/self/cgroup'];
   const scope = await promisify(execFile)(program, args, { env, timeout: SYSTEMD_TIMEOUT_MS }).catch(() => undefined);
   const [, manager] = /^0::(.*\/user@\d+\.service)\//mu.exec(scope?.stdout ?? '') ?? [];
   if (manager !== undefined && (await isDelegated(manager))) return 'systemd';
   const [, current] = /^0::(.*)$/mu.exec(await readFile('/proc/self/cgroup', 'utf8')) ?? [];
   return current !== undefined && (await isDelegated(current)) ? 'current' : 'none';
+}
+
+/** Why limits would not be enforced for the current user, with the remedy; undefined if they would be. */
+export async function missingForLimits(env: NodeJS.ProcessEnv): Promise<string | undefined> {
+  if (process.getuid?.() === 0 || (await findCgroupSource(env)) !== 'none') return undefined;
+  const remedy = hasCgroupV2()
+    ? `a delegated cgroup: sudo mkdir -p ${dirname(DELEGATE_FILE)} && ` +
+      `printf '[Service]\\nDelegate=${requiredControllers.join(' ')}\\n' | sudo tee ${DELEGATE_FILE}, ` +
+      'reboot, and run naru in a login session, not under su or sudo'
+    : 'cgroup v2: add systemd.unified_cgroup_hierarchy=1 to the kernel command line, and reboot';
+  return `CPU and memory limits are not enforced without ${remedy}`;
 }
 
 function refuseUnsupported({ listen, etcd }: ClusterOptions): void {

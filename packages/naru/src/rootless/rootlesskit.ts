@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { removeTree } from '@naru/node';
 import type { CommandContext } from '../commands/command.ts';
+import { RefusedError } from '../errors.ts';
 import { commandFile } from '../installation.ts';
 import { withSystemPath } from '../machine/requirements.ts';
 import { LOOPBACK, portOffsets } from '../placement.ts';
@@ -47,7 +48,9 @@ export async function prepareLauncher(topology: Topology, env: NodeJS.ProcessEnv
   const { dataDir, rootless, registries = {} } = topology.options;
   const stateDir = stateDirOf(dataDir);
   // Fails if the directory exists: it is then another user's, or that of a concurrent start.
-  await mkdir(stateDir, { mode: 0o700 });
+  await mkdir(stateDir, { mode: 0o700 }).catch((cause: Error) => {
+    throw new RefusedError(`failed to create RootlessKit's state directory: ${cause.message}`, { cause });
+  });
   return [
     'env',
     markerOf(dataDir, 'rootlesskit'),
