@@ -4,6 +4,7 @@ import t, { type Test } from 'tap';
 import type { Pod, Secret, Stored } from '@naru/api';
 import { VirtualClock } from '@naru/testkit';
 import type { StartError } from '../src/errors.ts';
+import { registryCredentials } from '../src/plan/registry-credentials.ts';
 import type { RecordedImages } from '../src/pod/image-pull-records.ts';
 import { ImagePuller } from '../src/pod/image-puller.ts';
 
@@ -135,4 +136,34 @@ await t.test('records hold no password, grant nothing if damaged, and go with th
   node.ids.delete(PRIVATE);
   await node.start(PUBLIC);
   t.notOk(readdirSync(dir).includes(file));
+});
+
+await t.test('an invalid image name is reported without a pull', async (t) => {
+  const node = new ImageNode(t);
+  for (const policy of ['Always', 'Never']) t.equal(await node.start('Not/Valid:x:y', { policy }), 'InvalidImageName');
+  t.equal(node.pulls, 0);
+});
+
+await t.test('pull secrets are decoded as upstream, and a malformed one is named without its content', async (t) => {
+  const read = (config: string) => (): readonly string[] => {
+    const secret: Secret = {
+      apiVersion: 'v1',
+      kind: 'Secret',
+      metadata: { name: 's' },
+      data: { '.dockerconfigjson': btoa(config) },
+    };
+    return registryCredentials(PRIVATE, [secret]).map(({ auth }) => `${auth.username} ${auth.password}`);
+  };
+  const entry = (value: unknown): string => JSON.stringify({ auths: { 'registry.example': value } });
+  t.same(read(entry({ username: '', password: '', auth: btoa('me:a:b') }))(), ['me a:b']);
+  t.same(read(entry({ Username: 'me', Password: 'pw', auth: null }))(), ['me pw']);
+  for (const config of ['null', '{}', '{"auths":null}', '{"auths":{"other":null}}']) t.same(read(config)(), [], config);
+  for (const config of [
+    'hunter2',
+    '{"auths":["hunter2"]}',
+    entry('hunter2'),
+    entry({ password: ['hunter2'] }),
+    entry({ auth: btoa('hunter2') }),
+  ])
+    t.throws(read(config), /^invalid image pull secret "s": (?!.*hunter2)/u, config);
 });

@@ -137,7 +137,7 @@ await t.test('pod-level resources are resized, but not below the memory in use',
   t.same(state(), ['500', '500', '']);
   t.same(
     calls(node),
-    ['0 start main-0', '1 update main-0 2000', '10 update main-0 500'],
+    ['0 start main-0', '1 update main-0 2000', '12 update main-0 500'],
     'the container inherits the limit',
   );
 });

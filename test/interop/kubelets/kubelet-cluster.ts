@@ -65,7 +65,7 @@ export class KubeletCluster implements AsyncDisposable {
       'up',
       '--detach',
       `--listen=${machines.addressOf(CONTROL)}`,
-      `--insecure-registry=${REGISTRY}`,
+      `--registry-mirror=${REGISTRY}=http://${REGISTRY}`,
       ...flags,
     );
     this.#spawn(CONTROL, 'kubectl', [this.#kubeconfigFlag, 'proxy', `--unix-socket=${this.#socket}`]).stderr?.resume();

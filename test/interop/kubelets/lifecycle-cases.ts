@@ -26,6 +26,8 @@ const deadSandbox = (pod: string, spec: PodSpec, matches: string): readonly Step
   { awaitStatus: pod, matches },
 ];
 
+const volumeMounts = [{ name: 'v', mountPath: '/v' }];
+
 const sandboxCases: readonly KubeletCase[] = [
   ...['Always', 'OnFailure'].map((restartPolicy): KubeletCase => {
     const pod = `sandbox-${restartPolicy.toLowerCase()}`;
@@ -62,18 +64,25 @@ const sandboxCases: readonly KubeletCase[] = [
           restartPolicy: 'Always',
           volumes: [{ name: 'v', emptyDir: {} }],
           initContainers: [
-            container('echo init >> /v/runs', { name: 'init', volumeMounts: [{ name: 'v', mountPath: '/v' }] }),
-            container(STAY_UNTIL_TERM, { name: 'side', restartPolicy: 'Always' }),
+            container('echo init >> /v/runs', { name: 'init', volumeMounts }),
+            container(`echo side >> /v/runs; ${STAY_UNTIL_TERM}`, {
+              name: 'side',
+              restartPolicy: 'Always',
+              volumeMounts,
+            }),
           ],
-          containers: [
-            container(`cat /v/runs; ${STAY_UNTIL_TERM}`, { volumeMounts: [{ name: 'v', mountPath: '/v' }] }),
-          ],
+          containers: [container(STAY_UNTIL_TERM, { volumeMounts })],
         },
         'container c, 1 restarts: running',
       ),
-      { pod: 'sandbox-init', until: 'runs' },
+      // The status is not observed, because Kubernetes' kubelet loses the sidecar's restart count.
+      {
+        exec: 'sandbox-init',
+        container: 'c',
+        command: ['sh', '-c', 'for i in $(seq 60); do [ $(wc -l < /v/runs) = 4 ] || sleep 1; done; xargs < /v/runs'],
+      },
     ],
-    expected: /side, 1 restarts: running.*c: init\nc: init\nc: ready/su,
+    expected: /exec: init side init side/u,
   },
 ];
 
@@ -115,7 +124,7 @@ function withSysctls(name: string, values: Readonly<Record<string, string>>): Ku
 
 const appArmorAnnotation = 'container.apparmor.security.beta.kubernetes.io/c';
 
-/** What a host without AppArmor does. With it, the default profile runs and a missing one fails at the container's creation. */
+/** Only a host without AppArmor rejects these pods. */
 const appArmorCases: readonly KubeletCase[] = isAppArmorEnabled()
   ? []
   : [
@@ -300,7 +309,8 @@ const imageCases: readonly KubeletCase[] = [
       { pod: 'owner', spec: pulling('private/owned', ['owner']), until: 'ends' },
       { pod: 'stranger', spec: pulling('private/owned', []), until: 'waits' },
     ],
-    expected: /c: private\/owned\npod stranger\nphase Pending\n.*waiting (?:ErrImagePull|ImagePullBackOff)/u,
+    expected:
+      /c: private\/owned\npod stranger\nphase Pending\n.*waiting (?:ErrImagePull|ImagePullBackOff) .*(?:401|no basic auth)/u,
     differs: 'Kubernetes verifies the credentials for present images since 1.35.',
   },
   {

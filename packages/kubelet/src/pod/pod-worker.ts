@@ -90,6 +90,8 @@ export class PodWorker {
   #running: Promise<void> | undefined;
   #cancelTimer: Cancel | undefined;
   #failures = 0;
+  /** When a failed resize may be repeated. Its error message, and so the status, can change with every attempt. */
+  #resizeRetryAt: number | undefined;
 
   constructor(pod: Stored<Pod>, options: PodWorkerOptions) {
     this.uid = pod.metadata.uid;
@@ -126,7 +128,7 @@ export class PodWorker {
   }
 
   update(pod: Stored<Pod>): void {
-    if (!equalJson(pod.spec, this.#desired.spec)) this.#failedStarts.clear();
+    if (!equalJson(pod.spec, this.#desired.spec)) this.#allowRetries();
     this.#desired = pod;
     this.#pod = this.#options.resizer.allocated(pod);
     if (pod.metadata.deletionTimestamp !== undefined) this.#terminating.abort();
@@ -161,10 +163,15 @@ export class PodWorker {
     await this.#options.statuses.flushed(this.uid);
   }
 
-  /** Schedules a sync that retries failed starts immediately, because something that the pod depends on has changed. */
+  /** Schedules a sync that retries failed starts and resizes immediately, because something that the pod depends on has changed. */
   retry(): void {
-    this.#failedStarts.clear();
+    this.#allowRetries();
     this.wake();
+  }
+
+  #allowRetries(): void {
+    this.#failedStarts.clear();
+    this.#resizeRetryAt = undefined;
   }
 
   /** Schedules a sync, unless the last one failed: a failed sandbox creation must not cut its own backoff short. */
@@ -437,7 +444,9 @@ export class PodWorker {
 
   async #updateContainers(containers: PodActions['containersToUpdate']): Promise<number | undefined> {
     if (containers.length === 0 && this.#options.resizer.progress.outdatedPod === undefined) return undefined;
+    if (this.#options.clock.now() < (this.#resizeRetryAt ?? 0)) return this.#resizeRetryAt;
     const next = await this.#options.resizer.update(this.#pod, containers);
+    this.#resizeRetryAt = next;
     this.#report(await this.#readRuntime());
     return next;
   }

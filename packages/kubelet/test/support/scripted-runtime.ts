@@ -184,6 +184,12 @@ export class ScriptedRuntime implements RuntimeService {
     return () => this.#listeners.delete(listener);
   }
 
+  /** The sandbox's pause process dies. Its containers keep running, and there is no event. */
+  killSandbox(id: string): void {
+    const sandbox = this.#sandboxes.get(id);
+    if (sandbox !== undefined) this.#sandboxes.set(id, { ...sandbox, state: 'SANDBOX_NOTREADY', ip: '' });
+  }
+
   /** The container ends now. */
   end(id: string, exitCode: number): void {
     const container = this.#containers.get(id);

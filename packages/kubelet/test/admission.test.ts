@@ -1,0 +1,125 @@
+// The checks that a node applies to pods. test/interop/kubelets/lifecycle-cases.ts compares them with Kubernetes' kubelet.
+import t from 'tap';
+import type { Container, Pod, PodSpec } from '@naru/api';
+import { refuseAppArmor, refuseOperatingSystem } from '../src/plan/admit.ts';
+import { containerSecurityContext, sandboxSecurityContext } from '../src/plan/security-context.ts';
+import { staticPod } from '../src/plan/static-pod.ts';
+import { refuseSysctls, sysctlPatternProblem } from '../src/plan/sysctl-allowlist.ts';
+import type { Image } from '../src/runtime-service.ts';
+
+const container = { name: 'c', image: 'a' };
+const podOf = (spec: Partial<PodSpec>, metadata: Pod['metadata'] = {}): Pod => ({
+  apiVersion: 'v1',
+  kind: 'Pod',
+  metadata: { name: 'p', ...metadata },
+  spec: { containers: [container], ...spec },
+});
+const options = { userNamespace: { mode: 'NODE' }, seccompProfileRoot: '' } as const;
+const contextOf = (pod: Pod, own: Container = container, image: Image = { id: 'a' }) =>
+  containerSecurityContext(pod, own, { ...options, image });
+
+await t.test("a sysctl must be safe or allowed, and not in one of the host's namespaces", async (t) => {
+  const allowed = ['kernel/msgmax', 'net.core.*', 'kernel.shm*'];
+  const refusal = (name: string, spec: Partial<PodSpec> = {}): string | undefined =>
+    refuseSysctls(podOf({ ...spec, securityContext: { sysctls: [{ name, value: '1' }] } }), allowed)?.message;
+  for (const name of [
+    'net.ipv4.tcp_rmem',
+    'net/ipv4/tcp_syncookies',
+    'kernel.msgmax',
+    'net.core.somaxconn',
+    'kernel.shmmax',
+  ])
+    t.equal(refusal(name), undefined, name);
+  for (const name of ['kernel.msgmni', 'net.corex', 'net.ipv4.tcp_rmem2', 'vm.swappiness'])
+    t.equal(refusal(name), `forbidden sysctl: "${name}" not allowlisted`);
+  t.match(refusal('net.core.somaxconn', { hostNetwork: true }), 'not allowed with host Net enabled');
+  t.match(refusal('kernel.msgmax', { hostIPC: true }), 'not allowed with host IPC enabled');
+  t.equal(refusal('kernel.msgmax', { hostNetwork: true }), undefined);
+});
+
+await t.test('only namespaced sysctls can be allowed', async (t) => {
+  for (const pattern of ['net.*', 'net/core/*', 'kernel.msg*', 'kernel.sem', 'fs.mqueue.*'])
+    t.equal(sysctlPatternProblem(pattern), undefined, pattern);
+  for (const pattern of ['*', 'net*', 'kernel.*', 'vm.swappiness'])
+    t.equal(sysctlPatternProblem(pattern), 'is not known to be namespaced', pattern);
+  for (const pattern of ['', 'net.*.x', 'net..a', 'Net.a']) t.match(sysctlPatternProblem(pattern), 'must be', pattern);
+});
+
+await t.test('a pod for another operating system is rejected', async (t) => {
+  const label = (os: string): Pod => podOf({}, { labels: { 'kubernetes.io/os': os } });
+  t.equal(refuseOperatingSystem(podOf({ os: { name: 'windows' } }))?.reason, 'PodOSNotSupported');
+  t.equal(refuseOperatingSystem(label('windows'))?.reason, 'PodOSSelectorNodeLabelDoesNotMatch');
+  for (const pod of [podOf({}), podOf({ os: { name: 'linux' } }), label('linux')])
+    t.equal(refuseOperatingSystem(pod), undefined);
+});
+
+await t.test(
+  "the runtime gets the AppArmor profile of the container, its annotation or the pod, which needs the host's support",
+  async (t) => {
+    const annotated = (value: string) => ({
+      annotations: { 'container.apparmor.security.beta.kubernetes.io/c': value },
+    });
+    const ofPod = { securityContext: { appArmorProfile: { type: 'RuntimeDefault' } } };
+    const unconfined = { ...container, securityContext: { appArmorProfile: { type: 'Unconfined' } } };
+    t.same(contextOf(podOf(ofPod)).apparmor, { profileType: 'RuntimeDefault' });
+    t.same(contextOf(podOf(ofPod, annotated('localhost/x'))).apparmor, { profileType: 'Localhost', localhostRef: 'x' });
+    t.same(contextOf(podOf(ofPod, annotated('localhost/x')), unconfined).apparmor, { profileType: 'Unconfined' });
+    t.equal(contextOf(podOf({})).apparmor, undefined);
+    for (const pod of [
+      podOf(ofPod),
+      podOf({}, annotated('runtime/default')),
+      podOf({ initContainers: [{ ...container, ...ofPod }] }),
+    ])
+      t.equal(refuseAppArmor(pod)?.reason, 'AppArmor');
+    for (const pod of [podOf({}), podOf({ containers: [unconfined] }), podOf({}, annotated('unconfined'))])
+      t.equal(refuseAppArmor(pod), undefined);
+  },
+);
+
+await t.test('the runtime never gets a group without a user', async (t) => {
+  const pod = podOf({ securityContext: { runAsGroup: 2000 } });
+  t.match(contextOf(pod), { runAsUser: { value: 0 }, runAsGroup: { value: 2000 } });
+  t.same(contextOf(pod, container, { id: 'a', uid: 5 }).runAsUser, { value: 5 });
+  const { runAsUser, runAsUsername } = contextOf(pod, container, { id: 'a', username: 'www' });
+  t.same([runAsUser, runAsUsername], [undefined, 'www']);
+  t.equal(sandboxSecurityContext(pod, options).runAsGroup, undefined);
+});
+
+await t.test("a static pod is validated with the API's rules", async (t) => {
+  const read = (manifest: object) => (): Pod => staticPod(manifest, { nodeName: 'n1', hash: 'abc' });
+  const invalid: readonly (readonly [object, RegExp])[] = [
+    [
+      podOf({ restartPolicy: 'always', containers: [{ name: 'Web_1', image: 'a' }] }),
+      /spec\.containers\[0\]\.name: Invalid value: "Web_1".*spec\.restartPolicy: Unsupported value: "always"/u,
+    ],
+    [
+      podOf({ containers: [{ ...container, volumeMounts: [{ name: 'v', mountPath: '/v' }] }] }),
+      /volumeMounts\[0\]\.name: Not found/u,
+    ],
+    [podOf({ containers: [{ name: 'c' }] }), /image: Required value/u],
+    [podOf({ containers: [] }), /spec\.containers: Required value/u],
+    [{ ...podOf({}), spec: {} }, /spec\.containers: Required value/u],
+    [
+      podOf({ hostNetwork: true, securityContext: { sysctls: [{ name: 'net.ipv4.tcp_rmem', value: '1' }] } }),
+      /hostNetwork/u,
+    ],
+    [podOf({}, { name: '' }), /metadata\.name: Required value/u],
+    [podOf({}, { namespace: '../x' }), /metadata\.namespace: Invalid value/u],
+    [podOf({}, { labels: { a: 'not valid' } }), /metadata\.labels: Invalid value/u],
+  ];
+  for (const [manifest, error] of invalid) t.throws(read(manifest), error);
+  const probe = { httpGet: { port: 'web' } };
+  const valid = podOf({
+    hostNetwork: true,
+    volumes: [{ name: 'v', hostPath: { path: '/etc' } }, { name: 'default' }],
+    containers: [
+      {
+        ...container,
+        ports: [{ name: 'web', containerPort: 80 }],
+        livenessProbe: probe,
+        resources: { limits: { cpu: '1' } },
+      },
+    ],
+  });
+  t.equal(read(valid)().metadata.name, 'p-n1');
+});
