@@ -334,7 +334,7 @@ export const lifecycleCases: readonly KubeletCase[] = [
     name: "a container's group without a user",
     steps: [
       {
-        pod: 'group',
+        pod: 'own-group',
         spec: { containers: [container('id -u; id -g', { securityContext: { runAsGroup: 2000 } })] },
         until: 'ends',
       },
