@@ -55,7 +55,7 @@ const systemUsers: Readonly<Record<string, readonly string[]>> = {
     'kv-raft/server.ts',
   ],
   'measurements of real durations': ['apiserver/server/handlers/list-response.ts', 'kv-raft/wal/wal.ts'],
-  'TLS peers check validity against the real date': ['kubelet/server/serving-certificate.ts'],
+  'TLS peers check validity against the real date': ['apiserver/cert-dir.ts', 'kubelet/server/serving-certificate.ts'],
   'names of temporary files': ['kv-raft/backup/store-state.ts', 'node/remove-tree.ts'],
   "a container's program": ['kubelet/hello/main.ts'],
 };

@@ -92,9 +92,14 @@ export const apiserverFlags = {
   },
   'tls-cert-file': {
     type: 'string',
-    description: 'Serving certificate. Without it, the server serves plain HTTP.',
+    description: 'Serving certificate. Without it or --cert-dir, the server serves plain HTTP.',
   },
   'tls-private-key-file': { type: 'string', description: 'Private key for --tls-cert-file.' },
+  'cert-dir': {
+    type: 'string',
+    description:
+      'Directory with the serving certificate and key, apiserver.crt and apiserver.key, unless --tls-cert-file is set. A self-signed pair is created if neither exists.',
+  },
   'client-ca-file': { type: 'string', description: 'CA bundle that verifies client certificates.' },
   'token-auth-file': {
     type: 'string',
@@ -450,10 +455,18 @@ async function readAudit(flags: ApiserverFlags): Promise<ApiserverConfig['audit'
 }
 
 async function readServerTls(flags: ApiserverFlags): Promise<ApiserverConfig['tls']> {
-  const certificate = await readKeyPair(flags, 'tls-cert-file', 'tls-private-key-file');
+  const certificate = (await readKeyPair(flags, 'tls-cert-file', 'tls-private-key-file')) ?? (await readCertDir(flags));
   if (certificate === undefined) return undefined;
   const clientCa = await readTls('client-ca-file', { ca: flags['client-ca-file'] });
   return { certificate, clientCa };
+}
+
+async function readCertDir(flags: ApiserverFlags): Promise<DynamicTls | undefined> {
+  const dir = flags['cert-dir'] ?? '';
+  if (dir === '') return undefined;
+  const { certificateIn } = await import('./cert-dir.ts');
+  const hosts = { address: advertiseAddressOf(flags), serviceRanges: flags['service-cluster-ip-range'] };
+  return await readFiles('cert-dir', async () => await certificateIn(dir, hosts));
 }
 
 async function readRequestHeader(flags: ApiserverFlags): Promise<ApiserverConfig['requestHeader']> {

@@ -1,6 +1,8 @@
 export { patchTypes } from './client.ts';
 export type * from './client.ts';
 export { Controller, type ControllerOptions, type ReconcileResult } from './controller.ts';
+export { DelegatingAuthenticator, type Caller } from './delegating-authenticator.ts';
+export { DelegatingAuthorizer } from './delegating-authorizer.ts';
 export { EventRecorder, type EventNote, type EventRecorderOptions } from './event-recorder.ts';
 export { Indexer, type IndexFunction } from './indexer.ts';
 export type * from './informer.ts';
@@ -15,6 +17,8 @@ export {
 export { LeaderElector, newLeaderElectionClient, type LeaderElectorOptions } from './leader-elector.ts';
 export { listAll, listPages, PAGE_SIZE } from './list-pages.ts';
 export { RestClient, type RestClientOptions } from './rest-client.ts';
+export { serveSecurely, type SecureServingOptions } from './secure-serving.ts';
+export { healthServingOf, secureServingFlags } from './secure-serving-flags.ts';
 export { SharedInformer, withoutManagedFields, type SharedInformerDependencies } from './shared-informer.ts';
 export { SharedInformerFactory } from './shared-informer-factory.ts';
 export {

@@ -30,8 +30,16 @@ export { collectGarbage } from './process/collect-garbage.ts';
 export { systemEnvironment, type Environment } from './process/environment.ts';
 export { featureGateFlags, parseFeatureGates, warnOfIgnoredGates } from './process/feature-gates.ts';
 export { invalidArgument, parseBindAddress } from './process/flag-values.ts';
-export { formatDefault, helpText, parseDuration, parseFlags, UsageError } from './process/flags.ts';
-export type { FlagDefinition, FlagTable, FlagValues } from './process/flags.ts';
+export {
+  flagValues,
+  formatDefault,
+  givenFlags,
+  helpText,
+  parseDuration,
+  parseFlags,
+  UsageError,
+} from './process/flags.ts';
+export type { FlagDefinition, FlagTable, FlagValues, GivenFlags } from './process/flags.ts';
 export { HealthServer, type HealthCheck, type HealthServerOptions } from './process/health-server.ts';
 export { formatHostPort, parseHostPort, type HostPort } from './process/host-port.ts';
 export { createLogger, logLevels, silentLogger, type Logger, type LogLevel } from './process/logger.ts';

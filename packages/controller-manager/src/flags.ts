@@ -1,11 +1,18 @@
 import { createPrivateKey, type KeyObject } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { parseCidr, type Cidr } from '@naru/api';
-import { defaultLeaderElection, followKubeconfig, leaderElectionFlags, leaderElectionOf } from '@naru/client';
+import {
+  defaultLeaderElection,
+  followKubeconfig,
+  healthServingOf,
+  leaderElectionFlags,
+  leaderElectionOf,
+  secureServingFlags,
+} from '@naru/client';
 import {
   parseFeatureGates,
   DynamicTls,
-  parseHostPort,
+  invalidArgument,
   UsageError,
   type Environment,
   type FlagTable,
@@ -35,6 +42,15 @@ export const controllerManagerFlags = {
     description: 'Allocate a pod CIDR to each node from --cluster-cidr.',
   },
   'cluster-cidr': { type: 'string', default: '', description: 'CIDR for pod IPs.' },
+  'service-cluster-ip-range': {
+    type: 'list',
+    description: 'CIDRs of ClusterIPs. Nodes get no pod CIDR that overlaps them.',
+  },
+  'cluster-name': {
+    type: 'string',
+    description:
+      'Accepted for compatibility; has no effect. Kubernetes uses it only to name the resources of a cloud provider.',
+  },
   'node-cidr-mask-size': {
     type: 'integer',
     default: 24,
@@ -150,8 +166,9 @@ export const controllerManagerFlags = {
   'healthz-bind-address': {
     type: 'string',
     default: '127.0.0.1:10257',
-    description: 'HOST:PORT for /healthz, /livez, /readyz and /metrics; empty disables them.',
+    description: 'HOST:PORT for /healthz, /livez, /readyz and /metrics over plain HTTP; empty disables them.',
   },
+  ...secureServingFlags,
   'concurrent-cron-job-syncs': syncs(5, 'CronJobs'),
   'concurrent-daemonset-syncs': syncs(2, 'DaemonSets'),
   'concurrent-deployment-syncs': syncs(5, 'Deployments'),
@@ -189,13 +206,17 @@ export async function toOptions(
   values: Values,
   environment: Pick<Environment, 'clock' | 'logger' | 'signal'>,
 ): Promise<ServerOptions> {
-  const { controllers, 'healthz-bind-address': address } = values;
+  const { controllers } = values;
   // Reports an unknown name before any file is read.
   selectControllers(controllers);
   return {
     controllers,
     leaderElection: leaderElectionOf(values, defaultLeaderElection('kube-controller-manager')),
-    healthz: address === '' ? undefined : parseHostPort('healthz-bind-address', address),
+    ...(await healthServingOf(
+      values,
+      { name: 'kube-controller-manager', defaultAddress: controllerManagerFlags['healthz-bind-address'].default },
+      environment,
+    )),
     ...(await controllerOptionsOf(values)),
     api: await followKubeconfig(values.kubeconfig, environment),
   };
@@ -213,6 +234,9 @@ async function controllerOptionsOf(values: Values): Promise<ControllerManagerOpt
   const rootCaFile = values['root-ca-file'];
   if (values['allocate-node-cidrs'] && values['cluster-cidr'] === '')
     throw new UsageError('--cluster-cidr is required with --allocate-node-cidrs');
+  const serviceCidrs = values['service-cluster-ip-range'] ?? [];
+  const malformed = serviceCidrs.find((each) => parseCidr(each) === undefined);
+  if (malformed !== undefined) throw invalidArgument('service-cluster-ip-range', malformed, 'must be a CIDR');
   return {
     concurrentSyncs: {
       cronJob: values['concurrent-cron-job-syncs'],
@@ -237,6 +261,7 @@ async function controllerOptionsOf(values: Values): Promise<ControllerManagerOpt
     mirroringMaxEndpointsPerSubset: values['mirroring-max-endpoints-per-subset'],
     allocateNodeCidrs: values['allocate-node-cidrs'],
     clusterCidr: values['cluster-cidr'],
+    serviceCidrs,
     nodeCidrMaskSize: values['node-cidr-mask-size'],
     loadBalancerCidr: parseLoadBalancerCidr(values['load-balancer-cidr']),
     localStorageClass: values['local-storage-class'],

@@ -28,6 +28,8 @@ export interface ControllerManagerOptions {
   readonly mirroringMaxEndpointsPerSubset: number;
   readonly allocateNodeCidrs: boolean;
   readonly clusterCidr: string;
+  /** The ranges of ClusterIPs, which pod CIDRs must not overlap. Default: none. */
+  readonly serviceCidrs?: readonly string[];
   readonly nodeCidrMaskSize: number;
   /** Address pool for LoadBalancer Services. Undefined leaves them to another controller. */
   readonly loadBalancerCidr: Cidr | undefined;

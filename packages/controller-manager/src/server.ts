@@ -6,10 +6,12 @@ import {
   LeaderElector,
   newLeaderElectionClient,
   RestClient,
+  serveSecurely,
   SharedInformerFactory,
   withoutManagedFields,
   type LeaderElectionConfig,
   type RestClientOptions,
+  type SecureServingOptions,
 } from '@naru/client';
 import {
   collectProcessMetrics,
@@ -39,6 +41,8 @@ export interface ServerOptions extends Partial<
   readonly leaderElection?: LeaderElectionConfig;
   /** Address of the health and metrics server. Default: none. */
   readonly healthz?: HostPort | undefined;
+  /** The same over HTTPS, with authentication and authorization. Default: none. */
+  readonly secureServing?: SecureServingOptions | undefined;
   /** Its `ca` is published as kube-root-ca.crt in every namespace. */
   readonly rootCa?: TlsMaterial | DynamicTls | undefined;
   /** Private key (PEM text or a key object) that signs the tokens in ServiceAccount Secrets. */
@@ -61,6 +65,7 @@ export async function start(serverOptions: ServerOptions, environment: Environme
     controllers = ['*'],
     leaderElection = defaultLeaderElection(NAME),
     healthz,
+    secureServing,
     ...settings
   } = serverOptions;
   const { clock, random, logger } = environment;
@@ -75,15 +80,16 @@ export async function start(serverOptions: ServerOptions, environment: Environme
   const elector = leaderElect
     ? new LeaderElector({ ...times, client: leaseClient, namespace, name, identity, logger, clock, random })
     : undefined;
-  const health = healthz === undefined ? undefined : cleanup.use(new HealthServer({ ...healthz, logger }));
-  const healthzPort = await health?.start();
+  const registry = new Registry();
+  collectProcessMetrics(registry);
+  const healthzPort = await cleanup.use(healthz && new HealthServer({ ...healthz, registry, logger }))?.start();
+  cleanup.use(secureServing && (await serveSecurely({ ...secureServing, registry }, environment)));
   environment.signal.throwIfAborted();
 
   const stop = new AbortController();
   const { signal } = stop;
   for (const each of new Set([options.rootCa, ...(options.signing?.signers.values() ?? [])]))
     void each?.follow({ clock, logger }, signal);
-  const registry = health?.registry ?? new Registry();
   const run = async (leading: AbortSignal): Promise<void> => {
     // Each leadership term registers its metrics again.
     registry.clear();

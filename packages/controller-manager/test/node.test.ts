@@ -162,6 +162,9 @@ await t.test('ranges of nodes', (t) => {
   t.equal(cidrs.allocate(), '127.6.2.0/24');
   cidrs.release('127.6.0.0/23');
   t.same([cidrs.allocate(), cidrs.allocate()], ['127.6.0.0/24', '127.6.1.0/24']);
+  const besideServices = new CidrSet('127.6.0.0/23', 24, ['127.6.0.128/25', 'fd00::/108']);
+  besideServices.release('127.6.0.0/24');
+  t.same([besideServices.allocate(), besideServices.allocate()], ['127.6.1.0/24', undefined]);
   t.throws(() => new CidrSet('x', 24), /not an IPv4 CIDR/u);
   t.throws(() => new CidrSet('10.0.0.0/24', 16), /smaller than one node CIDR/u);
   t.end();

@@ -1,6 +1,13 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { DynamicTls, parseDuration, UsageError, type FlagTable, type FlagValues } from '@naru/component';
+import {
+  DynamicTls,
+  parseDuration,
+  parseFeatureGates,
+  UsageError,
+  type FlagTable,
+  type FlagValues,
+} from '@naru/component';
 import { parseAuthToken, readJwtOptions } from './auth-token-flag.ts';
 import type { KvRaftOptions } from './server.ts';
 import type { AutoCompaction } from './server/auto-compactor.ts';
@@ -108,6 +115,21 @@ export const flags = {
     description:
       "Interval between the leader's corruption checks; extended if hashing would take over 1% of the time. 0 disables them.",
   },
+  'feature-gates': {
+    type: 'list',
+    description:
+      'Feature gates, as NAME=true|false. InitialCorruptCheck and CompactHashCheck override their --experimental flags. Others are logged as a warning.',
+  },
+  'watch-progress-notify-interval': {
+    type: 'duration',
+    min: 100,
+    description: 'Interval between progress notifications to idle watches that ask for them. Default: 5s.',
+  },
+  'experimental-watch-progress-notify-interval': {
+    type: 'duration',
+    min: 100,
+    description: "etcd 3.5's name for --watch-progress-notify-interval.",
+  },
   'max-txn-ops': {
     type: 'integer',
     default: 128,
@@ -180,6 +202,8 @@ export const flags = {
   },
 } as const satisfies FlagTable;
 
+export const honoredGates: readonly string[] = ['InitialCorruptCheck', 'CompactHashCheck'];
+
 /** etcd flags that kv-raft does not support. They are rejected rather than ignored. */
 export const unsupportedFlags: readonly string[] = [
   'auto-tls',
@@ -205,7 +229,6 @@ export const unsupportedFlags: readonly string[] = [
   'experimental-enable-v2v3',
   'experimental-peer-skip-client-san-verification',
   'experimental-warning-apply-duration',
-  'experimental-watch-progress-notify-interval',
   'force-new-cluster',
   'grpc-keepalive-interval',
   'grpc-keepalive-min-time',
@@ -339,6 +362,7 @@ export async function toOptions(values: Flags): Promise<KvRaftOptions> {
   checkFlags(values);
   const initialCluster = parseInitialCluster(values);
   const autoCompaction = parseAutoCompaction(values);
+  const gates = parseFeatureGates(values['feature-gates'] ?? []);
   const dataDir = values['data-dir'] ?? `${values.name}.etcd`;
   const segments = await readdir(join(dataDir, 'member', 'wal')).catch(() => []);
   if (segments.length === 0) checkInitialCluster(values, initialCluster);
@@ -371,15 +395,17 @@ export async function toOptions(values: Flags): Promise<KvRaftOptions> {
     quotaBackendBytes: values['quota-backend-bytes'] || QUOTA_BACKEND_BYTES_DEFAULT,
     requestBytesMax: values['max-request-bytes'],
     txnOpsMax: values['max-txn-ops'],
+    watchProgressMs: values['watch-progress-notify-interval'] ?? values['experimental-watch-progress-notify-interval'],
     autoCompaction,
     authTokenTtlMs: values['auth-token-ttl'] * 1000,
     bcryptCost: values['bcrypt-cost'],
     jwt: await readJwtOptions(values['auth-token']),
     corruptionCheck: {
-      initial: values['experimental-initial-corrupt-check'],
-      compactHashCheckMs: values['experimental-compact-hash-check-enabled']
-        ? values['experimental-compact-hash-check-time']
-        : undefined,
+      initial: gates.get('InitialCorruptCheck') ?? values['experimental-initial-corrupt-check'],
+      compactHashCheckMs:
+        (gates.get('CompactHashCheck') ?? values['experimental-compact-hash-check-enabled'])
+          ? values['experimental-compact-hash-check-time']
+          : undefined,
       intervalMs: values['experimental-corrupt-check-time'],
     },
   };

@@ -1,5 +1,5 @@
-import { collectGarbage, runMain, UsageError } from '@naru/component';
-import { flags, toOptions, unsupportedFlags } from './flags.ts';
+import { collectGarbage, runMain, UsageError, warnOfIgnoredGates } from '@naru/component';
+import { flags, honoredGates, toOptions, unsupportedFlags } from './flags.ts';
 import { offlineCommands, type OfflineCommand } from './offline-commands.ts';
 import { start } from './server.ts';
 
@@ -21,6 +21,9 @@ if (offline === undefined)
     description: 'A Raft-replicated key-value store that speaks the etcd v3 API.',
     flags,
     unsupported: unsupportedFlags,
-    start: async (values, environment) => await start({ ...(await toOptions(values)), collectGarbage }, environment),
+    async start(values, environment) {
+      warnOfIgnoredGates(values['feature-gates'] ?? [], environment.logger, honoredGates);
+      return await start({ ...(await toOptions(values)), collectGarbage }, environment);
+    },
   });
 else void runOffline(subcommand, offline, rest);

@@ -6,6 +6,7 @@ import {
   checkFlags,
   checkInitialCluster,
   flags,
+  toOptions,
   parseAutoCompaction,
   parseInitialCluster,
   unsupportedFlags,
@@ -85,4 +86,15 @@ await t.test('a data dir that cannot be written is one clear line', (t) => {
   t.equal(run.status, 2);
   t.match(run.stderr, /^\S+: --data-dir: \/dev\/null\/data cannot be written: ENOTDIR.*\n$/u);
   t.end();
+});
+
+await t.test("kubeadm's feature gates and progress interval are applied", async (t) => {
+  const argv = [
+    '--feature-gates=InitialCorruptCheck=false,CompactHashCheck=false',
+    '--watch-progress-notify-interval=2s',
+  ];
+  t.hasStrict(await toOptions(parseFlags(flags, argv)), {
+    watchProgressMs: 2000,
+    corruptionCheck: { initial: false, compactHashCheckMs: undefined },
+  });
 });

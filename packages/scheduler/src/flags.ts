@@ -1,5 +1,11 @@
-import { apiAccessFromFlags, leaderElectionFlags, leaderElectionOf } from '@naru/client';
-import { featureGateFlags, parseHostPort, type Environment, type FlagTable, type FlagValues } from '@naru/component';
+import {
+  apiAccessFromFlags,
+  healthServingOf,
+  leaderElectionFlags,
+  leaderElectionOf,
+  secureServingFlags,
+} from '@naru/client';
+import { featureGateFlags, type Environment, type FlagTable, type FlagValues } from '@naru/component';
 import { loadConfigurationFile } from '@naru/component/configuration';
 import { defaultConfig, parseConfig } from './config/config.ts';
 import type { SchedulerOptions } from './server.ts';
@@ -11,8 +17,9 @@ export const flags = {
   'healthz-bind-address': {
     type: 'string',
     default: '127.0.0.1:10259',
-    description: 'HOST:PORT for /healthz, /livez, /readyz and /metrics; empty disables them.',
+    description: 'HOST:PORT for /healthz, /livez, /readyz and /metrics over plain HTTP; empty disables them.',
   },
+  ...secureServingFlags,
   ...leaderElectionFlags,
   ...featureGateFlags,
 } as const satisfies FlagTable;
@@ -22,12 +29,16 @@ export const flags = {
  * @throws UsageError
  */
 export async function toOptions(values: FlagValues<typeof flags>, environment: Environment): Promise<SchedulerOptions> {
-  const { config: path, master, 'healthz-bind-address': address } = values;
+  const { config: path, master } = values;
   const config = path === undefined ? defaultConfig() : await loadConfigurationFile('config', path, parseConfig);
   for (const entry of config.warnings ?? []) environment.logger.warn({ entry }, 'ignoring an entry of --config');
   return {
     config: { ...config, leaderElection: leaderElectionOf(values, config.leaderElection) },
     api: await apiAccessFromFlags({ kubeconfig: values.kubeconfig ?? config.kubeconfig, master }, environment),
-    healthz: address === '' ? undefined : parseHostPort('healthz-bind-address', address),
+    ...(await healthServingOf(
+      values,
+      { name: 'kube-scheduler', defaultAddress: flags['healthz-bind-address'].default },
+      environment,
+    )),
   };
 }

@@ -6,8 +6,10 @@ import {
   LeaderElector,
   newLeaderElectionClient,
   RestClient,
+  serveSecurely,
   SharedInformerFactory,
   type RestClientOptions,
+  type SecureServingOptions,
   type LeaderElectionConfig,
 } from '@naru/client';
 import { collectProcessMetrics, HealthServer, type Component, type Environment, type HostPort } from '@naru/component';
@@ -22,6 +24,8 @@ export interface SchedulerOptions {
   readonly config: SchedulerConfig;
   /** Address of the health and metrics server. Default: none. */
   readonly healthz?: HostPort | undefined;
+  /** The same over HTTPS, with authentication and authorization. Default: none. */
+  readonly secureServing?: SecureServingOptions | undefined;
 }
 
 export interface SchedulerServer extends Component {
@@ -31,7 +35,7 @@ export interface SchedulerServer extends Component {
 
 /** Starts a kube-scheduler. It fills its caches immediately, and schedules pods whenever it is the leader. */
 export async function start(options: SchedulerOptions, environment: Environment): Promise<SchedulerServer> {
-  const { config, healthz } = options;
+  const { config, healthz, secureServing } = options;
   const { clock, random, logger } = environment;
   const stop = new AbortController();
   await using cleanup = new AsyncDisposableStack();
@@ -57,9 +61,9 @@ export async function start(options: SchedulerOptions, environment: Environment)
   const synced = (): void => {
     if (!candidacy.hasSynced()) throw new Error('informers have not synced');
   };
-  const health =
-    healthz && new HealthServer({ ...healthz, logger, registry, readyChecks: { 'informer-sync': synced } });
-  const healthzPort = await cleanup.use(health)?.start();
+  const served = { registry, readyChecks: { 'informer-sync': synced } };
+  const healthzPort = await cleanup.use(healthz && new HealthServer({ ...healthz, ...served, logger }))?.start();
+  cleanup.use(secureServing && (await serveSecurely({ ...secureServing, ...served }, environment)));
   environment.signal.throwIfAborted();
   const started = cleanup.move();
   return {

@@ -1,4 +1,9 @@
+import { existsSync } from 'node:fs';
+import { mkdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { writeDurably } from '../durable-file.ts';
 import { selfSign, type KeyPairPem } from './certificate-issuing.ts';
+import { DynamicTls } from './dynamic-tls.ts';
 
 const VALID_YEARS = 1;
 /** Allows for clients whose clocks are behind. */
@@ -24,4 +29,23 @@ export async function newSelfSignedCertificate(options: {
     notAfterMs: notBefore.setFullYear(notBefore.getFullYear() + VALID_YEARS),
     usages: ['server auth'],
   });
+}
+
+/**
+ * Loads `NAME.crt` and `NAME.key` from a `--cert-dir`. If neither exists, it creates a self-signed pair. Existing files are never
+ * replaced, since they may be the user's.
+ * @throws Error with the path if a file cannot be read or written.
+ */
+export async function storedServingCertificate(
+  { dir, name }: { readonly dir: string; readonly name: string },
+  subject: Parameters<typeof newSelfSignedCertificate>[0],
+): Promise<DynamicTls> {
+  const files = { cert: join(dir, `${name}.crt`), key: join(dir, `${name}.key`) };
+  if (!existsSync(files.cert) && !existsSync(files.key)) {
+    const { cert, key } = await newSelfSignedCertificate(subject);
+    await mkdir(dir, { recursive: true });
+    await writeDurably(files.key, key, { mode: 0o600 });
+    await writeDurably(files.cert, cert);
+  }
+  return await DynamicTls.ofFiles(files);
 }

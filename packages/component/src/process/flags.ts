@@ -69,6 +69,18 @@ export function parseFlags<const T extends FlagTable>(
   argv: readonly string[],
   options: { readonly unsupported?: readonly string[] } = {},
 ): FlagValues<T> {
+  return flagValues(table, givenFlags(table, argv, options));
+}
+
+/** The flags of a command line: the text of each occurrence, by flag name. */
+export type GivenFlags = ReadonlyMap<string, readonly string[]>;
+
+/** The first half of `parseFlags`. @throws UsageError that names a flag that is unknown or without a value. */
+export function givenFlags(
+  table: FlagTable,
+  argv: readonly string[],
+  options: { readonly unsupported?: readonly string[] } = {},
+): GivenFlags {
   const given = new Map<string, string[]>();
   for (let i = 0; i < argv.length; i++) {
     const argument = argv[i] ?? '';
@@ -86,6 +98,11 @@ export function parseFlags<const T extends FlagTable>(
     }
     given.set(name, [...(given.get(name) ?? []), value]);
   }
+  return given;
+}
+
+/** The second half of `parseFlags`. @throws UsageError that names a flag that is missing, out of range or of the wrong type. */
+export function flagValues<const T extends FlagTable>(table: T, given: GivenFlags): FlagValues<T> {
   const values: Record<string, unknown> = {};
   for (const [name, flag] of Object.entries(table)) {
     const texts = given.get(name);

@@ -1,6 +1,8 @@
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
+import type { SecureContextOptions } from 'node:tls';
 import { Registry } from 'prom-client';
-import { http } from '../http/http.ts';
+import { http, https, refusePlainHttp } from '../http/http.ts';
+import { renewServer, type DynamicTls } from '../pki/dynamic-tls.ts';
 import type { Logger } from './logger.ts';
 import { collectProcessMetrics } from './process-metrics.ts';
 
@@ -19,6 +21,10 @@ export interface HealthServerOptions {
   readonly liveChecks?: Readonly<Record<string, HealthCheck>>;
   /** Responses for these paths, in place of the standard ones. */
   readonly routes?: Readonly<Record<string, () => Answer>>;
+  /** Serves HTTPS. Clients may present a certificate, which the `ca` of `clientCA` verifies. Default: plain HTTP. */
+  readonly tls?: { readonly certificate: DynamicTls; readonly clientCA: DynamicTls };
+  /** Resolves with the response to a request that must not be served. Default: all are served. */
+  readonly refuse?: (request: IncomingMessage) => Promise<Answer | undefined>;
   readonly registry?: Registry;
   readonly logger: Logger;
 }
@@ -44,7 +50,8 @@ export class HealthServer implements AsyncDisposable {
     this.#options = options;
     this.registry = options.registry ?? new Registry();
     if (options.registry === undefined) collectProcessMetrics(this.registry);
-    this.#server = http.createServer((request, response) => void this.#handle(request, response));
+    this.#server = options.tls === undefined ? http.createServer() : createHttpsServer(options.tls);
+    this.#server.on('request', (request, response) => void this.#handle(request, response));
   }
 
   /** Binds and logs one `listening` line. Returns the port. */
@@ -79,6 +86,8 @@ export class HealthServer implements AsyncDisposable {
   }
 
   async #answer(request: IncomingMessage): Promise<Answer> {
+    const refusal = await this.#options.refuse?.(request);
+    if (refusal !== undefined) return refusal;
     if (request.method !== 'GET' && request.method !== 'HEAD')
       return { status: 405, type: TEXT, body: 'method not allowed\n' };
     const [path = '', query = ''] = (request.url ?? '').split('?', 2);
@@ -97,6 +106,18 @@ export class HealthServer implements AsyncDisposable {
         return { status: 404, type: TEXT, body: '404 page not found\n' };
     }
   }
+}
+
+function createHttpsServer({ certificate, clientCA }: NonNullable<HealthServerOptions['tls']>): Server {
+  const context = (): SecureContextOptions => {
+    const { cert, key } = certificate.current;
+    // An absent `ca` would stand for the public root CAs.
+    return { cert, key, ca: clientCA.current.ca ?? [], minVersion: 'TLSv1.2' };
+  };
+  const server = https.createServer({ ...context(), requestCert: true, rejectUnauthorized: false });
+  renewServer(server, [certificate, clientCA], context);
+  refusePlainHttp(server);
+  return server;
 }
 
 async function runChecks(path: string, checks: Readonly<Record<string, HealthCheck>>, query: string): Promise<Answer> {

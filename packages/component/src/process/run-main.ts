@@ -2,7 +2,15 @@ import { collectGarbage } from './collect-garbage.ts';
 import { systemEnvironment, type Environment } from './environment.ts';
 import { createLogger, logLevels, type Logger, type LogLevel } from './logger.ts';
 import { setV8Flags } from './v8-flags.ts';
-import { helpText, parseFlags, UsageError, type FlagTable, type FlagValues } from './flags.ts';
+import {
+  flagValues,
+  givenFlags,
+  helpText,
+  UsageError,
+  type FlagTable,
+  type FlagValues,
+  type GivenFlags,
+} from './flags.ts';
 
 /** The handle of a running component, as `runMain` needs it. */
 export interface Component extends AsyncDisposable {
@@ -23,8 +31,8 @@ export interface MainOptions<T extends FlagTable> {
   readonly flags: T;
   /** Flags of the upstream program that are not implemented. */
   readonly unsupported?: readonly string[];
-  /** Converts the flags to options, and starts the component. */
-  start(values: FlagValues<T & typeof logFlags>, environment: Environment): Promise<Component>;
+  /** Converts the flags to options, and starts the component. `given` tells the flags that were set from the defaults. */
+  start(values: FlagValues<T & typeof logFlags>, environment: Environment, given: GivenFlags): Promise<Component>;
 }
 
 /** Flags that every component accepts. */
@@ -83,9 +91,10 @@ export async function runMain<const T extends FlagTable>(options: MainOptions<T>
     process.on('SIGINT', onSignal);
   });
   try {
-    const values = parseFlags<T & typeof logFlags>(table, argv, { unsupported: options.unsupported ?? [] });
+    const given = givenFlags(table, argv, { unsupported: options.unsupported ?? [] });
+    const values = flagValues<T & typeof logFlags>(table, given);
     log = logger((values as { readonly 'log-level': LogLevel })['log-level']);
-    const component = await options.start(values, systemEnvironment(log, stop.signal));
+    const component = await options.start(values, systemEnvironment(log, stop.signal), given);
     setTimeout(settle, STARTED_MS).unref();
     const { failed, ended, stopDelayMs = 0 } = component;
     await Promise.race([stopped, ...(failed === undefined ? [] : [failed]), ...(ended === undefined ? [] : [ended])]);

@@ -13,9 +13,9 @@ export class NodeIpamController extends KeyedLoop {
 
   constructor(context: ControllerContext) {
     super(context, { name: 'node-ipam' });
-    const { clusterCidr, nodeCidrMaskSize } = context.options;
+    const { clusterCidr, nodeCidrMaskSize, serviceCidrs } = context.options;
     try {
-      this.#cidrs = new CidrSet(clusterCidr, nodeCidrMaskSize);
+      this.#cidrs = new CidrSet(clusterCidr, nodeCidrMaskSize, serviceCidrs);
     } catch (error) {
       throw new UsageError(`--cluster-cidr: ${error instanceof Error ? error.message : String(error)}`, {
         cause: error,

@@ -18,10 +18,14 @@ export class CidrSet {
   readonly #maskSize: number;
   readonly #count: number;
   readonly #taken = new Set<number>();
+  readonly #excluded: ReadonlySet<number>;
   #next = 0;
 
-  /** @throws RangeError if the cluster CIDR is not IPv4 or is smaller than one node CIDR. */
-  constructor(clusterCidr: string, maskSize: number) {
+  /**
+   * Node CIDRs that overlap one of `excluded` are never allocated.
+   * @throws RangeError if the cluster CIDR is not IPv4 or is smaller than one node CIDR.
+   */
+  constructor(clusterCidr: string, maskSize: number, excluded: readonly string[] = []) {
     const cluster = rangeOf(clusterCidr);
     if (cluster === undefined) throw new RangeError(`${JSON.stringify(clusterCidr)} is not an IPv4 CIDR`);
     if (maskSize < cluster.bits)
@@ -31,6 +35,7 @@ export class CidrSet {
     this.#cluster = cluster;
     this.#maskSize = maskSize;
     this.#count = 2 ** (maskSize - cluster.bits);
+    this.#excluded = new Set(excluded.flatMap((cidr) => this.#indexesOf(cidr)));
   }
 
   /** Marks the node CIDRs that overlap `cidr` as allocated. Any part outside the cluster CIDR is ignored. */
@@ -46,7 +51,7 @@ export class CidrSet {
   allocate(): string | undefined {
     for (let tried = 0; tried < this.#count; tried++) {
       const index = (this.#next + tried) % this.#count;
-      if (this.#taken.has(index)) continue;
+      if (this.#taken.has(index) || this.#excluded.has(index)) continue;
       this.#taken.add(index);
       this.#next = (index + 1) % this.#count;
       const base = this.#cluster.base + index * 2 ** (32 - this.#maskSize);

@@ -25,7 +25,8 @@ import { KvStateMachine, type CommandResult, type StateMachineEvents } from '../
 
 /** The request timeout is this plus two election timeouts, as in etcd. */
 const REQUEST_TIMEOUT_BASE_MS = 5000;
-/** Interval for sending progress notifications to idle watches, and for disarming the NOSPACE alarm if space is free. */
+const WATCH_PROGRESS_MS_DEFAULT = 5000;
+/** Interval for disarming the NOSPACE alarm if space is free. */
 const HOUSEKEEPING_MS = 5000;
 
 export interface ServicesOptions {
@@ -33,6 +34,8 @@ export interface ServicesOptions {
   readonly quotaBackendBytes: number;
   readonly requestBytesMax: number;
   readonly txnOpsMax: number;
+  /** The interval between progress notifications to idle watches. Default: 5 s. */
+  readonly watchProgressMs?: number | undefined;
   readonly autoCompaction?: AutoCompaction | undefined;
   /** The password hashing cost, as etcd's --bcrypt-cost. Default: 10. */
   readonly bcryptCost?: number | undefined;
@@ -111,6 +114,7 @@ export class Services implements Disposable {
   readonly #autoCompactor: AutoCompactor | undefined;
   readonly #corruptionChecker: CorruptionChecker | undefined;
   readonly #cancelHousekeeping: Cancel;
+  readonly #cancelProgress: Cancel;
 
   constructor(replica: Replica, consensus: Consensus<CommandResult>, options: ServicesOptions) {
     const { machine, hub, compactor } = replica;
@@ -172,8 +176,10 @@ export class Services implements Disposable {
       });
     replica.onLeadershipChanged = (term) => this.#leadershipChanged(term);
     if (consensus.isLeader) this.#leadershipChanged(consensus.status().term);
+    this.#cancelProgress = every(clock, options.watchProgressMs ?? WATCH_PROGRESS_MS_DEFAULT, () =>
+      hub.notifyProgress(),
+    );
     this.#cancelHousekeeping = every(clock, HOUSEKEEPING_MS, () => {
-      hub.notifyProgress();
       quota
         .disarmIfSpaceFreed({ isLeader: consensus.isLeader })
         .catch((error: unknown) => logger.warn({ err: error }, 'failed to disarm the NOSPACE alarm'));
@@ -182,6 +188,7 @@ export class Services implements Disposable {
 
   [Symbol.dispose](): void {
     this.#cancelHousekeeping();
+    this.#cancelProgress();
     this.lease[Symbol.dispose]();
     this.leaderMonitor[Symbol.dispose]();
     this.#autoCompactor?.[Symbol.dispose]();

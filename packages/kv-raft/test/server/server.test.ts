@@ -247,6 +247,19 @@ await t.test('progress is told after the events before it, on request and after 
   }
 });
 
+await t.test('an idle watch gets progress notifications at the configured interval', async (t) => {
+  const clock = new VirtualClock();
+  await using server = await startTestServer({ clock, watchProgressMs: 100 });
+  await using client = new EtcdClient({ endpoints: [server.url] });
+  for await (const response of client.watch({ key: bytes('idle'), progressNotify: true })) {
+    if (response.created) await clock.advance(200);
+    else {
+      t.same(response.events, []);
+      break;
+    }
+  }
+});
+
 await t.test('watches may ask for fragments', async (t) => {
   await using server = await startTestServer({ requestBytesMax: 10_000 });
   await using client = new EtcdClient({ endpoints: [server.url] });
