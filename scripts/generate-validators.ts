@@ -12,6 +12,7 @@ import * as encryption from '../packages/apiserver/src/storage/encryption/encryp
 import * as kubeconfig from '../packages/component/src/configuration/kubeconfig-schema.ts';
 import * as dashboard from '../packages/dashboard/src/route-schema.ts';
 import * as kubeProxy from '../packages/kube-proxy/src/config-schema.ts';
+import * as kubelet from '../packages/kubelet/src/config-schema.ts';
 import * as naru from '../packages/naru/src/options-file-schema.ts';
 import * as scheduler from '../packages/scheduler/src/config/config-schema.ts';
 
@@ -25,6 +26,7 @@ const modules: readonly object[] = [
   kubeconfig,
   dashboard,
   kubeProxy,
+  kubelet,
   naru,
   scheduler,
 ];

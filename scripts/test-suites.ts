@@ -15,7 +15,7 @@ export const machineTests = filesOf(
   'test/e2e/stateful-apps',
   'test/interop/conformance*',
   'test/e2e/{autoscaling,containers*,docker-runtime,egress,join,kernel-proxy*,landing,package,rootless,runtime-contract,topology,tour}',
-  'test/interop/{kube-proxy,kubelet-differential}',
+  'test/interop/{kube-proxy,kubeadm-differential,kubelet-differential}',
 );
 
 /** System tests that assert a duration. They need an idle machine, so no other test runs beside them. */

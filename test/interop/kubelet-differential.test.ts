@@ -10,6 +10,7 @@ import { CaseRunner } from './kubelets/case-runner.ts';
 import { CSI_DRIVER, startCsiDriver } from './kubelets/csi-driver.ts';
 import { IMAGE, KubeletCluster, nodeNames } from './kubelets/kubelet-cluster.ts';
 import { lifecycleCases } from './kubelets/lifecycle-cases.ts';
+import { statsCases } from './kubelets/stats-cases.ts';
 import { streamCases } from './kubelets/stream-cases.ts';
 import { volumeCases } from './kubelets/volume-cases.ts';
 import { withoutUpstream } from './upstream-programs.ts';
@@ -18,7 +19,7 @@ const UPSTREAM_ERRORS_SHOWN = 30;
 const TIMEOUT_MS = 900_000;
 const programs = withoutUpstream === false ? await ensureContainerd() : undefined;
 const skip = withoutUpstream === false && programs === undefined ? 'needs root and containerd' : withoutUpstream;
-const allCases = [...volumeCases, ...streamCases, ...lifecycleCases];
+const allCases = [...volumeCases, ...statsCases, ...streamCases, ...lifecycleCases];
 const cases = allCases.filter(({ name }) => new RegExp(process.env['CASES'] ?? '', 'u').test(name));
 
 /** Runs a pod on Kubernetes' kubelet, reads its log and executes a command in it, all through our API server. */

@@ -19,13 +19,19 @@ import type { ShutdownPolicy } from './node/shutdown-manager.ts';
 import { parseThresholds, type Threshold } from './plan/eviction.ts';
 import { sysctlPatternProblem } from './plan/sysctl-allowlist.ts';
 import { runtimeNames, type RuntimeName } from './runtime/open-runtime.ts';
+import { tlsPolicyOf } from './server/tls-policy.ts';
 import type { StartOptions } from './server.ts';
 
 const DNS_PORT = 53;
-const DEFAULT_ENDPOINT = 'unix:///run/containerd/containerd.sock';
+export const DEFAULT_ENDPOINT = 'unix:///run/containerd/containerd.sock';
 const DEFAULT_PATH = '/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
 
 export const flags = {
+  config: {
+    type: 'string',
+    description:
+      "KubeletConfiguration file (kubelet.config.k8s.io/v1beta1). Flags override its fields. Fields that it omits have Kubernetes' defaults, not those of the flags.",
+  },
   kubeconfig: { type: 'string', description: 'Path to the kubeconfig for connecting to the API server.' },
   'bootstrap-kubeconfig': {
     type: 'string',
@@ -33,7 +39,12 @@ export const flags = {
       'Kubeconfig for TLS bootstrapping, usually with a bootstrap token. If --kubeconfig has no valid certificate, the kubelet requests one and writes that file.',
   },
   'hostname-override': { type: 'string', description: 'Name of the Node; default: the hostname.' },
-  'node-ip': { type: 'string', default: '127.0.0.1', description: "The node's InternalIP." },
+  'node-ip': {
+    type: 'string',
+    default: '127.0.0.1',
+    description:
+      "The node's InternalIP. With --config and a CRI runtime, the default is the address of the node's name or of the default route's interface.",
+  },
   'node-labels': { type: 'list', description: 'Labels to register the Node with, as key=value.' },
   'register-with-taints': { type: 'list', description: 'Taints to register the Node with, as key=value:effect.' },
   'root-dir': {
@@ -151,6 +162,11 @@ export const flags = {
     default: 0,
     description: 'Final part of --shutdown-grace-period that is reserved for terminating critical pods.',
   },
+  'enable-debugging-handlers': {
+    type: 'boolean',
+    default: true,
+    description: 'Serve container logs, /logs/, exec, attach and port-forward.',
+  },
   'enable-system-log-handler': {
     type: 'boolean',
     default: true,
@@ -172,6 +188,16 @@ export const flags = {
   },
   'tls-cert-file': { type: 'string', description: 'Serving certificate; default: a self-signed one.' },
   'tls-private-key-file': { type: 'string', description: 'Private key for --tls-cert-file.' },
+  'tls-min-version': {
+    type: 'string',
+    default: 'VersionTLS12',
+    values: ['VersionTLS12', 'VersionTLS13'],
+    description: 'Oldest TLS version that the kubelet API accepts.',
+  },
+  'tls-cipher-suites': {
+    type: 'list',
+    description: "TLS 1.2 cipher suites of the kubelet API, by their IANA names; default: Node's.",
+  },
   'cert-dir': {
     type: 'string',
     description: 'Directory for the self-signed and issued certificates of the kubelet; default: pki in --root-dir.',
@@ -190,7 +216,12 @@ export const flags = {
   },
   'client-ca-file': {
     type: 'string',
-    description: 'CA bundle for verifying client certificates; if set, the kubelet API rejects anonymous requests.',
+    description: 'CA bundle for verifying client certificates.',
+  },
+  'anonymous-auth': {
+    type: 'boolean',
+    description:
+      'Treat requests without credentials as system:anonymous; default: only without --client-ca-file and --authentication-token-webhook.',
   },
   'authentication-token-webhook': {
     type: 'boolean',
@@ -402,6 +433,10 @@ function shutdownPolicy(values: Values): ShutdownPolicy | undefined {
   return graceMs === 0 ? undefined : { graceMs, criticalGraceMs };
 }
 
+export function nodeNameOf(values: Values): string {
+  return (values['hostname-override'] ?? hostname()).toLowerCase();
+}
+
 function nodeOptions(values: Values) {
   const nodeIP = parseIP('node-ip', values['node-ip']);
   const podCIDR = values['pod-cidr'] === '' ? undefined : values['pod-cidr'];
@@ -409,7 +444,7 @@ function nodeOptions(values: Values) {
     throw invalid('pod-cidr', podCIDR, 'must be an IPv4 CIDR');
   const runtime = runtimeOptions(values);
   return {
-    nodeName: (values['hostname-override'] ?? hostname()).toLowerCase(),
+    nodeName: nodeNameOf(values),
     nodeIP,
     labels: parseLabels(values['node-labels']),
     taints: parseTaints(values['register-with-taints']),
@@ -457,6 +492,9 @@ export async function toOptions(values: Values): Promise<StartOptions> {
     tls: rotateServerCertificates ? undefined : await readServingCertificate(values),
     clientCA: clientCAFile === '' ? undefined : await DynamicTls.ofFiles({ ca: clientCAFile }),
     authenticateByWebhook: values['authentication-token-webhook'],
+    tlsPolicy: tlsPolicyOf(values['tls-min-version'], values['tls-cipher-suites'] ?? []),
+    enablesDebugging: values['enable-debugging-handlers'],
+    allowsAnonymous: values['anonymous-auth'],
     authorizeByWebhook: values['authorization-mode'] === 'Webhook',
   };
 }

@@ -3,7 +3,6 @@ import { join } from 'node:path';
 import { nodes, parseQuantity, pods, services, type Node, type Pod, type Stored, type Taint } from '@naru/api';
 import { EventRecorder, SharedInformerFactory, type Client, type Informer } from '@naru/client';
 import {
-  CertificateAuthority,
   collectProcessMetrics,
   DynamicTls,
   gitVersion,
@@ -36,7 +35,7 @@ import { StatusManager } from './pod/status-manager.ts';
 import { openRuntime, type OpenedRuntime, type RuntimeName } from './runtime/open-runtime.ts';
 import type { RuntimeParts } from './runtime/runtime-parts.ts';
 import type { StoredImage } from './runtime-service.ts';
-import { KubeletAuthenticator } from './server/kubelet-authenticator.ts';
+import { newKubeletAuthenticator } from './server/kubelet-authenticator.ts';
 import { KubeletAuthorizer } from './server/kubelet-authorizer.ts';
 import { KubeletServer, type KubeletServerOptions } from './server/kubelet-server.ts';
 
@@ -91,10 +90,16 @@ export interface KubeletOptions {
   readonly certDir?: string;
   /** The serving certificate; default: a self-signed one. */
   readonly tls?: DynamicTls | undefined;
+  /** Default: TLS 1.2 or later, with Node's cipher suites. */
+  readonly tlsPolicy?: KubeletServerOptions['tlsPolicy'];
+  /** Whether to serve logs, exec, attach and port-forward. Default: true. */
+  readonly enablesDebugging?: boolean;
   /** Its `ca` verifies the client certificates of callers of the kubelet API. */
   readonly clientCA?: DynamicTls | undefined;
   /** Whether to authenticate bearer tokens with TokenReview. Default: false. */
   readonly authenticateByWebhook?: boolean;
+  /** Whether to accept requests without credentials. Default: only without `clientCA` and `authenticateByWebhook`. */
+  readonly allowsAnonymous?: boolean | undefined;
   /** Whether to authorize kubelet API requests with SubjectAccessReview. Default: false. */
   readonly authorizeByWebhook?: boolean;
   readonly statusUpdateMs: number;
@@ -426,8 +431,10 @@ export class Kubelet implements AsyncDisposable {
       host: address,
       port,
       tls: tls ?? (await selfSigned()),
+      tlsPolicy: this.#options.tlsPolicy,
+      enablesDebugging: this.#options.enablesDebugging,
       clientCA,
-      authenticator: this.#newAuthenticator(),
+      authenticator: newKubeletAuthenticator({ ...this.#options, clock: this.#clock }),
       authorizer:
         this.#options.authorizeByWebhook === true
           ? new KubeletAuthorizer({ client: this.#options.client, nodeName, clock: this.#clock })
@@ -437,6 +444,8 @@ export class Kubelet implements AsyncDisposable {
       logger,
       pods: () => [...this.#workers.workers].map((worker) => worker.pod),
       usage: async () => await this.#usage.read(),
+      details: async () => await this.#parts.details?.read(this.#workers.active.map(({ pod }) => pod)),
+      probeRegistry: this.#parts.probeRegistry ?? new Registry(),
       machine: () => readMachine(rootDir),
       localVolumes: this.#parts.localVolumes,
       systemLogFolder: this.#options.systemLogFolder,
@@ -448,17 +457,6 @@ export class Kubelet implements AsyncDisposable {
         return await this.#parts.findContainerLog({ pod, container, previous });
       },
     };
-  }
-
-  /** Undefined without a client CA or token review. Anonymous requests are then allowed, as upstream. */
-  #newAuthenticator(): KubeletAuthenticator | undefined {
-    const { client, clientCA, authenticateByWebhook = false } = this.#options;
-    if (clientCA === undefined && !authenticateByWebhook) return undefined;
-    return new KubeletAuthenticator({
-      clock: this.#clock,
-      authority: clientCA === undefined ? undefined : new CertificateAuthority(clientCA),
-      client: authenticateByWebhook ? client : undefined,
-    });
   }
 
   #measure(): void {

@@ -1,4 +1,4 @@
-import { runMain, warnOfIgnoredGates } from '@naru/component';
+import { runMain, warnOfIgnoredGates, type Component, type Environment, type FlagValues } from '@naru/component';
 import { cleanupCommand } from './cleanup-command.ts';
 import { flags, toCleanupOptions, toOptions } from './flags.ts';
 import { start } from './server.ts';
@@ -6,15 +6,27 @@ import { start } from './server.ts';
 const { PATH: path } = process.env;
 const inherited = path === undefined ? {} : { path };
 
+async function run(values: FlagValues<typeof flags>, environment: Environment): Promise<Component> {
+  warnOfIgnoredGates(values['feature-gates'], environment.logger);
+  if (!values.cleanup) return await start({ ...(await toOptions(values)), ...inherited }, environment);
+  // Exit with the parent process, since only the parent keeps a new kubelet from starting during the cleanup.
+  process.on('disconnect', () => process.exit(1));
+  return process.exit(await cleanupCommand({ ...toCleanupOptions(values), ...inherited }, environment, process));
+}
+
 void runMain({
   name: 'kubelet',
   description: 'The node agent: registers the Node and runs the pods that are bound to it.',
   flags,
-  async start(values, environment) {
-    warnOfIgnoredGates(values['feature-gates'], environment.logger);
-    if (!values.cleanup) return await start({ ...(await toOptions(values)), ...inherited }, environment);
-    // Exit with the parent process, since only the parent keeps a new kubelet from starting during the cleanup.
-    process.on('disconnect', () => process.exit(1));
-    return process.exit(await cleanupCommand({ ...toCleanupOptions(values), ...inherited }, environment, process));
+  async start(values, environment, given) {
+    if (values.config === undefined || values.config === '') return await run(values, environment);
+    // Loaded lazily, because most kubelets have no configuration file and need no YAML parser.
+    const { readConfig, withOrigins } = await import('./config.ts');
+    const { values: configured, ignored, origins } = await readConfig(values.config, given);
+    if (ignored.length > 0)
+      environment.logger.warn({ fields: ignored }, 'ignoring unknown or unsupported fields in the configuration file');
+    return await run(configured, environment).catch((error: unknown) => {
+      throw withOrigins(error, origins);
+    });
   },
 });

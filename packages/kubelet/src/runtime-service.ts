@@ -272,8 +272,43 @@ export interface ContainerStats {
   readonly cpuNanoseconds: number;
   /** Memory that cannot be reclaimed readily. */
   readonly workingSetBytes: number;
+  readonly memory?: MemoryDetails | undefined;
+  readonly swapUsageBytes?: number | undefined;
   /** Disk usage of the container's writable layer, if the runtime measures it. */
   readonly writableLayerBytes?: number | undefined;
+  readonly writableLayerInodes?: number | undefined;
+}
+
+/** Memory statistics besides the working set, as far as they are measured. */
+export interface MemoryDetails {
+  /** The limit minus the working set; undefined without a limit. */
+  readonly availableBytes?: number | undefined;
+  /** All memory, including the page cache. */
+  readonly usageBytes?: number | undefined;
+  /** Anonymous memory. */
+  readonly rssBytes?: number | undefined;
+  readonly pageFaults?: number | undefined;
+  readonly majorPageFaults?: number | undefined;
+}
+
+export interface InterfaceStats {
+  readonly name: string;
+  readonly rxBytes: number;
+  readonly rxErrors: number;
+  readonly txBytes: number;
+  readonly txErrors: number;
+}
+
+/** The fields of CRI's PodSandboxStats that the kubelet uses. */
+export interface SandboxStats {
+  readonly interfaces: readonly InterfaceStats[];
+  readonly processCount?: number | undefined;
+}
+
+/** The share of a file system that some files take. */
+export interface DiskUse {
+  readonly usedBytes: number;
+  readonly inodesUsed: number | undefined;
 }
 
 /** Matches the sandboxes or containers that have all of these labels. */
@@ -380,6 +415,8 @@ export interface RuntimeService extends AsyncDisposable {
   containerStatus(containerId: string): Promise<ContainerStatus>;
   /** Returns the resource usage of all running containers. */
   listContainerStats(): Promise<readonly ContainerStats[]>;
+  /** Returns the statistics of the ready sandboxes, by pod uid. It omits those that the runtime cannot measure. */
+  listPodSandboxStats?(): Promise<ReadonlyMap<string, SandboxStats>>;
   /** Runs a command to completion. Rejects with code `deadline-exceeded` after `timeoutSeconds`; 0 means no timeout. */
   execSync(
     containerId: string,
@@ -440,6 +477,8 @@ export interface ImageStore {
   removeImage(id: string): Promise<void>;
   /** A directory on the image file system. */
   imageFolder(): Promise<string>;
+  /** How much of that file system the images take, if the runtime measures it. */
+  imageUse?(): Promise<DiskUse | undefined>;
 }
 
 /** The kubelet's interface to pod networking, modeled on CNI's ADD and DEL. */

@@ -3,7 +3,7 @@ import t from 'tap';
 import type { SubjectAccessReview, TokenReview } from '@naru/api';
 import type { Client } from '@naru/client';
 import { VirtualClock } from '@naru/testkit';
-import { KubeletAuthenticator } from '../src/server/kubelet-authenticator.ts';
+import { newKubeletAuthenticator } from '../src/server/kubelet-authenticator.ts';
 import { KubeletAuthorizer } from '../src/server/kubelet-authorizer.ts';
 
 type Spec = SubjectAccessReview['spec'];
@@ -85,7 +85,7 @@ await t.test('the owner of a token is whom the API server knows by it, for two m
   } as unknown as Client;
   const request = (authorization?: string): IncomingMessage =>
     ({ socket: {}, headers: authorization === undefined ? {} : { authorization } }) as unknown as IncomingMessage;
-  const authenticator = new KubeletAuthenticator({ clock, client });
+  const authenticator = newKubeletAuthenticator({ clock, client, authenticateByWebhook: true });
   const known = { name: 'system:serviceaccount:kube-system:metrics-server', groups: ['system:serviceaccounts'] };
   t.same(await authenticator.authenticate(request('Bearer good')), known);
   t.same(await authenticator.authenticate(request('Bearer good')), known);
@@ -95,6 +95,6 @@ await t.test('the owner of a token is whom the API server knows by it, for two m
   await clock.advance(120_000);
   await authenticator.authenticate(request('Bearer good'));
   t.equal(asked.length, 3);
-  const certificatesOnly = new KubeletAuthenticator({ clock });
+  const certificatesOnly = newKubeletAuthenticator({ clock, client, allowsAnonymous: false });
   t.equal(await certificatesOnly.authenticate(request('Bearer good')), undefined);
 });

@@ -102,6 +102,7 @@ interface Summary {
     readonly podRef: { readonly name: string };
     readonly cpu?: { readonly usageNanoCores?: number };
     readonly memory?: { readonly workingSetBytes: number };
+    readonly 'ephemeral-storage'?: { readonly usedBytes: number };
   }[];
 }
 
@@ -216,6 +217,34 @@ await t.test('what a pod uses is told to whom scrapes the kubelet', async (t) =>
   await remove('busy', 0);
   await gone('busy');
   await eventually(async () => (await summaryOf('busy')) === undefined);
+});
+
+await t.test("a pod's volumes, logs and probes are measured, until it is deleted", async (t) => {
+  const main = {
+    ...shell('echo hi; head -c 1048576 /dev/zero > v/f; exec sleep 1000'),
+    volumeMounts: [{ name: 'v', mountPath: '/v' }],
+  };
+  const readinessProbe = { exec: { command: ['true'] }, timeoutSeconds: 30 };
+  await create('measured', { volumes: [{ name: 'v', emptyDir: {} }], containers: [{ ...main, readinessProbe }] });
+  await until('measured', isReady);
+  const summary = await eventually(async () => {
+    const found = await summaryOf('measured');
+    return (found?.['ephemeral-storage']?.usedBytes ?? 0) > 2 ** 20 && found;
+  });
+  t.match(summary, {
+    containers: [{ memory: { rssBytes: Number }, logs: { usedBytes: Number } }],
+    volume: [{ name: 'v', inodesUsed: 2, capacityBytes: Number }],
+  });
+  const { node } = JSON.parse(await ask('/stats/summary')) as Summary;
+  t.match(node, {
+    systemContainers: [{ name: 'kubelet' }, { name: 'pods' }],
+    memory: { usageBytes: Number, rssBytes: Number },
+    rlimit: { maxpid: Number, curproc: Number },
+  });
+  t.notMatch(await ask('/stats/summary?only_cpu_and_memory=true'), /usedBytes|rlimit/u);
+  t.match(await ask('/metrics/probes'), /^prober_probe_total\{.*pod="measured".*result="successful"\} \d+$/mu);
+  await remove('measured', 0);
+  await eventually(async () => !(await ask('/metrics/probes')).includes('measured'));
 });
 
 await t.test('init containers run in order, sidecars beside the rest; a pod that may end ends', async (t) => {

@@ -1,7 +1,8 @@
 import t from 'tap';
+import { Agent, request } from 'undici';
 import { nodes, pods } from '@naru/api';
 import { RestClient } from '@naru/client';
-import { parseFlags } from '@naru/component';
+import { parseFlags, systemClock } from '@naru/component';
 import { eventually, FakeApiServer, testEnvironment, VirtualClock } from '@naru/testkit';
 import { flags, toOptions } from '../src/flags.ts';
 import { start, type StartOptions } from '../src/index.ts';
@@ -10,12 +11,13 @@ await using server = new FakeApiServer();
 const api = { server: await server.start(), bearerToken: 'token' };
 await using client = new RestClient(api);
 
-async function hollowNode(rootDir: string): Promise<StartOptions> {
+async function hollowNode(rootDir: string, ...more: readonly string[]): Promise<StartOptions> {
   const argv = [
     '--hostname-override=n1',
     '--container-runtime=hollow',
     '--pod-cidr=10.1.0.0/24',
     '--kubeconfig=unused',
+    ...more,
   ];
   const values = parseFlags(flags, [...argv, '--port=0', '--healthz-port=0', `--root-dir=${rootDir}`]);
   return { ...(await toOptions(values)), api };
@@ -46,4 +48,26 @@ await t.test('a start that fails reports its cause, and leaves no timer', async 
   const options = { ...(await hollowNode(t.testdir())), port: Number(new URL(api.server).port) };
   await t.rejects(start(options, testEnvironment({ clock })), { code: 'EADDRINUSE' });
   t.equal(clock.pending, 0);
+});
+
+await t.test('the flags that restrict the kubelet API take effect', async (t) => {
+  const restrictions = [
+    '--enable-debugging-handlers=false',
+    '--tls-cipher-suites=TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384',
+  ];
+  const options = { ...(await hollowNode(t.testdir(), ...restrictions)), nodeName: 'n2' };
+  await using _ = await start(options, testEnvironment({ clock: systemClock }));
+  const port = await eventually(
+    async () => (await client.get(nodes, 'n2')).status?.daemonEndpoints?.kubeletEndpoint?.Port ?? false,
+  );
+  const get = async (path: string, connect: object = {}): Promise<number> => {
+    const dispatcher = new Agent({ connect: { rejectUnauthorized: false, ...connect } });
+    t.teardown(async () => await dispatcher.destroy());
+    return (await request(`https://127.0.0.1:${port}${path}`, { dispatcher })).statusCode;
+  };
+  for (const path of ['/logs/', '/containerLogs/a/b/c', '/exec/a/b/c', '/attach/a/b/c', '/portForward/a/b'])
+    t.equal(await get(path), 405, path);
+  t.equal(await get('/healthz', { minVersion: 'TLSv1.3' }), 200);
+  t.equal(await get('/healthz', { maxVersion: 'TLSv1.2', ciphers: 'AES256' }), 200);
+  await t.rejects(get('/healthz', { maxVersion: 'TLSv1.2', ciphers: 'AES128' }), /handshake failure/u);
 });

@@ -491,6 +491,9 @@ export function containerNodeFlags(
       'cluster-dns': dnsServiceIp,
       ...(pulls ? {} : { 'image-gc-high-threshold': '100' }),
       'keep-imported-images': 'true',
+      // These are the flags' defaults. A file in the kubelet's --config has others.
+      'cluster-domain': 'cluster.local',
+      'fail-swap-on': 'false',
       'pod-infra-container-image': pauseImageName,
       ...policyState,
     },

@@ -211,6 +211,7 @@ export class KubeletCluster implements AsyncDisposable {
       volumePluginDir: join(root, 'volume-plugins'),
       // A pod that synced just before the kubelet saw its ConfigMap change would wait a minute.
       syncFrequency: '15s',
+      volumeStatsAggPeriod: '5s',
     };
     await writeFile(join(this.#directory, 'kubelet.json'), JSON.stringify(config));
     const flags = {

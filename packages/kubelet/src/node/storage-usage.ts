@@ -1,10 +1,8 @@
-import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { allContainers, type Pod } from '@naru/api';
 import type { StorageUsage } from '../plan/local-storage.ts';
 import type { PodUsage } from '../plan/usage.ts';
-
-const DU_TIMEOUT_MS = 120_000;
+import { diskBytes } from './disk-usage.ts';
 
 interface StorageDirs {
   readonly emptyDir: (name: string) => string;
@@ -28,16 +26,4 @@ export async function readStorageUsage(
     containers.set(name, layer + (await diskBytes(join(dirs.logs, name))));
   }
   return { emptyDirs, containers };
-}
-
-/** The disk usage of a directory, without following symlinks or crossing mounts; 0 if it does not exist. */
-function diskBytes(dir: string): Promise<number> {
-  return new Promise((resolve, reject) => {
-    execFile('du', ['-skx', dir], { timeout: DU_TIMEOUT_MS }, (error, stdout) => {
-      // du exits with 1 if files vanish during the scan, but still prints the total.
-      if (error !== null && error.code !== 1)
-        reject(new Error(`failed to measure the disk usage of ${dir}`, { cause: error }));
-      else resolve((Number.parseInt(stdout, 10) || 0) * 1024);
-    });
-  });
 }

@@ -1,10 +1,10 @@
-import { readFileSync } from 'node:fs';
-import { namespaceOf, parseTime, type Pod, type PodStatus, type Stored } from '@naru/api';
+import { allContainers, namespaceOf, parseTime, podLimits, type Pod, type PodStatus, type Stored } from '@naru/api';
 import type { Clock } from '@naru/component';
 import { allContainerStatuses } from '../plan/pod-spec.ts';
-import type { Amounts, ContainerUsage, NodeUsage, PodUsage, Usage } from '../plan/usage.ts';
+import { sumOf, type Amounts, type ContainerUsage, type NodeUsage, type PodUsage, type Usage } from '../plan/usage.ts';
 import type { ContainerStats, RuntimeService } from '../runtime-service.ts';
 import type { ClaimMount } from '../volume/claimed-volumes.ts';
+import { sampleKubelet, sampleMachine, type Sample } from './machine-stats.ts';
 import { readVolumeUsage } from './volume-usage.ts';
 
 /** The minimum interval between the two samples that a CPU usage rate is computed from. */
@@ -16,7 +16,7 @@ export interface UsageSource {
   sampleContainers(): Promise<
     (id: string, pod: Stored<Pod>, previous: Reading | undefined) => Omit<ContainerStats, 'id'> | undefined
   >;
-  sampleNode(containers: readonly ContainerUsage[]): Pick<ContainerStats, 'cpuNanoseconds' | 'workingSetBytes'>;
+  sampleNode(containers: readonly ContainerUsage[]): Sample;
 }
 
 interface UsageReaderOptions {
@@ -36,8 +36,12 @@ type Reading = Pick<Amounts, 'timestamp' | 'cpuSeconds' | 'cores'>;
 export class UsageReader {
   readonly #options: UsageReaderOptions;
   readonly #startedAt: number;
-  /** The last reading by container id; the key '' is the node. */
+  /** The last reading by container id. The node and its system containers have keys that start with `/`. */
   #last = new Map<string, Reading>();
+  /** The CPU time of each container at the last read, by id. */
+  #cpuSeconds: ReadonlyMap<string, number> = new Map();
+  /** The CPU time of all containers so far. It does not drop when one of them exits. */
+  #podsCpuSeconds = 0;
 
   constructor(options: UsageReaderOptions) {
     this.#options = options;
@@ -50,6 +54,7 @@ export class UsageReader {
     const last = this.#last;
     this.#last = new Map();
     const active = pods();
+    const cpuSeconds = new Map<string, number>();
     const found = active.map(({ pod, status }): PodUsage => {
       const containers = allContainerStatuses(status).flatMap((each): readonly ContainerUsage[] => {
         const { containerID = '', name, image, state } = each;
@@ -58,17 +63,29 @@ export class UsageReader {
         const used = statsOf(id, pod, last.get(id));
         if (used === undefined) return [];
         const startedAt = parseTime(state.running.startedAt);
-        return [
-          { ...this.#rated(id, used, last), name, image, startedAt, writableLayerBytes: used.writableLayerBytes },
-        ];
+        const { writableLayerBytes, writableLayerInodes, swapUsageBytes } = used;
+        const amounts = this.#rated(id, used, last);
+        cpuSeconds.set(id, amounts.cpuSeconds);
+        return [{ ...amounts, name, image, startedAt, writableLayerBytes, writableLayerInodes, swapUsageBytes }];
       });
       const { name, uid } = pod.metadata;
       const namespace = namespaceOf(pod);
-      return { namespace, name, uid, startedAt: parseTime(status.startTime) || 0, containers };
+      return {
+        namespace,
+        name,
+        uid,
+        startedAt: parseTime(status.startTime) || 0,
+        containers,
+        memoryLimitBytes: memoryLimitOf(pod),
+      };
     });
+    for (const [id, seconds] of cpuSeconds)
+      this.#podsCpuSeconds += Math.max(0, seconds - (this.#cpuSeconds.get(id) ?? 0));
+    this.#cpuSeconds = cpuSeconds;
+    const node = this.#node(found, last);
     const volumes = await Promise.all(active.map(async ({ pod }) => await readVolumeUsage(claimMounts(pod))));
     return {
-      node: this.#node(found, last),
+      node,
       pods: found.map((each, i) => ({ ...each, volumes: volumes[i] ?? [] })),
     };
   }
@@ -76,7 +93,7 @@ export class UsageReader {
   /** Converts a sample, and adds the CPU usage rate since the previous reading. */
   #rated(
     id: string,
-    { timestamp, cpuNanoseconds, workingSetBytes }: Omit<ContainerStats, 'id'>,
+    { timestamp, cpuNanoseconds, workingSetBytes, memory }: Omit<ContainerStats, 'id'>,
     last: ReadonlyMap<string, Reading>,
   ): Amounts {
     const cpuSeconds = cpuNanoseconds / 1e9;
@@ -84,21 +101,44 @@ export class UsageReader {
     const passedMs = before === undefined ? 0 : timestamp - before.timestamp;
     if (before !== undefined && passedMs < RATE_MS_MIN) {
       this.#last.set(id, before);
-      return { timestamp, cpuSeconds, cores: before.cores, workingSetBytes };
+      return { timestamp, cpuSeconds, cores: before.cores, workingSetBytes, memory };
     }
     const cores = before === undefined ? undefined : Math.max(0, (cpuSeconds - before.cpuSeconds) / (passedMs / 1000));
     this.#last.set(id, { timestamp, cpuSeconds, cores });
-    return { timestamp, cpuSeconds, cores, workingSetBytes };
+    return { timestamp, cpuSeconds, cores, workingSetBytes, memory };
   }
 
   #node(pods: readonly PodUsage[], last: ReadonlyMap<string, Reading>): NodeUsage {
     const { nodeName, source, memoryBytes, clock } = this.#options;
     const timestamp = clock.now();
-    const used = source.sampleNode(pods.flatMap((each) => each.containers));
-    const amounts = this.#rated('', { timestamp, ...used }, last);
-    const availableBytes = Math.max(0, memoryBytes() - used.workingSetBytes);
-    return { ...amounts, name: nodeName, startedAt: this.#startedAt, availableBytes };
+    const startedAt = this.#startedAt;
+    const containers = pods.flatMap((each) => each.containers);
+    const used = source.sampleNode(containers);
+    const system = (name: string, sample: Sample) => ({
+      ...this.#rated(`/${name}`, { ...sample, timestamp }, last),
+      name,
+      startedAt,
+    });
+    const ofPods = { ...sumOf(containers, memoryBytes()), cpuNanoseconds: this.#podsCpuSeconds * 1e9 };
+    // Pods without any sample are not measured, which is not the same as idle.
+    const arePodsMeasured = containers.length > 0 || pods.length === 0;
+    return {
+      ...this.#rated('/', { timestamp, ...used }, last),
+      name: nodeName,
+      startedAt,
+      availableBytes: Math.max(0, memoryBytes() - used.workingSetBytes),
+      systemContainers: [system('kubelet', sampleKubelet()), ...(arePodsMeasured ? [system('pods', ofPods)] : [])],
+    };
   }
+}
+
+/** A pod has a memory limit if it sets one itself, or all its containers do. */
+function memoryLimitOf({ spec }: Pod): number | undefined {
+  const isLimited = ({ resources }: { readonly resources?: { readonly limits?: object } }): boolean =>
+    'memory' in (resources?.limits ?? {});
+  return isLimited(spec ?? {}) || allContainers(spec).every(isLimited)
+    ? podLimits(spec).get('memory')?.value()
+    : undefined;
 }
 
 /** Containers are measured by the runtime. The node's usage is that of the whole machine. */
@@ -108,19 +148,6 @@ export function measuredUsage(runtime: RuntimeService): UsageSource {
       const stats = new Map((await runtime.listContainerStats()).map((each) => [each.id, each]));
       return (id) => stats.get(id);
     },
-    sampleNode: machineUsage,
-  };
-}
-
-function machineUsage(): Pick<ContainerStats, 'cpuNanoseconds' | 'workingSetBytes'> {
-  const [, user = 0, nice = 0, system = 0, , , irq = 0, softirq = 0, steal = 0] = readFileSync('/proc/stat', 'latin1')
-    .split('\n', 1)
-    .flatMap((line) => line.split(/ +/u).map(Number));
-  const meminfo = readFileSync('/proc/meminfo', 'latin1');
-  const kilobytes = (name: string): number => Number(new RegExp(`^${name}: +(\\d+)`, 'mu').exec(meminfo)?.[1] ?? 0);
-  return {
-    // /proc/stat counts in ticks of 10 ms.
-    cpuNanoseconds: (user + nice + system + irq + softirq + steal) * 1e7,
-    workingSetBytes: (kilobytes('MemTotal') - kilobytes('MemAvailable')) * 1024,
+    sampleNode: sampleMachine,
   };
 }

@@ -1,8 +1,9 @@
-import { stat, statfs } from 'node:fs/promises';
+import { stat } from 'node:fs/promises';
 import { namespaceOf, type Pod, type Stored } from '@naru/api';
 import { Gauge, type Registry } from 'prom-client';
 import type { VolumeUsage } from '../plan/usage.ts';
 import type { ClaimMount } from '../volume/claimed-volumes.ts';
+import { readFileSystem } from './disk-usage.ts';
 
 /** Measures the file systems of mounted claims. Block volumes are skipped. */
 export async function readVolumeUsage(mounts: readonly ClaimMount[]): Promise<readonly VolumeUsage[]> {
@@ -10,19 +11,7 @@ export async function readVolumeUsage(mounts: readonly ClaimMount[]): Promise<re
     mounts.map(async ({ name, claimName, path }): Promise<readonly VolumeUsage[]> => {
       try {
         if (!(await stat(path)).isDirectory()) return [];
-        const { bsize, blocks, bavail, bfree, files, ffree } = await statfs(path);
-        return [
-          {
-            name,
-            claimName,
-            capacityBytes: blocks * bsize,
-            availableBytes: bavail * bsize,
-            usedBytes: (blocks - bfree) * bsize,
-            inodes: files,
-            inodesFree: ffree,
-            inodesUsed: files - ffree,
-          },
-        ];
+        return [{ name, claimName, ...(await readFileSystem(path)) }];
       } catch {
         // The volume is being mounted or unmounted.
         return [];

@@ -47,16 +47,20 @@ export function parseThresholds(
   texts: readonly string[],
   graces: ReadonlyMap<string, number> = new Map(),
 ): Threshold[] {
-  return texts
-    .filter((text) => text !== '')
-    .map((text) => {
-      const [, signal = '', value = ''] = /^([\w.]+)<(.+)$/u.exec(text) ?? [];
-      if (!Object.hasOwn(signals, signal))
-        throw new Error(`${text}: must be SIGNAL<AMOUNT, where SIGNAL is one of ${Object.keys(signals).join(', ')}`);
-      if (!/^\d+(\.\d+)?%$/u.test(value) && !isQuantity(value))
-        throw new Error(`${text}: the threshold must be a quantity or a percentage`);
-      return { signal: signal as Signal, value, graceMs: graces.get(signal) ?? 0 };
-    });
+  return (
+    texts
+      .filter((text) => text !== '')
+      .map((text) => {
+        const [, signal = '', value = ''] = /^([\w.]+)<(.+)$/u.exec(text) ?? [];
+        if (!Object.hasOwn(signals, signal))
+          throw new Error(`${text}: must be SIGNAL<AMOUNT, where SIGNAL is one of ${Object.keys(signals).join(', ')}`);
+        if (!/^\d+(\.\d+)?%$/u.test(value) && !isQuantity(value))
+          throw new Error(`${text}: the threshold must be a quantity or a percentage`);
+        return { signal: signal as Signal, value, graceMs: graces.get(signal) ?? 0 };
+      })
+      // As upstream, these two values switch a signal off.
+      .filter(({ value }) => value !== '0%' && value !== '100%')
+  );
 }
 
 function isQuantity(text: string): boolean {

@@ -68,7 +68,10 @@ export function dnsConfig(pod: Stored<Pod>, cluster: ClusterNames, node: DNSConf
   if (dnsPolicy === 'None') base = { servers: [], searches: [], options: [] };
   else if (wantsClusterDNS(pod) && cluster.clusterDNS.length > 0) {
     const { clusterDomain } = cluster;
-    const near = [`${pod.metadata.namespace}.svc.${clusterDomain}`, `svc.${clusterDomain}`, clusterDomain];
+    const near =
+      clusterDomain === ''
+        ? []
+        : [`${pod.metadata.namespace}.svc.${clusterDomain}`, `svc.${clusterDomain}`, clusterDomain];
     base = { servers: cluster.clusterDNS, searches: [...near, ...node.searches], options: ['ndots:5'] };
   }
   return withinLimits({

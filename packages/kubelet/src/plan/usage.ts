@@ -1,5 +1,5 @@
-/** Formats resource usage for /metrics/resource and /metrics/cadvisor (Prometheus text), and /stats/summary (JSON). */
-import { formatTime } from '@naru/api';
+/** Formats resource usage for /metrics/resource and /metrics/cadvisor (Prometheus text). */
+import type { MemoryDetails } from '../runtime-service.ts';
 
 export interface Amounts {
   /** The time of the sample, in milliseconds since the epoch. */
@@ -9,6 +9,7 @@ export interface Amounts {
   /** Average CPU usage in cores since the previous sample; undefined for the first sample. */
   readonly cores?: number | undefined;
   readonly workingSetBytes: number;
+  readonly memory?: MemoryDetails | undefined;
 }
 
 export interface ContainerUsage extends Amounts {
@@ -18,6 +19,8 @@ export interface ContainerUsage extends Amounts {
   readonly startedAt: number;
   /** Disk usage of the container's writable layer, if the runtime measures it. */
   readonly writableLayerBytes?: number | undefined;
+  readonly writableLayerInodes?: number | undefined;
+  readonly swapUsageBytes?: number | undefined;
 }
 
 /** File system usage of a PersistentVolumeClaim. */
@@ -38,6 +41,8 @@ export interface PodUsage {
   readonly uid: string;
   readonly startedAt: number;
   readonly containers: readonly ContainerUsage[];
+  /** The memory limit of the whole pod, if it has one. */
+  readonly memoryLimitBytes?: number | undefined;
   /** Usage of the pod's PersistentVolumeClaims; default: none. */
   readonly volumes?: readonly VolumeUsage[];
 }
@@ -46,6 +51,8 @@ export interface NodeUsage extends Amounts {
   readonly name: string;
   readonly startedAt: number;
   readonly availableBytes: number;
+  /** The kubelet itself, and all pods together. */
+  readonly systemContainers?: readonly (Amounts & { readonly name: string; readonly startedAt: number })[];
 }
 
 export interface Usage {
@@ -81,14 +88,28 @@ class MetricsText {
   }
 }
 
-function sum(containers: readonly ContainerUsage[]): Amounts {
-  const total = (of: (each: ContainerUsage) => number): number =>
-    containers.reduce((amount, each) => amount + of(each), 0);
+/** Undefined if there is no amount, or one is unknown. */
+export function sumOfKnown(amounts: readonly (number | undefined)[]): number | undefined {
+  if (amounts.length === 0 || amounts.includes(undefined)) return undefined;
+  return amounts.reduce((sum: number, each = 0) => sum + each, 0);
+}
+
+/** The usage of some containers together. `limitBytes` is their common memory limit. */
+export function sumOf(containers: readonly Amounts[], limitBytes?: number): Amounts {
+  const total = (of: (each: Amounts) => number | undefined): number | undefined => sumOfKnown(containers.map(of));
+  const workingSetBytes = total((each) => each.workingSetBytes) ?? 0;
   return {
-    timestamp: Math.max(0, ...containers.map(({ timestamp }) => timestamp)),
-    cpuSeconds: total(({ cpuSeconds }) => cpuSeconds),
-    cores: containers.some(({ cores }) => cores === undefined) ? undefined : total(({ cores = 0 }) => cores),
-    workingSetBytes: total(({ workingSetBytes }) => workingSetBytes),
+    timestamp: containers.reduce((newest, { timestamp }) => Math.max(newest, timestamp), 0),
+    cpuSeconds: total(({ cpuSeconds }) => cpuSeconds) ?? 0,
+    cores: total(({ cores }) => cores),
+    workingSetBytes,
+    memory: {
+      availableBytes: limitBytes === undefined ? undefined : Math.max(0, limitBytes - workingSetBytes),
+      usageBytes: total(({ memory }) => memory?.usageBytes),
+      rssBytes: total(({ memory }) => memory?.rssBytes),
+      pageFaults: total(({ memory }) => memory?.pageFaults),
+      majorPageFaults: total(({ memory }) => memory?.majorPageFaults),
+    },
   };
 }
 
@@ -99,7 +120,7 @@ export function resourceMetrics({ node, pods }: Usage): string {
   );
   const sums = pods
     .filter((pod) => pod.containers.length > 0)
-    .map(({ namespace, name: pod, containers: all }) => ({ usage: sum(all), labels: { namespace, pod } }));
+    .map(({ namespace, name: pod, containers: all }) => ({ usage: sumOf(all), labels: { namespace, pod } }));
   const cpu = ({ usage, labels }: { readonly usage: Amounts; readonly labels: Labels }) =>
     [labels, usage.cpuSeconds, usage.timestamp] as const;
   const memory = ({ usage, labels }: { readonly usage: Amounts; readonly labels: Labels }) =>
@@ -170,48 +191,4 @@ export function cadvisorMetrics(
     .family('machine_cpu_cores', 'gauge', 'Number of logical CPU cores.', [[{}, machine.cpu]])
     .family('machine_memory_bytes', 'gauge', 'Amount of memory installed on the machine.', [[{}, machine.memoryBytes]])
     .toString();
-}
-
-function summaryOf({ timestamp, cpuSeconds, cores, workingSetBytes }: Amounts): object {
-  const time = formatTime(timestamp);
-  return {
-    cpu: {
-      time,
-      ...(cores === undefined ? {} : { usageNanoCores: Math.round(cores * 1e9) }),
-      usageCoreNanoSeconds: Math.round(cpuSeconds * 1e9),
-    },
-    memory: { time, workingSetBytes },
-  };
-}
-
-/** Builds the response of /stats/summary. */
-export function statsSummary({ node, pods }: Usage): object {
-  const { cpu, memory } = summaryOf(node) as { readonly cpu: object; readonly memory: object };
-  return {
-    node: {
-      nodeName: node.name,
-      startTime: formatTime(node.startedAt),
-      cpu,
-      memory: { ...memory, availableBytes: node.availableBytes },
-    },
-    pods: pods.map(({ namespace, name, uid, startedAt, containers, volumes = [] }) => ({
-      podRef: { name, namespace, uid },
-      startTime: formatTime(startedAt),
-      containers: containers.map((each) => ({
-        name: each.name,
-        startTime: formatTime(each.startedAt),
-        ...summaryOf(each),
-      })),
-      ...(containers.length === 0 ? {} : summaryOf(sum(containers))),
-      ...(volumes.length === 0
-        ? {}
-        : {
-            volume: volumes.map(({ claimName, ...amounts }) => ({
-              time: formatTime(node.timestamp),
-              ...amounts,
-              pvcRef: { name: claimName, namespace },
-            })),
-          }),
-    })),
-  };
 }

@@ -1,3 +1,4 @@
+import { formatHostPort } from '@naru/component';
 import { Agent, request } from 'undici';
 
 /** The maximum number of response bytes that a probe reads, as upstream. */
@@ -28,9 +29,10 @@ export class HttpProber implements AsyncDisposable {
 
   /** A status from 200 to 399 is a success. Redirects to the same host are followed; a redirect to another host is a success. */
   async probe(target: HttpTarget, timeoutMs: number): Promise<ProbeAnswer> {
-    const url = new URL(`${target.scheme}://${target.host}:${target.port}`);
-    const path = target.path.startsWith('/') ? target.path : `/${target.path}`;
-    let next = new URL(path, url);
+    const url = new URL(`${target.scheme}://${formatHostPort(target)}`);
+    // As upstream, a host in the path (`//host/path`) is dropped: it must not redirect the probe.
+    const { pathname, search } = new URL(target.path.startsWith('/') ? target.path : `/${target.path}`, url);
+    let next = new URL(`${url.origin}${pathname}${search}`);
     const signal = AbortSignal.timeout(timeoutMs);
     const headers: Record<string, string> = { 'user-agent': this.#userAgent, accept: '*/*', connection: 'close' };
     for (const { name, value } of target.headers) headers[name.toLowerCase()] = value;
@@ -83,7 +85,7 @@ async function readSome(body: AsyncIterable<Uint8Array>): Promise<string> {
 /** Formats a connection error like Go's net package, so that events match upstream's. */
 export function describeNetworkError(error: unknown, target: { readonly host: string; readonly port: number }): string {
   const { name, code, message } = error as { name?: string; code?: string; message?: string };
-  const dial = `dial tcp ${target.host}:${target.port}`;
+  const dial = `dial tcp ${formatHostPort(target)}`;
   if (name === 'TimeoutError' || name === 'AbortError')
     return 'context deadline exceeded (Client.Timeout exceeded while awaiting headers)';
   switch (code) {

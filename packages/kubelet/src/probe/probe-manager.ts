@@ -11,6 +11,7 @@ import {
   type ProbeState,
 } from '../plan/probe-state.ts';
 import { isRunning, newestContainer, readySandbox, type RuntimePod } from '../plan/runtime-pod.ts';
+import type { ProbeMetrics } from './probe-metrics.ts';
 import type { Probed, ProbeTarget } from './prober.ts';
 
 const kinds = { liveness: 'livenessProbe', readiness: 'readinessProbe', startup: 'startupProbe' } as const;
@@ -19,6 +20,7 @@ const kindNames = { liveness: 'Liveness', readiness: 'Readiness', startup: 'Star
 interface ProbeManagerOptions {
   readonly probe: (probe: Probe, target: ProbeTarget, timeoutMs: number) => Promise<Probed>;
   readonly clock: Clock;
+  readonly metrics?: ProbeMetrics;
   /** Called when one of a pod's probe results changes. */
   readonly onChange: (podUid: string) => void;
   readonly onUnhealthy: (pod: Stored<Pod>, container: Container, message: string) => void;
@@ -86,6 +88,7 @@ export class ProbeManager implements Probes {
   remove(podUid: string): void {
     for (const worker of this.#workers.get(podUid)?.values() ?? []) worker[Symbol.dispose]();
     this.#workers.delete(podUid);
+    this.#options.metrics?.remove(podUid);
   }
 
   results(podUid: string): ProbeResults {
@@ -178,7 +181,7 @@ class ProbeWorker implements Disposable {
   }
 
   async #probe(): Promise<void> {
-    const { kind, spec, target, isStarted, onStarted, onChange, onUnhealthy } = this.#options;
+    const { kind, spec, target, isStarted, onStarted, onChange, onUnhealthy, clock, metrics } = this.#options;
     if (
       !wantsProbe({
         kind,
@@ -188,6 +191,7 @@ class ProbeWorker implements Disposable {
     )
       return;
     const parameters = probeParameters(spec);
+    const began = clock.monotonic();
     const answer = await this.#options.probe(spec, target, parameters.timeoutMs);
     if (this.#stopped) return;
     if (answer.result === 'error') {
@@ -198,6 +202,11 @@ class ProbeWorker implements Disposable {
       );
       return;
     }
+    metrics?.record(target, {
+      type: kindNames[kind],
+      result: answer.result,
+      seconds: (clock.monotonic() - began) / 1000,
+    });
     if (answer.result === 'failure')
       onUnhealthy(target.pod, target.container, `${kindNames[kind]} probe failed: ${answer.output}`);
     const before = this.#state.result;

@@ -1,4 +1,5 @@
 import { connect } from 'node:net';
+import { formatHostPort } from '@naru/component';
 import { describeNetworkError, type ProbeAnswer } from './http-probe.ts';
 
 /** Succeeds if a TCP connection can be established. */
@@ -11,7 +12,9 @@ export async function probeTcp(host: string, port: number, timeoutMs: number): P
       resolve(answer);
     };
     socket.once('connect', () => finish({ result: 'success', output: '' }));
-    socket.once('timeout', () => finish({ result: 'failure', output: `dial tcp ${host}:${port}: i/o timeout` }));
+    socket.once('timeout', () =>
+      finish({ result: 'failure', output: `dial tcp ${formatHostPort({ host, port })}: i/o timeout` }),
+    );
     socket.once('error', (error) => finish({ result: 'failure', output: describeNetworkError(error, { host, port }) }));
   });
 }

@@ -5,6 +5,7 @@ import { DeviceManager } from '../devices/device-manager.ts';
 import { findContainerLog } from '../log/container-log.ts';
 import { LogManager } from '../log/log-manager.ts';
 import { POD_LOGS_DIRECTORY, podLogDir } from '../log/log-path.ts';
+import { DetailsReader } from '../node/details-reader.ts';
 import { observeMachine } from '../node/machine.ts';
 import { readStorageUsage } from '../node/storage-usage.ts';
 import { measuredUsage } from '../node/usage-reader.ts';
@@ -17,6 +18,7 @@ import { containerEvents } from '../pod/pod-events.ts';
 import type { PodSetup } from '../pod/pod-setup.ts';
 import { DiskPodStorage } from '../pod/pod-storage.ts';
 import { ProbeManager } from '../probe/probe-manager.ts';
+import { ProbeMetrics } from '../probe/probe-metrics.ts';
 import { Prober } from '../probe/prober.ts';
 import type { ImageStore, RuntimeService } from '../runtime-service.ts';
 import { StreamTargets } from '../streaming/stream-targets.ts';
@@ -95,7 +97,9 @@ export function createHostParts(
     logger,
   });
   const prober = new Prober({ runtime, userAgent });
+  const probeMetrics = new ProbeMetrics();
   const probes = new ProbeManager({
+    metrics: probeMetrics,
     probe: async (probe, target, timeoutMs) => await prober.probe(probe, target, timeoutMs),
     clock,
     onChange: (uid) => workers().probed(uid),
@@ -140,6 +144,16 @@ export function createHostParts(
     volumes,
     localVolumes,
     usage: measuredUsage(runtime),
+    details: new DetailsReader({
+      rootDir,
+      runtime,
+      imageStore,
+      logDir: (pod) => podLogDir(podLogsDir, pod),
+      volumeDirs: (pod) => volumes.ownDirectories(pod),
+      clock,
+      signal,
+    }),
+    probeRegistry: probeMetrics.registry,
     streamTargets: new StreamTargets({ runtime, find: (namespace, name) => workers().find(namespace, name) }),
     findContainerLog: async (request) => await findContainerLog(runtime, request),
     devices,

@@ -1,8 +1,10 @@
 import type { Node, Service } from '@naru/api';
 import type { Client, Lister } from '@naru/client';
 import type { Environment } from '@naru/component';
+import type { Registry } from 'prom-client';
 import type { DeviceManager } from '../devices/device-manager.ts';
 import type { FindContainerLog } from '../log/container-log.ts';
+import type { DetailsReader } from '../node/details-reader.ts';
 import type { EvictionManagerOptions } from '../node/eviction-manager.ts';
 import type { UsageSource } from '../node/usage-reader.ts';
 import type { DirectApiAccess } from '../plan/api-endpoint.ts';
@@ -20,6 +22,10 @@ export interface RuntimeParts extends AsyncDisposable {
   readonly volumes: Pick<VolumeManager, 'inUse' | 'claimMounts'>;
   readonly localVolumes: Pick<LocalVolumes, 'create' | 'delete'>;
   readonly usage: UsageSource;
+  /** Network, file system and process statistics. Absent if pods use none of the machine's resources. */
+  readonly details?: Pick<DetailsReader, 'read'>;
+  /** The series of /metrics/probes. Absent if no probes run. */
+  readonly probeRegistry?: Registry;
   readonly streamTargets: StreamTargets;
   readonly findContainerLog: FindContainerLog;
   readonly devices?: Pick<DeviceManager, 'start' | 'counts'>;

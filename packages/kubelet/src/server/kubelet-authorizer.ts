@@ -1,14 +1,5 @@
-import { apiVersionOf, subjectAccessReviews, type SubjectAccessReview } from '@naru/api';
-import type { Client } from '@naru/client';
-import { ExpiringCache, type Clock } from '@naru/component';
-
-/** An authenticated user of the kubelet API. */
-export interface Caller {
-  readonly name: string;
-  readonly groups: readonly string[];
-  readonly uid?: string;
-  readonly extra?: Readonly<Record<string, readonly string[]>>;
-}
+import { DelegatingAuthorizer, type Caller, type Client } from '@naru/client';
+import type { Clock } from '@naru/component';
 
 interface KubeletAuthorizerOptions {
   readonly client: Pick<Client, 'create'>;
@@ -19,8 +10,6 @@ interface KubeletAuthorizerOptions {
 /** How long a decision is cached: upstream's --authorization-webhook-cache-*-ttl. */
 const ALLOWED_TTL_MS = 5 * 60_000;
 const DENIED_TTL_MS = 30_000;
-const ANSWERS_MAX = 1_024;
-const REVIEW_TIMEOUT_MS = 5_000;
 
 const verbs: Readonly<Record<string, string>> = {
   GET: 'get',
@@ -50,46 +39,26 @@ function subresourcesOf(path: string): readonly string[] {
  * are cached.
  */
 export class KubeletAuthorizer {
-  readonly #options: KubeletAuthorizerOptions;
-  readonly #answers: ExpiringCache<boolean>;
+  readonly #nodeName: string;
+  readonly #authorizer: DelegatingAuthorizer;
 
-  constructor(options: KubeletAuthorizerOptions) {
-    this.#options = options;
-    this.#answers = new ExpiringCache(options.clock, ANSWERS_MAX);
+  constructor({ client, nodeName, clock }: KubeletAuthorizerOptions) {
+    this.#nodeName = nodeName;
+    this.#authorizer = new DelegatingAuthorizer({
+      client,
+      clock,
+      allowedTtlMs: ALLOWED_TTL_MS,
+      deniedTtlMs: DENIED_TTL_MS,
+    });
   }
 
   /** @throws Error if the SubjectAccessReview request fails; the caller's request is then rejected */
   async allows(caller: Caller, method: string, path: string): Promise<boolean> {
     const verb = verbs[method] ?? 'get';
     for (const subresource of subresourcesOf(path)) {
-      const isAllowed = await this.#answers.get(
-        JSON.stringify([caller, verb, subresource]),
-        async () => await this.#review(caller, verb, subresource),
-        (allowed) => (allowed ? ALLOWED_TTL_MS : DENIED_TTL_MS),
-      );
-      if (isAllowed) return true;
+      const resourceAttributes = { verb, version: 'v1', resource: 'nodes', subresource, name: this.#nodeName };
+      if (await this.#authorizer.allows(caller, { resourceAttributes })) return true;
     }
     return false;
-  }
-
-  async #review({ name, groups, uid, extra }: Caller, verb: string, subresource: string): Promise<boolean> {
-    const { client, nodeName } = this.#options;
-    const review: SubjectAccessReview = {
-      apiVersion: apiVersionOf(subjectAccessReviews),
-      kind: subjectAccessReviews.kind,
-      metadata: {},
-      spec: {
-        user: name,
-        groups: [...groups],
-        ...(uid === undefined ? {} : { uid }),
-        ...(extra === undefined
-          ? {}
-          : { extra: Object.fromEntries(Object.entries(extra).map(([key, values]) => [key, [...values]])) }),
-        resourceAttributes: { verb, version: 'v1', resource: 'nodes', subresource, name: nodeName },
-      },
-    };
-    const signal = AbortSignal.timeout(REVIEW_TIMEOUT_MS);
-    const { status } = await client.create(subjectAccessReviews, review, { signal });
-    return status?.allowed === true;
   }
 }

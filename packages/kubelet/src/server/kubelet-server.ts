@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import type { SecureContextOptions } from 'node:tls';
 import { isDns1123Subdomain, type Pod } from '@naru/api';
+import type { DelegatingAuthenticator } from '@naru/client';
 import {
   keepParsingWhilePaused,
   refusePlainHttp,
@@ -16,13 +17,14 @@ import type { ContainerLog, FindContainerLog } from '../log/container-log.ts';
 import { readLog } from '../log/log-reader.ts';
 import type { LocalVolumes } from '../volume/local-volumes.ts';
 import type { Machine } from '../plan/node-status.ts';
-import { cadvisorMetrics, resourceMetrics, statsSummary, type Usage } from '../plan/usage.ts';
+import { statsSummary, type Details } from '../plan/stats-summary.ts';
+import { cadvisorMetrics, resourceMetrics, type Usage } from '../plan/usage.ts';
 import { queryOf, serveStreams } from '../streaming/streaming.ts';
 import type { StreamTargets } from '../streaming/stream-targets.ts';
-import type { KubeletAuthenticator } from './kubelet-authenticator.ts';
 import type { KubeletAuthorizer } from './kubelet-authorizer.ts';
 import { parseLogQuery, type LogQuery } from './log-query.ts';
 import { serveSystemLogs } from './system-logs.ts';
+import type { TlsPolicy } from './tls-policy.ts';
 
 /** The limit on a request's URL and headers, as upstream. The URL of an exec request contains the whole command. */
 const HEADER_BYTES_MAX = 1024 * 1024;
@@ -32,18 +34,25 @@ export interface KubeletServerOptions {
   readonly port: number;
   /** The serving certificate. */
   readonly tls: DynamicTls;
+  readonly tlsPolicy?: TlsPolicy | undefined;
+  /** Whether to serve logs, exec, attach and port-forward. Default: true. */
+  readonly enablesDebugging?: boolean | undefined;
   /** Its `ca` verifies client certificates. */
   readonly clientCA?: DynamicTls | undefined;
   /** Without an authenticator, anonymous requests are allowed, as upstream. */
-  readonly authenticator?: Pick<KubeletAuthenticator, 'authenticate'> | undefined;
+  readonly authenticator?: Pick<DelegatingAuthenticator, 'authenticate'> | undefined;
   /** Without an authorizer, every authenticated request is allowed. */
   readonly authorizer?: Pick<KubeletAuthorizer, 'allows'> | undefined;
   readonly registry: Registry;
+  /** The series of /metrics/probes. */
+  readonly probeRegistry: Registry;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly pods: () => readonly Pod[];
   /** Reads the resource usage of the node and its pods. */
   readonly usage: () => Promise<Usage>;
+  /** Reads the rest of /stats/summary. */
+  readonly details: () => Promise<Details | undefined>;
   readonly machine: () => Machine;
   readonly localVolumes: Pick<LocalVolumes, 'create' | 'delete'>;
   /** Finds a container's log file, or resolves with an HTTP error status and message. */
@@ -71,7 +80,7 @@ export class KubeletServer implements AsyncDisposable {
     const { tls, clientCA, authenticator } = options;
     const context = (): SecureContextOptions => {
       const { cert, key } = tls.current;
-      return { cert, key, ca: clientCA?.current.ca, minVersion: 'TLSv1.2' };
+      return { cert, key, ca: clientCA?.current.ca, minVersion: 'TLSv1.2', ...options.tlsPolicy };
     };
     this.#app = fastify({
       logger: false,
@@ -97,12 +106,29 @@ export class KubeletServer implements AsyncDisposable {
       return 'ok';
     });
     this.#app.get('/pods', async () => ({ kind: 'PodList', apiVersion: 'v1', metadata: {}, items: options.pods() }));
-    this.#app.get('/metrics', async (_request, reply) => {
-      void reply.type(options.registry.contentType);
-      return await options.registry.metrics();
-    });
+    for (const [path, registry] of Object.entries({
+      '/metrics': options.registry,
+      '/metrics/probes': options.probeRegistry,
+    }))
+      this.#app.get(path, async (_request, reply) => {
+        void reply.type(registry.contentType);
+        return await registry.metrics();
+      });
     this.#serveUsage();
     this.#serveLocalVolumes();
+    if (options.enablesDebugging === false) this.#refuseDebugging();
+    else this.#serveDebugging();
+  }
+
+  #refuseDebugging(): void {
+    for (const path of ['logs', 'containerLogs', 'exec', 'attach', 'portForward'])
+      this.#app.all(`/${path}/*`, async (_request, reply) => {
+        await reply.code(405).type('text/plain; charset=utf-8').send('Debug endpoints are disabled.\n');
+      });
+  }
+
+  #serveDebugging(): void {
+    const options = this.#options;
     if (options.systemLogFolder !== undefined) serveSystemLogs(this.#app, options.systemLogFolder);
     this.#app.get<LogRoute>(
       '/containerLogs/:namespace/:pod/:container',
@@ -112,7 +138,7 @@ export class KubeletServer implements AsyncDisposable {
   }
 
   #serveUsage(): void {
-    const { usage, machine } = this.#options;
+    const { usage, details, machine } = this.#options;
     const text = async (reply: FastifyReply, write: (usage: Usage) => string): Promise<string> => {
       void reply.type('text/plain; version=0.0.4; charset=utf-8');
       return write(await usage());
@@ -121,7 +147,16 @@ export class KubeletServer implements AsyncDisposable {
     this.#app.get('/metrics/cadvisor', async (_request, reply) => {
       return await text(reply, (each) => cadvisorMetrics(each, machine()));
     });
-    this.#app.get('/stats/summary', async () => statsSummary(await usage()));
+    this.#app.route({
+      method: 'GET',
+      url: '/stats/summary',
+      async handler(request) {
+        if (queryOf(request).get('only_cpu_and_memory') !== 'true')
+          return statsSummary(...(await Promise.all([usage(), details()])));
+        const { node, pods } = await usage();
+        return statsSummary({ node, pods: pods.map((pod) => ({ ...pod, volumes: [] })) });
+      },
+    });
   }
 
   /** A naru extension: the endpoints through which the local volume provisioner creates and deletes volumes. */

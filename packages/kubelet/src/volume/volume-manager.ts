@@ -146,6 +146,18 @@ export class VolumeManager {
     });
   }
 
+  /** The directories of the volumes that the kubelet itself creates, by volume name. */
+  ownDirectories(pod: Stored<Pod>): ReadonlyMap<string, string> {
+    return new Map(
+      (specOf(pod).volumes ?? []).flatMap((volume) => {
+        const kind = ownKindOf(volume);
+        return kind === undefined
+          ? []
+          : [[volume.name, join(this.#kindDirectory(pod.metadata.uid, kind), volume.name)] as const];
+      }),
+    );
+  }
+
   emptyDirPath(pod: Stored<Pod>, name: string): string {
     return join(this.#kindDirectory(pod.metadata.uid, 'emptyDir'), name);
   }

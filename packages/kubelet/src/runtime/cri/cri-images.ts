@@ -2,6 +2,7 @@ import { messageOf, RuntimeError, StartError } from '../../errors.ts';
 import type {
   AuthConfig,
   Image,
+  DiskUse,
   ImageService,
   ImageStore,
   Int64Value,
@@ -27,7 +28,11 @@ interface StoredImageMessage {
 }
 
 interface FsInfoMessage {
-  readonly imageFilesystems: readonly { readonly fsId?: { readonly mountpoint: string } | null }[];
+  readonly imageFilesystems: readonly {
+    readonly usedBytes?: Int64Value | null;
+    readonly inodesUsed?: Int64Value | null;
+    readonly fsId?: { readonly mountpoint: string } | null;
+  }[];
 }
 
 /** Image operations of a CRI v1 runtime. */
@@ -80,6 +85,12 @@ export class CriImages implements ImageService, ImageStore {
     const dir = imageFilesystems[0]?.fsId?.mountpoint ?? '';
     if (dir === '') throw new RuntimeError('internal', 'the container runtime did not report an image filesystem');
     return dir;
+  }
+
+  async imageUse(): Promise<DiskUse | undefined> {
+    const { imageFilesystems } = await this.#client.call<FsInfoMessage>('ImageService', 'ImageFsInfo');
+    const { usedBytes, inodesUsed } = imageFilesystems[0] ?? {};
+    return usedBytes ? { usedBytes: usedBytes.value, inodesUsed: inodesUsed?.value } : undefined;
   }
 
   /** Pulls without a deadline: layers can be large, and the runtime aborts a stalled pull itself. */

@@ -16,15 +16,16 @@ import {
   type ExecOptions,
   type ExecProcess,
   type ExecSyncResponse,
-  type Int64Value,
   type LabelFilter,
   type LinuxContainerResources,
   type PodSandbox,
   type PodSandboxConfig,
   type RuntimeService,
   type RuntimeVersion,
+  type SandboxStats,
 } from '../../runtime-service.ts';
 import type { CriClient } from './cri-client.ts';
+import { containerStatsOf, sandboxStatsOf, type ContainerStatsMessage, type SandboxStatsMessage } from './cri-stats.ts';
 import { sandboxMessage } from './sandbox-message.ts';
 import { attachByUrl, execByUrl, forwardByUrl } from './stream-client.ts';
 
@@ -59,14 +60,6 @@ interface ContainerSummary {
 }
 
 type StatusMessage = Omit<ContainerStatus, 'podSandboxId' | 'image'> & { readonly image?: { readonly image: string } };
-
-/** For a container that has exited, the missing fields are null. */
-interface StatsMessage {
-  readonly attributes: { readonly id: string };
-  readonly cpu?: { readonly timestamp: number; readonly usageCoreNanoSeconds?: Int64Value } | null;
-  readonly memory?: { readonly workingSetBytes?: Int64Value } | null;
-  readonly writableLayer?: { readonly usedBytes?: Int64Value } | null;
-}
 
 interface EventMessage {
   readonly containerId: string;
@@ -199,14 +192,21 @@ export class CriRuntime implements RuntimeService {
   }
 
   async listContainerStats(): Promise<readonly ContainerStats[]> {
-    const { stats } = await this.#call<{ readonly stats: readonly StatsMessage[] }>('ListContainerStats');
-    return stats.flatMap(({ attributes, cpu, memory, writableLayer }) => {
-      const [used, workingSet] = [cpu?.usageCoreNanoSeconds?.value, memory?.workingSetBytes?.value];
-      if (cpu === null || cpu === undefined || used === undefined || workingSet === undefined) return [];
-      const timestamp = milliseconds(cpu.timestamp);
-      const writableLayerBytes = writableLayer?.usedBytes?.value;
-      return [{ id: attributes.id, timestamp, cpuNanoseconds: used, workingSetBytes: workingSet, writableLayerBytes }];
+    const { stats } = await this.#call<{ readonly stats: readonly ContainerStatsMessage[] }>('ListContainerStats');
+    return stats.flatMap((each) => containerStatsOf(each) ?? []);
+  }
+
+  /** Asks for each sandbox alone, because containerd fails ListPodSandboxStats as a whole while any sandbox is stopping. */
+  async listPodSandboxStats(): Promise<ReadonlyMap<string, SandboxStats>> {
+    const filter = { state: { state: 'SANDBOX_READY' }, labelSelector: this.#options.ownerLabels };
+    const { items } = await this.#call<{ readonly items: readonly Sandbox[] }>('ListPodSandbox', { filter });
+    const entries = items.map(async ({ id: podSandboxId, metadata }) => {
+      const { stats } = await this.#call<{ readonly stats: SandboxStatsMessage }>('PodSandboxStats', { podSandboxId });
+      return [metadata.uid, sandboxStatsOf(stats)] as const;
     });
+    return new Map(
+      (await Promise.allSettled(entries)).flatMap((each) => (each.status === 'fulfilled' ? [each.value] : [])),
+    );
   }
 
   async execSync(

@@ -202,7 +202,11 @@ export class ProcessRuntime implements RuntimeService {
     const leaders = new Map(
       running.flatMap(({ leader, record }) => (leader === undefined ? [] : [[record.id, leader]])),
     );
-    return [...this.#usage.read(leaders)].map(([id, usage]) => ({ id, timestamp, ...usage }));
+    // Only anonymous memory is attributed to a container, so all three amounts are the same.
+    return [...this.#usage.read(leaders)].map(([id, usage]) => {
+      const memory = { usageBytes: usage.workingSetBytes, rssBytes: usage.workingSetBytes };
+      return { id, timestamp, ...usage, memory };
+    });
   }
 
   async execSync(

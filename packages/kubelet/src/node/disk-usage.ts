@@ -1,0 +1,89 @@
+import { execFile } from 'node:child_process';
+import { statfs } from 'node:fs/promises';
+import type { Clock } from '@naru/component';
+import type { FileSystem } from '../plan/stats-summary.ts';
+import type { DiskUse } from '../runtime-service.ts';
+
+const DU_TIMEOUT_MS = 120_000;
+/** Keeps du's command line and output well within their limits. */
+const DIRECTORIES_PER_RUN = 500;
+/** How long a caller waits for a scan, before it gets the results of the previous one. */
+const WAIT_MS = 2000;
+/** After a scan, the next one waits this many times as long as it took. */
+const REST_FACTOR = 10;
+
+export async function readFileSystem(path: string): Promise<FileSystem & Record<keyof DiskUse, number>> {
+  const { bsize, blocks, bavail, bfree, files, ffree } = await statfs(path);
+  return {
+    capacityBytes: blocks * bsize,
+    availableBytes: bavail * bsize,
+    usedBytes: (blocks - bfree) * bsize,
+    inodes: files,
+    inodesFree: ffree,
+    inodesUsed: files - ffree,
+  };
+}
+
+/** The disk usage of a directory, without following symlinks or crossing mounts; 0 if it does not exist. */
+export async function diskBytes(dir: string): Promise<number> {
+  return ((await du('-k', [dir])).get(dir) ?? 0) * 1024;
+}
+
+/** Totals by directory. One that does not exist has none. */
+async function du(
+  unit: '-k' | '--inodes',
+  dirs: readonly string[],
+  signal?: AbortSignal,
+): Promise<ReadonlyMap<string, number>> {
+  return await new Promise((resolve, reject) => {
+    execFile('du', ['-sx', unit, '--', ...dirs], { timeout: DU_TIMEOUT_MS, signal }, (error, stdout) => {
+      // du exits with 1 if files vanish during the scan, but still prints the totals.
+      if (error !== null && error.code !== 1)
+        reject(new Error(`failed to measure the disk usage of ${dirs[0]}`, { cause: error }));
+      else
+        resolve(new Map([...stdout.matchAll(/^(\d+)\t(.*)$/gmu)].map(([, total, dir = '']) => [dir, Number(total)])));
+    });
+  });
+}
+
+/** Measures directories on request. One scan runs at a time, so neither frequent requests nor huge volumes can overload the disk. */
+export class DiskUsageScanner {
+  readonly #clock: Clock;
+  readonly #signal: AbortSignal;
+  #results: ReadonlyMap<string, DiskUse> = new Map();
+  #scan: Promise<void> | undefined;
+  #nextScanAt = 0;
+
+  constructor({ clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal }) {
+    this.#clock = clock;
+    this.#signal = signal;
+  }
+
+  /** Resolves with the newest results. They lack the directories that no scan has reached yet. */
+  async measure(dirs: readonly string[]): Promise<ReadonlyMap<string, DiskUse>> {
+    const clock = this.#clock;
+    const startedAt = clock.monotonic();
+    if (startedAt >= this.#nextScanAt)
+      this.#scan ??= this.#run(dirs).finally(() => {
+        this.#scan = undefined;
+        this.#nextScanAt = clock.monotonic() + REST_FACTOR * (clock.monotonic() - startedAt);
+      });
+    const waited = Promise.withResolvers<void>();
+    const cancel = clock.after(WAIT_MS, waited.resolve);
+    await Promise.race([this.#scan, waited.promise]);
+    cancel();
+    return this.#results;
+  }
+
+  async #run(dirs: readonly string[]): Promise<void> {
+    const results = new Map<string, DiskUse>();
+    for (let i = 0; i < dirs.length; i += DIRECTORIES_PER_RUN) {
+      // A failed run leaves its directories unreported.
+      const totals = async (unit: '-k' | '--inodes'): Promise<ReadonlyMap<string, number>> =>
+        await du(unit, dirs.slice(i, i + DIRECTORIES_PER_RUN), this.#signal).catch(() => new Map());
+      const [kilobytes, inodes] = [await totals('-k'), await totals('--inodes')];
+      for (const [dir, total] of kilobytes) results.set(dir, { usedBytes: total * 1024, inodesUsed: inodes.get(dir) });
+    }
+    this.#results = results;
+  }
+}
