@@ -352,6 +352,16 @@ await t.test('SPDY: input that arrives before the program has started is kept, a
   t.match(JSON.parse(client.frames.stream(1).bytes.toString()), { status: 'Success' });
 });
 
+await t.test('SPDY: a program that exits without reading a large input ends the session', async (t) => {
+  const client = await SpdyClient.open(port, execPath(['echo', 'done'], 'input=1&output=1'), ['v4.channel.k8s.io']);
+  for (const [i, streamType] of ['error', 'stdin', 'stdout'].entries())
+    await client.openStream(2 * i + 1, { streamType });
+  for (let i = 0; i < 300; i++) client.write(3, Buffer.alloc(32_768));
+  await client.closed;
+  t.equal(client.frames.stream(5).bytes.toString(), 'done\n');
+  t.match(JSON.parse(client.frames.stream(1).bytes.toString()), { status: 'Success' });
+});
+
 await t.test('attach: a client that requests only stdin stays attached until the container exits', async (t) => {
   const id = await runContainer('reader', 'read word; test "$word" = word && exit 9', { stdin: true });
   const client = await SpdyClient.open(port, '/attach/default/pod/reader?input=1', ['v4.channel.k8s.io']);

@@ -119,6 +119,12 @@ export class KubeletCluster implements AsyncDisposable {
     return await this.#machines.within(CONTROL, 'kubectl', this.#kubeconfigFlag, ...args);
   }
 
+  /** Runs a bash script on the control plane's machine, where `$KUBECTL` is kubectl for a node's namespace. */
+  async shell(node: string, script: string): Promise<string> {
+    const prelude = `KUBECTL="kubectl ${this.#kubeconfigFlag} --namespace=${node}"`;
+    return await this.#machines.within(CONTROL, 'bash', '-c', `${prelude}\n${script}`);
+  }
+
   /** Runs containerd's client against a node's containerd. */
   async ctr(node: string, ...args: readonly string[]): Promise<string> {
     return (await run('ctr', [`--address=${containerdSocketOf(node)}`, '--namespace=k8s.io', ...args])).stdout;
