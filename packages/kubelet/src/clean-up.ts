@@ -23,6 +23,8 @@ const RUNTIME_SECONDS = 30;
 interface CleanUpOptions extends OpenRuntimeOptions {
   readonly runtime: RuntimeName;
   readonly random: () => number;
+  /** Whether to remove the stopped sandboxes, with their containers, from the runtime. Default: false. */
+  readonly removesPods?: boolean;
   /** Undefined without credentials: pods are then not reported, and CSI volumes are unmounted without their drivers. */
   readonly client: Client | undefined;
   /** Called before any pod is stopped, with a function that shortens the grace period of all pods. */
@@ -65,6 +67,8 @@ async function stopPods(options: CleanUpOptions): Promise<readonly string[]> {
   const errors = await stopper.stop();
   if (volumes.podUids.length > 0) await api.reportVolumesInUse(volumes.inUse());
   await api.flushEvents();
+  if (options.removesPods === true)
+    for (const { id } of await runtime.listPodSandbox()) await runtime.removePodSandbox(id);
   return errors;
 }
 

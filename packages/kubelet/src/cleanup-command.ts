@@ -8,6 +8,7 @@ export interface CleanupCommandOptions extends NodeOptions {
   readonly api: KubeconfigAccess | undefined;
   /** Maximum time for pods to terminate. Undefined: each pod's grace period. */
   readonly graceMs: number | undefined;
+  readonly removesPods?: boolean;
 }
 
 /**

@@ -21,6 +21,7 @@ import { sysctlPatternProblem } from './plan/sysctl-allowlist.ts';
 import { runtimeNames, type RuntimeName } from './runtime/open-runtime.ts';
 import { tlsPolicyOf } from './server/tls-policy.ts';
 import type { StartOptions } from './server.ts';
+import { sharedRuntimeFlags, sharedRuntimeOptions } from './shared-runtime-flags.ts';
 
 const DNS_PORT = 53;
 export const DEFAULT_ENDPOINT = 'unix:///run/containerd/containerd.sock';
@@ -51,6 +52,10 @@ export const flags = {
     type: 'string',
     default: '/var/lib/kubelet',
     description: 'Directory for pod volumes, container logs and kubelet state.',
+  },
+  'cni-config-file': {
+    type: 'string',
+    description: 'The CNI configuration list to create from --cni-config-template.',
   },
   address: { type: 'string', description: 'IP address that the kubelet API listens on; default: --node-ip.' },
   port: {
@@ -267,6 +272,7 @@ export const flags = {
     description:
       "With --cleanup, the maximum time for pods to terminate; default: each pod's grace period. 0 kills them immediately.",
   },
+  ...sharedRuntimeFlags,
   ...featureGateFlags,
 } as const satisfies FlagTable;
 
@@ -455,6 +461,7 @@ function nodeOptions(values: Values) {
     podCIDR,
     ...runtime,
     ...imageOptions(values),
+    ...sharedRuntimeOptions(values),
     eviction: evictionPolicy(values),
     shutdown: shutdownPolicy(values),
     systemLogFolder: values['enable-system-log-handler'] && runtime.runtime !== 'hollow' ? '/var/log' : undefined,
@@ -506,5 +513,6 @@ export function toCleanupOptions(values: Values): CleanupCommandOptions {
     ...nodeOptions(values),
     api: kubeconfig === undefined ? undefined : { kubeconfig, rotateCertificates },
     graceMs: values['cleanup-grace-period'],
+    removesPods: values['cleanup-remove-pods'],
   };
 }

@@ -32,6 +32,7 @@ import type { LinuxPodsOptions } from './pod/linux-pods.ts';
 import { StaticPods } from './pod/static-pods.ts';
 import type { PodWorkers } from './pod/pod-workers.ts';
 import { StatusManager } from './pod/status-manager.ts';
+import type { SharedRuntimeOptions } from './runtime/cri/shared-runtime.ts';
 import { openRuntime, type OpenedRuntime, type RuntimeName } from './runtime/open-runtime.ts';
 import type { RuntimeParts } from './runtime/runtime-parts.ts';
 import type { StoredImage } from './runtime-service.ts';
@@ -47,7 +48,7 @@ const WORKERS_TIMEOUT_MS = 5000;
 /** How often the node's images are listed, as upstream. */
 const IMAGES_MS = 30_000;
 
-export interface KubeletOptions {
+export interface KubeletOptions extends SharedRuntimeOptions {
   readonly client: Client;
   /** A separate client for the Node and its Lease, so that other requests cannot delay heartbeats. */
   readonly heartbeatClient: Client;

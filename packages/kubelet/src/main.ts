@@ -1,6 +1,7 @@
 import { runMain, warnOfIgnoredGates, type Component, type Environment, type FlagValues } from '@naru/component';
 import { cleanupCommand } from './cleanup-command.ts';
 import { flags, toCleanupOptions, toOptions } from './flags.ts';
+import { inspectRuntime } from './runtime/cri/inspect-runtime.ts';
 import { start } from './server.ts';
 
 const { PATH: path } = process.env;
@@ -8,6 +9,12 @@ const inherited = path === undefined ? {} : { path };
 
 async function run(values: FlagValues<typeof flags>, environment: Environment): Promise<Component> {
   warnOfIgnoredGates(values['feature-gates'], environment.logger);
+  if (values['inspect-runtime']) {
+    const { containerRuntimeEndpoint, runtimeOwner } = toCleanupOptions(values);
+    const report = await inspectRuntime(containerRuntimeEndpoint, runtimeOwner);
+    await new Promise((done) => process.stdout.write(`${JSON.stringify(report)}\n`, done));
+    return process.exit(0);
+  }
   if (!values.cleanup) return await start({ ...(await toOptions(values)), ...inherited }, environment);
   // Exit with the parent process, since only the parent keeps a new kubelet from starting during the cleanup.
   process.on('disconnect', () => process.exit(1));

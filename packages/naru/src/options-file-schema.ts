@@ -17,6 +17,11 @@ const registries = object(
   { additionalProperties: true },
 );
 
+const hostRuntime = object(
+  { socket: nonEmptyString, cniConfDir: nonEmptyString, name: string },
+  { required: ['socket', 'cniConfDir', 'name'], additionalProperties: true },
+);
+
 export const clusterFileSchema = named(
   'cluster-file',
   object(
@@ -39,6 +44,7 @@ export const clusterFileSchema = named(
         { cgroups: enumOf(['systemd', 'current', 'none'] as const) },
         { required: ['cgroups'], additionalProperties: true },
       ),
+      hostRuntime,
       nodeCapacity: string,
       legacyTokens: boolean,
       certificateValidityMs: number,
@@ -65,6 +71,7 @@ export const nodeFileSchema = named(
       labels: strings,
       extraConfig: strings,
       registries,
+      hostRuntime,
       network,
     },
     { required: ['server', 'nodeName', 'nodeIp', 'labels', 'network'], additionalProperties: true },

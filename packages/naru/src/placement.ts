@@ -1,5 +1,6 @@
 /** Where the processes of a cluster run: addresses, ports and directories. `topology.ts` turns a placement into flags. Pure. */
 import { join } from 'node:path';
+import { describeHostNode, type LocalHostNode } from './host-runtime/host-node.ts';
 import { containerNetwork, type ContainerNetwork } from './machine/container-network.ts';
 import type { ClusterOptions } from './topology.ts';
 
@@ -64,6 +65,8 @@ export interface Placement {
   readonly podResolver?: string;
   /** Set if the nodes are network namespaces on this host. */
   readonly containers: ContainerNetwork | undefined;
+  /** Set if this host itself is the only node, and uses a runtime that it already runs. */
+  readonly hostNode?: LocalHostNode | undefined;
   readonly bindAddresses: Readonly<Record<'clusterDns' | 'ingress' | 'metricsServer' | 'health', string>> & {
     readonly apiserver: readonly string[];
   };
@@ -115,8 +118,10 @@ export function machinePlacement(options: ClusterOptions): Placement {
   const block = 4 * (1 + (Math.floor(portBase / PORTS_PER_CLUSTER) % LOOPBACK_BLOCKS));
   const apiserverPort = portBase + portOffsets.apiserver;
   const containers = options.runtime === 'containerd' ? containerNetwork(options) : undefined;
-  // Container nodes reach the host at this address.
-  const hostAddress = containers?.hostAddress;
+  const network = options.runtime === 'remote' ? containerNetwork({ portBase, nodes: 0 }) : containers;
+  // Container nodes and pods reach the host at this address.
+  const hostAddress = network?.hostAddress;
+  const hostNode = options.runtime === 'remote' ? describeHostNode(options) : undefined;
   const members = Array.from({ length: options.etcd === undefined ? options.kv : 0 }, (_, i): StoreMember => {
     const url = (offset: number): string => `https://${LOOPBACK}:${portBase + portOffsets.kv + 2 * i + offset}`;
     return { name: `kv-${i + 1}`, clientUrl: url(0), listenClientUrl: url(0), peerUrl: url(1), listenPeerUrl: url(1) };
@@ -129,8 +134,9 @@ export function machinePlacement(options: ClusterOptions): Placement {
     componentServer: `https://${hostAddress ?? LOOPBACK}:${apiserverPort}`,
     members,
     recordDir: join(options.dataDir, 'store'),
-    ...(containers === undefined ? loopbackNetwork(block, options.nodes) : routedNetwork(containers)),
-    expectsJoinedNodes: containers !== undefined && listen !== undefined,
+    ...(network === undefined ? loopbackNetwork(block, options.nodes) : routedNetwork(network)),
+    ...(hostNode === undefined ? {} : { hostNode, nodeAddresses: [hostNode.options.nodeIp] }),
+    expectsJoinedNodes: network !== undefined && listen !== undefined,
     containers,
     bindAddresses: {
       apiserver:
@@ -158,6 +164,6 @@ export function machinePlacement(options: ClusterOptions): Placement {
             https: portBase + portOffsets.ingressHttps,
           },
         }),
-    hostProxy: hostAddress === undefined ? undefined : { address: hostAddress, ownsFirewall: false },
+    hostProxy: containers === undefined ? undefined : { address: containers.hostAddress, ownsFirewall: false },
   };
 }

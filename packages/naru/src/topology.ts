@@ -5,6 +5,8 @@
 import { join } from 'node:path';
 import { formatHostPort } from '@naru/component';
 import type { LauncherSettings } from './docker/launcher-settings.ts';
+import type { HostNode } from './host-runtime/host-node.ts';
+import { hostRuntimeKubeletFlags, type HostRuntime } from './host-runtime/host-runtime.ts';
 import type { ContainerNode } from './machine/container-network.ts';
 import { containerdSocket } from './machine/containerd-config.ts';
 import { pauseImageName } from './machine/built-in-images.ts';
@@ -30,7 +32,7 @@ export type Role =
   | 'containerd'
   | 'kubelet'
   | 'kube-proxy';
-export const containerRuntimes = ['process', 'hollow', 'containerd'] as const;
+export const containerRuntimes = ['process', 'hollow', 'containerd', 'remote'] as const;
 type ContainerRuntime = (typeof containerRuntimes)[number];
 
 /** An external etcd, which naru does not manage. The paths of the TLS files are absolute. */
@@ -65,6 +67,8 @@ export interface ClusterOptions {
    * systemd instance, the current cgroup, or none, and so no resource limits.
    */
   readonly rootless?: { readonly cgroups: 'systemd' | 'current' | 'none' } | undefined;
+  /** Set if `runtime` is `remote`. */
+  readonly hostRuntime?: HostRuntime | undefined;
   /** The capacity that each Node reports, in the format of the kubelet's --node-capacity. */
   readonly nodeCapacity?: string | undefined;
   /** Whether ServiceAccounts get Secrets with tokens, as before Kubernetes 1.24. */
@@ -367,7 +371,7 @@ function clusterDnsProcess(base: Placement): ProcessSpec {
     'bind-address': host,
     port: String(port),
     'cluster-ip': base.dnsServiceIp,
-    ...(base.options.egress === true ? { forward: '/etc/resolv.conf' } : {}),
+    ...(base.options.egress === true || base.hostNode !== undefined ? { forward: '/etc/resolv.conf' } : {}),
     'healthz-bind-address': health,
   };
   return { name, role: name, package: name, args: toArgs(flags), healthUrl: `http://${health}/readyz` };
@@ -416,6 +420,9 @@ function nodeProcesses(base: Placement, i: number, address: string): ProcessSpec
   const inNode = container === undefined ? { node } : { node, networkNamespace: container.namespace };
   const ofContainers =
     container === undefined ? undefined : containerNodeFlags(container, base, { pulls: base.options.egress === true });
+  const ofHost = base.hostNode && hostNodeFlags(base.hostNode);
+  // The standard health ports reveal another kubelet or kube-proxy on this host, whose rules would conflict.
+  const health = ofHost === undefined ? address : LOOPBACK;
   const kubelet = {
     kubeconfig: join(dataDir, `kubelet-${i}.kubeconfig`),
     'hostname-override': node,
@@ -439,10 +446,11 @@ function nodeProcesses(base: Placement, i: number, address: string): ProcessSpec
     'client-ca-file': join(base.pki, 'ca.crt'),
     'authentication-token-webhook': 'true',
     'authorization-mode': 'Webhook',
-    'healthz-bind-address': `${address}:${KUBELET_HEALTH_PORT}`,
+    'healthz-bind-address': `${health}:${KUBELET_HEALTH_PORT}`,
     ...(base.options.rootless?.cgroups === 'none' ? { 'cgroup-driver': 'none' } : {}),
     ...(runtime === 'hollow' ? { 'max-pods': '5000' } : {}),
     ...(nodeCapacity === undefined ? {} : { 'node-capacity': nodeCapacity }),
+    ...ofHost?.kubelet,
   };
   const proxy = {
     kubeconfig: join(dataDir, 'kube-proxy.kubeconfig'),
@@ -450,8 +458,9 @@ function nodeProcesses(base: Placement, i: number, address: string): ProcessSpec
     'node-ip': address,
     // The first node's kube-proxy also serves the host's addresses, so that localhost:NODEPORT works.
     'nodeport-addresses': nodePortAddresses(base, address, i === 1 && container === undefined),
-    'healthz-bind-address': `${address}:${KUBE_PROXY_HEALTH_PORT}`,
+    'healthz-bind-address': `${health}:${KUBE_PROXY_HEALTH_PORT}`,
     ...(ofContainers?.kubeProxy ?? { 'network-policies': 'warn', 'reserved-ports': reservedPorts(base) }),
+    ...ofHost?.kubeProxy,
   };
   return [
     ...(container === undefined ? [] : [containerdProcess(base, i, container)]),
@@ -461,7 +470,7 @@ function nodeProcesses(base: Placement, i: number, address: string): ProcessSpec
       ...inNode,
       package: 'kubelet',
       args: toArgs(kubelet),
-      healthUrl: `http://${address}:${KUBELET_HEALTH_PORT}/healthz`,
+      healthUrl: `http://${health}:${KUBELET_HEALTH_PORT}/healthz`,
     },
     {
       name: `kube-proxy-${i}`,
@@ -469,7 +478,7 @@ function nodeProcesses(base: Placement, i: number, address: string): ProcessSpec
       ...inNode,
       package: 'kube-proxy',
       args: toArgs(proxy),
-      healthUrl: `http://${address}:${KUBE_PROXY_HEALTH_PORT}/livez`,
+      healthUrl: `http://${health}:${KUBE_PROXY_HEALTH_PORT}/livez`,
     },
   ];
 }
@@ -505,6 +514,16 @@ export function containerNodeFlags(
       ...policyState,
       'cluster-cidr': podCidr,
     },
+  };
+}
+
+/** The kubelet and kube-proxy flags of a node that is the host itself. It uses the host's network, so it can pull images. */
+export function hostNodeFlags(node: HostNode) {
+  const { network, hostRuntime } = node.options;
+  const { kubelet, kubeProxy } = containerNodeFlags(node, network, { pulls: true });
+  return {
+    kubelet: { ...kubelet, ...(hostRuntime && hostRuntimeKubeletFlags(hostRuntime, node.runFolder)) },
+    kubeProxy,
   };
 }
 

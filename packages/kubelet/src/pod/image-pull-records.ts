@@ -52,6 +52,11 @@ function readJson(path: string): unknown {
 const writeJson = (path: string, value: unknown): void =>
   writeDurablySync(path, JSON.stringify(value), { mode: 0o600 });
 
+const pulledDirOf = (rootDir: string): string => join(rootDir, 'image-pulls', 'pulled');
+
+/** Whether the image was absent until the kubelet with this root directory pulled it. */
+export const wasPulled = (rootDir: string, id: string): boolean => existsSync(join(pulledDirOf(rootDir), sha256(id)));
+
 export class ImagePullRecords {
   readonly #images: RecordedImages;
   readonly #pulledDir: string;
@@ -59,7 +64,7 @@ export class ImagePullRecords {
 
   constructor(images: RecordedImages, rootDir: string) {
     this.#images = images;
-    this.#pulledDir = join(rootDir, 'image-pulls', 'pulled');
+    this.#pulledDir = pulledDirOf(rootDir);
     this.#intentPath = join(rootDir, 'image-pulls', 'pulling');
   }
 

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import type { Pod, Stored } from '@naru/api';
 import type { Clock, Logger } from '@naru/component';
 import { POD_LOGS_DIRECTORY } from '../log/log-path.ts';
+import { wasPulled } from '../pod/image-pull-records.ts';
 import { ImagePuller } from '../pod/image-puller.ts';
 import { LinuxPods } from '../pod/linux-pods.ts';
 import { PodCgroups, type CgroupDriver, type CgroupPolicy } from '../pod/pod-cgroups.ts';
@@ -13,6 +14,7 @@ import { CriImages } from './cri/cri-images.ts';
 import { CriPodSetup } from './cri/cri-pod-setup.ts';
 import { CriRuntime } from './cri/cri-runtime.ts';
 import { CriStatus } from './cri/cri-status.ts';
+import { createCniConfig, ownerLabels, type SharedRuntimeOptions } from './cri/shared-runtime.ts';
 import { HollowNetwork } from './hollow/hollow-network.ts';
 import { createHollowParts } from './hollow/hollow-parts.ts';
 import { HollowRuntime } from './hollow/hollow-runtime.ts';
@@ -28,7 +30,7 @@ import type { ImageStore, PodNetwork, RuntimeFeatures, RuntimeService } from '..
 export const runtimeNames = ['process', 'hollow', 'remote'] as const;
 export type RuntimeName = (typeof runtimeNames)[number];
 
-export interface OpenRuntimeOptions {
+export interface OpenRuntimeOptions extends SharedRuntimeOptions {
   readonly rootDir: string;
   readonly nodeName: string;
   readonly nodeIP: string;
@@ -136,7 +138,7 @@ function networkNotReady(network: PodNetwork): string | undefined {
 }
 
 function openRemote(options: OpenRuntimeOptions): OpenedRuntime {
-  const client = new CriClient(options.containerRuntimeEndpoint.replace(/^unix:\/\//u, ''));
+  const client = new CriClient(options.containerRuntimeEndpoint);
   let driver: CgroupDriver | undefined;
   const refreshDriver = async (): Promise<void> => {
     const found = await readCgroupDriver(client, options.linux?.cgroups?.driver);
@@ -147,9 +149,20 @@ function openRemote(options: OpenRuntimeOptions): OpenedRuntime {
     await runtime.readVersion();
     await refreshDriver();
   };
-  const status = new CriStatus({ ...options, client, onAvailable });
-  const runtime = new CriRuntime({ ...options, client, status, podLogsDir: join(options.rootDir, POD_LOGS_DIRECTORY) });
-  const images = new CriImages(client);
+  const status = new CriStatus({
+    ...options,
+    client,
+    onAvailable,
+    onPodCIDR: async (podCIDR) => await createCniConfig(options, podCIDR),
+  });
+  const runtime = new CriRuntime({
+    ...options,
+    client,
+    status,
+    ownerLabels: ownerLabels(options),
+    podLogsDir: join(options.rootDir, POD_LOGS_DIRECTORY),
+  });
+  const images = new CriImages(client, (id) => options.runtimeOwner !== undefined && !wasPulled(options.rootDir, id));
   return {
     runtime,
     imageStore: images,

@@ -6,6 +6,7 @@ import { mountsBelow, unmountBelow } from '@naru/node';
 import { lastGoodOptions } from '../cluster-file.ts';
 import { NotRunningError, RefusedError } from '../errors.ts';
 import { refuseCompose } from '../find-cluster.ts';
+import type { HostNode } from '../host-runtime/host-node.ts';
 import { describeJoinedNode } from '../joining/joined-node.ts';
 import { lastGoodJoinOptions } from '../joining/node-file.ts';
 import { releaseMachine } from '../machine/container-machine.ts';
@@ -59,19 +60,31 @@ async function stopSupervisor(
   return errors;
 }
 
+interface Installation {
+  readonly processes: readonly ProcessSpec[];
+  readonly release: () => Promise<boolean>;
+  /** Set if the host itself is a node. */
+  readonly hostNode?: HostNode;
+}
+
+async function ofHostNode(
+  hostNode: HostNode,
+  processes: readonly ProcessSpec[],
+  print: CommandContext['print'],
+): Promise<Installation> {
+  const kubeProxy = (await componentCommand(print))('kube-proxy');
+  return { hostNode, processes, release: async () => await releaseJoinedMachine(hostNode, kubeProxy) };
+}
+
 /**
  * Returns the processes of the cluster or joined node in a data directory, and a function that releases its host resources.
  * Undefined if the directory holds neither.
  */
-export async function findInstallation(
-  dataDir: string,
-  { print }: CommandContext,
-): Promise<{ readonly processes: readonly ProcessSpec[]; readonly release: () => Promise<boolean> } | undefined> {
+export async function findInstallation(dataDir: string, { print }: CommandContext): Promise<Installation | undefined> {
   const joined = await lastGoodJoinOptions(dataDir);
   if (joined !== undefined) {
     const node = describeJoinedNode(joined);
-    const kubeProxy = (await componentCommand(print))('kube-proxy');
-    return { processes: node.processes, release: async () => await releaseJoinedMachine(node, kubeProxy) };
+    return await ofHostNode(node, node.processes, print);
   }
   const options = await lastGoodOptions(dataDir);
   if (options === undefined) {
@@ -79,7 +92,8 @@ export async function findInstallation(
     const isDamaged = [files.cluster, files.joinedNode].some((each) => existsSync(join(dataDir, each)));
     return isDamaged ? { processes: [], release: async () => await Promise.resolve(false) } : undefined;
   }
-  const { processes, containers } = describeCluster(options);
+  const { processes, containers, hostNode } = describeCluster(options);
+  if (hostNode !== undefined) return await ofHostNode(hostNode, processes, print);
   return { processes, release: async () => containers !== undefined && (await releaseMachine(containers, options)) };
 }
 

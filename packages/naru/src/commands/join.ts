@@ -7,8 +7,10 @@ import { hostname } from 'node:os';
 import { join, resolve } from 'node:path';
 import { createLogger, parseFlags, UsageError, type FlagTable, type FlagValues } from '@naru/component';
 import { claimDataDir } from '../data-dir.ts';
+import { checkHostRuntime, chooseHostRuntime, hostRuntimeFlags } from '../host-runtime/host-runtime-flags.ts';
+import { hostRuntimeNotice } from '../host-runtime/host-runtime.ts';
 import { checkIdentityFiles } from '../joining/identity-check.ts';
-import { describeJoinedNode, type JoinedNode, type JoinOptions } from '../joining/joined-node.ts';
+import { describeJoinedNode, runFolderOf, type JoinedNode, type JoinOptions } from '../joining/joined-node.ts';
 import { NodeProbe } from '../joining/node-probe.ts';
 import { readJoinOptions, saveJoinOptions } from '../joining/node-file.ts';
 import { requireContainers } from '../machine/container-runtimes.ts';
@@ -16,7 +18,6 @@ import { JoinedMachine } from '../machine/joined-machine.ts';
 import { refuseOtherOwner } from '../machine/machine-claim.ts';
 import { describePortConflict } from '../machine/port-conflict.ts';
 import { parseRegistryFlags, registryFlags } from '../registries/registry-flags.ts';
-import type { RegistryOptions } from '../registries/registry-hosts.ts';
 import { componentCommand } from '../supervisor/component-command.ts';
 import { ControlClient } from '../supervisor/control-client.ts';
 import { killLeftovers } from '../supervisor/process-table.ts';
@@ -44,6 +45,7 @@ const joinFlags = {
     description: 'IPv4 address of the node. (default the source address of the route to SERVER)',
   },
   'node-labels': { type: 'list', description: 'Labels of the Node, as KEY=VALUE.' },
+  ...hostRuntimeFlags,
   ...registryFlags,
   ...extraConfigFlag,
   detach: { type: 'boolean', default: false, description: 'Run in the background, and return when the node is ready.' },
@@ -51,6 +53,9 @@ const joinFlags = {
 } as const satisfies FlagTable;
 
 type JoinFlags = FlagValues<typeof joinFlags>;
+type RuntimeOptions = Pick<JoinOptions, 'registries' | 'hostRuntime'>;
+
+const nodeNameOf = (values: JoinFlags): string => (values['node-name'] ?? hostname()).toLowerCase();
 
 /** The local source address of the route to `address`. */
 async function sourceAddressFor(address: string): Promise<string> {
@@ -91,7 +96,7 @@ async function joinCluster(
   dataDir: string,
   server: string,
   values: JoinFlags,
-  registries: RegistryOptions,
+  { registries, hostRuntime }: RuntimeOptions,
 ): Promise<JoinOptions> {
   const { token, 'ca-hash': caHash } = values;
   if (!/^https:\/\/[^/]+$/u.test(server) || !URL.canParse(server))
@@ -105,12 +110,13 @@ async function joinCluster(
   const options = {
     dataDir,
     server,
-    nodeName: (values['node-name'] ?? hostname()).toLowerCase(),
+    nodeName: nodeNameOf(values),
     nodeIp: await sourceAddressFor(await addressOf(server)),
     findsIp: true,
     labels: [],
     ...choice,
     registries: { ...cluster.registries, ...registries },
+    hostRuntime,
     network: cluster.network,
   };
   await recordClaim();
@@ -119,9 +125,13 @@ async function joinCluster(
 }
 
 /** Updates the options of a node that has already joined. The host's address may have changed since. */
-async function joinAgain(before: JoinOptions, values: JoinFlags, registries: RegistryOptions): Promise<JoinOptions> {
+async function joinAgain(
+  before: JoinOptions,
+  values: JoinFlags,
+  { registries, hostRuntime }: RuntimeOptions,
+): Promise<JoinOptions> {
   await checkIdentityFiles(before);
-  const options = { ...before, ...chosen(values), registries: { ...before.registries, ...registries } };
+  const options = { ...before, ...chosen(values), hostRuntime, registries: { ...before.registries, ...registries } };
   const nodeIp = options.findsIp === true ? await sourceAddressFor(await addressOf(options.server)) : options.nodeIp;
   await saveJoinOptions({ ...options, nodeIp });
   return { ...options, nodeIp };
@@ -133,7 +143,7 @@ async function superviseHere(node: JoinedNode, values: JoinFlags, context: Comma
   const stop = new AbortController();
   context.signal.addEventListener('abort', () => stop.abort(), { once: true });
   const kubeProxy = (await componentCommand(context.print))('kube-proxy');
-  const machine = { gateway: await addressOf(server), kubeProxy, env: context.env };
+  const machine = { gateway: await addressOf(server), kubeProxy, env: context.env, print: context.print };
   await using _machine = await JoinedMachine.prepare(node, machine);
   await using probe = new NodeProbe(node);
   const logger = createLogger({ name: 'naru', level: 'warn' });
@@ -164,17 +174,27 @@ async function joinMachine(context: CommandContext): Promise<number> {
     throw new UsageError(
       `--data-dir: the node in ${dataDir} has already joined ${joined.server}; run \`naru reset\` before joining another cluster`,
     );
-  requireContainers(context.env, '`naru join`');
+  const choice = chooseHostRuntime(values, joined?.hostRuntime, context.cwd);
+  if (choice === undefined) requireContainers(context.env, '`naru join`');
+  else if (joined !== undefined && joined.hostRuntime === undefined)
+    throw new UsageError(
+      `--container-runtime-endpoint: the node in ${dataDir} has its own containerd; run \`naru reset\`, then join again`,
+    );
   if (await new ControlClient(dataDir).isRunning()) {
     await new ControlClient(dataDir).refuseWhileStopping();
     context.print(`a node is already running in ${dataDir}; see \`naru status\``);
     return values.detach ? 0 : 1;
   }
-  const registries = await parseRegistryFlags(values, context.cwd);
+  const again = server === undefined ? joined : undefined;
+  const runFolder = runFolderOf(again?.nodeName ?? nodeNameOf(values));
+  const runtime = {
+    registries: await parseRegistryFlags(values, context.cwd),
+    hostRuntime: choice && (await checkHostRuntime(choice, runFolder, context)),
+  };
   const options =
-    server === undefined && joined !== undefined
-      ? await joinAgain(joined, values, registries)
-      : await joinCluster(dataDir, server ?? '', values, registries);
+    again === undefined
+      ? await joinCluster(dataDir, server ?? '', values, runtime)
+      : await joinAgain(again, values, runtime);
   const node = describeJoinedNode(options);
   refuseOtherOwner({ runFolder: node.runFolder, dataDir });
   const leftovers = await killLeftovers(join(dataDir, files.processes));
@@ -185,6 +205,8 @@ async function joinMachine(context: CommandContext): Promise<number> {
     return 1;
   }
   context.print(`joining ${options.server} as ${options.nodeName} (${options.nodeIp})`);
+  if (options.hostRuntime !== undefined)
+    for (const line of hostRuntimeNotice(options.hostRuntime, runFolder)) context.print(line);
   if (!values.detach) return await superviseHere(node, values, context);
   const supervised = { command: ['join'], dataDir, processes: node.processes, timeoutMs: values.timeout };
   if ((await superviseInBackground(supervised, context)) === undefined) return 1;
@@ -197,7 +219,8 @@ async function joinMachine(context: CommandContext): Promise<number> {
 export const joinCommand: Command = {
   summary: 'Join this host to a cluster as a node',
   details: `SERVER is the URL of the API server. Run \`naru token create\` on the control-plane host to get the full
-command. The node runs containers, so it requires root, containerd, runc and the CNI plugins.
+command. The node runs containers, so it requires root and the CNI plugins. It starts its own containerd,
+with runc, unless --container-runtime-endpoint names a runtime that the host already runs.
 Without SERVER, the command starts the node that has already joined from this data directory.`,
   usage: 'naru join [SERVER] [flags]',
   flags: joinFlags,

@@ -5,6 +5,7 @@ import { listImageSockets, sendImages, SOCKET_DIR, type ImportImages } from '../
 import { imageSource } from '../docker/image-source.ts';
 import { RefusedError } from '../errors.ts';
 import { findCluster } from '../find-cluster.ts';
+import { importerOf } from '../host-runtime/node-resources.ts';
 import { runFolderOf } from '../joining/joined-node.ts';
 import { readJoinOptions } from '../joining/node-file.ts';
 import { importImages } from '../machine/container-runtimes.ts';
@@ -12,6 +13,7 @@ import { ImageArchive, type ArchivedImage } from '../machine/image-archive.ts';
 import { refuseOtherOwner } from '../machine/machine-claim.ts';
 import { imageArchitecture } from '../machine/built-in-images.ts';
 import { clusterRoot } from '../rootless/namespace-processes.ts';
+import { nodeName } from '../topology.ts';
 import { dataDirFlag, splitArguments, type Command, type CommandContext } from './command.ts';
 
 interface Target {
@@ -29,6 +31,7 @@ const localTarget = ({ name, runFolder }: { readonly name: string; readonly runF
 /** The nodes to load images into. @throws UsageError if the cluster's runtime does not run images */
 async function findTargets(dataDir: string): Promise<readonly Target[]> {
   const joined = await readJoinOptions(dataDir);
+  if (joined?.hostRuntime !== undefined) return [{ name: joined.nodeName, load: importerOf(joined.hostRuntime) }];
   if (joined !== undefined) {
     const runFolder = runFolderOf(joined.nodeName);
     refuseOtherOwner({ runFolder, dataDir });
@@ -39,6 +42,7 @@ async function findTargets(dataDir: string): Promise<readonly Target[]> {
     const root = await clusterRoot(dataDir);
     return containers.nodes.map(({ name, runFolder }) => localTarget({ name, runFolder: root + runFolder }));
   }
+  if (options.hostRuntime !== undefined) return [{ name: nodeName(1), load: importerOf(options.hostRuntime) }];
   if (containers !== undefined) {
     refuseOtherOwner({ runFolder: containers.runFolder, dataDir });
     return containers.nodes.map(localTarget);

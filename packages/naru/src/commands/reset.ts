@@ -4,6 +4,7 @@ import { lastGoodOptions } from '../cluster-file.ts';
 import { emptyDataDir, readOwnership } from '../data-dir.ts';
 import { RefusedError } from '../errors.ts';
 import { refuseCompose } from '../find-cluster.ts';
+import { removeFromHostRuntime } from '../host-runtime/node-resources.ts';
 import { findClusterProcesses, isInNamespaces } from '../rootless/namespace-processes.ts';
 import { resetInUserNamespace } from '../rootless/rootlesskit.ts';
 import { dataDirFlag, parseWords, type Command, type CommandContext } from './command.ts';
@@ -26,8 +27,11 @@ async function reset(dataDir: string, context: CommandContext): Promise<void> {
   // In a user namespace, this command only deletes: the one that started it has stopped the cluster.
   if (!isInNamespaces(context.env)) await stopAll(dataDir, context);
   const { etcd, rootless } = (await lastGoodOptions(dataDir)) ?? {};
-  if (rootless === undefined) await (await findInstallation(dataDir, context))?.release();
-  else if (process.getuid?.() !== 0) return await resetInUserNamespace(dataDir, context);
+  if (rootless === undefined) {
+    const installation = await findInstallation(dataDir, context);
+    await installation?.release();
+    for (const error of await removeFromHostRuntime(installation, context)) context.remark(error);
+  } else if (process.getuid?.() !== 0) return await resetInUserNamespace(dataDir, context);
   else if (!isInNamespaces(context.env) && (await findClusterProcesses(dataDir)).length > 0)
     throw new Error('the cluster is still running');
   const left = await emptyDataDir(dataDir, ownership);
@@ -43,7 +47,8 @@ async function reset(dataDir: string, context: CommandContext): Promise<void> {
 export const resetCommand: Command = {
   summary: 'Stop a cluster or a joined node, and delete its data',
   details: `Deletes the store's data, certificates, logs, images and local volumes without asking for confirmation.
-Files in the data directory that naru did not create are kept, and so are objects in an external etcd.`,
+Files in the data directory that naru did not create are kept, and so are objects in an external etcd
+and the images in a runtime of the host.`,
   usage: 'naru reset [flags]',
   flags: dataDirFlag,
   async run(context) {

@@ -1,4 +1,6 @@
 import { allowPortCommand } from '@naru/node';
+import { hostRuntimeNotice } from '../host-runtime/host-runtime.ts';
+import { containerNetwork } from '../machine/container-network.ts';
 import type { ClusterOptions } from '../topology.ts';
 
 /** The port of kube-dns, the lowest among the built-in Services. */
@@ -13,7 +15,7 @@ interface Machine {
 
 /** The lines of the start banner that name the runtime and its limits on this machine. */
 export function runtimeNotice(
-  { runtime, egress, rootless }: Pick<ClusterOptions, 'runtime' | 'egress' | 'rootless'>,
+  { runtime, egress, rootless, hostRuntime, portBase = 0 }: Pick<ClusterOptions, 'runtime'> & Partial<ClusterOptions>,
   { lowestPort, imageCommand }: Machine,
 ): readonly string[] {
   const forImages = `To run images, stop this cluster and run: ${imageCommand}`;
@@ -25,6 +27,10 @@ export function runtimeNotice(
           : 'Runtime: containerd. Import images with `naru load`, or restart with --egress to pull from registries.',
         ...rootlessNotice(rootless),
       ];
+    case 'remote':
+      return hostRuntime === undefined
+        ? []
+        : hostRuntimeNotice(hostRuntime, containerNetwork({ portBase, nodes: 0 }).runFolder);
     case 'hollow':
       return ['Runtime: hollow. Pods are reported as Running, but nothing is executed.', forImages];
     case 'process':

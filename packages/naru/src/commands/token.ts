@@ -66,20 +66,21 @@ interface JoinableCluster extends ClusterSettings {
 /** Describes a cluster started by `naru up`. @throws UsageError if other hosts cannot join it */
 async function ownCluster(dataDir: string): Promise<JoinableCluster> {
   await refuseCompose(dataDir, 'other hosts cannot join it; add a node service instead');
-  const { options, containers, apiserverPort, pki } = describeCluster(await resolveOptions(dataDir, {}));
+  const { options, containers, hostNode, apiserverPort, pki } = describeCluster(await resolveOptions(dataDir, {}));
   const [address] = addressesOf(options.listen);
-  if (containers === undefined || address === undefined)
+  const network = containers ?? hostNode?.options.network;
+  if (network === undefined || address === undefined)
     throw new UsageError(
       'other hosts can only join a cluster started with `naru up --runtime containerd --listen ADDRESS`',
     );
-  const { podCidr, serviceCidr, loadBalancerCidr, nodeCidr, dnsServiceIp } = containers;
+  const { podCidr, serviceCidr, loadBalancerCidr, nodeCidr, dnsServiceIp } = network;
   return {
     server: `https://${address}:${apiserverPort}`,
     pki,
     network: { podCidr, serviceCidr, loadBalancerCidr, nodeCidr, dnsServiceIp },
     registries: options.registries,
     async open() {
-      await openToJoinedHosts(containers, options.listen ?? '');
+      if (containers !== undefined) await openToJoinedHosts(containers, options.listen ?? '');
       await saveOptions({ ...options, joinable: true });
     },
   };
@@ -160,7 +161,7 @@ export const tokenCommand: Command = {
   list       List the tokens and their expiry times
   delete ID  Delete a token; ID is the whole token or the part before the dot
 
-\`create\` requires a cluster started with --runtime containerd and --listen.`,
+\`create\` requires a cluster started with --listen, and with --runtime containerd or --container-runtime-endpoint.`,
   usage: 'naru token (create | list | delete ID) [flags]',
   flags: tokenFlags,
   async run(context) {

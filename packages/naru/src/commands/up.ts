@@ -10,6 +10,8 @@ import { supervisedProcesses } from '../dashboard/supervised-processes.ts';
 import { claimDataDir } from '../data-dir.ts';
 import { launcherSettings } from '../docker/launcher-settings.ts';
 import { refuseCompose } from '../find-cluster.ts';
+import { prepareHostNode, withHostRuntime } from '../host-runtime/cluster-runtime.ts';
+import { chooseHostRuntime, hostRuntimeFlags } from '../host-runtime/host-runtime-flags.ts';
 import { imageClusterCommand, unsupportedSystem } from '../installation.ts';
 import { ContainerMachine } from '../machine/container-machine.ts';
 import { CONTAINER_NODES_MAX } from '../machine/container-network.ts';
@@ -84,8 +86,9 @@ const upFlags = {
     type: 'string',
     values: [...containerRuntimes, 'docker'],
     description:
-      'Pod runtime: process (host processes), hollow (simulated pods), containerd, or docker (the cluster in one container). (default process)',
+      'Pod runtime: process (host processes), hollow (simulated pods), containerd, docker (the cluster in one container), or remote, which --container-runtime-endpoint implies. (default process)',
   },
+  ...hostRuntimeFlags,
   listen: {
     type: 'string',
     description:
@@ -228,6 +231,7 @@ async function superviseHere(
   };
   await using _namespaces = await prepareNamespaces(topology, logger);
   await using _machine = await ContainerMachine.prepare(topology, context.env);
+  await using _hostNode = await prepareHostNode(topology, context);
   await using probe = await HealthProbe.open(topology);
   const onReady = async (status: ClusterStatus, supervisor: Supervisor): Promise<ReadyServices> =>
     await observe(topology, supervisor, context, (dashboardUrl) => {
@@ -287,7 +291,9 @@ async function up(context: CommandContext): Promise<number> {
     etcd: parseEtcdFlags(values, context.cwd),
     apiservers: values.apiservers,
     nodes: values.nodes,
-    runtime: values.runtime as ClusterOptions['runtime'] | undefined,
+    runtime:
+      (values.runtime as ClusterOptions['runtime'] | undefined) ??
+      (values['container-runtime-endpoint'] === undefined ? undefined : 'remote'),
     listen: values.listen,
     egress: values.egress,
     registries: await parseRegistryFlags(values, context.cwd),
@@ -299,6 +305,7 @@ async function up(context: CommandContext): Promise<number> {
   });
   const options = await withRootless(requested, context.env);
   const needsNamespaces = isOutsideNamespaces(options, context.env);
+  const hostRuntime = chooseHostRuntime(values, options.hostRuntime, context.cwd);
   if (options.etcd !== undefined && values.kv !== undefined)
     throw new UsageError('--kv cannot be used with an external etcd (--etcd-servers)');
   if (options.egress === true && options.runtime !== 'containerd')
@@ -313,12 +320,12 @@ async function up(context: CommandContext): Promise<number> {
     throw new UsageError(
       `--nodes ${options.nodes}: --runtime containerd supports at most ${CONTAINER_NODES_MAX} nodes`,
     );
-  const topology = describeCluster(options);
   if (await new ControlClient(dataDir).isRunning()) {
     await new ControlClient(dataDir).refuseWhileStopping();
     context.print(`a cluster is already running in ${dataDir}; see \`naru status\``);
     return values.detach ? 0 : 1;
   }
+  const topology = describeCluster(await withHostRuntime(options, hostRuntime, context));
   // Before the options are saved: the runtime of a data directory cannot be changed afterwards.
   if (topology.containers !== undefined && !needsNamespaces) requireContainers(context.env, '--runtime containerd');
   const recordClaim = await claimDataDir(dataDir, 'cluster');
@@ -342,7 +349,7 @@ async function up(context: CommandContext): Promise<number> {
   }
   await checkStore(topology, context);
   await recordClaim();
-  await saveOptions(options);
+  await saveOptions(topology.options);
   await openStoreRecord(topology);
   if (needsNamespaces && !values.detach) return await superviseInNamespaces(topology, values, context);
   if (!existsSync(join(dataDir, files.adminPem))) context.print('generating certificates');

@@ -42,6 +42,7 @@ export async function collectHostFiles(given: readonly Flag[], cwd: string): Pro
   const flags: Flag[] = [];
   for (const { name, value } of given) {
     if (name.startsWith('etcd-')) throw new UsageError(`--${name}: --runtime docker does not support an external etcd`);
+    if (name === 'container-runtime-endpoint') throw new UsageError(`--${name} cannot be used with --runtime docker`);
     if (name === 'extra-config') for (const each of value.split(',')) refuseHostPath(each);
     if (name === 'containerd-config') flags.push({ name, value: await copy(name, value) });
     else if (name === 'registry-ca')

@@ -1,10 +1,12 @@
 /** Derives the processes of a joined node from its join options. Pure. */
 import { join } from 'node:path';
+import { POD_BRIDGE, type HostNode } from '../host-runtime/host-node.ts';
+import type { HostRuntime } from '../host-runtime/host-runtime.ts';
 import type { RegistryOptions } from '../registries/registry-hosts.ts';
 import {
   configure,
-  containerNodeFlags,
   files,
+  hostNodeFlags,
   KUBE_PROXY_HEALTH_PORT,
   KUBELET_HEALTH_PORT,
   KUBELET_PORT,
@@ -27,17 +29,13 @@ export interface JoinOptions {
   /** Flags that add to or override the components' defaults, as `ROLE.FLAG=VALUE`. */
   readonly extraConfig?: readonly string[] | undefined;
   readonly registries?: RegistryOptions | undefined;
+  /** Default: naru starts its own containerd. */
+  readonly hostRuntime?: HostRuntime | undefined;
   readonly network: ClusterNetwork;
 }
 
-export interface JoinedNode {
+export interface JoinedNode extends HostNode {
   readonly options: JoinOptions;
-  /** The name of the bridge interface for the node's pods. */
-  readonly bridge: string;
-  /** The directory in which containerd stores images and containers. */
-  readonly containerdDir: string;
-  readonly runFolder: string;
-  readonly cgroup: string;
   readonly processes: readonly ProcessSpec[];
 }
 
@@ -51,15 +49,14 @@ export const identityFiles = {
 export const runFolderOf = (nodeName: string): string => `/run/naru-${nodeName}`;
 
 export function describeJoinedNode(options: JoinOptions): JoinedNode {
-  const { dataDir, nodeName, nodeIp, labels, network } = options;
+  const { dataDir, nodeName, nodeIp, labels, hostRuntime } = options;
   const place = {
-    bridge: 'naru0',
+    bridge: POD_BRIDGE,
     containerdDir: join(dataDir, 'containerd'),
     runFolder: runFolderOf(nodeName),
     cgroup: `/naru-${nodeName}`,
   };
-  // A joined node uses the host's own network, so it can pull images.
-  const ofContainers = containerNodeFlags(place, network, { pulls: true });
+  const ofContainers = hostNodeFlags({ ...place, options });
   const kubelet = {
     kubeconfig: join(dataDir, identityFiles.kubelet),
     'bootstrap-kubeconfig': join(dataDir, identityFiles.bootstrap),
@@ -109,5 +106,6 @@ export function describeJoinedNode(options: JoinOptions): JoinedNode {
       healthUrl: `http://127.0.0.1:${KUBE_PROXY_HEALTH_PORT}/livez`,
     },
   ];
-  return { options, ...place, processes: processes.map((spec) => configure(spec, options.extraConfig ?? [])) };
+  const needed = processes.filter(({ role }) => role !== 'containerd' || hostRuntime === undefined);
+  return { options, ...place, processes: needed.map((spec) => configure(spec, options.extraConfig ?? [])) };
 }

@@ -26,7 +26,12 @@ const SOCKET_POLL_MS = 50;
  * @returns the fully qualified image names that CRI uses; an OCI layout may contain short names such as `busybox:1`
  */
 export async function importImages(runFolder: string, archive: string | Readable): Promise<readonly string[]> {
-  const images = ['--address', containerdSocket(runFolder), '--namespace', NAMESPACE, 'images'];
+  return await importImagesAt(containerdSocket(runFolder), archive);
+}
+
+/** Like `importImages`, for the containerd that listens on `socket`. */
+export async function importImagesAt(socket: string, archive: string | Readable): Promise<readonly string[]> {
+  const images = ['--address', socket, '--namespace', NAMESPACE, 'images'];
   // Since containerd 2, ctr truncates the image names in its output unless --local is given.
   const options = (await run('ctr', ['images', 'import', '--help'])).stdout.includes('--local') ? ['--local'] : [];
   const running = run('ctr', [...images, 'import', ...options, typeof archive === 'string' ? archive : '-']);

@@ -1,9 +1,13 @@
-/** Sets up and releases the host resources of a joined node, which runs directly in the host's network namespace. */
+/**
+ * Sets up and releases the host resources of a node that runs directly in the host's network namespace: a joined node, or the node
+ * of `naru up --container-runtime-endpoint`.
+ */
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { promisify } from 'node:util';
 import { removeCgroupOrSlice, removeRoutes, removeTree, setRoute, unmountTree } from '@naru/node';
-import type { JoinedNode } from '../joining/joined-node.ts';
+import type { HostNode } from '../host-runtime/host-node.ts';
+import { prepareHostRuntime } from '../host-runtime/node-resources.ts';
 import { ContainerRuntimes, requireContainers } from './container-runtimes.ts';
 import { addRules, removeRules, type Rule } from './firewall.ts';
 import { FORWARDING, restoreSysctls, enableSysctl } from './kernel-settings.ts';
@@ -18,7 +22,7 @@ const BRIDGED = 'net.bridge.bridge-nf-call-iptables';
 /**
  * Accepts forwarded pod traffic, and masquerades it when it leaves the pod CIDR, since outside hosts have no route to pod IPs.
  */
-function rulesOf({ bridge, options: { network } }: JoinedNode): readonly Rule[] {
+function rulesOf({ bridge, options: { network } }: HostNode): readonly Rule[] {
   const { podCidr } = network;
   return [
     `FORWARD -i ${bridge} -j ACCEPT`,
@@ -28,34 +32,35 @@ function rulesOf({ bridge, options: { network } }: JoinedNode): readonly Rule[] 
 }
 
 export class JoinedMachine implements AsyncDisposable {
-  readonly #node: JoinedNode;
-  readonly #runtimes: ContainerRuntimes;
+  readonly #node: HostNode;
+  readonly #runtimes: ContainerRuntimes | undefined;
   readonly #kubeProxy: readonly string[];
 
-  private constructor(node: JoinedNode, runtimes: ContainerRuntimes, kubeProxy: readonly string[]) {
+  private constructor(node: HostNode, runtimes: ContainerRuntimes | undefined, kubeProxy: readonly string[]) {
     this.#node = node;
     this.#runtimes = runtimes;
     this.#kubeProxy = kubeProxy;
   }
 
   /**
-   * Sets up routing to the cluster's other nodes, and writes the containerd configuration.
+   * Sets up routing to the cluster's other nodes, and prepares the container runtime.
    * @throws UsageError that lists all unmet host requirements
    */
   static async prepare(
-    node: JoinedNode,
+    node: HostNode,
     options: {
-      /** The address of the control-plane host, which is the gateway to its container nodes. */
-      readonly gateway: string;
+      /** The address of the control-plane host, which is the gateway to its container nodes. Undefined on that host. */
+      readonly gateway?: string;
       /** The command that runs kube-proxy. It is run with --cleanup to remove kube-proxy's rules. */
       readonly kubeProxy: readonly string[];
       readonly env: NodeJS.ProcessEnv;
+      readonly print: (line: string) => void;
     },
   ): Promise<JoinedMachine> {
-    const { gateway, kubeProxy, env } = options;
-    const plugins = requireContainers(env, '`naru join`');
-    const { runFolder } = node;
-    const { network, nodeIp, dataDir } = node.options;
+    const { gateway, kubeProxy, env, print } = options;
+    const { runFolder, localInterface } = node;
+    const { network, nodeIp, dataDir, hostRuntime } = node.options;
+    const plugins = hostRuntime === undefined ? requireContainers(env, '`naru join`') : '';
     if (ownsMachine({ runFolder, dataDir })) await removeRoutesOfEarlierRelease(node);
     await claimMachine({ runFolder, dataDir }, async () => await removeAll(node, kubeProxy));
     await enableSysctl(FORWARDING, runFolder);
@@ -65,17 +70,23 @@ export class JoinedMachine implements AsyncDisposable {
     await enableSysctl(BRIDGED, runFolder);
     // NetworkPolicies must also see IPv6 between pods, which have link-local addresses.
     await enableSysctl('net.bridge.bridge-nf-call-ip6tables', runFolder);
-    if (network.nodeCidr !== undefined) await setRoute({ cidr: network.nodeCidr, via: gateway });
+    if (localInterface !== undefined) await createInterface(localInterface);
+    if (network.nodeCidr !== undefined && gateway !== undefined)
+      await setRoute({ cidr: network.nodeCidr, via: gateway });
     // Route the Service ranges locally, so that packets for them never leave the host.
     for (const cidr of serviceRanges(network)) await setRoute({ cidr, src: nodeIp });
     await addRules(rulesOf(node), node.bridge);
+    if (hostRuntime !== undefined) {
+      await prepareHostRuntime(hostRuntime, node, print);
+      return new JoinedMachine(node, undefined, kubeProxy);
+    }
     const runtimes = await ContainerRuntimes.prepare([node], { plugins, registries: node.options.registries });
     return new JoinedMachine(node, runtimes, kubeProxy);
   }
 
   /** Must be called after the node's processes have exited. */
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.#runtimes[Symbol.asyncDispose]();
+    await this.#runtimes?.[Symbol.asyncDispose]();
     await releaseJoinedMachine(this.#node, this.#kubeProxy);
   }
 }
@@ -85,19 +96,26 @@ export class JoinedMachine implements AsyncDisposable {
  * data directory owns them.
  * @returns whether there was something to remove
  */
-export async function releaseJoinedMachine(node: JoinedNode, kubeProxy: readonly string[]): Promise<boolean> {
+export async function releaseJoinedMachine(node: HostNode, kubeProxy: readonly string[]): Promise<boolean> {
   if (!ownsMachine({ runFolder: node.runFolder, dataDir: node.options.dataDir })) return false;
   await removeAll(node, kubeProxy);
   return true;
 }
 
-async function removeRoutesOfEarlierRelease(node: JoinedNode): Promise<void> {
+/** Creates a bridge without ports, because not every kernel has the dummy driver. */
+async function createInterface({ name, addresses }: NonNullable<HostNode['localInterface']>): Promise<void> {
+  await run('ip', ['link', 'show', name]).catch(async () => await run('ip', ['link', 'add', name, 'type', 'bridge']));
+  for (const address of addresses) await run('ip', ['addr', 'replace', `${address}/32`, 'dev', name]);
+  await run('ip', ['link', 'set', name, 'up']);
+}
+
+async function removeRoutesOfEarlierRelease(node: HostNode): Promise<void> {
   const { network, nodeIp } = node.options;
   if (isFromEarlierRelease(node))
     await removeUnmarkedRoutes({ ...network, localCidrs: serviceRanges(network), address: nodeIp });
 }
 
-async function removeAll(node: JoinedNode, kubeProxy: readonly string[]): Promise<void> {
+async function removeAll(node: HostNode, kubeProxy: readonly string[]): Promise<void> {
   const { bridge, runFolder, cgroup, options } = node;
   const ignore = (): void => undefined;
   const { network } = options;
@@ -109,6 +127,7 @@ async function removeAll(node: JoinedNode, kubeProxy: readonly string[]): Promis
   const [program = '', ...first] = kubeProxy;
   await run(program, [...first, '--cleanup']).catch(ignore);
   await run('ip', ['link', 'del', bridge]).catch(ignore);
+  if (node.localInterface !== undefined) await run('ip', ['link', 'del', node.localInterface.name]).catch(ignore);
   await removeHostPortChains();
   await restoreSysctls(runFolder);
   await removeCgroupOrSlice(cgroup);

@@ -54,7 +54,8 @@ function runFolderOfDataDir(dataDir: string): string | undefined {
   const node = attempt(() => readJson(join(dataDir, files.joinedNode)) as JoinOptions | null);
   if (node?.nodeName !== undefined) return runFolderOf(node.nodeName);
   const cluster = attempt(() => readJson(join(dataDir, files.cluster)) as ClusterOptions | null);
-  return cluster?.runtime === 'containerd' ? containerNetwork({ ...cluster, nodes: 0 }).runFolder : undefined;
+  const hasContainers = cluster?.runtime === 'containerd' || cluster?.runtime === 'remote';
+  return hasContainers ? containerNetwork({ ...cluster, nodes: 0 }).runFolder : undefined;
 }
 
 /**

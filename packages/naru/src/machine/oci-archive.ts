@@ -48,7 +48,7 @@ export interface ImageSource {
   readonly config: Readonly<Record<string, unknown>>;
 }
 
-/** Builds an OCI archive of single-layer images for `ctr images import`. The output is reproducible. */
+/** Builds an OCI archive of single-layer images that containerd, Docker and Podman can import. The output is reproducible. */
 export function imageArchive(...images: readonly ImageSource[]): Buffer {
   const json = (value: unknown): Buffer => Buffer.from(JSON.stringify(value));
   const blobs = new Map<string, ImageFile>();
@@ -58,6 +58,8 @@ export function imageArchive(...images: readonly ImageSource[]): Buffer {
     return { mediaType, digest: `sha256:${digest}`, size: data.length };
   };
   const type = (what: string): string => `application/vnd.oci.image.${what}`;
+  const pathOf = ({ digest }: { readonly digest: string }): string => `blobs/${digest.replace(':', '/')}`;
+  const dockerManifest: object[] = [];
   const manifests = images.map(({ name, architecture, files, config: settings }) => {
     const platform = { architecture, os: 'linux' };
     const layer = blob(type('layer.v1.tar'), tar(files));
@@ -69,8 +71,10 @@ export function imageArchive(...images: readonly ImageSource[]): Buffer {
       type('manifest.v1+json'),
       json({ schemaVersion: 2, mediaType: type('manifest.v1+json'), config, layers: [layer] }),
     );
+    dockerManifest.push({ Config: pathOf(config), RepoTags: [name], Layers: [pathOf(layer)] });
     return { ...manifest, annotations: { 'io.containerd.image.name': name }, platform };
   });
   const layout = { name: 'oci-layout', data: json({ imageLayoutVersion: '1.0.0' }) };
-  return tar([layout, { name: 'index.json', data: json({ schemaVersion: 2, manifests }) }, ...blobs.values()]);
+  const index = { name: 'index.json', data: json({ schemaVersion: 2, manifests }) };
+  return tar([layout, index, { name: 'manifest.json', data: json(dockerManifest) }, ...blobs.values()]);
 }

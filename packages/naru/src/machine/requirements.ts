@@ -25,7 +25,7 @@ const rootlessPrograms: Programs = [
   ['newgidmap', 'uidmap'],
 ];
 
-const plugins = ['bridge', 'host-local', 'loopback', 'portmap'] as const;
+export const cniPlugins = ['bridge', 'host-local', 'loopback', 'portmap'] as const;
 const cniPluginDirs = ['/opt/cni/bin', '/usr/lib/cni', '/usr/libexec/cni'] as const;
 /** The cgroup controllers that resource limits need. */
 export const requiredControllers = ['cpu', 'memory', 'pids'] as const;
@@ -56,7 +56,7 @@ export function withSystemPath(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
 
 /** The first standard directory that contains all required CNI plugins. */
 export function findCniPluginDir(): string | undefined {
-  return cniPluginDirs.find((dir) => plugins.every((each) => existsSync(join(dir, each))));
+  return cniPluginDirs.find((dir) => cniPlugins.every((each) => existsSync(join(dir, each))));
 }
 
 /** Names only the packages of missing programs: Debian's containerd and runc conflict with Docker CE's containerd.io. */
@@ -104,6 +104,14 @@ export function missingAsRoot(env: NodeJS.ProcessEnv): readonly string[] {
       ? []
       : [`missing cgroup controllers ${off.join(', ')}: add ${parameters} to the kernel command line, and reboot`]),
   ];
+}
+
+/** The unmet requirements of a node that uses a runtime of the host. */
+export function missingForHostRuntime(env: NodeJS.ProcessEnv): readonly string[] {
+  if (process.platform !== 'linux') return [NOT_LINUX];
+  if (process.getuid?.() !== 0) return ['not running as root: use sudo'];
+  const programs = nodePrograms.filter(([name]) => ['ip', 'iptables', 'conntrack'].includes(name));
+  return missingPrograms(programs, env['PATH'] ?? '');
 }
 
 /** The unmet requirements of `naru up --runtime containerd` for the current user, with or without root. */

@@ -5,10 +5,13 @@ type CriService = 'RuntimeService' | 'ImageService';
 
 /** A gRPC client for a CRI runtime's Unix socket. */
 export class CriClient extends GrpcClient<CriService> {
+  readonly path: string;
+
   /** @param endpoint the socket's path, with or without `unix://` */
   constructor(endpoint: string) {
     const path = endpoint.replace(/^unix:\/\//u, '');
     super({ path, proto: 'cri-v1.proto', package: 'runtime.v1', peer: 'container runtime' });
+    this.path = path;
   }
 
   override async call<T>(service: CriService, method: string, request?: object, options?: CallOptions): Promise<T> {

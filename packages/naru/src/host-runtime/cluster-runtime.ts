@@ -1,0 +1,41 @@
+/** The parts of `naru up` for a cluster whose only node uses a runtime of the host. */
+import { UsageError } from '@naru/component';
+import { JoinedMachine } from '../machine/joined-machine.ts';
+import { refuseOtherOwner } from '../machine/machine-claim.ts';
+import { componentCommand } from '../supervisor/component-command.ts';
+import type { ClusterOptions, Topology } from '../topology.ts';
+import { describeHostNode } from './host-node.ts';
+import { checkHostRuntime, type HostRuntimeChoice } from './host-runtime-flags.ts';
+import type { Console } from './runtime-report.ts';
+
+/** Adds the host's runtime to the options, after checking it. @throws UsageError or RefusedError with the remedy */
+export async function withHostRuntime(
+  options: ClusterOptions,
+  choice: HostRuntimeChoice | undefined,
+  console: Console,
+): Promise<ClusterOptions> {
+  const { runtime, nodes, dataDir } = options;
+  if (choice === undefined) {
+    if (runtime === 'remote') throw new UsageError('--runtime remote requires --container-runtime-endpoint');
+    return options;
+  }
+  if (runtime !== 'remote')
+    throw new UsageError(`--container-runtime-endpoint cannot be used with --runtime ${runtime}`);
+  if (nodes !== 1)
+    throw new UsageError(
+      `--nodes ${nodes}: with --container-runtime-endpoint, this host is the only node; add others with \`naru join\``,
+    );
+  const { runFolder } = describeHostNode(options);
+  refuseOtherOwner({ runFolder, dataDir });
+  return { ...options, hostRuntime: await checkHostRuntime(choice, runFolder, console) };
+}
+
+/** Sets up the host as the cluster's node. Undefined for a cluster with another runtime. */
+export async function prepareHostNode(
+  { hostNode }: Topology,
+  { env, print }: Console,
+): Promise<JoinedMachine | undefined> {
+  if (hostNode === undefined) return undefined;
+  const kubeProxy = (await componentCommand(print))('kube-proxy');
+  return await JoinedMachine.prepare(hostNode, { kubeProxy, env, print });
+}

@@ -1,0 +1,52 @@
+/** A node that is the host itself, in the host's network namespace. Pure. */
+import { join } from 'node:path';
+import type { ClusterNetwork } from '../joining/cluster-objects.ts';
+import { containerNetwork } from '../machine/container-network.ts';
+import type { RegistryOptions } from '../registries/registry-hosts.ts';
+import type { HostRuntime } from './host-runtime.ts';
+
+export const POD_BRIDGE = 'naru0';
+
+export interface HostNode {
+  readonly options: {
+    readonly dataDir: string;
+    readonly nodeIp: string;
+    readonly network: ClusterNetwork;
+    readonly registries?: RegistryOptions | undefined;
+    /** Default: naru starts its own containerd. */
+    readonly hostRuntime?: HostRuntime | undefined;
+  };
+  /** The name of the bridge interface for the node's pods. */
+  readonly bridge: string;
+  /** The directory in which naru's own containerd stores images and containers. */
+  readonly containerdDir: string;
+  readonly runFolder: string;
+  readonly cgroup: string;
+  /** On the control plane's host: an interface to create for the addresses of the node and the ingress. */
+  readonly localInterface?: { readonly name: string; readonly addresses: readonly string[] };
+}
+
+export type LocalHostNode = HostNode & { readonly options: { readonly network: Required<ClusterNetwork> } };
+
+/** The node of `naru up --container-runtime-endpoint`. Its address is its own, so it survives a change of the host's network. */
+export function describeHostNode(options: {
+  readonly dataDir: string;
+  readonly portBase: number;
+  readonly hostRuntime?: HostRuntime | undefined;
+}): LocalHostNode {
+  const { dataDir, portBase, hostRuntime } = options;
+  const { hostInterface, hostAddress, ingressAddress, runFolder, cgroup, ...ranges } = containerNetwork({
+    portBase,
+    nodes: 0,
+  });
+  const { podCidr, serviceCidr, loadBalancerCidr, nodeCidr, dnsServiceIp } = ranges;
+  const network = { podCidr, serviceCidr, loadBalancerCidr, nodeCidr, dnsServiceIp };
+  return {
+    options: { dataDir, nodeIp: hostAddress, network, hostRuntime },
+    bridge: POD_BRIDGE,
+    containerdDir: join(dataDir, 'containerd'),
+    runFolder,
+    cgroup,
+    localInterface: { name: hostInterface, addresses: [hostAddress, ingressAddress] },
+  };
+}
