@@ -16,6 +16,17 @@ export interface RegistryOptions {
 /** Docker Hub's API is not at the name that its images have. */
 const apiHostOf = (registry: string): string => (registry === 'docker.io' ? 'registry-1.docker.io' : registry);
 
+const isLoopback = ({ hostname }: URL): boolean => hostname === 'localhost' || hostname === '127.0.0.1';
+
+/**
+ * As with Docker, an insecure registry is tried with TLS first. But containerd reports only the first attempt's error, so HTTP comes
+ * first on localhost, where it is usual and exposes no credentials.
+ */
+function schemesOf(registry: string, insecure: readonly string[]): readonly string[] {
+  if (!insecure.includes(registry)) return ['https'];
+  return isLoopback(new URL(`http://${registry}`)) ? ['http', 'https'] : ['https', 'http'];
+}
+
 /** The files of a containerd `config_path` directory at `directory`, by path relative to it. */
 export function hostsFiles(options: RegistryOptions, directory: string): ReadonlyMap<string, string> {
   const { mirrors = [], insecure = [], cas = [] } = options;
@@ -35,13 +46,10 @@ export function hostsFiles(options: RegistryOptions, directory: string): Readonl
       const { host: name, pathname } = new URL(url);
       host[url] = { capabilities, ...(pathname === '/' ? {} : { override_path: true }), ...tlsOf(name) };
     }
-    // containerd tries the hosts in order, and the server last. As with Docker, an insecure registry is tried with TLS first.
-    const secure = `https://${apiHostOf(registry)}`;
-    const isInsecure = insecure.includes(registry);
-    // containerd 1.6 rejects a file without hosts, so the registry is always listed as one.
-    host[secure] ??= { capabilities, ...tlsOf(registry) };
-    const server = isInsecure ? { server: `http://${apiHostOf(registry)}` } : { server: secure, ...tlsOf(registry) };
-    files.set(join(registry, 'hosts.toml'), `${stringify({ ...server, host })}\n`);
+    // containerd tries the hosts in order, and the server last. Version 1.6 rejects a file without hosts.
+    const urls = schemesOf(registry, insecure).map((scheme) => `${scheme}://${apiHostOf(registry)}`);
+    host[urls[0] ?? ''] ??= { capabilities, ...tlsOf(registry) };
+    files.set(join(registry, 'hosts.toml'), `${stringify({ server: urls.at(-1), ...tlsOf(registry), host })}\n`);
   }
   return files;
 }
@@ -53,8 +61,6 @@ export function loopbackPorts({ mirrors = [], insecure = [], cas = [] }: Registr
     ...insecure.flatMap((each) => [`https://${each}`, `http://${each}`]),
     ...cas.map(({ registry }) => `https://${registry}`),
   ].map((each) => new URL(each));
-  const ports = urls
-    .filter(({ hostname }) => hostname === 'localhost' || hostname === '127.0.0.1')
-    .map(({ port, protocol }) => Number(port || (protocol === 'https:' ? 443 : 80)));
+  const ports = urls.filter(isLoopback).map(({ port, protocol }) => Number(port || (protocol === 'https:' ? 443 : 80)));
   return [...new Set(ports)];
 }
