@@ -281,6 +281,12 @@ export async function ensureVirtualMachine(): Promise<VirtualMachine> {
   return { busybox, kernel: join(folder, 'boot', `vmlinuz-${release}`), release, folder };
 }
 
+/** systemd and the D-Bus daemon, for the virtual machine. */
+export async function ensureSystemd(): Promise<void> {
+  if ((await onPath('busctl')) === undefined) await installDebian('busctl', 'systemd');
+  if ((await onPath('dbus-daemon')) === undefined) await installDebian('dbus-daemon', 'dbus');
+}
+
 async function unpackKernel(folder: string): Promise<void> {
   const unpacked = `${folder}.tmp`;
   process.stderr.write('fetching a kernel for the tests…\n');

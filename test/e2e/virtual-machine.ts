@@ -8,7 +8,8 @@ import { basename, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { stripVTControlCharacters } from 'node:util';
 import { build, stop } from 'esbuild';
-import { ensureVirtualMachine, type VirtualMachine } from '../../scripts/programs.ts';
+import { makeBundles } from '../../packages/naru/src/supervisor/bundle.ts';
+import { ensureSystemd, ensureVirtualMachine, type VirtualMachine } from '../../scripts/programs.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 const TIMEOUT_MS = 45 * 60_000;
@@ -61,23 +62,51 @@ exec busybox switch_root /root /bin/sh /script
   return file;
 }
 
-async function runInside(machine: VirtualMachine, folder: string, command: string): Promise<number | undefined> {
+/** The only units that systemd knows, so that it starts none of the host's services. */
+const units = {
+  'dbus.socket': '[Socket]\nListenStream=/run/dbus/system_bus_socket',
+  'dbus.service': `Requires=dbus.socket
+[Service]
+ExecStart=/usr/bin/dbus-daemon --system --address=systemd: --nofork --nopidfile --nosyslog --systemd-activation`,
+  'default.target': 'Requires=dbus.service tests.service',
+  'tests.service': 'After=dbus.service\n[Service]\nExecStart=/bin/sh /run/tests\nTasksMax=infinity',
+};
+
+/** A script that replaces the shell with systemd as PID 1, which mounts cgroup v2 and runs `script` as a service. */
+function underSystemd(script: string): string {
+  const write = (file: string, text: string): string => `cat > ${file} <<'END'\n${text}\nEND`;
+  return [
+    'mkdir /run/units',
+    ...Object.entries(units).map(([name, text]) => write(`/run/units/${name}`, `[Unit]\nDefaultDependencies=no\n${text}`)),
+    write('/run/tests', `exec > /dev/console 2>&1\n${script}`),
+    // With this file of the host, systemd would assume that it runs in a container.
+    'rm -f /.dockerenv',
+    'export SYSTEMD_UNIT_PATH=/run/systemd/transient:/run/units SYSTEMD_GENERATOR_PATH=/run/units/none',
+    'exec /lib/systemd/systemd --system --default-standard-output=null',
+  ].join('\n');
+}
+
+async function runInside(
+  machine: VirtualMachine,
+  folder: string,
+  { command, init }: { readonly command: string; readonly init: TestRun['init'] },
+): Promise<number | undefined> {
+  const tests = `export TMPDIR=/run/tmp HOME=/root PATH='${process.env['PATH'] ?? ''}'
+${command}
+echo "exit status $?"
+echo o > /proc/sysrq-trigger
+sleep 60`;
   const modules = join('/lib/modules', machine.release);
   const script = `mount -t proc proc /proc
 mount -t sysfs sys /sys
 mount -t devtmpfs dev /dev
 mount -t tmpfs tmpfs /run
 # Not a tmpfs over /tmp, where the checkout may be.
-export TMPDIR=/run/tmp
-mkdir $TMPDIR
+mkdir /run/tmp
 mkdir -p ${modules}
 mount --bind ${join(machine.folder, modules)} ${modules}
 ip link set lo up
-export PATH='${process.env['PATH'] ?? ''}'
-${command}
-echo "exit status $?"
-echo o > /proc/sysrq-trigger
-sleep 60
+${init === 'systemd' ? underSystemd(tests) : tests}
 `;
   const initial = await makeInitialFiles(folder, machine, script);
   const options = {
@@ -135,22 +164,27 @@ interface TestRun {
   readonly args?: readonly string[];
   /** What the shell does before. */
   readonly prepare?: string;
+  /** The program that is PID 1. Default: the shell. */
+  readonly init?: 'systemd' | undefined;
 }
 
 /** Runs tests in the virtual machine, with their output on this process's, and ends this process as they ended. */
-export async function runTests({ tests, programs = [], args = [], prepare = '' }: TestRun): Promise<never> {
+export async function runTests({ tests, programs = [], args = [], prepare = '', init }: TestRun): Promise<never> {
   await mkdir(join(root, '.cache'), { recursive: true });
   const folder = await mkdtemp(join(root, '.cache', 'machine-'));
   let status: number | undefined;
   try {
     const machine = await ensureVirtualMachine();
+    if (init === 'systemd') await ensureSystemd();
+    // Otherwise `naru up` would build them in the emulator.
+    await makeBundles(root);
     await bundleTests(folder, [...tests, ...programs]);
     const settings = `SLOWNESS=${SLOWNESS} TAP_TIMEOUT=${TIMEOUT_MS / 1000}`;
     const commands = tests.map((each) => {
       const test = join(folder, `${basename(each, '.ts')}.mjs`);
       return [settings, process.execPath, '--enable-source-maps', test, ...args].join(' ');
     });
-    status = await runInside(machine, folder, `${prepare}\n${commands.join(' && ')}`);
+    status = await runInside(machine, folder, { command: `${prepare}\n${commands.join(' && ')}`, init });
     if (status === undefined) process.stderr.write('the virtual machine ended before the tests did\n');
   } catch (error) {
     process.stderr.write(`${(error as Error).message}\n`);
