@@ -5,13 +5,16 @@ import { join } from 'node:path';
 import t from 'tap';
 import type { Node } from '@naru/api';
 import { eventually } from '@naru/testkit';
+import { parseThresholds } from '../../packages/kubelet/src/plan/eviction.ts';
+import { allocatable } from '../../packages/kubelet/src/plan/node-allocatable.ts';
 import { ensureContainerd } from '../../scripts/programs.ts';
 import { CaseRunner } from './kubelets/case-runner.ts';
 import { CSI_DRIVER, startCsiDriver } from './kubelets/csi-driver.ts';
-import { IMAGE, KubeletCluster, nodeNames } from './kubelets/kubelet-cluster.ts';
+import { IMAGE, KubeletCluster, nodeNames, upstreamReservation } from './kubelets/kubelet-cluster.ts';
 import { lifecycleCases } from './kubelets/lifecycle-cases.ts';
 import { statsCases } from './kubelets/stats-cases.ts';
 import { streamCases } from './kubelets/stream-cases.ts';
+import { resourceCases } from './kubelets/resource-cases.ts';
 import { volumeCases } from './kubelets/volume-cases.ts';
 import { withoutUpstream } from './upstream-programs.ts';
 
@@ -19,7 +22,7 @@ const UPSTREAM_ERRORS_SHOWN = 30;
 const TIMEOUT_MS = 900_000;
 const programs = withoutUpstream === false ? await ensureContainerd() : undefined;
 const skip = withoutUpstream === false && programs === undefined ? 'needs root and containerd' : withoutUpstream;
-const allCases = [...volumeCases, ...statsCases, ...streamCases, ...lifecycleCases];
+const allCases = [...volumeCases, ...resourceCases, ...statsCases, ...streamCases, ...lifecycleCases];
 const cases = allCases.filter(({ name }) => new RegExp(process.env['CASES'] ?? '', 'u').test(name));
 
 /** Runs a pod on Kubernetes' kubelet, reads its log and executes a command in it, all through our API server. */
@@ -41,6 +44,9 @@ await t.test('our kubelet does with a pod what the real one does', { skip, timeo
     await cluster.start(programs?.busybox ?? '');
     const { status } = await cluster.get<Node>(`/api/v1/nodes/${nodeNames.upstream}`);
     t.match(status?.nodeInfo?.kubeletVersion, /^v1\.34\.\d+$/u, 'the real kubelet joins');
+    const thresholds = parseThresholds(Object.entries(upstreamReservation.evictionHard).map((each) => each.join('<')));
+    const reservation = { reserved: upstreamReservation.systemReserved, thresholds };
+    t.same(allocatable(status?.capacity ?? {}, reservation), status?.allocatable, 'we compute the same allocatable');
     const driver = { metadata: { name: CSI_DRIVER }, spec: { attachRequired: false } };
     await cluster.send('POST', '/apis/storage.k8s.io/v1/csidrivers', driver);
     for (const node of Object.values(nodeNames)) drivers.use(await startCsiDriver(cluster, node));

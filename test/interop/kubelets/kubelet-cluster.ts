@@ -28,6 +28,11 @@ const ALLOWED_UNSAFE_SYSCTLS = ['kernel.msgmnb', 'net.core.*'];
 /** Each is the name of a machine, of its node, and of the namespace of that node's pods. */
 export const nodeNames = { ours: 'node-ours', upstream: 'node-real' } as const;
 const names = Object.values(nodeNames);
+/** The settings of Kubernetes' kubelet that determine its Node's allocatable resources. */
+export const upstreamReservation = {
+  evictionHard: { 'memory.available': '10Mi', 'nodefs.available': '0.1%' },
+  systemReserved: { cpu: '10m', memory: '50M', 'ephemeral-storage': '1Gi' },
+} as const;
 const containerdSocketOf = (node: string): string => `/run/naru-${node}/containerd.sock`;
 
 export class KubeletCluster implements AsyncDisposable {
@@ -208,7 +213,7 @@ export class KubeletCluster implements AsyncDisposable {
       enforceNodeAllocatable: [],
       failSwapOn: false,
       oomScoreAdj: 0,
-      evictionHard: { 'memory.available': '10Mi' },
+      ...upstreamReservation,
       clusterDNS: ['10.96.0.10'],
       staticPodPath: this.manifestDirectoryOf(node),
       allowedUnsafeSysctls: ALLOWED_UNSAFE_SYSCTLS,
