@@ -287,6 +287,19 @@ export async function ensureSystemd(): Promise<void> {
   if ((await onPath('dbus-daemon')) === undefined) await installDebian('dbus-daemon', 'dbus');
 }
 
+/** AppArmor's profile compiler. It is unpacked, because installing it would load profiles on this host. */
+export async function ensureAppArmorParser(): Promise<string> {
+  const folder = join(cache, 'debian-apparmor');
+  if (!(await exists(folder))) {
+    await mkdir(`${folder}.tmp`, { recursive: true });
+    await unpackDebian(['apparmor'], `${folder}.tmp`);
+    await rename(`${folder}.tmp`, folder);
+  }
+  const [parser] = await Array.fromAsync(glob(join(folder, '{,usr/}sbin', 'apparmor_parser')));
+  if (parser === undefined) throw new Error(`apparmor_parser is missing in ${folder}`);
+  return parser;
+}
+
 async function unpackKernel(folder: string): Promise<void> {
   const unpacked = `${folder}.tmp`;
   process.stderr.write('fetching a kernel for the tests…\n');

@@ -1,12 +1,23 @@
-// The cgroups of a container node, as the kernel shows them. `npm run test:systemd` runs this with systemd and cgroup v2.
-import { execFile } from 'node:child_process';
-import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { cpus, totalmem } from 'node:os';
+// The cgroups of a kubelet and naru's containerd, as the kernel shows them. `npm run test:systemd` runs this with systemd and
+// cgroup v2. The kubelet and a fake API server run in this process, because an emulated machine is slow to start a cluster.
+import { execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { cpus, tmpdir, totalmem } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
-import { parseQuantity, type Container, type KubeList, type Node, type Pod, type PodSpec } from '@naru/api';
-import { eventually, ProcessCluster } from '@naru/testkit';
+import { events, nodes, parseQuantity, pods, type Container, type Pod, type PodSpec } from '@naru/api';
+import { RestClient } from '@naru/client';
+import { parseFlags } from '@naru/component';
+import { canLoadAppArmorProfiles, removeCgroupOrSlice, removeTree, unmountTree } from '@naru/node';
+import { eventually, FakeApiServer, testEnvironment } from '@naru/testkit';
+import { flags, toOptions } from '../../packages/kubelet/src/flags.ts';
+import { start } from '../../packages/kubelet/src/server.ts';
+import { containerdSocket } from '../../packages/naru/src/machine/containerd-config.ts';
+import { ContainerRuntimes, importImages } from '../../packages/naru/src/machine/container-runtimes.ts';
+import { findCniPluginDir } from '../../packages/naru/src/machine/requirements.ts';
+import { killStrayContainers } from '../../packages/naru/src/machine/stray-containers.ts';
 import { ensureContainerd } from '../../scripts/programs.ts';
 import { writeBusyboxImage } from './busybox-image.ts';
 
@@ -20,59 +31,97 @@ const run = promisify(execFile);
 const drivers = process.argv.length > 2 ? process.argv.slice(2) : ['cgroupfs'];
 const SLOWNESS = Number(process.env['SLOWNESS'] ?? 1);
 const patience = { deadlineMs: 90_000 * SLOWNESS };
-const timeout = `--timeout=${90 * SLOWNESS}s`;
-const PORT_BASE = 17_400;
+/** Short enough for a bridge. */
+const NAME = `naru-cg${process.pid}`;
+const namespace = 'default';
 const IMAGE = 'naru.test/busybox:1';
 const MIB = 1024 * 1024;
 const PAGE_BYTES = 4096;
 const isV2 = existsSync('/sys/fs/cgroup/cgroup.controllers');
 const hasSystemd = existsSync('/run/systemd/system');
 
-const cluster = await ProcessCluster.start({
-  root: join(import.meta.dirname, '..', '..'),
-  portBase: PORT_BASE,
-  commandTimeoutMs: 240_000 * SLOWNESS,
-  flags: [
-    '--kv=1',
-    '--apiservers=1',
-    '--nodes=1',
-    '--runtime=containerd',
-    '--extra-config=kubelet.system-reserved=cpu=100m',
-    '--extra-config=kubelet.system-reserved=memory=200Mi',
-    '--extra-config=kubelet.kube-reserved=memory=100Mi',
-    '--extra-config=kubelet.pod-max-pids=200',
-    // An emulated machine may be too slow for the deadlines of Leases.
-    '--extra-config=controller-manager.leader-elect=false',
-    '--extra-config=scheduler.leader-elect=false',
-    `--extra-config=controller-manager.node-monitor-grace-period=${50 * SLOWNESS}s`,
-    `--timeout=${120 * SLOWNESS}s`,
-  ],
+const folder = mkdtempSync(join(tmpdir(), 'naru-cgroups-'));
+const place = { containerdDir: join(folder, 'containerd'), runFolder: `/run/${NAME}`, bridge: NAME };
+const configFile = join(place.containerdDir, 'config.toml');
+const stack = new AsyncDisposableStack();
+t.teardown(async () => await stack.disposeAsync());
+stack.defer(async () => {
+  await killStrayContainers({ runFolder: place.runFolder, cgroup: `/${NAME}` });
+  await removeCgroupOrSlice(`/${NAME}`);
+  await run('ip', ['link', 'del', place.bridge]).catch(() => undefined);
+  for (const each of [folder, place.runFolder]) {
+    await unmountTree(each);
+    await removeTree(each);
+  }
 });
-t.teardown(async () => await cluster[Symbol.asyncDispose]());
-const archive = join(cluster.dataDir, 'busybox.tar');
+
+/** Starts containerd with this driver, and returns a function that stops it. The kubelet must find out the driver itself. */
+function startContainerd(driver = ''): () => Promise<void> {
+  const config = readFileSync(configFile, 'utf8');
+  writeFileSync(configFile, config.replace(/SystemdCgroup = \w+/u, `SystemdCgroup = ${driver === 'systemd'}`));
+  const child = spawn('containerd', ['--config', configFile], { stdio: 'ignore' });
+  const exited = once(child, 'exit');
+  return async () => {
+    child.kill();
+    await exited;
+  };
+}
+
+stack.use(await ContainerRuntimes.prepare([place], { plugins: findCniPluginDir() ?? '' }));
+let stopContainerd = startContainerd(drivers[0]);
+stack.defer(async () => await stopContainerd());
+const archive = join(folder, 'busybox.tar');
 await writeBusyboxImage(archive, { name: IMAGE, busybox: programs.busybox });
-await cluster.naru('load', archive);
+await eventually(
+  async () => existsSync(containerdSocket(place.runFolder)) && (await importImages(place.runFolder, archive)),
+  patience,
+);
+
+const server = stack.use(new FakeApiServer());
+server.podsEndGracefully = true;
+const api = { server: await server.start(), bearerToken: 'token' };
+const client = stack.use(new RestClient(api));
+const values = parseFlags(flags, [
+  '--kubeconfig=unused',
+  '--hostname-override=node-1',
+  '--port=0',
+  '--healthz-bind-address=',
+  `--root-dir=${join(folder, 'kubelet')}`,
+  `--container-runtime-endpoint=${containerdSocket(place.runFolder)}`,
+  `--cgroup-root=/${NAME}/node-1`,
+  '--pod-cidr=10.243.8.0/24',
+  '--eviction-hard=memory.available<100Mi',
+  '--image-gc-high-threshold=100',
+  '--system-reserved=cpu=100m,memory=200Mi',
+  '--kube-reserved=memory=100Mi',
+  '--pod-max-pids=200',
+]);
+stack.use(await start({ ...(await toOptions(values)), api }, testEnvironment()));
 
 const container = (script: string, resources: Container['resources'] = {}): Container[] => [
   { name: 'c', image: IMAGE, command: ['sh', '-c', script], resources },
 ];
 const STAY = 'exec sleep 100000';
+const podLevelAmounts = { cpu: '500m', memory: '64Mi' };
 const specs = {
   burstable: {
     containers: container(STAY, { requests: { cpu: '750m', memory: '32Mi' }, limits: { cpu: '1', memory: '64Mi' } }),
   },
   'best-effort': { containers: container(STAY) },
-  'pod-level': { containers: container(STAY), resources: { limits: { cpu: '500m', memory: '64Mi' } } },
+  'pod-level': { containers: container(STAY), resources: { requests: podLevelAmounts, limits: podLevelAmounts } },
   // Only a child process exceeds the limit.
   hungry: {
     restartPolicy: 'Never',
-    containers: container('dd if=/dev/zero of=/dev/null bs=150M count=1; sleep 1; exit 3', { limits: { memory: '40Mi' } }),
+    containers: container('dd if=/dev/zero of=/dev/null bs=150M count=1; sleep 1; exit 3', {
+      requests: { memory: '40Mi' },
+      limits: { memory: '40Mi' },
+    }),
   },
 } as const satisfies Record<string, PodSpec>;
 
 const hierarchy = (controller: string): string => (isV2 ? '/sys/fs/cgroup' : join('/sys/fs/cgroup', controller));
-const read = (group: string, file: string): string =>
-  readFileSync(join(hierarchy(file.split('.')[0] ?? ''), group, file), 'utf8').trim();
+const read = (group: string, file: string, controller = file.split('.')[0] ?? ''): string =>
+  readFileSync(join(hierarchy(controller), group, file), 'utf8').trim();
 
 /** A cgroup's settings, the same way for both cgroup versions except for `weight`. */
 function settingsOf(group: string) {
@@ -88,45 +137,40 @@ const weightOf = (shares: number): number => (isV2 ? 1 + Math.floor(((shares - 2
 
 /** The path of `kubepods`, or of a cgroup below it. */
 function pathOf(driver: string, ...levels: readonly string[]): string {
-  if (driver === 'cgroupfs') return join(`/naru-${PORT_BASE}/node-1/kubepods`, ...levels);
-  const names = [`naru_${PORT_BASE}`, 'node_1', 'kubepods', ...levels.map((each) => each.replaceAll('-', '_'))];
+  if (driver === 'cgroupfs') return join(`/${NAME}/node-1/kubepods`, ...levels);
+  const names = [NAME, 'node-1', 'kubepods', ...levels].map((each) => each.replaceAll('-', '_'));
   return join('/', ...names.map((_, i) => `${names.slice(0, i + 1).join('-')}.slice`));
 }
 
-/** Edits containerd's configuration. The kubelet has no flag for the driver, and must find it out. */
-async function selectDriver(driver: string): Promise<void> {
-  const file = join(cluster.dataDir, 'containerd-1', 'config.toml');
-  const before = readFileSync(file, 'utf8');
-  const after = before.replace(/SystemdCgroup = \w+/u, `SystemdCgroup = ${driver === 'systemd'}`);
-  if (after === before) return;
-  writeFileSync(file, after);
-  await cluster.naru('restart', 'containerd-1');
-}
-
+/** Resolves when each pod runs or has failed. */
 async function startPods(): Promise<ReadonlyMap<string, Pod>> {
-  const items = Object.entries(specs).map(([name, spec]) => ({
-    apiVersion: 'v1',
-    kind: 'Pod',
-    metadata: { name },
-    spec: { ...spec, nodeName: 'node-1', terminationGracePeriodSeconds: 1 },
-  }));
-  await cluster.kubectlResult(['create', '-f', '-'], { input: JSON.stringify({ apiVersion: 'v1', kind: 'List', items }) });
-  try {
-    await cluster.kubectl('wait', '--for=condition=Ready', 'pod/burstable', 'pod/best-effort', 'pod/pod-level', timeout);
-    await cluster.kubectl('wait', '--for=jsonpath={.status.phase}=Failed', 'pod/hungry', timeout);
-  } catch (error) {
-    throw new Error(await cluster.kubectl('get', 'events'), { cause: error });
+  for (const [name, spec] of Object.entries(specs)) {
+    const defaults = { nodeName: 'node-1', restartPolicy: 'Always', terminationGracePeriodSeconds: 1 };
+    await client.create(pods, {
+      apiVersion: 'v1',
+      kind: 'Pod',
+      metadata: { name, namespace },
+      spec: { ...defaults, ...spec },
+    });
   }
-  const { items: pods } = JSON.parse(await cluster.kubectl('get', 'pods', '-o=json')) as KubeList<Pod>;
-  return new Map(pods.map((pod) => [pod.metadata.name ?? '', pod]));
+  return await eventually(async () => {
+    const { items } = await client.list(pods, { namespace });
+    if (items.every(({ metadata, status }) => status?.phase === (metadata.name === 'hungry' ? 'Failed' : 'Running')))
+      return new Map(items.map((pod) => [pod.metadata.name, pod]));
+    const { items: recorded } = await client.list(events, { namespace });
+    throw new Error(recorded.map(({ involvedObject, message }) => `${involvedObject.name}: ${message}`).join('\n'));
+  }, patience);
 }
 
 async function checkDriver(t: Test, driver: string): Promise<void> {
-  await selectDriver(driver);
-  const pods = await startPods();
-  const statusOf = (name: keyof typeof specs) => pods.get(name)?.status?.containerStatuses?.[0];
+  if (driver !== drivers[0]) {
+    await stopContainerd();
+    stopContainerd = startContainerd(driver);
+  }
+  const started = await startPods();
+  const statusOf = (name: keyof typeof specs) => started.get(name)?.status?.containerStatuses?.[0];
   const groupsOf = (name: keyof typeof specs, ...qos: readonly string[]) => {
-    const pod = pathOf(driver, ...qos, `pod${pods.get(name)?.metadata.uid}`);
+    const pod = pathOf(driver, ...qos, `pod${started.get(name)?.metadata.uid}`);
     const id = statusOf(name)?.containerID?.split('//')[1] ?? '';
     return { pod, container: join(pod, driver === 'systemd' ? `cri-containerd-${id}.scope` : id) };
   };
@@ -142,21 +186,29 @@ async function checkDriver(t: Test, driver: string): Promise<void> {
   t.equal(settingsOf(pathOf(driver, 'besteffort')).weight, weightOf(2), 'the BestEffort class');
   t.same(settingsOf(burstable.pod), { weight: weightOf(768), quota: 100_000, memory: 64 * MIB, pids: 200 }, 'a pod');
   t.has(settingsOf(bestEffort.pod), { weight: weightOf(2), quota: -1, pids: 200 }, 'a BestEffort pod');
-  t.equal(pods.get('pod-level')?.status?.qosClass, 'Guaranteed');
+  t.equal(started.get('pod-level')?.status?.qosClass, 'Guaranteed');
   for (const group of Object.values(podLevel))
     t.has(settingsOf(group), { quota: 50_000, memory: 64 * MIB }, 'pod-level limits');
   const [swapFile, noSwap] = isV2 ? ['memory.swap.max', 0] : ['memory.memsw.limit_in_bytes', 64 * MIB];
   t.equal(Number(read(burstable.container, swapFile)), noSwap, 'no swap');
   t.equal(statusOf('hungry')?.state?.terminated?.exitCode, isV2 ? 137 : 3, 'only cgroup v2 kills the whole container');
 
-  const resources = { requests: { cpu: '1250m' }, limits: { cpu: '1500m', memory: '96Mi' } };
-  const patch = JSON.stringify({ spec: { containers: [{ name: 'c', resources }] } });
-  await cluster.kubectl('patch', 'pod', 'burstable', '--subresource=resize', `--patch=${patch}`);
+  if (canLoadAppArmorProfiles()) {
+    const profile = readFileSync(`/proc/${read(burstable.container, 'cgroup.procs', 'cpu')}/attr/current`, 'utf8');
+    t.equal(profile.trim(), 'cri-containerd.apparmor.d (enforce)', 'AppArmor confines a container');
+  }
+
+  const containers = container(STAY, {
+    requests: { cpu: '1250m', memory: '32Mi' },
+    limits: { cpu: '1500m', memory: '96Mi' },
+  });
+  await client.patch(pods, 'burstable', 'merge', { spec: { containers } }, { namespace });
   await eventually(() => settingsOf(burstable.container).memory === 96 * MIB, patience);
   t.has(settingsOf(burstable.pod), { weight: weightOf(1280), quota: 150_000, memory: 96 * MIB }, 'a resized pod');
   t.equal(settingsOf(pathOf(driver, 'burstable')).weight, weightOf(1280), 'its class');
 
-  await cluster.kubectl('delete', 'pods', '--all', timeout);
+  for (const name of started.keys()) await client.delete(pods, name, { namespace });
+  await eventually(async () => (await client.list(pods, { namespace })).items.length === 0, patience);
   const left = (): readonly string[] =>
     [burstable, bestEffort, podLevel].map(({ pod }) => pod).filter((pod) => existsSync(join(hierarchy('cpu'), pod)));
   await eventually(() => left().length === 0, patience);
@@ -165,17 +217,24 @@ async function checkDriver(t: Test, driver: string): Promise<void> {
 }
 
 await t.test('reserved resources and the eviction threshold are not allocatable', async (t) => {
-  const { status } = JSON.parse(await cluster.kubectl('get', 'node', 'node-1', '-o=json')) as Node;
+  const { status } = await eventually(async () => {
+    const node = await client.get(nodes, 'node-1');
+    return node.status?.conditions?.some(({ type, status }) => type === 'Ready' && status === 'True') === true && node;
+  }, patience);
   const reserved = (name: string): string =>
-    parseQuantity(status?.capacity?.[name] ?? '').sub(parseQuantity(status?.allocatable?.[name] ?? '')).toString();
+    parseQuantity(status?.capacity?.[name] ?? '')
+      .sub(parseQuantity(status?.allocatable?.[name] ?? ''))
+      .toString();
   t.same([reserved('cpu'), reserved('memory')], ['100m', '400Mi']);
 });
 
 for (const driver of drivers)
   await t.test(`the ${driver} driver with cgroup ${isV2 ? 'v2' : 'v1'}`, async (t) => await checkDriver(t, driver));
 
-await t.test('naru down removes the cgroups and slices', async (t) => {
-  await cluster.naru('down');
-  t.same(readdirSync(hierarchy('cpu')).filter((name) => name.includes(String(PORT_BASE))), []);
-  if (hasSystemd) t.notMatch((await run('systemctl', ['list-units', '--type=slice'])).stdout, String(PORT_BASE));
+await t.test("the node's cgroups and slices are removed", async (t) => {
+  const own = new RegExp(NAME.replaceAll('-', '[-_]'), 'u');
+  t.match(readdirSync(hierarchy('cpu')).join(' '), own);
+  await stack.disposeAsync();
+  t.notMatch(readdirSync(hierarchy('cpu')).join(' '), own);
+  if (hasSystemd) t.notMatch((await run('systemctl', ['list-units', '--type=slice'])).stdout, own);
 });
