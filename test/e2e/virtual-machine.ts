@@ -77,7 +77,9 @@ function underSystemd(script: string): string {
   const write = (file: string, text: string): string => `cat > ${file} <<'END'\n${text}\nEND`;
   return [
     'mkdir /run/units',
-    ...Object.entries(units).map(([name, text]) => write(`/run/units/${name}`, `[Unit]\nDefaultDependencies=no\n${text}`)),
+    ...Object.entries(units).map(([name, text]) =>
+      write(`/run/units/${name}`, `[Unit]\nDefaultDependencies=no\n${text}`),
+    ),
     write('/run/tests', `exec > /dev/console 2>&1\n${script}`),
     // With this file of the host, systemd would assume that it runs in a container.
     'rm -f /.dockerenv',

@@ -16,14 +16,25 @@ import type { RuntimeParts } from '../src/runtime/runtime-parts.ts';
 const MIB = 1024 * 1024;
 const host = { memoryCapacityBytes: 1000 * MIB, version: 2, limitsSwap: true, singleProcessOOMKill: false } as const;
 const container = (resources: Container['resources'] = {}, name = 'c'): Container => ({ name, resources });
-const podOf = (spec: PodSpec): Stored<Pod> => ({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'p', uid: 'a-b' }, spec });
+const podOf = (spec: PodSpec): Stored<Pod> => ({
+  apiVersion: 'v1',
+  kind: 'Pod',
+  metadata: { name: 'p', uid: 'a-b' },
+  spec,
+});
 const limited = container({ requests: { cpu: '100m', memory: '10Mi' }, limits: { cpu: '290m', memory: '64Mi' } });
 const limitedPod = podOf({ containers: [limited] });
 const cgroupsOf = (policy: CgroupPolicy, runtimeDriver?: CgroupDriver): PodCgroups =>
   new PodCgroups({ ...policy, root: '/', runtimeDriver: () => runtimeDriver, pods: () => [], logger: silentLogger() });
 
 await t.test('a container gets no swap, and a group OOM kill under cgroup v2', async (t) => {
-  const common = { cpuShares: 102, cpuQuota: 29_000, cpuPeriod: 100_000, memoryLimitInBytes: 64 * MIB, oomScoreAdj: 990 };
+  const common = {
+    cpuShares: 102,
+    cpuQuota: 29_000,
+    cpuPeriod: 100_000,
+    memoryLimitInBytes: 64 * MIB,
+    oomScoreAdj: 990,
+  };
   const on = (more: object): unknown => containerResources(limitedPod, limited, { ...host, ...more });
   t.same(on({}), { ...common, unified: { 'memory.oom.group': '1', 'memory.swap.max': '0' } });
   t.same(on({ limitsSwap: false, singleProcessOOMKill: true }), { ...common, unified: {} });
@@ -134,7 +145,12 @@ await t.test('flags', async (t) => {
   const reserving = ['--system-reserved=cpu=100m,memory=1Gi', '--kube-reserved=cpu=1,pid=50'];
   const reserved = { cpu: '1100m', memory: '1Gi', pid: '50' };
   t.has(options(...reserving), { reserved, cgroups: { enforcedReserved: reserved } });
-  for (const flag of ['enforce-node-allocatable=none', 'enforce-node-allocatable=', 'cgroups-per-qos=false', 'cgroup-driver=none']) {
+  for (const flag of [
+    'enforce-node-allocatable=none',
+    'enforce-node-allocatable=',
+    'cgroups-per-qos=false',
+    'cgroup-driver=none',
+  ]) {
     const found = options(...reserving, `--${flag}`);
     t.same([found.reserved, found.cgroups.enforcedReserved], [reserved, {}], flag);
   }
