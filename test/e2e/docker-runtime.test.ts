@@ -1,11 +1,13 @@
 /** `naru up --runtime docker`, as a user who is not root, from the installed package, with a private Docker engine. */
 import { spawn } from 'node:child_process';
+import { Resolver } from 'node:dns/promises';
 import { once } from 'node:events';
 import { appendFile, cp, mkdir, readdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { delimiter, dirname, join } from 'node:path';
 import t from 'tap';
 import { eventually, runProgram } from '@naru/testkit';
 import { DockerCli } from '../../packages/naru/src/docker/docker-cli.ts';
+import { ensureImage } from '../../packages/naru/src/docker/image.ts';
 import { ensureNetwork, overlapsCluster } from '../../packages/naru/src/docker/network.ts';
 import { CertificateAuthority } from '../../packages/naru/src/pki/certificate-authority.ts';
 import { makeBundles } from '../../packages/naru/src/supervisor/bundle.ts';
@@ -120,6 +122,8 @@ await t.test('nginx from a local registry answers through a Service on port 80 a
   const flags = `--port-base ${PORT_BASE} ${SMALL} ${registry} --containerd-config containerd.toml`;
   const banner = await type(`naru up --runtime docker --detach ${flags}`);
   t.match(banner, new RegExp(`^Runtime: docker, .*\\n.*NodePorts ${NODE_PORT - 9}-${NODE_PORT} `, 'mu'));
+  const image = await type(`docker inspect -f '{{.Config.Image}}' ${await nameOf('.naru')}`);
+  t.equal(await ensureImage(docker, () => undefined), image.trim(), 'a checkout runs the same image');
   t.notMatch(banner, /\/naru\/cluster|\/opt\/naru/u, "it names none of the container's paths");
   await startRegistry();
   await type('kubectl create deployment web --image=nginx');
@@ -128,6 +132,12 @@ await t.test('nginx from a local registry answers through a Service on port 80 a
   t.match(await answer(ingress), NGINX, 'Ingress');
   t.match(await answer(`-k https://127.0.0.1:${PORT_BASE + 9}/`), NGINX, 'Ingress with TLS');
   t.match(await answer(`http://127.0.0.1:${NODE_PORT}/`), NGINX, 'a new NodePort is a published one');
+  await type(`kubectl patch service kube-dns -n kube-system -p '{"spec":{"type":"NodePort"}}'`);
+  const udpPort = `kubectl get service kube-dns -n kube-system -o 'jsonpath={.spec.ports[?(@.protocol=="UDP")].nodePort}'`;
+  const resolver = new Resolver();
+  resolver.setServers([`127.0.0.1:${await type(udpPort)}`]);
+  const addresses = await eventually(async () => await resolver.resolve4('web.default.svc.cluster.local'), patiently);
+  t.strictSame(addresses, [await type("kubectl get service web -o 'jsonpath={.spec.clusterIP}'")], 'UDP NodePort');
 
   t.match(await type('naru load shell:1'), /^node-1: \S*shell:1\nnode-2: \S*shell:1\n$/u);
   const get =
@@ -201,12 +211,17 @@ await t.test('a restart of the engine restarts the running cluster, and not the 
   t.notMatch(await type('docker ps -a; docker volume ls; docker network ls'), name);
 });
 
+await t.test('the cluster starts again after its container was killed', async (t) => {
+  await type(`docker kill ${await nameOf('.naru')}; naru up --detach --timeout=5m`);
+  t.match(await answer(ingress), NGINX);
+});
+
 await t.test('a new version starts in the foreground on the restored volume', async (t) => {
   t.match(await failure('naru restore cluster.db'), 'the cluster is running');
   await type('naru down --grace-period 0');
   t.match(await type('naru backup stopped.db'), /MiB/u);
   t.equal((await stat(join(home, 'stopped.db'))).mode & 0o777, 0o600);
-  t.match(await failure('naru restore ca.crt'), `${home}/ca.crt`);
+  t.match(await failure('naru restore ca.crt'), 'no data was changed');
   t.match(await type('naru restore cluster.db'), /^restored/mu);
 
   const images = "docker images naru-cluster --format '{{.Tag}}'";

@@ -13,7 +13,7 @@ import type { DockerCli } from './docker-cli.ts';
 
 export const INSTALL_DIR = '/opt/naru';
 /** Entries of the package that no program reads. */
-const DOCUMENTATION = /^(?:docs\/|dist\/types\/|dist\/inputs\.json$)|\.md$/u;
+const DOCUMENTATION = /^(?:docs\/|dist\/types\/|dist\/(?:inputs\.json|THIRD-PARTY-NOTICES\.txt)$)|\.md$/u;
 const ERROR_LINES_MAX = 25;
 
 interface Manifest {
