@@ -44,6 +44,7 @@ export async function lastGoodOptions(dataDir: string): Promise<ClusterOptions |
 }
 
 function merge(dataDir: string, chosen: Chosen, made: Chosen | undefined): ClusterOptions {
+  const registries = { ...made?.registries, ...chosen.registries };
   return {
     dataDir,
     portBase: chosen.portBase ?? made?.portBase ?? defaultOptions.portBase,
@@ -55,7 +56,7 @@ function merge(dataDir: string, chosen: Chosen, made: Chosen | undefined): Clust
     listen: chosen.listen ?? made?.listen,
     joinable: chosen.joinable ?? made?.joinable,
     egress: chosen.egress ?? made?.egress,
-    registries: { ...made?.registries, ...chosen.registries },
+    registries: Object.keys(registries).length === 0 ? undefined : registries,
     rootless: made?.rootless,
     hostRuntime: made?.hostRuntime,
     nodeCapacity: chosen.nodeCapacity ?? made?.nodeCapacity,
