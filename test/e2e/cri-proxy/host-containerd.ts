@@ -1,5 +1,6 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { removeCgroup, removeTree, unmountTree } from '@naru/node';
 import { eventually } from '@naru/testkit';
@@ -39,9 +40,10 @@ export class HostContainerd implements AsyncDisposable {
   /** @param insecure the registries that it reaches over plain HTTP */
   static async start(dir: string, namespace: string, insecure: readonly string[]): Promise<HostContainerd> {
     const place = { containerdDir: dir, runFolder: `/run/${namespace}-containerd`, bridge: 'unused' };
-    const containerdConfig = 'version = 2\n[plugins."io.containerd.grpc.v1.cri".cni]\nconf_template = ""\n';
-    const options = { plugins: findCniPluginDir() ?? '', registries: { insecure, containerdConfig } };
+    const options = { plugins: findCniPluginDir() ?? '', registries: { insecure } };
     await using _importing = await ContainerRuntimes.prepare([place], options);
+    const config = join(dir, 'config.toml');
+    writeFileSync(config, readFileSync(config, 'utf8').replace(/^\s*conf_template = .*$/mu, ''));
     const containerd = new HostContainerd(dir, namespace);
     await eventually(async () => (await containerd.images()).includes(pauseImageName), { deadlineMs: 60_000 });
     return containerd;
