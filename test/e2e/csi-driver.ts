@@ -1,9 +1,12 @@
-// A CSI node driver that mounts nothing and appends its calls to a file: node csi-driver.ts KUBELET_ROOT LOG
-import { appendFileSync, mkdirSync } from 'node:fs';
+// A CSI node driver that appends its calls to a file: node csi-driver.ts KUBELET_ROOT LOG [--mount]
+// With --mount, a volume is a tmpfs with one file.
+import { execFileSync } from 'node:child_process';
+import { appendFileSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { GrpcServer } from '../../packages/kubelet/src/grpc/grpc-server.ts';
 
 const [root = '', log = ''] = process.argv.slice(2);
+const mounts = process.argv.includes('--mount');
 const endpoint = join(root, 'plugins_registry', '.csi.sock');
 const logged = (line: string) => (): object => {
   appendFileSync(log, `${line}\n`);
@@ -23,9 +26,15 @@ await GrpcServer.listen(
     NodeStageVolume: () => ({}),
     NodePublishVolume: ({ targetPath }: Readonly<Record<string, unknown>>) => {
       mkdirSync(String(targetPath), { recursive: true });
+      if (!mounts) return {};
+      execFileSync('mount', ['-t', 'tmpfs', 'tmpfs', String(targetPath)]);
+      writeFileSync(join(String(targetPath), 'file'), 'from the driver');
       return {};
     },
-    NodeUnpublishVolume: logged('unpublish'),
+    NodeUnpublishVolume: ({ targetPath }: Readonly<Record<string, unknown>>) => {
+      if (mounts) execFileSync('umount', [String(targetPath)]);
+      return logged('unpublish')();
+    },
     NodeUnstageVolume: logged('unstage'),
   },
 );

@@ -125,6 +125,29 @@ await t.test('without cgroups, an event says that limits are not enforced, and n
   t.notMatch(JSON.stringify(pods), /usageCoreNanoSeconds|workingSetBytes/u);
 });
 
+await t.test('a node agent finds its logs, shares its mounts, and may ping', async (t) => {
+  const volumes = [
+    { name: 'logs', hostPath: { path: '/var/log' } },
+    { name: 'pods', hostPath: { path: '/var/lib/kubelet/pods' } },
+  ];
+  const volumeMounts = [
+    { name: 'logs', mountPath: '/var/log', readOnly: true },
+    { name: 'pods', mountPath: '/var/lib/kubelet/pods', mountPropagation: 'Bidirectional' },
+  ];
+  const command = ['sh', '-c', 'cat /proc/sys/net/ipv4/ping_group_range; exec sleep 9999'];
+  const agent = {
+    name: 'c',
+    image: 'naru.test/busybox:1',
+    command,
+    volumeMounts,
+    securityContext: { privileged: true },
+  };
+  await apply({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'agent' }, spec: { volumes, containers: [agent] } });
+  const readLog = ['exec', 'agent', '--', 'sh', '-c', 'cat /var/log/containers/agent_default_c-*.log'];
+  t.match(await eventually(async () => await kubectl(...readLog), patient), /stdout F 0\t65536$/mu);
+  await kubectl('delete', 'pod', 'agent', '--now');
+});
+
 await t.test("pods cannot reach the host's localhost", async (t) => {
   await t.rejects(inPod(`timeout 10 wget -qO- http://10.0.2.2:${REGISTRY_PORT}/`), { message: /Connection refused/u });
 });

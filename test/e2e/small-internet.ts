@@ -26,7 +26,7 @@ names.on('message', (query, from) => {
   const answer = Buffer.from([0xc0, 12, 0, TYPE_A, 0, 1, 0, 0, 0, 60, 0, 4, ...address.split('.').map(Number)]);
   names.send(Buffer.concat([header, query.subarray(12, end), ...(isA ? [answer] : [])]), from.port, from.address);
 });
-if (port === undefined) names.bind(53);
+if (port === undefined) names.bind(53, address);
 
 const index = JSON.parse(readFileSync(join(layout, 'index.json'), 'utf8')) as { readonly manifests: Descriptor[] };
 const serve: RequestListener = (request, response) => {

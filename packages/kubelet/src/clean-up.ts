@@ -1,7 +1,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Client } from '@naru/client';
-import { mountsBelow, removeTree, unmountTree } from '@naru/node';
+import { mountsBelow, removeTree, restorePropagation, unmountTree } from '@naru/node';
 import { CsiDrivers } from './volume/csi/csi-drivers.ts';
 import { hasCsiVolumes } from './volume/csi/csi-plugin.ts';
 import { messageOf } from './errors.ts';
@@ -15,6 +15,7 @@ import { LifecycleHooks } from './pod/lifecycle-hooks.ts';
 import { ObjectCache } from './object-cache.ts';
 import { userAgent } from './runtime/host-parts.ts';
 import { mayHaveContainers, openRuntime, type OpenRuntimeOptions, type RuntimeName } from './runtime/open-runtime.ts';
+import { NodePaths } from './volume/node-paths.ts';
 import { VolumeManager } from './volume/volume-manager.ts';
 
 /** How long to wait for a CRI runtime to respond, since it may only just have been started. */
@@ -45,7 +46,9 @@ export async function cleanUp(options: CleanUpOptions): Promise<readonly string[
   if (!mayHaveContainers(runtime, rootDir)) return [];
   const errors = await stopPods(options).catch((error: unknown) => [messageOf(error)]);
   if (errors.length === 0) await removeTree(join(rootDir, 'network'));
-  return [...errors, ...(await unmountVolumes(rootDir))];
+  const mountErrors = await unmountVolumes(rootDir);
+  if (runtime === 'remote') await restorePropagation(rootDir);
+  return [...errors, ...mountErrors];
 }
 
 async function stopPods(options: CleanUpOptions): Promise<readonly string[]> {
@@ -85,7 +88,15 @@ function openCsi(
   const drivers = new CsiDrivers({ install: async () => {}, uninstall: async () => {} });
   const { signal } = new AbortController();
   const dir = join(rootDir, 'plugins_registry');
-  const registered = new PluginWatcher({ dir, handlers: { CSIPlugin: drivers }, clock, logger, signal }).scanOnce();
+  const nodePaths = options.isolates ? new NodePaths(options) : undefined;
+  const registered = new PluginWatcher({
+    dir,
+    handlers: { CSIPlugin: drivers },
+    nodePaths,
+    clock,
+    logger,
+    signal,
+  }).scanOnce();
   // This volume manager only unmounts, so it has no pods to wake and no events to record.
   const volumes = new VolumeManager({
     ...options,

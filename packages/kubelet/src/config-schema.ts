@@ -63,6 +63,7 @@ export const configFields = {
   maxPods: ['max-pods', 'count'],
   nodeStatusUpdateFrequency: ['node-status-update-frequency', 'duration'],
   podCIDR: ['pod-cidr', 'string'],
+  podLogsDir: ['pod-logs-dir', 'path'],
   podPidsLimit: ['pod-max-pids', 'integer'],
   port: ['port', 'count'],
   registerWithTaints: ['register-with-taints', 'taints'],

@@ -55,7 +55,13 @@ export const flags = {
   },
   'cni-config-file': {
     type: 'string',
-    description: 'The CNI configuration list to create from --cni-config-template.',
+    description:
+      'CNI configuration list with host-local IPAM, created from --cni-config-template if that is set. When the pod CIDR changes, the kubelet updates its subnet and recreates the sandboxes that have an address of the former one.',
+  },
+  'pod-logs-dir': {
+    type: 'string',
+    description:
+      'Directory for container logs; with a CRI runtime, they are linked from /var/log/containers. Default: a directory in --root-dir, which pods see at /var/log/pods.',
   },
   address: { type: 'string', description: 'IP address that the kubelet API listens on; default: --node-ip.' },
   port: {
@@ -92,7 +98,8 @@ export const flags = {
   'resolv-conf': {
     type: 'string',
     default: '/etc/resolv.conf',
-    description: 'Resolver configuration that the DNS settings of pods are based on; empty for none.',
+    description:
+      'Resolver configuration that the DNS settings of pods are based on; empty for none. Loopback nameservers in the default file are replaced.',
   },
   'image-gc-high-threshold': {
     type: 'integer',
@@ -459,6 +466,8 @@ function nodeOptions(values: Values) {
     port: values.port,
     maxPods: values['max-pods'],
     podCIDR,
+    cniConfigFile: values['cni-config-file'] ? resolve(values['cni-config-file']) : undefined,
+    podLogsDir: values['pod-logs-dir'] ? resolve(values['pod-logs-dir']) : undefined,
     ...runtime,
     ...imageOptions(values),
     ...sharedRuntimeOptions(values),

@@ -14,7 +14,8 @@ import {
 import { readNetworkPolicyState } from '@naru/node';
 import { Gauge, Registry } from 'prom-client';
 import { abortableClock, unlessAborted } from './abort.ts';
-import { POD_LOGS_DIRECTORY } from './log/log-path.ts';
+import { logDirectories } from './log/log-path.ts';
+import { CniConfigFile } from './node/cni-config-file.ts';
 import { EvictionManager, type EvictionPolicy } from './node/eviction-manager.ts';
 import { readMachine } from './node/machine.ts';
 import { ImageGCManager, type ImageGCPolicy } from './node/image-gc-manager.ts';
@@ -57,6 +58,8 @@ export interface KubeletOptions extends SharedRuntimeOptions {
   readonly labels: Readonly<Record<string, string>>;
   readonly taints: readonly Taint[];
   readonly rootDir: string;
+  /** The directory of the pods' logs. Default: `pod-logs` in `rootDir`. */
+  readonly podLogsDir?: string | undefined;
   /** The IP address that the kubelet API listens on. */
   readonly address: string;
   readonly port: number;
@@ -67,6 +70,8 @@ export interface KubeletOptions extends SharedRuntimeOptions {
   readonly reserved?: Reserved;
   /** Overrides the Node's spec.podCIDR. */
   readonly podCIDR?: string | undefined;
+  /** A CNI configuration list to keep in line with the pod CIDR. */
+  readonly cniConfigFile?: string | undefined;
   readonly runtime: RuntimeName;
   readonly containerRuntimeEndpoint: string;
   /** ADDRESS:PORT of the cluster DNS, for the process runtime, whose pods use the host's resolv.conf. */
@@ -156,6 +161,7 @@ export class Kubelet implements AsyncDisposable {
   readonly #usage: UsageReader;
   readonly #evictions: EvictionManager | undefined;
   readonly #shutdown: ShutdownManager | undefined;
+  readonly #cniConfig: CniConfigFile | undefined;
   #imageGC: ImageGCManager | undefined;
   #server: KubeletServer | undefined;
   #nodeAgent: NodeAgent | undefined;
@@ -191,16 +197,18 @@ export class Kubelet implements AsyncDisposable {
       linux: options.linux,
       directApiAccess: options.directApiAccess,
     });
-    const { networkPolicyStateFile: stateFile } = options;
+    const { networkPolicyStateFile: stateFile, cniConfigFile } = options;
+    this.#cniConfig = cniConfigFile === undefined ? undefined : new CniConfigFile(cniConfigFile);
     this.#workers = createPodWorkers(
       {
         runtime: this.#opened.runtime,
         features: () => this.#opened.features(),
-        networkNotReady: () => this.#opened.notReadyReason(),
+        networkNotReady: () => this.#opened.notReadyReason() ?? this.#podCIDRPending(),
+        hasOutdatedIP: ({ ip }) => this.#cniConfig?.isOutdated(ip) === true,
         readPolicyState: stateFile === undefined ? undefined : async () => await readNetworkPolicyState(stateFile),
         statuses: this.#statuses,
         hostIP: nodeIP,
-        podLogsDir: join(rootDir, POD_LOGS_DIRECTORY),
+        podLogsDir: logDirectories(options).pods,
         admit: (pod) => this.#admit(pod),
         admitResize: (pod) => this.#admitResize(pod),
       },
@@ -349,13 +357,27 @@ export class Kubelet implements AsyncDisposable {
     const podCIDR = this.#options.podCIDR ?? node.spec?.podCIDR;
     if (podCIDR === undefined || podCIDR === '' || podCIDR === this.#podCIDR) return;
     this.#setPodCIDR(podCIDR);
-    // The node was NotReady without a pod CIDR. Update its status, and wake the pods that are waiting for an IP.
+    // The node was NotReady without a pod CIDR. Update its status, and wake the pods that need a new IP.
     this.#updateStatus();
     for (const worker of this.#workers.workers) worker.wake();
   }
 
+  /** Keeps pods from getting an address of the former CIDR while a deleted Node is being registered again. */
+  #podCIDRPending(): string | undefined {
+    if (this.#cniConfig === undefined || !this.#nodeInformer.hasSynced) return undefined;
+    const podCIDR = this.#options.podCIDR ?? this.#nodeAgent?.node?.spec?.podCIDR ?? '';
+    return podCIDR === '' ? 'the node has no podCIDR yet' : undefined;
+  }
+
   #setPodCIDR(podCIDR: string): void {
     this.#opened.setPodCIDR(podCIDR);
+    try {
+      this.#cniConfig?.setPodCIDR(podCIDR);
+    } catch (error) {
+      // Retried at the next update of the Node.
+      this.#options.logger.error({ err: error }, 'failed to update the CNI configuration');
+      return;
+    }
     this.#podCIDR = podCIDR;
     this.#options.logger.info({ podCIDR }, 'pod CIDR set');
   }

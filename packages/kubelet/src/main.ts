@@ -15,7 +15,12 @@ async function run(values: FlagValues<typeof flags>, environment: Environment): 
     await new Promise((done) => process.stdout.write(`${JSON.stringify(report)}\n`, done));
     return process.exit(0);
   }
-  if (!values.cleanup) return await start({ ...(await toOptions(values)), ...inherited }, environment);
+  if (!values.cleanup) {
+    const options = await toOptions(values);
+    // Containers read the kubelet's files as any user. The root directory and the keys have restrictive modes of their own.
+    if (options.runtime === 'remote') process.umask(0o022);
+    return await start({ ...options, ...inherited }, environment);
+  }
   // Exit with the parent process, since only the parent keeps a new kubelet from starting during the cleanup.
   process.on('disconnect', () => process.exit(1));
   return process.exit(await cleanupCommand({ ...toCleanupOptions(values), ...inherited }, environment, process));

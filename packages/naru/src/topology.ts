@@ -7,8 +7,8 @@ import { formatHostPort } from '@naru/component';
 import type { LauncherSettings } from './docker/launcher-settings.ts';
 import type { HostNode } from './host-runtime/host-node.ts';
 import { hostRuntimeKubeletFlags, type HostRuntime } from './host-runtime/host-runtime.ts';
-import type { ContainerNode } from './machine/container-network.ts';
-import { containerdSocket } from './machine/containerd-config.ts';
+import { resolvConfOf, type ContainerNode } from './machine/container-network.ts';
+import { cniConfigFile, containerdSocket } from './machine/containerd-config.ts';
 import { pauseImageName } from './machine/built-in-images.ts';
 import {
   ANY_ADDRESS,
@@ -414,12 +414,14 @@ function ingressProcess(base: Placement): ProcessSpec {
 }
 
 function nodeProcesses(base: Placement, i: number, address: string): ProcessSpec[] {
-  const { dataDir, runtime, nodeCapacity } = base.options;
+  const { dataDir, runtime, nodeCapacity, egress = false } = base.options;
   const node = nodeName(i);
   const container = base.containers?.nodes[i - 1];
   const inNode = container === undefined ? { node } : { node, networkNamespace: container.namespace };
   const ofContainers =
-    container === undefined ? undefined : containerNodeFlags(container, base, { pulls: base.options.egress === true });
+    container === undefined
+      ? undefined
+      : containerNodeFlags({ ...container, containerdDir: containerdDirOf(dataDir, i) }, base, { pulls: egress });
   const ofHost = base.hostNode && hostNodeFlags(base.hostNode);
   // The standard health ports reveal another kubelet or kube-proxy on this host, whose rules would conflict.
   const health = ofHost === undefined ? address : LOOPBACK;
@@ -430,6 +432,8 @@ function nodeProcesses(base: Placement, i: number, address: string): ProcessSpec
     'node-labels': nodeLabels(i),
     'root-dir': stateDir(base, node),
     'eviction-hard': EVICTION_HARD,
+    // Overrides a --config file's directory, in which the nodes would delete each other's logs as orphans.
+    ...(base.options.nodes > 1 ? { 'pod-logs-dir': '' } : {}),
     ...(ofContainers === undefined
       ? {
           'container-runtime': runtime,
@@ -437,8 +441,9 @@ function nodeProcesses(base: Placement, i: number, address: string): ProcessSpec
             ? { 'cluster-dns': base.podResolver ?? formatHostPort(clusterDnsAddress(base)) }
             : {}),
         }
-      : // The host's resolvers are unreachable from container nodes.
-        { ...ofContainers.kubelet, 'resolv-conf': '' }),
+      : ofContainers.kubelet),
+    // Without egress, the host's resolvers are unreachable.
+    ...(base.containers === undefined || egress ? {} : { 'resolv-conf': resolvConfOf(base.containers) }),
     address,
     port: String(KUBELET_PORT),
     'tls-cert-file': join(base.pki, `kubelet-${i}.crt`),
@@ -488,7 +493,12 @@ function nodeProcesses(base: Placement, i: number, address: string): ProcessSpec
  * because deleted images could not be pulled again.
  */
 export function containerNodeFlags(
-  { runFolder, cgroup, bridge }: Pick<ContainerNode, 'runFolder' | 'cgroup' | 'bridge'>,
+  {
+    runFolder,
+    cgroup,
+    bridge,
+    containerdDir,
+  }: Pick<ContainerNode, 'runFolder' | 'cgroup' | 'bridge'> & { readonly containerdDir: string },
   { dnsServiceIp, podCidr }: Pick<Topology, 'dnsServiceIp' | 'podCidr'>,
   { pulls }: { readonly pulls: boolean },
 ) {
@@ -497,6 +507,7 @@ export function containerNodeFlags(
     kubelet: {
       'container-runtime-endpoint': `unix://${containerdSocket(runFolder)}`,
       'cgroup-root': cgroup,
+      'cni-config-file': cniConfigFile(containerdDir),
       'cluster-dns': dnsServiceIp,
       ...(pulls ? {} : { 'image-gc-high-threshold': '100' }),
       'keep-imported-images': 'true',

@@ -21,7 +21,7 @@ import t from 'tap';
 import { lastGoodOptions, resolveOptions, saveOptions } from '../src/cluster-file.ts';
 import { checkIdentityFiles } from '../src/joining/identity-check.ts';
 import { lastGoodJoinOptions, readJoinOptions, saveJoinOptions } from '../src/joining/node-file.ts';
-import { repairCniConfig } from '../src/machine/cni-config.ts';
+import { pingGroupRange, writeCniConfig } from '../src/machine/cni-config.ts';
 import { cniTemplate } from '../src/machine/containerd-config.ts';
 import { watchCredentials } from '../src/observer/cluster-access.ts';
 import { earliestExpiry } from '../src/pki/certificate-expiry.ts';
@@ -196,13 +196,19 @@ await t.test("containerd's CNI configuration follows the data directory, and a d
   const configIn = (folder: string): string => cniTemplate(folder, 'cni0').replace('{{.PodCIDR}}', '10.244.1.0/24');
   mkdirSync(dirname(path));
   writeFileSync(path, configIn('/elsewhere'));
-  await repairCniConfig(dir);
+  await writeCniConfig(dir, { bridge: 'cni0', plugins: dir });
   t.equal(readFileSync(path, 'utf8'), configIn(dir));
   for (const content of damaged(configIn(dir))) {
     writeFileSync(path, content);
-    await repairCniConfig(dir);
+    await writeCniConfig(dir, { bridge: 'cni0', plugins: dir });
     t.notOk(existsSync(path));
   }
+});
+
+await t.test('in a user namespace, the ping group range lies within the mapped IDs', async (t) => {
+  t.equal(pingGroupRange('0 0 4294967295\n'), undefined);
+  t.equal(pingGroupRange('0 1000 1\n1 100000 65536\n'), '0 65536');
+  t.equal(pingGroupRange('0 500000 1\n1 100000 65536\n'), '1 65536');
 });
 
 /** A process as the supervisor starts and records it. `output` is the file of its standard output. */

@@ -11,8 +11,10 @@ export {
   type CgroupLimits,
 } from './cgroups.ts';
 export { DEFAULT_REGISTRY, HELLO_IMAGE, locateImage, parseImage } from './image-name.ts';
+export { ensurePropagation, restorePropagation } from './mount-propagation.ts';
 export {
   isMountPoint,
+  isWithin,
   mountsAt,
   mountsBelow,
   readMounts,

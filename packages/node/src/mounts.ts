@@ -14,6 +14,13 @@ export interface MountEntry {
   readonly type: string;
   /** For a shared mount: mounts and unmounts below it propagate to the other mounts of this group. */
   readonly peerGroup: string | undefined;
+  /** Whether the mount receives mounts and unmounts from another peer group. */
+  readonly isSlave: boolean;
+}
+
+/** Whether `path` is `directory` or lies below it. Both must be absolute and normalized. */
+export function isWithin(path: string, directory: string): boolean {
+  return path === directory || directory === '/' || path.startsWith(`${directory}/`);
 }
 
 const decode = (field = ''): string =>
@@ -35,6 +42,7 @@ export function readMounts(): readonly MountEntry[] {
         path: decode(path),
         type: rest[separator + 1] ?? '',
         peerGroup,
+        isSlave: rest.slice(0, separator).some((field) => field.startsWith('master:')),
       };
     });
 }

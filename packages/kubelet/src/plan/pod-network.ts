@@ -41,7 +41,7 @@ export function podNames(pod: Stored<Pod>, { clusterDomain }: ClusterNames): Pod
   return { hostname: fqdn, fqdn };
 }
 
-/** Parses a resolv.conf. Every `nameserver` line counts, but only the last `search` line and the last `options` line. */
+/** Parses a resolv.conf. The `nameserver` and `options` lines accumulate, but only the last `search` line counts. */
 export function parseResolvConf(text: string): DNSConfig {
   const lines = text
     .split('\n')
@@ -50,8 +50,8 @@ export function parseResolvConf(text: string): DNSConfig {
   const of = (keyword: string): string[][] => lines.filter(([first]) => first === keyword).map((line) => line.slice(1));
   return {
     servers: of('nameserver').flatMap(([address]) => (address === undefined ? [] : [address])),
-    searches: (of('search').at(-1) ?? []).map((each) => each.replace(/(?<=.)\.$/u, '')),
-    options: (of('options').at(-1) ?? []).slice(),
+    searches: (of('search').at(-1) ?? []).filter((each) => each !== '.').map((each) => each.replace(/\.$/u, '')),
+    options: mergeOptions(of('options').flat(), []),
   };
 }
 

@@ -24,6 +24,8 @@ interface PluginWatcherOptions {
   readonly dir: string;
   /** Handlers by plugin type. */
   readonly handlers: Readonly<Record<string, PluginHandler>>;
+  /** Translates the socket path that a plugin reports to a host path. */
+  readonly nodePaths?: { locate(path: string): string } | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly signal: AbortSignal;
@@ -126,7 +128,7 @@ export class PluginWatcher {
       const info = await client.call<PluginInfo>('Registration', 'GetInfo', {}, options);
       const refusal = await this.#registerWithHandler({
         ...info,
-        endpoint: info.endpoint === '' ? path : info.endpoint,
+        endpoint: info.endpoint === '' ? path : (this.#options.nodePaths?.locate(info.endpoint) ?? info.endpoint),
       });
       const status = { pluginRegistered: refusal === undefined, error: refusal ?? '' };
       await client.call('Registration', 'NotifyRegistrationStatus', status, options);

@@ -9,6 +9,7 @@ import { makeEnvironment, referencedObjects, type EnvironmentVariable } from '..
 import type { Device, ImageSpec, Mount } from '../runtime-service.ts';
 import { readFileWithin } from '../volume/sub-path.ts';
 import { devicesOf, mountsOf, readOnlyVolumesOf } from './container-mounts.ts';
+import type { NodeMounts } from './node-mounts.ts';
 import type { ContainerRequest, RuntimeContainerConfig } from './pod-setup.ts';
 import { terminationMessageMount } from './termination-message.ts';
 
@@ -21,6 +22,8 @@ interface ContainerInputsOptions {
   readonly devices: Pick<DeviceManager, 'prepare'> | undefined;
   readonly downwardFacts: (pod: Stored<Pod>, podIP: string) => DownwardFacts;
   readonly directApiAccess?: DirectApiAccess | undefined;
+  /** Undefined if the runtime mounts nothing. */
+  readonly nodeMounts?: NodeMounts | undefined;
   readonly podsDir: string;
   readonly signal: AbortSignal;
 }
@@ -41,7 +44,7 @@ interface ResolvedInputs {
    */
   prepareMounts(options: MountOptions): Promise<{
     readonly volumeMounts: readonly Mount[];
-    /** The mounts of device plugins, and the termination message file. */
+    /** The mounts of the node's directories and of device plugins, and the termination message file. */
     readonly otherMounts: readonly Mount[];
     readonly devices: readonly Device[];
   }>;
@@ -70,17 +73,26 @@ export class ContainerInputs {
         const dir = join(this.#options.podsDir, pod.metadata.uid);
         const values = new Map(envs.map(({ key, value }) => [key, value]));
         const sources = { pod, hostPaths: volumes, images, readOnly: readOnlyVolumesOf(pod) };
+        const { nodeMounts } = this.#options;
+        const devices = [...devicesOf(container, sources), ...plugins.flatMap((each) => each.devices)];
+        const volumeMounts = await mountsOf(container, {
+          ...sources,
+          lookup: (name) => values.get(name),
+          subPathDirectory: bindsSubPaths ? join(dir, 'volume-subpaths') : undefined,
+          supportsRecursiveReadOnly,
+          nodeMounts,
+        });
         return {
-          devices: [...devicesOf(container, sources), ...plugins.flatMap((each) => each.devices)],
-          volumeMounts: await mountsOf(container, {
-            ...sources,
-            lookup: (name) => values.get(name),
-            subPathDirectory: bindsSubPaths ? join(dir, 'volume-subpaths') : undefined,
-            supportsRecursiveReadOnly,
-          }),
+          devices,
+          volumeMounts,
           otherMounts: [
+            ...((await nodeMounts?.additionalMounts(volumeMounts)) ?? []),
             ...plugins.flatMap(({ mounts }) =>
-              mounts.map(({ readOnly, ...mount }) => ({ ...mount, readonly: readOnly })),
+              mounts.map(({ containerPath, hostPath, readOnly }) => ({
+                containerPath,
+                hostPath: nodeMounts?.paths.locate(hostPath) ?? hostPath,
+                readonly: readOnly,
+              })),
             ),
             terminationMessageMount(dir, container, attempt),
           ],

@@ -7,6 +7,7 @@ import { isRecursivelyReadOnly } from '../plan/runtime-features.ts';
 import type { Device, ImageSpec, Mount } from '../runtime-service.ts';
 import { makeMountPoint } from '../volume/atomic-writer.ts';
 import { createSubPath, locateSubPath, mountSubPath } from '../volume/sub-path.ts';
+import type { NodeMounts } from './node-mounts.ts';
 
 interface MountSources {
   /** Host paths by volume name. */
@@ -21,6 +22,8 @@ interface MountSources {
   /** The pod's directory for the bind mounts of subPaths; undefined if the runtime mounts nothing. */
   readonly subPathDirectory: string | undefined;
   readonly supportsRecursiveReadOnly: boolean;
+  /** Undefined if the runtime mounts nothing. */
+  readonly nodeMounts?: NodeMounts | undefined;
 }
 
 /** Prepares a container's volume mounts, and returns them with their host paths. @throws Error with upstream's message */
@@ -111,15 +114,18 @@ function subPathOf({ subPath = '', subPathExpr = '' }: VolumeMount, lookup: Moun
  */
 async function hostPathOf(
   of: { readonly container: Container; readonly mount: VolumeMount; readonly index: number; readonly subPath: string },
-  { hostPaths, subPathDirectory }: MountSources,
+  { hostPaths, subPathDirectory, nodeMounts }: MountSources,
 ): Promise<string> {
-  const { container, mount, index, subPath } = of;
-  const volume = hostPaths.get(mount.name);
-  if (volume === undefined)
+  const { container, mount, index } = of;
+  const directory = hostPaths.get(mount.name);
+  if (directory === undefined)
     throw new StartError(
       'CreateContainerConfigError',
       `cannot find volume "${mount.name}" to mount into container "${container.name}"`,
     );
+  const located = nodeMounts?.paths.locateSubPath(directory, of.subPath);
+  const { directory: volume, subPath } = located ?? { directory, subPath: of.subPath };
+  await nodeMounts?.allowPropagation(volume, propagations[mount.mountPropagation ?? 'None']);
   if (subPath === '') return volume;
   const failure = (action: string, cause: unknown): StartError =>
     new StartError(

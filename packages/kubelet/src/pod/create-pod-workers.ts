@@ -5,7 +5,7 @@ import type { DeviceManager } from '../devices/device-manager.ts';
 import { messageOf } from '../errors.ts';
 import type { Refusal } from '../plan/admit.ts';
 import type { Probes } from '../probe/probe-manager.ts';
-import type { RuntimeFeatures, RuntimeService } from '../runtime-service.ts';
+import type { PodSandbox, RuntimeFeatures, RuntimeService } from '../runtime-service.ts';
 import { ContainerKiller } from './container-killer.ts';
 import { ContainerStarter } from './container-starter.ts';
 import type { Hooks } from './lifecycle-hooks.ts';
@@ -35,6 +35,7 @@ interface NodeOptions {
   readonly runtime: RuntimeService;
   readonly features: () => RuntimeFeatures;
   readonly networkNotReady: () => string | undefined;
+  readonly hasOutdatedIP?: (sandbox: PodSandbox) => boolean;
   /** If set, containers wait until kube-proxy has applied their pod's NetworkPolicies. */
   readonly readPolicyState: (() => Promise<NetworkPolicyState | undefined>) | undefined;
   readonly statuses: StatusManager;
@@ -50,6 +51,7 @@ export function createPodWorkers(
     runtime,
     features,
     networkNotReady,
+    hasOutdatedIP,
     readPolicyState,
     statuses,
     hostIP,
@@ -73,6 +75,7 @@ export function createPodWorkers(
     new PodWorker(pod, {
       runtime,
       sandboxes,
+      hasOutdatedIP,
       starter,
       policyGate,
       killer,

@@ -2,17 +2,11 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Container, Pod, Stored } from '@naru/api';
 import { dottedSysctl } from '@naru/api/rules';
-import {
-  dnsConfig,
-  hostsFile,
-  parseResolvConf,
-  podNames,
-  portMappings,
-  type ClusterNames,
-} from '../plan/pod-network.ts';
+import { dnsConfig, hostsFile, podNames, portMappings, type ClusterNames } from '../plan/pod-network.ts';
 import { specOf } from '../plan/pod-spec.ts';
 import { containerSecurityContext, sandboxSecurityContext } from '../plan/security-context.ts';
 import type { ContainerConfig, Image, Mount, PodSandboxConfig, UserNamespace } from '../runtime-service.ts';
+import { nodeResolver } from './node-resolver.ts';
 import type { CgroupPolicy, PodCgroups } from './pod-cgroups.ts';
 import { userNamespaceOf } from './user-namespaces.ts';
 
@@ -45,7 +39,11 @@ export class LinuxPods {
     const { securityContext: { sysctls = [] } = {} } = specOf(pod);
     return {
       hostname: podNames(pod, this.#options).hostname,
-      dnsConfig: dnsConfig(pod, this.#options, parseResolvConf(readText(this.#options.resolvConf))),
+      dnsConfig: dnsConfig(
+        pod,
+        this.#options,
+        nodeResolver({ ...this.#options, hostNetwork: specOf(pod).hostNetwork === true }),
+      ),
       portMappings: portMappings(pod),
       linux: {
         cgroupParent: this.cgroups.parentOf(pod),
@@ -97,7 +95,7 @@ export class LinuxPods {
 
 function readText(path: string): string {
   try {
-    return path === '' ? '' : readFileSync(path, 'utf8');
+    return readFileSync(path, 'utf8');
   } catch {
     return '';
   }

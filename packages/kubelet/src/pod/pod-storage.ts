@@ -83,8 +83,11 @@ export class DiskPodStorage implements PodStorage {
     const { podsDir, podLogsDir } = this.#options;
     for (const uid of readdirSync(podsDir)) if (!hasWorker(uid)) this.#tearDownOrphan(uid);
     if (!existsSync(podLogsDir)) return;
-    for (const entry of readdirSync(podLogsDir))
-      if (!hasWorker(entry.slice(entry.lastIndexOf('_') + 1))) await removeTree(join(podLogsDir, entry));
+    for (const entry of readdirSync(podLogsDir, { withFileTypes: true })) {
+      // --pod-logs-dir may hold the user's files too.
+      const [, uid] = /^[^_]+_[^_]+_([^_]+)$/u.exec(entry.name) ?? [];
+      if (entry.isDirectory() && uid !== undefined && !hasWorker(uid)) await removeTree(join(podLogsDir, entry.name));
+    }
   }
 
   /** Tears down an orphaned pod's volumes, retrying in the background: a CSI driver may run in a pod that has not started yet. */

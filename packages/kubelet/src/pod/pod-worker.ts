@@ -42,6 +42,8 @@ interface FailedStart {
 interface PodWorkerOptions extends Omit<Environment, 'uuid'> {
   readonly runtime: RuntimeService;
   readonly sandboxes: PodSandboxes;
+  /** Whether a sandbox must be replaced because its IP is from a former pod CIDR. */
+  readonly hasOutdatedIP?: ((sandbox: PodSandbox) => boolean) | undefined;
   readonly starter: ContainerStarter;
   /** Undefined if containers do not wait for NetworkPolicies. */
   readonly policyGate: Pick<NetworkPolicyGate, 'wait'> | undefined;
@@ -259,7 +261,11 @@ export class PodWorker {
   }
 
   async #readRuntime(): Promise<RuntimePod> {
-    return await readRuntimePod(this.#options.runtime, this.uid);
+    const { runtime, hasOutdatedIP } = this.#options;
+    const { sandboxes, containers } = await readRuntimePod(runtime, this.uid);
+    const judge = (each: PodSandbox): PodSandbox =>
+      hasOutdatedIP?.(each) === true ? { ...each, state: 'SANDBOX_NOTREADY' } : each;
+    return { sandboxes: sandboxes.map(judge), containers };
   }
 
   async #stopSandboxes({ sandboxes }: RuntimePod): Promise<void> {

@@ -3,8 +3,9 @@ import type { Pod, Stored } from '@naru/api';
 import { kubernetesRelease } from '@naru/component';
 import { DeviceManager } from '../devices/device-manager.ts';
 import { findContainerLog } from '../log/container-log.ts';
+import { LogLinks } from '../log/log-links.ts';
 import { LogManager } from '../log/log-manager.ts';
-import { POD_LOGS_DIRECTORY, podLogDir } from '../log/log-path.ts';
+import { logDirectories, podLogDir, type LogLocation } from '../log/log-path.ts';
 import { DetailsReader } from '../node/details-reader.ts';
 import { observeMachine } from '../node/machine.ts';
 import { readStorageUsage } from '../node/storage-usage.ts';
@@ -14,6 +15,7 @@ import type { DownwardFacts } from '../plan/downward-api.ts';
 import { PluginWatcher } from '../plugins/plugin-watcher.ts';
 import { ContainerInputs } from '../pod/container-inputs.ts';
 import { LifecycleHooks } from '../pod/lifecycle-hooks.ts';
+import { NodeMounts } from '../pod/node-mounts.ts';
 import { containerEvents } from '../pod/pod-events.ts';
 import type { PodSetup } from '../pod/pod-setup.ts';
 import { DiskPodStorage } from '../pod/pod-storage.ts';
@@ -25,6 +27,7 @@ import { StreamTargets } from '../streaming/stream-targets.ts';
 import { CsiDrivers } from '../volume/csi/csi-drivers.ts';
 import { CsiNodeRecord } from '../volume/csi/csi-node-record.ts';
 import { LOCAL_VOLUMES_DIRECTORY, LocalVolumes } from '../volume/local-volumes.ts';
+import { NodePaths } from '../volume/node-paths.ts';
 import { VolumeManager } from '../volume/volume-manager.ts';
 import type { PartsDependencies, RuntimeParts } from './runtime-parts.ts';
 
@@ -46,13 +49,15 @@ interface HostRuntime {
 /** Creates the parts for a runtime whose containers really run on the machine: the process runtime and CRI runtimes. */
 export function createHostParts(
   { runtime, imageStore, isolates, relistMs, createSetup }: HostRuntime,
-  { rootDir, nodeName, nodeIP }: { readonly rootDir: string; readonly nodeName: string; readonly nodeIP: string },
+  options: LogLocation & { readonly nodeName: string; readonly nodeIP: string },
   dependencies: PartsDependencies,
 ): RuntimeParts {
+  const { rootDir, nodeName, nodeIP } = options;
   const { client, recorder, services, node, updateNodeStatus, workers, directApiAccess } = dependencies;
   const { clock, random, logger, signal } = dependencies;
   const podsDir = join(rootDir, 'pods');
-  const podLogsDir = join(rootDir, POD_LOGS_DIRECTORY);
+  const directories = logDirectories(options);
+  const nodePaths = isolates ? new NodePaths(options) : undefined;
   const wake = (uid: string): void => workers().wake(uid);
   const downwardFacts = (pod: Stored<Pod>, podIP: string): DownwardFacts => ({
     pod,
@@ -81,6 +86,7 @@ export function createHostParts(
     drivers,
     localVolumes,
     isolates,
+    nodePaths,
     reportInUse: updateNodeStatus,
     onChange: wake,
     recorder,
@@ -113,6 +119,7 @@ export function createHostParts(
     devices,
     downwardFacts,
     directApiAccess,
+    nodeMounts: nodePaths && new NodeMounts(nodePaths, logger),
     podsDir,
     signal,
   });
@@ -124,7 +131,7 @@ export function createHostParts(
         objects,
         downwardFacts,
         podsDir,
-        podLogsDir,
+        podLogsDir: directories.pods,
         clock,
         logger,
         signal,
@@ -148,7 +155,7 @@ export function createHostParts(
       rootDir,
       runtime,
       imageStore,
-      logDir: (pod) => podLogDir(podLogsDir, pod),
+      logDir: (pod) => podLogDir(directories.pods, pod),
       volumeDirs: (pod) => volumes.ownDirectories(pod),
       clock,
       signal,
@@ -162,12 +169,13 @@ export function createHostParts(
       storage: async (pod, usage) =>
         await readStorageUsage(pod, usage, {
           emptyDir: (name) => volumes.emptyDirPath(pod, name),
-          logs: podLogDir(podLogsDir, pod),
+          logs: podLogDir(directories.pods, pod),
         }),
     },
     start() {
       const handlers = { CSIPlugin: drivers, DevicePlugin: devices };
-      new PluginWatcher({ dir: join(rootDir, 'plugins_registry'), handlers, clock, logger, signal }).start();
+      new PluginWatcher({ dir: join(rootDir, 'plugins_registry'), handlers, nodePaths, clock, logger, signal }).start();
+      if (isolates) new LogLinks({ runtime, directories, clock, logger, signal }).start();
       new LogManager({ runtime, clock, logger, signal }).start();
     },
     async [Symbol.asyncDispose]() {

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Pod, Stored } from '@naru/api';
 import type { Clock, Logger } from '@naru/component';
-import { POD_LOGS_DIRECTORY } from '../log/log-path.ts';
+import { logDirectories, type LogLocation } from '../log/log-path.ts';
 import { wasPulled } from '../pod/image-pull-records.ts';
 import { ImagePuller } from '../pod/image-puller.ts';
 import { LinuxPods } from '../pod/linux-pods.ts';
@@ -30,8 +30,7 @@ import type { ImageStore, PodNetwork, RuntimeFeatures, RuntimeService } from '..
 export const runtimeNames = ['process', 'hollow', 'remote'] as const;
 export type RuntimeName = (typeof runtimeNames)[number];
 
-export interface OpenRuntimeOptions extends SharedRuntimeOptions {
-  readonly rootDir: string;
+export interface OpenRuntimeOptions extends SharedRuntimeOptions, LogLocation {
   readonly nodeName: string;
   readonly nodeIP: string;
   readonly path: string;
@@ -84,7 +83,7 @@ export function openRuntime(name: RuntimeName, options: OpenRuntimeOptions): Ope
         features: () => ({ handlers: [] }),
         notReadyReason: () => networkNotReady(network),
         async start() {
-          await repairRecords(dir, options.logger);
+          await repairRecords(dir, options.logger, options.podLogsDir);
           await runtime.start();
           network.releaseAllBut(runtime.sandboxIds);
           for (const { id, ip } of await runtime.listPodSandbox())
@@ -160,7 +159,7 @@ function openRemote(options: OpenRuntimeOptions): OpenedRuntime {
     client,
     status,
     ownerLabels: ownerLabels(options),
-    podLogsDir: join(options.rootDir, POD_LOGS_DIRECTORY),
+    podLogsDir: logDirectories(options).pods,
   });
   const images = new CriImages(client, (id) => options.runtimeOwner !== undefined && !wasPulled(options.rootDir, id));
   return {

@@ -2,6 +2,7 @@ import { closeSync, constants, mkdirSync, openSync, statSync, type Stats } from 
 import { dirname } from 'node:path';
 import { getSystemErrorMessage } from 'node:util';
 import type { Volume } from '@naru/api';
+import type { NodePaths } from './node-paths.ts';
 
 interface HostPathType {
   /** The type's name in upstream's error message. */
@@ -23,15 +24,19 @@ const types: Readonly<Record<string, HostPathType>> = {
 };
 
 /**
- * Checks a hostPath volume against its `type`, creating the path for the `OrCreate` types. @throws Error with upstream's message
+ * Checks a hostPath volume against its `type`, creating the path for the `OrCreate` types.
+ * @returns the path on the host
+ * @throws Error with upstream's message
  */
-export function setUpHostPath({ path, type = '' }: NonNullable<Volume['hostPath']>): string {
+export function setUpHostPath(source: NonNullable<Volume['hostPath']>, nodePaths?: Pick<NodePaths, 'locate'>): string {
+  const { type = '' } = source;
+  const path = nodePaths?.locate(source.path) ?? source.path;
   const wanted = types[type];
   if (wanted === undefined) return path;
   if (statOf(path) === undefined) wanted.create?.(path);
   const stat = statOf(path);
   if (stat === undefined || !wanted.matches(stat))
-    throw new Error(`hostPath type check failed: ${path} is not a ${wanted.description}`);
+    throw new Error(`hostPath type check failed: ${source.path} is not a ${wanted.description}`);
   return path;
 }
 

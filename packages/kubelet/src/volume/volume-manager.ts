@@ -16,6 +16,7 @@ import type { ClaimMount } from './claimed-volumes.ts';
 import { makeEmptyDir, mountTmpfs, tmpfsBytes } from './empty-dir.ts';
 import { setUpHostPath } from './host-path.ts';
 import { LocalPlugin } from './local-plugin.ts';
+import type { NodePaths } from './node-paths.ts';
 import { ProjectedFiles } from './projected-files.ts';
 import { ServiceAccountTokens } from './service-account-token.ts';
 import { applyFsGroup, fsGroupOf } from './volume-ownership.ts';
@@ -56,6 +57,8 @@ interface VolumeManagerOptions {
   readonly localVolumes: Pick<LocalVolumes, 'pathOf'>;
   /** Whether the runtime isolates containers, so that the kubelet creates mounts and applies fsGroup and file ownership. */
   readonly isolates: boolean;
+  /** Default: a hostPath is used as it is. */
+  readonly nodePaths?: NodePaths | undefined;
   /** Resolves when the Node's status has the current value of `inUse`. */
   readonly reportInUse: () => Promise<void>;
   /** Called when one of the pod's volumes has been mounted or unmounted in the background. */
@@ -202,7 +205,8 @@ export class VolumeManager {
     const { uid } = facts.pod.metadata;
     const { name, hostPath } = volume;
     if (isReconciled(volume)) return this.#reconciler.pathOf(uid, name);
-    if (hostPath !== undefined) return await runStep('MountVolume.SetUp', name, () => setUpHostPath(hostPath));
+    if (hostPath !== undefined)
+      return await runStep('MountVolume.SetUp', name, () => setUpHostPath(hostPath, this.#options.nodePaths));
     const kind = ownKindOf(volume);
     if (kind === undefined) throw unresolvedError(name, noPluginError(name));
     const directory = join(this.#kindDirectory(uid, kind), name);

@@ -1,28 +1,48 @@
+import { existsSync, readFileSync } from 'node:fs';
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { writeDurably } from '@naru/component';
+import { cniConfigFile, cniTemplate } from './containerd-config.ts';
 
 interface CniConfig {
-  readonly plugins: readonly { readonly ipam?: { dataDir?: string } }[];
+  readonly plugins: readonly { readonly ipam?: { readonly ranges?: readonly (readonly { subnet?: string }[])[] } }[];
 }
 
 /**
- * Updates the absolute path of the IPAM directory in the CNI configuration after the data directory was moved or copied.
- * containerd generates that configuration from the template only once. A damaged file is deleted, so that containerd regenerates
- * it.
+ * Writes the template of a node's CNI configuration. containerd generates the configuration only once, so an existing one is
+ * regenerated here with its pod CIDR: the data directory may have moved, or the template changed. A damaged one is deleted.
  */
-export async function repairCniConfig(containerdDir: string): Promise<void> {
-  const path = join(containerdDir, 'cni', '10-containerd-net.conflist');
-  const dataDir = join(containerdDir, 'addresses');
-  let config: CniConfig;
-  let ipam: { dataDir?: string } | undefined;
-  try {
-    config = JSON.parse(await readFile(path, 'utf8')) as CniConfig;
-    ipam = config.plugins.find((each) => each.ipam?.dataDir !== undefined)?.ipam;
-  } catch {
-    return await rm(path, { force: true });
-  }
-  if (ipam === undefined || ipam.dataDir === dataDir) return;
-  ipam.dataDir = dataDir;
-  await writeDurably(path, `${JSON.stringify(config, undefined, 2)}\n`);
+export async function writeCniConfig(
+  containerdDir: string,
+  { bridge, plugins }: { readonly bridge: string; readonly plugins: string },
+): Promise<void> {
+  const range = existsSync(join(plugins, 'tuning')) ? pingGroupRange(readGidMap()) : undefined;
+  const template = cniTemplate(containerdDir, bridge, range);
+  await writeDurably(join(containerdDir, 'cni.template'), template);
+  const path = cniConfigFile(containerdDir);
+  const subnet = await readSubnet(path).catch(() => undefined);
+  if (subnet === undefined) await rm(path, { force: true });
+  else await writeDurably(path, template.replace('{{.PodCIDR}}', subnet));
+}
+
+async function readSubnet(path: string): Promise<string | undefined> {
+  const { plugins } = JSON.parse(await readFile(path, 'utf8')) as CniConfig;
+  return plugins.find(({ ipam }) => ipam !== undefined)?.ipam?.ranges?.[0]?.[0]?.subnet;
+}
+
+const GID_MAP = '/proc/self/gid_map';
+const readGidMap = (): string => (existsSync(GID_MAP) ? readFileSync(GID_MAP, 'utf8') : '');
+
+/**
+ * The widest net.ipv4.ping_group_range in a user namespace, where containerd sets none; undefined outside one. The kernel requires
+ * both ends to be mapped, and to be in ascending order on the host too.
+ */
+export function pingGroupRange(gidMap: string): string | undefined {
+  const extents = [...gidMap.matchAll(/(\d+) +(\d+) +(\d+)/gu)]
+    .map(([, inside, outside, count]) => ({ inside: Number(inside), outside: Number(outside), count: Number(count) }))
+    .toSorted((a, b) => a.inside - b.inside);
+  const last = extents.at(-1);
+  if (last === undefined || last.count === 2 ** 32 - 1) return undefined;
+  const first = extents.find(({ outside }) => outside <= last.outside) ?? last;
+  return `${first.inside} ${Math.min(last.inside + last.count - 1, 2 ** 31 - 1)}`;
 }

@@ -1,4 +1,4 @@
-import { removeCgroupOrSlice, removeTree, unmountTree } from '@naru/node';
+import { removeCgroupOrSlice, removeTree, restorePropagation, unmountTree } from '@naru/node';
 import { relayLoopback } from '../registries/loopback-relay.ts';
 import { loopbackPorts } from '../registries/registry-hosts.ts';
 import { clusterDnsAddress, containerdDirOf, type ClusterOptions, type Topology } from '../topology.ts';
@@ -36,7 +36,8 @@ export class ContainerMachine implements AsyncDisposable {
       await releaseMachine(containers, options);
     });
     await createNetwork(containers, {
-      dns: options.egress === true ? clusterDnsAddress(topology) : undefined,
+      dns: clusterDnsAddress(topology),
+      hasEgress: options.egress === true,
       machines: options.joinable === true ? options.listen : undefined,
     });
     const nodes = containers.nodes.map(({ runFolder, bridge }, i) => ({
@@ -74,6 +75,7 @@ async function removeAll(network: ContainerNetwork, cluster: Cluster): Promise<v
   await removeRoutesOfEarlierRelease(network, cluster);
   await removeNetwork(network);
   await removeCgroupOrSlice(network.cgroup);
+  await restorePropagation(cluster.dataDir);
   await unmountTree(network.runFolder);
   await removeTree(network.runFolder);
 }

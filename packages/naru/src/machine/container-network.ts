@@ -44,6 +44,9 @@ export interface ContainerNetwork {
 /** The file to which `ip netns` binds a named network namespace. */
 export const namespaceFile = (name: string): string => `/run/netns/${name}`;
 
+/** The resolv.conf of the kubelets in a cluster without egress. */
+export const resolvConfOf = ({ runFolder }: ContainerNetwork): string => `${runFolder}/resolv.conf`;
+
 /** The number of disjoint address blocks, and so of clusters that can share a host. */
 const BLOCKS = 62;
 const DEFAULT_BLOCK = 64;

@@ -1,6 +1,6 @@
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { mkdir, writeFile } from 'node:fs/promises';
+import { chmod, mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
@@ -11,8 +11,8 @@ import { locateImage } from '@naru/node';
 import { prepareHostsDirectory } from '../registries/hosts-directory.ts';
 import type { RegistryOptions } from '../registries/registry-hosts.ts';
 import { withDropIn } from './containerd-drop-in.ts';
-import { repairCniConfig } from './cni-config.ts';
-import { cniTemplate, containerdConfig, containerdSocket } from './containerd-config.ts';
+import { writeCniConfig } from './cni-config.ts';
+import { containerdConfig, containerdSocket } from './containerd-config.ts';
 import { builtInImages } from './built-in-images.ts';
 import { mayLowerOomScore, missingAsRoot, findCniPluginDir } from './requirements.ts';
 
@@ -102,12 +102,13 @@ export class ContainerRuntimes implements AsyncDisposable {
     for (const { containerdDir, runFolder, bridge } of nodes) {
       await mkdir(containerdDir, { recursive: true, mode: 0o711 });
       await mkdir(runFolder, { recursive: true, mode: 0o711 });
+      // Pods with a user namespace reach their root file systems through it, whatever the umask.
+      await chmod(runFolder, 0o711);
       const config = { containerdDir, runFolder, cniPluginDir: plugins, restrictOomScoreAdj: !mayLowerOomScore() };
       const hostsDir = await prepareHostsDirectory(registries, config);
       const text = withDropIn(containerdConfig({ ...config, hostsDir, disableCgroup }), registries.containerdConfig);
       await writeFile(join(containerdDir, 'config.toml'), text);
-      await writeFile(join(containerdDir, 'cni.template'), cniTemplate(containerdDir, bridge));
-      await repairCniConfig(containerdDir);
+      await writeCniConfig(containerdDir, { bridge, plugins });
     }
     return new ContainerRuntimes(nodes, builtInImages());
   }

@@ -18,6 +18,10 @@ interface ContainerdOptions {
 
 export const containerdSocket = (runFolder: string): string => join(runFolder, 'containerd.sock');
 
+/** The CNI configuration that containerd generates from the template. */
+export const cniConfigFile = (containerdDir: string): string =>
+  join(containerdDir, 'cni', '10-containerd-net.conflist');
+
 /** Quotes a TOML string. JSON string syntax is valid TOML for these values. */
 const quote = (text: string): string => JSON.stringify(text);
 
@@ -49,6 +53,8 @@ disabled_plugins = [
   stream_server_port = "0"
   disable_apparmor = ${!canLoadAppArmorProfiles()}
   disable_cgroup = ${disableCgroup}
+  enable_unprivileged_ports = true
+  enable_unprivileged_icmp = true
   restrict_oom_score_adj = ${restrictOomScoreAdj}
   [${cri}.containerd]
     default_runtime_name = "runc"
@@ -67,14 +73,25 @@ disabled_plugins = [
 }
 
 /** The CNI configuration template. containerd fills in the pod CIDR when the kubelet passes it on. */
-export function cniTemplate(containerdDir: string, bridgeName: string): string {
+export function cniTemplate(containerdDir: string, bridgeName: string, pingGroupRange?: string): string {
   const ipam = {
     type: 'host-local',
     dataDir: join(containerdDir, 'addresses'),
     ranges: [[{ subnet: '{{.PodCIDR}}' }]],
     routes: [{ dst: '0.0.0.0/0' }],
   };
-  const bridge = { type: 'bridge', bridge: bridgeName, isGateway: true, ipMasq: false, hairpinMode: true, ipam };
+  // `forceAddress` replaces the bridge's address after the pod CIDR has changed.
+  const bridge = {
+    type: 'bridge',
+    bridge: bridgeName,
+    isGateway: true,
+    forceAddress: true,
+    ipMasq: false,
+    hairpinMode: true,
+    ipam,
+  };
   const portmap = { type: 'portmap', capabilities: { portMappings: true }, snat: true };
-  return `${JSON.stringify({ cniVersion: '0.3.1', name: 'naru', plugins: [bridge, portmap] }, undefined, 2)}\n`;
+  const tuning = { type: 'tuning', sysctl: { 'net.ipv4.ping_group_range': pingGroupRange } };
+  const plugins = [bridge, portmap, ...(pingGroupRange === undefined ? [] : [tuning])];
+  return `${JSON.stringify({ cniVersion: '0.3.1', name: 'naru', plugins }, undefined, 2)}\n`;
 }

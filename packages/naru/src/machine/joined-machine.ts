@@ -5,7 +5,7 @@
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { promisify } from 'node:util';
-import { removeCgroupOrSlice, removeRoutes, removeTree, setRoute, unmountTree } from '@naru/node';
+import { removeCgroupOrSlice, removeRoutes, removeTree, restorePropagation, setRoute, unmountTree } from '@naru/node';
 import type { HostNode } from '../host-runtime/host-node.ts';
 import { prepareHostRuntime } from '../host-runtime/node-resources.ts';
 import { ContainerRuntimes, requireContainers } from './container-runtimes.ts';
@@ -131,6 +131,7 @@ async function removeAll(node: HostNode, kubeProxy: readonly string[]): Promise<
   await removeHostPortChains();
   await restoreSysctls(runFolder);
   await removeCgroupOrSlice(cgroup);
+  await restorePropagation(options.dataDir);
   await unmountTree(runFolder);
   await removeTree(runFolder);
 }

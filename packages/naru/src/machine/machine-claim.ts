@@ -4,7 +4,7 @@
  * a directory is identified by its inode, which survives a rename.
  */
 import { existsSync, globSync, readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs';
-import { mkdir, writeFile } from 'node:fs/promises';
+import { chmod, mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { RefusedError } from '../errors.ts';
 import { runFolderOf, type JoinOptions } from '../joining/joined-node.ts';
@@ -143,6 +143,7 @@ export async function claimMachine(claimant: Claimant, release: () => Promise<vo
   const owner = findOwner(claimant);
   if (owner.is === 'gone' || (owner.is === 'self' && owner.hasMoved)) await release();
   await mkdir(runFolder, { recursive: true, mode: 0o711 });
+  await chmod(runFolder, 0o711);
   const record: Directory = { path: dataDir, id: idOf(dataDir) };
   // The exclusive create makes one of two concurrently starting clusters fail.
   await writeFile(join(runFolder, OWNER_FILE), JSON.stringify(record), { flag: owner.is === 'absent' ? 'wx' : 'w' });

@@ -6,6 +6,7 @@ import { removeRoutes, setRoute } from '@naru/node';
 import { closeEgress, openEgress } from './egress.ts';
 import { restoreSysctls } from './kernel-settings.ts';
 import { closeToJoinedHosts, openToJoinedHosts } from './joined-hosts.ts';
+import { redirectHostDns, writeResolvConf } from './node-resolver.ts';
 import { namespaceFile, type ContainerNetwork, type ContainerNode } from './container-network.ts';
 
 const run = promisify(execFile);
@@ -25,18 +26,20 @@ export const serviceRanges = (
 ): readonly string[] => [network.serviceCidr, network.loadBalancerCidr];
 
 interface ExternalAccess {
-  /** The DNS server for processes in the nodes' namespaces. Setting it enables egress. */
-  readonly dns: HostPort | undefined;
+  /** The address of cluster-dns. */
+  readonly dns: HostPort;
+  readonly hasEgress: boolean;
   /** The address on which this host listens for joined nodes; undefined if the cluster is not joinable. */
   readonly machines: string | undefined;
 }
 
 /** Creates the missing parts of the node network. Rejects with the error message of the command that failed. */
-export async function createNetwork(network: ContainerNetwork, { dns, machines }: ExternalAccess): Promise<void> {
+export async function createNetwork(network: ContainerNetwork, access: ExternalAccess): Promise<void> {
+  const { dns, hasEgress, machines } = access;
   await createSwitch(network);
   await ip('addr', 'replace', `${network.ingressAddress}/24`, 'dev', network.hostInterface);
-  for (const node of network.nodes) await createNode(network, node);
-  if (dns !== undefined) await openEgress(network, dns);
+  for (const node of network.nodes) await createNode(network, node, dns);
+  await (hasEgress ? openEgress(network, dns) : writeResolvConf(network));
   if (machines !== undefined) await openToJoinedHosts(network, machines);
   // Route the Service ranges locally, so that packets for them never leave the host.
   for (const cidr of serviceRanges(network)) await setRoute({ cidr, src: network.hostAddress });
@@ -64,7 +67,7 @@ async function connect(
   await ip('-n', switchNamespace, 'link', 'set', port, 'master', 'br0', 'up');
 }
 
-async function createNode(network: ContainerNetwork, node: ContainerNode): Promise<void> {
+async function createNode(network: ContainerNetwork, node: ContainerNode, dns: HostPort): Promise<void> {
   const { namespace, name, address } = node;
   const inNode = async (...args: readonly string[]): Promise<void> => await ip('-n', namespace, ...args);
   if (!existsSync(namespaceFile(namespace))) {
@@ -82,6 +85,7 @@ async function createNode(network: ContainerNetwork, node: ContainerNode): Promi
     await sysctl(namespace, 'net.bridge.bridge-nf-call-ip6tables=1');
     for (const cidr of serviceRanges(network))
       await inNode('route', 'replace', 'local', cidr, 'dev', 'lo', 'src', address);
+    await redirectHostDns(node, dns);
   }
 }
 

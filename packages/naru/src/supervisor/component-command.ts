@@ -14,6 +14,9 @@ const nodeFlags = [
   '--no-parallel-scavenge',
 ] as const;
 
+/** containerd's umask applies to the root directory of every container, which the container's user must be able to enter. */
+const withDefaultUmask = ['sh', '-c', 'umask 022 && exec "$@"', 'sh'] as const;
+
 /** Program and first arguments that run a component (`kv-raft`, `apiserver`, …); its flags follow. */
 export type ComponentCommand = (component: string) => readonly [string, ...string[]];
 
@@ -38,7 +41,7 @@ export async function componentCommand(print: (message: string) => void): Promis
  * The command for a cluster process, either a component or containerd. It is wrapped in nsenter if it has a network namespace.
  */
 export function processCommand(spec: ProcessSpec, command: ComponentCommand): readonly [string, ...string[]] {
-  const own = spec.role === 'containerd' ? ([spec.package] as const) : command(spec.package);
+  const own = spec.role === 'containerd' ? ([...withDefaultUmask, spec.package] as const) : command(spec.package);
   const { networkNamespace } = spec;
   return networkNamespace === undefined ? own : ['nsenter', `--net=${namespaceFile(networkNamespace)}`, '--', ...own];
 }

@@ -14,8 +14,9 @@ const RELOCATED = 'relocated';
 /**
  * Drops damaged records, so that their pods start again, and marks those that were written in another directory as ended.
  * @param runtimeDir `ROOT/runtime`
+ * @param podLogsDir `--pod-logs-dir`, if set
  */
-export async function repairRecords(runtimeDir: string, logger: Logger): Promise<void> {
+export async function repairRecords(runtimeDir: string, logger: Logger, podLogsDir?: string): Promise<void> {
   const rootDir = dirname(runtimeDir);
   const drop = (path: string): void => {
     logger.warn({ path }, 'discarded damaged runtime record');
@@ -31,7 +32,8 @@ export async function repairRecords(runtimeDir: string, logger: Logger): Promise
     sandboxIds.add(record.id);
     // The log directory, ROOT/pod-logs/POD, is the only field that shows which root a sandbox was created in.
     const logs = dirname(record.config.logDirectory);
-    if (record.bootId !== RELOCATED && basename(logs) === POD_LOGS_DIRECTORY && !isSameFile(dirname(logs), rootDir))
+    const isInRoot = logs !== podLogsDir && basename(logs) === POD_LOGS_DIRECTORY;
+    if (record.bootId !== RELOCATED && isInRoot && !isSameFile(dirname(logs), rootDir))
       writeJson(path, { ...record, bootId: RELOCATED });
   }
   for (const dir of entriesOf(join(runtimeDir, 'containers'))) {

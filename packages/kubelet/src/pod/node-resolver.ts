@@ -1,0 +1,38 @@
+import { readFileSync } from 'node:fs';
+import { parseResolvConf } from '../plan/pod-network.ts';
+import type { DNSConfig } from '../runtime-service.ts';
+
+const HOST_RESOLV_CONF = '/etc/resolv.conf';
+const SYSTEMD_STUB = '127.0.0.53';
+/** Lists the servers to which systemd-resolved's stub forwards. */
+const SYSTEMD_RESOLV_CONF = '/run/systemd/resolve/resolv.conf';
+
+const isLoopback = (address: string): boolean => address.startsWith('127.') || address === '::1';
+
+function readOrEmpty(path: string): string {
+  try {
+    return readFileSync(path, 'utf8');
+  } catch {
+    return '';
+  }
+}
+
+/**
+ * The node's DNS settings that a pod's are based on. A pod with its own network namespace cannot reach the loopback nameservers of
+ * /etc/resolv.conf. If no other is listed, it gets systemd-resolved's upstream servers, or else the cluster DNS. Any other
+ * `resolvConf` is used as it is.
+ */
+export function nodeResolver(
+  options: { readonly resolvConf: string; readonly clusterDNS: readonly string[]; readonly hostNetwork: boolean },
+  read: (path: string) => string = readOrEmpty,
+): DNSConfig {
+  const { resolvConf, clusterDNS, hostNetwork } = options;
+  const host = parseResolvConf(read(resolvConf));
+  if (hostNetwork || resolvConf !== HOST_RESOLV_CONF) return host;
+  const upstream = host.servers.includes(SYSTEMD_STUB) ? parseResolvConf(read(SYSTEMD_RESOLV_CONF)).servers : [];
+  // Pods have IPv4 addresses only.
+  const servers = [host.servers, upstream, clusterDNS]
+    .map((each) => each.filter((address) => !isLoopback(address)))
+    .find((each) => each.some((address) => !address.includes(':')));
+  return servers === undefined ? host : { ...host, servers };
+}
