@@ -66,6 +66,7 @@ const apply = async (object: object): Promise<void> => {
 
 await t.test('what cannot work is refused before anything is created', async (t) => {
   await t.rejects(naru('up', ...flags, '--listen=0.0.0.0'), { code: 2, stderr: /--listen .* requires root/u });
+  await t.rejects(naru('up', ...flags, `--data-dir=${'x'.repeat(70)}`), { code: 2, stderr: /too long/u });
   await host.runAsRoot('chmod', '600', '/dev/net/tun');
   await t.rejects(naru('up', ...flags), {
     code: 2,

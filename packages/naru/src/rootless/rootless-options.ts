@@ -13,6 +13,8 @@ type CgroupSource = NonNullable<ClusterOptions['rootless']>['cgroups'];
 
 export const CGROUP_ROOT = '/sys/fs/cgroup';
 const DELEGATE_FILE = '/etc/systemd/system/user@.service.d/delegate.conf';
+/** A socket's path has at most 107 bytes. RootlessKit's and the kubelets' sockets are in the data directory. */
+const DATA_DIR_BYTES_MAX = 70;
 const SYSTEMD_TIMEOUT_MS = 30_000;
 
 /** Runs the command that follows in a new scope, whose cgroup the user's systemd instance delegates to it. */
@@ -54,7 +56,11 @@ export async function missingForLimits(env: NodeJS.ProcessEnv): Promise<string |
   return `CPU and memory limits are not enforced without ${remedy}`;
 }
 
-function refuseUnsupported({ listen, etcd }: ClusterOptions): void {
+function refuseUnsupported({ dataDir, listen, etcd }: ClusterOptions): void {
+  if (Buffer.byteLength(dataDir) > DATA_DIR_BYTES_MAX)
+    throw new UsageError(
+      `--data-dir: ${dataDir} is too long for the sockets in it; choose a path of at most ${DATA_DIR_BYTES_MAX} bytes`,
+    );
   if (listen !== undefined)
     throw new UsageError(
       '--listen with --runtime containerd requires root; without root, ports are served on 127.0.0.1 only',

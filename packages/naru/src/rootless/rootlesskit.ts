@@ -1,9 +1,7 @@
 /** Runs the naru command in a user namespace, where the user is root: in a new one, or in that of a running cluster. */
 import { spawn } from 'node:child_process';
-import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdir } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { removeTree } from '@naru/node';
 import type { CommandContext } from '../commands/command.ts';
@@ -18,15 +16,8 @@ import { inDelegatedScope } from './rootless-options.ts';
 
 /** The addresses of slirp4netns. Connections to `host` reach the host's 127.0.0.1. */
 export const slirp = { cidr: '10.0.2.0/24', host: '10.0.2.2', dns: '10.0.2.3' } as const;
-/** Leaves room for the names of RootlessKit's sockets within the 107 bytes of a socket path. */
-const STATE_DIR_BYTES_MAX = 90;
 
-/** RootlessKit's state directory. Like the control socket, it is in the temporary directory if the path would be too long. */
-export function stateDirOf(dataDir: string): string {
-  const dir = join(dataDir, 'rootlesskit-state');
-  if (Buffer.byteLength(dir) <= STATE_DIR_BYTES_MAX) return dir;
-  return join(tmpdir(), `naru-${createHash('sha256').update(dir).digest('hex').slice(0, 16)}`);
-}
+export const stateDirOf = (dataDir: string): string => join(dataDir, 'rootlesskit-state');
 
 /** The ports that must answer as soon as the cluster is ready. `PortPublisher` publishes all others. */
 export function fixedPorts({
@@ -47,7 +38,7 @@ export function fixedPorts({
 export async function prepareLauncher(topology: Topology, env: NodeJS.ProcessEnv): Promise<readonly string[]> {
   const { dataDir, rootless, registries = {} } = topology.options;
   const stateDir = stateDirOf(dataDir);
-  // Fails if the directory exists: it is then another user's, or that of a concurrent start.
+  // Fails if the directory exists: RootlessKit would delete its contents.
   await mkdir(stateDir, { mode: 0o700 }).catch((cause: Error) => {
     throw new RefusedError(`failed to create RootlessKit's state directory: ${cause.message}`, { cause });
   });
