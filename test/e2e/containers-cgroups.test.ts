@@ -142,8 +142,8 @@ function pathOf(driver: string, ...levels: readonly string[]): string {
   return join('/', ...names.map((_, i) => `${names.slice(0, i + 1).join('-')}.slice`));
 }
 
-/** Resolves when each pod runs or has failed. */
-async function startPods(): Promise<ReadonlyMap<string, Pod>> {
+/** Resolves when each pod runs or has failed. Prints events meanwhile, because an emulated machine takes minutes. */
+async function startPods(t: Test): Promise<ReadonlyMap<string, Pod>> {
   for (const [name, spec] of Object.entries(specs)) {
     const defaults = { nodeName: 'node-1', restartPolicy: 'Always', terminationGracePeriodSeconds: 1 };
     await client.create(pods, {
@@ -153,12 +153,17 @@ async function startPods(): Promise<ReadonlyMap<string, Pod>> {
       spec: { ...defaults, ...spec },
     });
   }
+  const printed = new Set<string>();
   return await eventually(async () => {
     const { items } = await client.list(pods, { namespace });
     if (items.every(({ metadata, status }) => status?.phase === (metadata.name === 'hungry' ? 'Failed' : 'Running')))
       return new Map(items.map((pod) => [pod.metadata.name, pod]));
     const { items: recorded } = await client.list(events, { namespace });
-    throw new Error(recorded.map(({ involvedObject, message }) => `${involvedObject.name}: ${message}`).join('\n'));
+    for (const line of recorded.map(({ involvedObject, message }) => `${involvedObject.name}: ${message}`)) {
+      if (!printed.has(line)) t.comment(line);
+      printed.add(line);
+    }
+    return false;
   }, patience);
 }
 
@@ -167,7 +172,7 @@ async function checkDriver(t: Test, driver: string): Promise<void> {
     await stopContainerd();
     stopContainerd = startContainerd(driver);
   }
-  const started = await startPods();
+  const started = await startPods(t);
   const statusOf = (name: keyof typeof specs) => started.get(name)?.status?.containerStatuses?.[0];
   const groupsOf = (name: keyof typeof specs, ...qos: readonly string[]) => {
     const pod = pathOf(driver, ...qos, `pod${started.get(name)?.metadata.uid}`);

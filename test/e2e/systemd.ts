@@ -5,6 +5,7 @@ import { runTests } from './virtual-machine.ts';
 await runTests({
   tests: ['containers-cgroups.test.ts'],
   args: process.argv.length > 2 ? process.argv.slice(2) : ['systemd', 'cgroupfs'],
-  prepare: `cp '${await ensureAppArmorParser()}' /sbin/`,
+  // Without its configuration file, the parser prints a warning that containerd takes for its version.
+  prepare: `cp '${await ensureAppArmorParser()}' /sbin/; mkdir -p /etc/apparmor; touch /etc/apparmor/parser.conf`,
   init: 'systemd',
 });
