@@ -9,6 +9,7 @@ import { cidrContains, parseCidr, parseIp, type Node, type Pod } from '@naru/api
 import { readMounts, removeTree, unmountTree } from '@naru/node';
 import { eventually, ProcessCluster } from '@naru/testkit';
 import { containerNetwork } from '../../packages/naru/src/machine/container-network.ts';
+import { makeBundles } from '../../packages/naru/src/supervisor/bundle.ts';
 import { ensureContainerd } from '../../scripts/programs.ts';
 import { writeBusyboxImage } from './busybox-image.ts';
 
@@ -56,6 +57,8 @@ const sharedByNaru = (): readonly string[] =>
 
 t.setTimeout(900_000);
 const flags = ['--kv=1', '--apiservers=1', '--nodes=2', '--runtime=containerd'];
+// Before the umask changes, because other tests read the bundles as another user.
+await makeBundles(root);
 const umask = process.umask(0o077);
 const cluster = await ProcessCluster.start({ root, portBase: PORT_BASE, flags, commandTimeoutMs: 300_000 });
 t.teardown(async () => {
