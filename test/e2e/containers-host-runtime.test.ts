@@ -173,7 +173,7 @@ await t.test('naru up and naru join use the runtimes of their machines', async (
       {
         apiVersion: 'v1',
         kind: 'Service',
-        metadata: { name },
+        metadata: { name: `${name}-web` },
         spec: { type: 'NodePort', selector: { pod: name }, ports: [{ port: 80, targetPort: 8080 }] },
       },
     ]),
@@ -195,8 +195,8 @@ for (const [name, other, localPort] of [
     t.match(await until(async () => await logs(name, '--timestamps'), /out/u), /^[\d-]+T[\d:]+\.\d{9}Z out\n$/u);
     const wget = ['exec', name, '--', 'timeout', '5', 'wget', '-qO-'];
     for (const target of [name, other])
-      t.equal(await until(async () => await kubectl(...wget, `http://${target}/`), /./u), `${target}\n`);
-    const nodePort = await field(`service/${other}`, '.spec.ports[0].nodePort');
+      t.equal(await until(async () => await kubectl(...wget, `http://${target}-web/`), /./u), `${target}\n`);
+    const nodePort = await field(`service/${other}-web`, '.spec.ports[0].nodePort');
     t.equal(await fetchOn(name, `http://${machines.addressOf(name)}:${nodePort}/`), `${other}\n`);
     await startOn('docker', 'kubectl', kubeconfig, 'port-forward', name, `${localPort}:8080`);
     t.equal(await fetchOn('docker', `http://127.0.0.1:${localPort}/`), `${name}\n`);
