@@ -13,6 +13,7 @@ import type { KubeletCluster } from './kubelet-cluster.ts';
 const deadline = { deadlineMs: Number(process.env['STEP_MS'] ?? 180_000) };
 /** How long the waiting cases share one list of pods and events. */
 const SNAPSHOT_MS = 700;
+const PAGE_KIB = 4;
 /** On a busy machine a first mount fails because the node authorizer, or the kubelet's watch of an object, is not ready. */
 const TRANSIENT = /no relationship found between node|failed to sync \w+ cache/u;
 
@@ -218,7 +219,9 @@ export class CaseRunner {
 
   async #normalise(text: string, host: string): Promise<string> {
     const { status } = await this.#cluster.get<Node>(`/api/v1/nodes/${this.#node}`);
-    const allocatableKiB = parseQuantity(status?.allocatable?.['memory'] ?? '0').value() / 1024;
+    // The kernel rounds the size of a tmpfs up to whole pages.
+    const pages = Math.ceil(parseQuantity(status?.allocatable?.['memory'] ?? '0').value() / 1024 / PAGE_KIB);
+    const allocatableKiB = pages * PAGE_KIB;
     return normaliseIds(text)
       .replaceAll(host, '$HOST')
       .replaceAll(basename(host), 'CASE')
