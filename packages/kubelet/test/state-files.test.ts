@@ -232,6 +232,13 @@ await t.test('a damaged user namespace record blocks neither its pod nor another
   t.end();
 });
 
+await t.test('the device manager starts without its socket if the path is too long', async (t) => {
+  const dir = join(newDir(), 'd'.repeat(100));
+  await using manager = new DeviceManager({ ...context, dir, activePods: () => new Set(), onChange: () => undefined });
+  await manager.start();
+  t.strictSame(readdirSync(dir), []);
+});
+
 await t.test('a damaged device checkpoint is ignored', async (t) => {
   for (const content of [...damaged('{"resources":[]}'), '{"resources":["a/b"],"allocations":[null]}']) {
     const dir = newDir();

@@ -20,6 +20,8 @@ import { DevicePlugin, type DeviceAccess, type DevicePluginOptions } from './dev
 const VERSION = 'v1beta1';
 /** The registration socket, whose name is fixed by the device plugin API. */
 const SOCKET = 'kubelet.sock';
+/** The limit of a Unix socket's path on Linux. */
+const SOCKET_PATH_BYTES_MAX = 107;
 const STATE = 'devices.json';
 
 interface Allocation {
@@ -102,8 +104,13 @@ export class DeviceManager implements PluginHandler, AsyncDisposable {
           'device checkpoint is damaged and ignored; delete the pods that use devices',
         );
       }
+    const path = join(dir, SOCKET);
+    if (Buffer.byteLength(path) > SOCKET_PATH_BYTES_MAX) {
+      logger.error({ path }, 'device plugins cannot register: the socket path is too long; use a shorter --root-dir');
+      return;
+    }
     const service = { proto: 'device-plugin-v1beta1.proto', package: VERSION, name: 'Registration' };
-    this.#server = await GrpcServer.listen(join(dir, SOCKET), service, {
+    this.#server = await GrpcServer.listen(path, service, {
       Register: (request) => {
         this.#register(request as unknown as RegisterRequest);
         return {};
