@@ -14,7 +14,7 @@ export interface LauncherSettings {
 export const LAUNCHER_VARIABLE = 'NARU_LAUNCHER';
 
 /** Undefined outside the container of `--runtime docker`. */
-export function launcherSettings(env: NodeJS.ProcessEnv): LauncherSettings | undefined {
+export function launcherSettings(env: Readonly<Record<string, string | undefined>>): LauncherSettings | undefined {
   const text = env[LAUNCHER_VARIABLE];
   return text === undefined ? undefined : (JSON.parse(text) as LauncherSettings);
 }

@@ -1,6 +1,6 @@
 /** A node that is the host itself, in the host's network namespace. Pure. */
 import { join } from 'node:path';
-import type { ClusterNetwork } from '../joining/cluster-objects.ts';
+import type { ClusterNetwork } from '../joining/cluster-network.ts';
 import { containerNetwork } from '../machine/container-network.ts';
 import type { RegistryOptions } from '../registries/registry-hosts.ts';
 import type { HostRuntime } from './host-runtime.ts';

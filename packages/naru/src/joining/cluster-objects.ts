@@ -15,6 +15,7 @@ import {
   type Secret,
 } from '@naru/api';
 import type { RegistryOptions } from '../registries/registry-hosts.ts';
+import type { ClusterNetwork } from './cluster-network.ts';
 
 export const INFO = { namespace: 'kube-public', name: 'cluster-info' } as const;
 export const NETWORK = { namespace: 'kube-system', name: 'naru-network' } as const;
@@ -22,14 +23,6 @@ export const PROXY_TOKEN = { namespace: 'kube-system', name: 'naru-kube-proxy-to
 export const TOKEN_NAMESPACE = 'kube-system';
 const BOOTSTRAPPERS = 'system:bootstrappers';
 const PROXY_ACCOUNT = 'kube-proxy';
-
-/** The cluster network settings that a joining node needs. */
-export type ClusterNetwork = Readonly<
-  Record<'podCidr' | 'serviceCidr' | 'loadBalancerCidr' | 'dnsServiceIp', string>
-> & {
-  /** The CIDR of the container nodes on the control-plane host; undefined if there are none. */
-  readonly nodeCidr?: string;
-};
 
 /** What a node takes from the cluster when it joins. */
 export interface ClusterSettings {

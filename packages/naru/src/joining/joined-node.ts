@@ -13,7 +13,7 @@ import {
   toArgs,
   type ProcessSpec,
 } from '../topology.ts';
-import type { ClusterNetwork } from './cluster-objects.ts';
+import type { ClusterNetwork } from './cluster-network.ts';
 
 export interface JoinOptions {
   /** An absolute path. Holds the node's credentials, logs, images and pods. */
