@@ -16,6 +16,8 @@ const REFUSAL_BYTES_MAX = 16 * 1024;
 /** Idle time before TCP keepalive probes start, to detect dead peers. */
 const KEEP_ALIVE_MS = 30_000;
 
+/** How long a connected backend may take to answer an upgrade. A kubelet waits as long for its runtime. */
+const ANSWER_TIMEOUT_MS = 120_000;
 /** Backpressure threshold for a WebSocket's send buffer. */
 const UNSENT_BYTES_MAX = 1024 * 1024;
 /** Subprotocols of a read-only WebSocket (k8s.io/apiserver/pkg/util/wsstream): binary, or base64 for text-only clients. */
@@ -176,7 +178,13 @@ export class UpgradeTunnels {
         rejectUnauthorized: tls.ca !== undefined,
         ...tls,
       });
-      const timer = setTimeout(() => request.destroy(new Error('timed out')), connectTimeoutMs);
+      const giveUp = (): void => void request.destroy(new Error('timed out'));
+      let timer = setTimeout(giveUp, connectTimeoutMs);
+      // The request has been sent, so the backend is connected.
+      request.once('finish', () => {
+        clearTimeout(timer);
+        if (!request.destroyed) timer = setTimeout(giveUp, ANSWER_TIMEOUT_MS).unref();
+      });
       const leave = (): void => void request.destroy();
       client.once('close', leave);
       request.once('close', () => {
