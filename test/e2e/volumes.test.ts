@@ -31,8 +31,11 @@ await t.test('what pods write to a claim’s volume stays until the claim goes',
       await cluster.kubectl('get', '--raw', `/api/v1/nodes/${node}/proxy/${path}`);
     const labels = 'namespace="default",persistentvolumeclaim="logbook"';
     t.match(await ask('metrics'), new RegExp(`^kubelet_volume_stats_capacity_bytes\\{${labels}\\} [1-9]\\d+$`, 'mu'));
-    const { pods } = JSON.parse(await ask('stats/summary')) as { readonly pods: readonly object[] };
-    t.match(pods, [{ volume: [{ pvcRef: { name: 'logbook', namespace: 'default' }, usedBytes: Number }] }]);
+    const { pods } = JSON.parse(await ask('stats/summary')) as {
+      readonly pods: readonly { readonly volume: readonly object[] }[];
+    };
+    const claimed = pods.flatMap(({ volume }) => volume.filter((each) => 'pvcRef' in each));
+    t.match(claimed, [{ pvcRef: { name: 'logbook', namespace: 'default' }, usedBytes: Number }]);
   });
 
   await t.test('the next pod goes where the volume is', async (t) => {
