@@ -19,6 +19,8 @@ import { volumeCases } from './kubelets/volume-cases.ts';
 import { withoutUpstream } from './upstream-programs.ts';
 
 const UPSTREAM_ERRORS_SHOWN = 30;
+/** With all cases at once, this process answers as the CSI driver too late for the kubelets. */
+const CONCURRENT_CASES = 12;
 const TIMEOUT_MS = 900_000;
 const programs = withoutUpstream === false ? await ensureContainerd() : undefined;
 const skip = withoutUpstream === false && programs === undefined ? 'needs root and containerd' : withoutUpstream;
@@ -60,15 +62,18 @@ await t.test('our kubelet does with a pod what the real one does', { skip, timeo
     ours: new CaseRunner(cluster, nodeNames.ours),
     upstream: new CaseRunner(cluster, nodeNames.upstream),
   };
-  const results = await Promise.all(
-    cases.map(async (each) => {
+  const results: { name: string; expected: RegExp; ours: string; upstream: string | undefined }[] = [];
+  const queue = cases.entries();
+  const work = async (): Promise<void> => {
+    for (const [i, each] of queue) {
       const [ours, upstream] = await Promise.all([
         runners.ours.run(each),
         each.differs === undefined ? runners.upstream.run(each) : undefined,
       ]);
-      return { name: each.name, expected: each.expected, ours, upstream };
-    }),
-  );
+      results[i] = { name: each.name, expected: each.expected, ours, upstream };
+    }
+  };
+  await Promise.all(Array.from({ length: CONCURRENT_CASES }, work));
   const directory = process.env['OBSERVED'];
   if (directory !== undefined)
     for (const side of ['ours', 'upstream'] as const)
