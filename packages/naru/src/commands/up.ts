@@ -303,23 +303,23 @@ async function up(context: CommandContext): Promise<number> {
     extraConfig: values['extra-config'],
     launcher: launcherSettings(context.env),
   });
-  const options = await withRootless(requested, context.env);
-  const needsNamespaces = isOutsideNamespaces(options, context.env);
-  const hostRuntime = chooseHostRuntime(values, options.hostRuntime, context.cwd);
-  if (options.etcd !== undefined && values.kv !== undefined)
+  const hostRuntime = chooseHostRuntime(values, requested.hostRuntime, context.cwd);
+  if (requested.etcd !== undefined && values.kv !== undefined)
     throw new UsageError('--kv cannot be used with an external etcd (--etcd-servers)');
-  if (options.egress === true && options.runtime !== 'containerd')
+  if (requested.egress === true && requested.runtime !== 'containerd')
     throw new UsageError("--egress requires --runtime containerd; the other runtimes already use the host's network");
   const registryFlag = givenRegistryFlag(values);
-  if (registryFlag !== undefined && options.runtime !== 'containerd')
+  if (registryFlag !== undefined && requested.runtime !== 'containerd')
     throw new UsageError(`--${registryFlag} requires a runtime that runs images; see \`naru doctor\``);
-  const missing = options.egress === true ? missingForEgress(context.env) : undefined;
+  const missing = requested.egress === true ? missingForEgress(context.env) : undefined;
   if (missing !== undefined)
     throw new UsageError(`this host does not meet the requirements of --egress:\n  ${missing}`);
-  if (options.runtime === 'containerd' && options.nodes > CONTAINER_NODES_MAX)
+  if (requested.runtime === 'containerd' && requested.nodes > CONTAINER_NODES_MAX)
     throw new UsageError(
-      `--nodes ${options.nodes}: --runtime containerd supports at most ${CONTAINER_NODES_MAX} nodes`,
+      `--nodes ${requested.nodes}: --runtime containerd supports at most ${CONTAINER_NODES_MAX} nodes`,
     );
+  const options = await withRootless(requested, context.env);
+  const needsNamespaces = isOutsideNamespaces(options, context.env);
   if (await new ControlClient(dataDir).isRunning()) {
     await new ControlClient(dataDir).refuseWhileStopping();
     context.print(`a cluster is already running in ${dataDir}; see \`naru status\``);
