@@ -2,11 +2,11 @@ import { parseFlags, type FlagTable } from '@naru/component';
 import { allowPortCommand, lowestBindablePort } from '@naru/node';
 import { missingForDocker } from '../docker/requirements.ts';
 import { invocation } from '../installation.ts';
-import { missingForEgress, missingRequirements } from '../machine/requirements.ts';
+import { missingForEgress, missingRequirements, NOT_LINUX } from '../machine/requirements.ts';
 import { missingForLimits } from '../rootless/rootless-options.ts';
 import type { Command, CommandContext } from './command.ts';
+import { DNS_PORT } from './runtime-notice.ts';
 
-const DNS_PORT = 53;
 const runtimes = ['process', 'hollow', 'containerd', 'docker'] as const;
 type Runtime = (typeof runtimes)[number];
 
@@ -34,8 +34,7 @@ function processNotes(): readonly string[] {
 async function diagnose(runtime: Runtime, env: NodeJS.ProcessEnv): Promise<Diagnosis> {
   const flags = `--runtime ${runtime}`;
   if (runtime === 'docker') return { flags, missing: await missingForDocker(env), notes: [] };
-  if (process.platform !== 'linux')
-    return { flags, missing: ['not running Linux: use --runtime docker instead'], notes: [] };
+  if (process.platform !== 'linux') return { flags, missing: [NOT_LINUX], notes: [] };
   if (runtime === 'process') return { flags, missing: [], notes: processNotes() };
   if (runtime === 'hollow') return { flags, missing: [], notes: ['pods are simulated'] };
   const missing = [...missingRequirements(env), missingForEgress(env) ?? []].flat();

@@ -4,7 +4,7 @@ import { containerNetwork } from '../machine/container-network.ts';
 import type { ClusterOptions } from '../topology.ts';
 
 /** The port of kube-dns, the lowest among the built-in Services. */
-const DNS_PORT = 53;
+export const DNS_PORT = 53;
 
 interface Machine {
   /** The lowest port that the cluster's processes may bind. */

@@ -29,7 +29,7 @@ export const cniPlugins = ['bridge', 'host-local', 'loopback', 'portmap'] as con
 const cniPluginDirs = ['/opt/cni/bin', '/usr/lib/cni', '/usr/libexec/cni'] as const;
 /** The cgroup controllers that resource limits need. */
 export const requiredControllers = ['cpu', 'memory', 'pids'] as const;
-const NOT_LINUX = 'not running Linux: use --runtime docker instead';
+export const NOT_LINUX = 'not running Linux: use --runtime docker instead';
 
 /** Searches `path`, a PATH-style directory list. */
 export function findProgram(name: string, path: string): string | undefined {
