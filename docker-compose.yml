@@ -145,7 +145,7 @@ services:
     restart: 'no'
     entrypoint: [/opt/naru/scripts/service.sh, restore]
     profiles: [tools]
-    volumes: ['pki:/naru:ro', 'store:/store', 'kv-1:/members/kv-1', 'kv-2:/members/kv-2', 'kv-3:/members/kv-3']
+    volumes: ['pki:/naru', 'store:/store', 'kv-1:/members/kv-1', 'kv-2:/members/kv-2', 'kv-3:/members/kv-3']
     depends_on: []
 
   # docker compose run --rm -T backup > FILE

@@ -11,6 +11,7 @@ import { describeMachine, print } from './machine.ts';
 import { proxyBench } from './proxy/bench.ts';
 import { schedulerBench } from './scheduler/bench.ts';
 import { summaryBench } from './summary.ts';
+import { testingBench } from './testing/bench.ts';
 
 const benches: Readonly<Record<string, (args: readonly string[]) => Promise<void>>> = {
   apiserver: commandOf(apiserverBench),
@@ -22,14 +23,19 @@ const benches: Readonly<Record<string, (args: readonly string[]) => Promise<void
   proxy: commandOf(proxyBench),
   scheduler: commandOf(schedulerBench),
   summary: commandOf(summaryBench),
+  testing: commandOf(testingBench),
 };
+
+async function defaultBenches(): Promise<void> {
+  for (const bench of [testingBench, clusterBench]) await commandOf(bench)([]);
+}
 
 // Exit handlers end what was started; a signal alone would not run them.
 process.once('SIGINT', () => process.exit(130));
 process.once('SIGTERM', () => process.exit(143));
 
-const [name = 'cluster', ...args] = process.argv.slice(2);
-const bench = benches[name];
+const [name, ...args] = process.argv.slice(2);
+const bench = name === undefined ? defaultBenches : benches[name];
 if (bench === undefined) {
   process.stderr.write(`usage: npm run bench -- [${Object.keys(benches).join('|')}] [--help]\n`);
   process.exitCode = 2;

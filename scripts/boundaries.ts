@@ -24,8 +24,23 @@ const mayImport: Readonly<Record<string, readonly string[]>> = {
   ingress: ['api', 'client', 'component'],
   'metrics-server': ['api', 'client', 'component'],
   dashboard: ['api', 'client', 'component'],
-  naru: ['api', 'client', 'component', 'dashboard', 'etcd', 'etcd-client', 'node'],
+  embedded: [
+    'api',
+    'apiserver',
+    'client',
+    'component',
+    'controller-manager',
+    'etcd',
+    'etcd-client',
+    'kubelet',
+    'kv-raft',
+    'scheduler',
+  ],
+  naru: ['api', 'client', 'component', 'dashboard', 'embedded', 'etcd', 'etcd-client', 'node'],
 };
+
+/** What any package's tests may import as well. `naru` is for `startCluster()`. */
+const testsMayImport = ['testkit', 'naru', 'api', 'etcd', 'etcd-client', 'component', 'client', 'node'];
 
 /**
  * What each folder of a package's src may import of the others: those before it. The files of src itself wire them, so no folder
@@ -92,8 +107,12 @@ const folders: Readonly<Record<string, readonly string[]>> = {
 /** What packages offer beside their main entry. */
 const entries: ReadonlySet<string> = new Set([
   '@naru/api/rules',
+  '@naru/component/code-cache',
   '@naru/component/configuration',
   '@naru/component/self-signed-certificate',
+  '@naru/component/stream-dispatcher',
+  '@naru/embedded/cluster-defaults',
+  '@naru/embedded/kubeconfig',
 ]);
 
 /** Folders and files that do no I/O and know no clock, randomness, logger, promise or async. */
@@ -111,6 +130,7 @@ const purePaths: readonly string[] = [
   'packages/apiserver/src/flowcontrol/queuing',
   'packages/controller-manager/src/canonical-json.ts',
   'packages/controller-manager/src/without-zeros.ts',
+  'packages/embedded/src/snapshot/plan.ts',
   'packages/scheduler/src/plugins',
   'packages/kube-proxy/src/plan',
   'packages/cluster-dns/src/plan',
@@ -183,10 +203,7 @@ function checkImports(root: string, file: string, source: string): string[] {
     if (ours !== null) {
       const [, target = '', deep] = ours;
       if (deep !== undefined && !entries.has(specifier)) problems.push(`${path}: deep import ${specifier}`);
-      const allowed =
-        part === 'test'
-          ? [...(mayImport[name] ?? []), name, 'testkit', 'api', 'etcd', 'etcd-client', 'component', 'client', 'node']
-          : (mayImport[name] ?? []);
+      const allowed = part === 'test' ? [...(mayImport[name] ?? []), name, ...testsMayImport] : (mayImport[name] ?? []);
       if (!allowed.includes(target)) problems.push(`${path}: ${name} may not import @naru/${target}`);
     } else if (specifier.startsWith('.')) {
       const target = relative(root, resolve(dirname(file), specifier))

@@ -38,9 +38,11 @@ const systemUsers: Readonly<Record<string, readonly string[]>> = {
     'apiserver/server/proxy/upgrade-tunnels.ts',
     'apiserver/storage/object-store.ts',
     'client/connector.ts',
+    'client/measured-dispatcher.ts',
     'cluster-dns/forwarder.ts',
     'component/http/name-lookup.ts',
     'component/http/shared-port.ts',
+    'etcd-client/endpoints.ts',
     'etcd-client/hang-detector.ts',
     'etcd-client/watch-stream.ts',
     'kube-proxy/userspace/userspace-proxier.ts',
@@ -57,6 +59,7 @@ const systemUsers: Readonly<Record<string, readonly string[]>> = {
   'measurements of real durations': ['apiserver/server/handlers/list-response.ts', 'kv-raft/wal/wal.ts'],
   'TLS peers check validity against the real date': ['apiserver/cert-dir.ts', 'kubelet/server/serving-certificate.ts'],
   'names of temporary files': ['kv-raft/backup/store-state.ts', 'node/remove-tree.ts'],
+  "a socket's method of that name": ['embedded/in-process-network.ts'],
   "a container's program": ['kubelet/hello/main.ts'],
 };
 const mayUseSystem: ReadonlySet<string> = new Set(Object.values(systemUsers).flat());

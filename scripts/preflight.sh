@@ -4,7 +4,8 @@
 
 # The store holds addresses of Services and pods, which differ between the two kinds of node. Only process nodes have kubeconfigs here.
 nodes=${NODES:-images}
-if [ -e /naru/ca.crt ]; then
+# A restored backup has only the CAs.
+if [ -e /naru/apiserver.crt ]; then
   if [ -e /naru/kubelet-1.kubeconfig ]; then existing=processes; else existing=images; fi
   if [ "$existing" != "$nodes" ]; then
     echo "The existing cluster has nodes that run $existing, but these compose files are for nodes that run $nodes."

@@ -275,16 +275,21 @@ export async function ensureVirtualMachine(): Promise<VirtualMachine> {
   ] as const)
     if ((await onPath(program)) === undefined) await installDebian(program, debian);
   const busybox = (await onPath('busybox')) ?? (await installDebian('busybox', 'busybox-static'));
-  const folder = join(cache, 'kernel');
+  const folder = join(cache, 'debian-kernel');
   if (!(await exists(folder))) await unpackKernel(folder);
   const [release = ''] = await readdir(join(folder, 'lib', 'modules'));
   return { busybox, kernel: join(folder, 'boot', `vmlinuz-${release}`), release, folder };
 }
 
-/** systemd and the D-Bus daemon, for the virtual machine. */
+/** systemd with its tools, and the D-Bus daemon. */
 export async function ensureSystemd(): Promise<void> {
   if ((await onPath('busctl')) === undefined) await installDebian('busctl', 'systemd');
   if ((await onPath('dbus-daemon')) === undefined) await installDebian('dbus-daemon', 'dbus');
+}
+
+/** The program that creates the virtual machine's disk. */
+export async function ensureMke2fs(): Promise<string> {
+  return (await onPath('mke2fs')) ?? (await installDebian('mke2fs', 'e2fsprogs'));
 }
 
 /** AppArmor's profile compiler. It is unpacked, because installing it would load profiles on this host. */
@@ -313,7 +318,9 @@ async function unpackKernel(folder: string): Promise<void> {
     const modules = join(unpacked, 'lib', 'modules', release, 'kernel');
     // Most of it is for devices that a virtual machine has not.
     const drivers = await readdir(join(modules, 'drivers'));
-    const unneeded = drivers.filter((each) => !['net', 'virtio'].includes(each)).map((each) => join('drivers', each));
+    const unneeded = drivers
+      .filter((each) => !['block', 'net', 'virtio'].includes(each))
+      .map((each) => join('drivers', each));
     for (const each of ['sound', ...unneeded]) await rm(join(modules, each), { recursive: true });
     await run('depmod', ['--basedir', unpacked, release]);
     await rename(unpacked, folder);
@@ -399,12 +406,12 @@ export async function ensureKubernetes(): Promise<string | undefined> {
   return prefix === undefined ? undefined : join(prefix, 'bin');
 }
 
-/** client-go and the libraries that its REST client imports, as Debian's `golang-NAME-dev`. */
+/** client-go and the libraries that its clients and informers import, as Debian's `golang-NAME-dev`. */
 const goLibraries =
   `k8s-client-go k8s-api k8s-apimachinery k8s-klog k8s-utils k8s-sigs-json k8s-sigs-yaml k8s-sigs-structured-merge-diff
-  github-davecgh-go-spew github-fxamacker-cbor github-go-logr-logr github-gogo-protobuf github-google-gofuzz github-json-iterator-go
-  github-modern-go-concurrent github-modern-go-reflect2 github-munnerz-goautoneg github-spf13-pflag github-x448-float16
-  golang-x-net golang-x-oauth2 golang-x-sys golang-x-term golang-x-text golang-x-time gopkg-inf.v0`
+  github-davecgh-go-spew github-fxamacker-cbor github-go-logr-logr github-gogo-protobuf github-google-go-cmp github-google-gofuzz
+  github-json-iterator-go github-modern-go-concurrent github-modern-go-reflect2 github-munnerz-goautoneg github-spf13-pflag
+  github-x448-float16 golang-x-net golang-x-oauth2 golang-x-sys golang-x-term golang-x-text golang-x-time gopkg-inf.v0`
     .split(/\s+/u)
     .map((name) => `golang-${name}-dev`);
 
@@ -415,7 +422,7 @@ const goLibraries =
 export async function ensureClientGo(): Promise<{ readonly go: string; readonly env: NodeJS.ProcessEnv } | undefined> {
   const prefix = await ensureConda(['go-nocgo=1.26.3']);
   if (prefix === undefined) return undefined;
-  const libraries = await ensureCached('client-go-trixie', async (to) => {
+  const libraries = await ensureCached('client-go-0.32', async (to) => {
     process.stderr.write('fetching client-go for the tests…\n');
     await unpackDebian(goLibraries, to, 'trixie');
   });
@@ -430,6 +437,17 @@ export async function ensureClientGo(): Promise<{ readonly go: string; readonly 
     CGO_ENABLED: '0',
   };
   return { go: join(prefix, 'bin', 'go'), env };
+}
+
+/** Prometheus and promtool, unpacked because installing the package would start its service. @returns their directory, if available */
+export async function ensurePrometheus(): Promise<string | undefined> {
+  const folder = await ensureCached('debian-prometheus', async (to) => {
+    process.stderr.write('fetching Prometheus for the tests…\n');
+    await unpackDebian(['prometheus'], to);
+    // A separate package since Debian 13.
+    if (!(await exists(join(to, 'usr', 'bin', 'promtool')))) await unpackDebian(['promtool'], to);
+  });
+  return folder === undefined ? undefined : join(folder, 'usr', 'bin');
 }
 
 /** Debian's Chromium, for the dashboard's tests. @throws Error if it is missing and cannot be installed */
@@ -502,6 +520,7 @@ export async function ensureSystemPrograms(): Promise<void> {
     ['ip', 'iproute2'],
     ['curl', 'curl'],
     ['jq', 'jq'],
+    ['strace', 'strace'],
   ] as const)
     if ((await onPath(program)) === undefined)
       await installDebian(program, debian).catch((error: Error) => process.stderr.write(`${error.message}\n`));

@@ -14,12 +14,12 @@ export const machineTests = filesOf(
   'test/e2e/compose*',
   'test/e2e/stateful-apps',
   'test/interop/conformance*',
-  'test/e2e/{autoscaling,containers*,docker-runtime,egress,join,kernel-proxy*,landing,package,rootless,runtime-contract,topology,tour}',
+  'test/e2e/{autoscaling,containers*,docker-runtime,egress,join,kernel-proxy*,landing,monitoring,package,rootless,runtime-contract,topology,tour}',
   'test/interop/{kube-proxy,kubeadm-differential,kubelet-differential}',
 );
 
 /** System tests that assert a duration. They need an idle machine, so no other test runs beside them. */
-export const timedTests = filesOf('test/e2e/failover');
+export const timedTests = filesOf('test/e2e/failover', 'test/e2e/high-availability*');
 
 /** `npm test -- --system`: whatever needs an idle machine, root, or a program that is neither Node, git nor from the npm registry. */
 export const systemTests = [
@@ -35,7 +35,9 @@ export const systemTests = [
     'packages/kv-raft/test/cluster/{etcdctl*,reconfiguration}',
     'packages/kv-raft/test/server/{*differential,grpc-tls}',
     // Go and client-go.
-    'test/interop/client-go',
+    'test/interop/{client-go,envtest}',
+    // Root and systemd's tools.
+    'test/e2e/service',
     // Chromium.
     'test/e2e/dashboard',
     // curl.

@@ -31,22 +31,26 @@ interface Apiserver {
 export class ApiSystem implements AsyncDisposable {
   readonly side: Side;
   readonly folder: string;
+  /** How long the store took to start and elect itself. */
+  readonly storeStartMs: number;
   readonly #store: StoreCluster;
   readonly #agent = new Agent({ connect: { rejectUnauthorized: false }, connections: CONNECTIONS, bodyTimeout: 0 });
   readonly #apiservers: Apiserver[] = [];
 
-  private constructor(side: Side, folder: string, store: StoreCluster) {
+  private constructor(side: Side, folder: string, store: StoreCluster, storeStartMs: number) {
     this.side = side;
     this.folder = folder;
     this.#store = store;
+    this.storeStartMs = storeStartMs;
   }
 
   /** The store and certificates; no apiserver yet. */
   static async prepare(side: Side): Promise<ApiSystem> {
     const folder = await mkdtemp(join(tmpdir(), 'naru-bench-apiserver-'));
     await writeCertificates(folder);
+    const startMs = performance.now();
     const store = await StoreCluster.start(side === 'ours' ? 'kv-raft' : 'etcd', ['a']);
-    return new ApiSystem(side, folder, store);
+    return new ApiSystem(side, folder, store, performance.now() - startMs);
   }
 
   /** With one apiserver, and the ServiceAccount that Pods need. */
@@ -147,6 +151,11 @@ export class ApiSystem implements AsyncDisposable {
 
   async storeCpuSeconds(): Promise<number> {
     return await this.#store.cpuSeconds();
+  }
+
+  async storeResidentMiB(): Promise<number> {
+    const [member = Number.NaN] = await this.#store.residentMiB();
+    return member;
   }
 
   /** Of the first apiserver. */

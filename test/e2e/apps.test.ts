@@ -20,14 +20,14 @@ await t.test('thirty kinds of application apply, become ready, and apply again w
       '--extra-config=controller-manager.horizontal-pod-autoscaler-sync-period=2s',
     ],
   });
-  const first = await applyApps(cluster);
+  const first = await applyApps(cluster.kubeconfig);
   // Objects of new kinds wait for the next time, as with any cluster; and naru says what it cannot do.
   const expected = /ensure CRDs are installed first|^resource mapping not found|^Warning: \S+ has no effect: /u;
   t.strictSame(
     first.stderr.split('\n').filter((line) => line !== '' && !expected.test(line)),
     [],
   );
-  await deployApps(cluster);
+  await deployApps(cluster.kubeconfig);
 
   // Of some kinds kubectl says `configured` whatever there is: it compares their lists without what is filled in.
   const versions = async (): Promise<ReadonlyMap<string, string>> => {
@@ -46,7 +46,7 @@ await t.test('thirty kinds of application apply, become ready, and apply again w
   };
   const before = await versions();
   t.ok(before.size > 150, `${before.size} objects`);
-  const again = await applyApps(cluster);
+  const again = await applyApps(cluster.kubeconfig);
   t.equal(again.code, 0, again.stderr);
   t.strictSame(await versions(), before);
 

@@ -244,6 +244,14 @@ await t.test('Docker: after a restart of the runtime, new pods start and the old
   t.equal(await field('pod/docker', '.status.containerStatuses[0].restartCount'), '0');
 });
 
+await t.test("an upgrade keeps the containers of the host's runtime", async (t) => {
+  const container = async (): Promise<string> => await field('pod/pulled', '.status.containerStatuses[0].containerID');
+  const before = await container();
+  t.match(await docker.naru('upgrade'), /kubelet-1 restarted/u);
+  t.equal(await container(), before);
+  t.equal(await fetchOn('docker', `http://${await field('service/docker-web', '.spec.clusterIP')}/`), 'docker\n');
+});
+
 await t.test('a kubelet leaves the images and pods of others alone', async (t) => {
   const { containerd } = docker;
   await containerd.runForeignPod('running');

@@ -154,7 +154,7 @@ await t.test('nginx from a local registry answers through a Service on port 80 a
 });
 
 await t.test('the credentials and the commands work on the host', async (t) => {
-  t.strictSame(await readdir(join(home, '.naru')), ['admin.kubeconfig', 'admin.pem', 'docker.json']);
+  t.strictSame(await readdir(join(home, '.naru')), ['admin.kubeconfig', 'admin.pem', 'docker.json', 'monitoring.pem']);
   const { uid, mode } = await stat(join(home, '.naru', 'admin.pem'));
   t.strictSame([uid, mode & 0o777], [NOBODY, 0o600]);
   const nodes = `https://127.0.0.1:${PORT_BASE + 3}/api/v1/nodes`;
@@ -175,7 +175,8 @@ await t.test('the credentials and the commands work on the host', async (t) => {
   await watch.interrupt();
   t.notMatch(await type(`docker top ${await nameOf('.naru')}`), /naru watch/u, 'Ctrl-C ends it in the container too');
 
-  const twice = /^node-1: \S*shell:latest\nnode-2: \S*shell:latest$/mu;
+  // Docker does not keep the order of stdout and stderr, so the remark about the tag may come between the lines.
+  const twice = /^node-1: \S*shell:latest\n(?:.*imagePullPolicy.*\n)?node-2: \S*shell:latest$/mu;
   t.match(await type('docker save shell:latest | naru load -'), twice);
   t.match(await type(`docker save shell:latest | gzip > shell.tgz; ${naruOn('darwin')} load shell.tgz`), twice);
   t.notMatch(await type('naru load shell'), 'shell:1', 'a name without a tag is one image');
@@ -207,7 +208,10 @@ await t.test('a restart of the engine restarts the running cluster, and not the 
   t.match(await answer(ingress), NGINX);
   t.equal(await type("docker ps --format '{{.Names}}'"), `${await nameOf('.naru')}\n`);
   const name = await nameOf('second');
-  t.equal(await type(`${naruOn('darwin')} reset --data-dir second`), `deleted ${home}/second\n`);
+  t.match(
+    await type(`${naruOn('darwin')} reset --data-dir second`),
+    `, including any scheduled backups\ndeleted ${home}/second\n`,
+  );
   t.notMatch(await type('docker ps -a; docker volume ls; docker network ls'), name);
 });
 

@@ -1,6 +1,6 @@
 /** Applies the manifests of examples/apps to a cluster. */
 import { join } from 'node:path';
-import { eventually, type ProcessCluster, type runProgram } from '@naru/testkit';
+import { eventually, runProgram, type Result } from '@naru/testkit';
 
 export const appsFolder = join(import.meta.dirname, '..', '..', 'examples', 'apps');
 
@@ -32,20 +32,23 @@ function isReady({ kind, spec, status = {} }: Workload): boolean {
   }
 }
 
-export async function applyApps(cluster: ProcessCluster): ReturnType<typeof runProgram> {
-  return await cluster.kubectlResult(['apply', '-f', appsFolder], { allowFailure: true });
+export async function applyApps(kubeconfigPath: string): Promise<Result> {
+  return await runProgram('kubectl', [`--kubeconfig=${kubeconfigPath}`, 'apply', '-f', appsFolder], {
+    allowFailure: true,
+  });
 }
 
 /** Applies the manifests until the kinds that they define are served, then waits until their workloads are ready. */
-export async function deployApps(cluster: ProcessCluster): Promise<void> {
+export async function deployApps(kubeconfigPath: string): Promise<void> {
   await eventually(async () => {
-    const { code, stderr } = await applyApps(cluster);
+    const { code, stderr } = await applyApps(kubeconfigPath);
     if (code !== 0) throw new Error(stderr);
   });
   await eventually(
     async () => {
-      const list = await cluster.kubectl('get', 'deploy,sts,ds,job,pod', '-A', '-o', 'json');
-      const { items } = JSON.parse(list) as { readonly items: readonly Workload[] };
+      const args = [`--kubeconfig=${kubeconfigPath}`, 'get', 'deploy,sts,ds,job,pod', '-A', '-o', 'json'];
+      const { stdout } = await runProgram('kubectl', args);
+      const { items } = JSON.parse(stdout) as { readonly items: readonly Workload[] };
       const ofJob = ({ kind, metadata }: Workload): boolean => kind === 'Pod' && !metadata.name.startsWith('spark');
       const waiting = items.filter((each) => !ofJob(each) && !isReady(each));
       if (items.length < 40 || waiting.length > 0)

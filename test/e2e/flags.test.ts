@@ -20,6 +20,21 @@ await t.test('a bad flag ends every component with status 2 and the name of the 
   }
 });
 
+await t.test('the components know the flags that envtest and kubeadm pass', async (t) => {
+  for (const [component, flag] of [
+    ['apiserver', '--cert-dir=c'],
+    ['kv-raft', '--feature-gates=InitialCorruptCheck=true'],
+    ['scheduler', '--authentication-kubeconfig=k'],
+    ['controller-manager', '--authentication-kubeconfig=k'],
+    ['kubelet', '--config=k'],
+  ] as const) {
+    // The first unknown flag is reported, and nothing starts.
+    const args = [componentMain(component), flag, '--no-such-flag=1'];
+    const { stderr } = spawnSync(process.execPath, args, { encoding: 'utf8', timeout: 20_000 });
+    t.match(stderr, /unknown flag: --no-such-flag/u, `${component} ${flag}`);
+  }
+});
+
 await t.test('docs/flags.md matches the --help of the components', async (t) => {
   t.equal(await readFile(flagsDocPath, 'utf8'), await flagsDoc(), 'to update it: npm run docs');
 });
@@ -27,5 +42,5 @@ await t.test('docs/flags.md matches the --help of the components', async (t) => 
 await t.test('docs/cli.md matches the --help of every naru command', async (t) => {
   const page = await cliDoc();
   t.equal(await readFile(cliDocPath, 'utf8'), page, 'to update it: npm run docs');
-  t.match(page, /^## naru up$[^]*^## naru service$/mu, 'the commands were found in naru --help');
+  t.match(page, /^## naru up$[^]*^## naru pki$/mu, 'the commands were found in naru --help');
 });

@@ -39,7 +39,7 @@ await t.test('every address and port in the status answers, the --listen address
   for (const url of [...urls, base, `http://${LISTEN}:${PORT_BASE + 8}/`]) t.ok(await answersHello(url), url);
 });
 
-await t.test('a restarted ingress refuses connections or answers 503, but never 404', async (t) => {
+await t.test('a restarted ingress answers every request', async (t) => {
   const answers = new Set<string>();
   const done = new AbortController();
   const asking = (async () => {
@@ -54,10 +54,7 @@ await t.test('a restarted ingress refuses connections or answers 503, but never 
   await cluster.naru('restart', 'ingress');
   await answersHello(`http://${OWN}:${httpPort}/`).finally(() => done.abort());
   await asking;
-  t.strictSame(
-    [...answers].filter((each) => each !== '200' && each !== '503'),
-    ['refused'],
-  );
+  t.strictSame([...answers], ['200']);
 });
 
 await t.test(

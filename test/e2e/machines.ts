@@ -1,18 +1,27 @@
-import { execFile } from 'node:child_process';
+import { execFile, spawn, type ChildProcessByStdio } from 'node:child_process';
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import type { Readable, Writable } from 'node:stream';
 import { promisify } from 'node:util';
+import { MachineSystem } from './machine-system.ts';
 
 const run = promisify(execFile);
-const root = join(import.meta.dirname, '..', '..');
+const currentVersion = join(import.meta.dirname, '..', '..', 'packages', 'naru', 'src', 'main.ts');
 
 async function ip(...args: readonly string[]): Promise<void> {
   await run('ip', args);
 }
 
-/** Network namespaces that stand for machines, on a switch that leads nowhere else. The data dir of each is a folder of its name. */
+/**
+ * Network namespaces that stand for machines, on a switch that leads nowhere else. The data dir of each is a folder of its name. They
+ * share the host's processes, /run, cgroups and hostname, unless they are booted.
+ */
 export class Machines implements AsyncDisposable {
   readonly #folder: string;
   readonly #names: readonly string[];
+  readonly #systems = new Map<string, MachineSystem>();
+  readonly #wereBooted = new Set<string>();
+  readonly #releases = new Map<string, string>();
 
   private constructor(folder: string, names: readonly string[]) {
     this.#folder = folder;
@@ -25,16 +34,19 @@ export class Machines implements AsyncDisposable {
     await ip('netns', 'add', middle);
     await ip('-n', middle, 'link', 'add', 'br0', 'type', 'bridge');
     await ip('-n', middle, 'link', 'set', 'br0', 'up');
-    for (const each of names) {
-      const namespace = machines.namespaceOf(each);
-      await ip('netns', 'add', namespace);
-      await ip('-n', namespace, 'link', 'set', 'lo', 'up');
-      await ip('-n', namespace, 'link', 'add', 'eth0', 'type', 'veth', 'peer', 'name', each, 'netns', middle);
-      await ip('-n', middle, 'link', 'set', each, 'master', 'br0', 'up');
-      await ip('-n', namespace, 'addr', 'add', `${machines.addressOf(each)}/24`, 'dev', 'eth0');
-      await ip('-n', namespace, 'link', 'set', 'eth0', 'up');
-    }
+    for (const each of names) await machines.#createNetwork(each);
     return machines;
+  }
+
+  async #createNetwork(machine: string): Promise<void> {
+    const [namespace, middle] = [this.namespaceOf(machine), this.namespaceOf('switch')];
+    const peer = ['peer', 'name', machine, 'netns', middle];
+    await ip('netns', 'add', namespace);
+    await ip('-n', namespace, 'link', 'set', 'lo', 'up');
+    await ip('-n', namespace, 'link', 'add', 'eth0', 'address', this.macAddressOf(machine), 'type', 'veth', ...peer);
+    await ip('-n', middle, 'link', 'set', machine, 'master', 'br0', 'up');
+    await ip('-n', namespace, 'addr', 'add', `${this.addressOf(machine)}/24`, 'dev', 'eth0');
+    await ip('-n', namespace, 'link', 'set', 'eth0', 'up');
   }
 
   namespaceOf(machine: string): string {
@@ -45,28 +57,101 @@ export class Machines implements AsyncDisposable {
     return `198.51.100.${this.#names.indexOf(machine) + 1}`;
   }
 
+  macAddressOf(machine: string): string {
+    return `02:00:00:00:00:${(this.#names.indexOf(machine) + 1).toString(16).padStart(2, '0')}`;
+  }
+
+  dataDirOf(machine: string): string {
+    return join(this.#folder, machine);
+  }
+
   /** Pulls a machine's cable, or puts it back. */
   async setCable(machine: string, state: 'up' | 'down'): Promise<void> {
     await ip('-n', this.namespaceOf('switch'), 'link', 'set', machine, state);
   }
 
+  /** Makes the switch drop a machine's packets, until `reconnect` or `boot`. Its link stays up. */
+  async cut(machine: string): Promise<void> {
+    await ip('-n', this.namespaceOf('switch'), 'link', 'set', machine, 'nomaster');
+  }
+
+  async reconnect(machine: string): Promise<void> {
+    await ip('-n', this.namespaceOf('switch'), 'link', 'set', machine, 'master', 'br0');
+  }
+
+  /** Gives a machine its own processes, mounts, /run, cgroups and hostname, and a network without rules or routes. Starts nothing. */
+  async boot(machine: string): Promise<void> {
+    const networkNamespace = this.namespaceOf(machine);
+    await ip('-n', this.namespaceOf('switch'), 'link', 'del', machine);
+    await ip('netns', 'del', networkNamespace);
+    await this.#createNetwork(machine);
+    this.#wereBooted.add(machine);
+    this.#systems.set(machine, await MachineSystem.boot({ hostname: machine, networkNamespace }));
+  }
+
+  /** Kills all processes of a booted machine. Its peers receive no reset, and only its files remain. */
+  async powerOff(machine: string): Promise<void> {
+    await this.cut(machine);
+    const system = this.#systems.get(machine);
+    this.#systems.delete(machine);
+    await system?.[Symbol.asyncDispose]();
+  }
+
+  /** Powers a booted machine off, and deletes its data dir. */
+  async wipe(machine: string): Promise<void> {
+    await this.powerOff(machine);
+    await rm(this.dataDirOf(machine), { recursive: true, force: true });
+  }
+
+  /** Selects the version that `naru` runs on a machine: the result of `ensureRelease`, or by default this checkout. */
+  install(machine: string, main: string = currentVersion): void {
+    this.#releases.set(machine, main);
+  }
+
+  #nsenterArguments(machine: string, command: readonly string[]): readonly string[] {
+    const system = this.#systems.get(machine);
+    // Entering a mount namespace resets the working directory.
+    if (system !== undefined) return [...system.nsenterFlags, 'env', `--chdir=${this.#folder}`, ...command];
+    if (this.#wereBooted.has(machine)) throw new Error(`${machine} is powered off`);
+    return [`--net=/run/netns/${this.namespaceOf(machine)}`, ...command];
+  }
+
+  async #run(machine: string, command: readonly string[]): Promise<{ stdout: string; stderr: string }> {
+    return await run('nsenter', this.#nsenterArguments(machine, command), { cwd: this.#folder, maxBuffer: 64 << 20 });
+  }
+
+  #naruCommand(machine: string, dataDir: string, args: readonly string[]): readonly string[] {
+    return [process.execPath, this.#releases.get(machine) ?? currentVersion, ...args, `--data-dir=${dataDir}`];
+  }
+
+  spawn(machine: string, ...command: readonly string[]): ChildProcessByStdio<Writable, Readable, null> {
+    const args = this.#nsenterArguments(machine, command);
+    return spawn('nsenter', args, { cwd: this.#folder, stdio: ['pipe', 'pipe', 'inherit'] });
+  }
+
   async within(machine: string, program: string, ...args: readonly string[]): Promise<string> {
-    const command = [`--net=/run/netns/${this.namespaceOf(machine)}`, program, ...args];
-    return (await run('nsenter', command, { cwd: this.#folder })).stdout;
+    return (await this.#run(machine, [program, ...args])).stdout;
   }
 
   async naru(machine: string, ...args: readonly string[]): Promise<string> {
-    return await this.naruIn(machine, join(this.#folder, machine), ...args);
+    return await this.naruIn(machine, this.dataDirOf(machine), ...args);
   }
 
   async naruIn(machine: string, dataDir: string, ...args: readonly string[]): Promise<string> {
-    const main = join(root, 'packages', 'naru', 'src', 'main.ts');
-    return await this.within(machine, process.execPath, main, ...args, `--data-dir=${dataDir}`);
+    return (await this.#run(machine, this.#naruCommand(machine, dataDir, args))).stdout;
+  }
+
+  /** Like `naru`, with the warnings and remarks too. */
+  async naruOutput(machine: string, ...args: readonly string[]): Promise<{ stdout: string; stderr: string }> {
+    return await this.#run(machine, this.#naruCommand(machine, this.dataDirOf(machine), args));
   }
 
   /** With all that runs on them. */
   async [Symbol.asyncDispose](): Promise<void> {
-    for (const each of this.#names.toReversed()) await this.naru(each, 'reset').catch(() => undefined);
+    for (const each of this.#names.toReversed()) {
+      if (this.#wereBooted.has(each)) await this.powerOff(each);
+      else await this.naru(each, 'reset').catch(() => undefined);
+    }
     for (const each of [...this.#names, 'switch']) await ip('netns', 'del', this.namespaceOf(each));
   }
 }

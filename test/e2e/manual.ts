@@ -49,6 +49,13 @@ export async function textOf(page: string, heading: string): Promise<string> {
   return text;
 }
 
+/** The first block of a page in this language. */
+export async function codeOf(page: string, language: string): Promise<string> {
+  const [, code] = new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\``, 'msu').exec(await read(page)) ?? [];
+  if (code === undefined) throw new Error(`${page} has no ${language} block`);
+  return code;
+}
+
 /** Replaces the parts of an output that differ between runs: generated names, the choice of node or member, terms and times. */
 export function normalizeOutput(output: string): string {
   return output

@@ -1,4 +1,4 @@
-/** Node flags that make a program see another operating system, without Linux's file systems and user IDs. */
+/** Node flags that make a program and its worker threads see another operating system, without Linux's file systems and user IDs. */
 export function pretendPlatform(platform: NodeJS.Platform): readonly string[] {
   const preload = `
     const fs = process.getBuiltinModule('node:fs');
@@ -12,6 +12,12 @@ export function pretendPlatform(platform: NodeJS.Platform): readonly string[] {
             console.error('used ' + path + ' on ${platform}');
             process.exit(99);
           };
+    const threads = process.getBuiltinModule('node:worker_threads');
+    threads.Worker = class extends threads.Worker {
+      constructor(file, options) {
+        super(file, { ...options, execArgv: [...(options?.execArgv ?? []), '--import', import.meta.url] });
+      }
+    };
     process.getBuiltinModule('node:module').syncBuiltinESMExports();`;
   return ['--import', `data:text/javascript;base64,${Buffer.from(preload).toString('base64')}`];
 }

@@ -1,13 +1,14 @@
 /** naru as a package: installed from its tarball and from its git URL into empty folders, far from any checkout. */
-import { mkdir, mkdtemp, readFile, readdir, rm, stat, writeFile } from 'node:fs/promises';
+import { chmod, mkdir, mkdtemp, readFile, readdir, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { delimiter, dirname, join, resolve } from 'node:path';
 import t, { type Test } from 'tap';
 import { runProgram } from '@naru/testkit';
+import { testInstalledLibrary } from './installed-library.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 const PORT_BASE = 24_600;
-const PACKED_BYTES_MAX = 8e6;
+const PACKED_BYTES_MAX = 12e6;
 const INSTALL_TIMEOUT_MS = 600_000;
 
 const folder = await mkdtemp(join(tmpdir(), 'naru-package-'));
@@ -83,6 +84,8 @@ await t.test('the tarball, installed globally, runs a cluster', async (t) => {
     if (entry.isFile() && (await readFile(join(entry.parentPath, entry.name))).includes(root))
       t.fail(`${entry.name} names the folder it was made in`);
   t.match(await run(prefix, join(prefix, 'bin', 'naru'), '--version'), /^naru \d+\.\d+\.\d+\n$/u);
+  const assets = (await run(prefix, join(prefix, 'bin', 'naru'), 'envtest', '--controllers', '--bin-dir=.')).trim();
+  t.match(await run(prefix, join(assets, 'kube-apiserver'), '--help'), /hollow nodes/u);
   const notices = await readFile(join(installed, 'dist', 'THIRD-PARTY-NOTICES.txt'), 'utf8');
   for (const name of ['fastify', 'pino', 'undici', 'protobufjs', 'preact'])
     t.match(notices, new RegExp(`^${name} \\d.*\\n\\n[^]{0,300}Copyright`, 'mu'), `the licence of ${name}`);
@@ -103,6 +106,11 @@ await t.test('the tarball, installed globally, runs a cluster', async (t) => {
     1,
     'this host runs darwin, but nodes need Linux; run `naru up --runtime docker` to start the cluster in a Docker container\n',
   ]);
+});
+
+await t.test('the tarball, installed into a project without root, tests an operator', async (t) => {
+  await chmod(folder, 0o711);
+  await testInstalledLibrary(t, await emptyFolder('user'), tarball, env);
 });
 
 await t.test('the git URL, installed into a project, runs a cluster and has types', async (t) => {

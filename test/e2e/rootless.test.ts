@@ -153,21 +153,29 @@ await t.test("pods cannot reach the host's localhost", async (t) => {
   await t.rejects(inPod(`timeout 10 wget -qO- http://10.0.2.2:${REGISTRY_PORT}/`), { message: /Connection refused/u });
 });
 
-await t.test('a NodePort that is taken on the host is reported, and served once it is free', async (t) => {
-  {
-    await using _taken = await serve(NODE_PORT);
-    await kubectl('create', 'service', 'nodeport', 'public', '--tcp=80:80', `--node-port=${NODE_PORT}`);
-    await kubectl('set', 'selector', 'service/public', 'app=web');
-    const events = ['get', 'events', '--field-selector=reason=FailedToOpenPort', '-o=jsonpath={.items[*].message}'];
-    t.match(
-      await eventually(async () => (await kubectl(...events)) || false, patient),
-      /30080.*address already in use/u,
-    );
-  }
-  t.match(await eventually(async () => await curl(`http://localhost:${NODE_PORT}/`), patient), /nginx/u);
-  await kubectl('delete', 'service', 'public');
-  await eventually(async () => !(await host.run('ss', '-ltn')).includes(`:${NODE_PORT} `), patient);
-});
+await t.test(
+  'a NodePort that is taken on the host is reported, served once it is free, and kept by an upgrade',
+  async (t) => {
+    {
+      await using _taken = await serve(NODE_PORT);
+      await kubectl('create', 'service', 'nodeport', 'public', '--tcp=80:80', `--node-port=${NODE_PORT}`);
+      await kubectl('set', 'selector', 'service/public', 'app=web');
+      const events = ['get', 'events', '--field-selector=reason=FailedToOpenPort', '-o=jsonpath={.items[*].message}'];
+      t.match(
+        await eventually(async () => (await kubectl(...events)) || false, patient),
+        /30080.*address already in use/u,
+      );
+    }
+    t.match(await eventually(async () => await curl(`http://localhost:${NODE_PORT}/`), patient), /nginx/u);
+    const containers = async (): Promise<string> => await kubectl('get', 'pods', '-o=jsonpath={..containerID}');
+    const before = await containers();
+    t.match(await naru('upgrade'), /all \d+ processes run/u);
+    t.equal(await containers(), before, 'an upgrade keeps the containers and the published port');
+    t.match(await curl(`http://localhost:${NODE_PORT}/`), /nginx/u);
+    await kubectl('delete', 'service', 'public');
+    await eventually(async () => !(await host.run('ss', '-ltn')).includes(`:${NODE_PORT} `), patient);
+  },
+);
 
 await t.test('the commands work from outside the namespaces', async (t) => {
   t.match(await naru('doctor', '--runtime=containerd'), /^containerd: available.*\n {2}- .* limits are not enforced/u);

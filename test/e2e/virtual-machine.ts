@@ -1,6 +1,6 @@
 /**
- * A virtual machine for what this machine's own kernel lacks, or has otherwise: Debian's kernel, which sees this machine's files without
- * being able to change them, and has no network.
+ * A QEMU virtual machine for tests that need another kernel, systemd as PID 1, or a reboot. It runs Debian's kernel on an overlay
+ * of the host's files, which it cannot change, and has no network device.
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { copyFile, mkdir, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
@@ -9,23 +9,35 @@ import { createInterface } from 'node:readline';
 import { stripVTControlCharacters } from 'node:util';
 import { build, stop } from 'esbuild';
 import { makeBundles } from '../../packages/naru/src/supervisor/bundle.ts';
-import { ensureSystemd, ensureVirtualMachine, type VirtualMachine } from '../../scripts/programs.ts';
+import { ensureMke2fs, ensureSystemd, ensureVirtualMachine, type VirtualMachine } from '../../scripts/programs.ts';
 
 const root = join(import.meta.dirname, '..', '..');
+/** For each boot. */
 const TIMEOUT_MS = 45 * 60_000;
-/** Without the processor's help everything takes many times as long. */
+/** How much the tests extend their deadlines, because the CPU is emulated. */
 const SLOWNESS = 8;
 const MEMORY_MIB = 3000;
 
-/** What the kernel starts with: it loads what reads this machine's files, and goes on there with `script`. */
-async function makeInitialFiles(folder: string, machine: VirtualMachine, script: string): Promise<string> {
+/** Where the guest mounts its disk, if it has one. */
+export const DISK = '/disk';
+
+/**
+ * Builds the initramfs, which mounts the root file system and runs `script` in it. With a disk, changes to the root file system
+ * survive a reboot. @returns its path
+ */
+async function makeInitramfs(
+  folder: string,
+  machine: VirtualMachine,
+  { script, hasDisk }: { readonly script: string; readonly hasDisk: boolean },
+): Promise<string> {
   const files = join(folder, 'initial');
+  await rm(files, { recursive: true, force: true });
   for (const each of ['bin', 'dev', 'proc', 'lower', 'upper', 'root', 'modules'])
     await mkdir(join(files, each), { recursive: true });
   await copyFile(machine.busybox, join(files, 'bin', 'busybox'));
   await symlink('busybox', join(files, 'bin', 'sh'));
   const modules = new Set(
-    ['9pnet_virtio', '9p', 'virtio_pci', 'overlay'].flatMap((name) => {
+    ['9pnet_virtio', '9p', 'virtio_pci', 'overlay', ...(hasDisk ? ['virtio_blk', 'ext4'] : [])].flatMap((name) => {
       const args = ['--dirname', machine.folder, '--set-version', machine.release, '--show-depends', name];
       return [...execFileSync('modprobe', args, { encoding: 'utf8' }).matchAll(/^insmod (\S+)/gmu)].map(
         ([, file = '']) => file,
@@ -42,9 +54,10 @@ busybox mount -t devtmpfs dev /dev
 exec < /dev/console > /dev/console 2>&1
 ${[...modules].map((file) => `busybox insmod /modules/${basename(file)}`).join('\n')}
 busybox mount -t 9p -o trans=virtio,version=9p2000.L,cache=loose,ro,msize=512000 files /lower
-busybox mount -t tmpfs tmpfs /upper
-busybox mkdir /upper/files /upper/work
+busybox mount ${hasDisk ? '-t ext4 /dev/vda' : '-t tmpfs tmpfs'} /upper
+busybox mkdir -p /upper/files /upper/work
 busybox mount -t overlay -o lowerdir=/lower,upperdir=/upper/files,workdir=/upper/work overlay /root
+${hasDisk ? `busybox mkdir -p /root${DISK}; busybox mount --move /upper /root${DISK}` : ''}
 busybox cp /script /root/script
 exec busybox switch_root /root /bin/sh /script
 `,
@@ -62,6 +75,8 @@ exec busybox switch_root /root /bin/sh /script
   return file;
 }
 
+const write = (file: string, text: string): string => `cat > ${file} <<'END'\n${text}\nEND`;
+
 /** The only units that systemd knows, so that it starts none of the host's services. */
 const units = {
   'dbus.socket': '[Socket]\nListenStream=/run/dbus/system_bus_socket',
@@ -74,7 +89,6 @@ ExecStart=/usr/bin/dbus-daemon --system --address=systemd: --nofork --nopidfile 
 
 /** A script that replaces the shell with systemd as PID 1, which mounts cgroup v2 and runs `script` as a service. */
 function underSystemd(script: string): string {
-  const write = (file: string, text: string): string => `cat > ${file} <<'END'\n${text}\nEND`;
   return [
     'mkdir /run/units',
     ...Object.entries(units).map(([name, text]) =>
@@ -88,16 +102,40 @@ function underSystemd(script: string): string {
   ].join('\n');
 }
 
-async function runInside(
-  machine: VirtualMachine,
-  folder: string,
-  { command, init }: { readonly command: string; readonly init: TestRun['init'] },
-): Promise<number | undefined> {
-  const tests = `export TMPDIR=/run/tmp HOME=/root PATH='${process.env['PATH'] ?? ''}'
-${command}
-echo "exit status $?"
-echo o > /proc/sysrq-trigger
-sleep 60`;
+/**
+ * Like `underSystemd`, but with Debian's units, and so with a real boot and shutdown order. The first boot disables the host's
+ * services.
+ */
+function underDebianUnits(script: string): string {
+  return [
+    `if [ ! -e ${DISK}/booted ]; then`,
+    'rm -rf /.dockerenv /etc/fstab /etc/systemd/system/* /lib/systemd/system/*.wants /lib/systemd/system-generators',
+    'systemd-id128 new > /etc/machine-id',
+    `touch ${DISK}/booted`,
+    'fi',
+    'mkdir -p /run/systemd/system/multi-user.target.wants',
+    write(
+      '/run/systemd/system/tests.service',
+      '[Unit]\nWants=systemd-journald.service dbus.service\n[Service]\nExecStart=/bin/sh /run/tests\nTasksMax=infinity',
+    ),
+    'ln -s ../tests.service /run/systemd/system/multi-user.target.wants/',
+    write('/run/tests', `exec > /dev/console 2>&1\n${script}`),
+    'exec /lib/systemd/systemd --system --unit=multi-user.target',
+  ].join('\n');
+}
+
+/** The line with which a guest script reports the status of its last command. */
+const REPORT_STATUS = 'echo "exit status $?"';
+
+interface Boot {
+  /** A script that runs as PID 1, and ends by turning the machine off or rebooting it. */
+  readonly init: string;
+  /** The path of an ext4 image. */
+  readonly disk?: string;
+}
+
+/** Boots the machine once, and prints its console. @returns the status that the guest reported */
+async function boot(machine: VirtualMachine, folder: string, { init, disk }: Boot): Promise<number | undefined> {
   const modules = join('/lib/modules', machine.release);
   const script = `mount -t proc proc /proc
 mount -t sysfs sys /sys
@@ -108,19 +146,26 @@ mkdir /run/tmp
 mkdir -p ${modules}
 mount --bind ${join(machine.folder, modules)} ${modules}
 ip link set lo up
-${init === 'systemd' ? underSystemd(tests) : tests}
+${init}
 `;
-  const initial = await makeInitialFiles(folder, machine, script);
+  const initial = await makeInitramfs(folder, machine, { script, hasDisk: disk !== undefined });
   const options = {
-    accel: 'tcg,thread=multi',
+    ...(disk === undefined
+      ? { accel: 'tcg,thread=multi', smp: '2' }
+      : {
+          accel: 'tcg',
+          // The guest's clock advances 1 ns per instruction, so a cluster's timeouts hold however slow the emulation is.
+          icount: 'shift=0',
+          drive: `file=${disk.replaceAll(',', ',,')},format=raw,if=virtio,cache=unsafe`,
+        }),
     cpu: 'Nehalem',
-    smp: '2',
     m: String(MEMORY_MIB),
     nic: 'none',
     kernel: machine.kernel,
     initrd: initial,
     // Page table isolation would empty the emulator's TLB at each system call, and code at random addresses is translated anew.
-    append: 'console=ttyS0 quiet panic=1 tsc=reliable clocksource=tsc mitigations=off norandmaps',
+    append:
+      'console=ttyS0 quiet panic=1 tsc=reliable clocksource=tsc mitigations=off norandmaps systemd.journald.forward_to_console=1',
     virtfs: 'local,path=/,mount_tag=files,security_model=none,readonly=on,multidevs=remap',
   };
   const args = Object.entries(options).flatMap(([name, value]) => [`-${name}`, value]);
@@ -133,13 +178,13 @@ ${init === 'systemd' ? underSystemd(tests) : tests}
   for await (const line of createInterface({ input: qemu.stdout })) {
     const [, code] = /^exit status (\d+)/u.exec(line) ?? [];
     if (code !== undefined) status = Number(code);
-    // Its firmware would clear the terminal. How the machine goes down is of no interest.
-    else if (status === undefined) process.stdout.write(`${stripVTControlCharacters(line)}\n`);
+    // The firmware would clear the terminal. The shutdown matters only if a disk records it.
+    else if (status === undefined || disk !== undefined) process.stdout.write(`${stripVTControlCharacters(line)}\n`);
   }
   return status;
 }
 
-/** Tests as files that start quickly, with all that they import. */
+/** Bundles tests with their imports, so that they start quickly. */
 async function bundleTests(folder: string, names: readonly string[]): Promise<void> {
   await build({
     absWorkingDir: root,
@@ -159,34 +204,27 @@ async function bundleTests(folder: string, names: readonly string[]): Promise<vo
 }
 
 interface TestRun {
-  /** In this folder; run one after the other, until one fails. */
+  /** Files in this directory, which run in order until one fails. */
   readonly tests: readonly string[];
-  /** What they start. */
+  /** Programs that the tests start. */
   readonly programs?: readonly string[];
   readonly args?: readonly string[];
-  /** What the shell does before. */
+  /** Shell commands to run first. */
   readonly prepare?: string;
   /** The program that is PID 1. Default: the shell. */
   readonly init?: 'systemd' | undefined;
 }
 
-/** Runs tests in the virtual machine, with their output on this process's, and ends this process as they ended. */
-export async function runTests({ tests, programs = [], args = [], prepare = '', init }: TestRun): Promise<never> {
+/** Calls `run` with a temporary directory, and exits this process with the status that it returns. */
+async function exitWith(run: (machine: VirtualMachine, folder: string) => Promise<number | undefined>): Promise<never> {
   await mkdir(join(root, '.cache'), { recursive: true });
   const folder = await mkdtemp(join(root, '.cache', 'machine-'));
   let status: number | undefined;
   try {
     const machine = await ensureVirtualMachine();
-    if (init === 'systemd') await ensureSystemd();
     // Otherwise `naru up` would build them in the emulator.
     await makeBundles(root);
-    await bundleTests(folder, [...tests, ...programs]);
-    const settings = `SLOWNESS=${SLOWNESS} TAP_TIMEOUT=${TIMEOUT_MS / 1000}`;
-    const commands = tests.map((each) => {
-      const test = join(folder, `${basename(each, '.ts')}.mjs`);
-      return [settings, process.execPath, '--enable-source-maps', test, ...args].join(' ');
-    });
-    status = await runInside(machine, folder, { command: `${prepare}\n${commands.join(' && ')}`, init });
+    status = await run(machine, folder);
     if (status === undefined) process.stderr.write('the virtual machine ended before the tests did\n');
   } catch (error) {
     process.stderr.write(`${(error as Error).message}\n`);
@@ -194,4 +232,56 @@ export async function runTests({ tests, programs = [], args = [], prepare = '', 
     await rm(folder, { recursive: true });
   }
   process.exit(status ?? 1);
+}
+
+const guestEnvironment = (): string =>
+  `export TMPDIR=/run/tmp HOME=/root PATH='${process.env['PATH'] ?? ''}' SLOWNESS=${SLOWNESS} TAP_TIMEOUT=${TIMEOUT_MS / 1000}`;
+const bundleName = (test: string): string => `${basename(test, '.ts')}.mjs`;
+
+/** Runs tests in the virtual machine, prints their output, and exits with their status. */
+export async function runTests({ tests, programs = [], args = [], prepare = '', init }: TestRun): Promise<never> {
+  return await exitWith(async (machine, folder) => {
+    if (init === 'systemd') await ensureSystemd();
+    await bundleTests(folder, [...tests, ...programs]);
+    const commands = tests.map((each) =>
+      [process.execPath, '--enable-source-maps', join(folder, bundleName(each)), ...args].join(' '),
+    );
+    const script = [
+      guestEnvironment(),
+      prepare,
+      commands.join(' && '),
+      REPORT_STATUS,
+      'echo o > /proc/sysrq-trigger',
+      'sleep 60',
+    ].join('\n');
+    return await boot(machine, folder, { init: init === 'systemd' ? underSystemd(script) : script });
+  });
+}
+
+interface RebootRun {
+  /** A file in this directory. Its argument is `before` in the first boot, and `after` in the second. */
+  readonly test: string;
+  /** Adds files to a directory that becomes the guest's `DISK`. */
+  readonly fillDisk: (dir: string) => Promise<void>;
+}
+
+/** Runs a test before and after `systemctl reboot` in a machine with a disk, prints its output, and exits with its status. */
+export async function runAcrossReboot({ test, fillDisk }: RebootRun): Promise<never> {
+  return await exitWith(async (machine, folder) => {
+    await ensureSystemd();
+    const [contents, disk] = [join(folder, 'disk'), join(folder, 'disk.img')];
+    await bundleTests(folder, [test]);
+    await mkdir(contents);
+    // Reading from the disk is faster than reading the host's files.
+    await copyFile(process.execPath, join(contents, 'node'));
+    await fillDisk(contents);
+    execFileSync(await ensureMke2fs(), ['-q', '-t', 'ext4', '-d', contents, disk, '4G']);
+    const run = async (phase: string, end: string): Promise<number | undefined> => {
+      const command = `${DISK}/node ${join(folder, bundleName(test))} ${phase}`;
+      const script = [guestEnvironment(), command, REPORT_STATUS, `systemctl ${end}`].join('\n');
+      return await boot(machine, folder, { init: underDebianUnits(script), disk });
+    };
+    const status = await run('before', 'reboot');
+    return status === 0 ? await run('after', 'poweroff') : status;
+  });
 }

@@ -1,7 +1,8 @@
 // A Go program (client-go/main.go) reads every object of examples/apps and writes it back. Nothing may change.
 import { join } from 'node:path';
 import t from 'tap';
-import { eventually, ProcessCluster, runProgram } from '@naru/testkit';
+import { startCluster, type Cluster } from '@naru/naru';
+import { eventually, runProgram } from '@naru/testkit';
 import { ensureClientGo } from '../../scripts/programs.ts';
 import { appsFolder, deployApps } from '../e2e/example-apps.ts';
 
@@ -9,7 +10,6 @@ t.setTimeout(900_000);
 
 const root = join(import.meta.dirname, '..', '..');
 const zeroValues = join(root, 'test', 'compat', 'zero-values.yaml');
-const PORT_BASE = 26_500;
 const BUILD_TIMEOUT_MS = 600_000;
 /** The kinds of examples/apps that client-go has no types for. */
 const unstructuredKinds = ['CustomResourceDefinition', 'Ferry', 'HTTPRoute', 'Issuer', 'ScaledObject'];
@@ -31,11 +31,16 @@ interface Outcome {
 const toolchain = await ensureClientGo();
 const skip = toolchain === undefined && 'Go and client-go cannot be fetched; that needs micromamba and apt';
 
+async function kubectl({ kubeconfigPath }: Cluster, ...args: readonly string[]): Promise<string> {
+  return (await runProgram('kubectl', [`--kubeconfig=${kubeconfigPath}`, ...args])).stdout;
+}
+
 /** The names and UIDs of the pods and revisions of all workloads. Jobs are left out, because a CronJob can start one at any time. */
-async function podsAndRevisions(cluster: ProcessCluster): Promise<string[]> {
+async function podsAndRevisions(cluster: Cluster): Promise<string[]> {
   const columns =
     'OWNER:.metadata.ownerReferences[0].kind,NAME:.metadata.name,UID:.metadata.uid,DELETED:.metadata.deletionTimestamp';
-  const table = await cluster.kubectl(
+  const table = await kubectl(
+    cluster,
     'get',
     'pods,rs,controllerrevisions',
     '-A',
@@ -56,15 +61,11 @@ await t.test('client-go writes back what it read, and no pod is replaced', { ski
   const build = ['build', '-gcflags=all=-N -l', '-o', program, join(import.meta.dirname, 'client-go', 'main.go')];
   await runProgram(go, build, { env, timeoutMs: BUILD_TIMEOUT_MS });
 
-  await using cluster = await ProcessCluster.start({
-    root,
-    portBase: PORT_BASE,
-    flags: ['--kv=1', '--apiservers=1', '--nodes=3', '--runtime=hollow'],
-  });
-  await deployApps(cluster);
-  await cluster.kubectl('apply', '-f', zeroValues);
+  await using cluster = await startCluster({ nodes: 3 });
+  await deployApps(cluster.kubeconfigPath);
+  await kubectl(cluster, 'apply', '-f', zeroValues);
   for (const each of ['deployment/zero-deployment', 'deployment/zero-twice', 'sts/zero-set', 'ds/zero-daemon'])
-    await cluster.kubectl('rollout', 'status', each, '--timeout=100s');
+    await kubectl(cluster, 'rollout', 'status', each, '--timeout=100s');
   const before = await podsAndRevisions(cluster);
   t.ok(before.length > 100, `${before.length} pods and revisions`);
 
@@ -73,8 +74,8 @@ await t.test('client-go writes back what it read, and no pod is replaced', { ski
     ['-f', appsFolder, '-f', zeroValues],
     ['pods,rs,controllerrevisions,pvc,endpointslices,nodes', '--all-namespaces'],
   ]) {
-    const input = await cluster.kubectl('get', ...selection, '--output=json');
-    const { stdout } = await runProgram(program, [cluster.kubeconfig], { input });
+    const input = await kubectl(cluster, 'get', ...selection, '--output=json');
+    const { stdout } = await runProgram(program, [cluster.kubeconfigPath], { input });
     for (const line of stdout.trim().split('\n')) outcomes.push(JSON.parse(line) as Outcome);
   }
   t.ok(outcomes.length > 300, `${outcomes.length} objects`);
@@ -99,7 +100,7 @@ await t.test('client-go writes back what it read, and no pod is replaced', { ski
 
   await eventually(async () => {
     const path = '{range .items[*]}{.metadata.generation} {.status.observedGeneration} {.metadata.name}{"\\n"}{end}';
-    const lines = await cluster.kubectl('get', 'deploy,sts,ds', '-A', `--output=jsonpath=${path}`);
+    const lines = await kubectl(cluster, 'get', 'deploy,sts,ds', '-A', `--output=jsonpath=${path}`);
     const behind = lines
       .trim()
       .split('\n')

@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { missingConformance, conformanceFile } from './upstream-programs.ts';
 
@@ -45,7 +45,8 @@ async function runShare(names: readonly string[], where: Where & { readonly repo
       '--ginkgo.skip=SKIP-NOTHING',
       `--report-dir=${where.reportDir}`,
     ],
-    { stdio: ['ignore', 'pipe', 'ignore'] },
+    // Some tests leave temporary directories, which are then removed with the reports.
+    { stdio: ['ignore', 'pipe', 'ignore'], env: { ...process.env, TMPDIR: dirname(where.reportDir) } },
   );
   const stop = (): void => void child.kill('SIGKILL');
   process.once('exit', stop);

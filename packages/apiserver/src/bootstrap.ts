@@ -15,41 +15,58 @@ import { deleteObject } from './registry/deletion.ts';
 import type { GenericRegistry } from './registry/generic-registry.ts';
 import type { ResourceStack } from './registry/resource-stack.ts';
 
+/** How many objects are written at once. The store commits concurrent writes together. */
+const CONCURRENCY = 64;
+
+type Outcome = 'unchanged' | 'created' | 'reconciled';
+
 /** Creates missing objects and reconciles existing roles and bindings. Several API servers may run this concurrently. */
 export async function createBootstrapObjects(
   stack: ResourceStack,
   objects: readonly KubeObject[],
   options: { readonly clock: Clock; readonly logger: Logger },
 ): Promise<void> {
-  let created = 0;
-  let reconciled = 0;
-  for (const object of objects) {
-    const { namespace = '', name = '' } = object.metadata;
-    const resource = findResourceByKind({ ...parseApiVersion(object.apiVersion), kind: object.kind });
-    const registry = resource === undefined ? undefined : stack.registryOf(resource);
-    if (registry === undefined) continue;
-    const context = loopbackContext(namespace, options.clock.now());
-    const cached = registry.cache.get(registry.keyOf(namespace, name));
-    if (cached !== undefined) {
-      if (resource?.group !== 'rbac.authorization.k8s.io') continue;
-      // Check the cached copy first. Most of these many objects are up to date, and a store read for each would slow startup.
-      const present = JSON.parse(cached.bytes.toString()) as UnstructuredObject;
-      if (reconcilePolicy(object, present).type === 'none') continue;
-      const action = await reconcile(registry, object, context);
-      if (action !== 'none') reconciled++;
-      if (action !== 'recreate') continue;
+  const counts = { unchanged: 0, created: 0, reconciled: 0 };
+  const errors: unknown[] = [];
+  // Namespaces come first, because admission looks up an object's namespace in the cache.
+  const namespaces = objects.filter(({ kind }) => kind === 'Namespace');
+  for (const phase of [namespaces, objects.filter((each) => !namespaces.includes(each))]) {
+    for (let i = 0; i < phase.length && errors.length === 0; i += CONCURRENCY) {
+      const batch = phase.slice(i, i + CONCURRENCY).map(async (each) => await ensure(stack, each, options.clock));
+      for (const result of await Promise.allSettled(batch))
+        if (result.status === 'fulfilled') counts[result.value]++;
+        else errors.push(result.reason);
     }
-    try {
-      const { object: stored } = await registry.create(structuredClone(object) as UnstructuredObject, context);
-      // Later objects may depend on this one. For example, admission looks up the namespace in the cache.
-      await stack.feed.waitFor(Number(stored.metadata.resourceVersion));
-      created++;
-    } catch (error) {
-      if (!isAlreadyExists(error)) throw error;
-      await stack.feed.waitFor(await stack.store.currentRevision());
-    }
+    if (errors.length > 0) throw errors[0];
   }
-  options.logger.info({ created, reconciled }, 'bootstrap objects reconciled');
+  options.logger.info({ created: counts.created, reconciled: counts.reconciled }, 'bootstrap objects reconciled');
+}
+
+/** Creates or reconciles one object. If it had to be created, it is in the cache afterwards. */
+async function ensure(stack: ResourceStack, object: KubeObject, clock: Clock): Promise<Outcome> {
+  const { namespace = '', name = '' } = object.metadata;
+  const resource = findResourceByKind({ ...parseApiVersion(object.apiVersion), kind: object.kind });
+  const registry = resource === undefined ? undefined : stack.registryOf(resource);
+  if (registry === undefined) return 'unchanged';
+  const context = loopbackContext(namespace, clock.now());
+  const cached = registry.cache.get(registry.keyOf(namespace, name));
+  if (cached !== undefined) {
+    if (resource?.group !== 'rbac.authorization.k8s.io') return 'unchanged';
+    // Check the cached copy first. Most of these many objects are up to date, and a store read for each would slow startup.
+    const present = JSON.parse(cached.bytes.toString()) as UnstructuredObject;
+    if (reconcilePolicy(object, present).type === 'none') return 'unchanged';
+    const action = await reconcile(registry, object, context);
+    if (action !== 'recreate') return action === 'none' ? 'unchanged' : 'reconciled';
+  }
+  try {
+    const { object: stored } = await registry.create(cloneJson(object) as UnstructuredObject, context);
+    await stack.feed.waitFor(Number(stored.metadata.resourceVersion));
+    return cached === undefined ? 'created' : 'reconciled';
+  } catch (error) {
+    if (!isAlreadyExists(error)) throw error;
+    await stack.feed.waitFor(await stack.store.currentRevision());
+    return 'unchanged';
+  }
 }
 
 /**

@@ -1,5 +1,5 @@
 /** The options of the API server. `toOptions` in flags.ts builds them from flags. */
-import { DynamicTls, type TlsMaterial } from '@naru/component';
+import { DynamicTls, type Connect, type HostPort, type TlsMaterial } from '@naru/component';
 import type { AdmissionConfig } from './admission/admission-config.ts';
 import type { AuditLogOptions } from './audit/audit-log.ts';
 import type { AuditPolicy } from './audit/audit-policy.ts';
@@ -15,7 +15,11 @@ export const defaultEnabledGates: readonly string[] = ['ContainerStopSignals'];
 /** `Tls` is the form of certificates, keys and CA bundles. Other credentials are text. */
 export interface ApiserverConfig<Tls = DynamicTls> {
   readonly etcdServers: readonly string[];
+  /** A file of URLs that replaces `etcdServers` while it exists. */
+  readonly etcdServersFile?: string | undefined;
   readonly etcdTls: Tls | undefined;
+  /** Opens the connections to a store in the same thread. Default: TCP to `etcdServers`. */
+  readonly etcdConnect?: Connect | undefined;
   readonly etcdPrefix: string;
   /** Encryption at rest (`--encryption-provider-config`). */
   readonly encryption: Encryption | undefined;
@@ -26,6 +30,8 @@ export interface ApiserverConfig<Tls = DynamicTls> {
   /** IP addresses to listen on; at least one. */
   readonly bindAddresses: readonly string[];
   readonly port: number;
+  /** Serves this server's metrics and health checks without TLS or authentication. Default: none. */
+  readonly metricsAddress?: HostPort | undefined;
   readonly advertiseAddress: string;
   /** The serving certificate and the CAs of client certificates; undefined serves plain HTTP. */
   readonly tls: { readonly certificate: Tls; readonly clientCa?: Tls | undefined } | undefined;
@@ -86,6 +92,8 @@ export interface ApiserverConfig<Tls = DynamicTls> {
   readonly requestTimeoutMs: number;
   readonly shutdownDelayMs: number;
   readonly reconcilesEndpoints: boolean;
+  /** Further checks of /healthz and /readyz, by name. A check fails by throwing. */
+  readonly healthChecks?: ReadonlyMap<string, () => void>;
 }
 
 /** The options of `start`. TLS credentials are PEM text, or a `DynamicTls`, whose files the server reloads. */

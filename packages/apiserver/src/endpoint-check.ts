@@ -1,5 +1,5 @@
 import { UsageError, type Clock, type Logger } from '@naru/component';
-import { checkEndpoint, type EndpointProblem } from '@naru/etcd-client';
+import { checkEndpoint, type EndpointProblem, type EtcdClient } from '@naru/etcd-client';
 import type { ApiserverConfig } from './config.ts';
 
 /** The pause between checks of an endpoint that is not up yet. */
@@ -13,7 +13,8 @@ const fatalCauses: ReadonlySet<EndpointProblem['cause']> = new Set(['certificate
 const transientCauses: ReadonlySet<EndpointProblem['cause']> = new Set(['unreachable', 'unavailable', 'learner']);
 
 interface EndpointCheckOptions {
-  readonly config: Pick<ApiserverConfig, 'etcdServers' | 'etcdTls' | 'etcdPrefix'>;
+  readonly config: Pick<ApiserverConfig, 'etcdTls' | 'etcdConnect' | 'etcdPrefix'>;
+  readonly client: Pick<EtcdClient, 'endpoints'>;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -23,15 +24,16 @@ interface EndpointCheckOptions {
  * @throws UsageError if no endpoint has a usable JSON gateway, or the signal's reason.
  */
 export async function checkStoreEndpoints(options: EndpointCheckOptions, signal: AbortSignal): Promise<void> {
-  const fatal = await Promise.all(options.config.etcdServers.map(async (url) => await follow(url, options, signal)));
+  if (options.config.etcdConnect !== undefined) return;
+  const fatal = await Promise.all(options.client.endpoints.map(async (url) => await follow(url, options, signal)));
   if (!fatal.includes(undefined)) throw new UsageError(`--etcd-servers: ${fatal.join('\n')}`);
 }
 
-/** @returns the message of a fatal problem; undefined once the endpoint works */
+/** @returns the message of a fatal problem; undefined once the endpoint works or is no longer listed */
 async function follow(url: string, options: EndpointCheckOptions, signal: AbortSignal): Promise<string | undefined> {
-  const { config, clock, logger } = options;
+  const { config, client, clock, logger } = options;
   let logged: string | undefined;
-  for (;;) {
+  while (client.endpoints.includes(url)) {
     const problem = await checkEndpoint(url, { tls: config.etcdTls, prefix: config.etcdPrefix, signal });
     if (problem === undefined) return undefined;
     const { cause, message } = problem;
@@ -44,4 +46,5 @@ async function follow(url: string, options: EndpointCheckOptions, signal: AbortS
     if (fatalCauses.has(cause)) return message;
     await clock.sleep(RECHECK_MS, { signal });
   }
+  return undefined;
 }

@@ -3,10 +3,13 @@ import { readFile } from 'node:fs/promises';
 import { networkInterfaces } from 'node:os';
 import {
   DynamicTls,
+  parseBindAddress,
   parseFeatureGates,
   UsageError,
+  warnOfIgnoredGates,
   type FlagTable,
   type FlagValues,
+  type Logger,
   type TlsFiles,
 } from '@naru/component';
 import { loadConfigurationFile } from '@naru/component/configuration';
@@ -25,6 +28,7 @@ import {
 } from './authorization/authorization-config.ts';
 import { authorizationWebhookFlags, readAuthorizationWebhook } from './authorization/webhook-flags.ts';
 import { defaultEnabledGates, type ApiserverConfig } from './config.ts';
+import { ignoredRuntimeConfig } from './runtime-config.ts';
 import { parseEncryptionConfig } from './storage/encryption/encryption-config.ts';
 import { parseCidr } from '@naru/api';
 
@@ -36,6 +40,11 @@ export const apiserverFlags = {
     required: true,
     description:
       'Client URLs of the store, comma-separated. The first that responds is used; the others are for failover.',
+  },
+  'etcd-servers-file': {
+    type: 'string',
+    description:
+      'File with client URLs of the store, one per line, which is reloaded when it changes. While it exists, it replaces --etcd-servers, and its first URL is preferred.',
   },
   'etcd-cafile': { type: 'string', description: "CA bundle that verifies the store's serving certificate." },
   'etcd-certfile': { type: 'string', description: 'Client certificate for the store.' },
@@ -57,6 +66,7 @@ export const apiserverFlags = {
     default: '',
     description: "Audit log file; '-' means stdout, and empty disables the log. Requires --audit-policy-file.",
   },
+  'audit-log-format': { type: 'string', default: 'json', values: ['json'], description: 'Format of the audit log.' },
   'audit-log-maxage': {
     type: 'integer',
     default: 0,
@@ -83,6 +93,12 @@ export const apiserverFlags = {
     min: 0,
     max: 65535,
     description: 'Port to listen on; 0 picks a free port.',
+  },
+  'metrics-bind-address': {
+    type: 'string',
+    default: '',
+    description:
+      'HOST:PORT on which to serve /metrics, /livez and /readyz without TLS or authentication. It tells apart API servers that share --secure-port.',
   },
   'advertise-address': {
     type: 'string',
@@ -289,9 +305,16 @@ export const apiserverFlags = {
   v: { type: 'integer', default: 0, description: noEffect },
 } as const satisfies FlagTable;
 
-export const honoredGates = ['ContainerStopSignals', 'PodTopologyLabelsAdmission'];
+const honoredGates = ['ContainerStopSignals', 'PodTopologyLabelsAdmission'];
 
 export type ApiserverFlags = FlagValues<typeof apiserverFlags>;
+
+/** Logs the settings of `--feature-gates` and `--runtime-config` that have no effect. @throws UsageError for a malformed gate. */
+export function warnOfIgnoredSettings(flags: ApiserverFlags, logger: Logger): void {
+  warnOfIgnoredGates(flags['feature-gates'], logger, honoredGates);
+  const settings = ignoredRuntimeConfig(flags['runtime-config']);
+  if (settings.length > 0) logger.warn({ settings }, 'these --runtime-config settings have no effect');
+}
 
 /** Validates the flags and reads the files that they name. @throws UsageError with the flag's name. */
 export async function toOptions(flags: ApiserverFlags): Promise<ApiserverConfig> {
@@ -322,6 +345,7 @@ export async function toOptions(flags: ApiserverFlags): Promise<ApiserverConfig>
   );
   return {
     etcdServers: flags['etcd-servers'],
+    etcdServersFile: flags['etcd-servers-file'],
     etcdTls,
     etcdPrefix,
     encryption,
@@ -329,6 +353,7 @@ export async function toOptions(flags: ApiserverFlags): Promise<ApiserverConfig>
     eventTtlMs: flags['event-ttl'],
     bindAddresses: flags['bind-address'],
     port: flags['secure-port'],
+    metricsAddress: parseBindAddress(flags, 'metrics-bind-address'),
     advertiseAddress: advertiseAddressOf(flags),
     tls: await readServerTls(flags),
     tokens: await readConfiguration(flags, 'token-auth-file', (text) => text),

@@ -16,6 +16,7 @@ import {
   type UnstructuredObject,
 } from '@naru/api';
 import type { Clock, Logger } from '@naru/component';
+import { isEtcdError } from '@naru/etcd';
 import type { EtcdClient } from '@naru/etcd-client';
 import type { ResourceStack } from './registry/resource-stack.ts';
 import { loopbackContext } from './request/request-context.ts';
@@ -23,6 +24,8 @@ import { prefixEnd } from './storage/keys.ts';
 
 /** Interval at which a server renews its lease and reconciles the endpoints. */
 const RECONCILE_INTERVAL_MS = 10_000;
+/** The pause after a failure. A whole interval would let the lease of a live server expire. */
+const RETRY_INTERVAL_MS = 2000;
 /** A server that does not renew its lease for this long is considered dead. */
 const LEASE_TTL_SECONDS = 15;
 const SERVICE = 'kubernetes';
@@ -56,12 +59,14 @@ export class KubernetesService {
   async run(signal: AbortSignal): Promise<void> {
     const { clock, logger } = this.#options;
     while (!signal.aborted) {
+      let pauseMs = RECONCILE_INTERVAL_MS;
       try {
         await this.reconcile();
       } catch (error) {
+        pauseMs = RETRY_INTERVAL_MS;
         logger.warn({ err: error }, 'failed to reconcile the kubernetes Service');
       }
-      await clock.sleep(RECONCILE_INTERVAL_MS, { signal }).catch(() => undefined);
+      await clock.sleep(pauseMs, { signal }).catch(() => undefined);
     }
     try {
       await this.#leave();
@@ -93,7 +98,10 @@ export class KubernetesService {
   async #leave(): Promise<void> {
     const { client } = this.#options;
     if (this.#lease === undefined) return;
-    await client.leaseRevoke(this.#lease);
+    // The lease may have expired, after a pause of this process or a jump in virtual time.
+    await client.leaseRevoke(this.#lease).catch((error: unknown) => {
+      if (!isEtcdError(error, 'leaseNotFound')) throw error;
+    });
     this.#lease = undefined;
     await this.#writeEndpoints(await this.#liveServers());
   }

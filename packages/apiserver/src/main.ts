@@ -1,6 +1,5 @@
-import { runMain, warnOfIgnoredGates } from '@naru/component';
-import { apiserverFlags, honoredGates, toOptions } from './flags.ts';
-import { ignoredRuntimeConfig } from './runtime-config.ts';
+import { runMain } from '@naru/component';
+import { apiserverFlags, toOptions, warnOfIgnoredSettings } from './flags.ts';
 import { start } from './server.ts';
 
 void runMain({
@@ -8,10 +7,7 @@ void runMain({
   description: 'Serves the Kubernetes API from an etcd v3 store.',
   flags: apiserverFlags,
   async start(values, environment) {
-    const { logger } = environment;
-    warnOfIgnoredGates(values['feature-gates'], logger, honoredGates);
-    const settings = ignoredRuntimeConfig(values['runtime-config']);
-    if (settings.length > 0) logger.warn({ settings }, 'these --runtime-config settings have no effect');
+    warnOfIgnoredSettings(values, environment.logger);
     return await start(await toOptions(values), environment);
   },
 });

@@ -1,6 +1,17 @@
 /** Wires the API server: store, caches, registries, security, HTTP. */
+import type { Duplex } from 'node:stream';
 import { builtInResources, customResourceDefinitions, newStatusError, podDisruptionBudgets, services } from '@naru/api';
-import { backoffMs, DynamicTls, kubernetesVersion, type Component, type Environment } from '@naru/component';
+import {
+  ServerList,
+  acceptStream,
+  backoffMs,
+  DynamicTls,
+  HealthServer,
+  kubernetesVersion,
+  realTime,
+  type Component,
+  type Environment,
+} from '@naru/component';
 import { EtcdClient } from '@naru/etcd-client';
 import type { FastifyInstance } from 'fastify';
 import { Aggregator } from './aggregation/aggregator.ts';
@@ -35,12 +46,14 @@ import { runCompactor } from './storage/compactor.ts';
 import { isUnreadable } from './storage/corrupt-object.ts';
 import { ObjectStore } from './storage/object-store.ts';
 import { isStoreFull } from './storage/storage-errors.ts';
+import type { WriteGate } from './storage/write-gate.ts';
 import { createAccessControl, createIdentity, type Identity } from './security.ts';
 import { serveResources } from './served-resources.ts';
 import { CacheReads } from './server/handlers/cache-reads.ts';
+import type { ApiRequest, ApiResponse } from './server/api-request.ts';
 import { ApiDocuments } from './server/api-documents.ts';
 import type { HealthCheck, HealthEndpoint } from './server/health.ts';
-import { createHttpServer } from './server/http-server.ts';
+import { createHttpServer, isWrite } from './server/http-server.ts';
 import { Listeners } from './server/listeners.ts';
 import { KubeletProxy } from './server/proxy/kubelet-proxy.ts';
 import { ServerMetrics } from './server/metrics.ts';
@@ -66,6 +79,8 @@ const DRAIN_MS = 5000;
 const HANDOVER_MS = 1000;
 /** Timeout of the etcd health check. */
 const STORE_CHECK_MS = 2000;
+/** How long a request waits while no member of the store can be reached, as during a restart of the only one. */
+const STORE_RESTART_MS = 3000;
 /** How long a request waits for a starting server to become ready. */
 const READY_WAIT_MS = 10_000;
 
@@ -83,6 +98,7 @@ export async function start(options: ApiserverStartOptions, environment: Environ
   const { signal, ...dependencies } = environment;
   const server = new KubeApiserver({ ...dependencies, config: withDynamicTls(options) });
   try {
+    await server.followStoreServers();
     await server.start(AbortSignal.any([signal, server.checkEndpoints()]));
   } catch (error) {
     await server[Symbol.asyncDispose]();
@@ -108,6 +124,7 @@ export class KubeApiserver implements Component {
   readonly #flowControl: FlowControl;
   readonly #http: FastifyInstance;
   readonly #listeners: Listeners;
+  readonly #metricsServer: HealthServer | undefined;
   #auditLog: AuditLog | undefined;
   readonly #stop = new AbortController();
   /** Aborts when shutdown begins, which makes /readyz fail. */
@@ -125,7 +142,14 @@ export class KubeApiserver implements Component {
   constructor(options: ServerOptions) {
     this.#options = options;
     const { config, logger, clock, random, uuid } = options;
-    this.#client = new EtcdClient({ endpoints: config.etcdServers, tls: config.etcdTls, random });
+    const { etcdServers, etcdTls, etcdConnect } = config;
+    this.#client = new EtcdClient({
+      endpoints: etcdServers,
+      tls: etcdTls,
+      connect: etcdConnect,
+      waitForReadyMs: etcdConnect === undefined ? STORE_RESTART_MS : 0,
+      random,
+    });
     const store = new ObjectStore(this.#client, clock, config.encryption, toStoredJson);
     this.#allocation = createServiceAllocation({
       store,
@@ -143,7 +167,8 @@ export class KubeApiserver implements Component {
       endpointRouting: config.aggregator.endpointRouting,
       random,
       uuid,
-      now: () => clock.now(),
+      now: () => realTime(clock).now(),
+      virtualTime: clock.virtual,
     });
     const { authorizer, admission, follow } = createAccessControl(options, this.#webhooks);
     this.#flowControl = new FlowControl({
@@ -168,14 +193,20 @@ export class KubeApiserver implements Component {
       observers: [authorizer, ...this.#observers()],
     });
     const identity = createIdentity(options, authorizer, this.#stack.caches);
-    const { etcdServers, etcdTls } = config;
-    const statuses = createComponentStatuses({ etcdServers, etcdTls, store: this.#stack.caches, clock, random });
+    const statuses = createComponentStatuses({
+      etcdServers: () => this.#client.endpoints,
+      etcdTls,
+      etcdConnect,
+      store: this.#stack.caches,
+      clock,
+      random,
+    });
     const resources = serveResources(this.#stack, identity, clock, [statuses]);
     this.#watchConfiguration = async (signal) => {
       await Promise.all([follow(signal), identity.follow(signal)]);
     };
     this.#custom = this.#newCustomResources(resources);
-    this.#policyTypes = new PolicyTypeChecks({ stack: this.#stack, clock, logger });
+    this.#policyTypes = new PolicyTypeChecks({ stack: this.#stack, clock, logger, registry: this.#metrics.registry });
     this.#aggregator = this.#newAggregator();
     this.#documents = new ApiDocuments({
       resources: () => [...resources.all()].map((each) => each.resource),
@@ -207,6 +238,17 @@ export class KubeApiserver implements Component {
     });
     this.#http = this.#createHttp(identity, authorizer);
     this.#listeners = new Listeners(this.#http.server);
+    this.#metricsServer =
+      config.metricsAddress &&
+      new HealthServer({
+        ...config.metricsAddress,
+        // The API server that this one replaces may still hold the port.
+        reusePort: process.platform === 'linux',
+        registry: this.#metrics.registry,
+        liveChecks: Object.fromEntries(this.#checks('livez')),
+        readyChecks: Object.fromEntries(this.#checks('readyz')),
+        logger,
+      });
   }
 
   #createHttp({ authenticator, issuerDiscovery }: Identity, authorizer: Authorizer): FastifyInstance {
@@ -234,9 +276,16 @@ export class KubeApiserver implements Component {
       whenReady: () => (this.#bootstrapped ? undefined : this.#untilReady()),
       delegate: this.#aggregator,
       handleApi: async (request) =>
-        request.info.isResourceRequest ? await this.#handler.handle(request) : nonResources.discover(request),
+        request.info.isResourceRequest ? await this.#handleResource(request) : nonResources.discover(request),
       handlePath: async (info, query, raw, response) => await nonResources.handle(info.path, query, raw, response),
     });
+  }
+
+  async #handleResource(request: ApiRequest): Promise<ApiResponse> {
+    const { info, user, response, releaseSeats } = request;
+    const handle = async (): Promise<ApiResponse> => await this.#handler.handle(request);
+    if (!isWrite(info)) return await handle();
+    return await this.writes.request({ user: user.name, resource: info.resource, response, releaseSeats }, handle);
   }
 
   #newAggregator(): Aggregator {
@@ -245,7 +294,16 @@ export class KubeApiserver implements Component {
     const resolver = new ServiceResolver({ store: this.#stack.caches, endpointRouting, random });
     const onChange = (): void => this.#documents.invalidate();
     const isIdentityHeader = identityHeaders(config.requestHeader);
-    return new Aggregator({ stack: this.#stack, clock, logger, certificate, resolver, isIdentityHeader, onChange });
+    return new Aggregator({
+      stack: this.#stack,
+      clock,
+      logger,
+      registry: this.#metrics.registry,
+      certificate,
+      resolver,
+      isIdentityHeader,
+      onChange,
+    });
   }
 
   /** The cache observers. Most are wrappers, because their targets are constructed after the caches. */
@@ -287,11 +345,44 @@ export class KubeApiserver implements Component {
     return this.#port;
   }
 
+  /** Serves plain HTTP on a connection that the caller opened. Its requests are authenticated and authorized like any other. */
+  accept(stream: Duplex): void {
+    acceptStream(this.#http.server, stream);
+  }
+
+  /** Holds back writes, for a caller that replaces the contents of the store. */
+  get writes(): WriteGate {
+    return this.#stack.writes;
+  }
+
+  /** Fails the webhook calls in flight with `reason`, and new calls too until the result is disposed. */
+  interruptWebhooks(reason: Error): Disposable {
+    return this.#webhooks.interrupt(reason);
+  }
+
+  /** Resolves when the caches and the served custom resources reflect all earlier writes to the store. */
+  async caughtUp(): Promise<void> {
+    const { feed } = this.#stack;
+    await feed.waitFor(await feed.storeRevision());
+    await this.#custom.settled();
+  }
+
+  /** Applies `etcdServersFile`, now and whenever it changes. */
+  async followStoreServers(): Promise<void> {
+    const { config, clock, logger } = this.#options;
+    if (config.etcdServersFile === undefined) return;
+    await ServerList.follow(config.etcdServersFile, { clock, logger, signal: this.#stop.signal }, (servers) =>
+      this.#client.setEndpoints(servers ?? config.etcdServers, { prefersFirst: servers !== undefined }),
+    );
+  }
+
   /** Diagnoses the store's endpoints in the background. The returned signal aborts if none of them can ever be used. */
   checkEndpoints(): AbortSignal {
     const unusable = new AbortController();
     this.#running.push(
-      checkStoreEndpoints(this.#options, this.#stop.signal).catch((error: unknown) => unusable.abort(error)),
+      checkStoreEndpoints({ ...this.#options, client: this.#client }, this.#stop.signal).catch((error: unknown) =>
+        unusable.abort(error),
+      ),
     );
     return unusable.signal;
   }
@@ -312,9 +403,10 @@ export class KubeApiserver implements Component {
     const [host = '0.0.0.0', ...others] = config.bindAddresses;
     this.#port = await this.#listeners.listen([host, ...others], config.port);
     logger.info({ host: config.bindAddresses.join(','), port: this.#port, purpose: 'api' }, 'listening');
+    await this.#metricsServer?.start();
     await this.#bootstrap(abort);
     this.#running.push(
-      this.#allocation.repair.run(signal),
+      this.#allocation.repair.run(signal, this.writes),
       this.#aggregator.run(signal),
       this.#flowControl.run(signal),
     );
@@ -423,6 +515,7 @@ export class KubeApiserver implements Component {
     if (endpoint === 'livez') return checks;
     checks.set('informer-sync', () => fail(this.#stack.feed.synced, 'the caches have not synced'));
     checks.set('poststarthook/start-bootstrap', () => fail(this.#bootstrapped, 'bootstrap objects are missing'));
+    for (const [name, check] of this.#options.config.healthChecks ?? []) checks.set(name, check);
     if (endpoint === 'healthz') return checks;
     // Like a consistent read, wait for the caches to reach the revision that the etcd check just saw.
     const { feed, store } = this.#stack;
@@ -452,6 +545,7 @@ export class KubeApiserver implements Component {
     // Yield one event loop turn to accept pending connections, which closing the listeners would reset.
     await new Promise(setImmediate);
     const closed = this.#listeners.close();
+    await this.#metricsServer?.[Symbol.asyncDispose]();
     if (config.port !== 0 && this.#bootstrapped) await clock.sleep(HANDOVER_MS);
     this.#draining.abort();
     // After the grace period, close long-running requests such as followed logs.

@@ -71,6 +71,8 @@ masters
 + escalate,bind rbac.authorization.k8s.io:clusterroles /x
 monitoring
 + get /metrics,/metrics/slis,/healthz,/healthz/etcd,/livez/ping,/readyz/shutdown
++ get nodes/metrics /x
+- get nodes,nodes/proxy /x
 - get /logs
 - get,list pods,nodes team/x
 pod

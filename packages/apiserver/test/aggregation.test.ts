@@ -96,7 +96,7 @@ async function answer(request: IncomingMessage, response: ServerResponse): Promi
     headers: request.headersDistinct,
     peer: certificateOf.subject?.CN as string | undefined,
   });
-  if (!isHealthy) return json(response, 500, {});
+  if (!isHealthy || seen.at(-1)?.peer === 'cut-off') return json(response, 500, {});
   if (pathname === `/apis/${group}/v1`) return json(response, 200, resourceList);
   if (pathname === '/openapi/v3')
     return json(response, 200, {
@@ -344,6 +344,27 @@ await t.test('an APIService tells why it is not available', async (t) => {
   isHealthy = true;
   t.match(await available(`v1.${group}`, 'Passed'), { status: 'True', message: 'all checks passed' });
 });
+
+await t.test(
+  'an API server that alone cannot reach the extension reports it once, and the others serve it',
+  async (t) => {
+    const refused = (): number => seen.filter(({ peer }) => peer === 'cut-off').length;
+    const certificate = new DynamicTls(await selfSignedCertificate('cut-off'));
+    await using _other = await ApiFixture.start(store, { aggregator: { certificate, endpointRouting: true } });
+    const versions = new Set<string | undefined>();
+    // Each check makes five requests, and a failed one is repeated with backoff.
+    await eventually(
+      async () => {
+        versions.add((await api.request('GET', `${registration}/v1.${group}`)).body.metadata?.resourceVersion);
+        return refused() >= 40;
+      },
+      { deadlineMs: 60_000 },
+    );
+    await available(`v1.${group}`, 'Passed');
+    t.ok(versions.size <= 3, `the APIService had ${versions.size} versions`);
+    await ok(200, 'GET', animals);
+  },
+);
 
 await t.test('requests are passed on in the name of who asks', async (t) => {
   seen.length = 0;

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { createServer as createHttpServer } from 'node:http';
 import { createServer } from 'node:https';
-import type { AddressInfo } from 'node:net';
+import { createServer as createTcpServer, type AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { alternativeNames, CertificateSigner, selfSign, type KeyPairPem } from '@naru/component';
 import t from 'tap';
@@ -120,4 +120,16 @@ await t.test('redirects are followed as by Go, and errors quote no other server'
   requests = 0;
   await t.rejects(post('loop'), { message: /stopped after 10 redirects$/u });
   t.equal(requests, 10);
+});
+
+await t.test('the timeout covers a TLS handshake that never completes', async (t) => {
+  const server = createTcpServer((socket) => t.teardown(() => void socket.destroy())).listen(0, '127.0.0.1');
+  t.teardown(() => void server.close());
+  await once(server, 'listening');
+  await using client = new WebhookClient({ endpointRouting: false, random: () => 0, uuid: () => '', now: Date.now });
+  const url = `https://127.0.0.1:${(server.address() as AddressInfo).port}/`;
+  await t.rejects(
+    client.post({ url }, {}, { store: new MemoryObjects(), timeoutMs: 50 }),
+    /context deadline exceeded/u,
+  );
 });

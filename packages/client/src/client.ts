@@ -18,6 +18,8 @@ export interface PatchOptions extends SubresourceOptions {
   readonly fieldManager?: string;
   /** For `apply`: takes ownership of conflicting fields from other managers. */
   readonly force?: boolean;
+  /** How the server treats unknown and duplicate fields. Default: `Warn`. */
+  readonly fieldValidation?: 'Ignore' | 'Warn' | 'Strict';
 }
 
 export interface ListOptions extends NamespaceOptions {
@@ -34,6 +36,12 @@ export interface WatchOptions extends ListOptions {
   readonly allowWatchBookmarks?: boolean;
   readonly sendInitialEvents?: boolean;
   readonly timeoutSeconds?: number;
+}
+
+export interface RawOptions extends CallOptions {
+  readonly body?: unknown;
+  /** The Accept header. Default: JSON. */
+  readonly accept?: string;
 }
 
 export interface WatchEvent<T extends KubeObject> {
@@ -91,5 +99,5 @@ export interface Client {
    * Requests an arbitrary path, such as discovery or logs. Resolves with the parsed JSON body, or with the text if it is not
    * JSON.
    */
-  raw(method: string, path: string, options?: CallOptions & { readonly body?: unknown }): Promise<unknown>;
+  raw(method: string, path: string, options?: RawOptions): Promise<unknown>;
 }

@@ -1,12 +1,23 @@
 import { isConflict } from '@naru/api';
-import { systemClock, WorkQueue, type Clock, type Logger } from '@naru/component';
+import {
+  systemClock,
+  WorkQueue,
+  WorkQueueMetrics,
+  type Clock,
+  type Logger,
+  type Registry,
+  type TimerKind,
+} from '@naru/component';
 
 /** The result of a reconcile. `requeueAfterMs` schedules another one, for work that depends on time. */
 export interface ReconcileResult {
   readonly requeueAfterMs?: number | undefined;
+  /** Set it to `periodic` if the requeues can go on for ever in an idle cluster. */
+  readonly requeueKind?: TimerKind | undefined;
 }
 
 export interface ControllerOptions {
+  /** Also the `name` label of the queue's metrics. */
   readonly name: string;
   /** The number of keys reconciled concurrently; default 1. */
   readonly workers?: number;
@@ -17,6 +28,8 @@ export interface ControllerOptions {
   reconcile(key: string, context: { readonly signal: AbortSignal }): Promise<ReconcileResult | void>;
   readonly logger: Logger;
   readonly clock?: Clock;
+  /** Receives the `workqueue_*` metrics. */
+  readonly registry?: Registry | undefined;
 }
 
 /** Runs a reconcile function over a queue of keys. */
@@ -28,7 +41,8 @@ export class Controller implements AsyncDisposable {
 
   constructor(options: ControllerOptions) {
     this.#options = options;
-    this.queue = new WorkQueue<string>({ clock: options.clock ?? systemClock });
+    const { name, registry, clock = systemClock } = options;
+    this.queue = new WorkQueue<string>({ clock, metrics: registry && new WorkQueueMetrics({ registry, name, clock }) });
   }
 
   get name(): string {

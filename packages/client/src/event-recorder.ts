@@ -3,6 +3,7 @@ import {
   derivedName,
   events,
   formatTime,
+  isAlreadyExists,
   isStatusError,
   type CoreEvent,
   type KubeObject,
@@ -41,6 +42,8 @@ const BURST = 25;
 const REFILL_MS = 300_000;
 const TRIES_MAX = 3;
 const RETRY_MS = 2000;
+/** The names that are tried for an event, if other recorders have used them in the same millisecond. */
+const NAMES_MAX = 100;
 
 interface Recorded {
   readonly name: string;
@@ -103,18 +106,20 @@ export class EventRecorder implements AsyncDisposable {
     await this.#sending;
   }
 
+  #newName(objectName: string): string {
+    const nanoseconds = BigInt(Math.floor(this.#clock.now())) * 1_000_000n + BigInt(this.#sequence++ % 1_000_000);
+    return derivedName(objectName, `.${nanoseconds.toString(16)}`);
+  }
+
   #build(object: KubeObject, note: EventNote, fieldPath: string | undefined): Named<CoreEvent> {
     const { name = '', namespace, uid, resourceVersion } = object.metadata;
     const now = formatTime(this.#clock.now());
     const where = namespace === undefined || namespace === '' ? 'default' : namespace;
-    const suffix = (BigInt(Math.floor(this.#clock.now())) * 1_000_000n + BigInt(this.#sequence++ % 1_000_000)).toString(
-      16,
-    );
     const { component, host } = this.#options;
     return {
       apiVersion: apiVersionOf(events),
       kind: events.kind,
-      metadata: { name: derivedName(name, `.${suffix}`), namespace: where },
+      metadata: { name: this.#newName(name), namespace: where },
       involvedObject: {
         apiVersion: object.apiVersion,
         kind: object.kind,
@@ -141,19 +146,25 @@ export class EventRecorder implements AsyncDisposable {
     await Promise.resolve();
     for (let event = this.#queue.shift(); event !== undefined; event = this.#queue.shift()) {
       if (this.#stop.signal.aborted) return;
-      const combined = this.#combine(event);
-      for (let tries = 1; ; tries++) {
+      let combined = this.#combine(event);
+      for (let tries = 1, names = 1; ;) {
         try {
           await this.#record(combined);
           break;
         } catch (error) {
           if (this.#stop.signal.aborted) return;
+          // After a failed request, the existing Event may be this one.
+          if (isAlreadyExists(error) && tries === 1 && names++ < NAMES_MAX) {
+            const name = this.#newName(event.involvedObject.name ?? '');
+            combined = { ...combined, metadata: { ...combined.metadata, name } };
+            continue;
+          }
           // Do not retry an error response, such as for a terminating namespace or an invalid event; it would recur.
-          if (isStatusError(error) || tries === TRIES_MAX) {
+          if (isStatusError(error) || tries++ === TRIES_MAX) {
             this.#options.logger.debug({ err: error, reason: event.reason }, 'failed to record an event');
             break;
           }
-          await this.#clock.sleep(RETRY_MS, { signal: this.#stop.signal }).catch(() => {});
+          await this.#clock.sleep(RETRY_MS, { signal: this.#stop.signal, kind: 'retry' }).catch(() => {});
         }
       }
     }

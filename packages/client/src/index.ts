@@ -4,10 +4,13 @@ export { Controller, type ControllerOptions, type ReconcileResult } from './cont
 export { DelegatingAuthenticator, type Caller } from './delegating-authenticator.ts';
 export { DelegatingAuthorizer } from './delegating-authorizer.ts';
 export { EventRecorder, type EventNote, type EventRecorderOptions } from './event-recorder.ts';
+export { withFailover } from './failover.ts';
 export { Indexer, type IndexFunction } from './indexer.ts';
 export type * from './informer.ts';
+export { InstanceRegistry, type Instance, type InstanceRegistryOptions } from './instance-registry.ts';
+export { newInstanceSlice, updatedSlice } from './instance-slice.ts';
 export { apiAccessFromFlags, followKubeconfig, KubeconfigError, loadKubeconfig } from './kubeconfig.ts';
-export { kubeconfigFlags } from './kubeconfig-flags.ts';
+export { apiServersFlag, kubeconfigFlags } from './kubeconfig-flags.ts';
 export {
   defaultLeaderElection,
   leaderElectionFlags,
@@ -19,6 +22,7 @@ export { listAll, listPages, PAGE_SIZE } from './list-pages.ts';
 export { RestClient, type RestClientOptions } from './rest-client.ts';
 export { serveSecurely, type SecureServingOptions } from './secure-serving.ts';
 export { healthServingOf, secureServingFlags } from './secure-serving-flags.ts';
+export { ServicePublisher } from './service-publisher.ts';
 export { SharedInformer, withoutManagedFields, type SharedInformerDependencies } from './shared-informer.ts';
 export { SharedInformerFactory } from './shared-informer-factory.ts';
 export {

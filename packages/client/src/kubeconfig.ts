@@ -11,6 +11,7 @@ import {
   type Logger,
   type TlsMaterial,
 } from '@naru/component';
+import { withFailover } from './failover.ts';
 import type { RestClientOptions } from './rest-client.ts';
 
 /** An unusable kubeconfig; the message names the file. Components treat it as a usage error. */
@@ -75,15 +76,16 @@ export async function followKubeconfig(
 }
 
 /**
- * Client options from `--kubeconfig` and `--master`. The latter overrides the kubeconfig's server; alone, it gives anonymous access.
+ * Client options from `--kubeconfig`, `--api-servers-file` and `--master`. The last overrides the kubeconfig's server; alone, it gives anonymous access.
  * @throws UsageError if neither is set or the kubeconfig is invalid.
  */
 export async function apiAccessFromFlags(
-  { kubeconfig, master }: { readonly kubeconfig?: string | undefined; readonly master?: string | undefined },
+  flags: Readonly<Partial<Record<'kubeconfig' | 'master' | 'api-servers-file', string | undefined>>>,
   environment: Pick<Environment, 'clock' | 'logger' | 'signal'>,
 ): Promise<RestClientOptions> {
+  const { kubeconfig, master } = flags;
   const loaded = kubeconfig === undefined ? undefined : await followKubeconfig(kubeconfig, environment);
   const server = master ?? loaded?.server;
   if (server === undefined) throw new UsageError('required flag: --kubeconfig');
-  return { ...loaded, server };
+  return await withFailover({ ...loaded, server }, flags['api-servers-file'], environment);
 }

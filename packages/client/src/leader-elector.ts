@@ -1,5 +1,5 @@
 import { formatMicroTime, isNotFound, leases, StatusError, type Lease } from '@naru/api';
-import { backoffMs, systemClock, type Clock, type Logger } from '@naru/component';
+import { backoffMs, leaderStatus, systemClock, type Clock, type Logger, type Registry } from '@naru/component';
 import type { Client } from './client.ts';
 import { RestClient, type RestClientOptions } from './rest-client.ts';
 
@@ -19,6 +19,8 @@ export interface LeaderElectorOptions {
   readonly logger: Logger;
   readonly clock?: Clock;
   readonly random?: () => number;
+  /** Receives `leader_election_master_status`. */
+  readonly registry?: Registry | undefined;
 }
 
 export type LeaseTimes = Required<Pick<LeaderElectorOptions, 'leaseDurationMs' | 'renewDeadlineMs' | 'retryPeriodMs'>>;
@@ -77,6 +79,7 @@ export class LeaderElector {
   readonly #leaseDurationMs: number;
   readonly #renewDeadlineMs: number;
   readonly #retryPeriodMs: number;
+  readonly #status: ReturnType<typeof leaderStatus> | undefined;
   #observed: Lease | undefined;
   #observedMs = 0;
 
@@ -92,6 +95,7 @@ export class LeaderElector {
       retryPeriodMs: this.#retryPeriodMs,
     });
     if (invalid !== undefined) throw new RangeError(invalid);
+    this.#status = options.registry && leaderStatus(options.registry, options.name);
   }
 
   /** The last observed holder of the Lease; '' if none is known. */
@@ -112,6 +116,7 @@ export class LeaderElector {
     const { logger, identity, name } = this.#options;
     if (!(await this.#acquire(signal))) return 'stopped';
     logger.info({ identity, lease: name }, 'became leader');
+    this.#status?.set(1);
     const term = new AbortController();
     const leading = lead(AbortSignal.any([signal, term.signal]));
     // The term ends when the Lease is lost, `signal` aborts, or `lead` returns or fails.
@@ -124,6 +129,7 @@ export class LeaderElector {
       ),
     ]);
     if (ended === 'lost') logger.warn({ identity, lease: name }, 'leadership lost');
+    this.#status?.set(0);
     term.abort(new Error('leadership ended'));
     await renewing;
     if (ended === 'lost') {

@@ -18,11 +18,14 @@ import {
   RenewedConnections,
   systemClock,
   type Clock,
+  type Connect,
+  type RestClientMetrics,
   TokenFile,
   trustedAuthorities,
   type TlsMaterial,
 } from '@naru/component';
-import { Agent, errors } from 'undici';
+import { StreamDispatcher } from '@naru/component/stream-dispatcher';
+import { Agent, errors, type Dispatcher } from 'undici';
 import { newConnector } from './connector.ts';
 import { patchTypes } from './client.ts';
 import type {
@@ -32,18 +35,36 @@ import type {
   NamespaceOptions,
   PatchOptions,
   PatchType,
+  RawOptions,
   SubresourceOptions,
   WatchEvent,
   WatchOptions,
 } from './client.ts';
 import { parseList } from './list-parser.ts';
+import { MeasuredDispatcher } from './measured-dispatcher.ts';
 import { splitLines } from './split-lines.ts';
+
+/** The server for one request. Dispose of it when the request has ended. */
+export interface Route extends Disposable {
+  readonly origin: string;
+  /** Aborts if the request must leave that server. */
+  readonly signal: AbortSignal;
+}
+
+/** Chooses among several API servers; see `withFailover`. */
+export interface ServerChoice {
+  route(kind: 'call' | 'watch'): Route;
+}
 
 export interface RestClientOptions {
   /** The API server's URL, such as `https://127.0.0.1:6443`, optionally with a path prefix. */
   readonly server: string;
+  /** Replaces the scheme, host and port of `server` for each request. */
+  readonly serverChoice?: ServerChoice;
   /** The cluster CA and, for certificate authentication, the client certificate and key. */
   readonly tls?: TlsMaterial | DynamicTls;
+  /** Opens connections to a server in this thread: plain HTTP, with no timeout but `timeoutMs`. Default: TCP to `server`. */
+  readonly connect?: Connect;
   readonly bearerToken?: string;
   /** Path of a token file that is reread periodically; takes precedence over `bearerToken`. */
   readonly bearerTokenFile?: string;
@@ -53,6 +74,7 @@ export interface RestClientOptions {
   readonly tlsServerName?: string;
   readonly insecureSkipTlsVerify?: boolean;
   readonly userAgent?: string;
+  readonly metrics?: RestClientMetrics | undefined;
   /** Connection pool size; further requests queue. Each watch has its own connection outside the pool. Default 32. */
   readonly connections?: number;
   /** Whether a 5xx response replaces the pooled connections, so that new ones may reach another server. Default false. */
@@ -101,8 +123,8 @@ export class RestClient implements Client, AsyncDisposable {
   readonly #prefix: string;
   readonly #headers: Readonly<Record<string, string>>;
   readonly #tokenFile: TokenFile | undefined;
-  readonly #calls: RenewedConnections<Agent>;
-  readonly #watches: RenewedConnections<Agent>;
+  readonly #calls: RenewedConnections<Dispatcher>;
+  readonly #watches: RenewedConnections<Dispatcher>;
 
   constructor(options: RestClientOptions) {
     this.#options = options;
@@ -119,7 +141,8 @@ export class RestClient implements Client, AsyncDisposable {
         ? undefined
         : new TokenFile(options.bearerTokenFile, options.clock ?? systemClock);
     const isChecked = url.protocol === 'https:' && options.insecureSkipTlsVerify !== true;
-    const agentOf = (material: TlsMaterial, connections: number | null): Agent => {
+    const agentOf = (material: TlsMaterial, connections: number | null): Dispatcher => {
+      if (options.connect !== undefined) return new StreamDispatcher(options.connect, connections ?? undefined);
       const connect = newConnector({
         ...material,
         ...(isChecked ? trustedAuthorities(material.ca) : {}),
@@ -129,8 +152,13 @@ export class RestClient implements Client, AsyncDisposable {
       return new Agent({ connect, connections, allowH2: false });
     };
     const tls = DynamicTls.of(options.tls ?? {});
-    this.#calls = new RenewedConnections(tls, (material) => agentOf(material, options.connections ?? 32));
-    this.#watches = new RenewedConnections(tls, (material) => agentOf(material, null));
+    const { metrics, connections = 32 } = options;
+    const poolOf = (material: TlsMaterial, isForWatches: boolean): Dispatcher => {
+      const agent = agentOf(material, isForWatches ? null : connections);
+      return metrics === undefined ? agent : new MeasuredDispatcher(agent, { metrics, isForWatches });
+    };
+    this.#calls = new RenewedConnections(tls, (material) => poolOf(material, false));
+    this.#watches = new RenewedConnections(tls, (material) => poolOf(material, true));
   }
 
   async #headersNow(): Promise<Readonly<Record<string, string>>> {
@@ -169,14 +197,15 @@ export class RestClient implements Client, AsyncDisposable {
       (options.timeoutSeconds ?? WATCH_TIMEOUT_SECONDS_MAX) * 1000 + (this.#options.watchGraceMs ?? 30_000);
     const bookmarkMs = this.#options.bookmarkTimeoutMs ?? BOOKMARK_TIMEOUT_MS;
     const isKeptAlive = options.allowWatchBookmarks === true && bookmarkMs < endsMs;
+    using route = this.#options.serverChoice?.route('watch');
     const { statusCode, body } = await this.#watches.current.request({
-      origin: this.#origin,
+      origin: route?.origin ?? this.#origin,
       path: `${this.#prefix}${pathOf(resource, { namespace: options.namespace })}${query}`,
       method: 'GET',
       headers: { ...(await this.#headersNow()), ...(options.metadataOnly === true ? { accept: METADATA_ACCEPT } : {}) },
       headersTimeout: this.#options.requestTimeoutMs ?? READ_TIMEOUT_MS,
       bodyTimeout: isKeptAlive ? bookmarkMs : endsMs,
-      ...(options.signal === undefined ? {} : { signal: options.signal }),
+      ...anySignal(route?.signal, options.signal),
     });
     if (statusCode !== 200) throw statusErrorOf(statusCode, await body.text());
     try {
@@ -236,7 +265,11 @@ export class RestClient implements Client, AsyncDisposable {
     options: PatchOptions = {},
   ): Promise<Stored<T>> {
     const path = pathOf(resource, { namespace: options.namespace, name, subresource: options.subresource });
-    const query = queryOf({ fieldManager: options.fieldManager, force: options.force });
+    const query = queryOf({
+      fieldManager: options.fieldManager,
+      force: options.force,
+      fieldValidation: options.fieldValidation,
+    });
     return (await this.#call('PATCH', `${path}${query}`, {
       ...options,
       body: patch,
@@ -261,7 +294,7 @@ export class RestClient implements Client, AsyncDisposable {
     await this.#call('DELETE', path, { ...options, accept: METADATA_LIST_ACCEPT, read: discard });
   }
 
-  async raw(method: string, path: string, options: CallOptions & { readonly body?: unknown } = {}): Promise<unknown> {
+  async raw(method: string, path: string, options: RawOptions = {}): Promise<unknown> {
     return await this.#call(method, path, options);
   }
 
@@ -272,17 +305,17 @@ export class RestClient implements Client, AsyncDisposable {
   async #call(method: string, path: string, options: RequestOptions): Promise<unknown> {
     const { requestTimeoutMs, timeoutMs } = this.#options;
     const silentMs = requestTimeoutMs ?? (method === 'GET' ? READ_TIMEOUT_MS : REQUEST_TIMEOUT_MS);
-    const deadline = timeoutMs === undefined ? undefined : AbortSignal.timeout(timeoutMs);
-    const signals = [deadline, options.signal].filter((each) => each !== undefined);
+    using deadline = timeoutMs === undefined ? undefined : newDeadline(timeoutMs);
     const headers = {
       ...(await this.#headersNow()),
       ...(options.accept === undefined ? {} : { accept: options.accept }),
       ...(options.body === undefined ? {} : { 'content-type': options.contentType ?? 'application/json' }),
     };
+    using route = this.#options.serverChoice?.route('call');
     const agent = this.#calls.current;
     try {
       const answer = await agent.request({
-        origin: this.#origin,
+        origin: route?.origin ?? this.#origin,
         path: `${this.#prefix}${path}`,
         method,
         headers,
@@ -291,7 +324,7 @@ export class RestClient implements Client, AsyncDisposable {
         reset: false,
         headersTimeout: silentMs,
         bodyTimeout: silentMs,
-        ...(signals.length === 0 ? {} : { signal: signals.length === 1 ? signals[0] : AbortSignal.any(signals) }),
+        ...anySignal(deadline?.signal, route?.signal, options.signal),
       });
       const { statusCode } = answer;
       const succeeded = statusCode >= 200 && statusCode <= 299;
@@ -302,10 +335,26 @@ export class RestClient implements Client, AsyncDisposable {
       return String(answer.headers['content-type'] ?? '').startsWith('application/json') ? parseJson(text) : text;
     } catch (error) {
       // After a timeout, replace all pooled connections, because they may lead to the same hung server.
-      if (deadline?.aborted === true || error instanceof errors.HeadersTimeoutError) this.#calls.renew(agent);
+      if (deadline?.signal.aborted === true || error instanceof errors.HeadersTimeoutError) this.#calls.renew(agent);
       throw error;
     }
   }
+}
+
+/** The `signal` option of a request that any of the given signals aborts. */
+function anySignal(...candidates: readonly (AbortSignal | undefined)[]): { readonly signal?: AbortSignal } {
+  const signals = candidates.filter((each) => each !== undefined);
+  const [first] = signals;
+  return first === undefined ? {} : { signal: signals.length === 1 ? first : AbortSignal.any(signals) };
+}
+
+/** Like `AbortSignal.timeout`, but disposal cancels the timer. */
+function newDeadline(ms: number): Disposable & { readonly signal: AbortSignal } {
+  const late = new AbortController();
+  const cancel = systemClock.after(ms, () =>
+    late.abort(new DOMException('The operation was aborted due to timeout', 'TimeoutError')),
+  );
+  return { signal: late.signal, [Symbol.dispose]: cancel };
 }
 
 /** Sets the resource's apiVersion and kind on list items, which lack them, and on PartialObjectMetadata objects. */

@@ -4,6 +4,7 @@ import {
   DynamicTls,
   invalidArgument,
   parseBindAddress,
+  realTime,
   UsageError,
   type Environment,
   type FlagTable,
@@ -90,7 +91,7 @@ export async function healthServingOf(
     secureServing: {
       host,
       port,
-      tls: await servingCertificate(values, { name, nowMs: environment.clock.now() }),
+      tls: await servingCertificate(values, { name, nowMs: realTime(environment.clock).now() }),
       clientCA: await readFlag(values, 'client-ca-file', readAuthority),
       frontProxyCA: await readFlag(values, 'requestheader-client-ca-file', readAuthority),
       frontProxyNames: values['requestheader-allowed-names'] ?? [],

@@ -1,5 +1,6 @@
 import type { KubeObject, Resource } from '@naru/api';
-import type { Informer, InformerFactory, InformerOptions } from './informer.ts';
+import type { InformerFactory, InformerOptions } from './informer.ts';
+import { InformerScope } from './informer-scope.ts';
 import { SharedInformer, type SharedInformerDependencies } from './shared-informer.ts';
 
 /**
@@ -14,7 +15,7 @@ export class SharedInformerFactory implements InformerFactory {
     this.#dependencies = dependencies;
   }
 
-  informer<T extends KubeObject>(resource: Resource<T>, options: InformerOptions<T> = {}): Informer<T> {
+  informer<T extends KubeObject>(resource: Resource<T>, options: InformerOptions<T> = {}): SharedInformer<T> {
     const key = informerKey(resource, options);
     const known = this.#informers.get(key) as SharedInformer<T> | undefined;
     if (known !== undefined) {
@@ -26,8 +27,13 @@ export class SharedInformerFactory implements InformerFactory {
     return informer;
   }
 
-  find<T extends KubeObject>(resource: Resource<T>): Informer<T> | undefined {
+  find<T extends KubeObject>(resource: Resource<T>): SharedInformer<T> | undefined {
     return this.#informers.get(informerKey(resource, {})) as SharedInformer<T> | undefined;
+  }
+
+  /** A view whose handlers are removed on its disposal, while the informers keep running. */
+  scope(): InformerFactory {
+    return new InformerScope(this);
   }
 
   start(signal: AbortSignal): void {

@@ -1,5 +1,5 @@
 import { isGone, isNotFound, isStatusError, keyOf, type KubeObject, type Resource, type Stored } from '@naru/api';
-import { backoffMs, type Clock, type Logger } from '@naru/component';
+import { backoffMs, realTime, type Clock, type Logger } from '@naru/component';
 import type { Client } from './client.ts';
 import { Indexer } from './indexer.ts';
 import type { Informer, InformerHandlers, InformerOptions } from './informer.ts';
@@ -48,7 +48,7 @@ export class SharedInformer<T extends KubeObject> implements Informer<T> {
   readonly #options: InformerOptions<T>;
   readonly #dependencies: SharedInformerDependencies;
   readonly #indexer: Indexer<Stored<T>>;
-  readonly #handlers: InformerHandlers<T>[] = [];
+  #handlers: readonly InformerHandlers<T>[] = [];
   readonly #stop = new AbortController();
   readonly #synced = Promise.withResolvers<void>();
   #hasSynced = false;
@@ -93,9 +93,13 @@ export class SharedInformer<T extends KubeObject> implements Informer<T> {
   }
 
   addHandlers(handlers: InformerHandlers<T>): void {
-    this.#handlers.push(handlers);
+    this.#handlers = [...this.#handlers, handlers];
     if (handlers.added === undefined) return;
     for (const object of this.#indexer.list()) this.#guarded('handler', object, () => handlers.added?.(object));
+  }
+
+  removeHandlers(handlers: InformerHandlers<T>): void {
+    this.#handlers = this.#handlers.filter((each) => each !== handlers);
   }
 
   start(signal: AbortSignal): void {
@@ -152,7 +156,9 @@ export class SharedInformer<T extends KubeObject> implements Informer<T> {
           { resource: this.resource.resource, err: error, delayMs },
           'list or watch failed, retrying',
         );
-        await clock.sleep(delayMs, { signal }).catch(() => {});
+        await realTime(clock)
+          .sleep(delayMs, { signal, kind: 'retry' })
+          .catch(() => {});
       }
     }
     this.#synced.reject(signal.reason);
@@ -191,7 +197,8 @@ export class SharedInformer<T extends KubeObject> implements Informer<T> {
   }
 
   async #watch(signal: AbortSignal): Promise<void> {
-    const { client, clock, random = Math.random } = this.#dependencies;
+    const { client, random = Math.random } = this.#dependencies;
+    const clock = realTime(this.#dependencies.clock);
     const startedMs = clock.monotonic();
     let events = 0;
     const watch = client.watch(this.resource, {

@@ -47,6 +47,18 @@ await t.test('EventRecorder', async (t) => {
     ]);
   });
 
+  await t.test('keeps the events of two recorders about one object in the same millisecond', async (t) => {
+    for (const reason of ['Scheduled', 'Started']) {
+      await using recording = recorder();
+      recording.event(pod, { type: 'Normal', reason, message: '' });
+      await recording.flushed();
+    }
+    t.same(
+      (await stored()).map(({ reason }) => reason),
+      ['Scheduled', 'Started'],
+    );
+  });
+
   await t.test('puts events of what has no namespace into default', async (t) => {
     await using recording = recorder();
     const node = { apiVersion: 'v1', kind: 'Node', metadata: { name: 'n1' } };

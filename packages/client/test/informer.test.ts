@@ -250,3 +250,26 @@ await t.test(
     );
   },
 );
+
+await t.test(
+  'a scope gets the cache at its start and no events after its disposal, without another list',
+  async (t) => {
+    await using server = new FakeApiServer();
+    await using client = new RestClient({ server: await server.start() });
+    await using factory = new SharedInformerFactory({ client, clock: new VirtualClock(), logger: silentLogger() });
+    await client.create(configMaps, configMap('a', '1'));
+    const events: string[] = [];
+    for (const name of ['first', 'second']) {
+      await using scope = factory.scope();
+      const informer = scope.informer(configMaps);
+      informer.addHandlers({ added: ({ metadata }) => events.push(`${name} added ${metadata.name}`) });
+      events.push(`${name} starts`);
+      scope.start(new AbortController().signal);
+      await scope.synced();
+    }
+    await client.create(configMaps, configMap('b', '1'));
+    await eventually(() => factory.informer(configMaps).list().length === 2);
+    t.strictSame(events, ['first starts', 'first added a', 'second starts', 'second added a']);
+    t.equal(server.requests.filter(({ method, query }) => method === 'GET' && !query.has('watch')).length, 1);
+  },
+);

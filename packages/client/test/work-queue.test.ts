@@ -5,6 +5,34 @@ import { eventually, VirtualClock } from '@naru/testkit';
 import { Controller, WorkQueue } from '@naru/client';
 
 await t.test('WorkQueue', async (t) => {
+  await t.test('merges two delays into the earlier deadline and the more urgent kind of timer', async (t) => {
+    const clock = new VirtualClock();
+    const timers: unknown[] = [];
+    const queue = new WorkQueue<string>({
+      clock: {
+        now: () => clock.now(),
+        monotonic: () => clock.monotonic(),
+        sleep: async (ms) => await clock.sleep(ms),
+        after(ms, fn, options) {
+          timers.push([ms, options?.kind]);
+          return clock.after(ms, fn);
+        },
+      },
+    });
+    queue.addAfter('a', 100, 'periodic');
+    queue.addAfter('a', 200, 'periodic');
+    queue.addAfter('a', 300);
+    queue.addAfter('a', 400, 'retry');
+    queue.addAfter('a', 50, 'periodic');
+    t.strictSame(timers, [
+      [100, 'periodic'],
+      [100, undefined],
+      [100, 'retry'],
+      [50, 'retry'],
+    ]);
+    t.equal(clock.pending, 1);
+  });
+
   await t.test('holds a key once, in the order of the first add', async (t) => {
     const queue = new WorkQueue<string>({ clock: new VirtualClock() });
     for (const key of ['a', 'b', 'a', 'c', 'b']) queue.add(key);

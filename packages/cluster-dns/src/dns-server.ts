@@ -12,7 +12,13 @@ const PORT_TRIES_MAX = 10;
 
 interface DnsServerOptions {
   readonly resolve: (message: Buffer, protocol: Protocol, reply: (answer: Buffer) => void) => void;
+  /** Sets SO_REUSEPORT, unless the port is 0. */
+  readonly reusePort?: boolean;
   readonly logger: Logger;
+}
+
+interface BindAddress extends HostPort {
+  readonly reusePort: boolean;
 }
 
 /** Serves DNS on one address, over UDP and TCP on the same port. */
@@ -28,10 +34,11 @@ export class DnsServer implements AsyncDisposable {
 
   /** Resolves with the bound port; port 0 picks a free one. */
   async listen({ host, port }: HostPort): Promise<number> {
+    const reusePort = this.#options.reusePort === true && port !== 0;
     for (let tries = 1; ; tries++) {
       try {
-        const free = await this.#listenUdp(host, port);
-        await this.#listenTcp(host, free);
+        const free = await this.#listenUdp({ host, port, reusePort });
+        await this.#listenTcp({ host, port: free, reusePort });
         this.#options.logger.info({ host, port: free, purpose: 'dns' }, 'listening');
         return free;
       } catch (error) {
@@ -42,18 +49,28 @@ export class DnsServer implements AsyncDisposable {
     }
   }
 
+  /** Refuses new TCP connections, or leaves them to the process that shares the port. */
+  stopAccepting(): void {
+    this.#tcp?.close();
+  }
+
+  get hasConnections(): boolean {
+    return this.#connections.size > 0;
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
     this.#udp?.close();
     this.#udp = undefined;
     const tcp = this.#tcp;
     this.#tcp = undefined;
     for (const connection of this.#connections) connection.destroy();
-    if (tcp !== undefined) await new Promise<void>((resolve) => tcp.close(() => resolve()));
+    if (tcp?.listening === true) await new Promise<void>((resolve) => tcp.close(() => resolve()));
   }
 
-  async #listenUdp(host: string, port: number): Promise<number> {
+  async #listenUdp({ host, port, reusePort }: BindAddress): Promise<number> {
     const socket = createSocket({
       type: host.includes(':') ? 'udp6' : 'udp4',
+      reusePort,
       // Destinations are always IP addresses, and Node's default lookup would delay each response by a tick.
       lookup: (address, _options, done) => done(null, address, 0),
     });
@@ -76,12 +93,12 @@ export class DnsServer implements AsyncDisposable {
     return socket.address().port;
   }
 
-  async #listenTcp(host: string, port: number): Promise<void> {
+  async #listenTcp({ host, port, reusePort }: BindAddress): Promise<void> {
     const server = createServer((socket) => this.#serve(socket));
     server.maxConnections = CONNECTIONS_MAX;
     await new Promise<void>((resolve, reject) => {
       server.once('error', reject);
-      server.listen({ host, port, exclusive: true }, resolve);
+      server.listen({ host, port, reusePort, exclusive: true }, resolve);
     });
     this.#tcp = server;
   }

@@ -52,11 +52,17 @@ export const flags = {
   'cluster-ip': {
     type: 'string',
     description:
-      'Create the Service kube-system/kube-dns with this ClusterIP, and point it at this server unless it has a selector. If unset, no Service is created.',
+      'Create the Service kube-system/kube-dns with this ClusterIP, and add this server to its endpoints unless it has a selector. If unset, no Service is created.',
   },
   'advertise-address': {
     type: 'string',
     description: 'Endpoint address of this server in the kube-dns Service; defaults to the first --bind-address.',
+  },
+  'reuse-port': {
+    type: 'boolean',
+    default: false,
+    description:
+      'Bind with SO_REUSEPORT, so that a new process can start before the old one stops. It then binds once its caches have synced. Linux only.',
   },
   'healthz-bind-address': {
     type: 'string',
@@ -148,6 +154,7 @@ export async function toOptions(values: FlagValues<typeof flags>, environment: E
     ),
     stubDomains: parseStubDomains(values['stub-domains'] ?? [], nameKey(domain)),
     cacheTtl: Math.max(0, Math.ceil(values['cache-ttl'] / 1000)),
+    reusePort: values['reuse-port'],
     healthz: parseBindAddress(values, 'healthz-bind-address'),
     api: await apiAccessFromFlags(values, environment),
   };

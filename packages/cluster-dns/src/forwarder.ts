@@ -26,6 +26,11 @@ export class Forwarder {
     this.#servers = servers;
   }
 
+  /** Whether no query is waiting for an upstream response. */
+  get isIdle(): boolean {
+    return this.#waiting === 0;
+  }
+
   /**
    * Resolves with the first upstream response that is neither SERVFAIL nor REFUSED, or else with the last of those. It carries the
    * ID of `query`. Rejects if no resolver sends a well-formed response, or if too many queries are pending.

@@ -1,13 +1,34 @@
-import { RestClient, SharedInformerFactory, withoutManagedFields, type RestClientOptions } from '@naru/client';
-import { collectProcessMetrics, HealthServer, type Component, type Environment, type HostPort } from '@naru/component';
+import { setImmediate } from 'node:timers/promises';
+import {
+  InstanceRegistry,
+  newInstanceSlice,
+  RestClient,
+  ServicePublisher,
+  SharedInformerFactory,
+  withoutManagedFields,
+  type RestClientOptions,
+} from '@naru/client';
+import {
+  collectProcessMetrics,
+  HealthServer,
+  isPortInUse,
+  RestClientMetrics,
+  type Component,
+  type Environment,
+  type HostPort,
+} from '@naru/component';
 import { Registry } from 'prom-client';
 import { ClusterCache } from './cluster-cache.ts';
 import { DnsServer } from './dns-server.ts';
 import { Forwarder } from './forwarder.ts';
 import { DnsMetrics } from './metrics.ts';
-import type { ZoneOptions } from './plan/cluster-names.ts';
+import { dnsService, type ZoneOptions } from './plan/cluster-names.ts';
+import { dnsLabels, dnsPorts, MANAGED_BY, newDnsService } from './plan/publication.ts';
 import { Resolver } from './resolver.ts';
-import { ServicePublisher } from './service-publisher.ts';
+
+/** How long a server that hands over to others waits for its TCP connections and forwarded queries. */
+const DRAIN_TIMEOUT_MS = 2000;
+const DRAIN_POLL_MS = 20;
 
 export interface DnsOptions {
   readonly api: RestClientOptions;
@@ -22,6 +43,8 @@ export interface DnsOptions {
   readonly cacheTtl?: number;
   /** ClusterIP and endpoint address of the kube-dns Service to publish; undefined publishes none. */
   readonly service: { readonly clusterIP: string; readonly address: string } | undefined;
+  /** Shares the ports with the process that this one replaces, and with its own successor. Default false. */
+  readonly reusePort?: boolean;
   /** Address of the health and metrics endpoints; undefined disables them. */
   readonly healthz: HostPort | undefined;
 }
@@ -31,52 +54,100 @@ export interface RunningDns extends Component {
   readonly ports: readonly number[];
 }
 
-/** Starts the DNS server. Resolves once it listens, before the informers have synced. */
+/** Starts the DNS server. Resolves once it listens. Unless it shares its ports, that is before the informers have synced. */
 export async function start(options: DnsOptions, environment: Environment): Promise<RunningDns> {
   const { clock, random, logger, signal } = environment;
-  const { api, zone, addresses, forward, service } = options;
+  const { api, zone, addresses, forward, service, reusePort = false } = options;
   const stop = new AbortController();
   await using cleanup = new AsyncDisposableStack();
-  const client = cleanup.use(new RestClient({ ...api, clock, userAgent: 'cluster-dns' }));
+  const registry = new Registry();
+  collectProcessMetrics(registry);
+  const client = cleanup.use(
+    new RestClient({ ...api, clock, userAgent: 'cluster-dns', metrics: new RestClientMetrics(registry) }),
+  );
   const informers = cleanup.use(
     new SharedInformerFactory({ client, clock, random, logger, transform: withoutManagedFields }),
   );
-  const registry = new Registry();
-  collectProcessMetrics(registry);
   const view = new ClusterCache(informers, logger);
+  const forwarder = forward.length === 0 ? undefined : new Forwarder(forward);
+  const stubDomains = new Map(
+    Array.from(options.stubDomains ?? [], ([domain, servers]) => [domain, new Forwarder(servers)]),
+  );
   const resolver = new Resolver({
     view,
     zone,
-    forwarder: forward.length === 0 ? undefined : new Forwarder(forward),
-    stubDomains: new Map(
-      Array.from(options.stubDomains ?? [], ([domain, servers]) => [domain, new Forwarder(servers)]),
-    ),
+    forwarder,
+    stubDomains,
     cacheTtl: options.cacheTtl,
     metrics: new DnsMetrics(registry),
     clock,
     logger,
   });
   const resolve = resolver.resolve.bind(resolver);
+  const servers = addresses.map((address) => ({
+    address,
+    server: cleanup.use(new DnsServer({ resolve, reusePort, logger })),
+  }));
   const ports: number[] = [];
-  for (const address of addresses) {
-    const server = cleanup.use(new DnsServer({ resolve, logger }));
-    ports.push(await server.listen(address));
-  }
-  if (service !== undefined) {
-    const publication = { ...service, port: ports[0] ?? 0 };
-    const publisher = new ServicePublisher({ client, informers, view, publication, logger, clock });
-    cleanup.use(publisher).start(stop.signal);
-  }
+  const publish = ({ address, clusterIP }: NonNullable<DnsOptions['service']>) => {
+    const shared = { client, informers, clock, logger, registry };
+    const identity = { lease: dnsService, id: environment.uuid(), address };
+    const instances = cleanup.use(
+      new InstanceRegistry({
+        ...shared,
+        ...identity,
+        details: () => null,
+        isDetails: (_value): _value is unknown => true,
+      }),
+    );
+    const published = newDnsService(clusterIP);
+    const ofSlice = { service: published, managedBy: MANAGED_BY, labels: dnsLabels, instance: identity };
+    const publisher = new ServicePublisher({
+      ...shared,
+      instances,
+      service: published,
+      slice: () => newInstanceSlice({ ...ofSlice, ports: dnsPorts(ports[0] ?? 0) }),
+      managers: [MANAGED_BY],
+      yieldsToSelector: true,
+    });
+    return { instances, publisher: cleanup.use(publisher) };
+  };
+  const publication = service && publish(service);
   cleanup.defer(() => stop.abort(new Error('cluster-dns is shutting down')));
   informers.start(stop.signal);
+  // A server that shares its ports gets queries at once, so it must be able to answer them.
+  if (reusePort && addresses[0] !== undefined && (await isPortInUse(addresses[0]))) await informers.synced({ signal });
+  for (const { address, server } of servers) ports.push(await server.listen(address));
+  publication?.publisher.start(stop.signal);
+  informers.synced({ signal: stop.signal }).then(
+    () => publication?.instances.start(stop.signal),
+    () => undefined,
+  );
   if (options.healthz !== undefined) {
-    const synced = (): void => {
-      if (!view.hasSynced) throw new Error('informers have not synced');
+    const readyChecks = {
+      'informer-sync': () => {
+        if (!view.hasSynced) throw new Error('informers have not synced');
+      },
+      published: () => {
+        if (publication?.publisher.hasPublished === false) throw new Error('the Service is not published yet');
+      },
     };
-    const health = new HealthServer({ ...options.healthz, logger, registry, readyChecks: { 'informer-sync': synced } });
-    await cleanup.use(health).start();
+    await cleanup.use(new HealthServer({ ...options.healthz, reusePort, logger, registry, readyChecks })).start();
   }
   signal.throwIfAborted();
+  const isBusy = (): boolean =>
+    servers.some(({ server }) => server.hasConnections) ||
+    [forwarder, ...stubDomains.values()].some((each) => each?.isIdle === false);
+  cleanup.defer(async () => {
+    const hasOthers = await publication?.instances.leave();
+    if (hasOthers === true) await publication?.publisher.withdrawn();
+    else if (!reusePort) return;
+    for (const { server } of servers) server.stopAccepting();
+    for (let ms = 0; ms < DRAIN_TIMEOUT_MS && isBusy(); ms += DRAIN_POLL_MS) await clock.sleep(DRAIN_POLL_MS);
+    // Closing a UDP socket drops its queue, so close right after the event loop has read it.
+    await setImmediate();
+    await Promise.all(servers.map(async ({ server }) => await server[Symbol.asyncDispose]()));
+  });
   const started = cleanup.move();
   return {
     ports,

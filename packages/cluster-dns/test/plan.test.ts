@@ -1,9 +1,6 @@
-import assert from 'node:assert';
 import t from 'tap';
-import type { Service } from '@naru/api';
 import { parseName, recordTypes, type RecordData } from '../src/message/resource-record.ts';
 import { lookUp } from '../src/plan/cluster-names.ts';
-import { planPublication } from '../src/plan/publication.ts';
 import { newService, newSlice, newView } from './fixtures.ts';
 
 const zone = { domain: ['cluster', 'local'], ttl: 5 };
@@ -144,22 +141,4 @@ await t.test('an answer about ports brings the addresses of who has them', async
     additionals.map((each) => `${each.name[0]} ${text(each.data)}`),
     ['db-0 10.244.1.3', 'db-0 fd00::1:3', '10-244-2-4 10.244.2.4'],
   );
-});
-
-await t.test('the Service that leads to the server is made, kept, and left to others who serve it', (t) => {
-  const publication = { clusterIP: '10.96.0.10', address: '172.30.0.254', port: 6446 };
-  const first = planPublication({ service: undefined, slice: undefined }, publication);
-  assert(first.kind === 'createService');
-  const { service } = first;
-  const second = planPublication({ service, slice: undefined }, publication);
-  assert(second.kind === 'createSlice');
-  const { slice } = second;
-  t.equal(planPublication({ service, slice }, publication).kind, 'none');
-  const moved = planPublication({ service, slice }, { ...publication, port: 6546 });
-  t.equal(moved.kind === 'updateSlice' && moved.slice.ports?.[0]?.port, 6546);
-  t.equal(planPublication({ service, slice }, { ...publication, address: 'fd00::1' }).kind, 'deleteSlice');
-  const others: Service = { ...service, spec: { ...service.spec, selector: { 'k8s-app': 'kube-dns' } } };
-  t.equal(planPublication({ service: others, slice }, publication).kind, 'deleteSlice');
-  t.equal(planPublication({ service: others, slice: undefined }, publication).kind, 'none');
-  t.end();
 });

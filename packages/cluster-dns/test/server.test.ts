@@ -5,9 +5,10 @@ import { once } from 'node:events';
 import fc from 'fast-check';
 import t, { type Test } from 'tap';
 import { endpointSlices, services } from '@naru/api';
-import { RestClient } from '@naru/client';
+import { loadKubeconfig, RestClient } from '@naru/client';
 import { silentLogger, systemClock } from '@naru/component';
-import { eventually, FakeApiServer, testEnvironment } from '@naru/testkit';
+import { startCluster } from '@naru/naru';
+import { eventually, testEnvironment } from '@naru/testkit';
 import { Registry } from 'prom-client';
 import { DnsServer } from '../src/dns-server.ts';
 import { Forwarder } from '../src/forwarder.ts';
@@ -203,19 +204,25 @@ await t.test('a repeated query gets its own id, and several addresses still take
 });
 
 await t.test('the server follows the cluster, makes its Service, and goes on without an API server', async (t) => {
-  const api = new FakeApiServer();
-  const server = await api.start();
-  const client = new RestClient({ server });
-  t.teardown(async () => await Promise.all([client[Symbol.asyncDispose](), api[Symbol.asyncDispose]()]));
+  await using cluster = await startCluster({ nodes: 0 });
+  const api = await loadKubeconfig(cluster.kubeconfigPath);
+  await using client = new RestClient(api);
   const options = { namespace: 'default' };
-  await client.create(services, newService('web', { clusterIP: '10.96.0.7', ports: [{ port: 80 }] }), options);
+  const createService = async (name: string, clusterIP: string): Promise<unknown> =>
+    await cluster.apply({
+      apiVersion: 'v1',
+      kind: 'Service',
+      metadata: { name },
+      spec: { clusterIP, ports: [{ port: 80 }] },
+    });
+  await createService('web', '127.1.0.7');
   const running = await start(
     {
-      api: { server },
+      api,
       zone: { domain: ['cluster', 'local'], ttl: 5 },
       addresses: [{ host: '127.0.0.1', port: 0 }],
       forward: [],
-      service: { clusterIP: '10.96.0.10', address: '127.0.0.1' },
+      service: { clusterIP: '127.1.0.10', address: '127.0.0.1' },
       healthz: undefined,
     },
     testEnvironment(),
@@ -224,18 +231,18 @@ await t.test('the server follows the cluster, makes its Service, and goes on wit
   const resolver = new dns.Resolver({ timeout: 1000, tries: 1 });
   resolver.setServers([`127.0.0.1:${running.ports[0]}`]);
   const resolve = async (name: string): Promise<string[]> => await resolver.resolve4(`${name}.svc.cluster.local`);
-  await eventually(async () => t.same(await resolve('web.default'), ['10.96.0.7']));
-  await eventually(async () => t.same(await resolve('kube-dns.kube-system'), ['10.96.0.10']));
+  await eventually(async () => t.same(await resolve('web.default'), ['127.1.0.7']));
+  await eventually(async () => t.same(await resolve('kube-dns.kube-system'), ['127.1.0.10']));
   const slice = await eventually(
-    async () => await client.get(endpointSlices, 'kube-dns', { namespace: 'kube-system' }),
+    async () => await client.get(endpointSlices, 'kube-dns-127-0-0-1', { namespace: 'kube-system' }),
   );
   t.equal(slice.ports?.[0]?.port, running.ports[0]);
   await t.rejects(resolve('late.default'), { code: 'ENOTFOUND' });
-  await client.create(services, newService('late', { clusterIP: '10.96.0.8', ports: [{ port: 80 }] }), options);
-  await eventually(async () => t.same(await resolve('late.default'), ['10.96.0.8']));
-  t.same(await resolve('web.default'), ['10.96.0.7']);
+  await createService('late', '127.1.0.8');
+  await eventually(async () => t.same(await resolve('late.default'), ['127.1.0.8']));
+  t.same(await resolve('web.default'), ['127.1.0.7']);
   await client.delete(services, 'web', options);
   await eventually(async () => (await resolve('web.default').catch(() => [])).length === 0);
-  await api[Symbol.asyncDispose]();
-  t.same(await resolve('late.default'), ['10.96.0.8']);
+  await cluster.stop();
+  t.same(await resolve('late.default'), ['127.1.0.8']);
 });

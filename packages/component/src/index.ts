@@ -1,11 +1,19 @@
 export { kubeconfigTls, readKubeconfig, type KubeconfigContext } from './configuration/kubeconfig.ts';
+export { readServerList, ServerList } from './configuration/server-list.ts';
 export { syncDirectory, writeDurably, writeDurablySync } from './durable-file.ts';
+export { acceptStream, type Connect } from './http/connect.ts';
 export { hopByHopHeaders } from './http/hop-by-hop-headers.ts';
 export { http, https, keepParsingWhilePaused, refusePlainHttp, withoutSchemas } from './http/http.ts';
-export { listen } from './http/listen.ts';
+export { isPortInUse, listen } from './http/listen.ts';
 export { cachedLookup, rememberingLookup } from './http/name-lookup.ts';
 export { sharePort } from './http/shared-port.ts';
 export { onUpgrade, upgradeResponse } from './http/upgrades.ts';
+export { leaderStatus } from './metrics/leader-election-metrics.ts';
+export { collectProcessMetrics } from './metrics/process-metrics.ts';
+export { checkpointMetrics } from './metrics/registry.ts';
+export { RestClientMetrics } from './metrics/rest-client-metrics.ts';
+export { WorkQueueMetrics } from './metrics/work-queue-metrics.ts';
+export type { Registry } from 'prom-client';
 export { CertificateAuthority } from './pki/certificate-authority.ts';
 export { alternativeNames, CertificateSigner, newCertificateRequest, selfSign } from './pki/certificate-issuing.ts';
 export type { AlternativeName, CertificateProfile, KeyPairPem, SubjectFields } from './pki/certificate-issuing.ts';
@@ -43,10 +51,10 @@ export type { FlagDefinition, FlagTable, FlagValues, GivenFlags } from './proces
 export { HealthServer, type HealthCheck, type HealthServerOptions } from './process/health-server.ts';
 export { formatHostPort, parseHostPort, type HostPort } from './process/host-port.ts';
 export { createLogger, logLevels, silentLogger, type Logger, type LogLevel } from './process/logger.ts';
-export { collectProcessMetrics } from './process/process-metrics.ts';
 export { logFlags, runMain, type Component, type MainOptions } from './process/run-main.ts';
 export { backoffMs, type BackoffOptions } from './time/backoff.ts';
-export { systemClock, type Cancel, type Clock } from './time/clock.ts';
+export { systemClock, type Cancel, type Clock, type TimerKind, type TimerOptions } from './time/clock.ts';
+export { clusterTime, realTime, type VirtualTime, type Work } from './time/virtual-time.ts';
 export { ExpiringCache } from './time/expiring-cache.ts';
 export { TurnBarrier } from './time/turn-barrier.ts';
 export { gitVersion, kubernetesRelease, kubernetesVersion, naruVersion } from './version.ts';
@@ -65,3 +73,4 @@ export {
   uniqueVolumeNameOf,
   unmountBelow,
 } from '@naru/node';
+export { Suspender, type Suspendable } from './suspender.ts';

@@ -87,10 +87,10 @@ const controllers: Readonly<Record<string, MakeControlLoop>> = {
   'ttl-controller': (context) => new TtlController(context),
   'ttl-after-finished-controller': (context) => new TtlAfterFinishedController(context),
   'service-cidr-controller': (context) => new ServiceCidrsController(context),
-  'service-lb-controller': (context) =>
-    context.options.loadBalancerCidr === undefined
-      ? undefined
-      : new ServiceLbController(context, context.options.loadBalancerCidr),
+  'service-lb-controller': (context) => {
+    const { loadBalancerCidr: cidr, loadBalancerPool: pool } = context.options;
+    return cidr === undefined && (pool ?? []).length === 0 ? undefined : new ServiceLbController(context, cidr, pool);
+  },
   'resourcequota-controller': (context) => new ResourceQuotaController(context),
   'certificatesigningrequest-signing-controller': (context) =>
     context.options.signing === undefined ? undefined : new CsrSigningController(context, context.options.signing),
@@ -166,6 +166,11 @@ const aliases: Readonly<Record<string, string>> = {
  * @throws UsageError for an unknown controller name.
  */
 export function selectControllers(selection: readonly string[]): readonly MakeControlLoop[] {
+  return selectedControllerNames(selection).flatMap((name) => controllers[name] ?? []);
+}
+
+/** The canonical names of the controllers that `--controllers` selects. @throws UsageError for an unknown name. */
+export function selectedControllerNames(selection: readonly string[]): readonly string[] {
   const all = selection.includes('*');
   const on = new Set<string>();
   const off = new Set<string>();
@@ -179,7 +184,7 @@ export function selectControllers(selection: readonly string[]): readonly MakeCo
       );
     (each.startsWith('-') ? off : on).add(name);
   }
-  return Object.entries(controllers)
-    .filter(([name]) => !off.has(name) && ((all && !offByDefault.has(name)) || on.has(name)))
-    .map(([, make]) => make);
+  return Object.keys(controllers).filter(
+    (name) => !off.has(name) && ((all && !offByDefault.has(name)) || on.has(name)),
+  );
 }

@@ -1,9 +1,10 @@
 import { createPrivateKey, type KeyObject } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
-import { parseCidr, type Cidr } from '@naru/api';
+import { parseCidr, parsePoolRange, POOL_RANGE_RULE, type Cidr, type IpRange } from '@naru/api';
 import {
   defaultLeaderElection,
-  followKubeconfig,
+  apiAccessFromFlags,
+  apiServersFlag,
   healthServingOf,
   leaderElectionFlags,
   leaderElectionOf,
@@ -29,6 +30,7 @@ export const legacyTokenGate = 'LegacyServiceAccountTokenNoAutoGeneration';
 
 export const controllerManagerFlags = {
   kubeconfig: { type: 'string', required: true, description: 'Kubeconfig file for connecting to the API server.' },
+  ...apiServersFlag,
   controllers: {
     type: 'list',
     default: ['*'],
@@ -63,6 +65,11 @@ export const controllerManagerFlags = {
     default: '',
     description:
       'CIDR from which LoadBalancer Services without a loadBalancerClass get their IPs; empty leaves them to another controller.',
+  },
+  'load-balancer-pool': {
+    type: 'list',
+    description:
+      "IPv4 ranges (CIDR or FIRST-LAST) on the nodes' LAN, which kube-proxy announces. Services then get an IP from --load-balancer-cidr only by requesting it.",
   },
   'local-storage-class': {
     type: 'string',
@@ -218,8 +225,14 @@ export async function toOptions(
       environment,
     )),
     ...(await controllerOptionsOf(values)),
-    api: await followKubeconfig(values.kubeconfig, environment),
+    api: await apiAccessFromFlags(values, environment),
   };
+}
+
+function parseLoadBalancerRange(text: string): IpRange {
+  const range = parsePoolRange(text);
+  if (range === undefined) throw invalidArgument('load-balancer-pool', text, POOL_RANGE_RULE);
+  return range;
 }
 
 function parseLoadBalancerCidr(text: string): Cidr | undefined {
@@ -264,6 +277,7 @@ async function controllerOptionsOf(values: Values): Promise<ControllerManagerOpt
     serviceCidrs,
     nodeCidrMaskSize: values['node-cidr-mask-size'],
     loadBalancerCidr: parseLoadBalancerCidr(values['load-balancer-cidr']),
+    loadBalancerPool: (values['load-balancer-pool'] ?? []).map(parseLoadBalancerRange),
     localStorageClass: values['local-storage-class'],
     podAutoscaler: {
       syncPeriodMs: values['horizontal-pod-autoscaler-sync-period'],

@@ -1,4 +1,4 @@
-export { selectControllers } from './controllers.ts';
+export { selectControllers, selectedControllerNames } from './controllers.ts';
 export type { ControllerContext, ControlLoop } from './controller-context.ts';
 export { startControllerManager } from './deprecated.ts';
 export { controllerManagerFlags } from './flags.ts';

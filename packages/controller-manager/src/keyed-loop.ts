@@ -13,6 +13,7 @@ export abstract class KeyedLoop implements ControlLoop {
       ...options,
       clock: context.clock,
       logger: context.logger,
+      registry: context.registry,
       reconcile: async (key, { signal }) => await this.reconcile(key, signal),
     });
   }

@@ -1,5 +1,5 @@
 import type { KeyObject } from 'node:crypto';
-import type { Cidr } from '@naru/api';
+import type { Cidr, IpRange } from '@naru/api';
 import type { DynamicTls } from '@naru/component';
 import type { SigningOptions } from './certificates/signing-flags.ts';
 
@@ -33,6 +33,8 @@ export interface ControllerManagerOptions {
   readonly nodeCidrMaskSize: number;
   /** Address pool for LoadBalancer Services. Undefined leaves them to another controller. */
   readonly loadBalancerCidr: Cidr | undefined;
+  /** LAN addresses, which are allocated instead and published for the nodes to announce. Empty withdraws a published pool. */
+  readonly loadBalancerPool?: readonly IpRange[];
   /** StorageClass whose volumes are provisioned as directories on nodes. '' disables the provisioner. */
   readonly localStorageClass: string;
   readonly podAutoscaler: {

@@ -14,12 +14,16 @@ import {
   type SecureServingOptions,
 } from '@naru/client';
 import {
+  checkpointMetrics,
   collectProcessMetrics,
   DynamicTls,
   HealthServer,
+  RestClientMetrics,
+  Suspender,
   type Component,
   type Environment,
   type HostPort,
+  type Suspendable,
   type TlsMaterial,
 } from '@naru/component';
 import { Registry } from 'prom-client';
@@ -53,7 +57,7 @@ export interface ServerOptions extends Partial<
     | undefined;
 }
 
-export interface ControllerManager extends Component {
+export interface ControllerManager extends Component, Suspendable {
   /** Port of the health and metrics server, if there is one. */
   readonly healthzPort: number | undefined;
 }
@@ -72,16 +76,17 @@ export async function start(serverOptions: ServerOptions, environment: Environme
   const make = selectControllers(controllers);
   const options = withDefaults(settings);
   await using cleanup = new AsyncDisposableStack();
-  const access = { ...api, clock, userAgent: NAME };
+  const registry = new Registry();
+  collectProcessMetrics(registry);
+  const access = { ...api, clock, userAgent: NAME, metrics: new RestClientMetrics(registry) };
   const client = cleanup.use(new RestClient(access));
   const { leaderElect, resourceNamespace: namespace, resourceName: name, ...times } = leaderElection;
   const leaseClient = cleanup.use(newLeaderElectionClient(access, times));
   const identity = `${hostname()}_${environment.uuid()}`;
   const elector = leaderElect
-    ? new LeaderElector({ ...times, client: leaseClient, namespace, name, identity, logger, clock, random })
+    ? new LeaderElector({ ...times, client: leaseClient, namespace, name, identity, logger, clock, random, registry })
     : undefined;
-  const registry = new Registry();
-  collectProcessMetrics(registry);
+  const resetMetrics = checkpointMetrics(registry);
   const healthzPort = await cleanup.use(healthz && new HealthServer({ ...healthz, registry, logger }))?.start();
   cleanup.use(secureServing && (await serveSecurely({ ...secureServing, registry }, environment)));
   environment.signal.throwIfAborted();
@@ -90,11 +95,15 @@ export async function start(serverOptions: ServerOptions, environment: Environme
   const { signal } = stop;
   for (const each of new Set([options.rootCa, ...(options.signing?.signers.values() ?? [])]))
     void each?.follow({ clock, logger }, signal);
+  const suspender = new Suspender();
   const run = async (leading: AbortSignal): Promise<void> => {
-    // Each leadership term registers its metrics again.
-    registry.clear();
-    collectProcessMetrics(registry);
-    await runControllers(make, { client, clock, random, logger, registry, options }, leading);
+    await using shared = new SharedInformerFactory({ client, clock, random, logger, transform: withoutManagedFields });
+    await suspender.run(async (active) => {
+      // New controllers register their metrics again.
+      resetMetrics();
+      await using informers = shared.scope();
+      await runControllers(make, { client, informers, clock, random, logger, registry, options }, active);
+    }, leading);
   };
   const running = elector === undefined ? run(signal) : leadWheneverElected(elector, run, signal);
   // `running` resolves only on disposal, which is not a failure.
@@ -104,6 +113,8 @@ export async function start(serverOptions: ServerOptions, environment: Environme
   return {
     failed,
     healthzPort,
+    suspend: async () => await suspender.suspend(),
+    resume: async () => await suspender.resume(),
     async [Symbol.asyncDispose]() {
       stop.abort(new Error('the controller manager is disposed'));
       await running.catch(() => {});
@@ -142,18 +153,14 @@ async function leadWheneverElected(
 /** Runs the controllers until `signal` aborts, then waits for in-flight work to finish. */
 async function runControllers(
   make: ReturnType<typeof selectControllers>,
-  base: Omit<ControllerContext, 'informers' | 'recorder'>,
+  base: Omit<ControllerContext, 'recorder'>,
   signal: AbortSignal,
 ): Promise<void> {
-  const { client, clock, random, logger } = base;
+  const { client, clock, logger } = base;
   await using stack = new AsyncDisposableStack();
   const recorders = new Map<string, EventRecorder>();
-  const informers = stack.use(
-    new SharedInformerFactory({ client, clock, random, logger, transform: withoutManagedFields }),
-  );
   const context: ControllerContext = {
     ...base,
-    informers,
     recorder(component) {
       const recorder = recorders.get(component) ?? stack.use(new EventRecorder({ client, component, logger, clock }));
       recorders.set(component, recorder);

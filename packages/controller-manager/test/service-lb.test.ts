@@ -1,5 +1,16 @@
 import t from 'tap';
-import { parseCidr, services, type Cidr, type Service } from '@naru/api';
+import {
+  leases,
+  LOAD_BALANCER_LEASE,
+  LOAD_BALANCER_POOL_ANNOTATION,
+  nodes,
+  parseCidr,
+  parsePoolRange,
+  services,
+  type Cidr,
+  type IpRange,
+  type Service,
+} from '@naru/api';
 import { planLoadBalancer } from '../src/service-lb/plan.ts';
 import { ServiceLbController } from '../src/service-lb/service-lb-controller.ts';
 import { Running } from './running.ts';
@@ -75,4 +86,76 @@ await t.test('each Service gets an address of its own, and what is given back is
   await client.delete(services, names.find((name) => name !== waiting) ?? '', options);
   await running.until(async () => (await addresses()).length === 6);
   t.equal(new Set(await addresses()).size, 6);
+});
+
+const lan = ['192.0.2.8/31', '192.0.2.20-192.0.2.20'].map((each) => parsePoolRange(each) as IpRange);
+
+await t.test('with a LAN pool, addresses come from it', (t) => {
+  const all = ['192.0.2.8', '192.0.2.9', '192.0.2.20'];
+  const exhausted = { kind: 'unavailable', message: 'all addresses in --load-balancer-pool are allocated' };
+  const cases: readonly [string, Service, readonly string[], object][] = [
+    ["a CIDR's first address is used", balanced('a'), [], { kind: 'set', address: '192.0.2.8' }],
+    ['then the next range', balanced('a'), all.slice(0, 2), { kind: 'set', address: '192.0.2.20' }],
+    ['an address of the pool stays', balanced('a', {}, '192.0.2.9'), [], { kind: 'none' }],
+    ['unless a node has it', balanced('a', {}, '192.0.2.9'), ['192.0.2.9'], { kind: 'set', address: '192.0.2.8' }],
+    ['an internal address is replaced', balanced('a', {}, '10.160.0.3'), [], { kind: 'set', address: '192.0.2.8' }],
+    ['but kept if the pool is exhausted', balanced('a', {}, '10.160.0.3'), all, { ...exhausted, isStale: false }],
+    ['and if it was requested', balanced('a', { loadBalancerIP: '10.160.0.3' }, '10.160.0.3'), [], { kind: 'none' }],
+    [
+      "an earlier pool's address is replaced",
+      balanced('a', {}, '192.0.2.99'),
+      [],
+      { kind: 'set', address: '192.0.2.8' },
+    ],
+    ['or withdrawn', balanced('a', {}, '192.0.2.99'), all, { ...exhausted, isStale: true }],
+    [
+      'also if it was requested',
+      balanced('a', { loadBalancerIP: '192.0.2.99' }, '192.0.2.99'),
+      [],
+      { kind: 'unavailable', message: '192.0.2.99 is outside --load-balancer-pool', isStale: true },
+    ],
+  ];
+  for (const [name, service, taken, expected] of cases)
+    t.same(planLoadBalancer(service, new Set(taken), pool, lan), expected, name);
+  t.end();
+});
+
+await t.test("the pool is published, and a node's address is taken away from a Service", async (t) => {
+  await using running = await Running.start((context) => [new ServiceLbController(context, pool, lan)]);
+  const { client } = running;
+  const { namespace, name } = LOAD_BALANCER_LEASE;
+  const published = async (): Promise<string | undefined> =>
+    (await client.get(leases, name, { namespace })).metadata.annotations?.[LOAD_BALANCER_POOL_ANNOTATION];
+  const expected = '192.0.2.8-192.0.2.9,192.0.2.20-192.0.2.20';
+  t.equal(await running.until(published), expected);
+  const annotations = { [LOAD_BALANCER_POOL_ANNOTATION]: '192.0.2.0/24' };
+  await client.patch(leases, name, 'merge', { metadata: { annotations } }, { namespace });
+  await running.until(async () => (await published()) === expected);
+  await client.delete(leases, name, { namespace });
+  t.equal(await running.until(published), expected, 'the Lease is created again');
+
+  const options = { namespace: 'default' };
+  const address = async (): Promise<string | undefined> =>
+    (await client.get(services, 'a', options)).status?.loadBalancer?.ingress?.[0]?.ip;
+  await client.create(services, balanced('a', {}, '10.160.0.1'), options);
+  await running.until(async () => (await address()) === '192.0.2.8');
+  const status = { addresses: [{ type: 'InternalIP', address: '192.0.2.8' }] };
+  await client.create(nodes, { apiVersion: 'v1', kind: 'Node', metadata: { name: 'n' }, status });
+  await running.until(async () => (await address()) !== '192.0.2.8');
+  t.equal(await address(), '192.0.2.9');
+});
+
+await t.test('without a pool, the Lease of an earlier one is deleted', async (t) => {
+  await using running = await Running.start(() => []);
+  const { client, context } = running;
+  const { namespace } = LOAD_BALANCER_LEASE;
+  await client.create(
+    leases,
+    { apiVersion: 'coordination.k8s.io/v1', kind: 'Lease', metadata: LOAD_BALANCER_LEASE },
+    { namespace },
+  );
+  await using controller = new ServiceLbController(context, pool, []);
+  controller.start(new AbortController().signal);
+  await running.until(async () => (await client.list(leases, { namespace })).items.length === 0);
+  t.same((await client.list(leases, { namespace })).items, []);
 });

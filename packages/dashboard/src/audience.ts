@@ -5,8 +5,11 @@ import type { Update } from './protocol.ts';
 import { Recording, type RecordingOptions } from './recording.ts';
 
 export const PAGES_MAX = 16;
-/** The recording survives a reload of the page. */
-export const LINGER_MS = 3_000;
+/**
+ * The recording survives a reload of the page, and a reconnection. Chromium drops its connections whenever a network interface
+ * changes, as it does when a container is killed, and the page needs up to 11 seconds to replace a silent connection.
+ */
+export const LINGER_MS = 30_000;
 /** A page that falls this far behind is disconnected. It reconnects and gets a snapshot. */
 const BACKLOG_BYTES_MAX = 16 * 1024 * 1024;
 

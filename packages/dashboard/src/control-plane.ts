@@ -31,7 +31,7 @@ export interface StoreListener {
 }
 
 export interface ControlPlane {
-  /** The names of the store's members. */
+  /** The names of the store's members. They change when a machine joins or leaves. */
   readonly members: readonly string[];
   /** Polls the members and makes probe writes until the result is disposed. */
   record(listener: StoreListener): Disposable;

@@ -80,6 +80,7 @@ export class Recording implements AsyncDisposable {
       this.#repeat(UPDATE_INTERVAL_MS, () => options.onUpdate(this.#nextUpdate())),
       this.#repeat(PROCESS_POLL_MS, async () => {
         this.#processes = await controlPlane.processes();
+        this.#store.setMembers(controlPlane.members);
         this.#store.setProcesses(this.#processes, clock.now());
       }),
       this.#repeat(USAGE_POLL_MS, async () => {

@@ -2,9 +2,10 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import t, { type Test } from 'tap';
-import { eventually, FakeApiServer, testEnvironment } from '@naru/testkit';
+import { systemClock, type Clock } from '@naru/component';
+import { eventually, FakeApiServer, testEnvironment, VirtualClock } from '@naru/testkit';
 import { Client } from 'undici';
-import { PAGES_MAX } from '../src/audience.ts';
+import { LINGER_MS, PAGES_MAX } from '../src/audience.ts';
 import { startDashboard, type ControlPlane } from '../src/index.ts';
 import type { Update } from '../src/protocol.ts';
 
@@ -42,7 +43,15 @@ async function startServer(t: Test, control?: ControlPlane['control']) {
     controlPlane,
     example: { manifest, file: 'example.yaml', ingressPort: 1, grant },
   };
-  const { port, token } = cleanup.use(await startDashboard(options, testEnvironment()));
+  // Only the timer that stops the recording is virtual.
+  const linger = new VirtualClock();
+  const clock: Clock = {
+    now: () => systemClock.now(),
+    monotonic: () => systemClock.monotonic(),
+    after: (ms, fn) => (ms === LINGER_MS ? linger : systemClock).after(ms, fn),
+    sleep: async (ms, sleepOptions) => await systemClock.sleep(ms, sleepOptions),
+  };
+  const { port, token } = cleanup.use(await startDashboard(options, testEnvironment({ clock })));
   const origin = `http://127.0.0.1:${port}`;
   const send = async (path: string, { headers, body }: Request = {}) => {
     const client = cleanup.adopt(new Client(origin), async (each) => await each.destroy());
@@ -66,7 +75,7 @@ async function startServer(t: Test, control?: ControlPlane['control']) {
       .on('error', () => undefined);
     return { updates, close: () => body.destroy() };
   };
-  return { api, counts, origin, token, send, status, openPage };
+  return { api, counts, linger, origin, token, send, status, openPage };
 }
 
 await t.test('every API route needs the token, a loopback host and its own origin', async (t) => {
@@ -137,7 +146,7 @@ await t.test('access to the example is granted when it is first refused', async 
 });
 
 await t.test('the cluster is watched only while a page is open, and by one recording for all pages', async (t) => {
-  const { api, counts, status, openPage } = await startServer(t);
+  const { api, counts, linger, status, openPage } = await startServer(t);
   t.strictSame([api.requests, counts.recordings], [[], 0]);
   const pages = await Promise.all(Array.from({ length: PAGES_MAX }, openPage));
   t.equal(await status('/api/stream'), 429);
@@ -148,5 +157,9 @@ await t.test('the cluster is watched only while a page is open, and by one recor
   const stale = await eventually(() => updates.at(-1)?.controlPlane.stale ?? false);
   t.type(stale.sinceMs, 'number', 'without an acknowledged write, the objects are stale');
   for (const page of pages) page.close();
+  await eventually(() => linger.pending === 1);
+  await linger.advance(15_000);
+  t.equal(counts.recordings, 1, 'the history outlasts a slow reconnection');
+  await linger.advance(LINGER_MS);
   await eventually(() => counts.recordings === 0 && api.watchers === 0);
 });

@@ -132,3 +132,13 @@ await t.test('a member that flaps forever leaves a bounded history', async (t) =
   const { members, writes } = history.timeline({ fromMs: 0, toMs: 600_000 });
   t.strictSame([members[2]?.spans.length, writes.length], [4000, 4000]);
 });
+
+await t.test('a change of the membership keeps the state of the members that remain', async (t) => {
+  const { history, answer } = stableStore();
+  history.setMembers(['kv-1', 'kv-2', 'kv-4']);
+  answer('kv-4', 1100);
+  t.same(
+    history.members.map(({ name, state }) => `${name} ${state}`),
+    ['kv-1 leader', 'kv-2 follower', 'kv-4 follower'],
+  );
+});

@@ -1,8 +1,10 @@
 import { Client } from 'undici';
-import { DynamicTls } from '@naru/component';
+import { DynamicTls, type TlsMaterial } from '@naru/component';
 import { encodeRangeRequest, type EtcdErrorCode } from '@naru/etcd';
-import { untrustedServerCodes, type EtcdTls } from './endpoints.ts';
-import { errorOfText, isHttp2Response } from './wire-error.ts';
+import { errorOfText, isHttp2Response, untrustedServerCodes } from './wire-error.ts';
+
+/** The client's TLS settings. `cert` and `key` are the client certificate, for mutual TLS. */
+export type EtcdTls = TlsMaterial | DynamicTls;
 
 /** Timeout for checking one endpoint. */
 const CHECK_TIMEOUT_MS = 5000;

@@ -1,4 +1,5 @@
-import { TurnBarrier } from '@naru/component';
+import { setTimeout as delay } from 'node:timers/promises';
+import { TurnBarrier, type Connect } from '@naru/component';
 import * as etcd from '@naru/etcd';
 import { EtcdError, isEtcdError, type EtcdErrorCode } from '@naru/etcd';
 import type {
@@ -22,20 +23,25 @@ import type {
   TxnResponse,
   WatchCreateRequest,
 } from '@naru/etcd';
-import { Endpoints, isNotConnected, type EtcdTls } from './endpoints.ts';
+import type { EtcdTls } from './check-endpoint.ts';
+import { Endpoints, type Endpoint, type MemberState } from './endpoints.ts';
 import { post } from './post.ts';
 import { withResponseLimit } from './response-limit.ts';
 import { WatchStream } from './watch-stream.ts';
-import { errorOf } from './wire-error.ts';
+import { errorOf, isNotConnected } from './wire-error.ts';
 
 export interface EtcdClientOptions {
   /** The members' client URLs, such as `https://127.0.0.1:2379`. */
   readonly endpoints: readonly string[];
   readonly tls?: EtcdTls | undefined;
+  /** Opens connections to a store in this thread: plain HTTP, without request timeouts. Default: TCP to the endpoints. */
+  readonly connect?: Connect | undefined;
   /** Maximum connections per endpoint for unary requests. Each watch stream has its own connection. Default 64. */
   readonly connectionsMax?: number | undefined;
   /** Response timeout for each attempt of a request. Default 10 s, which exceeds the server's own 7 s timeout. */
   readonly requestTimeoutMs?: number | undefined;
+  /** How long a call keeps trying while no endpoint can be reached, as during a restart of the only member. Default 0. */
+  readonly waitForReadyMs?: number | undefined;
   /** The random source for choosing the initial endpoint. Default Math.random. */
   readonly random?: (() => number) | undefined;
 }
@@ -53,7 +59,7 @@ export interface WatchOptions extends Pick<CallOptions, 'signal'> {
 
 export interface MemberCount {
   readonly members: number;
-  /** Number of members that do not respond. */
+  /** Number of members that do not respond. Once a majority has responded and has a leader, the others are not awaited. */
   readonly down: number;
   /** Whether any member reports a leader. */
   readonly hasLeader: boolean;
@@ -64,6 +70,8 @@ type Effect = 'read' | 'write';
 
 const CONNECTIONS_MAX = 64;
 const REQUEST_TIMEOUT_MS = 10_000;
+/** The pause between rounds over endpoints that cannot be reached. */
+const RECONNECT_PAUSE_MS = 100;
 /** A response is parsed as one string, and V8's longest is just under 512 MiB. */
 const RANGE_RESPONSE_BYTES_MAX = 500 * 1024 * 1024;
 
@@ -84,15 +92,33 @@ const fateUnknown: ReadonlySet<EtcdErrorCode> = new Set([
 export class EtcdClient implements AsyncDisposable {
   readonly #endpoints: Endpoints;
   readonly #requestTimeoutMs: number;
+  readonly #waitForReadyMs: number;
+  #isDisposed = false;
   readonly #barrier = new TurnBarrier();
   readonly #watches = new Set<WatchStream>();
 
   constructor(options: EtcdClientOptions) {
     this.#requestTimeoutMs = options.requestTimeoutMs ?? REQUEST_TIMEOUT_MS;
+    this.#waitForReadyMs = options.waitForReadyMs ?? 0;
     this.#endpoints = new Endpoints(
-      { urls: options.endpoints, tls: options.tls, connectionsMax: options.connectionsMax ?? CONNECTIONS_MAX },
+      {
+        urls: options.endpoints,
+        tls: options.tls,
+        connect: options.connect,
+        connectionsMax: options.connectionsMax ?? CONNECTIONS_MAX,
+      },
       options.random ?? Math.random,
     );
+  }
+
+  /** The current client URLs. */
+  get endpoints(): readonly string[] {
+    return this.#endpoints.urls;
+  }
+
+  /** Replaces the client URLs. With `prefersFirst`, the client returns to the first one whenever that can serve. */
+  setEndpoints(urls: readonly string[], { prefersFirst = false }: { readonly prefersFirst?: boolean } = {}): void {
+    this.#endpoints.replace(urls, { prefersFirst });
   }
 
   async range(request: RangeRequest, options: CallOptions = {}): Promise<RangeResponse> {
@@ -175,37 +201,63 @@ export class EtcdClient implements AsyncDisposable {
 
   /** Probes all members, each over a new connection; never rejects. */
   async countMembers(): Promise<MemberCount> {
-    const states = await this.#endpoints.states();
-    const down = states.filter((each) => each === 'unreachable').length;
-    return { members: states.length, down, hasLeader: states.includes('serving') };
+    const probes = this.#endpoints.states();
+    const states: MemberState[] = [];
+    return await new Promise((resolve) => {
+      const add = (state: MemberState): void => {
+        states.push(state);
+        const members = probes.length;
+        const down = states.filter((each) => each === 'unreachable').length;
+        const hasLeader = states.includes('serving') || states.includes('learner');
+        if (states.length === members || (hasLeader && states.length - down > members / 2))
+          resolve({ members, down, hasLeader });
+      };
+      for (const probe of probes) void probe.then(add);
+    });
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
+    this.#isDisposed = true;
     for (const watch of this.#watches) watch.close();
     await this.#endpoints[Symbol.asyncDispose]();
   }
 
   async #call(path: string, body: string, effect: Effect, options: CallOptions): Promise<unknown> {
+    const deadlineMs = performance.now() + this.#waitForReadyMs;
+    for (;;) {
+      try {
+        return await this.#tryEach(path, body, effect, options);
+      } catch (error) {
+        // A write fails with these codes only if no member has received it.
+        const isAway = isEtcdError(error, 'unavailable') || isEtcdError(error, 'stopped');
+        if (!isAway || this.#isDisposed || performance.now() >= deadlineMs) throw error;
+        await delay(RECONNECT_PAUSE_MS);
+      }
+    }
+  }
+
+  async #tryEach(path: string, body: string, effect: Effect, options: CallOptions): Promise<unknown> {
     options.signal?.throwIfAborted();
     let last: unknown;
-    for (const index of this.#endpoints.order()) {
+    for (const endpoint of this.#endpoints.order()) {
       try {
-        return await this.#send(index, path, body, options);
+        return await this.#send(endpoint, path, body, options);
       } catch (error) {
         if (options.signal?.aborted === true) throw options.signal.reason;
         if (isEtcdError(error)) {
           const lost = fateUnknown.has(error.code);
           // A partitioned member would return these errors indefinitely, so move to the next endpoint.
-          if (error.code === 'noLeader' || (lost && error.code !== 'leaderChanged')) this.#endpoints.markFailed(index);
+          if (error.code === 'noLeader' || (lost && error.code !== 'leaderChanged'))
+            this.#endpoints.markFailed(endpoint);
           if (effect === 'write' && lost)
             throw new EtcdError('unknownFate', { message: unknownFateMessage(error.message), cause: error });
           if (!lost && error.code !== 'noLeader') throw error;
           if (effect === 'write') throw error;
         } else if (!isNotConnected(error) && effect === 'write') {
-          this.#endpoints.markFailed(index);
+          this.#endpoints.markFailed(endpoint);
           throw new EtcdError('unknownFate', { message: unknownFateMessage(messageOf(error)), cause: error });
         }
-        this.#endpoints.markFailed(index);
+        this.#endpoints.markFailed(endpoint);
         last = error;
       }
     }
@@ -216,15 +268,15 @@ export class EtcdClient implements AsyncDisposable {
     });
   }
 
-  async #send(index: number, path: string, body: string, options: CallOptions): Promise<unknown> {
-    const pool = this.#endpoints.pool(index);
+  async #send(endpoint: Endpoint, path: string, body: string, options: CallOptions): Promise<unknown> {
+    const pool = endpoint.pool.current;
     const { responseBytesMax } = options;
     const response = await post(responseBytesMax === undefined ? pool : withResponseLimit(pool, responseBytesMax), {
       path,
       body,
       signal: options.signal,
       timeoutMs: this.#requestTimeoutMs,
-      hangDetector: this.#endpoints.hangDetector(index),
+      hangDetector: endpoint.hangDetector,
     });
     await this.#barrier.wait();
     return parseResponse(response.text, response.statusCode);

@@ -1,50 +1,39 @@
+import { setTimeout as delay } from 'node:timers/promises';
 import { Client, Pool, type Dispatcher } from 'undici';
-import { DynamicTls, RenewedConnections, cachedLookup, type TlsMaterial } from '@naru/component';
+import { DynamicTls, RenewedConnections, cachedLookup, type Connect } from '@naru/component';
+import { StreamDispatcher } from '@naru/component/stream-dispatcher';
 import { EtcdError } from '@naru/etcd';
+import { checkEndpoint, type EtcdTls } from './check-endpoint.ts';
 import { HangDetector } from './hang-detector.ts';
-import { EndpointRefusal, isHttp2Response } from './wire-error.ts';
-
-/** The client's TLS settings. `cert` and `key` are the client certificate, for mutual TLS. */
-export type EtcdTls = TlsMaterial | DynamicTls;
 
 /** How long a TCP and TLS handshake may take before the next endpoint is tried. */
 const CONNECT_TIMEOUT_MS = 2000;
 /** Timeout for the status probe that checks whether a member is responsive. */
 const PROBE_TIMEOUT_MS = 3000;
+/** The other members are probed too if a member has not answered its probe within this time. */
+const PROBE_HEAD_START_MS = 200;
+/** How long a probe waits for a member once another member has answered that it can serve. */
+const PROBE_GRACE_MS = 1000;
+/** Minimum interval between checks of whether the preferred endpoint works again. */
+const RETURN_INTERVAL_MS = 5000;
 
-/** Errors of a TLS handshake in which the server's certificate was rejected. */
-export const untrustedServerCodes: ReadonlySet<string> = new Set([
-  'DEPTH_ZERO_SELF_SIGNED_CERT',
-  'SELF_SIGNED_CERT_IN_CHAIN',
-  'UNABLE_TO_VERIFY_LEAF_SIGNATURE',
-  'UNABLE_TO_GET_ISSUER_CERT_LOCALLY',
-  'CERT_HAS_EXPIRED',
-  'ERR_TLS_CERT_ALTNAME_INVALID',
-]);
+export type MemberState = 'serving' | 'learner' | 'leaderless' | 'unreachable';
 
-/** Errors from establishing a connection. Nothing was sent, so even a write can be retried on another endpoint. */
-const notConnected: ReadonlySet<string> = new Set([
-  'ECONNREFUSED',
-  'ENOTFOUND',
-  'EAI_AGAIN',
-  'EHOSTUNREACH',
-  'ENETUNREACH',
-  'EADDRNOTAVAIL',
-  'UND_ERR_CONNECT_TIMEOUT',
-  ...untrustedServerCodes,
-]);
-
-/** True if the store never processed the request: no connection was established, or the endpoint refuses all requests. */
-export function isNotConnected(error: unknown): boolean {
-  if (error instanceof EndpointRefusal || isHttp2Response(error)) return true;
-  return error instanceof Error && notConnected.has(String((error as NodeJS.ErrnoException).code));
+/** One member's client URL. */
+export interface Endpoint {
+  readonly url: string;
+  readonly pool: RenewedConnections<Dispatcher>;
+  readonly hangDetector: HangDetector;
+  /** Separate from that of the calls, because a member without a leader still answers on its watch streams. */
+  readonly watchHangDetector: HangDetector;
+  /** Functions that fail the watch streams on this member. */
+  readonly watches: Set<(reason: Error) => void>;
 }
-
-type MemberState = 'serving' | 'leaderless' | 'unreachable';
 
 interface EndpointsOptions {
   readonly urls: readonly string[];
   readonly tls?: EtcdTls | undefined;
+  readonly connect?: Connect | undefined;
   /** Maximum pooled connections per endpoint. */
   readonly connectionsMax: number;
 }
@@ -54,54 +43,135 @@ interface EndpointsOptions {
  * and a member that is down costs one failed attempt, rather than one per round-robin cycle.
  */
 export class Endpoints implements AsyncDisposable {
-  readonly urls: readonly string[];
   readonly #tls: DynamicTls;
+  readonly #connect: Connect | undefined;
+  readonly #connectionsMax: number;
   readonly #lookup = cachedLookup();
-  readonly #pools: readonly RenewedConnections<Pool>[];
-  readonly #hangDetectors: readonly HangDetector[];
-  #current: number;
+  #all: readonly Endpoint[] = [];
+  /** Endpoints that have left the list, until their requests finish. */
+  readonly #removed = new Set<Endpoint>();
+  #current: Endpoint;
+  #preferred: Endpoint | undefined;
+  /** The earliest time of the next check of the preferred endpoint. */
+  #returnAtMs = 0;
+  readonly #disposed = new AbortController();
 
   constructor(options: EndpointsOptions, random: () => number) {
-    if (options.urls.length === 0)
-      throw new EtcdError('unavailable', { message: 'etcdclient: no available endpoints' });
-    this.urls = options.urls.map((url) => new URL(url).origin);
     this.#tls = DynamicTls.of(options.tls ?? {});
-    const { connectionsMax: connections } = options;
-    this.#pools = this.urls.map(
-      (url) =>
-        new RenewedConnections(this.#tls, () => new Pool(url, { connections, pipelining: 1, connect: this.connect })),
-    );
-    this.#hangDetectors = this.urls.map((url) => new HangDetector(async () => await this.#isResponsive(url)));
-    this.#current = Math.floor(random() * this.urls.length);
+    this.#connect = options.connect;
+    this.#connectionsMax = options.connectionsMax;
+    this.#all = this.#endpointsOf(options.urls);
+    this.#current = this.#at(Math.floor(random() * this.#all.length));
+  }
+
+  get urls(): readonly string[] {
+    return this.#all.map(({ url }) => url);
+  }
+
+  /** Whether the members are on several hosts, so that one can vanish without closing its connections. */
+  get spansHosts(): boolean {
+    return new Set(this.#all.map(({ url }) => new URL(url).hostname)).size > 1;
+  }
+
+  /** Replaces the list. Requests to a removed endpoint may finish, but its watches fail. */
+  replace(urls: readonly string[], { prefersFirst }: { readonly prefersFirst: boolean }): void {
+    const before = this.#all;
+    const { spansHosts } = this;
+    this.#all = this.#endpointsOf(urls);
+    this.#preferred = prefersFirst ? this.#at(0) : undefined;
+    this.#returnAtMs = 0;
+    if (!this.#all.includes(this.#current)) this.#current = this.#at(0);
+    // A stream decides when it opens whether it pings its member.
+    if (this.spansHosts && !spansHosts)
+      for (const fail of this.#current.watches) fail(new Error('the store now has members on other hosts'));
+    for (const endpoint of before.filter((each) => !this.#all.includes(each))) {
+      for (const fail of endpoint.watches) fail(new Error('the member was removed from the endpoints'));
+      this.#removed.add(endpoint);
+      const forget = (): void => void this.#removed.delete(endpoint);
+      endpoint.pool.current.close().then(forget, forget);
+    }
+  }
+
+  #endpointsOf(urls: readonly string[]): readonly Endpoint[] {
+    if (urls.length === 0) throw new EtcdError('unavailable', { message: 'etcdclient: no available endpoints' });
+    return urls
+      .map((url) => new URL(url).origin)
+      .map((url) => this.#all.find((each) => each.url === url) ?? this.#newEndpoint(url));
+  }
+
+  #newEndpoint(url: string): Endpoint {
+    const endpoint: Endpoint = {
+      url,
+      pool: new RenewedConnections(this.#tls, () => this.#newPool(url, this.#connectionsMax)),
+      hangDetector: new HangDetector(async () => await this.#isResponsive(endpoint)),
+      watchHangDetector: new HangDetector(async () => await this.#isResponsive(endpoint)),
+      watches: new Set(),
+    };
+    return endpoint;
+  }
+
+  #at(index: number): Endpoint {
+    const endpoint = this.#all[index % this.#all.length];
+    if (endpoint === undefined) throw new RangeError('no such endpoint');
+    return endpoint;
+  }
+
+  #newPool(url: string, connections: number): Dispatcher {
+    if (this.#connect !== undefined) return new StreamDispatcher(this.#connect, connections);
+    return new Pool(url, { connections, pipelining: 1, connect: this.#connectOptions });
+  }
+
+  /** Creates a dispatcher with a connection of its own and no timeouts. The caller must destroy it. */
+  newClient(url: string): Dispatcher {
+    if (this.#connect !== undefined) return new StreamDispatcher(this.#connect);
+    return new Client(url, { connect: this.#connectOptions, headersTimeout: 0, bodyTimeout: 0 });
   }
 
   /** undici's options for a new connection, with the current TLS material. */
-  get connect(): Readonly<Record<string, unknown>> {
+  get #connectOptions(): Readonly<Record<string, unknown>> {
     return { timeout: CONNECT_TIMEOUT_MS, lookup: this.#lookup, ...this.#tls.current };
   }
 
   /**
-   * Whether to keep waiting for a member. A leaderless member may just be in an election, but it is partitioned if another member
-   * has a leader.
+   * Whether to keep waiting for a member. One that is silent or leaderless may just be busy or in an election, but it is cut off if
+   * another member serves meanwhile. That member then takes over.
    */
-  async #isResponsive(url: string): Promise<boolean> {
-    const state = await this.#stateOf(url);
-    if (state !== 'leaderless') return state === 'serving';
-    const others = this.urls.filter((each) => each !== url).map(async (each) => await this.#stateOf(each));
-    return await new Promise((resolve) => {
-      for (const other of others) void other.then((each) => each === 'serving' && resolve(false));
-      void Promise.all(others).then(() => resolve(true));
-    });
+  async #isResponsive(endpoint: Endpoint): Promise<boolean> {
+    // A store in this thread is slow only when its client is, too.
+    if (this.#connect !== undefined) return true;
+    const own = this.#stateOf(endpoint.url);
+    const early = await Promise.race([own, delay(PROBE_HEAD_START_MS, undefined, { ref: false })]);
+    if (early === 'serving' || early === 'learner') return true;
+    const other = this.#firstServing(this.#all.filter((each) => each !== endpoint));
+    const overtaken = other.then(async (found) =>
+      found === undefined ? await own : await delay(PROBE_GRACE_MS, 'unreachable' as const, { ref: false }),
+    );
+    const state = await Promise.race([own, overtaken]);
+    if (state === 'serving' || state === 'learner') return true;
+    const successor = await other;
+    if (successor === undefined) return state === 'leaderless';
+    // The election may have ended between the two answers.
+    if (state === 'leaderless' && (await this.#stateOf(endpoint.url)) === 'serving') return true;
+    if (this.#current === endpoint) this.#use(successor);
+    return false;
   }
 
-  /** Probes each member, and returns their states in the order of `urls`. */
-  async states(): Promise<readonly MemberState[]> {
-    return await Promise.all(this.urls.map(async (url) => await this.#stateOf(url)));
+  async #firstServing(endpoints: readonly Endpoint[]): Promise<Endpoint | undefined> {
+    const probes = endpoints.map(async (each) => {
+      if ((await this.#stateOf(each.url)) !== 'serving') throw new Error('not serving');
+      return each;
+    });
+    return await Promise.any(probes).catch(() => undefined);
+  }
+
+  /** Probes each member. The promises never reject. */
+  states(): readonly Promise<MemberState>[] {
+    return this.#all.map(async ({ url }) => await this.#stateOf(url));
   }
 
   /** Probes a member's status over a new connection, because all pooled connections may be busy. */
   async #stateOf(url: string): Promise<MemberState> {
-    const client = new Client(url, { connect: this.connect });
+    const client = this.newClient(url);
     try {
       const signal = AbortSignal.timeout(PROBE_TIMEOUT_MS);
       const { statusCode, body } = await client.request({
@@ -111,8 +181,12 @@ export class Endpoints implements AsyncDisposable {
         signal,
       });
       if (statusCode !== 200) return 'serving';
-      const { leader = '0' } = (await body.json()) as { readonly leader?: string };
-      return leader === '0' ? 'leaderless' : 'serving';
+      const { leader = '0', isLearner } = (await body.json()) as {
+        readonly leader?: string;
+        readonly isLearner?: boolean;
+      };
+      if (leader === '0') return 'leaderless';
+      return isLearner === true ? 'learner' : 'serving';
     } catch {
       return 'unreachable';
     } finally {
@@ -120,30 +194,48 @@ export class Endpoints implements AsyncDisposable {
     }
   }
 
-  /** Yields the indexes of all endpoints in failover order, starting with the current one. */
-  *order(): Generator<number> {
-    const first = this.#current;
-    for (let i = 0; i < this.urls.length; i++) yield (first + i) % this.urls.length;
+  /** Yields each endpoint once, in failover order. Each step starts at the current endpoint, which may have changed meanwhile. */
+  *order(): Generator<Endpoint> {
+    if (this.#preferred !== undefined && this.#preferred !== this.#current) void this.#tryToReturn(this.#preferred);
+    const tried = [this.#current];
+    yield this.#current;
+    for (;;) {
+      const first = this.#all.indexOf(this.#current);
+      const next = this.#all.map((_, i) => this.#at(first + i)).find((each) => !tried.includes(each));
+      if (next === undefined) return;
+      tried.push(next);
+      yield next;
+    }
   }
 
-  pool(index: number): Dispatcher {
-    const pool = this.#pools[index];
-    if (pool === undefined) throw new RangeError('no such endpoint');
-    return pool.current;
-  }
-
-  hangDetector(index: number): HangDetector {
-    const hangDetector = this.#hangDetectors[index];
-    if (hangDetector === undefined) throw new RangeError('no such endpoint');
-    return hangDetector;
+  /** Returns to the preferred endpoint if it serves a linearizable read, which a learner or a lagging member does not. */
+  async #tryToReturn(preferred: Endpoint): Promise<void> {
+    if (performance.now() < this.#returnAtMs) return;
+    this.#returnAtMs = performance.now() + RETURN_INTERVAL_MS;
+    const problem = await checkEndpoint(preferred.url, { tls: this.#tls, signal: this.#disposed.signal }).catch(
+      () => 'disposed',
+    );
+    if (problem === undefined && preferred === this.#preferred) this.#use(preferred);
   }
 
   /** Fails over from this endpoint to the next, unless another call already has. */
-  markFailed(index: number): void {
-    if (this.#current === index) this.#current = (index + 1) % this.urls.length;
+  markFailed(endpoint: Endpoint): void {
+    if (this.#current === endpoint) this.#use(this.#at(this.#all.indexOf(endpoint) + 1));
+  }
+
+  /** Watches move with the calls, because an idle watch is slow to notice that its member is gone. */
+  #use(endpoint: Endpoint): void {
+    const before = this.#current;
+    if (endpoint === before || !this.#all.includes(endpoint)) return;
+    this.#current = endpoint;
+    if (before === this.#preferred) this.#returnAtMs = performance.now() + RETURN_INTERVAL_MS;
+    for (const fail of before.watches) fail(new Error(`the client moved to ${endpoint.url}`));
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await Promise.all(this.#pools.map(async (pool) => await pool[Symbol.asyncDispose]()));
+    this.#disposed.abort();
+    const endpoints = [...this.#all, ...this.#removed];
+    for (const each of endpoints.flatMap((each) => [each.hangDetector, each.watchHangDetector])) each[Symbol.dispose]();
+    await Promise.all(endpoints.map(async ({ pool }) => await pool[Symbol.asyncDispose]()));
   }
 }

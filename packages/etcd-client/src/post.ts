@@ -1,6 +1,6 @@
 import type { Dispatcher } from 'undici';
 import type { HangDetector } from './hang-detector.ts';
-import { refusalOf } from './wire-error.ts';
+import { EndpointRefusal, refusalOf } from './wire-error.ts';
 
 interface Post {
   readonly path: string;
@@ -40,14 +40,18 @@ export async function post(
     let statusCode = 0;
     let started: Dispatcher.DispatchController | undefined;
     const chunks: Buffer[] = [];
-    const cancel = (reason: Error): void => {
+    let failure: Error | undefined;
+    const fail = (reason: Error): void => {
+      failure = reason;
       settle();
       started?.abort(reason);
       reject(reason);
     };
-    const abort = (): void => cancel(signal?.reason as Error);
+    // A request that still waits for a connection is never sent afterwards, so it can go to another member.
+    const cancel = (reason: Error): void => fail(started === undefined ? new EndpointRefusal(reason.message) : reason);
+    const abort = (): void => fail(signal?.reason as Error);
     const settle = (): void => {
-      hangDetector.end(cancel);
+      hangDetector.abandon(cancel);
       signal?.removeEventListener('abort', abort);
     };
     signal?.addEventListener('abort', abort, { once: true });
@@ -55,13 +59,15 @@ export async function post(
     dispatcher.dispatch(options, {
       onRequestStart: (controller) => {
         started = controller;
-        if (signal?.aborted === true) abort();
+        if (failure !== undefined) controller.abort(failure);
+        else if (signal?.aborted === true) abort();
       },
       onResponseStart: (_controller, code) => {
         statusCode = code;
       },
       onResponseData: (_controller, chunk) => void chunks.push(chunk),
       onResponseEnd: () => {
+        hangDetector.end(cancel);
         settle();
         const [first] = chunks;
         const whole = chunks.length === 1 && first !== undefined ? first : Buffer.concat(chunks);

@@ -1,14 +1,16 @@
 import { Buffer } from 'node:buffer';
 import { PassThrough } from 'node:stream';
-import { Client, type Dispatcher } from 'undici';
-import { isNotConnected, type Endpoints } from './endpoints.ts';
+import type { Dispatcher } from 'undici';
+import type { Endpoint, Endpoints } from './endpoints.ts';
 import { EtcdError } from '@naru/etcd';
 import type { WatchCreateRequest, WatchRequest, WatchResponse } from '@naru/etcd';
 import { encodeWatchRequest } from '@naru/etcd';
 import { decodeWatchResponse } from '@naru/etcd';
-import { errorOf, errorOfText, refusalOf } from './wire-error.ts';
+import { errorOf, errorOfText, isNotConnected, refusalOf } from './wire-error.ts';
 
 const KEEP_ALIVE_MS = 10_000;
+/** If the members are on several hosts, a stream that has been idle for this long asks its member for a sign of life. */
+const PING_AFTER_MS = 500;
 /** Maximum size of a response line, which can hold a whole revision's events and previous values in base64. */
 const LINE_BYTES_MAX = 256 * 1024 * 1024;
 const NEWLINE = 0x0a;
@@ -37,6 +39,11 @@ export class WatchStream implements AsyncIterable<WatchResponse>, Disposable {
   #lastReceived = 0;
   /** False while the consumer is processing a response. That time does not count toward the keepalive timeout. */
   #reading = true;
+  /** The member of the current connection, or connection attempt. */
+  #connection: { readonly endpoint: Endpoint; readonly client: Dispatcher } | undefined;
+  readonly #fail = (reason: Error): void => void this.#connection?.client.destroy(reason);
+  /** Whether the hang detector is waiting for the member's next message. */
+  #isAwaited = false;
 
   constructor(endpoints: Endpoints, request: WatchCreateRequest, options: WatchStreamOptions) {
     this.#endpoints = endpoints;
@@ -75,15 +82,11 @@ export class WatchStream implements AsyncIterable<WatchResponse>, Disposable {
   }
 
   async *[Symbol.asyncIterator](): AsyncGenerator<WatchResponse, void, undefined> {
-    let client: Client | undefined;
     let keepAlive: NodeJS.Timeout | undefined;
-    let endpoint: number | undefined;
     try {
       if (this.#abort.signal.aborted) return;
-      const opened = await this.#open();
-      const { response } = opened;
-      ({ client, index: endpoint } = opened);
-      keepAlive = this.#startKeepAlive(client);
+      const response = await this.#open();
+      keepAlive = this.#startKeepAlive();
       for await (const line of linesOf(response.body, (reading) => this.#onReading(reading))) {
         const message = JSON.parse(line.toString()) as { readonly result?: unknown };
         if (message.result === undefined) throw errorOf(message, response.statusCode);
@@ -93,18 +96,37 @@ export class WatchStream implements AsyncIterable<WatchResponse>, Disposable {
     } catch (error) {
       if (this.#abort.signal.aborted) return;
       // After any stream failure, prefer another member for the next watch.
-      if (endpoint !== undefined) this.#endpoints.markFailed(endpoint);
+      if (this.#connection !== undefined) this.#endpoints.markFailed(this.#connection.endpoint);
       if (error instanceof EtcdError && error.code !== 'unknown') throw error;
       const reason = error instanceof Error ? error.message : String(error);
       throw new EtcdError('unavailable', { message: `etcdclient: watch stream lost: ${reason}`, cause: error });
     } finally {
       clearInterval(keepAlive);
       this.close();
-      await client?.destroy();
+      await this.#disconnect();
     }
   }
 
+  async #disconnect(): Promise<void> {
+    this.#stopAwaiting();
+    const connection = this.#connection;
+    this.#connection = undefined;
+    connection?.endpoint.watches.delete(this.#fail);
+    await connection?.client.destroy();
+  }
+
+  #awaitMessage(): void {
+    this.#isAwaited = true;
+    this.#connection?.endpoint.watchHangDetector.begin(this.#fail);
+  }
+
+  #stopAwaiting(): void {
+    if (this.#isAwaited) this.#connection?.endpoint.watchHangDetector.end(this.#fail);
+    this.#isAwaited = false;
+  }
+
   #onReading(reading: boolean): void {
+    if (!reading) this.#stopAwaiting();
     this.#reading = reading;
     this.#lastReceived = performance.now();
   }
@@ -115,18 +137,13 @@ export class WatchStream implements AsyncIterable<WatchResponse>, Disposable {
     if (this.#upload.writable) this.#upload.write(line);
   }
 
-  async #open(): Promise<{
-    readonly client: Client;
-    readonly response: Dispatcher.ResponseData;
-    readonly index: number;
-  }> {
+  async #open(): Promise<Dispatcher.ResponseData> {
     let last: unknown;
-    for (const index of this.#endpoints.order()) {
-      const client = new Client(this.#endpoints.urls[index] ?? '', {
-        connect: this.#endpoints.connect,
-        headersTimeout: 0,
-        bodyTimeout: 0,
-      });
+    for (const endpoint of this.#endpoints.order()) {
+      const client = this.#endpoints.newClient(endpoint.url);
+      this.#connection = { endpoint, client };
+      endpoint.watches.add(this.#fail);
+      this.#awaitMessage();
       const timer = setTimeout(
         () => void client.destroy(new Error('timed out waiting for the server')),
         2 * this.#keepAliveMs,
@@ -147,10 +164,12 @@ export class WatchStream implements AsyncIterable<WatchResponse>, Disposable {
           throw refusalOf(text, response.statusCode) ?? errorOfText(text, response.statusCode);
         }
         this.#unsent = undefined;
-        return { client, response, index };
+        this.#stopAwaiting();
+        return response;
       } catch (error) {
-        await client.destroy();
-        this.#endpoints.markFailed(index);
+        await this.#disconnect();
+        if (this.#abort.signal.aborted) throw error;
+        this.#endpoints.markFailed(endpoint);
         if (!isNotConnected(error)) throw error;
         last = error;
         this.#upload = new PassThrough();
@@ -166,15 +185,22 @@ export class WatchStream implements AsyncIterable<WatchResponse>, Disposable {
     return this.#options.keepAliveMs ?? KEEP_ALIVE_MS;
   }
 
-  #startKeepAlive(client: Client): NodeJS.Timeout {
+  #startKeepAlive(): NodeJS.Timeout {
     this.#lastReceived = performance.now();
-    const timer = setInterval(() => {
-      if (!this.#reading) return;
-      const quietMs = performance.now() - this.#lastReceived;
-      if (quietMs >= 2 * this.#keepAliveMs)
-        void client.destroy(new Error(`nothing received for ${Math.round(quietMs)} ms`));
-      else if (quietMs >= this.#keepAliveMs) this.requestProgress();
-    }, this.#keepAliveMs / 2);
+    const pings = this.#endpoints.spansHosts;
+    const timer = setInterval(
+      () => {
+        if (!this.#reading) return;
+        const quietMs = performance.now() - this.#lastReceived;
+        if (quietMs >= 2 * this.#keepAliveMs) this.#fail(new Error(`nothing received for ${Math.round(quietMs)} ms`));
+        else if (quietMs >= this.#keepAliveMs) this.requestProgress();
+        else if (pings && quietMs >= PING_AFTER_MS && !this.#isAwaited) {
+          this.#awaitMessage();
+          this.requestProgress();
+        }
+      },
+      Math.min(this.#keepAliveMs / 2, pings ? PING_AFTER_MS : Infinity),
+    );
     return timer.unref();
   }
 }

@@ -20,7 +20,7 @@ export function errorOfText(text: string, statusCode: number): EtcdError {
   }
 }
 
-/** An endpoint rejected a request without processing it, so even a write can be retried on another endpoint. */
+/** An endpoint rejected a request without processing it, or never received it, so even a write can be retried on another endpoint. */
 export class EndpointRefusal extends Error {
   override readonly name = 'EndpointRefusal';
 }
@@ -38,4 +38,32 @@ export function refusalOf(text: string, statusCode: number): EndpointRefusal | u
 export function isHttp2Response(error: unknown): boolean {
   if (!(error instanceof Error) || error.name !== 'HTTPParserError') return false;
   return (error as { readonly data?: string }).data?.startsWith('\0') === true;
+}
+
+/** Errors of a TLS handshake in which the server's certificate was rejected. */
+export const untrustedServerCodes: ReadonlySet<string> = new Set([
+  'DEPTH_ZERO_SELF_SIGNED_CERT',
+  'SELF_SIGNED_CERT_IN_CHAIN',
+  'UNABLE_TO_VERIFY_LEAF_SIGNATURE',
+  'UNABLE_TO_GET_ISSUER_CERT_LOCALLY',
+  'CERT_HAS_EXPIRED',
+  'ERR_TLS_CERT_ALTNAME_INVALID',
+]);
+
+/** Errors from establishing a connection. Nothing was sent, so even a write can be retried on another endpoint. */
+const notConnected: ReadonlySet<string> = new Set([
+  'ECONNREFUSED',
+  'ENOTFOUND',
+  'EAI_AGAIN',
+  'EHOSTUNREACH',
+  'ENETUNREACH',
+  'EADDRNOTAVAIL',
+  'UND_ERR_CONNECT_TIMEOUT',
+  ...untrustedServerCodes,
+]);
+
+/** True if the store never processed the request: no connection was established, or the endpoint refuses all requests. */
+export function isNotConnected(error: unknown): boolean {
+  if (error instanceof EndpointRefusal || isHttp2Response(error)) return true;
+  return error instanceof Error && notConnected.has(String((error as NodeJS.ErrnoException).code));
 }

@@ -69,6 +69,12 @@ export const flags = {
     description: 'Loopback or link-local CIDRs to which ExternalName backends may resolve. By default, none.',
   },
   'access-log': { type: 'boolean', default: true, description: 'Log each request.' },
+  'reuse-port': {
+    type: 'boolean',
+    default: false,
+    description:
+      'Bind with SO_REUSEPORT, so that a new process can start before the old one stops. It then binds once its caches have synced. Linux only.',
+  },
   'healthz-bind-address': {
     type: 'string',
     default: '127.0.0.1:10254',
@@ -97,6 +103,7 @@ export async function toOptions(values: FlagValues<typeof flags>, environment: E
   return {
     http: parseBindAddress(values, 'http-bind-address'),
     https: parseBindAddress(values, 'https-bind-address'),
+    reusePort: values['reuse-port'],
     healthz: parseBindAddress(values, 'healthz-bind-address'),
     publishAddress: parseAddress('publish-status-address', values['publish-status-address']),
     extraBindAddresses: (values['extra-bind-addresses'] ?? []).flatMap(

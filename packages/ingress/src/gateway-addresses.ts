@@ -5,6 +5,7 @@ import {
   isControlledBy,
   isNotFound,
   namespaceOf,
+  newControllerRef,
   serviceKeyOf,
   services,
   splitKey,
@@ -13,18 +14,18 @@ import {
   type Service,
   type Stored,
 } from '@naru/api';
-import type { Client, Informer, InformerFactory } from '@naru/client';
+import { newInstanceSlice, updatedSlice, type Client, type Informer, type InformerFactory } from '@naru/client';
 import type { GatewayListeners } from './gateway-listeners.ts';
+import type { ProxyInstances } from './instances.ts';
 import {
   describeService,
   gatewayKeyOf,
   isOfPredecessor,
   MANAGED_BY,
   newService,
-  newSlice,
   portsOf,
   serviceNamesOf,
-  sliceNameOf,
+  slicePrefixOf,
   withGatewayFields,
 } from './plan/gateway/gateway-service.ts';
 import type { PlannedGateway } from './plan/gateway/listeners.ts';
@@ -35,11 +36,15 @@ interface GatewayAddressesOptions {
   readonly client: Client;
   readonly informers: InformerFactory;
   readonly listeners: GatewayListeners;
+  readonly instances: ProxyInstances;
   /** The IP address at which pods and kube-proxy reach the listeners. */
   readonly podNetworkAddress: string;
 }
 
-/** Gives each Gateway an address: a LoadBalancer Service whose endpoint is this proxy. Touches only Services that a Gateway controls. */
+/**
+ * Gives each Gateway an address: a LoadBalancer Service whose endpoints are the proxies. The leader writes the Service, and each
+ * proxy its own EndpointSlice. Touches only Services that a Gateway controls.
+ */
 export class GatewayAddresses {
   readonly #options: GatewayAddressesOptions;
   readonly #services: Informer<Service>;
@@ -77,22 +82,29 @@ export class GatewayAddresses {
 
   /**
    * @param planned undefined if the Gateway belongs to another controller
-   * @returns undefined if the Gateway needs no address
+   * @returns undefined if the Gateway needs no address, or if this proxy is not the leader
    */
   async reconcile(
     gateway: Stored<Gateway>,
     planned: PlannedGateway | undefined,
     signal: AbortSignal,
   ): Promise<OwnAddress | undefined> {
-    const { client, listeners, podNetworkAddress } = this.#options;
+    const { client, listeners, instances, podNetworkAddress } = this.#options;
     const namespace = namespaceOf(gateway);
     const options = { namespace, signal };
     const ports = planned === undefined ? [] : portsOf(planned);
+    const { isLeader } = instances;
     const localPorts = await listeners.set(`${namespace}/${gateway.metadata.name}`, ports);
     const names = serviceNamesOf(gateway);
     const owned = names
       .flatMap((name) => this.#services.get(namespace, name) ?? [])
       .filter((each) => isControlledBy(each, gateway));
+    if (!isLeader || !instances.isActive) {
+      const [service] = owned;
+      if (instances.isActive && ports.length > 0 && service !== undefined && !isBeingDeleted(service))
+        await this.#writeSlice(service, localPorts, signal);
+      return undefined;
+    }
     for (const { metadata } of owned.slice(ports.length === 0 ? 0 : 1))
       await client
         .delete(services, metadata.name, { ...options, body: { preconditions: { uid: metadata.uid } } })
@@ -134,16 +146,22 @@ export class GatewayAddresses {
     localPorts: ReadonlyMap<string, number>,
     signal: AbortSignal,
   ): Promise<void> {
-    const { client, podNetworkAddress } = this.#options;
+    const { client, instances } = this.#options;
     const options = { namespace: namespaceOf(service), signal };
-    const wanted = newSlice(service, podNetworkAddress, localPorts);
-    const slice = this.#slices.get(options.namespace, sliceNameOf(service));
+    const wanted = newInstanceSlice({
+      service,
+      namePrefix: slicePrefixOf(service),
+      managedBy: MANAGED_BY,
+      instance: instances,
+      ports: [...localPorts].map(([name, port]) => ({ name, port, protocol: 'TCP' })),
+    });
+    const slice = this.#slices.get(options.namespace, wanted.metadata.name ?? '');
     if (slice === undefined) {
-      await client.create(endpointSlices, wanted, options);
+      const metadata = { ...wanted.metadata, ownerReferences: [newControllerRef(service, services)] };
+      await client.create(endpointSlices, { ...wanted, metadata }, options);
       return;
     }
-    const labels = { ...slice.metadata.labels, ...wanted.metadata.labels };
-    const updated = { ...slice, ...wanted, metadata: { ...slice.metadata, labels } };
-    if (!equalJson(updated, slice)) await client.update(endpointSlices, updated, options);
+    const updated = updatedSlice(slice, wanted);
+    if (updated !== undefined) await client.update(endpointSlices, updated, options);
   }
 }

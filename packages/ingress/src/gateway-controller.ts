@@ -12,9 +12,10 @@ import {
   type Stored,
 } from '@naru/api';
 import { Controller, type Client, type InformerFactory } from '@naru/client';
-import type { Clock, Logger } from '@naru/component';
+import type { Clock, Logger, Registry } from '@naru/component';
 import type { GatewayAddresses } from './gateway-addresses.ts';
 import type { GatewayRouting } from './gateway-routing.ts';
+import type { ProxyInstances } from './instances.ts';
 import type { GatewayPlan } from './plan/gateway/attachment.ts';
 import {
   GATEWAY_GROUP,
@@ -31,7 +32,7 @@ import { classStatus, gatewayStatus, routeStatus, type OwnAddress } from './plan
 const ALL = 'all';
 /** Changes within this time share one plan. */
 const BATCH_MS = 50;
-/** Delay before a changed status or slice is repaired, so that two proxies do not overwrite each other in a hot loop. */
+/** Delay before a changed status or slice is repaired, so that a writer that disagrees causes no hot loop. */
 const REPAIR_DELAY_MS = 1000;
 const WORKERS = 4;
 
@@ -43,11 +44,12 @@ interface GatewayControllerOptions {
   readonly routing: GatewayRouting;
   /** Undefined if Gateways get no addresses of their own. */
   readonly addresses: GatewayAddresses | undefined;
-  /** The addresses of the ports that Gateways share with Ingresses; the first is published. */
-  readonly sharedAddresses: readonly string[];
+  /** Only the leader writes statuses and the class. */
+  readonly instances: ProxyInstances;
   /** Name of the GatewayClass to create if this controller has none; undefined creates none. */
   readonly gatewayClass: string | undefined;
   readonly logger: Logger;
+  readonly registry?: Registry;
   readonly clock: Clock;
 }
 
@@ -64,6 +66,7 @@ export class GatewayController implements AsyncDisposable {
       workers: WORKERS,
       clock,
       logger,
+      registry: options.registry,
       reconcile: async (key, { signal }) => await this.#reconcile(key, signal),
     });
     const { queue } = this.#controller;
@@ -117,8 +120,8 @@ export class GatewayController implements AsyncDisposable {
   }
 
   async #createClass(signal: AbortSignal): Promise<void> {
-    const { client, gatewayClass: name } = this.#options;
-    if (name === undefined) return;
+    const { client, instances, gatewayClass: name } = this.#options;
+    if (name === undefined || !instances.isLeader) return;
     const made = { apiVersion: `${GATEWAY_GROUP}/v1`, kind: 'GatewayClass', metadata: { name } };
     await client
       .create(gatewayClasses, { ...made, spec: { controllerName: gatewayController } }, { signal })
@@ -128,11 +131,20 @@ export class GatewayController implements AsyncDisposable {
   }
 
   async #reconcileGateway(gateway: Stored<Gateway>, plan: GatewayPlan, signal: AbortSignal): Promise<void> {
-    const { addresses, sharedAddresses: shared } = this.#options;
+    const { addresses, instances } = this.#options;
+    const shared = instances.details.flatMap((each) => each.shared);
+    const published = [...new Set(instances.details.flatMap((each) => each.published[0]?.ip ?? []))];
     const planned = plan.gateways.get(keyOf(gateway));
+    // Read now, because `own` is unknown to a proxy that becomes the leader in between.
+    const { isLeader } = instances;
     const report = async (own: OwnAddress | undefined): Promise<void> => {
-      if (planned !== undefined)
-        await this.#write(gateways, gateway, gatewayStatus(gateway, planned, { own, shared }, this.#now()), signal);
+      if (planned !== undefined && isLeader)
+        await this.#write(
+          gateways,
+          gateway,
+          gatewayStatus(gateway, planned, { own, shared, published }, this.#now()),
+          signal,
+        );
     };
     let own: OwnAddress | undefined;
     try {
@@ -161,7 +173,7 @@ export class GatewayController implements AsyncDisposable {
     status: T['status'],
     signal: AbortSignal,
   ): Promise<void> {
-    if (equalJson(object.status, status)) return;
+    if (!this.#options.instances.isLeader || equalJson(object.status, status)) return;
     const { namespace } = object.metadata;
     const options = { ...(namespace === undefined ? {} : { namespace }), subresource: 'status', signal };
     await this.#options.client.update(resource, { ...object, status }, options).catch((error: unknown) => {

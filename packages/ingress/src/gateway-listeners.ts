@@ -34,6 +34,12 @@ export class GatewayListeners implements AsyncDisposable {
     return new Map([...listeners].map(([name, { port }]) => [name, port]));
   }
 
+  /** See `Listener.handOver`. */
+  async handOver(): Promise<void> {
+    const listeners = [...this.#open.values()].flatMap((each) => [...each.values()]);
+    await Promise.all(listeners.map(async (listener) => await listener.handOver?.()));
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
     for (const listeners of this.#open.values()) for (const listener of listeners.values()) this.#drain(listener);
     this.#open.clear();

@@ -39,7 +39,8 @@ interface GatewayRoutingOptions {
   readonly informers: InformerFactory;
   /** A separate factory for the Gateway API informers, which can start only once the CRDs are installed. */
   readonly gatewayInformers: InformerFactory;
-  readonly exposure: Exposure;
+  /** Call `invalidate` when it changes. */
+  readonly exposure: () => Exposure;
   readonly certificates: SecretCertificates;
   readonly random: () => number;
 }
@@ -89,15 +90,16 @@ export class GatewayRouting {
   /** @param planned the parts of an object that the plan depends on; other updates, such as those of a status, keep the plan */
   #follow<T extends KubeObject>(informer: Informer<T>, planned: (object: Stored<T>) => unknown): void {
     informer.addHandlers({
-      added: this.#changed,
-      deleted: this.#changed,
+      added: this.invalidate,
+      deleted: this.invalidate,
       updated: (object, old) => {
-        if (object.metadata.uid !== old.metadata.uid || !equalJson(planned(object), planned(old))) this.#changed();
+        if (object.metadata.uid !== old.metadata.uid || !equalJson(planned(object), planned(old))) this.invalidate();
       },
     });
   }
 
-  readonly #changed = (): void => {
+  /** Discards the plan. */
+  readonly invalidate = (): void => {
     this.#isOutdated = true;
     for (const listener of this.#listeners) listener();
   };
@@ -112,11 +114,11 @@ export class GatewayRouting {
         if (this.#started.has(informer)) continue;
         this.#started.add(informer);
         informer.start(signal);
-        informer.synced({ signal }).then(this.#changed, () => undefined);
+        informer.synced({ signal }).then(this.invalidate, () => undefined);
       }
     };
     this.#definitions.addHandlers({ added: look, updated: look });
-    for (const informer of this.#clusterInformers) informer.synced({ signal }).then(this.#changed, () => undefined);
+    for (const informer of this.#clusterInformers) informer.synced({ signal }).then(this.invalidate, () => undefined);
   }
 
   /** Registers a listener for every event that may change the plan. */
@@ -127,6 +129,11 @@ export class GatewayRouting {
   /** Whether the objects that existed at startup are known. It stays true when CRDs are installed later. */
   get hasSynced(): boolean {
     return (this.#hasSynced ||= this.#isComplete());
+  }
+
+  /** Resolves once the Gateway API informers that have started are synced. */
+  async synced(options: { readonly signal: AbortSignal }): Promise<void> {
+    for (const informer of this.#started) await informer.synced(options);
   }
 
   /** The current plan; undefined while the CRDs are not installed or a cache has not synced. */
@@ -201,7 +208,7 @@ export class GatewayRouting {
       this.#started.has(gatewayInformers.informer(routeResources[kind])),
     );
     const plan = planGateways({
-      ...exposure,
+      ...exposure(),
       routeKinds,
       classes: gatewayInformers.informer(gatewayClasses).list(),
       gateways: gatewayInformers.informer(gateways).list(),

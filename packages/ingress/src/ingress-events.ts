@@ -1,8 +1,9 @@
 import { endpointSlices, ingressClasses, ingresses, services, type Ingress, type Stored } from '@naru/api';
 import { Controller, EventRecorder, type Client, type InformerFactory } from '@naru/client';
-import type { Clock, Logger } from '@naru/component';
+import type { Clock, Logger, Registry } from '@naru/component';
 import type { BasicAuthenticator } from './basic-auth/basic-authenticator.ts';
 import type { ClusterRouting } from './cluster-routing.ts';
+import type { ProxyInstances } from './instances.ts';
 import { classNameOf, missingClassWarning } from './plan/ingress-class.ts';
 import type { IngressRules } from './plan/ingress-rules.ts';
 import type { Warning } from './plan/warning.ts';
@@ -19,9 +20,12 @@ interface IngressEventsOptions {
   readonly informers: InformerFactory;
   readonly routing: ClusterRouting;
   readonly authenticator: BasicAuthenticator;
+  /** Only the leader reports. Undefined if this proxy has no address to register. */
+  readonly instances: ProxyInstances | undefined;
   /** The IngressClass that this controller creates; its absence is temporary. */
   readonly ingressClass: string | undefined;
   readonly logger: Logger;
+  readonly registry?: Registry;
   readonly clock: Clock;
 }
 
@@ -41,6 +45,7 @@ export class IngressEvents implements AsyncDisposable {
       name: 'ingress-events',
       clock,
       logger,
+      registry: options.registry,
       reconcile: async () => await this.#reconcile(),
     });
     const changed = (): void => this.#controller.queue.addAfter('all', DELAY_MS);
@@ -50,6 +55,7 @@ export class IngressEvents implements AsyncDisposable {
     informers.informer(services).addHandlers(handlers);
     informers.informer(endpointSlices).addHandlers(handlers);
     authenticator.onChange(changed);
+    options.instances?.onChange(changed);
   }
 
   start(signal: AbortSignal): void {
@@ -65,10 +71,12 @@ export class IngressEvents implements AsyncDisposable {
   }
 
   async #reconcile(): Promise<{ readonly requeueAfterMs: number }> {
-    const { clock, logger } = this.#options;
+    const { instances, clock, logger } = this.#options;
     const before = this.#reportedMs;
     this.#reportedMs = new Map();
-    for (const [ingress, warnings] of this.#warnings())
+    // Every proxy computes them, because that also starts the watches of basic auth Secrets.
+    const all = this.#warnings();
+    for (const [ingress, warnings] of instances?.isLeader === false ? [] : all)
       for (const warning of warnings.slice(0, WARNINGS_MAX)) {
         const key = `${ingress.metadata.uid} ${warning.message}`;
         const lastMs = this.#reportedMs.get(key) ?? before.get(key) ?? -Infinity;

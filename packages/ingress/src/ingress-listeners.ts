@@ -1,4 +1,4 @@
-import type { HostPort, Logger } from '@naru/component';
+import { formatHostPort, type HostPort, type Logger } from '@naru/component';
 import { schemes, standardPorts, type Ports, type Scheme } from './plan/published-addresses.ts';
 import type { Listener } from './proxy/listener.ts';
 
@@ -12,6 +12,8 @@ interface IngressListenersOptions {
   readonly publishedPorts: Readonly<Record<Scheme, number | undefined>>;
   /** Opens a listener. `ports` returns the ports at which its clients reach both protocols, for redirects. */
   readonly open: (scheme: Scheme, address: HostPort, ports: () => Ports) => Promise<Listener>;
+  /** Rejects if a standard port belongs to another program. Needed only if `open` would share the port. */
+  readonly checkStandardPort?: (address: HostPort) => Promise<void>;
   readonly logger: Logger;
 }
 
@@ -30,6 +32,11 @@ export class IngressListeners implements AsyncDisposable {
   /** The ports of the bind addresses. */
   get boundPorts(): Ports {
     return this.#bound;
+  }
+
+  /** The addresses that are served on port 80 or 443, as HOST:PORT. */
+  get standardPorts(): readonly string[] {
+    return this.#listeners.filter(({ scheme, port }) => port === standardPorts[scheme]).map(formatHostPort);
   }
 
   /** Opens the bind addresses, and the extra addresses on the same ports. */
@@ -56,6 +63,7 @@ export class IngressListeners implements AsyncDisposable {
         const address = { host, port: standardPorts[scheme] };
         if (this.#bound[scheme] === undefined || this.#serves(scheme, address)) continue;
         try {
+          await this.#options.checkStandardPort?.(address);
           await this.#open(scheme, address, () => this.portsAt(host));
         } catch (error) {
           isComplete = false;
@@ -83,6 +91,11 @@ export class IngressListeners implements AsyncDisposable {
       else ports[scheme] = publishedPorts[scheme] ?? (this.#options[scheme]?.host === host ? bound : standard);
     }
     return ports;
+  }
+
+  /** See `Listener.handOver`. */
+  async handOver(): Promise<void> {
+    await Promise.all(this.#listeners.map(async ({ listener }) => await listener.handOver?.()));
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -1,7 +1,23 @@
 import type { SecureContext } from 'node:tls';
 import type { Cidr } from '@naru/api';
-import { RestClient, SharedInformerFactory, withoutManagedFields, type RestClientOptions } from '@naru/client';
-import { collectProcessMetrics, HealthServer, type Component, type Environment, type HostPort } from '@naru/component';
+import {
+  newInstanceSlice,
+  RestClient,
+  ServicePublisher,
+  SharedInformerFactory,
+  withoutManagedFields,
+  type RestClientOptions,
+} from '@naru/client';
+import {
+  collectProcessMetrics,
+  formatHostPort,
+  HealthServer,
+  isPortInUse,
+  RestClientMetrics,
+  type Component,
+  type Environment,
+  type HostPort,
+} from '@naru/component';
 import { Registry } from 'prom-client';
 import { BasicAuthenticator } from './basic-auth/basic-authenticator.ts';
 import { SecretCertificates } from './certificates.ts';
@@ -13,13 +29,19 @@ import { GatewayListeners } from './gateway-listeners.ts';
 import { GatewayRouting } from './gateway-routing.ts';
 import { IngressEvents } from './ingress-events.ts';
 import { IngressListeners } from './ingress-listeners.ts';
-import { sourceAddressFor, type PublishedAddress } from './plan/published-addresses.ts';
+import { ProxyInstances, type ProxyDetails } from './instances.ts';
+import {
+  INGRESS_MANAGED_BY,
+  ingressSliceLabels,
+  newIngressService,
+  slicePortsOf,
+  sourceAddressFor,
+} from './plan/published-addresses.ts';
 import { IngressMetrics } from './metrics.ts';
-import type { GatewayPort } from './plan/gateway/gateway-service.ts';
+import { MANAGED_BY as GATEWAY_MANAGED_BY, type GatewayPort } from './plan/gateway/gateway-service.ts';
 import { EndpointPools } from './proxy/endpoint-pools.ts';
 import { IngressProxy, type Routing } from './proxy/ingress-proxy.ts';
 import { openListener, type Listener } from './proxy/listener.ts';
-import { ServicePublisher } from './service-publisher.ts';
 import { FIELD_MANAGER, StatusWriter, withOwnStatusFields } from './status-writer.ts';
 
 export interface IngressOptions {
@@ -45,6 +67,8 @@ export interface IngressOptions {
   /** Enables backends that are ExternalName Services. */
   readonly externalNames?: ExternalNameOptions | undefined;
   readonly accessLog: boolean;
+  /** Shares the ports with the process that this one replaces, and with its own successor. Default false. */
+  readonly reusePort?: boolean;
   /** Address of the health and metrics endpoints; undefined disables them. */
   readonly healthz: HostPort | undefined;
 }
@@ -55,41 +79,58 @@ export interface RunningIngress extends Component {
   readonly httpsPort: number;
 }
 
-/** Starts the ingress controller. Resolves once it listens, before the informers have synced. */
+/** Starts the ingress controller. Resolves once it listens. Unless it shares its ports, that is before the informers have synced. */
 export async function start(options: IngressOptions, environment: Environment): Promise<RunningIngress> {
   const { clock, random, logger, signal } = environment;
-  const { api, timeoutMs, accessLog, publishAddress, podNetworkAddress, ingressClass } = options;
+  const { api, timeoutMs, accessLog, publishAddress, podNetworkAddress, ingressClass, reusePort = false } = options;
   const stop = new AbortController();
   await using cleanup = new AsyncDisposableStack();
-  const client = cleanup.use(new RestClient({ ...api, clock, userAgent: FIELD_MANAGER }));
+  const registry = new Registry();
+  collectProcessMetrics(registry);
+  const client = cleanup.use(
+    new RestClient({ ...api, clock, userAgent: FIELD_MANAGER, metrics: new RestClientMetrics(registry) }),
+  );
   const informers = cleanup.use(
     new SharedInformerFactory({ client, clock, random, logger, transform: withOwnStatusFields }),
   );
-  const registry = new Registry();
-  collectProcessMetrics(registry);
   const certificates = new SecretCertificates(logger);
   // The Gateway API informers start separately, because users may install the CRDs at any time.
   const gatewayInformers = cleanup.use(
     new SharedInformerFactory({ client, clock, random, logger, transform: withoutManagedFields }),
   );
   const sharedAddresses = [publishAddress, options.http?.host, options.https?.host].flatMap((each) => each ?? []);
+  const details = (): ProxyDetails => ({
+    published: distinct(publishAddress === undefined ? [] : [publishAddress, podNetworkAddress]).map((ip) => ({
+      ip,
+      ports: listeners.portsAt(ip),
+    })),
+    shared: sharedAddresses,
+    standardPorts: listeners.standardPorts,
+  });
+  const ownAddress = podNetworkAddress ?? publishAddress;
+  const dependencies = { client, informers, logger, clock, registry };
+  const instances =
+    ownAddress === undefined
+      ? undefined
+      : cleanup.use(new ProxyInstances({ ...dependencies, id: environment.uuid(), address: ownAddress, details }));
   const gateways = new GatewayRouting({
     informers,
     gatewayInformers,
-    exposure: {
+    exposure: () => ({
       ports: { HTTP: portsOf(80, options.http), HTTPS: portsOf(443, options.https) },
-      sharedAddresses,
+      sharedAddresses: [...sharedAddresses, ...(instances?.details ?? []).flatMap(({ shared }) => shared)],
       hasOwnAddresses: podNetworkAddress !== undefined,
-    },
+    }),
     certificates,
     random,
   });
+  instances?.onChange(gateways.invalidate);
   const authenticator = cleanup.use(
     new BasicAuthenticator({ client, clock, random, logger, transform: withoutManagedFields }),
   );
   const externalNames = options.externalNames && new ExternalNames(options.externalNames, clock);
   const routing = new ClusterRouting({ informers, gateways, authenticator, externalNames });
-  const ofEvents = { client, informers, routing, authenticator, logger, clock };
+  const ofEvents = { ...dependencies, routing, authenticator, instances };
   const createdClass = publishAddress === undefined ? undefined : ingressClass;
   cleanup.use(new IngressEvents({ ...ofEvents, ingressClass: createdClass })).start(stop.signal);
   const localAddressFor = (host: string): string | undefined =>
@@ -97,7 +138,9 @@ export async function start(options: IngressOptions, environment: Environment): 
   const pools = cleanup.use(new EndpointPools({ clock, timeoutMs, localAddressFor }));
   const metrics = new IngressMetrics(registry);
   const certificateFor = (name: string): SecureContext | undefined => certificates.of(routing.secretFor(name));
-  const listeners = cleanup.use(
+  /** The standard ports of the process that this one replaces. */
+  const inherited = new Set<string>();
+  const listeners: IngressListeners = cleanup.use(
     new IngressListeners({
       http: options.http,
       https: options.https,
@@ -109,24 +152,40 @@ export async function start(options: IngressOptions, environment: Environment): 
           address,
           proxy,
           certificateFor: scheme === 'https' ? certificateFor : undefined,
+          reusePort,
           clock,
           logger,
         });
       },
+      // Another cluster's ingress may serve port 80 of the same address, and must not get half of the requests.
+      checkStandardPort: async (address) => {
+        if (reusePort && !inherited.has(formatHostPort(address)) && (await isPortInUse(address)))
+          throw Object.assign(new Error('address already in use'), { code: 'EADDRINUSE' });
+      },
       logger,
     }),
   );
-  await listeners.start();
-  const { http: httpPort = 0, https: httpsPort = 0 } = listeners.boundPorts;
-  const withPorts = (ip: string): PublishedAddress => ({ ip, ports: listeners.portsAt(ip) });
+  const service = newIngressService();
+  const ofSlice = { service, managedBy: INGRESS_MANAGED_BY, labels: ingressSliceLabels };
   const publisher =
-    podNetworkAddress === undefined
+    podNetworkAddress === undefined || instances === undefined
       ? undefined
       : cleanup.use(
-          new ServicePublisher({ client, informers, address: () => withPorts(podNetworkAddress), logger, clock }),
+          new ServicePublisher({
+            ...dependencies,
+            instances,
+            service,
+            slice: () =>
+              newInstanceSlice({
+                ...ofSlice,
+                instance: instances,
+                ports: slicePortsOf(listeners.portsAt(podNetworkAddress)),
+              }),
+            managers: [INGRESS_MANAGED_BY, GATEWAY_MANAGED_BY],
+            yieldsToSelector: false,
+          }),
         );
-  publisher?.start(stop.signal);
-  const gatewayAddresses = (host: string): GatewayAddresses => {
+  const gatewayListeners = (host: string): GatewayListeners => {
     const open = async (gateway: string, port: GatewayPort): Promise<Listener> => {
       const own: Routing = {
         get hasSynced() {
@@ -144,43 +203,65 @@ export async function start(options: IngressOptions, environment: Environment): 
         logger,
       });
     };
-    const sockets = cleanup.use(new GatewayListeners({ open, logger }));
-    return new GatewayAddresses({ client, informers, listeners: sockets, podNetworkAddress: host });
+    return cleanup.use(new GatewayListeners({ open, logger }));
   };
-  if (publishAddress !== undefined) {
-    const writer = new StatusWriter({
-      client,
-      informers,
-      routing,
-      addresses: () => distinct([publishAddress, podNetworkAddress]).map(withPorts),
-      openStandardPorts: async () => await listeners.openStandardPorts().finally(() => publisher?.requeue()),
-      ingressClass,
-      logger,
-      clock,
-    });
-    cleanup.use(writer).start(stop.signal);
-    const addresses = podNetworkAddress === undefined ? undefined : gatewayAddresses(podNetworkAddress);
-    const ofGateways = {
-      client,
-      gatewayInformers,
-      routing: gateways,
-      addresses,
-      sharedAddresses,
-      gatewayClass: ingressClass,
+  const sockets = podNetworkAddress === undefined ? undefined : gatewayListeners(podNetworkAddress);
+  const controllers: { start(signal: AbortSignal): void }[] = publisher === undefined ? [] : [publisher];
+  if (publishAddress !== undefined && instances !== undefined) {
+    const openStandardPorts = async (): Promise<boolean> => {
+      const before = listeners.standardPorts.length;
+      const isComplete = await listeners.openStandardPorts();
+      if (listeners.standardPorts.length > before) instances.requeue();
+      return isComplete;
     };
-    cleanup.use(new GatewayController({ ...ofGateways, logger, clock })).start(stop.signal);
+    const writer = new StatusWriter({ ...dependencies, routing, instances, openStandardPorts, ingressClass });
+    const addresses =
+      sockets === undefined || podNetworkAddress === undefined
+        ? undefined
+        : new GatewayAddresses({ client, informers, instances, listeners: sockets, podNetworkAddress });
+    const ofGateways = { client, gatewayInformers, routing: gateways, addresses, instances, logger, clock, registry };
+    const controller = new GatewayController({ ...ofGateways, gatewayClass: ingressClass });
+    controllers.push(cleanup.use(writer), cleanup.use(controller));
   }
   cleanup.defer(() => stop.abort(new Error('ingress is shutting down')));
   informers.start(stop.signal);
   gateways.start(stop.signal);
+  const synced = async (until: AbortSignal): Promise<void> => {
+    await informers.synced({ signal: until });
+    await gateways.synced({ signal: until });
+  };
+  const main = options.http ?? options.https;
+  if (reusePort && main !== undefined && (await isPortInUse(main))) {
+    // A proxy that shares its ports gets requests at once, so it must be able to route them.
+    await synced(signal);
+    for (const each of instances?.predecessors ?? [])
+      for (const port of each.details.standardPorts) inherited.add(port);
+  }
+  await listeners.start();
+  if (inherited.size > 0) await listeners.openStandardPorts();
+  const { http: httpPort = 0, https: httpsPort = 0 } = listeners.boundPorts;
+  for (const controller of controllers) controller.start(stop.signal);
+  synced(stop.signal).then(
+    () => instances?.start(stop.signal),
+    () => undefined,
+  );
   if (options.healthz !== undefined) {
-    const synced = (): void => {
-      if (!routing.hasSynced) throw new Error('informers have not synced');
+    const readyChecks = {
+      'informer-sync': () => {
+        if (!routing.hasSynced) throw new Error('informers have not synced');
+      },
+      published: () => {
+        if (publisher?.hasPublished === false) throw new Error('the Service is not published yet');
+      },
     };
-    const health = new HealthServer({ ...options.healthz, logger, registry, readyChecks: { 'informer-sync': synced } });
-    await cleanup.use(health).start();
+    await cleanup.use(new HealthServer({ ...options.healthz, reusePort, logger, registry, readyChecks })).start();
   }
   signal.throwIfAborted();
+  cleanup.defer(async () => {
+    const hasOthers = await instances?.leave();
+    if (hasOthers === true) await publisher?.withdrawn();
+    if (hasOthers === true || reusePort) await Promise.all([listeners.handOver(), sockets?.handOver()]);
+  });
   const started = cleanup.move();
   return {
     httpPort,

@@ -11,10 +11,11 @@ import {
   type Stored,
 } from '@naru/api';
 import { Controller, withoutManagedFields, type Client, type InformerFactory } from '@naru/client';
-import type { Clock, Logger } from '@naru/component';
+import type { Clock, Logger, Registry } from '@naru/component';
 import type { ClusterRouting } from './cluster-routing.ts';
+import type { ProxyInstances } from './instances.ts';
 import { newIngressClass } from './plan/ingress-class.ts';
-import { loadBalancerStatus, type PublishedAddress } from './plan/published-addresses.ts';
+import { loadBalancerStatus } from './plan/published-addresses.ts';
 
 /** The user agent, from which the API server derives the name in managedFields. */
 export const FIELD_MANAGER = 'naru-ingress';
@@ -59,16 +60,17 @@ interface StatusWriterOptions {
   readonly client: Client;
   readonly informers: InformerFactory;
   readonly routing: ClusterRouting;
-  readonly addresses: () => readonly PublishedAddress[];
+  readonly instances: Pick<ProxyInstances, 'isLeader' | 'published' | 'onChange'>;
   /** Tries to bind ports 80 and 443. Resolves with false if that should be retried. */
   readonly openStandardPorts: () => Promise<boolean>;
   /** Name of the IngressClass to create if it is missing; undefined creates none. */
   readonly ingressClass: string | undefined;
   readonly logger: Logger;
+  readonly registry?: Registry;
   readonly clock: Clock;
 }
 
-/** Publishes this proxy's address in the status of each Ingress that it serves, and removes it from those that it no longer serves. */
+/** Publishes the addresses of all proxies in the status of the Ingresses that they serve, and clears it in others. Only the leader writes. */
 export class StatusWriter implements AsyncDisposable {
   readonly #options: StatusWriterOptions;
   readonly #controller: Controller;
@@ -84,6 +86,7 @@ export class StatusWriter implements AsyncDisposable {
       name: 'ingress-status',
       clock,
       logger,
+      registry: options.registry,
       reconcile: async (_key, { signal }) => await this.#reconcile(signal),
     });
     // Use one queue key for all Ingresses, because an IngressClass change can affect any of them.
@@ -91,6 +94,7 @@ export class StatusWriter implements AsyncDisposable {
     const handlers = { added: changed, updated: changed, deleted: changed };
     informers.informer(ingresses).addHandlers(handlers);
     informers.informer(ingressClasses).addHandlers(handlers);
+    options.instances.onChange(changed);
   }
 
   start(signal: AbortSignal): void {
@@ -132,8 +136,12 @@ export class StatusWriter implements AsyncDisposable {
   }
 
   async #reconcile(signal: AbortSignal): Promise<void> {
-    const { client, informers, routing, addresses, ingressClass } = this.#options;
-    if (ingressClass !== undefined && informers.informer(ingressClasses).get('', ingressClass) === undefined)
+    const { client, informers, routing, instances, ingressClass } = this.#options;
+    if (
+      instances.isLeader &&
+      ingressClass !== undefined &&
+      informers.informer(ingressClasses).get('', ingressClass) === undefined
+    )
       await client.create(ingressClasses, newIngressClass(ingressClass), { signal }).catch((error: unknown) => {
         if (!isAlreadyExists(error)) throw error;
       });
@@ -144,7 +152,8 @@ export class StatusWriter implements AsyncDisposable {
       .filter((each) => !own.has(each) && hasOwnAddress(each));
     // A listener on port 80 of any address keeps the host's other programs from binding 0.0.0.0:80, so wait for an Ingress.
     if (own.size > 0) await this.#bindIfDue();
-    const published = loadBalancerStatus(addresses());
+    if (!instances.isLeader) return this.#outdated.clear();
+    const published = loadBalancerStatus(instances.published);
     const outdated = [...own].filter(({ status }) => !equalJson(status?.loadBalancer, published));
     const failures: unknown[] = [];
     for (const each of this.#due([...outdated, ...formerlyOwn])) {

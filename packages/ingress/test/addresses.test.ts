@@ -1,7 +1,8 @@
 import { endpointSlices, parseCidr, services } from '@naru/api';
-import { RestClient } from '@naru/client';
+import { loadKubeconfig, RestClient } from '@naru/client';
 import { parseFlags, silentLogger } from '@naru/component';
-import { eventually, FakeApiServer, testEnvironment } from '@naru/testkit';
+import { startCluster } from '@naru/naru';
+import { eventually, testEnvironment } from '@naru/testkit';
 import t from 'tap';
 import { flags, toOptions } from '../src/flags.ts';
 import { IngressListeners } from '../src/ingress-listeners.ts';
@@ -68,18 +69,25 @@ await t.test('only connections to pods come from the pod network address', async
 });
 
 await t.test('the proxy serves its pod network address, and keeps it in its EndpointSlice', async (t) => {
-  await using api = new FakeApiServer();
-  await using client = new RestClient({ server: await api.start() });
+  await using cluster = await startCluster({ nodes: 0 });
+  await using client = new RestClient(await loadKubeconfig(cluster.kubeconfigPath));
+  // The signal ends the polling of the kubeconfig.
+  const done = new AbortController();
+  t.teardown(() => done.abort());
   const startAt = async (address: string) => {
     const argv = ['--http-bind-address=127.0.0.1:0', '--https-bind-address=', '--healthz-bind-address='];
-    const values = parseFlags(flags, [...argv, `--master=${api.url}`, `--pod-network-address=${address}`]);
-    return await start(await toOptions(values, testEnvironment()), testEnvironment());
+    const values = parseFlags(flags, [
+      ...argv,
+      `--kubeconfig=${cluster.kubeconfigPath}`,
+      `--pod-network-address=${address}`,
+    ]);
+    return await start(await toOptions(values, testEnvironment({ signal: done.signal })), testEnvironment());
   };
   const namespace = 'kube-system';
   const sliceAt = async (address: string) =>
     await eventually(async () => {
-      const slice = await client.get(endpointSlices, 'naru-ingress', { namespace });
-      return slice.endpoints?.[0]?.addresses[0] === address && slice;
+      const [slice, ...stale] = (await client.list(endpointSlices, { namespace })).items;
+      return stale.length === 0 && slice?.endpoints?.[0]?.addresses[0] === address && slice;
     });
   for (const address of ['127.0.0.2', '127.0.0.3']) {
     await using running = await startAt(address);
@@ -90,7 +98,7 @@ await t.test('the proxy serves its pod network address, and keeps it in its Endp
     t.ok(await eventually(async () => (await fetch(`http://${address}:${running.httpPort}/`)).status === 404));
   }
   await using _running = await startAt('127.0.0.3');
-  await client.delete(endpointSlices, 'naru-ingress', { namespace });
+  await client.delete(endpointSlices, 'naru-ingress-127-0-0-3', { namespace });
   await sliceAt('127.0.0.3');
   t.equal((await client.get(services, 'naru-ingress', { namespace })).spec?.clusterIP, 'None');
   await t.rejects(startAt('nowhere'), /"--pod-network-address" flag: must be an IP address/u);

@@ -292,7 +292,7 @@ function statusOf(
   const own = planned.listeners.some(({ isDedicated }) => isDedicated)
     ? { address: '192.0.2.7', message: '' }
     : undefined;
-  return gatewayStatus(gateway, planned, { own, shared: ['127.0.0.1'] }, NEW);
+  return gatewayStatus(gateway, planned, { own, shared: ['127.0.0.1'], published: ['127.0.0.1'] }, NEW);
 }
 
 await t.test('listeners report their conflicts, ports and routes', async (t) => {

@@ -1,8 +1,7 @@
-// Gateways and HTTPRoutes: the proxy with an API server in memory whose users install the definitions later.
+// Gateways and HTTPRoutes: the proxy in a cluster whose CRDs are installed after it has started.
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import {
-  customResourceDefinitions,
   endpointSlices,
   isConditionTrue,
   secrets,
@@ -11,9 +10,10 @@ import {
   type KubeObject,
   type Resource,
 } from '@naru/api';
-import { RestClient } from '@naru/client';
+import { loadKubeconfig, RestClient } from '@naru/client';
 import { newSelfSignedCertificate } from '@naru/component/self-signed-certificate';
-import { eventually, FakeApiServer, testEnvironment } from '@naru/testkit';
+import { startCluster } from '@naru/naru';
+import { eventually, testEnvironment } from '@naru/testkit';
 import t from 'tap';
 import { Agent, request } from 'undici';
 import {
@@ -27,12 +27,13 @@ import {
 import { start } from '../src/server.ts';
 import { apiVersion, definitionOf, reasons } from './gateway-fixtures.ts';
 
-const api = new FakeApiServer();
-const client = new RestClient({ server: await api.start() });
+const cluster = await startCluster({ nodes: 0 });
+const api = await loadKubeconfig(cluster.kubeconfigPath);
+const client = new RestClient(api);
 const loopback = { host: '127.0.0.1', port: 0 };
 const proxy = await start(
   {
-    api: { server: api.url },
+    api,
     http: loopback,
     https: loopback,
     publishAddress: '192.0.2.1',
@@ -55,7 +56,7 @@ t.teardown(async () => {
   await client[Symbol.asyncDispose]();
   pod.close();
   pod.closeAllConnections();
-  await api[Symbol.asyncDispose]();
+  await cluster.stop();
 });
 
 async function newService(name: string, namespace = 'default'): Promise<void> {
@@ -107,8 +108,7 @@ async function get(host: string, path = '/', headers: Record<string, string> = {
 await t.test('once the definitions are there, Gateways are served and say so', async (t) => {
   await newService('a');
   t.equal((await get('a.example.org')).status, 404);
-  for (const each of [gatewayClasses, gateways, httpRoutes, referenceGrants] as Resource[])
-    await client.create(customResourceDefinitions, definitionOf(each));
+  await cluster.apply(([gatewayClasses, gateways, httpRoutes, referenceGrants] as Resource[]).map(definitionOf));
   await eventually(async () =>
     isConditionTrue((await client.get(gatewayClasses, 'naru')).status?.conditions, 'Accepted'),
   );
@@ -200,6 +200,7 @@ await t.test('what cannot be served as it is written is refused with a reason', 
 });
 
 await t.test('another namespace is referred to with its leave', async (t) => {
+  await cluster.apply({ apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'elsewhere' } });
   await newService('far', 'elsewhere');
   const rules = [{ backendRefs: [{ name: 'far', namespace: 'elsewhere', port: 80 }] }];
   t.match(await newRoute('far', { hostnames: ['far.example.org'], rules }), { ResolvedRefs: 'False RefNotPermitted' });

@@ -19,7 +19,7 @@ await t.test('a status is written when its Ingress has come to rest, or has not 
       }),
     } as never,
     routing: { own: () => [ingress] } as never,
-    addresses: () => [{ ip: '127.0.0.1', ports: { http: 80 } }],
+    instances: { isLeader: true, published: [{ ip: '127.0.0.1', ports: { http: 80 } }], onChange: () => undefined },
     openStandardPorts: async () => ++binds === 2,
     ingressClass: undefined,
     logger: silentLogger(),

@@ -44,7 +44,13 @@ export const flags = {
   'reserved-ports': {
     type: 'list',
     description:
-      "In userspace mode, ports or ranges (6440-6470) that Services may not take on the host's addresses. The ports of the API server and of --healthz-bind-address are always reserved.",
+      "In userspace mode, ports or ranges (6440-6487) that Services may not take on the host's addresses. The ports of the API server and of --healthz-bind-address are always reserved.",
+  },
+  'replaces-pid': {
+    type: 'integer',
+    min: 1,
+    description:
+      'In userspace mode, the process ID of the kube-proxy that this one replaces. Both serve its NodePorts until it exits.',
   },
   'proxy-mode': {
     type: 'string',
@@ -123,13 +129,24 @@ export const flags = {
   cleanup: {
     type: 'boolean',
     default: false,
-    description: 'Remove the nftables, iptables, IPVS and NetworkPolicy rules, then exit.',
+    description: 'Remove the nftables, iptables, IPVS and NetworkPolicy rules and the announced addresses, then exit.',
   },
   'route-pods': {
     type: 'boolean',
     default: false,
     description:
       "Add a route to each other node's pod CIDR via that node. For nodes on one network whose CNI plugin does not route between nodes.",
+  },
+  'announce-load-balancers': {
+    type: 'boolean',
+    default: false,
+    description:
+      "Take part in announcing the addresses of the controller manager's --load-balancer-pool on this host's network. SIGINT releases them; SIGTERM keeps them for the next process.",
+  },
+  'announce-for-nodes': {
+    type: 'list',
+    description:
+      'With --announce-load-balancers on a machine that is not a Node: the nodes on it, whose labels and endpoints decide what it announces. May be empty.',
   },
   'network-policies': {
     type: 'string',
@@ -220,11 +237,15 @@ export async function toOptions(given: FlagValues<typeof flags>, environment: En
   const bindAddress = parseIP('bind-address', values['bind-address']);
   const ownAddress = bindAddress === '0.0.0.0' || bindAddress === '::' ? undefined : bindAddress;
   const nodePortAddresses = values['nodeport-addresses'] ?? [];
+  const forNodes = values['announce-for-nodes']?.filter((each) => each !== '');
+  if (forNodes !== undefined && !values['announce-load-balancers'])
+    throw new UsageError('--announce-for-nodes requires --announce-load-balancers');
   return {
     nodeName: (values['hostname-override'] ?? hostname()).trim().toLowerCase(),
     nodeIP: parseIP('node-ip', values['node-ip']) ?? ownAddress,
     nodePortAddresses: nodePortAddresses.length === 0 ? undefined : parseNodePortAddresses(nodePortAddresses),
     reservedPorts: (values['reserved-ports'] ?? []).flatMap(parsePorts),
+    replacesPid: values['replaces-pid'],
     syncPeriodMs: values[values['proxy-mode'] === 'ipvs' ? 'ipvs-sync-period' : 'iptables-sync-period'],
     healthz: parseBindAddress(values, 'healthz-bind-address'),
     mode: {
@@ -244,6 +265,7 @@ export async function toOptions(given: FlagValues<typeof flags>, environment: En
     networkPolicyStateFile: values['network-policy-state-file'] || undefined,
     podBridge: parseInterface('pod-bridge-interface', values['pod-bridge-interface']),
     routesPods: values['route-pods'],
+    announce: values['announce-load-balancers'] ? { forNodes } : undefined,
     api: await apiAccessFromFlags(values, environment),
   };
 }

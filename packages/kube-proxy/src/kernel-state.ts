@@ -1,6 +1,7 @@
 /** Removes the kernel state that other proxy modes, ours or upstream's, have left. */
 import type { Cidr } from '@naru/api';
 import type { Logger } from '@naru/component';
+import { removeAnnouncements } from '@naru/node';
 import { Iptables, removeLegacyRules } from './iptables/iptables.ts';
 import { Ipvs } from './ipvs/ipvs.ts';
 import { Nft } from './nftables/nft.ts';
@@ -30,8 +31,9 @@ export async function removeOtherModes(
   await attempt(mode === 'ipvs' ? new Ipvs().removeUpstreamSets() : new Ipvs().removeAll(excludeCIDRs));
 }
 
-/** `--cleanup`: removes the kernel state of every proxy mode, and the NetworkPolicy rules. */
+/** `--cleanup`: removes the kernel state of every proxy mode, the NetworkPolicy rules and the announced addresses. */
 export async function cleanUpAllModes(excludeCIDRs: readonly Cidr[]): Promise<void> {
+  await removeAnnouncements();
   const nft = new Nft();
   // Where root cannot use nftables, there are no such rules to remove. Other users get nft's error.
   const hasNftables = await nft.check(removePolicyTable('IPv4')).then(

@@ -13,6 +13,12 @@ void runMain({
       await cleanUpAllModes(await excludedCIDRs(values, environment.logger));
       process.exit(0);
     }
-    return await start(await toOptions(values, environment), environment);
+    let isInterrupted = false;
+    process.once('SIGINT', () => (isInterrupted = true));
+    const { announce, ...options } = await toOptions(values, environment);
+    return await start(
+      { ...options, announce: announce && { ...announce, isLeaving: () => isInterrupted } },
+      environment,
+    );
   },
 });

@@ -43,10 +43,14 @@ export function interfaceAddresses(): readonly Address[] {
 }
 
 /** The addresses that serve NodePorts: the valid node IPs for `primary`, otherwise all host addresses within the CIDRs. */
-export function selectNodePortAddresses(wanted: NodePortAddresses, nodeIPs: readonly string[]): readonly Address[] {
+export function selectNodePortAddresses(
+  wanted: NodePortAddresses,
+  nodeIPs: readonly string[],
+  hostAddresses = interfaceAddresses,
+): readonly Address[] {
   const primary = [...new Set(nodeIPs.flatMap((each) => checkedUnicastAddress(each) ?? []))];
   if (wanted.kind === 'primary') return primary;
-  return [...new Set([...primary, ...interfaceAddresses()])].filter((address) => {
+  return [...new Set([...primary, ...hostAddresses()])].filter((address) => {
     const ip = parseIp(address);
     return ip !== undefined && wanted.cidrs.some((cidr) => cidrContains(cidr, ip));
   });

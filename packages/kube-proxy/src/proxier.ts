@@ -18,6 +18,7 @@ import type { Cancel, Clock } from '@naru/component';
 import type { ProxyMetrics } from './metrics.ts';
 import { interfaceAddresses, selectNodePortAddresses, type NodePortAddresses } from './node-addresses.ts';
 import { AddressClaims } from './plan/address-claims.ts';
+import { isBeingDeleted } from './plan/announcement.ts';
 import { checkService } from './plan/checked-service.ts';
 import type { Address } from './plan/checked-values.ts';
 import type { PlanNode } from './plan/endpoints.ts';
@@ -25,15 +26,20 @@ import { planService, type Claim, type ServicePortPlan } from './plan/service-pl
 import type { ServiceHealth } from './service-health.ts';
 import type { ServiceWarnings } from './service-warnings.ts';
 
-/** The taint with which the cluster autoscaler announces that it will delete a node. */
-const TO_BE_DELETED_TAINT = 'ToBeDeletedByClusterAutoscaler';
-
 /** Label selector that excludes headless Services and those handled by another proxy, as upstream does. */
 const NOT_PROXIED = `!${wellKnownLabels.headless},!service.kubernetes.io/service-proxy-name`;
 
 /** The informer for the Services that this kube-proxy handles. */
 export function proxiedServices(informers: InformerFactory): Informer<Service> {
   return informers.informer(services, { labelSelector: NOT_PROXIED });
+}
+
+/** The informer for their EndpointSlices, with the index `service`. */
+export function proxiedSlices(informers: InformerFactory): Informer<EndpointSlice> {
+  return informers.informer(endpointSlices, {
+    labelSelector: NOT_PROXIED,
+    indexers: { service: (slice) => [serviceKeyOf(slice)] },
+  });
 }
 
 /** A proxy mode, which applies Service plans to this host. */
@@ -45,10 +51,19 @@ export interface ProxyMode {
   sync(changes: ReadonlyMap<string, readonly ServicePortPlan[]>, nodePortAddresses: readonly Address[]): Promise<void>;
 }
 
+/** Announces load balancer addresses on the LAN. */
+export interface LanAnnouncer {
+  /** Takes the changes that the proxy mode has applied. */
+  sync(changes: ReadonlyMap<string, readonly ServicePortPlan[]>): void;
+  /** Whether the host has this address only while it announces it. */
+  isAnnounced(address: string): boolean;
+}
+
 interface ProxierOptions {
   readonly informers: InformerFactory;
   readonly mode: ProxyMode;
   readonly health: ServiceHealth;
+  readonly announcer?: LanAnnouncer | undefined;
   readonly nodeName: string;
   /** Overrides the addresses of the Node object. */
   readonly nodeIP: string | undefined;
@@ -82,10 +97,7 @@ export class Proxier {
     this.#options = options;
     const { informers, nodeName } = options;
     this.#services = proxiedServices(informers);
-    this.#slices = informers.informer(endpointSlices, {
-      labelSelector: NOT_PROXIED,
-      indexers: { service: (slice) => [serviceKeyOf(slice)] },
-    });
+    this.#slices = proxiedSlices(informers);
     this.#nodes = informers.informer(nodes, {
       fieldSelector: `metadata.name=${nodeName}`,
     });
@@ -97,10 +109,8 @@ export class Proxier {
 
   /** Whether load balancers should send traffic to this node. A host without a Node object is eligible. */
   get isNodeEligible(): boolean {
-    const { metadata, spec } = this.#nodes.get('', this.#options.nodeName) ?? {};
-    return (
-      metadata?.deletionTimestamp === undefined && !(spec?.taints ?? []).some(({ key }) => key === TO_BE_DELETED_TAINT)
-    );
+    const node = this.#nodes.get('', this.#options.nodeName);
+    return node === undefined || !isBeingDeleted(node);
   }
 
   /**
@@ -153,7 +163,7 @@ export class Proxier {
   }
 
   async #sync(): Promise<void> {
-    const { clock, metrics, mode, health } = this.#options;
+    const { clock, metrics, mode, health, announcer } = this.#options;
     const startMs = clock.monotonic();
     const addresses = this.#nodePortAddresses();
     if (addresses.join() !== this.#addresses?.join())
@@ -165,6 +175,7 @@ export class Proxier {
     await mode.sync(changes, addresses);
     if (this.#stopped) return;
     health.sync(changes, addresses);
+    announcer?.sync(changes);
     metrics.syncDuration.observe((clock.monotonic() - startMs) / 1000);
     metrics.syncTimestamp.set(clock.now() / 1000);
     for (const triggeredMs of triggered)
@@ -229,7 +240,7 @@ export class Proxier {
     const isNodeAddress = 'address' in claim && (this.#addresses ?? []).includes(claim.address);
     // A load balancer's own address may use any port, because the cluster's components are not reached there.
     const isOnHost = (): boolean =>
-      claim.kind !== 'loadBalancer' || isNodeAddress || interfaceAddresses().includes(claim.address);
+      claim.kind !== 'loadBalancer' || isNodeAddress || this.#hostAddresses().includes(claim.address);
     if (this.#options.reservedPorts.has(claim.port) && isOnHost()) return "is reserved for the cluster's components";
     return claim.kind === 'healthCheckNodePort' ? undefined : this.#claims.conflict(service, claim, { isNodeAddress });
   }
@@ -247,7 +258,12 @@ export class Proxier {
   #nodePortAddresses(): readonly Address[] {
     const { nodeName, nodeIP, nodePortAddresses } = this.#options;
     const nodeIPs = nodeIP === undefined ? internalIPs(this.#nodes.get('', nodeName)) : [nodeIP];
-    return selectNodePortAddresses(nodePortAddresses, nodeIPs);
+    return selectNodePortAddresses(nodePortAddresses, nodeIPs, () => this.#hostAddresses());
+  }
+
+  /** An announced address is on an interface too, but belongs to its Service. */
+  #hostAddresses(): readonly Address[] {
+    return interfaceAddresses().filter((each) => this.#options.announcer?.isAnnounced(each) !== true);
   }
 
   #stop(): void {

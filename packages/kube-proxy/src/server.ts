@@ -1,17 +1,27 @@
 import { splitKey, type Cidr } from '@naru/api';
 import {
   EventRecorder,
+  newLeaderElectionClient,
   RestClient,
   SharedInformerFactory,
   withoutManagedFields,
   type RestClientOptions,
 } from '@naru/client';
-import { collectProcessMetrics, formatHostPort, HealthServer, type Component, type Environment } from '@naru/component';
-import { lowestBindablePort, writeNetworkPolicyState } from '@naru/node';
+import {
+  collectProcessMetrics,
+  formatHostPort,
+  HealthServer,
+  RestClientMetrics,
+  type Component,
+  type Environment,
+} from '@naru/component';
+import { announcementTag, lowestBindablePort, writeNetworkPolicyState } from '@naru/node';
 import { Registry } from 'prom-client';
+import { Announcer, type AnnounceOptions } from './announcer/announcer.ts';
+import { LanHost } from './announcer/lan-host.ts';
 import { Iptables } from './iptables/iptables.ts';
 import { IptablesProxier } from './iptables/iptables-proxier.ts';
-import { Ipvs } from './ipvs/ipvs.ts';
+import { enableStrictARP, Ipvs } from './ipvs/ipvs.ts';
 import { IpvsProxier, type IpvsOptions } from './ipvs/ipvs-proxier.ts';
 import { KernelProxier, type KernelRules } from './kernel-proxier.ts';
 import { removeOtherModes } from './kernel-state.ts';
@@ -29,11 +39,14 @@ import { ProxyHealth } from './proxy-health.ts';
 import { ServiceHealth } from './service-health.ts';
 import { ServiceWarnings } from './service-warnings.ts';
 import { explainBindFailure } from './userspace/bind-failure.ts';
+import { portsOf } from './userspace/node-port-claim.ts';
 import { UserspaceProxier } from './userspace/userspace-proxier.ts';
 
 export const proxyModes = ['userspace', 'nftables', 'iptables', 'ipvs', 'auto'] as const;
 export const DEFAULT_PROXY_MODE = 'userspace' satisfies (typeof proxyModes)[number];
 export const DEFAULT_SYNC_PERIOD_MS = 30_000;
+/** Gives requests for the announcers' Lease a timeout of half as much, so that a renewal can try several API servers. */
+const LEASE_DEADLINE_MS = 4000;
 
 interface KernelOptions {
   readonly clusterCIDR: NftablesProxierOptions['clusterCIDR'];
@@ -63,6 +76,8 @@ export interface ProxyOptions {
   readonly nodePortAddresses?: NodePortAddresses | undefined;
   /** Ports that Services may not take on the host's addresses in the userspace mode, besides the API's and the health port. */
   readonly reservedPorts?: readonly number[];
+  /** The userspace kube-proxy that this one replaces, and whose NodePorts it may share. */
+  readonly replacesPid?: number | undefined;
   /** Interval between repairs of the kernel's rules. */
   readonly syncPeriodMs?: number;
   /** Default: userspace. */
@@ -75,6 +90,8 @@ export interface ProxyOptions {
   readonly networkPolicyStateFile?: string | undefined;
   /** Whether to add a route to each other node's pod CIDR. */
   readonly routesPods?: boolean;
+  /** Set to announce the addresses of the cluster's load balancer pool on this host's LAN. */
+  readonly announce?: AnnounceOptions | undefined;
   /** Address of the health and metrics endpoints; undefined disables them. */
   readonly healthz: { readonly host: string; readonly port: number } | undefined;
 }
@@ -85,22 +102,29 @@ export async function start(options: ProxyOptions, environment: Environment): Pr
   const { nodeName, nodeIP, syncPeriodMs = DEFAULT_SYNC_PERIOD_MS } = options;
   const stop = new AbortController();
   await using cleanup = new AsyncDisposableStack();
-  const client = cleanup.use(new RestClient({ ...options.api, clock, userAgent: 'kube-proxy' }));
+  const registry = new Registry();
+  collectProcessMetrics(registry);
+  const client = cleanup.use(
+    new RestClient({ ...options.api, clock, userAgent: 'kube-proxy', metrics: new RestClientMetrics(registry) }),
+  );
   const recorder = cleanup.use(new EventRecorder({ client, component: 'kube-proxy', host: nodeName, logger, clock }));
   const informers = cleanup.use(
     new SharedInformerFactory({ client, clock, random, logger, transform: withoutManagedFields }),
   );
-  const registry = new Registry();
-  collectProcessMetrics(registry);
   const metrics = new ProxyMetrics(registry);
   const proxyHealth = new ProxyHealth({ clock, syncPeriodMs });
   const warnings = new ServiceWarnings({ services: proxiedServices(informers), recorder, logger });
   const onRejected = (service: string, error: unknown): void => warnings.fail(service, 'FailedToSyncRules', error);
+  const isInherited = options.replacesPid === undefined ? undefined : await portsOf(options.replacesPid);
+  let announcer: Announcer | undefined;
   const newUserspaceProxier = (): UserspaceProxier =>
     new UserspaceProxier({
       clock,
       logger,
       onRejected,
+      isInherited,
+      isAnnounced: (address) => announcer?.isAnnounced(address) === true,
+      onBind: () => announcer?.wake(),
       onBindFailure(owner, plan, error) {
         const { namespace, name } = splitKey(owner);
         const service = proxiedServices(informers).get(namespace, name);
@@ -116,10 +140,10 @@ export async function start(options: ProxyOptions, environment: Environment): Pr
   const nodePortAddresses = options.nodePortAddresses ?? defaultNodePortAddresses(kind);
   // A userspace proxy shares its host with others, so it binds each address separately.
   const wildcardFamilies = kind === 'userspace' ? [] : wildcardFamiliesOf(nodePortAddresses);
+  const iptables = detected?.iptables ?? new Iptables();
   const newMode = async (): Promise<ProxyMode & AsyncDisposable> => {
     if (wanted.kind === 'userspace' || kind === 'userspace') return newUserspaceProxier();
     const { localhostNodePorts = true, excludeCIDRs = [] } = wanted;
-    const iptables = detected?.iptables ?? new Iptables();
     const common = { iptables, onRejected, clock, logger };
     let rules: KernelRules;
     if (wanted.kind === 'ipvs') {
@@ -141,9 +165,29 @@ export async function start(options: ProxyOptions, environment: Environment): Pr
       logger,
     }),
   );
+  if (options.announce !== undefined) {
+    const api = { ...options.api, clock, userAgent: 'kube-proxy' };
+    const firewall = kind === 'userspace' ? 'any' : kind === 'ipvs' ? 'iptables' : kind;
+    announcer = new Announcer({
+      ...options.announce,
+      nodeName,
+      nodeIP,
+      host: new LanHost({ tag: announcementTag(nodeIP), firewall, iptables, clock }),
+      sockets: mode instanceof UserspaceProxier ? mode : undefined,
+      // In the ipvs mode every node has every Service address, and would answer ARP for it.
+      prepare: kind === 'ipvs' ? enableStrictARP : undefined,
+      client: cleanup.use(newLeaderElectionClient(api, { renewDeadlineMs: LEASE_DEADLINE_MS })),
+      informers,
+      recorder,
+      syncPeriodMs,
+      clock,
+      logger,
+    });
+    await cleanup.use(announcer).attach(stop.signal);
+  }
   const reservedPorts = new Set(kind === 'userspace' ? reservedPortsOf(options) : []);
   const node = { nodeName, nodeIP, nodePortAddresses, reservedPorts };
-  const proxier = new Proxier({ ...node, informers, mode, health, syncPeriodMs, warnings, metrics, clock });
+  const proxier = new Proxier({ ...node, informers, mode, health, announcer, syncPeriodMs, warnings, metrics, clock });
   proxier.attach(stop.signal);
   if (options.routesPods === true)
     cleanup.use(new NodeRoutes({ informers, nodeName, clock, logger })).attach(stop.signal);

@@ -6,14 +6,16 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { events, networkPolicies } from '@naru/api';
-import { RestClient } from '@naru/client';
-import { eventually, FakeApiServer } from '@naru/testkit';
+import { startCluster } from '@naru/naru';
+import { eventually } from '@naru/testkit';
 import t, { type Test } from 'tap';
 
 const main = join(import.meta.dirname, '..', 'src', 'main.ts');
 const WORKS = 'exit 0';
 const UNSUPPORTED = 'echo "Protocol not supported" >&2; exit 1';
+
+const cluster = await startCluster({ nodes: 0 });
+t.teardown(cluster.stop);
 
 /** Starts a kube-proxy whose PATH has only these scripts; resolves with what it logged until it listened. */
 async function start(test: Test, scripts: Readonly<Record<string, string>>, flags: readonly string[]) {
@@ -24,9 +26,12 @@ async function start(test: Test, scripts: Readonly<Record<string, string>>, flag
   const calls = join(bin, 'calls');
   for (const [name, body] of Object.entries(scripts))
     await writeFile(join(bin, name), `#!/bin/sh\necho ${name} >> ${calls}\n${body}\n`, { mode: 0o755 });
-  const server = await stack.use(new FakeApiServer()).start();
-  const client = stack.use(new RestClient({ server }));
-  const args = [main, `--master=${server}`, '--hostname-override=node-1', '--healthz-bind-address=127.0.0.1:0'];
+  const args = [
+    main,
+    `--kubeconfig=${cluster.kubeconfigPath}`,
+    '--hostname-override=node-1',
+    '--healthz-bind-address=127.0.0.1:0',
+  ];
   const child = spawn(process.execPath, [...args, ...flags], { env: { PATH: bin }, stdio: 'pipe' });
   const exited = once(child, 'exit');
   stack.defer(async () => {
@@ -39,7 +44,6 @@ async function start(test: Test, scripts: Readonly<Record<string, string>>, flag
     if (logged.at(-1)?.['msg'] === 'listening') break;
   }
   return {
-    client,
     choice: logged.find((each) => 'mode' in each),
     policyWarning: logged.find(({ msg }) => msg === 'network policies are not enforced on this node'),
     isListening: logged.at(-1)?.['msg'] === 'listening',
@@ -63,19 +67,17 @@ await t.test('auto prefers nftables', async (t) => {
 
 await t.test('on a kernel without nftables, auto uses legacy iptables and reports unenforced policies', async (t) => {
   const scripts = { nft: UNSUPPORTED, 'iptables-restore': UNSUPPORTED, 'iptables-legacy-restore': WORKS };
-  const { client, choice, policyWarning } = await start(t, scripts, auto);
+  const { choice, policyWarning } = await start(t, scripts, auto);
   t.match(choice, { mode: 'iptables', program: 'iptables-legacy', failures: { nftables: 'Protocol not supported' } });
   t.match(policyWarning, { reason: /^nftables is unavailable \(Protocol not supported\)/u });
-  const namespace = 'default';
-  const policy = {
+  await cluster.apply({
     apiVersion: 'networking.k8s.io/v1',
     kind: 'NetworkPolicy',
     metadata: { name: 'deny' },
     spec: { podSelector: {} },
-  } as const;
-  await client.create(networkPolicies, policy, { namespace });
+  });
   const event = await eventually(async () => {
-    const [first] = (await client.list(events, { namespace })).items;
+    const [first] = await cluster.list('Event', { fieldSelector: 'involvedObject.name=deny' });
     if (first === undefined) throw new Error('no event yet');
     return first;
   });

@@ -24,12 +24,14 @@ export function abortableClock(clock: Clock, signal: AbortSignal): Clock {
     now: () => clock.now(),
     monotonic: () => clock.monotonic(),
     sleep: async (ms, options) => await clock.sleep(ms, options),
-    after(ms, fn) {
+    virtual: clock.virtual,
+    after(ms, fn, options) {
       if (signal.aborted) return () => undefined;
-      const cancel = clock.after(ms, () => {
+      const fire = (): void => {
         pending.delete(cancel);
         fn();
-      });
+      };
+      const cancel = clock.after(ms, fire, options);
       pending.add(cancel);
       return () => {
         pending.delete(cancel);

@@ -1,6 +1,7 @@
 import { hostname } from 'node:os';
 import { join, resolve } from 'node:path';
 import { parseCidr, parseIp, parseQuantity, type Taint } from '@naru/api';
+import { apiServersFlag } from '@naru/client';
 import {
   featureGateFlags,
   DynamicTls,
@@ -18,6 +19,7 @@ import type { EvictionPolicy } from './node/eviction-manager.ts';
 import type { ShutdownPolicy } from './node/shutdown-manager.ts';
 import { parseThresholds, type Threshold } from './plan/eviction.ts';
 import { sysctlPatternProblem } from './plan/sysctl-allowlist.ts';
+import { hollowCapacity } from './runtime/hollow/hollow-machine.ts';
 import { runtimeNames, type RuntimeName } from './runtime/open-runtime.ts';
 import { tlsPolicyOf } from './server/tls-policy.ts';
 import type { StartOptions } from './server.ts';
@@ -34,6 +36,7 @@ export const flags = {
       "KubeletConfiguration file (kubelet.config.k8s.io/v1beta1). Flags override its fields. Fields that it omits have Kubernetes' defaults, not those of the flags.",
   },
   kubeconfig: { type: 'string', description: 'Path to the kubeconfig for connecting to the API server.' },
+  ...apiServersFlag,
   'bootstrap-kubeconfig': {
     type: 'string',
     description:
@@ -304,9 +307,6 @@ function parseLabels(values: readonly string[] | undefined): Record<string, stri
   );
 }
 
-/** Default capacity of a hollow node: enough for thousands of pods, which use no real resources. */
-const hollowCapacity = { cpu: '4k', memory: '16Ti', 'ephemeral-storage': '64Ti' };
-
 function isAmount(text: string): boolean {
   try {
     parseQuantity(text);
@@ -500,6 +500,7 @@ export async function toOptions(values: Values): Promise<StartOptions> {
     ...node,
     api: {
       kubeconfig,
+      apiServersFile: values['api-servers-file'],
       bootstrapKubeconfig: values['bootstrap-kubeconfig'],
       rotateCertificates: values['rotate-certificates'],
     },
@@ -520,7 +521,10 @@ export function toCleanupOptions(values: Values): CleanupCommandOptions {
   const { kubeconfig, 'rotate-certificates': rotateCertificates } = values;
   return {
     ...nodeOptions(values),
-    api: kubeconfig === undefined ? undefined : { kubeconfig, rotateCertificates },
+    api:
+      kubeconfig === undefined
+        ? undefined
+        : { kubeconfig, apiServersFile: values['api-servers-file'], rotateCertificates },
     graceMs: values['cleanup-grace-period'],
     removesPods: values['cleanup-remove-pods'],
   };

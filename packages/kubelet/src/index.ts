@@ -1,3 +1,4 @@
+export { hollowNodeOptions } from './hollow-node.ts';
 export { Kubelet, kubeletVersion, type KubeletOptions } from './kubelet.ts';
 export * from './runtime-service.ts';
-export { start, type StartOptions } from './server.ts';
+export { start, type RunningKubelet, type StartOptions } from './server.ts';

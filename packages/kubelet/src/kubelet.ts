@@ -1,7 +1,8 @@
+import assert from 'node:assert';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { nodes, parseQuantity, pods, services, type Node, type Pod, type Stored, type Taint } from '@naru/api';
-import { EventRecorder, SharedInformerFactory, type Client, type Informer } from '@naru/client';
+import { EventRecorder, SharedInformerFactory, type Client, type Informer, type InformerFactory } from '@naru/client';
 import {
   collectProcessMetrics,
   DynamicTls,
@@ -10,6 +11,7 @@ import {
   systemClock,
   type Clock,
   type Logger,
+  type Suspendable,
 } from '@naru/component';
 import { readNetworkPolicyState } from '@naru/node';
 import { Gauge, Registry } from 'prom-client';
@@ -17,7 +19,6 @@ import { abortableClock, unlessAborted } from './abort.ts';
 import { logDirectories } from './log/log-path.ts';
 import { CniConfigFile } from './node/cni-config-file.ts';
 import { EvictionManager, type EvictionPolicy } from './node/eviction-manager.ts';
-import { readMachine } from './node/machine.ts';
 import { ImageGCManager, type ImageGCPolicy } from './node/image-gc-manager.ts';
 import { NodeAgent } from './node/node-agent.ts';
 import { logind } from './node/logind.ts';
@@ -53,6 +54,8 @@ export interface KubeletOptions extends SharedRuntimeOptions {
   readonly client: Client;
   /** A separate client for the Node and its Lease, so that other requests cannot delay heartbeats. */
   readonly heartbeatClient: Client;
+  /** The registry behind /metrics. Default: a new one. */
+  readonly registry?: Registry;
   readonly nodeName: string;
   readonly nodeIP: string;
   readonly labels: Readonly<Record<string, string>>;
@@ -142,28 +145,39 @@ function fromLegacyOptions({ tls, clientCA, ...options }: LegacyKubeletOptions):
   };
 }
 
+/** Everything that runs the node's pods. A suspension discards it. */
+interface PodStack {
+  readonly stop: AbortController;
+  /** To be disposed after `stop` has aborted. */
+  readonly cleanup: AsyncDisposableStack;
+  readonly clock: Clock;
+  readonly informers: InformerFactory;
+  readonly informer: Informer<Pod>;
+  readonly opened: OpenedRuntime;
+  readonly parts: RuntimeParts;
+  readonly statuses: StatusManager;
+  readonly workers: PodWorkers;
+}
+
 /** The agent of one node: runs the pods that are bound to it and keeps its Node object. */
-export class Kubelet implements AsyncDisposable {
-  readonly registry = new Registry();
+export class Kubelet implements AsyncDisposable, Suspendable {
+  readonly registry: Registry;
   readonly #options: KubeletOptions;
   /** A clock whose timers are canceled at disposal. */
   readonly #clock: Clock;
   readonly #random: () => number;
   readonly #stop = new AbortController();
   readonly #informers: SharedInformerFactory;
-  readonly #podInformer: Informer<Pod>;
   readonly #nodeInformer: Informer<Node>;
-  readonly #opened: OpenedRuntime;
-  readonly #parts: RuntimeParts;
   readonly #recorder: EventRecorder;
-  readonly #statuses: StatusManager;
-  readonly #workers: PodWorkers;
   readonly #usage: UsageReader;
   readonly #evictions: EvictionManager | undefined;
   readonly #shutdown: ShutdownManager | undefined;
   readonly #cniConfig: CniConfigFile | undefined;
+  #pods: PodStack;
   #imageGC: ImageGCManager | undefined;
   #server: KubeletServer | undefined;
+  #port = 0;
   #nodeAgent: NodeAgent | undefined;
   #podCIDR: string | undefined;
   /** The runtime's images as of the last successful listing. */
@@ -172,49 +186,19 @@ export class Kubelet implements AsyncDisposable {
   constructor(given: KubeletOptions | LegacyKubeletOptions) {
     const options = 'heartbeatClient' in given ? given : fromLegacyOptions(given);
     this.#options = options;
-    const { client, nodeName, nodeIP, logger, rootDir } = options;
+    this.registry = options.registry ?? new Registry();
+    const { client, nodeName, logger } = options;
     const { signal } = this.#stop;
     const clock = abortableClock(options.clock ?? systemClock, signal);
     const random = options.random ?? Math.random;
     this.#clock = clock;
     this.#random = random;
-    const environment = { clock, random, logger, signal };
-    for (const dir of [rootDir, join(rootDir, 'pods')]) mkdirSync(dir, { recursive: true, mode: 0o750 });
     this.#informers = new SharedInformerFactory({ client, clock, random, logger });
-    this.#podInformer = this.#informers.informer(pods, { fieldSelector: `spec.nodeName=${nodeName}` });
     this.#nodeInformer = this.#informers.informer(nodes, { fieldSelector: `metadata.name=${nodeName}` });
     this.#recorder = new EventRecorder({ client, component: 'kubelet', host: nodeName, logger, clock });
-    this.#statuses = new StatusManager({ client, ...environment });
-    this.#opened = openRuntime(options.runtime, { ...options, clock, runtimeVersion });
-    this.#parts = this.#opened.createParts({
-      ...environment,
-      client,
-      recorder: this.#recorder,
-      services: this.#informers.informer(services),
-      node: () => this.#nodeAgent?.node,
-      updateNodeStatus: async () => await this.#nodeAgent?.updateStatus(),
-      workers: () => this.#workers,
-      linux: options.linux,
-      directApiAccess: options.directApiAccess,
-    });
-    const { networkPolicyStateFile: stateFile, cniConfigFile } = options;
-    this.#cniConfig = cniConfigFile === undefined ? undefined : new CniConfigFile(cniConfigFile);
-    this.#workers = createPodWorkers(
-      {
-        runtime: this.#opened.runtime,
-        features: () => this.#opened.features(),
-        networkNotReady: () => this.#opened.notReadyReason() ?? this.#podCIDRPending(),
-        hasOutdatedIP: ({ ip }) => this.#cniConfig?.isOutdated(ip) === true,
-        readPolicyState: stateFile === undefined ? undefined : async () => await readNetworkPolicyState(stateFile),
-        statuses: this.#statuses,
-        hostIP: nodeIP,
-        podLogsDir: logDirectories(options).pods,
-        admit: (pod) => this.#admit(pod),
-        admitResize: (pod) => this.#admitResize(pod),
-      },
-      this.#parts.pods,
-      environment,
-    );
+    if (options.runtime !== 'hollow') mkdirSync(join(options.rootDir, 'pods'), { recursive: true, mode: 0o750 });
+    this.#cniConfig = options.cniConfigFile === undefined ? undefined : new CniConfigFile(options.cniConfigFile);
+    this.#pods = this.#newPodStack();
     this.#usage = new UsageReader({
       nodeName,
       source: this.#parts.usage,
@@ -228,25 +212,28 @@ export class Kubelet implements AsyncDisposable {
     this.#measure();
   }
 
+  /** The port of the kubelet API, once it has started. */
+  get port(): number {
+    return this.#port;
+  }
+
   /** Adopts running containers, and starts the kubelet API. Node registration and the pod watch continue in the background. */
   async start(): Promise<void> {
     const { signal } = this.#stop;
-    const { logger } = this.#options;
     await this.#opened.start();
     await this.#parts.devices?.start();
     if (this.#options.podCIDR !== undefined) this.#setPodCIDR(this.#options.podCIDR);
     this.#server = new KubeletServer(await this.#serverOptions());
-    const port = await this.#server.start();
+    this.#port = await this.#server.start();
     this.#informers.start(signal);
-    this.#nodeAgent = this.#makeNodeAgent(port);
+    this.#nodeAgent = this.#makeNodeAgent(this.#port);
     this.#nodeInformer.addHandlers({
       added: (node) => this.#onNode(node),
       updated: (node) => this.#onNode(node),
     });
-    for (const run of [this.#nodeAgent.start(), this.#followPods(), this.#manageImages()])
-      run.catch((error: unknown) => {
-        if (!signal.aborted) logger.error({ err: error }, 'kubelet failed');
-      });
+    this.#inBackground(this.#nodeAgent.start(), signal);
+    this.#inBackground(this.#followPods(), this.#pods.stop.signal);
+    this.#inBackground(this.#manageImages(), signal);
     this.#parts.start?.();
     this.#evictions?.start();
     void this.#shutdown?.run(signal);
@@ -254,33 +241,121 @@ export class Kubelet implements AsyncDisposable {
 
   /** Cancels all timers and waits for the pod workers. The pods keep running, as upstream. */
   async [Symbol.asyncDispose](): Promise<void> {
-    this.#stop.abort(new Error('the kubelet is shutting down'));
+    const reason = new Error('the kubelet is shutting down');
+    this.#stop.abort(reason);
+    this.#pods.stop.abort(reason);
     await this.#server?.[Symbol.asyncDispose]();
-    await unlessAborted(this.#workers[Symbol.asyncDispose](), AbortSignal.timeout(WORKERS_TIMEOUT_MS)).catch(() =>
-      this.#options.logger.warn('timed out waiting for pod workers'),
-    );
+    await this.#pods.cleanup.disposeAsync();
     await this.#informers[Symbol.asyncDispose]();
-    await this.#parts[Symbol.asyncDispose]();
     await this.#recorder[Symbol.asyncDispose]();
-    await this.#opened.runtime[Symbol.asyncDispose]();
+  }
+
+  /** Drops the pod workers and the simulated containers, while heartbeats continue. Only for the hollow runtime. */
+  async suspend(): Promise<void> {
+    assert(this.#options.runtime === 'hollow', 'only a hollow kubelet can be suspended');
+    this.#pods.stop.abort(new Error('the kubelet is suspended'));
+    await this.#pods.cleanup.disposeAsync();
+  }
+
+  /** Adopts the pods from their statuses, as at a start. */
+  async resume(): Promise<void> {
+    if (!this.#pods.stop.signal.aborted || this.#stop.signal.aborted) return;
+    this.#pods = this.#newPodStack();
+    if (this.#podCIDR !== undefined) this.#opened.setPodCIDR(this.#podCIDR);
+    await this.#opened.start();
+    this.#inBackground(this.#followPods(), this.#pods.stop.signal);
+    this.#parts.start?.();
+  }
+
+  #inBackground(run: Promise<void>, signal: AbortSignal): void {
+    run.catch((error: unknown) => {
+      if (!signal.aborted) this.#options.logger.error({ err: error }, 'kubelet failed');
+    });
+  }
+
+  get #opened(): OpenedRuntime {
+    return this.#pods.opened;
+  }
+
+  get #parts(): RuntimeParts {
+    return this.#pods.parts;
+  }
+
+  get #workers(): PodWorkers {
+    return this.#pods.workers;
+  }
+
+  #newPodStack(): PodStack {
+    const options = this.#options;
+    const { client, nodeName, nodeIP, logger, networkPolicyStateFile: stateFile } = options;
+    const stop = new AbortController();
+    const clock = abortableClock(options.clock ?? systemClock, stop.signal);
+    const environment = { clock, random: this.#random, logger, signal: stop.signal };
+    const cleanup = new AsyncDisposableStack();
+    const opened = openRuntime(options.runtime, { ...options, clock, runtimeVersion });
+    cleanup.use(opened.runtime);
+    const recorder = cleanup.use(new EventRecorder({ client, component: 'kubelet', host: nodeName, logger, clock }));
+    const informers = this.#informers.scope();
+    const informer = informers.informer(pods, { fieldSelector: `spec.nodeName=${nodeName}` });
+    const statuses = new StatusManager({ client, ...environment });
+    const parts = cleanup.use(
+      opened.createParts({
+        ...environment,
+        client,
+        recorder,
+        services: () => informers.informer(services),
+        node: () => this.#nodeAgent?.node,
+        updateNodeStatus: async () => await this.#nodeAgent?.updateStatus(),
+        workers: () => this.#workers,
+        linux: options.linux,
+        directApiAccess: options.directApiAccess,
+      }),
+    );
+    cleanup.use(informers);
+    const workers = createPodWorkers(
+      {
+        runtime: opened.runtime,
+        features: () => opened.features(),
+        networkNotReady: () => opened.notReadyReason() ?? this.#podCIDRPending(),
+        hasOutdatedIP: ({ ip }) => this.#cniConfig?.isOutdated(ip) === true,
+        readPolicyState: stateFile === undefined ? undefined : async () => await readNetworkPolicyState(stateFile),
+        statuses,
+        hostIP: nodeIP,
+        podLogsDir: logDirectories(options).pods,
+        admit: (pod) => this.#admit(pod),
+        admitResize: (pod) => this.#admitResize(pod),
+      },
+      parts.pods,
+      environment,
+    );
+    cleanup.defer(async () => {
+      const timeout = new AbortController();
+      const cancel = systemClock.after(WORKERS_TIMEOUT_MS, () => timeout.abort());
+      await unlessAborted(workers[Symbol.asyncDispose](), timeout.signal)
+        .catch(() => logger.warn('timed out waiting for pod workers'))
+        .finally(cancel);
+    });
+    return { stop, cleanup, clock, informers, informer, opened, parts, statuses, workers };
   }
 
   async #followPods(): Promise<void> {
-    const { signal } = this.#stop;
+    const { stop, clock, informers, informer, opened, statuses, workers } = this.#pods;
+    const { signal } = stop;
     const { staticPodPath: path, nodeName, client, logger } = this.#options;
     const node = (): Stored<Node> | undefined => this.#nodeAgent?.node;
-    const [workers, statuses, clock] = [this.#workers, this.#statuses, this.#clock];
     const staticPods = new StaticPods({ path, nodeName, node, client, workers, statuses, clock, logger, signal });
-    await this.#opened.available;
+    informers.start(signal);
+    await opened.available;
     if (path !== undefined) {
       // Static pods start before the informers sync, because the API server itself may be one.
       workers.watchRuntime();
       staticPods.start();
     }
     await this.#informers.synced({ signal });
-    this.#opened.restore(this.#podInformer.list());
-    await workers.start(this.#podInformer);
-    staticPods.follow(this.#podInformer);
+    signal.throwIfAborted();
+    opened.restore(informer.list());
+    await workers.start(informer);
+    staticPods.follow(informer);
   }
 
   async #manageImages(): Promise<void> {
@@ -410,7 +485,7 @@ export class Kubelet implements AsyncDisposable {
   }
 
   #makeNodeAgent(port: number): NodeAgent {
-    const { nodeName, nodeIP, labels, taints, maxPods, capacity = {}, rootDir, logger, statusUpdateMs } = this.#options;
+    const { nodeName, nodeIP, labels, taints, maxPods, capacity = {}, logger, statusUpdateMs } = this.#options;
     const { runtime } = this.#opened;
     return new NodeAgent({
       client: this.#options.heartbeatClient,
@@ -427,11 +502,12 @@ export class Kubelet implements AsyncDisposable {
       maxPods,
       capacity,
       reservation: { reserved: this.#options.reserved, thresholds: this.#options.eviction?.thresholds },
-      rootDir,
+      machine: this.#parts.machine,
       kubeletVersion,
       containerRuntimeVersion: () => `${runtime.version.runtimeName}://${runtime.version.runtimeVersion}`,
       port,
       statusUpdateMs,
+      runtimeChecked: this.#opened.checked,
       notReadyReason: () =>
         this.#shutdown?.isShuttingDown === true ? 'node is shutting down' : this.#opened.notReadyReason(),
       images: () => this.#images,
@@ -469,7 +545,7 @@ export class Kubelet implements AsyncDisposable {
       usage: async () => await this.#usage.read(),
       details: async () => await this.#parts.details?.read(this.#workers.active.map(({ pod }) => pod)),
       probeRegistry: this.#parts.probeRegistry ?? new Registry(),
-      machine: () => readMachine(rootDir),
+      machine: this.#parts.machine,
       localVolumes: this.#parts.localVolumes,
       systemLogFolder: this.#options.systemLogFolder,
       streamTargets: this.#parts.streamTargets,
@@ -488,14 +564,14 @@ export class Kubelet implements AsyncDisposable {
       pods: () => this.#workers.active.map(({ pod }) => pod),
       mountsOf: (pod) => this.#parts.volumes.claimMounts(pod),
     });
-    const workers = this.#workers;
+    const size = (): number => this.#workers.size;
     this.registry.registerMetric(
       new Gauge({
         name: 'kubelet_running_pods',
         help: 'Number of pods that have a worker.',
         registers: [],
         collect() {
-          this.set(workers.size);
+          this.set(size());
         },
       }),
     );

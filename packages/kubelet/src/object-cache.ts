@@ -22,6 +22,8 @@ interface ObjectCacheOptions {
 interface Watched {
   readonly informer: Informer<KubeObject>;
   readonly podUids: Set<string>;
+  /** The resourceVersions that GETs returned before the watch had synced; undefined for a missing object. */
+  readonly fetched: Set<string | undefined>;
 }
 
 /**
@@ -69,17 +71,17 @@ export class ObjectCache implements AsyncDisposable {
   ): Promise<T | undefined> {
     const watched = this.#watch(resource, pod, name);
     watched.podUids.add(pod.uid);
-    if (watched.informer.hasSynced) return watched.informer.get(pod.namespace, name) as T | undefined;
-    try {
-      // Until the watch has synced, a GET avoids waiting and surfaces the server's error.
-      return await this.#options.client.get(resource, name, {
-        namespace: pod.namespace,
-        ...(signal === undefined ? {} : { signal }),
-      });
-    } catch (error) {
+    const { informer, fetched } = watched;
+    const cached = (): T | undefined => informer.get(pod.namespace, name) as T | undefined;
+    if (informer.hasSynced) return cached();
+    // Until the watch has synced, a GET avoids waiting and surfaces the server's error.
+    const options = { namespace: pod.namespace, ...(signal === undefined ? {} : { signal }) };
+    const found = await this.#options.client.get(resource, name, options).catch((error: unknown) => {
       if (isNotFound(error)) return undefined;
       throw error;
-    }
+    });
+    fetched.add(found?.metadata.resourceVersion);
+    return found ?? cached();
   }
 
   #watch<T extends KubeObject>(resource: Resource<T>, pod: PodReference, name: string): Watched {
@@ -92,11 +94,16 @@ export class ObjectCache implements AsyncDisposable {
       { namespace: pod.namespace, fieldSelector: `metadata.name=${name}` },
       { client, clock, random, logger },
     );
-    const watched: Watched = { informer, podUids: new Set() };
+    const watched: Watched = { informer, podUids: new Set(), fetched: new Set() };
     const changed = (): void => {
       if (informer.hasSynced) this.#options.onChange([...watched.podUids]);
     };
-    informer.addHandlers({ added: changed, updated: changed, deleted: changed });
+    const added = ({ metadata }: KubeObject): void => {
+      // The first list is a change too, if the object was created or updated after a GET.
+      const isNews = informer.hasSynced || [...watched.fetched].some((each) => each !== metadata.resourceVersion);
+      if (isNews) this.#options.onChange([...watched.podUids]);
+    };
+    informer.addHandlers({ added, updated: changed, deleted: changed });
     informer.start(this.#stop.signal);
     this.#watched.set(key, watched);
     return watched;

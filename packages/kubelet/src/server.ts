@@ -2,12 +2,15 @@ import { RestClient, type RestClientOptions } from '@naru/client';
 import {
   DynamicTls,
   HealthServer,
+  RestClientMetrics,
   type Component,
   type Environment,
   type HostPort,
+  type Suspendable,
   type TlsMaterial,
 } from '@naru/component';
 import { lowestBindablePort } from '@naru/node';
+import { Registry } from 'prom-client';
 import { bootstrapIdentity } from './certificate/bootstrap.ts';
 import { CertificateManager } from './certificate/certificate-manager.ts';
 import { CertificateStore } from './certificate/certificate-store.ts';
@@ -18,7 +21,7 @@ import { RENEW_MS } from './node/node-agent.ts';
 /** The options that describe the node, without credentials. */
 export interface NodeOptions extends Omit<
   KubeletOptions,
-  keyof Environment | 'client' | 'heartbeatClient' | 'directApiAccess' | 'tls' | 'clientCA'
+  keyof Environment | 'client' | 'heartbeatClient' | 'registry' | 'directApiAccess' | 'tls' | 'clientCA'
 > {
   /** Directory of the self-signed and issued certificates. */
   readonly certDir: string;
@@ -37,8 +40,13 @@ export interface StartOptions extends NodeOptions {
   readonly health?: HostPort | undefined;
 }
 
+export interface RunningKubelet extends Component, Suspendable {
+  /** The port of the kubelet API. */
+  readonly port: number;
+}
+
 /** Starts a kubelet and resolves when it serves its API. Disposal leaves the pods running. */
-export async function start(options: StartOptions, environment: Environment): Promise<Component> {
+export async function start(options: StartOptions, environment: Environment): Promise<RunningKubelet> {
   const { signal: _, ...services } = environment;
   const { nodeName, nodeIP, certDir, health } = options;
   await using stack = new AsyncDisposableStack();
@@ -55,11 +63,18 @@ export async function start(options: StartOptions, environment: Environment): Pr
   const access = options.api;
   const clientStore = clientCertificateStore(certDir);
   if ('kubeconfig' in access && access.bootstrapKubeconfig !== undefined) {
-    const { kubeconfig, bootstrapKubeconfig } = access;
-    await bootstrapIdentity({ ...environment, kubeconfig, bootstrapKubeconfig, nodeName, store: clientStore });
+    const { bootstrapKubeconfig } = access;
+    await bootstrapIdentity({ ...environment, ...access, bootstrapKubeconfig, nodeName, store: clientStore });
   }
   const followed = 'kubeconfig' in access ? await followCredentials(access, certDir, background) : access;
-  const api = { ...followed, tls: DynamicTls.of(followed.tls ?? {}), userAgent: 'kubelet', clock: services.clock };
+  const registry = new Registry();
+  const api = {
+    ...followed,
+    tls: DynamicTls.of(followed.tls ?? {}),
+    userAgent: 'kubelet',
+    clock: services.clock,
+    metrics: new RestClientMetrics(registry),
+  };
   const client = stack.use(new RestClient(api));
   const timeoutMs = Math.min(options.statusUpdateMs, RENEW_MS);
   const heartbeatClient = stack.use(new RestClient({ ...api, connections: 2, leavesFailingServer: true, timeoutMs }));
@@ -79,13 +94,28 @@ export async function start(options: StartOptions, environment: Environment): Pr
 
   const directApiAccess =
     options.runtime === 'process' ? { server: api.server, lowestBindablePort: lowestBindablePort() } : undefined;
-  const kubelet = new Kubelet({ ...options, ...services, client, heartbeatClient, directApiAccess, tls, clientCA });
+  const kubelet = new Kubelet({
+    ...options,
+    ...services,
+    client,
+    heartbeatClient,
+    registry,
+    directApiAccess,
+    tls,
+    clientCA,
+  });
   if (health !== undefined) {
-    const healthServer = new HealthServer({ ...health, registry: kubelet.registry, logger: services.logger });
+    const healthServer = new HealthServer({ ...health, registry, logger: services.logger });
     await stack.use(healthServer).start();
   }
   await stack.use(kubelet).start();
-  return stack.move();
+  const running = stack.move();
+  return {
+    port: kubelet.port,
+    suspend: async () => await kubelet.suspend(),
+    resume: async () => await kubelet.resume(),
+    [Symbol.asyncDispose]: async () => await running.disposeAsync(),
+  };
 }
 
 /** The certificate in the store, which is empty until one is issued. */

@@ -13,10 +13,11 @@ import {
   type Stored,
   type VolumeAttachment,
 } from '@naru/api';
-import { RestClient } from '@naru/client';
+import { loadKubeconfig, RestClient } from '@naru/client';
 import { silentLogger, systemClock } from '@naru/component';
 import { attachmentNameOf } from '@naru/node';
-import { eventually, FakeApiServer } from '@naru/testkit';
+import { startCluster } from '@naru/naru';
+import { eventually } from '@naru/testkit';
 import { CsiDrivers } from '../src/volume/csi/csi-drivers.ts';
 import { CsiNodeRecord } from '../src/volume/csi/csi-node-record.ts';
 import { belongsToFsGroup, ephemeralCsiVolume, persistentCsiVolume } from '../src/volume/csi/csi-volume.ts';
@@ -337,8 +338,9 @@ await t.test('whose files are given to the pod’s group', (t) => {
 
 await t.test('a driver registers, and goes', async (t) => {
   await using driver = await startDriver('registered');
-  await using server = new FakeApiServer();
-  await using client = new RestClient({ server: await server.start() });
+  // The controllers would add annotations to the node.
+  await using cluster = await startCluster({ nodes: 0, controllers: [] });
+  await using client = new RestClient(await loadKubeconfig(cluster.kubeconfigPath));
   await client.create(nodes, { apiVersion: 'v1', kind: 'Node', metadata: { name: 'n1', labels: { a: 'b' } } });
   const registry = join(dir, 'plugins_registry');
   const drivers = new CsiDrivers(new CsiNodeRecord({ client, nodeName: 'n1' }));
@@ -379,6 +381,6 @@ await t.test('a driver registers, and goes', async (t) => {
     { name: DRIVER, nodeID: 'id-1', topologyKeys: ['disk.example.com/rack'], allocatable: { count: 7 } },
   ]);
   await registration[Symbol.asyncDispose]();
-  await eventually(async () => (await client.get(csiNodes, 'n1')).spec.drivers.length === 0);
-  t.strictSame((await client.get(nodes, 'n1')).metadata.annotations, {});
+  await eventually(async () => ((await client.get(csiNodes, 'n1')).spec.drivers ?? []).length === 0);
+  t.strictSame((await client.get(nodes, 'n1')).metadata.annotations, undefined);
 });

@@ -317,6 +317,13 @@ await t.test('logs are rotated at their limit, keep so many files, and are read 
   t.equal(await read({ limitBytes: 3 }), 'a\nb');
   t.equal(await read({ timestamps: true, limitBytes: 33 }), '2026-01-01T00:00:01.000000000Z a\n');
 
+  writeFileSync(logPath, `${entry('a', 1)}${entry('b', 2)}`);
+  const onOpen = (): void => appendFileSync(logPath, entry('later', 3));
+  t.equal(await read({ tailLines: 1, onOpen }), 'b\n', 'a line written during the request does not lengthen the tail');
+  writeFileSync(logPath, `${entry('a', 1)}${entry('b', 2)}${entry('c', 3).slice(0, 10)}`);
+  t.equal(await read({ tailLines: 1 }), 'b\n', 'a half-written line does not count');
+  writeFileSync(logPath, entry('a', 1));
+
   let running = true;
   const followed: string[] = [];
   const follow = { follow: true, timestamps: false, tailLines: 0, signal: new AbortController().signal };

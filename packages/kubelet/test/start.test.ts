@@ -1,11 +1,13 @@
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
 import t from 'tap';
 import { Agent, request } from 'undici';
 import { nodes, pods } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { parseFlags, systemClock } from '@naru/component';
-import { eventually, FakeApiServer, testEnvironment, VirtualClock } from '@naru/testkit';
+import { eventually, FakeApiServer, selfSignedCertificate, testEnvironment, VirtualClock } from '@naru/testkit';
 import { flags, toOptions } from '../src/flags.ts';
-import { start, type StartOptions } from '../src/index.ts';
+import { hollowNodeOptions, start, type StartOptions } from '../src/index.ts';
 
 await using server = new FakeApiServer();
 const api = { server: await server.start(), bearerToken: 'token' };
@@ -41,6 +43,34 @@ await t.test('a kubelet runs in-process on a virtual clock, and leaves no timer 
     t.ok(clock.pending > 0);
   }
   t.equal(clock.pending, 0);
+});
+
+await t.test('a hollow node uses no file of its host, and leaves no timer for the pods that wait', async (t) => {
+  const clock = new VirtualClock(Date.now());
+  const dir = t.testdir();
+  const options = { ...hollowNodeOptions('n3'), rootDir: join(dir, 'root'), podCIDR: '10.3.0.0/24' };
+  const main = { name: 'main', image: 'web' };
+  const specs = {
+    volume: { containers: [main], volumes: [{ name: 'v', secret: { secretName: 'absent' } }] },
+    image: { containers: [{ ...main, image: 'registry.invalid/web' }] },
+  };
+  {
+    await using _ = await start(
+      { ...options, api, tls: await selfSignedCertificate('n3') },
+      testEnvironment({ clock }),
+    );
+    for (const [name, spec] of Object.entries(specs)) {
+      const metadata = { name, namespace: 'default' };
+      await client.create(pods, { apiVersion: 'v1', kind: 'Pod', metadata, spec: { ...spec, nodeName: 'n3' } });
+      await eventually(async () => {
+        await clock.advance(100);
+        return (await client.get(pods, name, { namespace: 'default' })).status?.containerStatuses !== undefined;
+      });
+    }
+    t.match((await client.get(nodes, 'n3')).status?.nodeInfo, { architecture: 'amd64', osImage: 'naru hollow node' });
+  }
+  t.equal(clock.pending, 0);
+  t.same(readdirSync(dir), []);
 });
 
 await t.test('a start that fails reports its cause, and leaves no timer', async (t) => {

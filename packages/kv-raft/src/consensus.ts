@@ -9,6 +9,8 @@ export interface ConsensusStatus {
   readonly clusterId: bigint;
   /** 0n when there is no known leader. */
   readonly leaderId: bigint;
+  /** How often this process has learned of a new leader. */
+  readonly leaderChanges: number;
   readonly term: number;
   readonly commitIndex: number;
   readonly appliedIndex: number;

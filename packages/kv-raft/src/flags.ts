@@ -9,6 +9,8 @@ import {
   type FlagValues,
 } from '@naru/component';
 import { parseAuthToken, readJwtOptions } from './auth-token-flag.ts';
+import { nodeDisk } from './disk/node-disk.ts';
+import { unsyncedDisk } from './disk/unsynced-disk.ts';
 import type { KvRaftOptions } from './server.ts';
 import type { AutoCompaction } from './server/auto-compactor.ts';
 import { BCRYPT_COST_DEFAULT, BCRYPT_COST_MAX, BCRYPT_COST_MIN } from './server/passwords.ts';
@@ -75,6 +77,11 @@ export const flags = {
     default: 100_000,
     min: 1,
     description: 'Number of committed transactions that trigger a snapshot to disk.',
+  },
+  'unsafe-no-fsync': {
+    type: 'boolean',
+    default: false,
+    description: 'Do not sync the log and snapshots to disk. A crash of the host can then lose or corrupt data.',
   },
   'quota-backend-bytes': {
     type: 'integer',
@@ -255,7 +262,6 @@ export const unsupportedFlags: readonly string[] = [
   'socket-reuse-port',
   'tls-max-version',
   'tls-min-version',
-  'unsafe-no-fsync',
   'wal-dir',
 ];
 
@@ -332,7 +338,7 @@ export function parseAutoCompaction(values: Flags): AutoCompaction | undefined {
   return retentionMs === 0 ? undefined : { mode: 'periodic', retentionMs };
 }
 
-const QUOTA_BACKEND_BYTES_DEFAULT = 2048 * MEBIBYTE;
+export const QUOTA_BACKEND_BYTES_DEFAULT = 2048 * MEBIBYTE;
 
 /**
  * Validates constraints that the flag table cannot express, such as those between flags. @throws UsageError that names the flag
@@ -383,6 +389,7 @@ export async function toOptions(values: Flags): Promise<KvRaftOptions> {
       heartbeatIntervalMs: values['heartbeat-interval'],
       snapshotCount: values['snapshot-count'],
       strictReconfigCheck: values['strict-reconfig-check'],
+      ...(values['unsafe-no-fsync'] && { disk: unsyncedDisk(nodeDisk) }),
     },
     electionTimeoutMs: values['election-timeout'],
     listenClient: parseUrls('listen-client-urls', values['listen-client-urls']),

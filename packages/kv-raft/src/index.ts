@@ -7,6 +7,7 @@ export {
 } from './consensus.ts';
 export { start, type KvRaftOptions, type RunningKvRaft } from './server.ts';
 export { Server, type ListenAddress, type ServerOptions } from './store-server.ts';
+export { startInMemory } from './in-memory.ts';
 export { flags } from './flags.ts';
 export type { AutoCompaction } from './server/auto-compactor.ts';
 export { KvStateMachine, type CommandResult } from './state-machine/state-machine.ts';

@@ -1,5 +1,4 @@
 import { join } from 'node:path';
-import { getHeapStatistics } from 'node:v8';
 import {
   DynamicTls,
   UsageError,
@@ -11,6 +10,7 @@ import {
 import type { JwtOptions } from './auth-token-flag.ts';
 import type { Member } from './driver/member.ts';
 import { openMember, type OpenMemberOptions } from './driver/open-member.ts';
+import { quotaWithinHeap } from './heap-quota.ts';
 import { fetchHash } from './peer/cluster-client.ts';
 import { HttpDiscovery } from './peer/http-discovery.ts';
 import { HttpTransport } from './peer/http-transport.ts';
@@ -22,19 +22,25 @@ import { Server, type ListenAddress, type ServerOptions } from './store-server.t
 
 /** How long a stopping leader waits for another member to take over. */
 const TRANSFER_TIMEOUT_MS = 2000;
-/** Share of V8's heap that the store may use. The rest is for the log, requests and garbage. */
-const HEAP_SHARE = 0.6;
 /** Error codes that mean a directory is not writable. */
 const unwritable: ReadonlySet<string> = new Set(['EROFS', 'EACCES', 'EPERM', 'ENOTDIR']);
 
 export interface KvRaftOptions extends Omit<
   ServerOptions,
-  'startConsensus' | 'transferLeadership' | 'scratchPath' | 'signedTokens' | 'corruptionCheck' | 'clock' | 'logger'
+  | 'acceptsStreams'
+  | 'startConsensus'
+  | 'transferLeadership'
+  | 'scratchPath'
+  | 'signedTokens'
+  | 'corruptionCheck'
+  | 'clock'
+  | 'logger'
 > {
   readonly member: Pick<
     OpenMemberOptions<CommandResult>,
     | 'name'
     | 'dataDir'
+    | 'disk'
     | 'initialCluster'
     | 'initialClusterState'
     | 'initialClusterToken'
@@ -76,7 +82,7 @@ export async function start(options: KvRaftOptions, environment: Environment): P
   const server = await Server.start({
     ...options,
     tls,
-    quotaBackendBytes: quotaWithinHeap(options.quotaBackendBytes, logger),
+    quotaBackendBytes: effectiveQuota(options.quotaBackendBytes, logger),
     scratchPath: join(dataDir, 'member', 'scratch'),
     signedTokens: jwt && new SignedTokens({ ...jwt, nowSeconds: () => clock.now() / 1000 }),
     corruptionCheck: corruptionCheck && {
@@ -122,9 +128,8 @@ export async function start(options: KvRaftOptions, environment: Environment): P
   return { clientAddresses, failed, ended, [Symbol.asyncDispose]: async () => await running.disposeAsync() };
 }
 
-/** Caps the quota at what the heap can hold: a full store still accepts deletes, but a full heap ends the process. */
-function quotaWithinHeap(quotaBackendBytes: number, logger: Logger): number {
-  const bytes = Math.min(quotaBackendBytes, Math.floor(getHeapStatistics().heap_size_limit * HEAP_SHARE));
+function effectiveQuota(quotaBackendBytes: number, logger: Logger): number {
+  const bytes = quotaWithinHeap(quotaBackendBytes);
   if (bytes < quotaBackendBytes)
     logger.warn(
       { quotaBackendBytes, bytes },

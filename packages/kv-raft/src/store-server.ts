@@ -1,4 +1,7 @@
+import assert from 'node:assert';
+import type { Duplex } from 'node:stream';
 import {
+  acceptStream,
   DynamicTls,
   systemClock,
   type Clock,
@@ -28,6 +31,8 @@ export interface ListenAddress {
 export interface ServerOptions extends Omit<ServicesOptions, 'clock'> {
   readonly listenClient: readonly ListenAddress[];
   readonly listenMetrics: readonly ListenAddress[];
+  /** Whether `accept` may be called. Default: false. */
+  readonly acceptsStreams?: boolean;
   /** For addresses with TLS. With a `ca`, clients need a certificate signed by it. */
   readonly tls?: TlsMaterial | DynamicTls;
   /** Whether to use the client certificate's common name as the user name. Default: false. */
@@ -84,7 +89,7 @@ async function listen(
 /** Builds the health and metrics options for one address. `services` returns undefined until the member has started. */
 function monitoringOptions(
   options: ServerOptions,
-  address: ListenAddress,
+  address: Pick<ListenAddress, 'tls'>,
   services: () => Services | undefined,
 ): MonitoringOptions {
   const { requestBytesMax, requestTimeoutMs, logger, clientCertAuth = false } = options;
@@ -112,6 +117,7 @@ export class Server implements Component {
   readonly #services: Services;
   readonly #gateways: FastifyInstance[] = [];
   readonly #clientAddresses: ListenAddress[] = [];
+  #streamGateway: FastifyInstance | undefined;
 
   private constructor(
     options: ServerOptions & ServicesOptions,
@@ -148,6 +154,7 @@ export class Server implements Component {
       server = new Server({ ...options, clock }, consensus, services);
       server.#gateways.push(...monitors);
       for (const address of options.listenClient) server.#clientAddresses.push(await server.#listen(address));
+      if (options.acceptsStreams === true) await server.#startStreamGateway();
       return server;
     } catch (error) {
       await (server?.[Symbol.asyncDispose]() ?? Promise.all(monitors.map(drain)));
@@ -176,12 +183,24 @@ export class Server implements Component {
     return this.#clientAddresses;
   }
 
+  /** Serves the JSON gateway on a connection that the caller opened, and must close. Requires `acceptsStreams`. */
+  accept(stream: Duplex): void {
+    assert(this.#streamGateway !== undefined, 'the server does not accept streams');
+    acceptStream(this.#streamGateway.server, stream);
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
     if (this.#consensus.isLeader) await this.#options.transferLeadership?.();
     await Promise.all(this.#gateways.map(async (each) => await drain(each)));
     this.#services[Symbol.dispose]();
     await this.#consensus[Symbol.asyncDispose]();
     this.#services.replica.machine.store[Symbol.dispose]();
+  }
+
+  async #startStreamGateway(): Promise<void> {
+    this.#streamGateway = createGateway(this.#gatewayOptions({ tls: false }, new ClientCredentials()));
+    this.#gateways.push(this.#streamGateway);
+    await this.#streamGateway.ready();
   }
 
   async #listen(address: ListenAddress): Promise<ListenAddress> {
@@ -212,7 +231,7 @@ export class Server implements Component {
     });
   }
 
-  #gatewayOptions(address: ListenAddress, credentials: ClientCredentials): GatewayOptions {
+  #gatewayOptions(address: Pick<ListenAddress, 'tls'>, credentials: ClientCredentials): GatewayOptions {
     const { cluster, auth, guard, kv, lease, maintenance, proposer, replica, leaderMonitor } = this.#services;
     const watch = {
       hub: replica.hub,

@@ -1,4 +1,4 @@
-import { followKubeconfig } from '@naru/client';
+import { apiAccessFromFlags, apiServersFlag } from '@naru/client';
 import { parseBindAddress, UsageError, type Environment, type FlagTable, type FlagValues } from '@naru/component';
 import type { MetricsServerOptions } from './server.ts';
 
@@ -8,6 +8,7 @@ export const flags = {
     required: true,
     description: 'Path to the kubeconfig for connecting to the API server.',
   },
+  ...apiServersFlag,
   'bind-address': { type: 'string', default: '0.0.0.0', description: 'IP address to serve the Metrics API on.' },
   'secure-port': {
     type: 'integer',
@@ -48,7 +49,7 @@ export async function toOptions(
   if (advertiseAddress === '0.0.0.0' || advertiseAddress === '::')
     throw new UsageError('--advertise-address must be set to a specific address when --bind-address is 0.0.0.0 or ::');
   return {
-    api: await followKubeconfig(values.kubeconfig, environment),
+    api: await apiAccessFromFlags(values, environment),
     address: { host, port: values['secure-port'] },
     advertiseAddress,
     resolutionMs: values['metric-resolution'],

@@ -1,6 +1,7 @@
 import { apiServices, equalJson, isAlreadyExists, services, type APIService, type Service } from '@naru/api';
 import { Controller, type Client, type Informer, type InformerFactory } from '@naru/client';
-import type { Clock, HostPort, Logger } from '@naru/component';
+import type { Clock, HostPort, Logger, Registry } from '@naru/component';
+import { withCertificate } from './plan/ca-bundle.ts';
 import { apiVersion } from './plan/usage.ts';
 
 export const serviceName = { namespace: 'kube-system', name: 'metrics-server' } as const;
@@ -10,16 +11,19 @@ const apiServiceName = `${version}.${group}`;
 interface RegistrationOptions {
   readonly client: Client;
   readonly informers: InformerFactory;
-  /** The address at which API servers reach this server; `caBundle` verifies its serving certificate. */
+  /** The address at which API servers reach this server; they verify it by its self-signed `certificate`. */
   readonly address: HostPort;
-  readonly caBundle: string;
+  readonly certificate: string;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly registry?: Registry;
 }
 
 /**
  * Registers this server with the aggregation layer through a Service and an APIService. If the Service has a selector, as in
  * upstream's metrics-server manifest, another server provides the API and both objects are left alone.
+ *
+ * Each instance adds its certificate to the APIService's CA bundle. The address is that of the instance that did so last.
  */
 export class Registration implements AsyncDisposable {
   readonly #options: RegistrationOptions;
@@ -34,6 +38,7 @@ export class Registration implements AsyncDisposable {
       name: 'registration',
       clock,
       logger,
+      registry: options.registry,
       reconcile: async (_key, { signal }) => await this.#reconcile(signal),
     });
     const changed = (): void => this.#controller.queue.add(apiServiceName);
@@ -70,22 +75,26 @@ export class Registration implements AsyncDisposable {
   }
 
   async #register(signal: AbortSignal): Promise<void> {
-    const { client, address, caBundle } = this.#options;
+    const { client, address, certificate } = this.#options;
     const { namespace, name } = serviceName;
     const service = this.#services.get(namespace, name);
     if (Object.keys(service?.spec?.selector ?? {}).length > 0) return;
+    const apiService = this.#apiServices.get('', apiServiceName);
+    const bundle = withCertificate(Buffer.from(apiService?.spec?.caBundle ?? '', 'base64').toString(), certificate);
+    const isNewest = bundle.at(-1) === certificate.trim();
+    if (!isNewest && service !== undefined) return;
     const spec = { type: 'ExternalName', externalName: address.host };
     const options = { namespace, signal };
     if (service === undefined)
       await client.create(services, { apiVersion: 'v1', kind: 'Service', metadata: { ...serviceName }, spec }, options);
     else if (service.spec?.externalName !== address.host)
       await client.update(services, { ...service, spec: { ...service.spec, ...spec } }, options);
-    const apiService = this.#apiServices.get('', apiServiceName);
+    if (!isNewest) return;
     const wanted = {
       group,
       version,
       service: { ...serviceName, port: address.port },
-      caBundle: Buffer.from(caBundle).toString('base64'),
+      caBundle: Buffer.from(`${bundle.join('\n')}\n`).toString('base64'),
       groupPriorityMinimum: 100,
       versionPriority: 100,
     };

@@ -7,6 +7,7 @@ import {
   HealthServer,
   https,
   listen,
+  RestClientMetrics,
   type Component,
   type Environment,
   type HostPort,
@@ -45,19 +46,23 @@ export async function start(options: MetricsServerOptions, environment: Environm
   const { api, address, advertiseAddress, resolutionMs } = options;
   const stop = new AbortController();
   await using cleanup = new AsyncDisposableStack();
-  const client = cleanup.use(new RestClient({ ...api, clock, userAgent: 'metrics-server' }));
+  const registry = new Registry();
+  collectProcessMetrics(registry);
+  const client = cleanup.use(
+    new RestClient({ ...api, clock, userAgent: 'metrics-server', metrics: new RestClientMetrics(registry) }),
+  );
   const informers = cleanup.use(
     new SharedInformerFactory({ client, clock, random, logger, transform: withoutManagedFields }),
   );
-  const registry = new Registry();
-  collectProcessMetrics(registry);
   const tls = api.tls instanceof DynamicTls ? api.tls : new DynamicTls(api.tls ?? {});
   const insecure = options.insecureKubelets;
   const scraper = cleanup.use(new Scraper({ informers, tls, insecure, resolutionMs, clock, logger }));
   const { handle } = new MetricsApi({ informers, scraper, clock });
 
   const host = `${serviceName.name}.${serviceName.namespace}.svc`;
-  const own = await newSelfSignedCertificate({ commonName: host, dnsNames: [host], nowMs: clock.now() });
+  // TLS libraries look up a CA by its subject, so the certificates in the APIService's bundle need different ones.
+  const commonName = `metrics-server@${environment.uuid()}`;
+  const own = await newSelfSignedCertificate({ commonName, dnsNames: [host], nowMs: clock.now() });
   // Accept only API servers, which have already authorized the request. Until their CA is known, every client is rejected.
   const context = (ca: string | undefined): SecureContextOptions => ({ ...own, ca: ca ?? own.cert });
   const server = https.createServer({ ...context(undefined), requestCert: true, rejectUnauthorized: true }, handle);
@@ -85,7 +90,7 @@ export async function start(options: MetricsServerOptions, environment: Environm
   });
   const place = { host: advertiseAddress, port };
   const registration = cleanup.use(
-    new Registration({ client, informers, address: place, caBundle: own.cert, clock, logger }),
+    new Registration({ client, informers, address: place, certificate: own.cert, clock, logger, registry }),
   );
   cleanup.defer(() => stop.abort(new Error('metrics-server is shutting down')));
   registration.start(stop.signal);

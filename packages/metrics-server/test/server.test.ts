@@ -91,12 +91,13 @@ const server = stack.use(
 async function ask(
   path: string,
   identity: object = frontProxy,
+  host = '127.0.0.1',
 ): Promise<{ readonly status: number; readonly body: unknown }> {
   const { spec } = await client.get(apiServices, 'v1beta1.metrics.k8s.io');
   const ca = Buffer.from(spec?.caBundle ?? '', 'base64').toString();
   const agent = new Agent({ connect: { ca, servername: 'metrics-server.kube-system.svc', ...identity } });
   try {
-    const url = `https://127.0.0.1:${spec?.service?.port}/apis/metrics.k8s.io/v1beta1${path}`;
+    const url = `https://${host}:${spec?.service?.port}/apis/metrics.k8s.io/v1beta1${path}`;
     const { statusCode, body } = await request(url, { dispatcher: agent });
     return { status: statusCode, body: await body.json() };
   } finally {
@@ -133,6 +134,23 @@ await t.test('what is not there, is no selector, or is no API server', async (t)
   t.match(await ask('/pods?fieldSelector=spec.nodeName%3Dx'), { status: 400 });
   await t.rejects(ask('/pods', {}), 'without a certificate');
   await t.rejects(ask('/pods', kubeletIdentity), 'with another one');
+});
+
+await t.test('instances on several machines share the APIService', async (t) => {
+  const options = { api: { server: api.url }, resolutionMs: 60_000, insecureKubelets: false, healthz: undefined };
+  const address = { host: '127.0.0.2', port: server.port };
+  await using _other = await start({ ...options, address, advertiseAddress: address.host }, testEnvironment());
+  const serviceHost = async (): Promise<unknown> =>
+    (await client.get(services, 'metrics-server', { namespace: 'kube-system' })).spec?.externalName;
+  await eventually(async () => (await serviceHost()) === address.host);
+  for (const host of [address.host, '127.0.0.1'])
+    t.match(await eventually(async () => await ask('', frontProxy, host)), { status: 200 });
+  const registered = await client.get(apiServices, 'v1beta1.metrics.k8s.io');
+  // A scrape later, the instances have had time to disagree.
+  const scrapes = answers;
+  await eventually(() => answers > scrapes + 1);
+  t.equal(await serviceHost(), address.host);
+  t.same(await client.get(apiServices, 'v1beta1.metrics.k8s.io'), registered);
 });
 
 await t.test('a Service with pods behind it is left to them', async (t) => {

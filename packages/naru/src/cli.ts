@@ -5,6 +5,7 @@ import { downCommand, killCommand, pauseCommand, restartCommand, resumeCommand }
 import type { Command, CommandContext } from './commands/command.ts';
 import { dashboardCommand } from './commands/dashboard.ts';
 import { doctorCommand } from './commands/doctor.ts';
+import { envtestCommand } from './commands/envtest.ts';
 import { joinCommand } from './commands/join.ts';
 import { loadCommand } from './commands/load.ts';
 import { logsCommand } from './commands/logs.ts';
@@ -15,6 +16,7 @@ import { serviceCommand } from './commands/service.ts';
 import { leaderCommand, statusCommand } from './commands/status.ts';
 import { tokenCommand } from './commands/token.ts';
 import { upCommand } from './commands/up.ts';
+import { upgradeCommand } from './commands/upgrade.ts';
 import { watchCommand } from './commands/watch.ts';
 import { runInDocker } from './docker/docker-commands.ts';
 import { NotRunningError, RefusedError } from './errors.ts';
@@ -24,7 +26,9 @@ const groups: Readonly<Record<string, Readonly<Record<string, Command>>>> = {
   Cluster: {
     up: upCommand,
     down: downCommand,
+    upgrade: upgradeCommand,
     reset: resetCommand,
+    service: serviceCommand,
     status: statusCommand,
     logs: logsCommand,
     dashboard: dashboardCommand,
@@ -39,7 +43,8 @@ const groups: Readonly<Record<string, Readonly<Record<string, Command>>>> = {
   },
   Node: { load: loadCommand, token: tokenCommand, join: joinCommand },
   'Fault injection': { kill: killCommand, pause: pauseCommand, resume: resumeCommand, restart: restartCommand },
-  Advanced: { pki: pkiCommand, service: serviceCommand },
+  Testing: { envtest: envtestCommand },
+  Advanced: { pki: pkiCommand },
 };
 
 const commands = new Map(Object.values(groups).flatMap((group) => Object.entries(group)));

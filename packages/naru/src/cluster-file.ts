@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { UsageError } from '@naru/component';
+import { lastGoodMachineList, readMachineList } from './control-plane/machine-list.ts';
 import { readLastGood, readOptionsFile, writeOptionsFile } from './options-file.ts';
 import { clusterFileSchema } from './options-file-schema.ts';
 import { defaultOptions, files, type ClusterOptions } from './topology.ts';
@@ -31,7 +32,7 @@ export async function resolveOptions(dataDir: string, chosen: Chosen): Promise<C
         `--${flag} cannot be changed: the cluster in ${dataDir} was created with --${flag} ${made[key]}; choose another --data-dir, or delete the cluster with \`naru reset\``,
       );
   }
-  return options;
+  return { ...options, machines: await readMachineList(dataDir) };
 }
 
 /**
@@ -40,11 +41,12 @@ export async function resolveOptions(dataDir: string, chosen: Chosen): Promise<C
  */
 export async function lastGoodOptions(dataDir: string): Promise<ClusterOptions | undefined> {
   const made = await readLastGood(join(dataDir, files.cluster), clusterFileSchema);
-  return made === undefined ? undefined : merge(dataDir, {}, made);
+  return made === undefined ? undefined : { ...merge(dataDir, {}, made), machines: await lastGoodMachineList(dataDir) };
 }
 
 function merge(dataDir: string, chosen: Chosen, made: Chosen | undefined): ClusterOptions {
   const registries = { ...made?.registries, ...chosen.registries };
+  const backups = { ...made?.backups, ...chosen.backups };
   return {
     dataDir,
     portBase: chosen.portBase ?? made?.portBase ?? defaultOptions.portBase,
@@ -55,23 +57,21 @@ function merge(dataDir: string, chosen: Chosen, made: Chosen | undefined): Clust
     runtime: chosen.runtime ?? made?.runtime ?? defaultOptions.runtime,
     listen: chosen.listen ?? made?.listen,
     joinable: chosen.joinable ?? made?.joinable,
+    loadBalancerPool: chosen.loadBalancerPool ?? made?.loadBalancerPool,
     egress: chosen.egress ?? made?.egress,
     registries: Object.keys(registries).length === 0 ? undefined : registries,
+    backups: Object.keys(backups).length === 0 ? undefined : backups,
     rootless: made?.rootless,
     hostRuntime: made?.hostRuntime,
     nodeCapacity: chosen.nodeCapacity ?? made?.nodeCapacity,
     legacyTokens: chosen.legacyTokens ?? made?.legacyTokens,
     certificateValidityMs: chosen.certificateValidityMs ?? made?.certificateValidityMs,
     extraConfig: chosen.extraConfig ?? made?.extraConfig,
+    machine: made?.machine,
     launcher: chosen.launcher,
   };
 }
 
-export async function saveOptions(options: ClusterOptions): Promise<void> {
+export async function saveOptions({ machines: _savedApart, ...options }: ClusterOptions): Promise<void> {
   await writeOptionsFile(join(options.dataDir, files.cluster), options);
-}
-
-/** Switches a cluster from an external etcd to the built-in store, effective at its next start. */
-export async function useOwnStore(dataDir: string): Promise<void> {
-  await saveOptions({ ...(await resolveOptions(dataDir, {})), etcd: undefined });
 }

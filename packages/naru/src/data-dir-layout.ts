@@ -28,29 +28,34 @@ const containerd: Layout = {
 
 const logsOf = (processes: string): Layout => ({ [`(supervisor|${processes})\\.log(\\.1)?`]: 'file' });
 const keyPairs = (names: string): Layout => ({ [`(${names})\\.(crt|key)`]: 'file' });
+const replacedKeys: Layout = { '(ca|front-proxy-ca|sa)\\.(crt|key|pub)\\.before-restore': 'file' };
 const supervisor: Layout = { 'processes\\.json|naru\\.sock': 'file' };
 const CLIENTS = 'controller-manager|scheduler|cluster-dns|ingress|metrics-server|kubelet-\\d+';
 
 export const layouts = {
   cluster: {
     ...supervisor,
-    'cluster\\.json(\\.last-good)?|admin\\.pem': 'file',
-    [`(admin|dashboard|kube-proxy|${CLIENTS})\\.kubeconfig`]: 'file',
+    '(cluster|machines)\\.json(\\.last-good)?|(admin|monitoring)\\.pem|(api|store)-servers': 'file',
+    [`(admin|dashboard|monitoring|kube-proxy|${CLIENTS})\\.kubeconfig`]: 'file',
     logs: logsOf(`${CLIENTS}|(kv|apiserver|containerd|kube-proxy)-\\d+|kube-proxy-host`),
     pki: {
       ...keyPairs('ca|front-proxy-(ca|client)|apiserver(-etcd-client|-kubelet-client)?|kubelet-\\d+'),
       'sa\\.(key|pub)': 'file',
-      etcd: keyPairs('ca|kv-\\d+'),
+      ...replacedKeys,
+      etcd: { ...keyPairs('ca|kv-\\d+|external-(ca|client)'), ...replacedKeys },
     },
     store: { 'state|restoring|kv-\\d+\\.(empty|prepared|replacement)': 'file' },
     'kv-\\d+(\\.(before-restore|interrupted-restore|restoring))?': { 'member(\\.restoring|\\.replaced-\\w+)?': 'tree' },
-    'rootlesskit-state': 'tree',
+    'rootlesskit-state|restored-files': 'tree',
+    'backups\\.json': 'file',
+    // The finished backups are not listed, so they survive a reset.
+    backups: { '\\.unfinished-[\\da-f]+-\\d+': 'tree' },
     'node-\\d+': kubeletRoot,
     'containerd-\\d+': containerd,
   },
   'joined-node': {
     ...supervisor,
-    'node\\.json(\\.last-good)?|(bootstrap|kubelet|kube-proxy)\\.kubeconfig': 'file',
+    'node\\.json(\\.last-good)?|(bootstrap|kubelet|kube-proxy)\\.kubeconfig|api-servers': 'file',
     logs: logsOf('containerd|kubelet|kube-proxy'),
     pki: { 'ca\\.crt': 'file' },
     node: kubeletRoot,

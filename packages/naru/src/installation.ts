@@ -1,7 +1,7 @@
 /** Locates this naru installation: a checkout, which has the sources, or an installed package, which has only bundles. */
 import { existsSync } from 'node:fs';
-import { homedir } from 'node:os';
 import { delimiter, join } from 'node:path';
+import { naruVersion } from '@naru/component';
 import { hasProgram } from './machine/requirements.ts';
 
 /** True when running from source, false when running from a bundle. */
@@ -12,6 +12,17 @@ export const root = join(import.meta.dirname, ...(isSource ? ['..', '..', '..'] 
 
 /** The entry file of the CLI. */
 export const commandFile = isSource ? join(import.meta.dirname, 'main.ts') : import.meta.filename;
+
+const sourceEntry = join(root, 'packages', 'naru', 'src', 'main.ts');
+/** The entry file that a service runs. In a checkout it is not the bundle, which may be outdated by the next start. */
+export const serviceEntry = existsSync(sourceEntry) ? sourceEntry : commandFile;
+
+/** Defined in bundles: the commit, with `-dirty` if the working tree was modified, or ''. */
+declare const NARU_COMMIT: string | undefined;
+const commit = typeof NARU_COMMIT === 'string' ? NARU_COMMIT.replace(/^(\w{8})\w*/u, '$1') : '';
+
+/** The version, with the commit if it is known. */
+export const installedVersion = commit === '' ? naruVersion : `${naruVersion} (${commit})`;
 
 const script = join(root, 'bin', 'naru.mjs');
 /** Uses absolute paths, because sudo resets PATH, which may then include neither this Node nor naru. */
@@ -45,9 +56,4 @@ export function unsupportedSystem(platform: NodeJS.Platform): string | undefined
   return platform === 'linux'
     ? undefined
     : `this host runs ${platform}, but nodes need Linux; run \`naru up --runtime docker\` to start the cluster in a Docker container`;
-}
-
-/** The V8 compile cache directory. It defaults to the user's cache, because the package directory may not be writable. */
-export function compileCache(env: NodeJS.ProcessEnv): string {
-  return env['NODE_COMPILE_CACHE'] ?? join(env['XDG_CACHE_HOME'] || join(homedir(), '.cache'), 'naru', 'compile');
 }

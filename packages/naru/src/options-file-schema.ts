@@ -1,5 +1,5 @@
 /**
- * Schemas of cluster.json, node.json, docker.json and ownership.json. Unknown fields are ignored, so that files from later releases stay
+ * Schemas of cluster.json, node.json, machines.json, docker.json and ownership.json. Unknown fields are ignored, so that files from later releases stay
  * readable.
  */
 import { jsonSchema } from '@naru/component/configuration';
@@ -38,6 +38,7 @@ export const clusterFileSchema = named(
       runtime: enumOf(containerRuntimes),
       listen: string,
       joinable: boolean,
+      loadBalancerPool: string,
       egress: boolean,
       registries,
       rootless: object(
@@ -48,6 +49,14 @@ export const clusterFileSchema = named(
       nodeCapacity: string,
       legacyTokens: boolean,
       certificateValidityMs: number,
+      backups: object(
+        { intervalMs: integer({ minimum: 0 }), retention: integer({ minimum: 1 }), dir: nonEmptyString },
+        { additionalProperties: true },
+      ),
+      machine: object(
+        { name: nonEmptyString, address: nonEmptyString, labels: strings, nodeGateway: nonEmptyString },
+        { required: ['name', 'address', 'labels'], additionalProperties: true },
+      ),
       extraConfig: strings,
     },
     { required: ['portBase', 'kv', 'runtime'], additionalProperties: true },
@@ -75,6 +84,29 @@ export const nodeFileSchema = named(
       network,
     },
     { required: ['server', 'nodeName', 'nodeIp', 'labels', 'network'], additionalProperties: true },
+  ),
+);
+
+const machine = object(
+  {
+    name: nonEmptyString,
+    address: nonEmptyString,
+    server: nonEmptyString,
+    members: array(
+      object(
+        { name: nonEmptyString, port: integer({ minimum: 0, maximum: 65_534 }) },
+        { required: ['name', 'port'], additionalProperties: true },
+      ),
+    ),
+  },
+  { required: ['name', 'address', 'server', 'members'], additionalProperties: true },
+);
+
+export const machinesFileSchema = named(
+  'machines-file',
+  object(
+    { dataDir: nonEmptyString, self: machine, others: array(machine) },
+    { required: ['self', 'others'], additionalProperties: true },
   ),
 );
 

@@ -9,7 +9,7 @@ import { validate, type NamedSchema } from '@naru/component/configuration';
  * The backup copy of an options file, written at each start. Users edit the original, and `down` and `reset` must work even if
  * they break it.
  */
-const lastGoodOf = (path: string): string => `${path}.last-good`;
+export const lastGoodOf = (path: string): string => `${path}.last-good`;
 
 interface Saved {
   /** The data directory at the time of saving. */
@@ -64,7 +64,7 @@ async function read<T extends Saved>(path: string, schema: NamedSchema<T>): Prom
 }
 
 /** Moves paths under `from` to `to`, whether they are whole values or follow the `=` of a flag. */
-function relocate<T>(options: T, { from, to }: { readonly from: string; readonly to: string }): T {
+export function relocate<T>(options: T, { from, to }: { readonly from: string; readonly to: string }): T {
   const rewrite = (_key: string, value: unknown): unknown => {
     if (typeof value !== 'string') return value;
     const start = value.startsWith('/') ? 0 : value.indexOf('=') + 1;

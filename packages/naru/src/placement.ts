@@ -1,7 +1,10 @@
 /** Where the processes of a cluster run: addresses, ports and directories. `topology.ts` turns a placement into flags. Pure. */
 import { join } from 'node:path';
+import { loopbackRanges } from '@naru/embedded/cluster-defaults';
+import type { ListedMember } from './control-plane/machines.ts';
 import { describeHostNode, type LocalHostNode } from './host-runtime/host-node.ts';
 import { containerNetwork, type ContainerNetwork } from './machine/container-network.ts';
+import { exposedMembers, memberAt, remoteMembers, type StoreMember } from './store/store-members.ts';
 import type { ClusterOptions } from './topology.ts';
 
 /** Ports of one cluster, relative to its port base. Store member I uses `kv + 2 * (I - 1)` for clients and the next for peers. */
@@ -18,33 +21,32 @@ export const portOffsets = {
   ingressHttps: 9,
   kv: 10,
   dashboard: 30,
+  monitoring: 31,
+  /** API server I serves its own metrics at `apiserverMetrics + I - 1`. There are at most 16. */
+  apiserverMetrics: 32,
+  last: 47,
 } as const;
 
 export const LOOPBACK = '127.0.0.1';
 export const ANY_ADDRESS = '0.0.0.0';
-/** The prefix length of the cluster's pod CIDR. It is large because hollow nodes run many pods. */
-export const POD_CIDR_BITS = 15;
 
-export interface StoreMember {
-  readonly name: string;
-  readonly clientUrl: string;
-  readonly peerUrl: string;
-  readonly listenClientUrl: string;
-  readonly listenPeerUrl: string;
-  /** Serves /health and /metrics without TLS. */
-  readonly metricsUrl?: string;
-}
+export type { StoreMember };
 
 export interface Placement {
   readonly options: ClusterOptions;
   /** Directory of the certificates. */
   readonly pki: string;
   readonly apiserverPort: number;
+  /** The port of the first API server's own metrics. Default: they are served only on `apiserverPort`. */
+  readonly apiserverMetricsPort?: number;
   /** The URL at which the CLI reaches the API server. */
   readonly server: string;
   /** URL of the API in the components' kubeconfigs. */
   readonly componentServer: string;
+  /** The store members that run on this machine. */
   readonly members: readonly StoreMember[];
+  /** The store members on the control plane's other machines. */
+  readonly remoteMembers?: readonly StoreMember[];
   /** Directory of the store's record (`store/store-record.ts`). */
   readonly recordDir: string;
   /** The addresses of the nodes that start with the cluster, excluding joined nodes. */
@@ -84,19 +86,15 @@ export interface Placement {
 }
 
 /** Clusters whose port bases differ by a multiple of 100 below 6,200 get different blocks of 127.0.0.0/8. */
-const PORTS_PER_CLUSTER = 100;
-const LOOPBACK_BLOCKS = 62;
+export const PORTS_PER_CLUSTER = 100;
+export const LOOPBACK_BLOCKS = 62;
 
 /** The address ranges of a cluster whose pods are processes. All are within 127.BLOCK.0.0/14. */
 export function loopbackNetwork(block: number, nodes: number) {
   return {
     nodeAddresses: Array.from({ length: nodes }, (_, i) => nodeAddress(block, i + 1)),
-    serviceCidr: `127.${block + 1}.0.0/16`,
-    // Within the nodes' /16, above the node addresses.
-    loadBalancerCidr: `127.${block}.240.0/20`,
+    ...loopbackRanges(block),
     ingressAddress: `127.${block}.239.1`,
-    podCidr: `127.${block + 2}.0.0/${POD_CIDR_BITS}`,
-    kubernetesServiceIp: `127.${block + 1}.0.1`,
     dnsServiceIp: `127.${block + 1}.0.10`,
   };
 }
@@ -112,35 +110,47 @@ export function routedNetwork(network: ContainerNetwork): ReturnType<typeof loop
   return { nodeAddresses, serviceCidr, loadBalancerCidr, podCidr, kubernetesServiceIp, dnsServiceIp, ingressAddress };
 }
 
-/** The placement of `naru up`: all processes on this machine. */
+/** The store members with which a cluster starts. */
+export function initialMembers({ etcd, kv, portBase }: ClusterOptions): readonly ListedMember[] {
+  const member = (i: number): ListedMember => ({ name: `kv-${i + 1}`, port: portBase + portOffsets.kv + 2 * i });
+  return Array.from({ length: etcd === undefined ? kv : 0 }, (_, i) => member(i));
+}
+
+/** The placement of the processes that `naru up` runs on this machine. */
 export function machinePlacement(options: ClusterOptions): Placement {
-  const { portBase, listen, launcher } = options;
+  const { portBase, listen, launcher, machine, machines } = options;
   const block = 4 * (1 + (Math.floor(portBase / PORTS_PER_CLUSTER) % LOOPBACK_BLOCKS));
   const apiserverPort = portBase + portOffsets.apiserver;
-  const containers = options.runtime === 'containerd' ? containerNetwork(options) : undefined;
-  const network = options.runtime === 'remote' ? containerNetwork({ portBase, nodes: 0 }) : containers;
+  const isHostNode = options.runtime === 'remote' || machine !== undefined;
+  const containers = options.runtime === 'containerd' && !isHostNode ? containerNetwork(options) : undefined;
+  const network = isHostNode ? containerNetwork({ portBase, nodes: 0 }) : containers;
   // Container nodes and pods reach the host at this address.
-  const hostAddress = network?.hostAddress;
-  const hostNode = options.runtime === 'remote' ? describeHostNode(options) : undefined;
-  const members = Array.from({ length: options.etcd === undefined ? options.kv : 0 }, (_, i): StoreMember => {
-    const url = (offset: number): string => `https://${LOOPBACK}:${portBase + portOffsets.kv + 2 * i + offset}`;
-    return { name: `kv-${i + 1}`, clientUrl: url(0), listenClientUrl: url(0), peerUrl: url(1), listenPeerUrl: url(1) };
-  });
+  const hostAddress = machine?.address ?? network?.hostAddress;
+  const hostNode = isHostNode ? describeHostNode(options) : undefined;
+  const members =
+    machines === undefined
+      ? initialMembers(options).map((member) => memberAt(LOOPBACK, member))
+      : exposedMembers(machines.self);
   return {
     options,
     pki: join(options.dataDir, 'pki'),
     apiserverPort,
+    apiserverMetricsPort: portBase + portOffsets.apiserverMetrics,
     server: `https://${LOOPBACK}:${apiserverPort}`,
     componentServer: `https://${hostAddress ?? LOOPBACK}:${apiserverPort}`,
     members,
+    remoteMembers: machines?.others.flatMap(remoteMembers) ?? [],
     recordDir: join(options.dataDir, 'store'),
     ...(network === undefined ? loopbackNetwork(block, options.nodes) : routedNetwork(network)),
     ...(hostNode === undefined ? {} : { hostNode, nodeAddresses: [hostNode.options.nodeIp] }),
+    ...(machine === undefined ? {} : { ingressAddress: machine.address }),
     expectsJoinedNodes: network !== undefined && listen !== undefined,
     containers,
     bindAddresses: {
       apiserver:
-        listen === ANY_ADDRESS ? [listen] : [LOOPBACK, hostAddress, listen].filter((each) => each !== undefined),
+        listen === ANY_ADDRESS
+          ? [listen]
+          : [...new Set([LOOPBACK, hostAddress, listen])].filter((each) => each !== undefined),
       clusterDns: hostAddress ?? LOOPBACK,
       ingress: listen === ANY_ADDRESS ? listen : LOOPBACK,
       metricsServer: LOOPBACK,

@@ -4,21 +4,24 @@
  */
 import { join } from 'node:path';
 import { formatHostPort } from '@naru/component';
+import {
+  apiserverPolicyFlags,
+  DEFAULT_STORAGE_CLASS,
+  defaultControllers,
+  hollowNodeCidrMaskSize,
+  nodeName as defaultNodeName,
+  nodeTopology,
+} from '@naru/embedded/cluster-defaults';
+import type { BackupOptions } from './backups/backup-options.ts';
+import type { JoinedMachineOptions } from './control-plane/joined-options.ts';
+import type { MachineList } from './control-plane/machines.ts';
 import type { LauncherSettings } from './docker/launcher-settings.ts';
 import type { HostNode } from './host-runtime/host-node.ts';
 import { hostRuntimeKubeletFlags, type HostRuntime } from './host-runtime/host-runtime.ts';
 import { resolvConfOf, type ContainerNode } from './machine/container-network.ts';
 import { cniConfigFile, containerdSocket } from './machine/containerd-config.ts';
 import { pauseImageName } from './machine/built-in-images.ts';
-import {
-  ANY_ADDRESS,
-  LOOPBACK,
-  machinePlacement,
-  POD_CIDR_BITS,
-  portOffsets,
-  type Placement,
-  type StoreMember,
-} from './placement.ts';
+import { ANY_ADDRESS, LOOPBACK, machinePlacement, portOffsets, type Placement, type StoreMember } from './placement.ts';
 import type { RegistryOptions } from './registries/registry-hosts.ts';
 
 export type Role =
@@ -59,6 +62,8 @@ export interface ClusterOptions {
   readonly listen?: string | undefined;
   /** Whether hosts on the network of the `listen` address may join as nodes. */
   readonly joinable?: boolean | undefined;
+  /** LAN addresses for LoadBalancer Services: ranges, separated by commas, each a CIDR or `FIRST-LAST`. */
+  readonly loadBalancerPool?: string | undefined;
   /** Whether container nodes can reach external networks through NAT. */
   readonly egress?: boolean | undefined;
   readonly registries?: RegistryOptions | undefined;
@@ -75,8 +80,13 @@ export interface ClusterOptions {
   readonly legacyTokens?: boolean | undefined;
   /** The validity period of all certificates except the CAs. Default: a year. */
   readonly certificateValidityMs?: number | undefined;
+  readonly backups?: BackupOptions | undefined;
   /** Flags that add to or override the components' defaults, as `ROLE.FLAG=VALUE`. */
   readonly extraConfig?: readonly string[] | undefined;
+  /** Set on a machine that `naru join --control-plane` has added. */
+  readonly machine?: JoinedMachineOptions | undefined;
+  /** Set once the control plane is open to other machines. Saved in a file of its own, which the supervisor keeps current. */
+  readonly machines?: MachineList | undefined;
   /** Set in the container of `naru up --runtime docker`, at each start. */
   readonly launcher?: LauncherSettings | undefined;
 }
@@ -102,7 +112,10 @@ export interface ProcessSpec {
 }
 
 export interface Topology extends Placement {
+  /** The client URLs of the store on all machines, the local ones first. */
   readonly storeEndpoints: readonly string[];
+  /** The members of the built-in store on all machines, the local ones first. */
+  readonly allMembers: readonly StoreMember[];
   readonly etcd: EtcdOptions | undefined;
   readonly processes: readonly ProcessSpec[];
 }
@@ -116,28 +129,34 @@ export const files = {
   pki: 'pki',
   adminKubeconfig: 'admin.kubeconfig',
   adminPem: 'admin.pem',
+  monitoringPem: 'monitoring.pem',
   dashboardKubeconfig: 'dashboard.kubeconfig',
   logs: 'logs',
   processes: 'processes.json',
   cluster: 'cluster.json',
   joinedNode: 'node.json',
+  machines: 'machines.json',
+  /** The URLs of the API servers on all machines, one per line. */
+  apiServers: 'api-servers',
+  /** The client URLs of the store on all machines, one per line. */
+  storeServers: 'store-servers',
   /** Marks the volume of a Compose cluster, and records whether its nodes run images or processes. */
   composeNodes: 'compose-nodes',
 } as const;
 
-export const nodeName = (i: number): string => `node-${i}`;
+// Not a re-export, since the published declarations cannot import a workspace package.
+export const nodeName: (i: number) => string = defaultNodeName;
 
-/** Nodes are spread over three zones. */
 export const nodeLabels = (i: number): string =>
-  `topology.kubernetes.io/region=local,topology.kubernetes.io/zone=zone-${((i - 1) % 3) + 1}`;
+  Object.entries(nodeTopology(i))
+    .map((label) => label.join('='))
+    .join(',');
 
 /** Developer machines often have nearly full disks and remain usable, so only memory pressure evicts pods. */
 export const EVICTION_HARD = 'memory.available<100Mi';
 
 function nodeCidrMaskSize(options: ClusterOptions): number {
-  if (options.runtime !== 'hollow') return 24;
-  const bits = Math.ceil(Math.log2(Math.max(2, options.nodes)));
-  return Math.min(24, Math.max(18, POD_CIDR_BITS + bits));
+  return options.runtime === 'hollow' ? hollowNodeCidrMaskSize(options.nodes) : 24;
 }
 
 /** Describes the cluster of `naru up`. */
@@ -151,6 +170,7 @@ export function describePlacement(base: Placement): Topology {
   return {
     ...base,
     storeEndpoints: storeEndpointsOf(base),
+    allMembers: allMembersOf(base),
     etcd: options.etcd,
     processes: [
       ...members.map((member) => kvProcess(base, member)),
@@ -162,12 +182,29 @@ export function describePlacement(base: Placement): Topology {
       ...(hasNodes && options.runtime !== 'hollow' ? [clusterDnsProcess(base), ingressProcess(base)] : []),
       ...(hostProxy === undefined ? [] : [hostProxyProcess(base, hostProxy)]),
       ...base.nodeAddresses.flatMap((address, i) => nodeProcesses(base, i + 1, address)),
-    ].map((spec) => configure(spec, options.extraConfig ?? [])),
+    ]
+      .map((spec) => (maySpanMachines(base) ? withApiServers(spec, options.dataDir) : spec))
+      .map((spec) => configure(spec, options.extraConfig ?? [])),
   };
 }
 
-function storeEndpointsOf({ options, members }: Placement): readonly string[] {
-  return options.etcd?.servers ?? members.map(({ clientUrl }) => clientUrl);
+const allMembersOf = ({ members, remoteMembers = [] }: Placement): readonly StoreMember[] => [
+  ...members,
+  ...remoteMembers,
+];
+
+/** Whether other machines can join the control plane. Compose, whose state is in volumes, has its own replicas instead. */
+const maySpanMachines = ({ options, volume }: Placement): boolean =>
+  options.listen !== undefined && volume === undefined;
+
+/** Lets a client of the API fail over to the servers of other machines. */
+export function withApiServers(spec: ProcessSpec, dataDir: string): ProcessSpec {
+  if (flagValue(spec.args, 'kubeconfig') === undefined) return spec;
+  return { ...spec, args: [...spec.args, `--api-servers-file=${join(dataDir, files.apiServers)}`] };
+}
+
+function storeEndpointsOf(base: Placement): readonly string[] {
+  return base.options.etcd?.servers ?? allMembersOf(base).map(({ clientUrl }) => clientUrl);
 }
 
 /** The TLS files with which the API servers and the CLI authenticate to the store. */
@@ -182,7 +219,7 @@ export function flagValue(args: readonly string[], name: string): string | undef
 }
 
 /** The roles that --extra-config accepts. */
-const configurable: readonly string[] = [
+export const configurable: readonly string[] = [
   'kv',
   'apiserver',
   'controller-manager',
@@ -235,12 +272,14 @@ function kvProcess(base: Placement, member: StoreMember): ProcessSpec {
     name,
     'data-dir': stateDir(base, name),
     'listen-client-urls': member.listenClientUrl,
-    'advertise-client-urls': client,
+    'advertise-client-urls': member.advertiseClientUrl ?? client,
     'listen-peer-urls': member.listenPeerUrl,
     'initial-advertise-peer-urls': member.peerUrl,
-    'initial-cluster': base.members.map((each) => `${each.name}=${each.peerUrl}`).join(','),
+    'initial-cluster': allMembersOf(base)
+      .map((each) => `${each.name}=${each.peerUrl}`)
+      .join(','),
     ...(metricsUrl === undefined ? {} : { 'listen-metrics-urls': metricsUrl }),
-    // Latency between members on one host is negligible, so use a shorter timeout than the default for faster failover.
+    // Latency between members on one host or LAN is negligible, so use a shorter timeout than the default for faster failover.
     'election-timeout': '600',
     'cert-file': join(pki, `${name}.crt`),
     'key-file': join(pki, `${name}.key`),
@@ -262,25 +301,29 @@ function nodePortAddresses({ options: { listen } }: Placement, ownAddress: strin
   const ranges = [`${ownAddress}/32`];
   if (isForMachine) ranges.push('127.0.0.1/32');
   if (isForMachine && listen !== undefined) ranges.push(listen === ANY_ADDRESS ? `${listen}/0` : `${listen}/32`);
-  return ranges.join(',');
+  return [...new Set(ranges)].join(',');
 }
 
 /** The --reserved-ports of a kube-proxy on the control plane's host. */
 function reservedPorts({ options: { portBase } }: Placement): string {
-  const controlPlane = `${portBase}-${portBase + portOffsets.dashboard}`;
+  const controlPlane = `${portBase}-${portBase + portOffsets.last}`;
   return [controlPlane, KUBELET_HEALTH_PORT, KUBELET_PORT, KUBE_PROXY_HEALTH_PORT].join(',');
 }
 
 function apiserverProcess(base: Placement, i: number): ProcessSpec {
-  const { pki, advertiseAddress, publishedNodePorts } = base;
+  const { pki, advertiseAddress, publishedNodePorts, apiserverMetricsPort: metricsPort } = base;
   const { ca, cert, key } = storeTlsFiles(pki, base.options.etcd);
   const flags = {
     'etcd-servers': storeEndpointsOf(base).join(','),
+    ...(!maySpanMachines(base) || base.options.etcd !== undefined
+      ? {}
+      : { 'etcd-servers-file': join(base.options.dataDir, files.storeServers) }),
     ...(ca === undefined ? {} : { 'etcd-cafile': ca }),
     ...(cert === undefined || key === undefined ? {} : { 'etcd-certfile': cert, 'etcd-keyfile': key }),
     'bind-address': base.bindAddresses.apiserver.join(','),
     ...(advertiseAddress === undefined ? {} : { 'advertise-address': advertiseAddress }),
     'secure-port': String(base.apiserverPort),
+    ...(metricsPort === undefined ? {} : { 'metrics-bind-address': `${LOOPBACK}:${metricsPort + i - 1}` }),
     'tls-cert-file': join(pki, 'apiserver.crt'),
     'tls-private-key-file': join(pki, 'apiserver.key'),
     'client-ca-file': join(pki, 'ca.crt'),
@@ -296,18 +339,11 @@ function apiserverProcess(base: Placement, i: number): ProcessSpec {
     'requestheader-extra-headers-prefix': 'X-Remote-Extra-',
     'proxy-client-cert-file': join(pki, 'front-proxy-client.crt'),
     'proxy-client-key-file': join(pki, 'front-proxy-client.key'),
-    // Route to endpoints directly: a cluster without local nodes has no kube-proxy, so ClusterIPs are unreachable.
-    'enable-aggregator-routing': 'true',
-    // Node names do not resolve in DNS.
-    'kubelet-preferred-address-types': 'InternalIP,Hostname',
-    'service-account-issuer': 'https://kubernetes.default.svc.cluster.local',
     'service-account-key-file': join(pki, 'sa.pub'),
     'service-account-signing-key-file': join(pki, 'sa.key'),
     'service-cluster-ip-range': base.serviceCidr,
     ...(publishedNodePorts === undefined ? {} : { 'service-node-port-preferred-range': publishedNodePorts }),
-    'authorization-mode': 'Node,RBAC',
-    'enable-admission-plugins': 'NodeRestriction',
-    'enable-bootstrap-token-auth': 'true',
+    ...apiserverPolicyFlags,
   };
   return {
     name: `apiserver-${i}`,
@@ -327,8 +363,9 @@ function controllerManagerProcess(base: Placement, maskSize: number): ProcessSpe
     'cluster-cidr': base.podCidr,
     'node-cidr-mask-size': String(maskSize),
     'load-balancer-cidr': base.loadBalancerCidr,
-    'local-storage-class': 'standard',
-    controllers: '*,bootstrapsigner,tokencleaner',
+    ...(base.options.loadBalancerPool === undefined ? {} : { 'load-balancer-pool': base.options.loadBalancerPool }),
+    'local-storage-class': DEFAULT_STORAGE_CLASS,
+    controllers: defaultControllers.join(','),
     'root-ca-file': join(base.pki, 'ca.crt'),
     'cluster-signing-cert-file': join(base.pki, 'ca.crt'),
     'cluster-signing-key-file': join(base.pki, 'ca.key'),
@@ -362,6 +399,9 @@ export function clusterDnsAddress({ bindAddresses, options }: Placement): {
   return { host: bindAddresses.clusterDns, port: options.portBase + portOffsets.clusterDns };
 }
 
+/** Whether cluster-dns resolves names outside the cluster. */
+export const forwardsDns = ({ egress, runtime }: ClusterOptions): boolean => egress === true || runtime === 'remote';
+
 function clusterDnsProcess(base: Placement): ProcessSpec {
   const { host, port } = clusterDnsAddress(base);
   const health = healthAddress(base, portOffsets.clusterDnsHealth);
@@ -370,8 +410,9 @@ function clusterDnsProcess(base: Placement): ProcessSpec {
     kubeconfig: join(base.options.dataDir, 'cluster-dns.kubeconfig'),
     'bind-address': host,
     port: String(port),
+    'reuse-port': 'true',
     'cluster-ip': base.dnsServiceIp,
-    ...(base.options.egress === true || base.hostNode !== undefined ? { forward: '/etc/resolv.conf' } : {}),
+    ...(forwardsDns(base.options) ? { forward: '/etc/resolv.conf' } : {}),
     'healthz-bind-address': health,
   };
   return { name, role: name, package: name, args: toArgs(flags), healthUrl: `http://${health}/readyz` };
@@ -407,6 +448,7 @@ function ingressProcess(base: Placement): ProcessSpec {
       : { 'published-http-port': String(published.http), 'published-https-port': String(published.https) }),
     'publish-status-address': published === undefined ? (exposed ?? ingressAddress) : LOOPBACK,
     'pod-network-address': ingressAddress,
+    'reuse-port': 'true',
     'cluster-cidr': base.podCidr,
     'healthz-bind-address': health,
   };
@@ -414,8 +456,9 @@ function ingressProcess(base: Placement): ProcessSpec {
 }
 
 function nodeProcesses(base: Placement, i: number, address: string): ProcessSpec[] {
-  const { dataDir, runtime, nodeCapacity, egress = false } = base.options;
-  const node = nodeName(i);
+  const { dataDir, runtime, nodeCapacity, egress = false, machine } = base.options;
+  const node = machine?.name ?? nodeName(i);
+  const labels = machine?.labels.join(',') ?? nodeLabels(i);
   const container = base.containers?.nodes[i - 1];
   const inNode = container === undefined ? { node } : { node, networkNamespace: container.namespace };
   const ofContainers =
@@ -423,20 +466,22 @@ function nodeProcesses(base: Placement, i: number, address: string): ProcessSpec
       ? undefined
       : containerNodeFlags({ ...container, containerdDir: containerdDirOf(dataDir, i) }, base, { pulls: egress });
   const ofHost = base.hostNode && hostNodeFlags(base.hostNode);
+  // The run directory of the node's own containerd, if it has one.
+  const runFolder = runtime === 'containerd' ? (container ?? base.hostNode)?.runFolder : undefined;
   // The standard health ports reveal another kubelet or kube-proxy on this host, whose rules would conflict.
   const health = ofHost === undefined ? address : LOOPBACK;
   const kubelet = {
     kubeconfig: join(dataDir, `kubelet-${i}.kubeconfig`),
     'hostname-override': node,
     'node-ip': address,
-    'node-labels': nodeLabels(i),
-    'root-dir': stateDir(base, node),
+    ...(labels === '' ? {} : { 'node-labels': labels }),
+    'root-dir': stateDir(base, nodeName(i)),
     'eviction-hard': EVICTION_HARD,
     // Overrides a --config file's directory, in which the nodes would delete each other's logs as orphans.
     ...(base.options.nodes > 1 ? { 'pod-logs-dir': '' } : {}),
     ...(ofContainers === undefined
       ? {
-          'container-runtime': runtime,
+          'container-runtime': ofHost === undefined ? runtime : 'remote',
           ...(runtime === 'process'
             ? { 'cluster-dns': base.podResolver ?? formatHostPort(clusterDnsAddress(base)) }
             : {}),
@@ -468,7 +513,7 @@ function nodeProcesses(base: Placement, i: number, address: string): ProcessSpec
     ...ofHost?.kubeProxy,
   };
   return [
-    ...(container === undefined ? [] : [containerdProcess(base, i, container)]),
+    ...(runFolder === undefined ? [] : [{ ...containerdProcess(base, i, runFolder), ...inNode }]),
     {
       name: `kubelet-${i}`,
       role: 'kubelet',
@@ -534,18 +579,16 @@ export function hostNodeFlags(node: HostNode) {
   const { kubelet, kubeProxy } = containerNodeFlags(node, network, { pulls: true });
   return {
     kubelet: { ...kubelet, ...(hostRuntime && hostRuntimeKubeletFlags(hostRuntime, node.runFolder)) },
-    kubeProxy,
+    kubeProxy: { ...kubeProxy, 'announce-load-balancers': 'true' },
   };
 }
 
-function containerdProcess(base: Placement, i: number, { namespace, runFolder }: ContainerNode): ProcessSpec {
+function containerdProcess(base: Placement, i: number, runFolder: string): ProcessSpec {
   return {
     name: `containerd-${i}`,
     role: 'containerd',
-    node: nodeName(i),
     package: 'containerd',
     args: ['--config', join(containerdDirOf(base.options.dataDir, i), 'config.toml')],
-    networkNamespace: namespace,
     healthUrl: `unix:${containerdSocket(runFolder)}`,
   };
 }
@@ -566,6 +609,13 @@ function hostProxyProcess(base: Placement, proxy: NonNullable<Placement['hostPro
     'healthz-bind-address': `${hostAddress}:${KUBE_PROXY_HEALTH_PORT}`,
     'route-pods': 'true',
     ...(ownsFirewall ? { 'proxy-mode': 'auto', 'cluster-cidr': base.podCidr } : {}),
+    // This machine's nodes are not on the LAN, so it announces for them.
+    ...(base.containers === undefined || base.options.listen === undefined
+      ? {}
+      : {
+          'announce-load-balancers': 'true',
+          'announce-for-nodes': base.containers.nodes.map((each) => each.name).join(','),
+        }),
   };
   const healthUrl = `http://${hostAddress}:${KUBE_PROXY_HEALTH_PORT}/livez`;
   return { name, role: 'kube-proxy', package: 'kube-proxy', args: toArgs(flags), healthUrl };

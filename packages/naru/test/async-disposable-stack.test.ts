@@ -1,5 +1,5 @@
 import t, { type Test } from 'tap';
-import { OrderedDisposal } from '../src/supervisor/async-disposable-stack.ts';
+import { OrderedDisposal, SyncDisposal } from '../src/supervisor/async-disposable-stack.ts';
 
 /** What happens, in order, when resources of all kinds are disposed of and two of them fail. */
 async function story(
@@ -37,4 +37,32 @@ await t.test('it is what Node 24 has', async (t) => {
   const events = await story(t, OrderedDisposal);
   t.equal(events.length, 12);
   t.strictSame(events, await story(t, AsyncDisposableStack));
+});
+
+await t.test('the synchronous stack disposes as DisposableStack does', async (t) => {
+  const trace = (stack: DisposableStack | SyncDisposal): unknown[] => {
+    const calls: unknown[] = [];
+    stack.use({ [Symbol.dispose]: () => void calls.push('used') });
+    stack.use(undefined);
+    stack.defer(() => {
+      throw new Error('deferred');
+    });
+    stack.adopt('adopted', (value) => void calls.push(value));
+    const moved = stack.move();
+    calls.push(stack.disposed, moved.disposed);
+    for (const action of [
+      () => stack.dispose(),
+      () => moved.dispose(),
+      () => moved.dispose(),
+      () => moved.defer(() => {}),
+    ])
+      try {
+        action();
+        calls.push('returned');
+      } catch (error) {
+        calls.push((error as Error).name);
+      }
+    return calls;
+  };
+  t.strictSame(trace(new SyncDisposal()), trace(new DisposableStack()));
 });

@@ -10,6 +10,7 @@ import { forwardedPorts } from '../src/compose/front-service.ts';
 import { SOCKET_DIR } from '../src/compose/image-socket.ts';
 import { HEALTH_FILE, JOIN_FILE } from '../src/compose/service-files.ts';
 import { portOffsets } from '../src/placement.ts';
+import { componentEnvironment } from '../src/supervisor/component-command.ts';
 import { defaultOptions, describeCluster, files, type ProcessSpec, type Topology } from '../src/topology.ts';
 
 const root = join(import.meta.dirname, '..', '..', '..');
@@ -55,8 +56,10 @@ for (const [nodes, runtime] of [['images', 'containerd'] as const, ['processes',
       for (const spec of processes.filter(({ node }) => node === undefined)) {
         const service = compose(nodes).processes.find(({ role }) => role === spec.role);
         const flags = service === undefined ? [] : flagsOf(service);
+        // The replicas of a service have the same flags, so they cannot have a port each.
+        const needed = flagsOf(spec).filter((each) => each !== '--metrics-bind-address');
         t.strictSame(
-          flagsOf(spec).filter((each) => !flags.includes(each)),
+          needed.filter((each) => !flags.includes(each)),
           [],
           spec.name,
         );
@@ -160,4 +163,10 @@ await t.test('a Windows checkout keeps LF line ends in scripts', async (t) => {
   await git('add', '.');
   await git('checkout-index', '--all', '--prefix=windows/');
   t.equal(await readFile(join(dir, 'windows', 'a.sh'), 'utf8'), 'true\n');
+});
+
+await t.test("a component's environment has only strings, as execve requires", async (t) => {
+  const env = componentEnvironment({ HOME: '/home/user', NOTIFY_SOCKET: '/run/notify' });
+  t.strictSame(new Set(Object.values(env).map((value) => typeof value)), new Set(['string']));
+  t.notOk('NOTIFY_SOCKET' in env);
 });

@@ -175,7 +175,7 @@ await t.test('only --listen publishes ports beyond localhost, and never the dash
   const addresses = (listen: string): readonly string[] =>
     publishFlags({ ...options, listen }).map((each) => /=([\d.]+:[\d-]+)/u.exec(each)?.[1] ?? '');
   t.ok(publishFlags(options).every((each) => each.startsWith('--publish=127.0.0.1:')));
-  const all = ['6443', '6448', '6449', '30080-30089', '30080-30089'].map((each) => `0.0.0.0:${each}`);
+  const all = ['6443', '6448', '6449', '6471', '30080-30089', '30080-30089'].map((each) => `0.0.0.0:${each}`);
   t.strictSame(addresses('0.0.0.0'), ['127.0.0.1:6470', ...all]);
   t.strictSame([6440, 6540].map(defaultNodePorts), ['30080-30089', '30090-30099']);
   t.end();

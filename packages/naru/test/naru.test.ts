@@ -24,7 +24,7 @@ import { CertificateAuthority } from '../src/pki/certificate-authority.ts';
 import { describePortConflict } from '../src/machine/port-conflict.ts';
 import { earliestExpiry } from '../src/pki/certificate-expiry.ts';
 import { ensureClusterPki } from '../src/pki/cluster-pki.ts';
-import { controlSocketPath } from '../src/supervisor/control-server.ts';
+import { controlSocketPath } from '../src/supervisor/control-socket.ts';
 import { ManagedProcess } from '../src/supervisor/managed-process.ts';
 import { parseExtraConfig } from '../src/topology.ts';
 import { killLeftovers, processStartTime, writeProcessTable } from '../src/supervisor/process-table.ts';
@@ -91,7 +91,7 @@ await t.test('the kube-proxies on the host keep Services off the ports of the co
     const reserved = processes
       .find(({ role }) => role === 'kube-proxy')
       ?.args.find((each) => each.startsWith('--reserved'));
-    t.equal(reserved, '--reserved-ports=7000-7030,10248,10250,10256', runtime);
+    t.equal(reserved, '--reserved-ports=7000-7047,10248,10250,10256', runtime);
   }
 });
 
@@ -448,7 +448,8 @@ await t.test('a process is replaced while it still runs; who stops both leaves n
   await eventually(async () => (await lines())[0]?.includes('up') === true);
   managedProcess.markRunning();
   const first = managedProcess.pid;
-  await managedProcess.replace({ overlapMs: 1000, graceMs: 5000 });
+  const isReady = async (pid: number): Promise<boolean> => (await lines()).some((each) => each.startsWith(`${pid} up`));
+  t.equal(await managedProcess.overlap({ isReady, timeoutMs: 60_000, graceMs: 5000 }), undefined);
   const said = await lines();
   t.match(
     said,
@@ -457,10 +458,15 @@ await t.test('a process is replaced while it still runs; who stops both leaves n
   managedProcess.markRunning();
   t.equal(managedProcess.status().restarts, 0);
   const second = managedProcess.pid ?? 0;
-  const replacing = managedProcess.replace({ overlapMs: 60_000, graceMs: 5000 });
+  const never = { isReady: async () => await Promise.resolve(false), graceMs: 5000 };
+  t.equal(await managedProcess.overlap({ ...never, timeoutMs: 0 }), 'timed out');
+  t.strictSame(managedProcess.pids, [second], 'the old process stays if the new one is not ready');
+  const replacing = managedProcess.overlap({ ...never, timeoutMs: 60_000 });
+  const { pids } = managedProcess;
+  t.equal(pids.length, 2);
   await managedProcess.stop(5000);
   await replacing;
-  for (const pid of [second, managedProcess.pid ?? second]) t.throws(() => process.kill(pid, 0), { code: 'ESRCH' });
+  for (const pid of pids) t.throws(() => process.kill(pid, 0), { code: 'ESRCH' });
 });
 
 await t.test('leftover processes of a killed supervisor are ended, and no one with a reused pid', async (t) => {

@@ -120,7 +120,7 @@ await t.test('each other certificate, key and kubeconfig is rebuilt, and command
       const lines: string[] = [];
       await ensureClusterPki({ ...pkiOf(dataDir), print: (line) => lines.push(line) });
       if (readFileSync(path, 'utf8') === content) problems.push('not rebuilt');
-      if (file !== 'admin.pem' && !lines.join().includes(stem)) problems.push('not reported');
+      if (!file.endsWith('.pem') && !lines.join().includes(stem)) problems.push('not reported');
     }
     t.strictSame([problems, untouched(), statSync(path).mode], [[], before, mode], file);
   }

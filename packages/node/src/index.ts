@@ -1,3 +1,12 @@
+export {
+  announcementFilterName,
+  announcementTag,
+  listAnnouncedAddresses,
+  removeAnnouncedAddresses,
+  removeAnnouncementFilter,
+  removeAnnouncements,
+  type InterfaceAddress,
+} from './announced-addresses.ts';
 export { canLoadAppArmorProfiles, isAppArmorEnabled } from './apparmor.ts';
 export {
   cgroupControllers,
@@ -11,6 +20,7 @@ export {
   type CgroupLimits,
 } from './cgroups.ts';
 export { DEFAULT_REGISTRY, HELLO_IMAGE, locateImage, parseImage } from './image-name.ts';
+export { listeningSockets, socketInodesOf } from './listening-sockets.ts';
 export { ensurePropagation, restorePropagation } from './mount-propagation.ts';
 export {
   isMountPoint,

@@ -1,5 +1,6 @@
 import {
   apiAccessFromFlags,
+  apiServersFlag,
   healthServingOf,
   leaderElectionFlags,
   leaderElectionOf,
@@ -14,6 +15,7 @@ export const flags = {
   config: { type: 'string', description: 'KubeSchedulerConfiguration file (kubescheduler.config.k8s.io/v1).' },
   kubeconfig: { type: 'string', description: 'Kubeconfig file for connecting to the API server.' },
   master: { type: 'string', description: 'URL of the API server; overrides the server in the kubeconfig.' },
+  ...apiServersFlag,
   'healthz-bind-address': {
     type: 'string',
     default: '127.0.0.1:10259',
@@ -34,7 +36,10 @@ export async function toOptions(values: FlagValues<typeof flags>, environment: E
   for (const entry of config.warnings ?? []) environment.logger.warn({ entry }, 'ignoring an entry of --config');
   return {
     config: { ...config, leaderElection: leaderElectionOf(values, config.leaderElection) },
-    api: await apiAccessFromFlags({ kubeconfig: values.kubeconfig ?? config.kubeconfig, master }, environment),
+    api: await apiAccessFromFlags(
+      { ...values, kubeconfig: values.kubeconfig ?? config.kubeconfig, master },
+      environment,
+    ),
     ...(await healthServingOf(
       values,
       { name: 'kube-scheduler', defaultAddress: flags['healthz-bind-address'].default },

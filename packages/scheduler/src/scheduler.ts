@@ -92,6 +92,7 @@ export class Scheduler implements AsyncDisposable {
     this.#running = false;
     if (this.#nextTimeSlice !== undefined) clearImmediate(this.#nextTimeSlice);
     this.#nextTimeSlice = undefined;
+    this.#volumes.wake();
     await this.#extenderAttempt;
     await Promise.all([
       this.#bindings[Symbol.asyncDispose](),

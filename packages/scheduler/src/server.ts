@@ -12,7 +12,17 @@ import {
   type SecureServingOptions,
   type LeaderElectionConfig,
 } from '@naru/client';
-import { collectProcessMetrics, HealthServer, type Component, type Environment, type HostPort } from '@naru/component';
+import {
+  checkpointMetrics,
+  collectProcessMetrics,
+  HealthServer,
+  RestClientMetrics,
+  Suspender,
+  type Component,
+  type Environment,
+  type HostPort,
+  type Suspendable,
+} from '@naru/component';
 import { assemble, type Parts } from './assemble.ts';
 import { DEFAULT_SCHEDULER_NAME, type SchedulerConfig } from './config/config.ts';
 
@@ -28,7 +38,7 @@ export interface SchedulerOptions {
   readonly secureServing?: SecureServingOptions | undefined;
 }
 
-export interface SchedulerServer extends Component {
+export interface SchedulerServer extends Component, Suspendable {
   /** Port of the health and metrics server, if there is one. */
   readonly healthzPort: number | undefined;
 }
@@ -39,14 +49,15 @@ export async function start(options: SchedulerOptions, environment: Environment)
   const { clock, random, logger } = environment;
   const stop = new AbortController();
   await using cleanup = new AsyncDisposableStack();
-  const api = { ...options.api, clock, userAgent: 'kube-scheduler' };
+  const registry = new Registry();
+  collectProcessMetrics(registry);
+  const api = { ...options.api, clock, userAgent: 'kube-scheduler', metrics: new RestClientMetrics(registry) };
   const client = cleanup.use(new RestClient({ ...api, connections: CONNECTIONS }));
   const leaseClient = cleanup.use(newLeaderElectionClient(api, config.leaderElection));
-  const component = config.profiles[0]?.schedulerName ?? DEFAULT_SCHEDULER_NAME;
-  const recorder = cleanup.use(new EventRecorder({ client, component, logger, clock }));
-  const registry = new Registry();
+  const suspender = new Suspender();
+  const resetMetrics = checkpointMetrics(registry);
   const identity = `${hostname()}_${environment.uuid()}`;
-  const parts = { config, client, leaseClient, identity, recorder, registry, clock, random, logger };
+  const parts = { config, client, leaseClient, identity, suspender, registry, resetMetrics, clock, random, logger };
   let candidacy = startCandidacy(parts, stop.signal);
   const running = (async () => {
     // After losing the Lease, run for election again with empty caches: assumed pods must not survive.
@@ -69,6 +80,8 @@ export async function start(options: SchedulerOptions, environment: Environment)
   return {
     failed,
     healthzPort,
+    suspend: async () => await suspender.suspend(),
+    resume: async () => await suspender.resume(),
     async [Symbol.asyncDispose]() {
       // Stop scheduling before the health server closes.
       stop.abort(new Error('the scheduler is shutting down'));
@@ -77,8 +90,11 @@ export async function start(options: SchedulerOptions, environment: Environment)
   };
 }
 
-interface CandidacyParts extends Omit<Parts, 'informers' | 'resourceClaims'> {
+interface CandidacyParts extends Omit<Parts, 'informers' | 'resourceClaims' | 'recorder'> {
+  readonly suspender: Suspender;
   readonly leaseClient: RestClient;
+  /** Removes the metrics of the previous candidacy from the registry. */
+  readonly resetMetrics: () => void;
   /** The leader election identity. It is reused across candidacies, so the process can reacquire its own Lease immediately. */
   readonly identity: string;
 }
@@ -92,44 +108,45 @@ interface Candidacy {
 /** Starts the informers and runs for election. Pods are scheduled from the election until leadership ends. */
 function startCandidacy(parts: CandidacyParts, signal: AbortSignal): Candidacy {
   const { config, client, identity, registry, clock, random, logger } = parts;
-  const cleanup = new AsyncDisposableStack();
-  registry.clear();
-  collectProcessMetrics(registry);
-  const informers = cleanup.use(new SharedInformerFactory({ client, clock, random, logger }));
-  // Scheduling does not wait for these informers, because the API server may have resource.k8s.io disabled.
-  const optional = cleanup.use(new SharedInformerFactory({ client, clock, random, logger }));
-  const { scheduler, state } = assemble(
-    { ...parts, informers, resourceClaims: optional.informer(resourceClaims) },
-    cleanup,
-  );
-  informers.start(signal);
-  optional.start(signal);
-  const lead = async (leading: AbortSignal): Promise<void> => {
-    await informers.synced({ signal: leading });
-    logger.info({ nodes: state.cache.nodes.length, pods: state.cache.podCount }, 'scheduling');
-    await scheduler.run(leading);
+  const shared = new SharedInformerFactory({ client, clock, random, logger });
+  let hasSynced = false;
+  const run = async (active: AbortSignal): Promise<'lost' | 'stopped'> => {
+    await using cleanup = new AsyncDisposableStack();
+    parts.resetMetrics();
+    const component = config.profiles[0]?.schedulerName ?? DEFAULT_SCHEDULER_NAME;
+    const recorder = cleanup.use(new EventRecorder({ client, component, logger, clock }));
+    const informers = cleanup.use(shared.scope());
+    // Scheduling does not wait for these informers, because the API server may have resource.k8s.io disabled.
+    const optional = cleanup.use(shared.scope());
+    const { scheduler, state } = assemble(
+      { ...parts, recorder, informers, resourceClaims: optional.informer(resourceClaims) },
+      cleanup,
+    );
+    informers.start(active);
+    optional.start(active);
+    informers.synced({ signal: active }).then(
+      () => (hasSynced = true),
+      () => undefined,
+    );
+    const lead = async (leading: AbortSignal): Promise<void> => {
+      await informers.synced({ signal: leading });
+      logger.info({ nodes: state.cache.nodes.length, pods: state.cache.podCount }, 'scheduling');
+      await scheduler.run(leading);
+    };
+    const election = { client: parts.leaseClient, identity, clock, random, logger, registry };
+    return await runElected(config.leaderElection, election, lead, active);
   };
   const end = async (): Promise<'lost' | 'stopped'> => {
-    await using _ = cleanup;
-    return await runElected(
-      config.leaderElection,
-      { client: parts.leaseClient, identity, clock, random, logger },
-      lead,
-      signal,
-    );
+    await using _ = shared;
+    return (await parts.suspender.run(run, signal)) ?? 'stopped';
   };
-  let hasSynced = false;
-  informers.synced({ signal }).then(
-    () => (hasSynced = true),
-    () => undefined,
-  );
   return { hasSynced: () => hasSynced, ended: end() };
 }
 
 /** Runs `lead` while this process holds the Lease, or right away without an election. */
 async function runElected(
   config: LeaderElectionConfig,
-  parts: Pick<CandidacyParts, 'client' | 'identity' | 'clock' | 'random' | 'logger'>,
+  parts: Pick<CandidacyParts, 'client' | 'identity' | 'clock' | 'random' | 'logger' | 'registry'>,
   lead: (signal: AbortSignal) => Promise<void>,
   signal: AbortSignal,
 ): Promise<'lost' | 'stopped'> {

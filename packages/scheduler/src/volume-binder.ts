@@ -46,11 +46,14 @@ export class VolumeBinder {
 
   constructor(options: VolumeBinderOptions) {
     this.#options = options;
-    const wake = (): void => {
-      for (const each of this.#waiting) each();
-    };
+    const wake = (): void => this.wake();
     options.cache.claims.addHandlers({ updated: wake, deleted: wake });
     options.cache.volumes.addHandlers({ added: wake, updated: wake });
+  }
+
+  /** Makes the waiting bindings check their pods and claims now. */
+  wake(): void {
+    for (const each of this.#waiting) each();
   }
 
   /** Records the pod's volume bindings on this node in the assume cache; undefined if there is nothing to bind. */

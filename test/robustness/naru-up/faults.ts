@@ -98,13 +98,17 @@ async function fullDisk(context: FaultContext, role: 'leader' | 'follower'): Pro
   cluster.mayEnd.add(name);
   cluster.note(name);
   cluster.logOf(name);
+  const status = async () => (await cluster.status()).processes.find((each) => each.name === name);
+  const before = await status();
   await fillDisk(folder);
   if (statSync(join(folder, 'ballast')).size === 0) throw new Error('nothing was filled');
   try {
     await eventually(
       async () => {
         await delay(100);
-        return (await cluster.status()).processes.find((each) => each.name === name)?.state === 'exited';
+        // It may have exited while the disk was being filled. If it then needs a snapshot, it refuses that and keeps running.
+        const now = await status();
+        return now?.state === 'exited' || now?.restarts !== before?.restarts;
       },
       { deadlineMs: END_DEADLINE_MS },
     );

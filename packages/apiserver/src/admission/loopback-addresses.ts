@@ -5,6 +5,7 @@ import {
   nodes,
   parseCidr,
   parseIp,
+  serviceKeyOf,
   type Cidr,
   type Endpoints,
   type EndpointSlice,
@@ -18,8 +19,9 @@ import { isResource } from './refusal.ts';
 /** A cluster without root keeps its nodes, Services and pods in one block of 127.0.0.0/8 with this prefix length. */
 const CLUSTER_BLOCK_BITS = 14;
 
+const DNS_SERVICE = 'kube-system/kube-dns';
 /** The API servers and cluster-dns listen on the host, and publish their own endpoints. */
-const controlPlaneServices: ReadonlySet<string> = new Set(['default/kubernetes', 'kube-system/kube-dns']);
+const controlPlaneServices: ReadonlySet<string> = new Set(['default/kubernetes', DNS_SERVICE]);
 
 type Address = readonly [path: string, text: string];
 
@@ -89,6 +91,9 @@ export function loopbackAddresses(allowed: readonly string[]): AdmissionPlugin {
         isResource(resource, 'discovery.k8s.io', 'endpointslices')),
     validate({ resource, namespace, name, object, oldObject }, store) {
       if (controlPlaneServices.has(`${namespace}/${name}`)) return;
+      // Each DNS server has its own slice, which is not named like the Service.
+      const isSlice = resource.resource === 'endpointslices';
+      if (isSlice && serviceKeyOf(object as unknown as EndpointSlice) === DNS_SERVICE) return;
       const loopback = [...addressesOf(resource.resource, object)].filter(([, text]) => isLoopback(text));
       const unknown = outside(loopback, ranges);
       if (unknown.length === 0) return;

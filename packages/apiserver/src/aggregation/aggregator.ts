@@ -20,7 +20,15 @@ import {
   type CustomResourceDefinition,
   type UnstructuredObject,
 } from '@naru/api';
-import { DynamicTls, WorkQueue, type Clock, type Logger } from '@naru/component';
+import {
+  DynamicTls,
+  realTime,
+  WorkQueue,
+  WorkQueueMetrics,
+  type Clock,
+  type Logger,
+  type Registry,
+} from '@naru/component';
 import type { Dispatcher } from 'undici';
 import type { UserInfo } from '../authentication/authenticator.ts';
 import type { ObjectChange, ObjectObserver } from '../cache/object-observer.ts';
@@ -50,6 +58,7 @@ interface AggregatorOptions extends Pick<ForwardOptions, 'isIdentityHeader'> {
   readonly stack: ResourceStack;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly registry: Registry;
   readonly certificate: DynamicTls;
   readonly resolver: ServiceResolver;
   /** Called when the discovery and OpenAPI documents must be rebuilt. */
@@ -67,7 +76,12 @@ interface Remote {
   discovery: RemoteDiscovery | undefined;
   /** Whether the last discovery attempt succeeded. Otherwise `discovery` is stale. */
   isCurrent: boolean;
+  /** The message of the failed discovery check that this server last wrote; undefined once a check has another result. */
+  reportedFailure?: string | undefined;
 }
+
+/** The condition may be the report of another API server, which cannot reach what this one can. */
+const isUsable = ({ api, isCurrent }: Remote): boolean => api.isAvailable || isCurrent;
 
 const groupVersionPath = /^\/apis\/(?<group>[^/?]+)\/(?<version>[^/?]+)(?:[/?]|$)/u;
 
@@ -81,9 +95,10 @@ export class Aggregator {
 
   constructor(options: AggregatorOptions) {
     this.#options = options;
-    const { clock } = options;
+    const { clock, registry } = options;
     this.#registration = new AutoRegistration(options);
-    this.#queue = new WorkQueue({ clock, ...RETRY });
+    const metrics = new WorkQueueMetrics({ registry, name: 'RemoteAvailabilityController', clock });
+    this.#queue = new WorkQueue({ clock, metrics, ...RETRY });
   }
 
   static readonly observed: ObjectObserver['resources'] = [
@@ -132,7 +147,7 @@ export class Aggregator {
       before.api.apiService = apiService;
     } else {
       const { certificate, resolver } = this.#options;
-      const api = new RemoteApi({ apiService, certificate, resolver, now: () => this.#options.clock.now() });
+      const api = new RemoteApi({ apiService, certificate, resolver, now: () => realTime(this.#options.clock).now() });
       this.#remotes.set(name, { api, discovery: undefined, isCurrent: false });
       void before?.api[Symbol.asyncDispose]();
     }
@@ -168,8 +183,12 @@ export class Aggregator {
     const apiService = stack.caches.get(apiServices, '', name);
     if (apiService === undefined) return;
     const available = await availabilityOf(apiService, { store: stack.caches, certificate, resolver });
-    await this.#writeCondition(name, available);
     const remote = this.#remotes.get(name);
+    const failedCheck = available.reason === 'FailedDiscoveryCheck' ? available.message : undefined;
+    if (failedCheck === undefined || !this.#isOverruled(name)) {
+      const isWritten = await this.#writeCondition(name, available);
+      if (remote !== undefined && (isWritten || failedCheck === undefined)) remote.reportedFailure = failedCheck;
+    }
     if (remote === undefined) return;
     const before = [remote.discovery, remote.isCurrent];
     let failure: unknown;
@@ -184,10 +203,22 @@ export class Aggregator {
     if (failure !== undefined) throw failure;
   }
 
-  async #writeCondition(name: string, available: Awaited<ReturnType<typeof availabilityOf>>): Promise<void> {
+  /**
+   * Whether another API server has replaced this one's report of a failed discovery check. Servers on different machines can get
+   * different results, and would overwrite each other for ever if this one insisted.
+   */
+  #isOverruled(name: string): boolean {
+    const reported = this.#remotes.get(name)?.reportedFailure;
+    const { conditions = [] } = this.#options.stack.caches.get(apiServices, '', name)?.status ?? {};
+    const stored = conditions.find(({ type }) => type === 'Available');
+    return reported !== undefined && stored !== undefined && stored.message !== reported;
+  }
+
+  /** @returns whether the APIService has the condition now */
+  async #writeCondition(name: string, available: Awaited<ReturnType<typeof availabilityOf>>): Promise<boolean> {
     const { stack, clock } = this.#options;
     const registry = stack.registryOf(apiServices);
-    if (registry === undefined) return;
+    if (registry === undefined) return false;
     const now = clock.now();
     const withCondition = (old: UnstructuredObject): UnstructuredObject => {
       const { status } = old as unknown as APIService;
@@ -195,11 +226,13 @@ export class Aggregator {
       return { ...old, status: { ...status, conditions } };
     };
     const current = stack.caches.get(apiServices, '', name) as unknown as UnstructuredObject | undefined;
-    if (current === undefined || equalJson(withCondition(current), current)) return;
+    if (current === undefined || equalJson(withCondition(current), current)) return current !== undefined;
     try {
       await registry.update(name, 'status', withCondition, loopbackContext('', now, 'status'));
+      return true;
     } catch (error) {
       if (!isNotFound(error) && !isConflict(error)) throw error;
+      return false;
     }
   }
 
@@ -219,7 +252,7 @@ export class Aggregator {
     const remote = this.#remoteOf(path);
     let origin: string;
     try {
-      if (remote?.api.isAvailable !== true) throw new Error('service unavailable');
+      if (remote === undefined || !isUsable(remote)) throw new Error('service unavailable');
       origin = remote.api.origin();
     } catch {
       refuse(response, 503, 'service unavailable');
@@ -261,7 +294,7 @@ export class Aggregator {
    */
   async openApiV3(path: string): Promise<object | undefined> {
     const remote = this.#remoteOf(path);
-    if (remote?.discovery?.openApiV3 === undefined || !remote.api.isAvailable) return undefined;
+    if (remote?.discovery?.openApiV3 === undefined || !isUsable(remote)) return undefined;
     return await remote.api.document(remote.discovery.openApiV3.serverRelativeURL).catch(() => undefined);
   }
 

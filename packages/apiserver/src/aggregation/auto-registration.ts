@@ -9,7 +9,7 @@ import {
   isNotFound,
   type UnstructuredObject,
 } from '@naru/api';
-import { WorkQueue, type Clock, type Logger } from '@naru/component';
+import { WorkQueue, WorkQueueMetrics, type Clock, type Logger, type Registry } from '@naru/component';
 import { deleteObject } from '../registry/deletion.ts';
 import type { ResourceStack } from '../registry/resource-stack.ts';
 import { loopbackContext } from '../request/request-context.ts';
@@ -19,6 +19,7 @@ interface AutoRegistrationOptions {
   readonly stack: ResourceStack;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly registry: Registry;
 }
 
 export class AutoRegistration {
@@ -27,7 +28,9 @@ export class AutoRegistration {
 
   constructor(options: AutoRegistrationOptions) {
     this.#options = options;
-    this.#queue = new WorkQueue({ clock: options.clock, baseDelayMs: 100, maxDelayMs: 5000 });
+    const { clock, registry } = options;
+    const metrics = new WorkQueueMetrics({ registry, name: 'autoregister', clock });
+    this.#queue = new WorkQueue({ clock, metrics, baseDelayMs: 100, maxDelayMs: 5000 });
   }
 
   /** Queues an APIService for reconciliation after it or its CRD changed. */
@@ -37,13 +40,13 @@ export class AutoRegistration {
 
   /** Reconciles until the signal aborts. The CRD cache must be synced before the call. */
   async run(signal: AbortSignal): Promise<void> {
-    const { caches } = this.#options.stack;
+    const { caches, writes } = this.#options.stack;
     for (const name of this.#desired().keys()) this.enqueue(name);
     for (const { metadata } of caches.list(apiServices)) this.enqueue(metadata.name);
     await this.#queue.run(
       {
         workers: 5,
-        reconcile: async (name) => await this.#reconcile(name),
+        reconcile: async (name) => await writes.reconcile(async () => await this.#reconcile(name)),
         failed: (name, error) => this.#options.logger.warn({ err: error, name }, 'failed to register an APIService'),
       },
       signal,

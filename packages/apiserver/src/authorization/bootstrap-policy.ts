@@ -1,5 +1,5 @@
 /** The RBAC objects that every cluster starts with: upstream's plugin/pkg/auth/authorizer/rbac/bootstrappolicy as data. */
-import { signerNames, wellKnownAnnotations, type KubeObject } from '@naru/api';
+import { LOAD_BALANCER_LEASE, signerNames, wellKnownAnnotations, type KubeObject } from '@naru/api';
 import type { PolicyRule } from './rbac-rules.ts';
 
 const group = 'rbac.authorization.k8s.io';
@@ -189,7 +189,10 @@ const clusterRoles: Readonly<Record<string, RoleDefinition>> = {
     rules: [urls('get', '/api /api/* /apis /apis/* /healthz /livez /openapi /openapi/* /readyz /version /version/')],
   },
   'system:monitoring': {
-    rules: [urls('get', '/healthz /healthz/* /livez /livez/* /metrics /metrics/slis /readyz /readyz/*')],
+    rules: [
+      urls('get', '/healthz /healthz/* /livez /livez/* /metrics /metrics/slis /readyz /readyz/*'),
+      rule('get', 'core', 'nodes/metrics'),
+    ],
   },
   'system:basic-user': {
     rules: [
@@ -244,9 +247,9 @@ const clusterRoles: Readonly<Record<string, RoleDefinition>> = {
         'gateway.networking.k8s.io',
         'gatewayclasses/status gateways/status grpcroutes/status httproutes/status',
       ),
-      // The ingress has a Service and an EndpointSlice, and so does each Gateway, in its own namespace.
+      // The ingress has a Service with EndpointSlices, and so does each Gateway, in its own namespace.
       rule('create update delete', 'core', 'services'),
-      rule('create update', 'discovery.k8s.io', 'endpointslices'),
+      rule('create update delete', 'discovery.k8s.io', 'endpointslices'),
     ],
   },
   'system:dashboard': {
@@ -626,6 +629,12 @@ const leaderLockRules = (name: string): readonly PolicyRule[] => [
 const kubeSystem = 'kube-system';
 const account = (name: string): Subject => ({ kind: 'ServiceAccount', name, namespace: kubeSystem });
 
+/** Access to the Lease in which the instances of a component register. */
+const instanceLease = (name: string) => [
+  rule('create', 'coordination.k8s.io', 'leases'),
+  rule('get list watch patch', 'coordination.k8s.io', 'leases', name),
+];
+
 /** Bootstrap Roles. Each one with subjects also gets a RoleBinding of the same name. */
 const roles: readonly NamespacedRole[] = [
   {
@@ -633,16 +642,30 @@ const roles: readonly NamespacedRole[] = [
     name: 'system:cluster-dns',
     rules: [
       rule('create', 'core', 'services'),
-      rule('create', 'discovery.k8s.io', 'endpointslices'),
-      rule('delete update', 'discovery.k8s.io', 'endpointslices', 'kube-dns'),
+      // The names of its EndpointSlices contain the addresses of its instances.
+      rule('create delete get update', 'discovery.k8s.io', 'endpointslices'),
+      ...instanceLease('kube-dns'),
     ],
     subjects: [userSubject('system:cluster-dns')],
   },
   {
     namespace: kubeSystem,
     name: 'system:ingress',
-    rules: [rule('delete', 'discovery.k8s.io', 'endpointslices', 'naru-ingress')],
+    rules: [rule('get', 'discovery.k8s.io', 'endpointslices'), ...instanceLease('naru-ingress')],
     subjects: [userSubject('system:ingress')],
+  },
+  {
+    namespace: kubeSystem,
+    name: 'system:load-balancer-pool',
+    rules: [rule('delete patch', 'coordination.k8s.io', 'leases', LOAD_BALANCER_LEASE.name)],
+    subjects: [userSubject('system:kube-controller-manager')],
+  },
+  {
+    namespace: kubeSystem,
+    name: 'system:load-balancer-announcer',
+    rules: [rule('get list patch watch', 'coordination.k8s.io', 'leases', LOAD_BALANCER_LEASE.name)],
+    // Joined nodes use the ServiceAccount.
+    subjects: [userSubject('system:kube-proxy'), account('kube-proxy')],
   },
   {
     namespace: kubeSystem,

@@ -277,12 +277,7 @@ export class CustomResources {
     const { stack, clock, logger } = this.#options;
     for (let failures = 0; !signal.aborted; failures++) {
       try {
-        const definition = this.#definition(name);
-        if (definition === undefined || definition.metadata.uid !== uid) return;
-        if (await this.#deleteOnce(name)) {
-          await this.#removeFinalizer(name, uid);
-          return;
-        }
+        if (await stack.writes.reconcile(async () => await this.#finalizeOnce(name, uid))) return;
       } catch (error) {
         if (signal.aborted) return;
         logger.warn(
@@ -293,6 +288,16 @@ export class CustomResources {
       await clock.sleep(backoffMs(failures, RETRY), { signal }).catch(() => undefined);
       await stack.feed.waitFor(0).catch(() => undefined);
     }
+  }
+
+  /** Returns true if nothing is left to do. */
+  async #finalizeOnce(name: string, uid: string): Promise<boolean> {
+    const metadata = this.#definition(name)?.metadata;
+    // A restore can undo the deletion.
+    if (metadata?.uid !== uid || metadata.deletionTimestamp === undefined) return true;
+    if (!(await this.#deleteOnce(name))) return false;
+    await this.#removeFinalizer(name, uid);
+    return true;
   }
 
   /** Makes one deletion pass over the CRD's objects. Returns true if none remain. */

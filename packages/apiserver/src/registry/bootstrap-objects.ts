@@ -33,8 +33,8 @@ function priorityClass({ name, ...rest }: (typeof priorityClasses)[number]): Kub
 }
 
 /**
- * The objects that every cluster has, besides the `kubernetes` Service. At startup, an API server creates the missing ones in
- * this order and leaves existing ones unchanged.
+ * The objects that every cluster has, besides the `kubernetes` Service. At startup, an API server creates the missing ones
+ * and leaves existing ones unchanged.
  */
 export function bootstrapObjects(): readonly KubeObject[] {
   return [...systemNamespaces.map(namespace), ...priorityClasses.map(priorityClass), ...bootstrapPolicy()];

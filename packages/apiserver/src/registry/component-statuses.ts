@@ -13,8 +13,9 @@ import type { VirtualResource } from './virtual-resource.ts';
 const CHECK_MS = 2000;
 
 interface ComponentStatusesOptions {
-  readonly etcdServers: readonly string[];
+  readonly etcdServers: () => readonly string[];
   readonly etcdTls: EtcdClientOptions['tls'];
+  readonly etcdConnect?: EtcdClientOptions['connect'];
   readonly store: StoredObjects;
   readonly clock: Clock;
   readonly random: () => number;
@@ -25,9 +26,9 @@ export function createComponentStatuses(options: ComponentStatusesOptions): Virt
   return {
     resource: componentStatuses,
     async list() {
-      const members = options.etcdServers.map(async (url, i) =>
-        componentStatus(`etcd-${i}`, await problemOfMember(url, options)),
-      );
+      const members = options
+        .etcdServers()
+        .map(async (url, i) => componentStatus(`etcd-${i}`, await problemOfMember(url, options)));
       return [
         ...leaderElected.map((name) => componentStatus(name, problemOfLease(`kube-${name}`, options))),
         ...(await Promise.all(members)),
@@ -54,9 +55,9 @@ function problemOfLease(name: string, { store, clock }: ComponentStatusesOptions
 
 async function problemOfMember(
   url: string,
-  { etcdTls, clock, random }: ComponentStatusesOptions,
+  { etcdTls, etcdConnect, clock, random }: ComponentStatusesOptions,
 ): Promise<string | undefined> {
-  await using client = new EtcdClient({ endpoints: [url], tls: etcdTls, random });
+  await using client = new EtcdClient({ endpoints: [url], tls: etcdTls, connect: etcdConnect, random });
   const late = new AbortController();
   const cancel = clock.after(CHECK_MS, () => late.abort(new Error(`no response within ${CHECK_MS} ms`)));
   try {

@@ -1,6 +1,6 @@
 /** The layers below HTTP: the store, the watch caches, and a registry for each resource. */
 import { events, eventsEvents, type KubeObject, type Resource } from '@naru/api';
-import type { Clock, Logger } from '@naru/component';
+import { clusterTime, type Clock, type Logger } from '@naru/component';
 import type { EtcdClient } from '@naru/etcd-client';
 import { AdmissionChain } from './admission-chain.ts';
 import type { AdmissionPlugin } from './admission.ts';
@@ -16,6 +16,7 @@ import type { ResourceRegistration } from './strategy.ts';
 import { EventLeases } from '../storage/event-leases.ts';
 import { resourcePrefix } from '../storage/keys.ts';
 import type { ObjectStore } from '../storage/object-store.ts';
+import { WriteGate } from '../storage/write-gate.ts';
 import { tableFor } from './tables/tables.ts';
 
 interface ResourceStackOptions {
@@ -46,6 +47,7 @@ export class ResourceStack {
   readonly feed: StoreFeed;
   readonly caches: ParsedCaches;
   readonly admission: AdmissionChain;
+  readonly writes = new WriteGate();
   readonly #registries = new Map<Resource, GenericRegistry>();
   readonly #custom = new Set<GenericRegistry>();
   readonly #options: ResourceStackOptions;
@@ -55,7 +57,7 @@ export class ResourceStack {
     const { client, clock, logger, random, etcdPrefix } = options;
     this.store = options.store;
     this.feed = new StoreFeed({ client, store: this.store, clock, logger, random, etcdPrefix });
-    const leases = new EventLeases(client, () => clock.monotonic());
+    const leases = new EventLeases(client, () => clusterTime(clock).monotonic());
     const eventTtlSeconds = Math.ceil(options.eventTtlMs / 1000);
     const byPrefix = new Map<string, WatchCache>();
     this.caches = new ParsedCaches(byPrefix, { store: this.store, etcdPrefix, clock });

@@ -25,6 +25,8 @@ export interface ApiRequest {
   readonly nowMs: number;
   /** Authorizes an additional verb on the same resource. @throws StatusError Forbidden. */
   authorize(verb: string): Promise<void>;
+  /** Frees the request's seats in priority and fairness before its response ends. */
+  readonly releaseSeats: () => void;
   /** The request's entry in the audit log. */
   readonly audit?: Pick<AuditEntry, 'annotate'> | undefined;
   /** Warnings already added to the response, for deduplication. */

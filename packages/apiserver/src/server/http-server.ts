@@ -15,6 +15,7 @@ import {
   type Clock,
   type DynamicTls,
   type Logger,
+  type Work,
 } from '@naru/component';
 import { attemptedAuthentication, type AuditedRequest, type AuditEntry, type Auditor } from '../audit/auditor.ts';
 import type { Authenticator, UserInfo } from '../authentication/authenticator.ts';
@@ -117,6 +118,15 @@ const connects: ReadonlySet<string> = new Set(['log', 'attach', 'exec', 'portfor
 /** Whether a request is long-running, which exempts it from the request timeout and the max-in-flight limits. */
 function isLongRunning(info: RequestInfo): boolean {
   return info.verb === 'watch' || connects.has(info.subresource);
+}
+
+const readVerbs: ReadonlySet<string> = new Set(['get', 'list']);
+/** Groups of reviews, which are created but never stored. */
+const reviewGroups: ReadonlySet<string> = new Set(['authentication.k8s.io', 'authorization.k8s.io']);
+
+/** Whether a resource request may change the store. */
+export function isWrite(info: RequestInfo): boolean {
+  return !readVerbs.has(info.verb) && !isLongRunning(info) && !reviewGroups.has(info.group);
 }
 
 /**
@@ -279,7 +289,9 @@ class RequestFilters {
     const begun = clock.monotonic();
     const dryRun = query.has('dryRun');
     if (longRunning) metrics.longRunningStarted(info);
+    const work = response.closed ? undefined : clock.virtual?.begin(workOf(info, raw, { longRunning }));
     response.once('close', () => {
+      work?.[Symbol.dispose]();
       const seconds = (clock.monotonic() - begun) / 1000;
       metrics.finished(info, { code: response.statusCode, seconds, dryRun, longRunning });
     });
@@ -379,6 +391,7 @@ class RequestFilters {
           mediaType,
           nowMs,
           authorize,
+          releaseSeats: release,
           audit,
           warnings: new Set<string>(),
         };
@@ -390,4 +403,12 @@ class RequestFilters {
       writeError(response, error, { logger, encoding, path: info.path });
     }
   }
+}
+
+function workOf(info: RequestInfo, raw: IncomingMessage, { longRunning }: { readonly longRunning: boolean }): Work {
+  const object = [info.namespace, info.name].filter((part) => part !== '').join('/');
+  return {
+    description: `${info.verb} ${info.isResourceRequest ? `${info.resource} ${object}`.trimEnd() : info.path}`,
+    request: { socket: raw.socket, isWrite: raw.method !== 'GET', isLongRunning: longRunning },
+  };
 }

@@ -19,8 +19,8 @@ export class Listeners {
 
   /** @returns the bound port, which the OS picks if `wantedPort` is 0 */
   async listen(hosts: readonly string[], wantedPort: number): Promise<number> {
-    // Do not use SO_REUSEPORT with port 0, because the OS might pick another cluster's port.
-    const reusePort = wantedPort !== 0;
+    // Do not use SO_REUSEPORT with port 0, because the OS might pick another cluster's port. Node rejects it on macOS and Windows.
+    const reusePort = wantedPort !== 0 && process.platform === 'linux';
     let port = wantedPort;
     for (const host of hosts)
       for (let i = 0; i < (reusePort ? SOCKETS_PER_ADDRESS : 1); i++) {

@@ -1,7 +1,9 @@
 /** Calls webhooks by URL or by Service. A Service's serving certificate must be valid for `NAME.NAMESPACE.svc`. */
+import { once } from 'node:events';
 import { posix } from 'node:path';
 import { parseJson } from '@naru/api';
 import { Agent, request, type Dispatcher } from 'undici';
+import { type VirtualTime } from '@naru/component';
 import type { StoredObjects } from '../cache/stored-objects.ts';
 import { originOf, ServiceResolver, type ServiceResolverOptions } from './service-resolver.ts';
 import { verifyingConnector } from './verifying-connector.ts';
@@ -52,6 +54,7 @@ interface Answer extends Pick<Dispatcher.ResponseData, 'statusCode' | 'body'> {
 interface WebhookClientOptions extends Omit<ServiceResolverOptions, 'store'> {
   readonly uuid: () => string;
   readonly now: () => number;
+  readonly virtualTime?: VirtualTime | undefined;
 }
 
 export class WebhookClient {
@@ -59,10 +62,14 @@ export class WebhookClient {
   readonly newReviewUid: () => string;
   readonly #routing: Omit<ServiceResolverOptions, 'store'>;
   readonly #now: () => number;
+  readonly #virtualTime: VirtualTime | undefined;
   readonly #agents = new Map<string, Agent>();
+  readonly #calls = new Set<AbortController>();
+  #interruption: Error | undefined;
 
-  constructor({ uuid, now, ...routing }: WebhookClientOptions) {
+  constructor({ uuid, now, virtualTime, ...routing }: WebhookClientOptions) {
     this.#now = now;
+    this.#virtualTime = virtualTime;
     this.newReviewUid = uuid;
     this.#routing = routing;
   }
@@ -76,18 +83,29 @@ export class WebhookClient {
     const { store, timeoutMs } = options;
     const target = this.#targetOf(config, store);
     const url = `https://${target.host}${target.path}${target.path.includes('?') ? '&' : '?'}timeout=${timeoutMs / 1000}s`;
+    using _ = this.#virtualTime?.begin({ description: `webhook call to ${url}` });
     let answer: Answer;
     let text: string;
+    const call = new AbortController();
+    this.#calls.add(call);
+    const deadline = AbortSignal.timeout(timeoutMs);
+    const expire = (): void => call.abort(deadline.reason);
+    deadline.addEventListener('abort', expire);
     try {
-      answer = await this.#follow(new URL(url), {
-        config,
-        target,
-        body: JSON.stringify(body),
-        signal: AbortSignal.timeout(timeoutMs),
-      });
+      if (this.#interruption !== undefined) throw this.#interruption;
+      const { signal } = call;
+      // undici ignores the signal until it has a connection.
+      const aborted = once(signal, 'abort').then(() => Promise.reject(signal.reason as Error));
+      answer = await Promise.race([
+        aborted,
+        this.#follow(new URL(url), { config, target, body: JSON.stringify(body), signal }),
+      ]);
       text = await readText(answer.body);
     } catch (error) {
       throw new Error(`Post ${JSON.stringify(url)}: ${reasonOf(error)}`, { cause: error });
+    } finally {
+      deadline.removeEventListener('abort', expire);
+      this.#calls.delete(call);
     }
     // Errors reach the API's clients, so they never quote another server that the webhook redirected to.
     const { statusCode, isForeign } = answer;
@@ -99,6 +117,13 @@ export class WebhookClient {
       const why = isForeign ? 'invalid JSON' : (error as Error).message;
       throw new Error(`couldn't get version/kind; json parse error: ${why}`, { cause: error });
     }
+  }
+
+  /** Fails the calls in flight with `reason`, and new calls too until the result is disposed. */
+  interrupt(reason: Error): Disposable {
+    this.#interruption = reason;
+    for (const call of this.#calls) call.abort(reason);
+    return { [Symbol.dispose]: () => (this.#interruption = undefined) };
   }
 
   /** Sends the request, and follows redirects. */

@@ -1,6 +1,7 @@
 /** Strict decoding and hot reloading of configuration files, such as those of apiserver.config.k8s.io. */
 import { readFile } from 'node:fs/promises';
 import type { Clock } from '../time/clock.ts';
+import { realTime } from '../time/virtual-time.ts';
 import { UsageError } from '../process/flags.ts';
 import type { Logger } from '../process/logger.ts';
 import { decodeText } from './decode-text.ts';
@@ -105,7 +106,9 @@ export async function followFile(
   const { clock, logger, apply } = options;
   let seen = text;
   while (!signal.aborted) {
-    await clock.sleep(POLL_INTERVAL_MS, { signal }).catch(() => undefined);
+    await realTime(clock)
+      .sleep(POLL_INTERVAL_MS, { signal })
+      .catch(() => undefined);
     if (signal.aborted) return;
     try {
       const now = await readText(path);

@@ -4,6 +4,7 @@ import { TLSSocket } from 'node:tls';
 import { presentedChain } from './certificate-authority.ts';
 import { readSubject, type CertificateSubject } from './certificate-subject.ts';
 import type { Clock } from '../time/clock.ts';
+import { realTime } from '../time/virtual-time.ts';
 
 /** A verified client certificate and its subject. */
 export interface ClientCertificate extends CertificateSubject {
@@ -19,7 +20,7 @@ export class ClientCertificates {
   readonly #known = new WeakMap<Socket, { readonly client: ClientCertificate; readonly notAfterMs: number }>();
 
   constructor(clock: Clock) {
-    this.#clock = clock;
+    this.#clock = realTime(clock);
   }
 
   /** Returns the same object for the life of the connection; undefined if there is no verified certificate or it has expired. */

@@ -1,6 +1,7 @@
 import type { Server } from 'node:net';
 import { createSecureContext, type SecureContextOptions, type Server as TlsServer } from 'node:tls';
 import type { Cancel, Clock } from '../time/clock.ts';
+import { realTime } from '../time/virtual-time.ts';
 import type { Logger } from '../process/logger.ts';
 import { readTlsFiles, type TlsFiles, type TlsMaterial } from './tls.ts';
 
@@ -72,7 +73,9 @@ export class DynamicTls {
   ): Promise<void> {
     let failures = 0;
     while (this.#read !== undefined) {
-      await clock.sleep(POLL_INTERVAL_MS, { signal }).catch(() => undefined);
+      await realTime(clock)
+        .sleep(POLL_INTERVAL_MS, { signal })
+        .catch(() => undefined);
       if (signal.aborted) return;
       try {
         if (await this.refresh()) logger.info('certificates reloaded');

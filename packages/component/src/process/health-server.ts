@@ -2,9 +2,9 @@ import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { SecureContextOptions } from 'node:tls';
 import { Registry } from 'prom-client';
 import { http, https, refusePlainHttp } from '../http/http.ts';
+import { collectProcessMetrics } from '../metrics/process-metrics.ts';
 import { renewServer, type DynamicTls } from '../pki/dynamic-tls.ts';
 import type { Logger } from './logger.ts';
-import { collectProcessMetrics } from './process-metrics.ts';
 
 /** A health check. It fails by throwing or rejecting. */
 export type HealthCheck = () => void | Promise<void>;

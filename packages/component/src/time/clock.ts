@@ -1,7 +1,23 @@
 import { setTimeout as delay } from 'node:timers/promises';
+import type { VirtualTime } from './virtual-time.ts';
 
 /** Cancels a timer; calling it twice, or after the timer fired, does nothing. */
 export type Cancel = () => void;
+
+/**
+ * Tells virtual time what a timer is for; the real clock ignores it. A timer without a kind fires at its exact time.
+ * One with a kind also fires once its delay has passed in real time, so that it still works if cluster time is frozen.
+ * - `periodic` repeats even in an idle cluster. A jump in time may delay it, and it then fires once.
+ * - `heartbeat` is periodic, and fires before the periodic timers that check it.
+ * - `retry` delays a retry or collects a batch. A test that waits for the cluster to settle fires a short one early.
+ */
+export type TimerKind = 'periodic' | 'heartbeat' | 'retry';
+
+export interface TimerOptions {
+  readonly kind?: TimerKind | undefined;
+  /** For a periodic timer: while this returns true, the timer has work to do and is not delayed. */
+  readonly hasWork?: () => boolean;
+}
 
 /**
  * Time as a dependency. Components take a Clock instead of calling Date.now() and setTimeout(), so that tests can
@@ -13,9 +29,11 @@ export interface Clock {
   /** Monotonic time in milliseconds from an arbitrary origin. Use it for durations. */
   monotonic(): number;
   /** Calls `fn` once after `ms`. */
-  after(ms: number, fn: () => void): Cancel;
+  after(ms: number, fn: () => void, options?: TimerOptions): Cancel;
   /** Resolves after `ms`; rejects with the signal's reason when it aborts first. */
-  sleep(ms: number, options?: { readonly signal?: AbortSignal }): Promise<void>;
+  sleep(ms: number, options?: TimerOptions & { readonly signal?: AbortSignal }): Promise<void>;
+  /** Present in an embedded cluster. A wrapper of a Clock must pass it on, and the options of timers too. */
+  readonly virtual?: VirtualTime | undefined;
 }
 
 /** The longest delay that Node's timers support, in milliseconds. A longer one would fire immediately. */

@@ -1,5 +1,6 @@
+import type { WorkQueueMetrics } from '../metrics/work-queue-metrics.ts';
 import { backoffMs } from './backoff.ts';
-import { systemClock, type Cancel, type Clock } from './clock.ts';
+import { systemClock, type Cancel, type Clock, type TimerKind } from './clock.ts';
 
 export interface WorkQueueOptions {
   readonly clock?: Clock;
@@ -7,6 +8,25 @@ export interface WorkQueueOptions {
   readonly baseDelayMs?: number;
   /** The maximum delay of `addRateLimited`. Default 1000 s, as upstream. */
   readonly maxDelayMs?: number;
+  readonly metrics?: WorkQueueMetrics | undefined;
+}
+
+/** Schedules another reconcile of a key. */
+export interface Requeue {
+  readonly requeueAfterMs?: number | undefined;
+  readonly requeueKind?: TimerKind | undefined;
+}
+
+interface Delay {
+  readonly atMs: number;
+  readonly kind: TimerKind | undefined;
+  readonly cancel: Cancel;
+}
+
+/** The kind of a timer that stands for two: it must not fire later than either would. */
+function mergeKinds(a: TimerKind | undefined, b: TimerKind | undefined): TimerKind | undefined {
+  if (a === 'retry' || b === 'retry') return 'retry';
+  return a === b ? a : undefined;
 }
 
 /** The workers of `WorkQueue.run`. */
@@ -14,7 +34,7 @@ export interface QueueWorkers<K> {
   /** Number of keys that are processed concurrently. */
   readonly workers: number;
   /** A rejection requeues the key with exponential backoff; success resets the backoff. */
-  reconcile(key: K): Promise<{ readonly requeueAfterMs?: number | undefined } | void>;
+  reconcile(key: K): Promise<Requeue | void>;
   /** Called for each rejection, unless the queue is shut down. */
   failed(key: K, error: unknown): void;
 }
@@ -28,13 +48,14 @@ export class WorkQueue<K extends string | number> {
   readonly #clock: Clock;
   readonly #baseDelayMs: number;
   readonly #maxDelayMs: number;
+  readonly #metrics: WorkQueueMetrics | undefined;
   /** The queued keys. A Set keeps insertion order and removes the first key in constant time. */
   readonly #waiting = new Set<K>();
   readonly #processing = new Set<K>();
   /** Keys that were added while being processed, to be requeued by `done`. */
   readonly #again = new Set<K>();
   readonly #failures = new Map<K, number>();
-  readonly #delayed = new Map<K, { readonly atMs: number; readonly cancel: Cancel }>();
+  readonly #delayed = new Map<K, Delay>();
   readonly #getters: ((key: K | undefined) => void)[] = [];
   #shutDown = false;
 
@@ -42,6 +63,7 @@ export class WorkQueue<K extends string | number> {
     this.#clock = options.clock ?? systemClock;
     this.#baseDelayMs = options.baseDelayMs ?? 5;
     this.#maxDelayMs = options.maxDelayMs ?? 1_000_000;
+    this.#metrics = options.metrics;
   }
 
   /** The number of queued keys, excluding delayed keys and those being processed. */
@@ -55,6 +77,7 @@ export class WorkQueue<K extends string | number> {
 
   add(key: K): void {
     if (this.#shutDown) return;
+    this.#metrics?.added(key);
     if (this.#processing.has(key)) {
       this.#again.add(key);
       return;
@@ -65,35 +88,42 @@ export class WorkQueue<K extends string | number> {
       this.#waiting.add(key);
       return;
     }
-    this.#processing.add(key);
+    this.#begin(key);
     getter(key);
   }
 
+  #begin(key: K): void {
+    this.#processing.add(key);
+    this.#metrics?.started(key);
+  }
+
   /** Adds the key after `ms`. If the key is already delayed, the earlier deadline wins. */
-  addAfter(key: K, ms: number): void {
+  addAfter(key: K, ms: number, timerKind?: TimerKind): void {
     if (this.#shutDown) return;
+    this.#metrics?.delayed();
     if (ms <= 0) {
       this.add(key);
       return;
     }
-    const atMs = this.#clock.monotonic() + ms;
+    const nowMs = this.#clock.monotonic();
     const delayed = this.#delayed.get(key);
-    if (delayed !== undefined) {
-      if (delayed.atMs <= atMs) return;
-      delayed.cancel();
-    }
-    const cancel = this.#clock.after(ms, () => {
+    const atMs = Math.min(nowMs + ms, delayed?.atMs ?? Infinity);
+    const kind = delayed === undefined ? timerKind : mergeKinds(delayed.kind, timerKind);
+    if (delayed?.atMs === atMs && delayed.kind === kind) return;
+    delayed?.cancel();
+    const add = (): void => {
       this.#delayed.delete(key);
       this.add(key);
-    });
-    this.#delayed.set(key, { atMs, cancel });
+    };
+    const delayMs = delayed?.atMs === atMs ? Math.max(0, atMs - nowMs) : ms;
+    this.#delayed.set(key, { atMs, kind, cancel: this.#clock.after(delayMs, add, { kind }) });
   }
 
   /** Adds the key after a delay that doubles with each call until `forget`. */
   addRateLimited(key: K): void {
     const failures = this.#failures.get(key) ?? 0;
     this.#failures.set(key, failures + 1);
-    this.addAfter(key, backoffMs(failures, { baseMs: this.#baseDelayMs, maxMs: this.#maxDelayMs }));
+    this.addAfter(key, backoffMs(failures, { baseMs: this.#baseDelayMs, maxMs: this.#maxDelayMs }), 'retry');
   }
 
   /** Resets the key's backoff. */
@@ -111,7 +141,7 @@ export class WorkQueue<K extends string | number> {
     if (this.#shutDown) return undefined;
     for (const key of this.#waiting) {
       this.#waiting.delete(key);
-      this.#processing.add(key);
+      this.#begin(key);
       return key;
     }
     return await new Promise((resolve) => {
@@ -121,6 +151,7 @@ export class WorkQueue<K extends string | number> {
 
   done(key: K): void {
     this.#processing.delete(key);
+    this.#metrics?.finished(key);
     if (this.#again.delete(key)) this.add(key);
   }
 
@@ -132,6 +163,7 @@ export class WorkQueue<K extends string | number> {
     this.#shutDown = true;
     this.#waiting.clear();
     this.#again.clear();
+    this.#metrics?.cleared();
     for (const { cancel } of this.#delayed.values()) cancel();
     this.#delayed.clear();
     for (const getter of this.#getters.splice(0)) getter(undefined);
@@ -153,7 +185,7 @@ export class WorkQueue<K extends string | number> {
         // A timer of NaN fires at once, which would be a busy loop.
         if (Number.isNaN(result?.requeueAfterMs)) throw new RangeError('requeueAfterMs is NaN');
         this.forget(key);
-        if (result?.requeueAfterMs !== undefined) this.addAfter(key, result.requeueAfterMs);
+        if (result?.requeueAfterMs !== undefined) this.addAfter(key, result.requeueAfterMs, result.requeueKind);
       } catch (error) {
         if (this.#shutDown) return;
         workers.failed(key, error);

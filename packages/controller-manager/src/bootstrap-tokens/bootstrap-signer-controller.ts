@@ -14,7 +14,7 @@ export class BootstrapSignerController extends KeyedLoop {
   readonly #configMaps: Informer<ConfigMap>;
 
   constructor(context: ControllerContext) {
-    super(context, { name: 'bootstrapsigner' });
+    super(context, { name: 'bootstrap_signer_queue' });
     this.#secrets = context.informers.informer(secrets, { fieldSelector: `type=${secretTypes.bootstrapToken}` });
     this.#configMaps = context.informers.informer(configMaps, { fieldSelector: `metadata.name=${NAME}` });
     const enqueue = (): void => this.queue.add(NAME);

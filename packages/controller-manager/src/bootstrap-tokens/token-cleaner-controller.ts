@@ -9,7 +9,7 @@ export class TokenCleanerController extends KeyedLoop {
   readonly #secrets: Informer<Secret>;
 
   constructor(context: ControllerContext) {
-    super(context, { name: 'tokencleaner' });
+    super(context, { name: 'token_cleaner' });
     this.#secrets = context.informers.informer(secrets, { fieldSelector: `type=${secretTypes.bootstrapToken}` });
     const enqueue = (secret: Secret): void => {
       if (tokenOf(secret) !== undefined) this.queue.add(keyOf(secret));

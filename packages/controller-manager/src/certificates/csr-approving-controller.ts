@@ -23,7 +23,7 @@ export class CsrApprovingController extends KeyedLoop {
   readonly #nodes: Informer<Node>;
 
   constructor(context: ControllerContext) {
-    super(context, { name: 'csrapproving' });
+    super(context, { name: 'certificate' });
     this.#requests = context.informers.informer(certificateSigningRequests);
     this.#nodes = context.informers.informer(nodes);
     const enqueue = (request: Stored<CertificateSigningRequest>): void => {

@@ -6,7 +6,7 @@ import {
   type Stored,
 } from '@naru/api';
 import type { Informer } from '@naru/client';
-import { CertificateSigner, parseCertificateRequest, type TlsMaterial } from '@naru/component';
+import { CertificateSigner, parseCertificateRequest, realTime, type TlsMaterial } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { awaitsSignature, durationMs, signerRefusal, validity, withCondition } from './plan.ts';
@@ -33,6 +33,7 @@ export class CsrSigningController extends KeyedLoop {
   protected async reconcile(name: string, signal: AbortSignal): Promise<void> {
     const request = this.#requests.get('', name);
     if (request === undefined || !awaitsSignature(request)) return;
+    using _ = this.context.clock.virtual?.begin({ description: `signing of ${request.metadata.name}` });
     const { usages = [], signerName } = request.spec;
     const asked = await parseCertificateRequest(request.spec.request);
     const signer = await this.#signerOf(signerName);
@@ -44,7 +45,7 @@ export class CsrSigningController extends KeyedLoop {
     if (refusal === undefined) {
       const lasting = durationMs(request, this.#options.durationMs);
       const pem = await signer.sign(asked, {
-        ...validity(lasting, clock.now(), signer.notAfterMs),
+        ...validity(lasting, realTime(clock).now(), signer.notAfterMs),
         usages,
         isCa: false,
         hasKeyIdentifier: true,

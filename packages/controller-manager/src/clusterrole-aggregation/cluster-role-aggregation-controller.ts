@@ -13,10 +13,11 @@ export class ClusterRoleAggregationController implements ControlLoop {
     this.#context = context;
     this.#clusterRoles = context.informers.informer(clusterRoles);
     this.#controller = new Controller({
-      name: 'clusterrole-aggregation',
+      name: 'ClusterRoleAggregator',
       workers: 5,
       clock: context.clock,
       logger: context.logger,
+      registry: context.registry,
       reconcile: async (name, { signal }) => await this.#reconcile(name, signal),
     });
     const changed = (): void => {

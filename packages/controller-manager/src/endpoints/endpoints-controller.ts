@@ -36,10 +36,11 @@ export class EndpointsController implements ControlLoop {
     this.#pods = context.informers.informer(pods);
     this.#endpoints = context.informers.informer(endpoints);
     this.#controller = new Controller({
-      name: 'endpoints',
+      name: 'endpoint',
       workers: context.options.concurrentSyncs.endpoint,
       clock: context.clock,
       logger: context.logger,
+      registry: context.registry,
       reconcile: async (key, { signal }) => await this.#reconcile(key, signal),
     });
     const { queue } = this.#controller;

@@ -36,7 +36,7 @@ export class EndpointSliceController extends KeyedLoop {
   readonly #recorder: EventRecorder;
 
   constructor(context: ControllerContext) {
-    super(context, { name: 'endpointslice', workers: context.options.concurrentSyncs.service });
+    super(context, { name: 'endpoint_slice', workers: context.options.concurrentSyncs.service });
     this.#recorder = context.recorder('endpoint-slice-controller');
     this.#services = context.informers.informer(services);
     this.#pods = context.informers.informer(pods, { indexers: { [BY_NODE]: ({ spec }) => [spec?.nodeName ?? ''] } });

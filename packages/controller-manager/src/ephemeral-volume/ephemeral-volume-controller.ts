@@ -23,7 +23,7 @@ export class EphemeralVolumeController extends KeyedLoop {
   readonly #recorder: EventRecorder;
 
   constructor(context: ControllerContext) {
-    super(context, { name: 'ephemeral-volume', workers: context.options.concurrentSyncs.ephemeralVolume });
+    super(context, { name: 'ephemeral_volume', workers: context.options.concurrentSyncs.ephemeralVolume });
     this.#recorder = context.recorder('ephemeral_volume');
     this.#pods = context.informers.informer(pods, { indexers: claimIndex });
     this.#claims = context.informers.informer(persistentVolumeClaims);

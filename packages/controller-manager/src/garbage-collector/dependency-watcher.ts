@@ -92,15 +92,16 @@ export class DependencyWatcher implements AsyncDisposable {
     const atMs = clock.monotonic() + delayMs;
     if (signal === undefined || signal.aborted || (this.#scheduled?.atMs ?? Infinity) <= atMs) return;
     this.#scheduled?.cancel();
-    const cancel = clock.after(delayMs, () => {
+    const rediscover = (): void => {
       this.#scheduled = undefined;
       this.#discover(signal).catch((error: unknown) => {
         if (signal.aborted) return;
         this.#context.logger.warn({ err: error }, 'discovery failed');
         this.#scheduleDiscovery(REDISCOVER_RETRY_MS);
       });
-    });
-    this.#scheduled = { atMs, cancel };
+    };
+    const kind = delayMs < REDISCOVER_RETRY_MS ? 'retry' : 'periodic';
+    this.#scheduled = { atMs, cancel: clock.after(delayMs, rediscover, { kind }) };
   }
 
   async #discover(signal: AbortSignal): Promise<void> {
@@ -121,7 +122,7 @@ export class DependencyWatcher implements AsyncDisposable {
     }
     for (const [name, resource] of wanted) {
       if (this.#own.has(name) || this.#shared.has(name)) continue;
-      const shared = this.#context.informers.find(resource);
+      const shared = this.#context.informers.find(resource) ?? this.#builtInInformer(resource, signal);
       if (shared !== undefined) {
         this.#shared.set(name, shared);
         this.#watch(resource, shared);
@@ -146,6 +147,15 @@ export class DependencyWatcher implements AsyncDisposable {
         this.#own.delete(name);
         await informer[Symbol.asyncDispose]();
       }
+  }
+
+  /** A built-in resource is never removed, so its informer can be a shared one, which outlives a suspension. */
+  #builtInInformer(resource: Resource, signal: AbortSignal): Informer<KubeObject> | undefined {
+    if (!builtInResources.some((each) => each.group === resource.group && each.resource === resource.resource))
+      return undefined;
+    const informer = this.#context.informers.informer(resource, { metadataOnly: true, transform: metadataOnly });
+    informer.start(signal);
+    return informer;
   }
 
   #watch(resource: Resource, informer: Informer<KubeObject>): void {

@@ -1,5 +1,6 @@
 import { isNotFound, namespaceOf, type OwnerReference, type Resource, type Stored } from '@naru/api';
 import { Controller, type EventRecorder, type ReconcileResult } from '@naru/client';
+import { realTime } from '@naru/component';
 import type { ControllerContext, ControlLoop } from '../controller-context.ts';
 import { AbsentOwners } from './absent-owners.ts';
 import { DependencyWatcher } from './dependency-watcher.ts';
@@ -45,17 +46,19 @@ export class GarbageCollector implements ControlLoop {
       removed: (_resource, { metadata }) => this.#removed(metadata.uid),
     });
     this.#attemptToDelete = new Controller({
-      name: 'garbage-collector-attempt-to-delete',
+      name: 'garbage_collector_attempt_to_delete',
       workers: options.concurrentSyncs.garbageCollector,
       clock,
       logger,
+      registry: context.registry,
       reconcile: async (uid, { signal }) => await this.#deleteItem(uid, signal),
     });
     this.#attemptToOrphan = new Controller({
-      name: 'garbage-collector-attempt-to-orphan',
+      name: 'garbage_collector_attempt_to_orphan',
       workers: options.concurrentSyncs.garbageCollector,
       clock,
       logger,
+      registry: context.registry,
       reconcile: async (uid, { signal }) => await this.#orphanItem(uid, signal),
     });
   }
@@ -84,7 +87,7 @@ export class GarbageCollector implements ControlLoop {
         await this.#watcher.start(signal);
         const synced = this.#watcher.synced(signal);
         const late = Promise.withResolvers<void>();
-        const cancel = clock.after(INITIAL_SYNC_MS, () => late.resolve());
+        const cancel = realTime(clock).after(INITIAL_SYNC_MS, () => late.resolve());
         await Promise.race([synced, late.promise]).finally(cancel);
         this.#attemptToDelete.start(signal);
         this.#attemptToOrphan.start(signal);
@@ -92,7 +95,7 @@ export class GarbageCollector implements ControlLoop {
       } catch (error) {
         if (signal.aborted) return;
         logger.warn({ err: error }, 'failed to start the garbage collector, retrying');
-        await clock.sleep(START_RETRY_MS, { signal }).catch(() => {});
+        await clock.sleep(START_RETRY_MS, { signal, kind: 'retry' }).catch(() => {});
       }
     }
   }
@@ -192,7 +195,7 @@ export class GarbageCollector implements ControlLoop {
     const node = this.#graph.get(uid);
     if (node === undefined || node.virtual || !node.orphaning) return {};
     // A dependent that the graph lacks would keep its owner reference, and be deleted later.
-    if (!this.#watcher.isComplete) return { requeueAfterMs: ORPHAN_RETRY_MS };
+    if (!this.#watcher.isComplete) return { requeueAfterMs: ORPHAN_RETRY_MS, requeueKind: 'retry' };
     const results = await Promise.allSettled(
       [...node.dependents].map(async (dependent) => await this.#release(dependent, uid, signal)),
     );

@@ -76,7 +76,7 @@ export class JobController extends KeyedLoop {
       ownerResource: jobs,
       selectorOf: ({ spec }) => labelSelectorFrom(spec?.selector),
       expectations: this.#expectations,
-      enqueue: (key) => this.queue.addAfter(key, BATCH_MS),
+      enqueue: (key) => this.queue.addAfter(key, BATCH_MS, 'retry'),
       finalizers: [TRACKING_FINALIZER],
     });
     this.#orphans = new OrphanPods(context, this.#jobs, this.#owned.informer);

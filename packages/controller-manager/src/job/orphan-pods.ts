@@ -26,7 +26,7 @@ export class OrphanPods extends KeyedLoop {
   readonly #pods: Informer<Pod>;
 
   constructor(context: ControllerContext, jobs: Lister<Job>, informer: Informer<Pod>) {
-    super(context, { name: 'job-orphan-pods' });
+    super(context, { name: 'job_orphan_pod' });
     this.#jobs = jobs;
     this.#pods = informer;
     const changed = (pod: Stored<Pod>): void => this.check(pod);

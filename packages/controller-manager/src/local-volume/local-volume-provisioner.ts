@@ -147,6 +147,8 @@ export class LocalVolumeProvisioner extends KeyedLoop {
   }
 
   async #callKubelet(method: 'PUT' | 'DELETE', node: string, volume: string, signal: AbortSignal): Promise<unknown> {
+    // The API server counts a proxied request as long-running, which does not hold up virtual time.
+    using _ = this.context.clock.virtual?.begin({ description: `${method} of volume ${volume} on ${node}` });
     return await this.context.client.raw(method, `/api/v1/nodes/${node}/proxy/localVolumes/${volume}`, {
       signal: AbortSignal.any([signal, AbortSignal.timeout(NODE_TIMEOUT_MS)]),
     });

@@ -76,7 +76,8 @@ export class NamespaceController extends KeyedLoop {
     if (!done) {
       const checks = this.#rechecks.get(name) ?? 0;
       this.#rechecks.set(name, checks + 1);
-      return { requeueAfterMs: Math.min(RECHECK_MS * 2 ** checks, RECHECK_MS_MAX) };
+      const requeueAfterMs = Math.min(RECHECK_MS * 2 ** checks, RECHECK_MS_MAX);
+      return { requeueAfterMs, requeueKind: requeueAfterMs < RECHECK_MS_MAX ? 'retry' : 'periodic' };
     }
     const finalizers = (namespace.spec?.finalizers ?? []).filter((each) => each !== KUBERNETES_FINALIZER);
     try {

@@ -12,7 +12,7 @@ export class NodeIpamController extends KeyedLoop {
   readonly #recorder: EventRecorder;
 
   constructor(context: ControllerContext) {
-    super(context, { name: 'node-ipam' });
+    super(context, { name: 'cidrallocator_node' });
     const { clusterCidr, nodeCidrMaskSize, serviceCidrs } = context.options;
     try {
       this.#cidrs = new CidrSet(clusterCidr, nodeCidrMaskSize, serviceCidrs);

@@ -50,10 +50,11 @@ export class NodeLifecycleController implements ControlLoop {
     this.#leases = context.informers.informer(leases, { namespace: LEASE_NAMESPACE });
     this.#pods = context.informers.informer(pods, { indexers: { [BY_NODE]: ({ spec }) => [spec?.nodeName ?? ''] } });
     this.#controller = new Controller({
-      name: 'node-lifecycle',
+      name: 'node_lifecycle_controller',
       workers: 8,
       clock: context.clock,
       logger: context.logger,
+      registry: context.registry,
       reconcile: async (name, { signal }) => await this.#reconcile(name, signal),
     });
     const enqueue = (node: Stored<Node>): void => {
@@ -119,7 +120,7 @@ export class NodeLifecycleController implements ControlLoop {
         }
       }
       this.#clearForEviction();
-      await clock.sleep(options.nodeMonitorPeriodMs, { signal }).catch(() => {});
+      await clock.sleep(options.nodeMonitorPeriodMs, { signal, kind: 'periodic' }).catch(() => {});
     }
   }
 

@@ -26,7 +26,7 @@ export class TaintEvictionController extends KeyedLoop {
   readonly #since = new Map<string, number>();
 
   constructor(context: ControllerContext) {
-    super(context, { name: 'taint-eviction', workers: 8 });
+    super(context, { name: 'noexec_taint_pod', workers: 8 });
     this.#recorder = context.recorder('taint-eviction-controller');
     this.#nodes = context.informers.informer(nodes);
     this.#pods = context.informers.informer(pods, { indexers: { [BY_NODE]: ({ spec }) => [spec?.nodeName ?? ''] } });

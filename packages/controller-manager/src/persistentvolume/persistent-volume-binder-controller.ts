@@ -16,7 +16,7 @@ import {
   type StorageClass,
   type Stored,
 } from '@naru/api';
-import type { EventNote, EventRecorder, Informer } from '@naru/client';
+import type { EventNote, EventRecorder, Informer, ReconcileResult } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { unlessGone } from '../unless-gone.ts';
@@ -50,7 +50,7 @@ export class PersistentVolumeBinderController extends KeyedLoop {
 
   constructor(context: ControllerContext) {
     // A single worker, because two could pick the same volume for different claims.
-    super(context, { name: 'persistentvolume-binder' });
+    super(context, { name: 'claims' });
     const { informers } = context;
     this.#recorder = context.recorder('persistentvolume-controller');
     this.#claims = informers.informer(persistentVolumeClaims, {
@@ -120,11 +120,13 @@ export class PersistentVolumeBinderController extends KeyedLoop {
     const enqueueClaim = (key: string): void => this.#enqueueClaim(key);
   }
 
-  protected async reconcile(key: string, signal: AbortSignal): Promise<{ requeueAfterMs: number } | void> {
+  protected async reconcile(key: string, signal: AbortSignal): Promise<ReconcileResult | void> {
     const slash = key.indexOf('/');
     const name = key.slice(slash + 1);
     if (key.startsWith('volumes/')) return await this.#syncVolume(name, signal);
-    return (await this.#syncClaim(name, signal)) === 'waits' ? { requeueAfterMs: RESYNC_MS } : undefined;
+    return (await this.#syncClaim(name, signal)) === 'waits'
+      ? { requeueAfterMs: RESYNC_MS, requeueKind: 'periodic' }
+      : undefined;
   }
 
   async #syncClaim(key: string, signal: AbortSignal): Promise<'waits' | void> {

@@ -38,8 +38,9 @@ export class PodGcController implements ControlLoop {
 
   async #run(signal: AbortSignal): Promise<void> {
     const { clock, logger } = this.#context;
+    const hasWork = (): boolean => this.#plan().length > 0;
     while (!signal.aborted) {
-      await clock.sleep(GC_PERIOD_MS, { signal }).catch(() => {});
+      await clock.sleep(GC_PERIOD_MS, { signal, kind: 'periodic', hasWork }).catch(() => {});
       if (signal.aborted) return;
       try {
         await this.#collect(signal);
@@ -49,9 +50,13 @@ export class PodGcController implements ControlLoop {
     }
   }
 
-  async #collect(signal: AbortSignal): Promise<void> {
+  #plan(): readonly GcCandidate[] {
     const byName = new Map(this.#nodes.list().map((node) => [node.metadata.name, node]));
-    const doomed = planPodGc(this.#pods.list(), byName, this.#context.options.terminatedPodGcThreshold);
+    return planPodGc(this.#pods.list(), byName, this.#context.options.terminatedPodGcThreshold);
+  }
+
+  async #collect(signal: AbortSignal): Promise<void> {
+    const doomed = this.#plan();
     const missing = await this.#missingNodes(doomed, signal);
     for (const each of doomed) {
       if (each.reason === 'orphaned' && !missing.has(each.pod.spec?.nodeName ?? '')) continue;

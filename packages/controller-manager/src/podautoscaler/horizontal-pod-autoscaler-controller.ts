@@ -135,11 +135,15 @@ export class HorizontalPodAutoscalerController extends KeyedLoop {
       { metrics, currentReplicas: current, desiredReplicas, isScaled, conditions },
       signal,
     );
-    return this.#requeue();
+    // Stabilization windows and rate limits need every sample, but without metrics there are none.
+    return {
+      ...this.#requeue(),
+      ...(metrics.length > 0 && outcome.isUndecided !== true && { requeueKind: undefined }),
+    };
   }
 
   #requeue(): ReconcileResult {
-    return { requeueAfterMs: this.context.options.podAutoscaler.syncPeriodMs };
+    return { requeueAfterMs: this.context.options.podAutoscaler.syncPeriodMs, requeueKind: 'periodic' };
   }
 
   async #decide(

@@ -31,7 +31,7 @@ export class ReplicaSetController<T extends KubeObject> extends KeyedLoop {
   readonly #podControl: PodControl;
 
   constructor(context: ControllerContext, kind: ReplicaKind<T>, workers: number) {
-    super(context, { name: kind.resource.singular, workers });
+    super(context, { name: kind.resource.singular === 'replicaset' ? 'replicaset' : 'replicationmanager', workers });
     this.#kind = kind;
     this.#expectations = new Expectations(context.clock);
     const recorder: EventRecorder = context.recorder(kind.component);

@@ -1,5 +1,6 @@
 import { builtInResources, quotaEvaluator, type KubeObject, type Resource } from '@naru/api';
 import { SharedInformer, type Informer } from '@naru/client';
+import { realTime } from '@naru/component';
 import type { ControllerContext } from '../controller-context.ts';
 import { discover } from '../discovery.ts';
 
@@ -31,7 +32,7 @@ export class CountedObjects implements AsyncDisposable {
     if (informer === undefined) return [];
     if (!informer.hasSynced) {
       const late = new AbortController();
-      const cancel = this.#context.clock.after(SYNC_TIMEOUT_MS, () =>
+      const cancel = realTime(this.#context.clock).after(SYNC_TIMEOUT_MS, () =>
         late.abort(new Error(`the cache of ${kind.resource} has not synced`)),
       );
       await informer.synced({ signal: AbortSignal.any([signal, late.signal]) }).finally(cancel);

@@ -41,10 +41,11 @@ export class ResourceQuotaController implements ControlLoop {
       deleted: (kind, object) => this.#recount(kind, object),
     });
     this.#controller = new Controller({
-      name: 'resourcequota',
+      name: 'resourcequota_primary',
       workers: context.options.concurrentSyncs.resourceQuota,
       clock: context.clock,
       logger: context.logger,
+      registry: context.registry,
       reconcile: async (key) => await this.#reconcile(key),
     });
     const { queue } = this.#controller;
@@ -104,14 +105,15 @@ export class ResourceQuotaController implements ControlLoop {
       addAmounts(usage, quotaUsage(quota, quotaEvaluator(kind), objects, clock.now()));
     }
     const status = planStatus(quota, usage);
-    if (status === undefined) return { requeueAfterMs: options.resourceQuotaSyncPeriodMs };
+    const resync = { requeueAfterMs: options.resourceQuotaSyncPeriodMs, requeueKind: 'periodic' } as const;
+    if (status === undefined) return resync;
     try {
       await client.update(resourceQuotas, { ...quota, status }, { subresource: 'status', signal });
     } catch (error) {
       if (isNotFound(error)) return {};
       throw error;
     }
-    return { requeueAfterMs: lowers(quota, status) ? RECOUNT_MS : options.resourceQuotaSyncPeriodMs };
+    return lowers(quota, status) ? { requeueAfterMs: RECOUNT_MS } : resync;
   }
 }
 

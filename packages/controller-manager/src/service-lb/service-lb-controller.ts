@@ -1,21 +1,44 @@
-import { isNotFound, keyOf, services, splitKey, type Cidr, type Service, type Stored } from '@naru/api';
+import {
+  isNotFound,
+  keyOf,
+  nodes,
+  rangesContain,
+  services,
+  splitKey,
+  type Cidr,
+  type IpRange,
+  type Node,
+  type Service,
+  type Stored,
+} from '@naru/api';
 import type { EventRecorder, Informer } from '@naru/client';
 import type { ControllerContext } from '../controller-context.ts';
 import { KeyedLoop } from '../keyed-loop.ts';
 import { balancerAddresses, isOurs, planLoadBalancer } from './plan.ts';
+import { PoolLease } from './pool-lease.ts';
+
+/** The queue key of the pool's Lease. A Service's key has a slash. */
+const LEASE_KEY = 'lease';
+
+const addressesOf = ({ status }: Node): readonly string[] => (status?.addresses ?? []).map(({ address }) => address);
 
 /** Allocates a unique IP to each LoadBalancer Service. kube-proxy serves these IPs. */
 export class ServiceLbController extends KeyedLoop {
-  readonly #pool: Cidr;
+  readonly #cidr: Cidr | undefined;
+  readonly #pool: readonly IpRange[];
+  readonly #lease: PoolLease | undefined;
+  /** Watched only if there is a pool, since a node may have one of its addresses. */
+  readonly #nodes: Informer<Node> | undefined;
   readonly #services: Informer<Service>;
   readonly #recorder: EventRecorder;
   /** Allocated IPs that the cache does not show yet, by Service key. */
   readonly #allocated = new Map<string, string>();
 
-  constructor(context: ControllerContext, pool: Cidr) {
+  constructor(context: ControllerContext, cidr: Cidr | undefined, pool?: readonly IpRange[]) {
     // A single worker, so that each IP is allocated before the next Service is processed.
     super(context, { name: 'service-lb' });
-    this.#pool = pool;
+    this.#cidr = cidr;
+    this.#pool = pool ?? [];
     this.#recorder = context.recorder('service-controller');
     this.#services = context.informers.informer(services);
     const changed = (service: Service): void => {
@@ -24,36 +47,66 @@ export class ServiceLbController extends KeyedLoop {
       this.queue.add(keyOf(service));
     };
     const released = (): void => {
-      // An IP may have been released, so retry the Services that have none.
+      // An IP may have been released, so retry the Services that wait for one.
       for (const each of this.#services.list())
-        if (isOurs(each) && balancerAddresses(each).length === 0) this.queue.add(keyOf(each));
+        if (isOurs(each) && this.#mayBeWaiting(each)) this.queue.add(keyOf(each));
     };
     this.#services.addHandlers({
       added: changed,
       updated(service, old) {
         changed(service);
-        if (balancerAddresses(old).length > balancerAddresses(service).length) released();
+        if (balancerAddresses(old).some((each) => !balancerAddresses(service).includes(each))) released();
       },
       deleted: (service) => {
         this.#allocated.delete(keyOf(service));
         released();
       },
     });
+    if (pool === undefined) return;
+    this.#lease = new PoolLease(context, pool, () => this.queue.add(LEASE_KEY));
+    this.queue.add(LEASE_KEY);
+    if (pool.length === 0) return;
+    this.#nodes = context.informers.informer(nodes);
+    const nodeChanged = (node: Node, old?: Node): void => {
+      const inPool = (each?: Node): string =>
+        (each === undefined ? [] : addressesOf(each)).filter((address) => rangesContain(pool, address)).join();
+      if (inPool(node) !== inPool(old)) for (const each of this.#services.list()) this.queue.add(keyOf(each));
+    };
+    this.#nodes.addHandlers({
+      added: (node) => nodeChanged(node),
+      updated: nodeChanged,
+      deleted: (node) => nodeChanged(node),
+    });
+  }
+
+  #mayBeWaiting(service: Service): boolean {
+    const [address] = balancerAddresses(service);
+    const { loadBalancerIP = '' } = service.spec ?? {};
+    if (address === undefined) return true;
+    return loadBalancerIP === ''
+      ? this.#pool.length > 0 && !rangesContain(this.#pool, address)
+      : loadBalancerIP !== address;
   }
 
   protected async reconcile(key: string, signal: AbortSignal): Promise<void> {
+    if (key === LEASE_KEY) return await this.#lease?.reconcile(signal);
     const { namespace, name } = splitKey(key);
     const service = this.#services.get(namespace, name);
     if (service === undefined || this.#allocated.has(key)) return;
     const others = this.#services.list().filter((each) => keyOf(each) !== key);
-    const taken = new Set([...others.flatMap(balancerAddresses), ...this.#allocated.values()]);
-    const plan = planLoadBalancer(service, taken, this.#pool);
+    const taken = new Set([
+      ...others.flatMap(balancerAddresses),
+      ...this.#allocated.values(),
+      ...(this.#nodes?.list() ?? []).flatMap(addressesOf),
+    ]);
+    const plan = planLoadBalancer(service, taken, this.#cidr, this.#pool);
     switch (plan.kind) {
       case 'none':
         return;
       case 'set':
         await this.#setIngress(service, [{ ip: plan.address, ipMode: 'VIP' }], signal);
-        this.#allocated.set(key, plan.address);
+        // The watch event may have come before the response.
+        if (this.#lacks(service, plan.address)) this.#allocated.set(key, plan.address);
         this.#recorder.event(service, {
           type: 'Normal',
           reason: 'EnsuredLoadBalancer',
@@ -66,11 +119,18 @@ export class ServiceLbController extends KeyedLoop {
       case 'unavailable': {
         const message = `Error syncing load balancer: failed to ensure load balancer: ${plan.message}`;
         this.#recorder.event(service, { type: 'Warning', reason: 'SyncLoadBalancerFailed', message });
+        if (plan.isStale === true) await this.#setIngress(service, [], signal);
         return;
       }
       default:
         plan satisfies never;
     }
+  }
+
+  /** Whether the cache still has the Service, and without this address. */
+  #lacks({ metadata }: Stored<Service>, address: string): boolean {
+    const cached = this.#services.get(metadata.namespace ?? '', metadata.name);
+    return cached !== undefined && cached.metadata.uid === metadata.uid && !balancerAddresses(cached).includes(address);
   }
 
   async #setIngress(service: Stored<Service>, ingress: readonly object[], signal: AbortSignal): Promise<void> {

@@ -29,9 +29,10 @@ export class RootCaPublisher implements ControlLoop {
     this.#namespaces = context.informers.informer(namespaces);
     this.#configMaps = context.informers.informer(configMaps, { fieldSelector: `metadata.name=${ROOT_CA_CONFIG_MAP}` });
     this.#controller = new Controller({
-      name: 'root-ca-certificate-publisher',
+      name: 'root_ca_cert_publisher',
       clock: context.clock,
       logger: context.logger,
+      registry: context.registry,
       reconcile: async (key, { signal }) => await this.#reconcile(key, signal),
     });
     const { queue } = this.#controller;

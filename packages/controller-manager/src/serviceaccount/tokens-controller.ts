@@ -40,17 +40,19 @@ export class TokensController implements ControlLoop {
     const { clock, logger, options } = context;
     const workers = options.concurrentSyncs.serviceAccount;
     this.#secretController = new Controller({
-      name: 'serviceaccount-token',
+      name: 'serviceaccount_tokens_secret',
       workers,
       clock,
       logger,
+      registry: context.registry,
       reconcile: async (key, { signal }) => await this.#reconcileSecret(key, signal),
     });
     this.#accountController = new Controller({
-      name: 'serviceaccount-legacy-token',
+      name: 'serviceaccount_tokens_service',
       workers,
       clock,
       logger,
+      registry: context.registry,
       reconcile: async (key, { signal }) => await this.#reconcileAccount(key, signal),
     });
     this.#referenceController = new Controller({
@@ -58,6 +60,7 @@ export class TokensController implements ControlLoop {
       workers,
       clock,
       logger,
+      registry: context.registry,
       reconcile: async (key, { signal }) => await this.#reconcileReference(key, signal),
     });
     const deleted = ({ metadata: { namespace, name, annotations = {} } }: Secret): void => {

@@ -19,7 +19,7 @@ export class ServiceCidrsController extends KeyedLoop {
   readonly #addresses: Informer<IPAddress>;
 
   constructor(context: ControllerContext) {
-    super(context, { name: 'service-cidrs' });
+    super(context, { name: 'ipaddresses' });
     this.#cidrs = context.informers.informer(serviceCIDRs);
     this.#addresses = context.informers.informer(ipAddresses);
     const enqueueAll = (): void => {

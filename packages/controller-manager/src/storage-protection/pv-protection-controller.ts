@@ -9,7 +9,7 @@ export class PvProtectionController extends KeyedLoop {
   readonly #volumes: Informer<PersistentVolume>;
 
   constructor(context: ControllerContext) {
-    super(context, { name: 'persistentvolume-protection' });
+    super(context, { name: 'pvprotection' });
     this.#volumes = context.informers.informer(persistentVolumes);
     const enqueue = (volume: Stored<PersistentVolume>): void => {
       if (planFinalizer(volume, wellKnownFinalizers.pvProtection) !== undefined) this.queue.add(volume.metadata.name);

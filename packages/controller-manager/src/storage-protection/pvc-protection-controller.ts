@@ -21,7 +21,7 @@ export class PvcProtectionController extends KeyedLoop {
   readonly #pods: Informer<Pod>;
 
   constructor(context: ControllerContext) {
-    super(context, { name: 'persistentvolumeclaim-protection' });
+    super(context, { name: 'pvcprotection' });
     this.#claims = context.informers.informer(persistentVolumeClaims);
     this.#pods = context.informers.informer(pods, { indexers: claimIndex });
     const { queue } = this;

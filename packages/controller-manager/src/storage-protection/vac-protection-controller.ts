@@ -22,7 +22,7 @@ export class VacProtectionController extends KeyedLoop {
   readonly #claims: Informer<PersistentVolumeClaim>;
 
   constructor(context: ControllerContext) {
-    super(context, { name: 'volumeattributesclass-protection' });
+    super(context, { name: 'vacprotection' });
     this.#classes = context.informers.informer(volumeAttributesClasses);
     this.#volumes = context.informers.informer(persistentVolumes);
     this.#claims = context.informers.informer(persistentVolumeClaims);

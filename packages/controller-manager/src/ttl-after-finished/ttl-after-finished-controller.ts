@@ -9,7 +9,7 @@ export class TtlAfterFinishedController extends KeyedLoop {
   readonly #jobs: Informer<Job>;
 
   constructor(context: ControllerContext) {
-    super(context, { name: 'ttl-after-finished', workers: context.options.concurrentSyncs.ttlAfterFinished });
+    super(context, { name: 'ttl_jobs_to_delete', workers: context.options.concurrentSyncs.ttlAfterFinished });
     this.#jobs = context.informers.informer(jobs);
     const enqueue = (job: Job): void => {
       if (ttlLeftMs(job, 0) !== undefined) this.queue.add(keyOf(job));

@@ -12,7 +12,7 @@ export class TtlController extends KeyedLoop {
   readonly #nodes: Informer<Node>;
 
   constructor(context: ControllerContext) {
-    super(context, { name: 'ttl' });
+    super(context, { name: 'ttlcontroller' });
     this.#nodes = context.informers.informer(nodes);
     const enqueue = ({ metadata }: Stored<Node>): void => this.queue.add(metadata.name);
     // Nodes are updated regularly, so a change in cluster size reaches all of them without a full resync.

@@ -9,7 +9,7 @@ export class PersistentVolumeExpanderController extends KeyedLoop {
   readonly #recorder: EventRecorder;
 
   constructor(context: ControllerContext) {
-    super(context, { name: 'persistentvolume-expander' });
+    super(context, { name: 'volume_expand' });
     this.#recorder = context.recorder('volume_expand');
     this.#claims = context.informers.informer(persistentVolumeClaims);
     this.#claims.addHandlers({

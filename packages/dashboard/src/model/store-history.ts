@@ -51,7 +51,7 @@ function append<T>(records: T[], record: T): void {
 }
 
 export class StoreHistory {
-  readonly #members: ReadonlyMap<string, Member>;
+  #members: ReadonlyMap<string, Member> = new Map();
   readonly #writes: WriteSpan[] = [];
   readonly #closed: Incident[] = [];
   #open: OpenIncident | undefined;
@@ -63,10 +63,22 @@ export class StoreHistory {
   #lastWrite: { readonly acknowledgedMs: number; readonly error: string | undefined } | undefined;
 
   constructor(members: readonly string[]) {
+    this.setMembers(members);
+  }
+
+  /** Follows a change of the store's membership, and keeps the history of the members that remain. */
+  setMembers(members: readonly string[]): void {
     this.#members = new Map(
       members.map((name) => [
         name,
-        { name, state: undefined, last: undefined, lag: 0, failedAtIndex: undefined, changes: [] },
+        this.#members.get(name) ?? {
+          name,
+          state: undefined,
+          last: undefined,
+          lag: 0,
+          failedAtIndex: undefined,
+          changes: [],
+        },
       ]),
     );
   }

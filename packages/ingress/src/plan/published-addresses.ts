@@ -1,13 +1,5 @@
 /** The addresses and ports that the proxy publishes in the status of Ingresses and in its own Service. */
-import {
-  cidrContains,
-  parseIp,
-  wellKnownLabels,
-  type Cidr,
-  type EndpointSlice,
-  type Ingress,
-  type Service,
-} from '@naru/api';
+import { cidrContains, parseIp, type Cidr, type EndpointSlice, type Ingress, type Service } from '@naru/api';
 
 export const schemes = ['http', 'https'] as const;
 export type Scheme = (typeof schemes)[number];
@@ -49,7 +41,7 @@ export function sourceAddressFor(
   return podCidrs.some((cidr) => cidrContains(cidr, ip)) ? own : undefined;
 }
 
-/** The namespace and name of the proxy's Service and of its EndpointSlice. */
+/** The namespace and name of the proxy's Service, and of the Lease that lists its instances. */
 export const ingressService = { namespace: 'kube-system', name: 'naru-ingress' } as const;
 
 const labels = { 'app.kubernetes.io/name': ingressService.name } as const;
@@ -64,21 +56,9 @@ export function newIngressService(): Service {
   };
 }
 
-export function newIngressSlice({ ip, ports }: PublishedAddress): EndpointSlice {
-  return {
-    apiVersion: 'discovery.k8s.io/v1',
-    kind: 'EndpointSlice',
-    metadata: {
-      ...ingressService,
-      labels: {
-        ...labels,
-        'naru.dev/network-policy-peer': 'true',
-        [wellKnownLabels.serviceName]: ingressService.name,
-        [wellKnownLabels.endpointSliceManagedBy]: 'ingress.naru.dev',
-      },
-    },
-    addressType: ip.includes(':') ? 'IPv6' : 'IPv4',
-    endpoints: [{ addresses: [ip], conditions: { ready: true } }],
-    ports: entriesOf(ports).map((each) => ({ ...each, protocol: 'TCP' })),
-  };
-}
+/** The labels of the proxy's EndpointSlices, by which NetworkPolicies select it. */
+export const ingressSliceLabels = { ...labels, 'naru.dev/network-policy-peer': 'true' } as const;
+export const INGRESS_MANAGED_BY = 'ingress.naru.dev';
+
+export const slicePortsOf = (ports: Ports): NonNullable<EndpointSlice['ports']> =>
+  entriesOf(ports).map((each) => ({ ...each, protocol: 'TCP' }));

@@ -6,7 +6,8 @@ import {
   type Http2ServerResponse,
   type ServerHttp2Session,
 } from 'node:http2';
-import type { Socket } from 'node:net';
+import { Server as NetServer, type Socket } from 'node:net';
+import { setImmediate } from 'node:timers/promises';
 import { createSecureContext, type SecureContext, type TlsOptions } from 'node:tls';
 import {
   http,
@@ -35,6 +36,8 @@ import { upgradeOffer } from './upgrade.ts';
 
 /** How long an HTTP/2 client may take to receive GOAWAY before its socket is destroyed. */
 const GOAWAY_TIMEOUT_MS = 5000;
+/** How long a listener that hands over waits for requests on its open connections. */
+const HANDOVER_MS = 1000;
 
 type CertificateLookup = (serverName: string) => SecureContext | undefined;
 
@@ -47,6 +50,7 @@ export interface ListenerOptions {
   readonly purpose?: string;
   /** Replaces the timeouts for request headers and for idle connections. */
   readonly idleTimeoutMs?: number;
+  readonly reusePort?: boolean;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -54,6 +58,11 @@ export interface ListenerOptions {
 /** Disposal releases the port and closes tunnels at once. Requests in flight get DRAIN_TIMEOUT_MS to finish. */
 export interface Listener extends AsyncDisposable {
   readonly port: number;
+  /**
+   * Leaves new connections to other proxies, and ends each open one after its next response. Call it before disposal, which closes
+   * idle connections even if a request is on its way.
+   */
+  handOver?(): Promise<void>;
 }
 
 /**
@@ -61,7 +70,7 @@ export interface Listener extends AsyncDisposable {
  * @throws Error with the code of the failed bind, such as EADDRINUSE or EACCES.
  */
 export async function openListener(options: ListenerOptions): Promise<Listener> {
-  const { address, certificateFor, clock, logger } = options;
+  const { address, certificateFor, reusePort = false, clock, logger } = options;
   const { purpose = certificateFor === undefined ? 'http' : 'https' } = options;
   const tls = certificateFor === undefined ? undefined : await tlsOptions(certificateFor, options);
   const http1 = new Http1Connections(tls, options);
@@ -70,12 +79,23 @@ export async function openListener(options: ListenerOptions): Promise<Listener> 
   const shared = sharePort(server, (socket) => http2.accept(socket));
   const sockets = new Set<Socket>();
   server.on('connection', (socket: Socket) => track(sockets, socket));
-  const port = await listen(server, address, { purpose, logger });
+  const port = await listen(server, address, { purpose, logger, reusePort });
   server.on('error', (error) => logger.error({ err: error, purpose }, 'failed to accept a connection'));
+  const closed = new Promise((done) => server.once('close', done));
   return {
     port,
+    async handOver() {
+      // Closing resets the connections in the accept queue, so close right after the event loop has emptied it.
+      await setImmediate();
+      // The HTTP server's own method would also close idle connections.
+      NetServer.prototype.close.call(server);
+      http1.endKeepAlive();
+      http2.drain();
+      const over = new AbortController();
+      await Promise.race([closed, clock.sleep(HANDOVER_MS, { signal: over.signal })]).finally(() => over.abort());
+    },
     async [Symbol.asyncDispose]() {
-      const closed = new Promise((done) => server.close(done));
+      server.close();
       shared[Symbol.dispose]();
       http1.drain();
       http2.drain();
@@ -161,8 +181,12 @@ class Http1Connections {
     keepParsingWhilePaused(this.server);
   }
 
-  drain(): void {
+  endKeepAlive(): void {
     this.#isDraining = true;
+  }
+
+  drain(): void {
+    this.endKeepAlive();
     // Closes the connections that become idle from now on.
     this.server.keepAliveTimeout = 1;
     for (const socket of this.#upgraded) socket.destroy();

@@ -47,6 +47,16 @@ export class Iptables {
       await runWithInput(`${this.#programOf(family)}-restore`, [...WAIT, '--noflush', '--counters'], rules);
   }
 
+  /** Applies IPv4 `rules` that define `chain` in each table of `hooks`, and makes the table's hook jump to it. */
+  async writeHookedChain(chain: string, hooks: Readonly<Record<string, string>>, rules: string): Promise<void> {
+    await this.#restore('IPv4', rules);
+    for (const [table, hook] of Object.entries(hooks)) {
+      const jump = async (command: string): Promise<unknown> =>
+        await run(this.#program, [...WAIT, '-t', table, command, hook, '-j', chain]);
+      await jump('-C').catch(async () => await jump('-I'));
+    }
+  }
+
   /** Reads the tables nat and filter. */
   async save(family: IPFamily): Promise<SavedChains> {
     const save = async (table: string): Promise<string> =>

@@ -35,6 +35,15 @@ const sysctls = {
 } as const;
 const strictARP = { 'conf/all/arp_ignore': 1, 'conf/all/arp_announce': 2 } as const;
 
+async function setSysctls(values: Readonly<Record<string, number>>): Promise<void> {
+  for (const [name, value] of Object.entries(values)) await writeFile(join('/proc/sys/net/ipv4', name), String(value));
+}
+
+/** Stops the node from answering ARP requests for the addresses of the dummy interface. */
+export async function enableStrictARP(): Promise<void> {
+  await setSysctls(strictARP);
+}
+
 async function linesOf(program: string, ...args: readonly string[]): Promise<readonly string[]> {
   const { stdout } = await run(program, args, { maxBuffer: OUTPUT_BYTES_MAX });
   return stdout.split('\n').filter((line) => line !== '');
@@ -62,8 +71,8 @@ export class Ipvs {
         throw new UsageError(`--proxy-mode=ipvs requires ${lacks}${message === '' ? '' : ` (${message})`}`);
       });
     await this.#addInterface();
-    for (const [name, value] of Object.entries({ ...sysctls, ...(settings.strictARP ? strictARP : {}) }))
-      await writeFile(join('/proc/sys/net/ipv4', name), String(value));
+    await setSysctls(sysctls);
+    if (settings.strictARP) await enableStrictARP();
     const timeouts = [settings.tcpTimeoutMs, settings.tcpFinTimeoutMs, settings.udpTimeoutMs];
     if (timeouts.some((each) => each > 0))
       await run('ipvsadm', ['--set', ...timeouts.map((each) => String(Math.ceil(each / 1000)))]);

@@ -4,6 +4,7 @@ import type { Backend } from '../plan/endpoints.ts';
 import { planListeners, type ListenerPlan } from '../plan/listener-plan.ts';
 import type { ServicePortPlan } from '../plan/service-plan.ts';
 import type { ProxyMode } from '../proxier.ts';
+import { requireFree } from './node-port-claim.ts';
 import type { ServiceSocket } from './service-socket.ts';
 import { TcpService } from './tcp-service.ts';
 import { UdpService } from './udp-service.ts';
@@ -12,6 +13,8 @@ const DRAIN_TIMEOUT_MS = 5000;
 const DRAIN_POLL_MS = 20;
 /** Bind retries start fast, because the previous kube-proxy may be about to release the port. */
 const RETRY = { baseMs: 50, factor: 1.25, maxMs: 30_000 } as const;
+/** A predecessor from an earlier release does not share its NodePorts, so they are polled until it releases them, for 30 s. */
+const TAKEOVER = { delayMs: 5, attempts: 6000 } as const;
 /** Consecutive bind failures (about 3 s) after which the failure is reported. */
 const FAILURES_BEFORE_REPORT = 12;
 
@@ -22,12 +25,20 @@ interface UserspaceProxierOptions {
   readonly onBindFailure: (owner: string, plan: ListenerPlan, error: Error) => void;
   /** Called when the listeners of a Service cannot be set up. The other Services are not affected. */
   readonly onRejected: (service: string, error: unknown) => void;
+  /** Whether the kube-proxy that this one replaces listens on an address. */
+  readonly isInherited?: ((plan: ListenerPlan) => boolean) | undefined;
+  /** Whether the host has this address only while it announces it. Its listeners wait for `openWaiting`. */
+  readonly isAnnounced?: (address: string) => boolean;
+  /** Called when a bind has succeeded or failed. */
+  readonly onBind?: () => void;
 }
 
 interface Listener {
   readonly owner: string;
   plan: ListenerPlan;
   socket: ServiceSocket | undefined;
+  /** Settles with the last bind. */
+  binding?: Promise<void>;
   failures: number;
   cancelRetry: Cancel | undefined;
 }
@@ -42,6 +53,8 @@ export class UserspaceProxier implements ProxyMode, AsyncDisposable {
   readonly #keysByOwner = new Map<string, ReadonlySet<string>>();
   /** Sockets that have stopped listening but still serve established connections. */
   readonly #draining = new Set<ServiceSocket>();
+  /** The bind attempts so far for each inherited NodePort. Only the first listener on a port inherits it. */
+  readonly #takeovers = new Map<string, number>();
   #stopped = false;
 
   constructor(options: UserspaceProxierOptions) {
@@ -51,6 +64,21 @@ export class UserspaceProxier implements ProxyMode, AsyncDisposable {
   /** The number of open listeners. */
   get openCount(): number {
     return this.#listeners.values().reduce((sum, { socket }) => sum + (socket === undefined ? 0 : 1), 0);
+  }
+
+  /** Whether the address has a socket. After a failed bind, it has none until a retry succeeds. */
+  isListening(protocol: string, address: string, port: number): boolean {
+    const listener = this.#listeners.get(`${protocol}/${formatHostPort({ host: address, port })}`);
+    return listener?.socket !== undefined && listener.failures === 0;
+  }
+
+  /** Tries to bind the listeners that wait for their address. */
+  async openWaiting(): Promise<void> {
+    const waiting = [...this.#listeners.values()].filter(
+      ({ socket, cancelRetry, plan }) => socket === undefined && cancelRetry === undefined && plan.backends.length > 0,
+    );
+    for (const listener of waiting) this.#open(listener);
+    for (const { binding } of waiting) await binding;
   }
 
   sync(changes: ReadonlyMap<string, readonly ServicePortPlan[]>, nodePortAddresses: readonly string[]): Promise<void> {
@@ -115,8 +143,15 @@ export class UserspaceProxier implements ProxyMode, AsyncDisposable {
     socket.update(plan);
     listener.socket = socket;
     const { address, port } = plan;
-    socket.listen({ address, port, reusePort: plan.kind !== 'nodePort' }).then(
+    const attempts = this.#takeovers.get(plan.key) ?? 0;
+    const isTakeover = attempts < TAKEOVER.attempts && this.#options.isInherited?.(plan) === true;
+    const listen = async (): Promise<void> => {
+      if (plan.kind === 'nodePort' && !isTakeover) await requireFree(plan);
+      if (listener.socket === socket) await socket.listen({ address, port, reusePort: true });
+    };
+    const bound = listen().then(
       () => {
+        if (isTakeover) this.#takeovers.set(plan.key, TAKEOVER.attempts);
         listener.failures = 0;
         // The listener was closed while the bind was in progress, so release the address.
         if (listener.socket !== socket) socket.close();
@@ -126,11 +161,16 @@ export class UserspaceProxier implements ProxyMode, AsyncDisposable {
             'listening',
           );
       },
-      (error: Error) => {
+      (error: NodeJS.ErrnoException) => {
         socket.close();
-        if (listener.socket === socket) this.#failed(listener, error);
+        if (listener.socket !== socket) return;
+        listener.socket = undefined;
+        if (error.code === 'EADDRNOTAVAIL' && this.#options.isAnnounced?.(address) === true) return;
+        if (isTakeover) this.#takeovers.set(plan.key, attempts + 1);
+        this.#retry(listener, isTakeover ? TAKEOVER.delayMs : this.#failed(listener, error));
       },
     );
+    listener.binding = bound.then(this.#options.onBind);
   }
 
   /** Whether traffic to `backend` would come back to the listener `to`, and use up the sockets that all Services share. */
@@ -143,10 +183,10 @@ export class UserspaceProxier implements ProxyMode, AsyncDisposable {
     return keys.has(to.key);
   }
 
-  #failed(listener: Listener, error: Error): void {
-    const { clock, logger, onBindFailure } = this.#options;
+  /** @returns the delay before the next attempt */
+  #failed(listener: Listener, error: Error): number {
+    const { logger, onBindFailure } = this.#options;
     const { plan, owner } = listener;
-    listener.socket = undefined;
     const delayMs = backoffMs(listener.failures++, RETRY);
     logger[listener.failures === FAILURES_BEFORE_REPORT ? 'error' : 'debug'](
       {
@@ -158,9 +198,14 @@ export class UserspaceProxier implements ProxyMode, AsyncDisposable {
       'failed to open port, retrying',
     );
     if (listener.failures === FAILURES_BEFORE_REPORT) onBindFailure(owner, plan, error);
-    listener.cancelRetry = clock.after(delayMs, () => {
+    return delayMs;
+  }
+
+  #retry(listener: Listener, delayMs: number): void {
+    listener.cancelRetry = this.#options.clock.after(delayMs, () => {
       listener.cancelRetry = undefined;
-      if (this.#listeners.get(plan.key) === listener && listener.plan.backends.length > 0) this.#open(listener);
+      if (this.#listeners.get(listener.plan.key) === listener && listener.plan.backends.length > 0)
+        this.#open(listener);
     });
   }
 

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { basename, dirname, resolve } from 'node:path';
-import { RestClient, loadKubeconfig } from '@naru/client';
+import { RestClient, loadKubeconfig, withFailover } from '@naru/client';
 import { backoffMs, readKubeconfig, writeDurably, type Clock, type Logger } from '@naru/component';
 import { isKeyPair, validityOf, type CertificateStore } from './certificate-store.ts';
 import { obtainCertificate } from './obtain-certificate.ts';
@@ -12,6 +12,7 @@ interface BootstrapOptions {
   readonly kubeconfig: string;
   /** Kubeconfig with a bootstrap token, used only to request the client certificate. */
   readonly bootstrapKubeconfig: string;
+  readonly apiServersFile?: string | undefined;
   readonly nodeName: string;
   readonly store: CertificateStore;
   readonly clock: Clock;
@@ -29,7 +30,10 @@ export async function bootstrapIdentity(options: BootstrapOptions): Promise<void
   await repairKubeconfig(options);
   if (await isUsable(options)) return;
   const api = await loadKubeconfig(bootstrapKubeconfig);
-  await using client = new RestClient({ ...api, userAgent: 'kubelet' });
+  const done = new AbortController();
+  using _probes = { [Symbol.dispose]: () => done.abort() };
+  const access = await withFailover(api, options.apiServersFile, { clock, logger, signal: done.signal });
+  await using client = new RestClient({ ...access, userAgent: 'kubelet' });
   for (let failures = 0; ; failures++)
     try {
       const pair = await obtainCertificate({ nodeName, purpose: 'client', hosts: [] }, { client, clock, signal });

@@ -1,10 +1,12 @@
-import { followKubeconfig } from '@naru/client';
+import { followKubeconfig, withFailover } from '@naru/client';
 import type { Environment } from '@naru/component';
 import { CertificateStore, validityOf } from './certificate-store.ts';
 
 export interface KubeconfigAccess {
   /** Path of the kubeconfig. */
   readonly kubeconfig: string;
+  /** Path of the list of further API servers. */
+  readonly apiServersFile?: string | undefined;
   /** Whether an issued client certificate is used instead of the kubeconfig's. */
   readonly rotateCertificates: boolean;
 }
@@ -22,11 +24,12 @@ export async function followCredentials(
   environment: Environment,
 ): ReturnType<typeof followKubeconfig> {
   const store = access.rotateCertificates ? clientCertificateStore(certDir) : undefined;
-  return await followKubeconfig(access.kubeconfig, {
+  const api = await followKubeconfig(access.kubeconfig, {
     ...environment,
     async readPair() {
       const pair = await store?.read();
       return pair === undefined || validityOf(pair).notAfterMs < environment.clock.now() ? undefined : pair;
     },
   });
+  return await withFailover(api, access.apiServersFile, environment);
 }

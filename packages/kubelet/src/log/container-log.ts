@@ -5,6 +5,7 @@ import { readRuntimePod } from '../read-runtime-pod.ts';
 import type { RuntimeService } from '../runtime-service.ts';
 
 export interface ContainerLog {
+  /** '' if the container writes no log. */
   readonly path: string;
   /** Whether the log may still grow. */
   readonly isRunning: () => Promise<boolean>;

@@ -1,5 +1,6 @@
 import { watch } from 'node:fs';
 import { open, stat, type FileHandle } from 'node:fs/promises';
+import { setTimeout as delay } from 'node:timers/promises';
 import { normalizeTimestamp, parseLogEntry, type LogEntry, type LogStream } from './cri-log.ts';
 
 /** Parameters of GET /containerLogs, which correspond to the flags of `kubectl logs`. */
@@ -26,7 +27,13 @@ const LF = 0x0a;
 
 /** Reads a CRI log, and yields the container's output filtered and formatted as `options` specify. */
 export async function* readLog(path: string, options: LogOptions): AsyncGenerator<Buffer> {
+  if (path === '') {
+    await followEmptyLog(options);
+    return;
+  }
   let left = options.limitBytes ?? Infinity;
+  // The container may write more lines between finding the tail and reading it.
+  let entriesLeft = options.follow ? Infinity : (options.tailLines ?? Infinity);
   let file = await open(path, 'r');
   let next: FileHandle | undefined;
   const format = entryFormatter(options);
@@ -38,10 +45,11 @@ export async function* readLog(path: string, options: LogOptions): AsyncGenerato
       const mayGrow = options.follow && (await options.isRunning());
       for await (const { entries, end } of readEntries(file, offset)) {
         offset = end;
-        const text = format(entries);
+        const text = format(entries.slice(0, entriesLeft));
+        entriesLeft -= entries.length;
         if (text.length > 0) yield text.length > left ? text.subarray(0, left) : text;
         left -= text.length;
-        if (left <= 0 || options.signal.aborted) return;
+        if (left <= 0 || entriesLeft <= 0 || options.signal.aborted) return;
       }
       if (next !== undefined) {
         await file.close();
@@ -104,10 +112,9 @@ async function* readEntries(
   }
 }
 
-/** The offset of the last `lines` lines. Each entry of a split line counts as a line, as upstream. */
+/** The offset of the last `lines` complete lines. Each entry of a split line counts as a line, as upstream. */
 async function tailOffset(file: FileHandle, lines: number): Promise<number> {
   const { size } = await file.stat();
-  if (lines === 0) return size;
   let found = 0;
   let position = size;
   while (position > 0) {
@@ -115,11 +122,7 @@ async function tailOffset(file: FileHandle, lines: number): Promise<number> {
     position -= length;
     const buffer = Buffer.allocUnsafe(length);
     await file.read(buffer, 0, length, position);
-    for (let i = length - 1; i >= 0; i--) {
-      // The file's final line feed does not start another line.
-      if (buffer[i] !== LF || position + i === size - 1) continue;
-      if (++found === lines) return position + i + 1;
-    }
+    for (let i = length - 1; i >= 0; i--) if (buffer[i] === LF && ++found > lines) return position + i + 1;
   }
   return 0;
 }
@@ -149,4 +152,10 @@ async function changed(path: string, signal: AbortSignal): Promise<void> {
     }
     signal.addEventListener('abort', finish, { once: true });
   });
+}
+
+/** A hollow container has no log file. Following its log lasts as long as it runs, as with any silent container. */
+async function followEmptyLog({ follow, isRunning, onOpen, signal }: LogOptions): Promise<void> {
+  onOpen?.();
+  if (follow) while (await isRunning()) await delay(FOLLOW_POLL_MS, undefined, { signal });
 }

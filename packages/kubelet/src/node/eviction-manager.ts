@@ -79,7 +79,7 @@ export class EvictionManager {
         .catch((error: unknown) => {
           if (!signal.aborted) logger.warn({ err: messageOf(error) }, 'failed to check eviction thresholds');
         })
-        .finally(() => clock.after(periodMs, tick));
+        .finally(() => clock.after(periodMs, tick, { kind: 'periodic' }));
     };
     tick();
   }

@@ -1,5 +1,6 @@
 import {
   equalJson,
+  findCondition,
   formatMicroTime,
   formatTime,
   isAlreadyExists,
@@ -25,7 +26,6 @@ import {
 } from '../plan/node-status.ts';
 import type { RuntimeFeatures, StoredImage } from '../runtime-service.ts';
 import type { Pressure } from '../plan/eviction.ts';
-import { readMachine } from './machine.ts';
 
 const LEASE_NAMESPACE = 'kube-node-lease';
 /** Upstream's nodeLeaseDurationSeconds; renewed at a quarter of it. */
@@ -51,13 +51,14 @@ interface NodeAgentOptions {
   readonly maxPods: number;
   readonly capacity: Readonly<Record<string, string>>;
   readonly reservation?: NonNullable<NodeFacts['reservation']>;
-  readonly rootDir: string;
+  readonly machine: () => NodeFacts['machine'];
   readonly kubeletVersion: string;
   /** A function, because the version is known only after the runtime has responded. */
   readonly containerRuntimeVersion: () => string;
   /** The port of the kubelet API. */
   readonly port: number;
   readonly statusUpdateMs: number;
+  readonly runtimeChecked?: Promise<void> | undefined;
   readonly notReadyReason: () => string | undefined;
   readonly pressure: () => Pressure;
   /** The images on the node; undefined if they are not listed yet or the runtime stores none. */
@@ -74,7 +75,6 @@ export class NodeAgent {
   readonly #options: NodeAgentOptions;
   #lease: Lease | undefined;
   #lastReportAt = -Infinity;
-  #wasReady: boolean | undefined;
   #updating: Promise<void> | undefined;
   #updateAgain = false;
 
@@ -97,7 +97,7 @@ export class NodeAgent {
       } catch (error) {
         if (signal.aborted) return;
         logger.warn({ err: messageOf(error) }, 'failed to register node, retrying');
-        await clock.sleep(backoffMs(failures, { ...retry, random }), { signal });
+        await clock.sleep(backoffMs(failures, { ...retry, random }), { signal, kind: 'retry' });
       }
     }
     this.#every(RENEW_MS, async () => await this.#renewLease());
@@ -130,7 +130,10 @@ export class NodeAgent {
             failures++;
           },
         )
-        .finally(() => clock.after(failures === 0 ? ms : Math.min(ms, backoffMs(failures, { ...retry, random })), run));
+        .finally(() => {
+          if (failures === 0) clock.after(ms, run, { kind: 'heartbeat' });
+          else clock.after(Math.min(ms, backoffMs(failures, { ...retry, random })), run, { kind: 'retry' });
+        });
     };
     run();
   }
@@ -138,7 +141,7 @@ export class NodeAgent {
   #facts(): NodeFacts {
     const {
       clock,
-      rootDir,
+      machine,
       notReadyReason,
       images: imagesOf,
       volumesInUse,
@@ -155,7 +158,7 @@ export class NodeAgent {
       devices: devices(),
       features: features(),
       containerRuntimeVersion: this.#options.containerRuntimeVersion(),
-      machine: readMachine(rootDir),
+      machine: machine(),
       pressure: pressure(),
       notReady: notReadyReason(),
       now: formatTime(clock.now()),
@@ -195,6 +198,9 @@ export class NodeAgent {
 
   async #writeStatus(): Promise<void> {
     const { client, signal, name, clock, recorder, informer } = this.#options;
+    // A restarted kubelet must know its runtime and its pod CIDR first: reporting NotReady would make all of its pods unready.
+    await this.#options.runtimeChecked;
+    if (!informer.hasSynced) await informer.synced({ signal });
     const cached = informer.get('', name);
     const node = cached ?? (await this.#getOrRegister());
     const facts = this.#facts();
@@ -210,11 +216,11 @@ export class NodeAgent {
     }
     this.#lastReportAt = now;
     const isReady = facts.notReady === undefined;
-    if (this.#wasReady !== isReady) {
+    const before = findCondition(node.status?.conditions, 'Ready');
+    if (before !== undefined && before.status !== (isReady ? 'True' : 'False')) {
       const reason = isReady ? 'NodeReady' : 'NodeNotReady';
       recorder.event(node, { type: 'Normal', reason, message: `Node ${name} status is now: ${reason}` });
     }
-    this.#wasReady = isReady;
   }
 
   async #renewLease(): Promise<void> {

@@ -39,6 +39,11 @@ export class CrashLoopBackoff {
     this.#entries.set(key, { backoffMs, updatedAt: now });
   }
 
+  /** Continues a backoff of `backoffMs` that followed an attempt at `attemptedAt`. */
+  resume(key: string, backoffMs: number, attemptedAt: number): void {
+    this.#entries.set(key, { backoffMs, updatedAt: attemptedAt });
+  }
+
   /** Deletes the entries whose key starts with `prefix`, such as a pod's uid. */
   forget(prefix: string): void {
     for (const key of this.#entries.keys()) if (key.startsWith(prefix)) this.#entries.delete(key);
@@ -53,4 +58,10 @@ export class CrashLoopBackoff {
 export function formatSeconds(ms: number): string {
   const seconds = Math.round(ms / 1000);
   return seconds < 60 ? `${seconds}s` : `${Math.floor(seconds / 60)}m${seconds % 60}s`;
+}
+
+/** The delay in milliseconds that a CrashLoopBackOff message names; undefined for any other message. */
+export function backoffInMessage(message: string): number | undefined {
+  const [, minutes = '0', seconds] = /^back-off (?:(\d+)m)?(\d+)s /u.exec(message) ?? [];
+  return seconds === undefined ? undefined : (Number(minutes) * 60 + Number(seconds)) * 1000;
 }

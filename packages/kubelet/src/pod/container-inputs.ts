@@ -1,14 +1,15 @@
 import { join } from 'node:path';
-import { namespaceOf, type ConfigMap, type Pod, type Secret, type Service, type Stored } from '@naru/api';
+import { namespaceOf, type Pod, type Service, type Stored } from '@naru/api';
 import type { Lister } from '@naru/client';
 import type { DeviceManager } from '../devices/device-manager.ts';
 import type { ObjectCache } from '../object-cache.ts';
 import { reachableApiService, type DirectApiAccess } from '../plan/api-endpoint.ts';
 import type { DownwardFacts } from '../plan/downward-api.ts';
-import { makeEnvironment, referencedObjects, type EnvironmentVariable } from '../plan/environment.ts';
+import { makeEnvironment, type EnvironmentVariable } from '../plan/environment.ts';
 import type { Device, ImageSpec, Mount } from '../runtime-service.ts';
 import { readFileWithin } from '../volume/sub-path.ts';
 import { devicesOf, mountsOf, readOnlyVolumesOf } from './container-mounts.ts';
+import { readEnvironmentObjects } from './environment-objects.ts';
 import type { NodeMounts } from './node-mounts.ts';
 import type { ContainerRequest, RuntimeContainerConfig } from './pod-setup.ts';
 import { terminationMessageMount } from './termination-message.ts';
@@ -103,20 +104,14 @@ export class ContainerInputs {
 
   async #environment({ pod, container, sandbox, volumes }: ContainerRequest): Promise<readonly EnvironmentVariable[]> {
     const { objects, services, downwardFacts, directApiAccess, signal } = this.#options;
-    const owner = { namespace: namespaceOf(pod), uid: pod.metadata.uid };
-    const configMaps = new Map<string, ConfigMap | undefined>();
-    const secrets = new Map<string, Secret | undefined>();
-    const references = referencedObjects({ ...pod, spec: { containers: [container] } });
-    for (const name of references.configMaps) configMaps.set(name, await objects.configMap(owner, name, signal));
-    for (const name of references.secrets) secrets.set(name, await objects.secret(owner, name, signal));
+    const found = await readEnvironmentObjects(objects, { pod, container, signal });
     const apiService = services.get('default', 'kubernetes');
-    const local = services.list(owner.namespace).filter((each) => each !== apiService);
+    const local = services.list(namespaceOf(pod)).filter((each) => each !== apiService);
     return makeEnvironment(
       {
         ...downwardFacts(pod, sandbox.ip),
         services: apiService === undefined ? local : [...local, reachableApiService(apiService, directApiAccess)],
-        configMap: (name) => configMaps.get(name),
-        secret: (name) => secrets.get(name),
+        ...found,
         file: (volumeName, path) => {
           const hostPath = volumes.get(volumeName);
           if (hostPath === undefined) throw new Error(`volume ${volumeName} not found`);

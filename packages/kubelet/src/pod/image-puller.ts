@@ -11,7 +11,8 @@ import type { EmitEvent } from './pod-events.ts';
 
 interface ImagePullerOptions {
   readonly images: RecordedImages;
-  readonly rootDir: string;
+  /** Where pulls are recorded; undefined if the runtime stores no images. */
+  readonly rootDir: string | undefined;
   readonly objects: Pick<ObjectCache, 'secret'>;
   readonly clock: Clock;
 }
@@ -28,14 +29,14 @@ interface WantedImage {
 /** Pulls images for containers and volumes according to their pull policies, one at a time (upstream's image manager). */
 export class ImagePuller {
   readonly #options: ImagePullerOptions;
-  readonly #records: ImagePullRecords;
+  readonly #records: ImagePullRecords | undefined;
   readonly #backoff = new CrashLoopBackoff();
   readonly #failures = new Map<string, { readonly at: number; readonly error: StartError }>();
   #last: Promise<unknown> = Promise.resolve();
 
   constructor(options: ImagePullerOptions) {
     this.#options = options;
-    this.#records = new ImagePullRecords(options.images, options.rootDir);
+    this.#records = options.rootDir === undefined ? undefined : new ImagePullRecords(options.images, options.rootDir);
   }
 
   /** @throws StartError with the waiting reason of the container */
@@ -56,7 +57,7 @@ export class ImagePuller {
     if (
       present !== undefined &&
       policy !== 'Always' &&
-      (await this.#records.allows({ name, id: present.id }, credentials))
+      (await this.#records?.allows({ name, id: present.id }, credentials)) !== false
     ) {
       emit({ type: 'Normal', reason: 'Pulled', message: `Container image ${quoted} already present on machine` });
       return present;
@@ -111,7 +112,8 @@ export class ImagePuller {
       await before;
       const began = clock.monotonic();
       const credentials = await this.#credentialsOf(pod, name);
-      await this.#records.record(name, async () => await this.#tryCredentials(wanted, credentials));
+      const attempt = async (): Promise<PullCredential | undefined> => await this.#tryCredentials(wanted, credentials);
+      await (this.#records?.record(name, attempt) ?? attempt());
       return began;
     })();
     this.#last = pull.catch(() => undefined);

@@ -64,6 +64,8 @@ export interface ResourceLimits {
 export interface PodSetup extends SandboxSetup, ContainerSetup {
   /** Rejects a pod at admission if it needs a feature that the runtime lacks. */
   refusal?(pod: Stored<Pod>): Refusal | undefined;
+  /** Runs at the start of each sync of a pod that has not been deleted. */
+  beforeSync?(pod: Stored<Pod>): void;
   /** Absent if the runtime enforces no limits. */
   readonly limits?: ResourceLimits | undefined;
 }

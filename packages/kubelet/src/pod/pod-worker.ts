@@ -1,5 +1,5 @@
 import { allContainers, equalJson, parseTime, type Pod, type PodStatus, type Stored } from '@naru/api';
-import { backoffMs, type Cancel, type Environment } from '@naru/component';
+import { backoffMs, type Cancel, type Environment, type TimerOptions } from '@naru/component';
 import { messageOf, StartError } from '../errors.ts';
 import type { Refusal } from '../plan/admit.ts';
 import {
@@ -9,8 +9,8 @@ import {
   type PodActions,
 } from '../plan/compute-pod-actions.ts';
 import type { WaitingReason } from '../plan/container-statuses.ts';
-import { CrashLoopBackoff, formatSeconds } from '../plan/crash-loop-backoff.ts';
-import { containerHash, gracePeriodSeconds, isTerminalPhase, specOf } from '../plan/pod-spec.ts';
+import { backoffInMessage, CrashLoopBackoff, formatSeconds } from '../plan/crash-loop-backoff.ts';
+import { allContainerStatuses, containerHash, gracePeriodSeconds, isTerminalPhase, specOf } from '../plan/pod-spec.ts';
 import type { PodFailure } from '../plan/pod-status.ts';
 import { isRunning, readySandbox, type RuntimePod } from '../plan/runtime-pod.ts';
 import type { Probes } from '../probe/probe-manager.ts';
@@ -23,6 +23,7 @@ import { containerEvents, type PodRecorder } from './pod-events.ts';
 import type { PodReporter } from './pod-reporter.ts';
 import type { PodResizer } from './pod-resizer.ts';
 import type { PodSandboxes } from './pod-sandboxes.ts';
+import type { PodSetup } from './pod-setup.ts';
 import type { PodStorage } from './pod-storage.ts';
 import type { StatusManager } from './status-manager.ts';
 
@@ -56,8 +57,9 @@ interface PodWorkerOptions extends Omit<Environment, 'uuid'> {
   readonly recorder: PodRecorder;
   /** Admits a new pod and allocates its devices, or resolves with the reason for rejecting it. */
   readonly admit: (pod: Stored<Pod>) => Promise<Refusal | undefined>;
+  readonly setup: Pick<PodSetup, 'beforeSync'>;
   /** See `SyncPolicy`. */
-  readonly reportsFinalStatus: boolean;
+  readonly syncPolicy: { readonly stopMs?: number; readonly resumesWaiting?: boolean };
   /** The pod has terminated and was deleted from the API, so the worker can be dropped. */
   readonly onFinished: () => void;
 }
@@ -90,7 +92,12 @@ export class PodWorker {
   #isTerminated = false;
   #dirty = false;
   #running: Promise<void> | undefined;
-  #cancelTimer: Cancel | undefined;
+  /** The timers of the next sync. */
+  readonly #timers: Cancel[] = [];
+  /** The progress of the `stopMs` for which a deleted pod keeps running. */
+  #stopDelay: 'waiting' | 'over' | undefined;
+  /** Counts the changes that allow a failed start to be repeated at once. */
+  #changes = 0;
   #failures = 0;
   /** When a failed resize may be repeated. Its error message, and so the status, can change with every attempt. */
   #resizeRetryAt: number | undefined;
@@ -100,6 +107,18 @@ export class PodWorker {
     this.#desired = pod;
     this.#pod = options.resizer.allocated(pod);
     this.#options = options;
+    if (options.syncPolicy.resumesWaiting === true) this.#resumeWaiting();
+  }
+
+  #resumeWaiting(): void {
+    for (const { name, state, lastState } of allContainerStatuses(this.#pod.status)) {
+      const { reason = '', message = '' } = state?.waiting ?? {};
+      if (message === '') continue;
+      this.#waiting.set(name, { reason, message });
+      const delayMs = backoffInMessage(message);
+      const startedAt = parseTime(lastState?.terminated?.startedAt);
+      if (delayMs !== undefined) this.#startBackoff.resume(this.#backoffKey(name), delayMs, startedAt);
+    }
   }
 
   get pod(): Stored<Pod> {
@@ -172,6 +191,7 @@ export class PodWorker {
   }
 
   #allowRetries(): void {
+    this.#changes++;
     this.#failedStarts.clear();
     this.#resizeRetryAt = undefined;
   }
@@ -211,8 +231,7 @@ export class PodWorker {
     const { clock, random, logger, signal } = this.#options;
     while (this.#dirty && !signal.aborted) {
       this.#dirty = false;
-      this.#cancelTimer?.();
-      this.#cancelTimer = undefined;
+      for (const cancel of this.#timers.splice(0)) cancel();
       try {
         const next = await this.#sync();
         this.#failures = 0;
@@ -220,7 +239,7 @@ export class PodWorker {
       } catch (error) {
         if (signal.aborted) return;
         logger.warn({ pod: this.#key(), err: messageOf(error) }, 'failed to sync pod, retrying');
-        this.#wakeAt(clock.now() + backoffMs(this.#failures++, { ...retry, random }));
+        this.#wakeAt(clock.now() + backoffMs(this.#failures++, { ...retry, random }), { kind: 'retry' });
       }
     }
   }
@@ -229,10 +248,9 @@ export class PodWorker {
     return `${this.#pod.metadata.namespace}/${this.#pod.metadata.name}`;
   }
 
-  #wakeAt(atMs: number): void {
+  #wakeAt(atMs: number, options?: TimerOptions): void {
     const { clock } = this.#options;
-    this.#cancelTimer?.();
-    this.#cancelTimer = clock.after(Math.max(0, atMs - clock.now()), () => this.wake());
+    this.#timers.push(clock.after(Math.max(0, atMs - clock.now()), () => this.wake(), options));
   }
 
   /** Runs one sync. Returns the time of the next one, if it needs a timer. */
@@ -242,12 +260,13 @@ export class PodWorker {
       return undefined;
     }
     if (this.#isGone || this.#pod.metadata.deletionTimestamp !== undefined) {
-      await this.#terminate();
+      if (!this.#awaitsStop()) await this.#terminate();
       return undefined;
     }
+    this.#options.setup.beforeSync?.(this.#pod);
     const runtime = await this.#readRuntime();
     await this.#admit(runtime);
-    const deadline = this.#checkDeadline();
+    this.#checkDeadline();
     if (this.#failure !== undefined || isTerminalPhase(this.status.phase)) {
       await this.#stopPod(runtime);
       return undefined;
@@ -257,7 +276,28 @@ export class PodWorker {
     const resize = this.#earliest(deferred, await this.#options.resizer.resizePod(this.#pod));
     this.#syncProbes(runtime);
     this.#report(runtime);
-    return this.#earliest(this.#earliest(deadline, resize), await this.#act(runtime));
+    // The first report sets the start time. The timer is set here so that it also fires if the rest of the sync fails.
+    const deadline = this.#deadline();
+    if (deadline !== undefined) this.#wakeAt(deadline);
+    return this.#earliest(resize, await this.#act(runtime));
+  }
+
+  /** Whether a deleted pod must keep running for the runtime's `stopMs`. A timer wakes the worker afterwards. */
+  #awaitsStop(): boolean {
+    const { syncPolicy, clock } = this.#options;
+    const { stopMs = 0 } = syncPolicy;
+    if (stopMs === 0 || this.#isGone || !this.isActive || this.#pod.metadata.deletionGracePeriodSeconds === 0)
+      return false;
+    if (this.#stopDelay === undefined) {
+      this.#stopDelay = 'waiting';
+      const end = (): void => {
+        this.#stopDelay = 'over';
+        this.wake();
+      };
+      // This kind also fires while cluster time is frozen, and costs no real time when cluster time is advanced.
+      clock.after(stopMs, end, { kind: 'retry' });
+    }
+    return this.#stopDelay === 'waiting';
   }
 
   async #readRuntime(): Promise<RuntimePod> {
@@ -303,19 +343,21 @@ export class PodWorker {
     this.#event('Warning', refusal.reason, refusal.message);
   }
 
-  /** Fails the pod if activeDeadlineSeconds is exceeded. Returns the deadline if it is still ahead. */
-  #checkDeadline(): number | undefined {
+  /** When activeDeadlineSeconds is exceeded; undefined if it is not set or the pod has no start time yet. */
+  #deadline(): number | undefined {
     const { activeDeadlineSeconds } = specOf(this.#pod);
+    if (activeDeadlineSeconds === undefined) return undefined;
     const startTime = parseTime(this.status.startTime);
-    if (activeDeadlineSeconds === undefined || Number.isNaN(startTime)) return undefined;
-    const deadline = startTime + activeDeadlineSeconds * 1000;
-    if (this.#options.clock.now() < deadline) return deadline;
-    if (this.#failure === undefined && !isTerminalPhase(this.status.phase)) {
-      const message = 'Pod was active on the node longer than the specified deadline';
-      this.#failure = { reason: 'DeadlineExceeded', message };
-      this.#event('Normal', 'DeadlineExceeded', message);
-    }
-    return undefined;
+    return Number.isNaN(startTime) ? undefined : startTime + activeDeadlineSeconds * 1000;
+  }
+
+  /** Fails the pod if activeDeadlineSeconds is exceeded. */
+  #checkDeadline(): void {
+    if (this.#options.clock.now() < (this.#deadline() ?? Infinity)) return;
+    if (this.#failure !== undefined || isTerminalPhase(this.status.phase)) return;
+    const message = 'Pod was active on the node longer than the specified deadline';
+    this.#failure = { reason: 'DeadlineExceeded', message };
+    this.#event('Normal', 'DeadlineExceeded', message);
   }
 
   /** Stops a failed or completed pod that still exists in the API. Its exited containers are kept for their logs. */
@@ -411,13 +453,19 @@ export class PodWorker {
       this.#options.signal.throwIfAborted();
       // Start no more containers if the pod was deleted in the meantime.
       if (this.#isGone || this.#pod.metadata.deletionTimestamp !== undefined) return undefined;
-      const wait = this.#retryTime(start) ?? this.#inBackoff(start);
+      const retryTime = this.#retryTime(start);
+      if (retryTime !== undefined) {
+        this.#wakeAt(retryTime, { kind: 'periodic' });
+        continue;
+      }
+      const wait = this.#inBackoff(start);
       if (wait !== undefined) {
         next = this.#earliest(next, wait);
         continue;
       }
       const container = allContainers(this.#pod.spec).find(({ name }) => name === start.name);
       if (container === undefined) continue;
+      const changes = this.#changes;
       try {
         const emit = containerEvents(this.#options.recorder, this.#pod, start.name);
         const request = { pod: this.#pod, container, attempt: start.attempt, emit, ...where };
@@ -430,9 +478,9 @@ export class PodWorker {
         this.#waiting.set(start.name, { reason: error.reason, message: error.message });
         // A container that was created but failed to start exits, which triggers the retry. Other failures need this timer.
         const retryAt = this.#options.clock.now() + START_RETRY_MS;
-        next = this.#earliest(next, retryAt);
-        // Image pulls have their own backoff, which the next sync reports.
-        if (error.reason !== 'ErrImagePull')
+        this.#wakeAt(retryAt, { kind: 'periodic' });
+        // Image pulls have their own backoff, which the next sync reports. A change during the attempt may have cured the failure.
+        if (error.reason !== 'ErrImagePull' && changes === this.#changes)
           this.#failedStarts.set(start.name, { retryAt, lastFinishedAt: start.lastFinishedAt });
       }
       started = true;
@@ -507,14 +555,14 @@ export class PodWorker {
 
   /** Terminates a pod that is being deleted: stops its containers and sandboxes, and reports the final status. */
   async #terminate(): Promise<void> {
-    const { probes, reportsFinalStatus, killer } = this.#options;
+    const { probes, killer } = this.#options;
     this.#isTerminating = true;
     const runtime = await this.#readRuntime();
     probes.stopLiveness(this.uid);
     await killer.killPod(this.#pod, runtime, this.#terminationGraceSeconds());
     probes.remove(this.uid);
     await this.#stopSandboxes(runtime);
-    if (!this.#isGone && reportsFinalStatus) this.#report(await this.#readRuntime());
+    if (!this.#isGone) this.#report(await this.#readRuntime());
     this.#isTerminated = true;
     this.#dirty = true;
   }

@@ -9,16 +9,18 @@ import type { StatusManager } from './status-manager.ts';
 
 /** How eagerly a runtime's pods are synced. */
 export interface SyncPolicy {
-  /** The period of the container relist, which catches missed runtime events. */
-  readonly relistMs: number;
+  /** The period of the container relist, which catches missed runtime events; undefined if none can be missed. */
+  readonly relistMs: number | undefined;
   /** The period of the sandbox relist. Absent if sandboxes cannot stop on their own. */
   readonly sandboxRelistMs?: number | undefined;
   /** The period at which every pod is synced without a trigger; undefined for never. */
   readonly resyncMs: number | undefined;
   /** Whether an update from the API triggers a sync. */
   readonly needsSync: (pod: Stored<Pod>, previous: Stored<Pod>) => boolean;
-  /** Whether a deleted pod's final status is written before the pod is removed from the API. */
-  readonly reportsFinalStatus: boolean;
+  /** How long a deleted pod keeps running, for a runtime whose containers would stop instantly. Default: 0. */
+  readonly stopMs?: number;
+  /** Whether a new worker takes its containers' waiting reasons and restart backoff from the pod's status. Default: false. */
+  readonly resumesWaiting?: boolean;
 }
 
 interface PodWorkersOptions {
@@ -115,9 +117,10 @@ export class PodWorkers implements AsyncDisposable {
   #repeat(periodMs: number | undefined, task: () => Promise<void>): void {
     const { clock, signal } = this.#options;
     if (periodMs === undefined) return;
-    clock.after(periodMs, () => {
+    const run = (): void => {
       if (!signal.aborted) void task().then(() => this.#repeat(periodMs, task));
-    });
+    };
+    clock.after(periodMs, run, { kind: 'periodic' });
   }
 
   /** Syncs a pod because something that it depends on has changed, such as a volume or a Secret. */

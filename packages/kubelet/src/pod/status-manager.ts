@@ -192,7 +192,7 @@ export class StatusManager {
         { pod: `${namespace}/${name}`, err: messageOf(error), delay },
         'failed to update pod status, retrying',
       );
-      clock.after(delay, () => this.#enqueue(uid));
+      clock.after(delay, () => this.#enqueue(uid), { kind: 'retry' });
     }
   }
 }

@@ -7,7 +7,7 @@ import { LogLinks } from '../log/log-links.ts';
 import { LogManager } from '../log/log-manager.ts';
 import { logDirectories, podLogDir, type LogLocation } from '../log/log-path.ts';
 import { DetailsReader } from '../node/details-reader.ts';
-import { observeMachine } from '../node/machine.ts';
+import { observeMachine, readMachine } from '../node/machine.ts';
 import { readStorageUsage } from '../node/storage-usage.ts';
 import { measuredUsage } from '../node/usage-reader.ts';
 import { ObjectCache } from '../object-cache.ts';
@@ -115,7 +115,7 @@ export function createHostParts(
   const hooks = new LifecycleHooks({ runtime, clock, userAgent });
   const inputs = new ContainerInputs({
     objects,
-    services,
+    services: services(),
     devices,
     downwardFacts,
     directApiAccess,
@@ -124,6 +124,7 @@ export function createHostParts(
     signal,
   });
   return {
+    machine: () => readMachine(rootDir),
     pods: {
       setup: createSetup({ inputs, objects }),
       storage: new DiskPodStorage({
@@ -145,7 +146,6 @@ export function createHostParts(
         sandboxRelistMs: isolates ? SANDBOX_RELIST_MS : undefined,
         resyncMs: RESYNC_MS,
         needsSync: () => true,
-        reportsFinalStatus: true,
       },
     },
     volumes,

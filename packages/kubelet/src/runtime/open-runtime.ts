@@ -55,6 +55,8 @@ export interface OpenedRuntime {
   start(): Promise<void>;
   /** Resolves when the runtime accepts calls. A CRI runtime may start later than the kubelet. */
   readonly available: Promise<void>;
+  /** Resolves after the first status check of a remote runtime. */
+  readonly checked?: Promise<void>;
   /** The features that the runtime has reported so far. */
   features(): RuntimeFeatures;
   /** Why pods cannot be started, as the message of the Node's Ready condition; undefined if they can. */
@@ -119,7 +121,7 @@ export function openRuntime(name: RuntimeName, options: OpenRuntimeOptions): Ope
         restore(pods) {
           for (const pod of pods) runtime.restore(pod);
         },
-        createParts: (dependencies) => createHollowParts(runtime, options.rootDir, dependencies),
+        createParts: (dependencies) => createHollowParts(runtime, options, dependencies),
       };
     }
     case 'remote':
@@ -167,6 +169,7 @@ function openRemote(options: OpenRuntimeOptions): OpenedRuntime {
     imageStore: images,
     isolates: true,
     available: status.available,
+    checked: status.checked,
     features: () => status.features,
     notReadyReason: () => status.notReadyReason(),
     async start() {

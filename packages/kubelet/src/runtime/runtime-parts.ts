@@ -8,6 +8,7 @@ import type { DetailsReader } from '../node/details-reader.ts';
 import type { EvictionManagerOptions } from '../node/eviction-manager.ts';
 import type { UsageSource } from '../node/usage-reader.ts';
 import type { DirectApiAccess } from '../plan/api-endpoint.ts';
+import type { Machine } from '../plan/node-status.ts';
 import type { PodParts } from '../pod/create-pod-workers.ts';
 import type { LinuxPodsOptions } from '../pod/linux-pods.ts';
 import type { PodRecorder } from '../pod/pod-events.ts';
@@ -18,6 +19,7 @@ import type { VolumeManager } from '../volume/volume-manager.ts';
 
 /** The parts of a kubelet whose implementation depends on the runtime. */
 export interface RuntimeParts extends AsyncDisposable {
+  readonly machine: () => Machine;
   readonly pods: PodParts;
   readonly volumes: Pick<VolumeManager, 'inUse' | 'claimMounts'>;
   readonly localVolumes: Pick<LocalVolumes, 'create' | 'delete'>;
@@ -39,7 +41,8 @@ export interface RuntimeParts extends AsyncDisposable {
 export interface PartsDependencies extends Omit<Environment, 'uuid'> {
   readonly client: Client;
   readonly recorder: PodRecorder;
-  readonly services: Lister<Service>;
+  /** Call it while creating the parts. A runtime that does not need Services saves their watch. */
+  readonly services: () => Lister<Service>;
   /** The kubelet's Node, once the informer has it. */
   readonly node: () => Node | undefined;
   /** Resolves when the Node's status is written. */

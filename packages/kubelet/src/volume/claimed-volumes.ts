@@ -35,6 +35,20 @@ export async function findClaimedVolume(
   reference: ClaimReference,
   signal?: AbortSignal,
 ): Promise<ClaimedVolume> {
+  try {
+    return await fetchClaimedVolume(client, pod, reference, signal);
+  } catch (error) {
+    const claim = `${namespaceOf(pod)}/${reference.claimName}`;
+    throw new Error(`error processing PVC ${claim}: ${messageOf(error)}`, { cause: error });
+  }
+}
+
+async function fetchClaimedVolume(
+  client: Client,
+  pod: Stored<Pod>,
+  reference: ClaimReference,
+  signal?: AbortSignal,
+): Promise<ClaimedVolume> {
   const namespace = namespaceOf(pod);
   const { claimName, volume, isEphemeral } = reference;
   const options = signal === undefined ? {} : { signal };

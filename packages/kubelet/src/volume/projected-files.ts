@@ -9,7 +9,7 @@ const DEFAULT_MODE = 0o644;
 
 interface ProjectedFilesOptions {
   readonly objects: ObjectCache;
-  readonly tokens: ServiceAccountTokens;
+  readonly tokens: Pick<ServiceAccountTokens, 'token'>;
   /** Whether containers run as the users and groups in the pod's security context. */
   readonly isolates: boolean;
 }

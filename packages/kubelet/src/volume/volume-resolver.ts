@@ -55,11 +55,7 @@ export class VolumeResolver {
     const reference = references.find((each) => each.volume.name === volume.name);
     if (reference === undefined) throw noPluginError(volume.name);
     const { claimName } = reference;
-    const claimed = await findClaimedVolume(this.#options.client, pod, reference, signal).catch((error: unknown) => {
-      throw new Error(`error processing PVC ${pod.metadata.namespace}/${claimName}: ${messageOf(error)}`, {
-        cause: error,
-      });
-    });
+    const claimed = await findClaimedVolume(this.#options.client, pod, reference, signal);
     // A claim that a pod lists twice is mounted once, read-only only if all references are. Each container mount keeps its own
     // setting.
     const readOnly = references.every(

@@ -406,7 +406,6 @@ export class TestNode implements AsyncDisposable {
           sandboxRelistMs: 2000,
           resyncMs: 60_000,
           needsSync: () => true,
-          reportsFinalStatus: true,
         },
       },
       { clock, random, logger, signal },

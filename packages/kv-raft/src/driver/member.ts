@@ -87,6 +87,7 @@ export class Member<R> implements Consensus<R> {
   #cancelTick: Cancel | undefined;
   #turnScheduled = false;
   #leader = { leaderId: NONE, term: 0, leading: false };
+  #leaderChanges = 0;
   #receivingSnapshot = false;
   #stopped: Promise<void> | undefined;
   #removalNoted = false;
@@ -152,7 +153,16 @@ export class Member<R> implements Consensus<R> {
   status(): ConsensusStatus {
     const { memberId, clusterId, membership } = this.#options;
     const { term, leaderId, commitIndex, appliedIndex } = this.#raft;
-    return { memberId, clusterId, leaderId, term, commitIndex, appliedIndex, members: membership.members };
+    return {
+      memberId,
+      clusterId,
+      leaderId,
+      leaderChanges: this.#leaderChanges,
+      term,
+      commitIndex,
+      appliedIndex,
+      members: membership.members,
+    };
   }
 
   wasRemoved(id: bigint): boolean {
@@ -422,6 +432,7 @@ export class Member<R> implements Consensus<R> {
     this.#leader = { leaderId, term, leading };
     const changed = before.leaderId !== leaderId || before.term !== term;
     if (changed) {
+      if (leaderId !== NONE) this.#leaderChanges++;
       this.#reads.leaderChanged();
       // This read detects a new leader that lacks entries committed here, even if that leader never appends another entry.
       if (leaderId !== NONE && !leading) this.#reads.add(this.#stop.signal).catch(() => undefined);

@@ -7,10 +7,19 @@ import type { Lease } from './lease-store.ts';
  */
 export class LeaseClock {
   readonly #deadlines = new Map<bigint, number>();
+  /** Called with each new deadline. */
+  onDeadline: (deadlineMs: number) => void = () => {};
 
   /** Sets a lease's deadline to its full TTL from now. */
   renew(lease: Lease, nowMs: number): void {
-    this.#deadlines.set(lease.id, nowMs + lease.ttl * 1000);
+    const deadlineMs = nowMs + lease.ttl * 1000;
+    this.#deadlines.set(lease.id, deadlineMs);
+    this.onDeadline(deadlineMs);
+  }
+
+  /** The earliest deadline; Infinity if there are no leases. */
+  nextDeadlineMs(): number {
+    return this.#deadlines.values().reduce((a, b) => Math.min(a, b), Infinity);
   }
 
   remove(id: bigint): void {

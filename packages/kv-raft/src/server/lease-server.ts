@@ -9,15 +9,15 @@ import {
   type LeaseRevokeResponse,
   type LeaseTimeToLiveResponse,
 } from '@naru/etcd';
-import type { Cancel, Clock, Logger } from '@naru/component';
+import { clusterTime, type Cancel, type Clock, type Logger } from '@naru/component';
 import { refuseLeaseKeys } from '../state-machine/access.ts';
 import type { AuthGuard, Credentials } from './auth-guard.ts';
-import { every } from './every.ts';
 import type { Proposer } from './proposer.ts';
 import type { KvStateMachine } from '../state-machine/state-machine.ts';
 
 /** etcd's maximum lease TTL in seconds, about 285 years. */
 const TTL_MAX = 9_000_000_000;
+/** Minimum pause between two checks for expired leases. It limits the rate of revocations and retries. */
 const EXPIRY_CHECK_MS = 500;
 /** Maximum number of expired leases revoked per check. */
 const EXPIRY_BATCH = 500;
@@ -31,7 +31,9 @@ export class LeaseServer implements Disposable {
   readonly #clock: Clock;
   readonly #ttlMin: number;
   readonly #logger: Logger;
-  #cancel: Cancel | undefined;
+  /** The term in which this member leads; undefined if it does not. */
+  #term: number | undefined;
+  #timer: { readonly atMs: number; readonly cancel: Cancel } | undefined;
   #revoking = false;
 
   constructor(options: {
@@ -46,9 +48,10 @@ export class LeaseServer implements Disposable {
     this.#proposer = options.proposer;
     this.#machine = options.machine;
     this.#guard = options.guard;
-    this.#clock = options.clock;
+    this.#clock = clusterTime(options.clock);
     this.#ttlMin = options.ttlMin;
     this.#logger = options.logger;
+    this.#machine.leaseClock.onDeadline = (deadlineMs) => this.#checkAt(deadlineMs);
   }
 
   async grant(request: LeaseGrantRequest, credentials?: Credentials): Promise<LeaseGrantResponse> {
@@ -103,16 +106,31 @@ export class LeaseServer implements Disposable {
 
   /** Starts or stops lease expiry, which runs only on the leader. `term` is undefined when this member is not the leader. */
   leadershipChanged(term: number | undefined): void {
-    this.#cancel?.();
-    this.#cancel = term === undefined ? undefined : every(this.#clock, EXPIRY_CHECK_MS, () => void this.#expire(term));
+    this.#timer?.cancel();
+    this.#timer = undefined;
+    this.#term = term;
+    this.#checkAt(this.#machine.leaseClock.nextDeadlineMs());
   }
 
   [Symbol.dispose](): void {
-    this.#cancel?.();
+    this.leadershipChanged(undefined);
+  }
+
+  /** Schedules a check for expired leases, unless an earlier one is scheduled. A running check schedules the next one itself. */
+  #checkAt(atMs: number): void {
+    const term = this.#term;
+    if (term === undefined || this.#revoking || atMs >= (this.#timer?.atMs ?? Infinity)) return;
+    this.#timer?.cancel();
+    // Virtual time need not stop for an expiry: late deletions still precede the next timer. Otherwise, a repeating Event would
+    // keep an idle cluster busy, since each stop writes it again.
+    const delayMs = Math.max(0, atMs - this.#clock.monotonic());
+    const cancel = this.#clock.after(delayMs, () => void this.#expire(term), { kind: 'periodic' });
+    this.#timer = { atMs, cancel };
   }
 
   async #expire(term: number): Promise<void> {
-    if (this.#revoking) return;
+    this.#timer = undefined;
+    const earliestNextMs = this.#clock.monotonic() + EXPIRY_CHECK_MS;
     this.#revoking = true;
     try {
       const ids = this.#machine.leaseClock.expired(this.#clock.monotonic(), EXPIRY_BATCH);
@@ -134,6 +152,7 @@ export class LeaseServer implements Disposable {
       this.#logger.warn({ err: error }, 'failed to revoke expired leases');
     } finally {
       this.#revoking = false;
+      this.#checkAt(Math.max(earliestNextMs, this.#machine.leaseClock.nextDeadlineMs()));
     }
   }
 }

@@ -36,7 +36,6 @@ const FSYNC_BUCKETS = Array.from({ length: 14 }, (_, i) => 0.001 * 2 ** i);
 /** Prometheus metrics with etcd's names and types. */
 export class Metrics {
   readonly registry = new Registry();
-  readonly #leaderChanges: Counter;
   readonly #walFsync: Histogram;
 
   constructor(sources: MetricsSources) {
@@ -74,21 +73,12 @@ export class Metrics {
         { [label]: value },
         1,
       );
-    this.#leaderChanges = new Counter({
-      name: 'etcd_server_leader_changes_seen_total',
-      help: 'The number of leader changes seen.',
-      registers,
-    });
     this.#walFsync = new Histogram({
       name: 'etcd_disk_wal_fsync_duration_seconds',
       help: 'Latency of write-ahead log syncs in seconds.',
       buckets: FSYNC_BUCKETS,
       registers,
     });
-  }
-
-  leaderChanged(): void {
-    this.#leaderChanges.inc();
   }
 
   walSynced(ms: number): void {
@@ -125,7 +115,7 @@ function gauges({ consensus, machine, proposer, quota, maintenance, hub }: Metri
   ];
 }
 
-function counters({ proposer, kv, lease, health }: MetricsSources): readonly Reading[] {
+function counters({ consensus, proposer, kv, lease, health }: MetricsSources): readonly Reading[] {
   const counter = (name: string, help: string, read: () => number): Reading => ({ name: `etcd_${name}`, help, read });
   // etcd promoted these metrics out of its `debugging` namespace, so they are exported under both names.
   const seen = (name: string, read: () => number): readonly Reading[] =>
@@ -137,6 +127,7 @@ function counters({ proposer, kv, lease, health }: MetricsSources): readonly Rea
     ...seen('put', () => kv.counters.put),
     ...seen('delete', () => kv.counters.delete),
     ...seen('txn', () => kv.counters.txn),
+    counter('server_leader_changes_seen_total', 'Leader changes seen.', () => consensus.status().leaderChanges),
     counter('server_proposals_failed_total', 'Proposals that failed.', () => proposer.failed),
     counter('server_read_indexes_failed_total', 'Linearizable reads that failed.', () => proposer.readIndexesFailed),
     counter('server_health_success', 'Health checks that succeeded.', () => health.counters.succeeded),

@@ -1,4 +1,4 @@
-import type { Cancel, Clock, Logger } from '@naru/component';
+import { clusterTime, type Cancel, type Clock, type Logger } from '@naru/component';
 import type { Consensus } from '../consensus.ts';
 import type { VersionArchive } from '../mvcc/version-archive.ts';
 import type { Version } from '../mvcc/version.ts';
@@ -63,7 +63,7 @@ export class Replica implements StateMachineEvents, Disposable {
       readonly collectGarbage?: (() => void) | undefined;
     } = {},
   ) {
-    this.machine = new KvStateMachine({ ...options, now: () => clock.monotonic(), events: this });
+    this.machine = new KvStateMachine({ ...options, now: () => clusterTime(clock).monotonic(), events: this });
     this.hub = new WatchHub(this.machine.store, (step) => void setImmediate(step));
     this.reclaimer = new MemoryReclaimer({
       clock,
@@ -198,7 +198,6 @@ export class Services implements Disposable {
   }
 
   #leadershipChanged(term: number | undefined): void {
-    this.metrics.leaderChanged();
     this.lease.leadershipChanged(term);
     this.#autoCompactor?.leadershipChanged(term !== undefined);
   }

@@ -1,4 +1,4 @@
-import { crc32c } from '@node-rs/crc32';
+import { crc32c } from '../codec/crc32c.ts';
 import { ByteReader, ByteWriter, DecodeError } from '../codec/bytes.ts';
 import { ChunkReader } from '../codec/chunk-reader.ts';
 import type { ConfState, SnapshotMetadata } from '../raft/message.ts';

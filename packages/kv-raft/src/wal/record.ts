@@ -1,4 +1,4 @@
-import { crc32c } from '@node-rs/crc32';
+import { crc32c } from '../codec/crc32c.ts';
 import { ByteReader, DecodeError, type ByteWriter } from '../codec/bytes.ts';
 import type { ChunkReader } from '../codec/chunk-reader.ts';
 import type { Entry, HardState } from '../raft/message.ts';

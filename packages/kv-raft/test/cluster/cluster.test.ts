@@ -106,6 +106,11 @@ await t.test('no acknowledged write is lost and no event missed when leaders are
     const victim = await cluster.leader();
     await cluster.stopMember(victim, 'SIGKILL');
     await more();
+    for (const { name, clientUrl } of cluster.members.filter((each) => each !== victim)) {
+      const metrics = await (await fetch(`${clientUrl}/metrics`)).text();
+      const changes = Number(/^etcd_server_leader_changes_seen_total (\d+)$/mu.exec(metrics)?.[1]);
+      t.ok(changes >= 2, `${name} has counted the old leader and the new one`);
+    }
     cluster.startMember(victim);
     await more();
   }

@@ -86,7 +86,8 @@ await t.test('a write that one member missed survives the loss of another member
 await t.test('a member whose committed log conflicts with the leader’s stops and keeps its files', async (t) => {
   await using cluster = await Members.startWith(options);
   const [a, b, c] = cluster.members as [MemberProcess, MemberProcess, MemberProcess];
-  await put(c, 'only here');
+  // The old log stays longer than the new one, so the leader's last entry falls among its committed entries.
+  for (let i = 0; i < 100; i++) await put(c, 'only here');
   await cluster.stopMember(c, 'SIGTERM');
   await killAll(cluster);
   // A majority loses its directories, which no member can detect: they found the cluster again.
@@ -101,8 +102,9 @@ await t.test('a member whose committed log conflicts with the leader’s stops a
     return entries.filter(({ index }) => index <= hardState.commit);
   };
   const before = await committed();
-  // The others reach a later term, so that this member cannot win an election.
-  for (let i = 0; i < 3; i++) {
+  // The others reach a later term, so that this member cannot win an election, and that entry conflicts. Each election adds a term.
+  const { term } = (await replayWal(nodeDisk, walDirectory)).hardState;
+  for (let i = 0; i < term; i++) {
     const leader = await cluster.leader();
     await cluster.stopMember(leader, 'SIGKILL');
     cluster.startMember(leader);

@@ -7,12 +7,12 @@ import { HASHING_SHARE_MAX } from '../../src/server/corruption-checker.ts';
 import { Replica, Services } from '../../src/server/services.ts';
 import { hashForPeer, type ComparableHash } from '../../src/state-machine/key-space-hash.ts';
 import type { CommandResult } from '../../src/state-machine/state-machine.ts';
-import { SingleMemberConsensus } from './single-member-consensus.ts';
+import { FaultyConsensus } from './faulty-consensus.ts';
 
 const INTERVAL_MS = flags['experimental-corrupt-check-time'].default;
 
 /** Member 1, which leads members 2 and 3. */
-class Leader extends SingleMemberConsensus<CommandResult> {
+class Leader extends FaultyConsensus<CommandResult> {
   readonly removed = new Set<bigint>();
 
   override status(): ConsensusStatus {

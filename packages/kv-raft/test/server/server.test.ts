@@ -53,6 +53,23 @@ await t.test('leases expire on the leader only, and a new leader gives them thei
   t.equal((await client.leaseTimeToLive({ id })).ttl, -1);
 });
 
+await t.test('each lease expires at its deadline, whatever the order of the grants', async (t) => {
+  const clock = new VirtualClock();
+  await using server = await startTestServer({ clock });
+  await using client = new EtcdClient({ endpoints: [server.url] });
+  await clock.advance(100);
+  await client.leaseGrant({ ttl: 30 });
+  const timers = clock.pending;
+  for (const ttl of [10, 20]) await client.leaseGrant({ ttl });
+  t.equal(clock.pending, timers, 'one timer for all');
+  for (const left of [2, 1, 0]) {
+    await clock.advance(9999);
+    t.equal([...server.machine.store.leases.values()].length, left + 1);
+    await clock.advance(1);
+    await eventually(() => [...server.machine.store.leases.values()].length === left);
+  }
+});
+
 await t.test('a late decision that a lease has expired does not end one that was renewed', async (t) => {
   const machine = new Replica(new VirtualClock()).machine;
   const other = new Replica(new VirtualClock()).machine;

@@ -1,19 +1,19 @@
 import { silentLogger, type Clock } from '@naru/component';
 import { Server, type ServerOptions } from '../../src/store-server.ts';
 import type { CommandResult, KvStateMachine } from '../../src/state-machine/state-machine.ts';
-import { SingleMemberConsensus } from './single-member-consensus.ts';
+import { FaultyConsensus } from './faulty-consensus.ts';
 
 /** A server in this process, over a cluster of one. */
 export interface TestServer extends AsyncDisposable {
   readonly url: string;
-  readonly consensus: SingleMemberConsensus<CommandResult>;
+  readonly consensus: FaultyConsensus<CommandResult>;
   readonly machine: KvStateMachine;
 }
 
 export async function startTestServer(
   options: Partial<ServerOptions> & { readonly clock?: Clock } = {},
 ): Promise<TestServer> {
-  let consensus: SingleMemberConsensus<CommandResult> | undefined;
+  let consensus: FaultyConsensus<CommandResult> | undefined;
   let machine: KvStateMachine | undefined;
   const server = await Server.start({
     listenClient: [{ host: '127.0.0.1', port: 0, tls: false }],
@@ -25,7 +25,7 @@ export async function startTestServer(
     logger: silentLogger(),
     startConsensus: async (stateMachine) => {
       machine = stateMachine;
-      consensus = new SingleMemberConsensus(stateMachine);
+      consensus = new FaultyConsensus(stateMachine);
       return consensus;
     },
     ...options,

@@ -137,8 +137,8 @@ export const plants: readonly Plant[] = [
   {
     name: 'lease-never-expires-after-a-change-of-the-leader',
     file: 'server/lease-server.ts',
-    find: 'this.#cancel = term === undefined ?',
-    replace: 'this.#cancel ??= term === undefined ?',
+    find: 'this.#term = term;',
+    replace: 'this.#term ??= term;',
     budget: 15,
   },
   {

@@ -1,16 +1,21 @@
-/** `naru backup` and `naru restore`: save the cluster's store to a snapshot file, and restore it from one. */
+/** `naru backup` and `naru restore`: save a cluster to a file, and restore it from one. */
 import { existsSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { parseFlags, UsageError, type FlagTable, type FlagValues } from '@naru/component';
-import { useOwnStore } from '../cluster-file.ts';
+import { isArchive, readArchive } from '../backups/backup-archive.ts';
+import { takeFullBackup } from '../backups/full-backup.ts';
+import { planRestore, type RestorePlan } from '../backups/restore-plan.ts';
+import { rotateBackups } from '../backups/rotate-backups.ts';
+import { resolveOptions, saveOptions } from '../cluster-file.ts';
+import { forgetMachines } from '../control-plane/machine-list.ts';
 import { claimDataDir } from '../data-dir.ts';
-import { RefusedError } from '../errors.ts';
+import { NotRunningError, RefusedError } from '../errors.ts';
 import { findCluster, findComposeCluster, refuseCompose } from '../find-cluster.ts';
 import { KEPT, restoreMembers, type MemberPaths } from '../store/restore-members.ts';
-import { takeBackup } from '../store/take-backup.ts';
+import { takeBackup, withTemporaryFile } from '../store/take-backup.ts';
 import { ControlClient } from '../supervisor/control-client.ts';
-import { describeCluster, flagValue, type ProcessSpec } from '../topology.ts';
+import { describeCluster, files, flagValue, type ProcessSpec, type Topology } from '../topology.ts';
 import { dataDirFlag, splitArguments, type Command, type CommandContext } from './command.ts';
 
 export const disableAuthFlag = {
@@ -22,6 +27,12 @@ export const disableAuthFlag = {
 } as const satisfies FlagTable;
 
 export const formatFlags = {
+  full: {
+    type: 'boolean',
+    default: false,
+    description:
+      "Write a tar archive that also has the cluster's keys and options, and so restores on an empty machine.",
+  },
   format: {
     type: 'string',
     default: 'native',
@@ -31,12 +42,25 @@ export const formatFlags = {
   ...disableAuthFlag,
 } as const satisfies FlagTable;
 
-const backupFlags = { ...formatFlags, ...dataDirFlag } as const;
+const backupFlags = {
+  ...formatFlags,
+  rotate: {
+    type: 'boolean',
+    default: false,
+    description: 'Instead of FILE, take the next scheduled backup now: write it, verify it, and prune older ones.',
+  },
+  ...dataDirFlag,
+} as const satisfies FlagTable;
 const restoreFlags = {
   'to-kv-raft': {
     type: 'boolean',
     default: false,
     description: 'Migrate a cluster from an external etcd to the built-in store.',
+  },
+  'replace-keys': {
+    type: 'boolean',
+    default: false,
+    description: 'Replace the keys and options of another cluster in the data directory with those of a full backup.',
   },
   ...disableAuthFlag,
   ...dataDirFlag,
@@ -64,8 +88,7 @@ export function refuseTerminal({ stdout }: CommandContext): void {
 function parseFileAndFlags<const T extends FlagTable>(
   table: T,
   argv: readonly string[],
-  usage: string,
-): { readonly name: string; readonly values: FlagValues<T> } {
+): { readonly words: readonly string[]; readonly values: FlagValues<T> } {
   const words: string[] = [];
   const flags: string[] = [];
   for (let i = 0; i < argv.length; i++) {
@@ -76,24 +99,52 @@ function parseFileAndFlags<const T extends FlagTable>(
       flags.push(argument, ...(type === undefined || type === 'boolean' ? [] : argv.slice(++i, i + 1)));
     }
   }
-  const values = parseFlags(table, flags);
-  const [name] = words;
-  if (name === undefined || words.length > 1) throw new UsageError(`usage: ${usage}`);
-  return { name, values };
+  return { words, values: parseFlags(table, flags) };
+}
+
+/** @throws UsageError unless there is exactly one word */
+function fileNameOf([name, ...rest]: readonly string[], usage: string): string {
+  if (name === undefined || rest.length > 0) throw new UsageError(`usage: ${usage}`);
+  return name;
 }
 
 const dataDirOf = ({ args }: ProcessSpec): string => flagValue(args, 'data-dir') ?? '';
 
+const memberDirsOf = ({ processes }: Topology): readonly string[] =>
+  processes.filter(({ role }) => role === 'kv').map(dataDirOf);
+
+async function printSize(file: string, { print }: CommandContext): Promise<void> {
+  print(`${file}: ${((await stat(file)).size / 2 ** 20).toFixed(1)} MiB`);
+}
+
+async function rotate(dataDir: string, context: CommandContext): Promise<number> {
+  await refuseCompose(dataDir, 'run `docker compose run --rm -T backup --full > FILE`');
+  if (!existsSync(join(dataDir, files.cluster))) {
+    // A node that has joined gets the more specific error.
+    await resolveOptions(dataDir, {});
+    throw new NotRunningError(`no cluster found in ${dataDir}`);
+  }
+  await printSize(await rotateBackups(await findCluster(dataDir), context), context);
+  return 0;
+}
+
 export const backupCommand: Command = {
-  summary: 'Save a snapshot of the store to a file',
-  details: `The cluster may be running or stopped. With - as FILE, the snapshot is written to stdout.
-It contains all API objects, including Secrets, but not the CA keys or the contents of volumes.`,
+  summary: 'Save the store, or the whole cluster, to a file',
+  details: `The cluster may be running or stopped. With - as FILE, the backup is written to stdout.
+It contains all API objects, including Secrets, but not the contents of volumes. Without --full, it is a
+plain snapshot of the store. A running cluster also takes full backups on a schedule; see \`naru up --help\`.`,
   usage: 'naru backup FILE [flags]',
   flags: backupFlags,
   async run(context) {
-    const { name, values } = parseFileAndFlags(backupFlags, context.argv, this.usage);
+    const { words, values } = parseFileAndFlags(backupFlags, context.argv);
     const forEtcd = parseFormat(values);
     const dataDir = resolve(context.cwd, values['data-dir']);
+    if (values.rotate) {
+      if (words.length > 0 || forEtcd !== undefined)
+        throw new UsageError('--rotate cannot be used with FILE or --format');
+      return await rotate(dataDir, context);
+    }
+    const name = fileNameOf(words, this.usage);
     const topology = await findCluster(dataDir);
     const file = name === '-' ? undefined : resolve(context.cwd, name);
     if (file === undefined) refuseTerminal(context);
@@ -102,9 +153,9 @@ It contains all API objects, including Secrets, but not the CA keys or the conte
         ? { advice: 'run `docker compose run --rm -T backup > FILE`' }
         : topology.etcd !== undefined
           ? { advice: 'etcd must be running for a backup' }
-          : { dataDirs: topology.processes.filter(({ role }) => role === 'kv').map(dataDirOf) };
-    await takeBackup({ topology, file, stopped, forEtcd }, context);
-    if (file !== undefined) context.print(`${file}: ${((await stat(file)).size / 2 ** 20).toFixed(1)} MiB`);
+          : { dataDirs: memberDirsOf(topology) };
+    await (values.full ? takeFullBackup : takeBackup)({ topology, file, stopped, forEtcd }, context);
+    if (file !== undefined) await printSize(file, context);
     return 0;
   },
 };
@@ -114,38 +165,76 @@ function pathsOf(member: ProcessSpec): MemberPaths {
   return { current, staging: `${current}.restoring`, staged: `${current}.restoring` };
 }
 
+interface Restore {
+  readonly snapshot: string;
+  /** The cluster before the restore. */
+  readonly before: Topology;
+  /** Undefined for a plain snapshot. */
+  readonly plan: RestorePlan | undefined;
+  readonly values: FlagValues<typeof restoreFlags>;
+}
+
+async function restore({ snapshot, before, plan, values }: Restore, context: CommandContext): Promise<void> {
+  const { options } = plan ?? before;
+  const { dataDir, etcd } = options;
+  const keepsEtcd = etcd !== undefined && !values['to-kv-raft'];
+  if (keepsEtcd && plan?.adoptsOptions !== true)
+    throw new RefusedError(
+      "this cluster uses an external etcd; restore it with etcd's `snapshot restore`, or pass --to-kv-raft to migrate to the built-in store",
+    );
+  // The restored store has members on this machine only.
+  const topology = describeCluster({ ...options, machines: undefined, etcd: keepsEtcd ? etcd : undefined });
+  const prepare = await claimDataDir(dataDir, 'cluster');
+  const finish = async (): Promise<void> => {
+    await plan?.install();
+    await forgetMachines(dataDir);
+    if (plan?.adoptsOptions === true || etcd !== undefined) await saveOptions(topology.options);
+  };
+  const retired = memberDirsOf(before);
+  const hadData = retired.some((each) => existsSync(each));
+  if (keepsEtcd) {
+    await prepare();
+    await finish();
+    context.print(
+      `restored the keys and options, but not the objects in etcd (${etcd.servers.join(', ')}). If those are lost, ` +
+        "pass the archive's snapshot.db to etcd's `snapshot restore`, or run this command again with --to-kv-raft.",
+    );
+  } else {
+    const flags = [`--disable-auth=${values['disable-auth']}`];
+    await restoreMembers({ file: snapshot, topology, pathsOf, flags, retired, prepare, finish }, context);
+    const kept = hadData ? `; the previous data is in ${join(dataDir, `kv-*.${KEPT}`)}` : '';
+    context.print(`restored${kept}. Start the cluster with \`naru up\`.`);
+    if (etcd !== undefined) context.print('The cluster now uses the built-in store. The data in etcd was not changed.');
+  }
+  for (const note of plan?.notes ?? []) context.remark(note);
+  if ((before.options.machines?.others.length ?? 0) > 0)
+    context.remark('This is now the only control-plane machine. Run `naru reset` on the others, and join them again.');
+}
+
 export const restoreCommand: Command = {
-  summary: 'Restore the store from a snapshot',
-  details: `The cluster must be stopped. FILE is a snapshot from \`naru backup\` or from etcd.
+  summary: 'Restore a cluster from a backup',
+  details: `The cluster must be stopped. FILE is a full backup, or a snapshot from \`naru backup\` or from etcd.
+A full backup also restores the keys and options, so the data directory may be empty.
 The previous data is kept in the data directory as kv-*.before-restore.`,
   usage: 'naru restore FILE [flags]',
   flags: restoreFlags,
   async run(context) {
-    const { name, values } = parseFileAndFlags(restoreFlags, context.argv, this.usage);
+    const { words, values } = parseFileAndFlags(restoreFlags, context.argv);
     const dataDir = resolve(context.cwd, values['data-dir']);
-    const file = resolve(context.cwd, name);
+    const file = resolve(context.cwd, fileNameOf(words, this.usage));
+    const replacesKeys = values['replace-keys'];
     await refuseCompose(dataDir, 'run `docker compose down`, then `docker compose run --rm -T restore < FILE`');
-    const { options } = await findCluster(dataDir);
+    const before = await findCluster(dataDir);
     if (!existsSync(file)) throw new UsageError(`backup file ${file} does not exist`);
-    if (options.etcd !== undefined && !values['to-kv-raft'])
-      throw new RefusedError(
-        "this cluster uses an external etcd; restore it with etcd's `snapshot restore`, or pass --to-kv-raft to migrate to the built-in store",
-      );
     if (await new ControlClient(dataDir).isRunning())
       throw new RefusedError('the cluster is running; stop it with `naru down` first');
-    const topology = describeCluster({ ...options, etcd: undefined });
-    const finish = async (): Promise<void> => {
-      if (options.etcd !== undefined) await useOwnStore(dataDir);
-    };
-    const flags = [`--disable-auth=${values['disable-auth']}`];
-    const recordClaim = await claimDataDir(dataDir, 'cluster');
-    await recordClaim();
-    await restoreMembers({ file, topology, pathsOf, flags, finish }, context);
-    context.print(
-      `restored; the previous data is in ${join(dataDir, `kv-*.${KEPT}`)}. Start the cluster with \`naru up\`.`,
-    );
-    if (options.etcd !== undefined)
-      context.print('The cluster now uses the built-in store. The data in etcd was not changed.');
+    if (await isArchive(file))
+      await withTemporaryFile(context, async (snapshot) => {
+        const plan = await planRestore(await readArchive(file, snapshot), { dataDir, replacesKeys });
+        await restore({ snapshot, before, plan, values }, context);
+      });
+    else if (replacesKeys) throw new UsageError(`--replace-keys requires a full backup, and ${file} is not one`);
+    else await restore({ snapshot: file, before, plan: undefined, values }, context);
     return 0;
   },
 };

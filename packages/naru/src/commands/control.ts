@@ -18,6 +18,7 @@ import { componentCommand } from '../supervisor/component-command.ts';
 import { ControlClient } from '../supervisor/control-client.ts';
 import type { ControlAction } from '../supervisor/control-server.ts';
 import { processStartTime } from '../supervisor/process-table.ts';
+import { findUnit } from '../systemd/installed-unit.ts';
 import { describeCluster, files, type ProcessSpec } from '../topology.ts';
 import { dataDirFlag, parseWords, splitArguments, type Command, type CommandContext } from './command.ts';
 import { followStopLimits } from './stop-limits.ts';
@@ -58,6 +59,16 @@ async function stopSupervisor(
     await delay(POLL_MS);
   }
   return errors;
+}
+
+/** Stops the data directory's systemd unit, which would otherwise restart a supervisor that failed. @returns whether it was active */
+export async function stopUnit(dataDir: string, { env, remark }: CommandContext): Promise<boolean> {
+  try {
+    return (await (await findUnit(dataDir, env))?.stop()) === true;
+  } catch (error) {
+    remark(`warning: ${(error as Error).message}`);
+    return false;
+  }
 }
 
 interface Installation {
@@ -116,6 +127,7 @@ async function stopInstallation(
 ): Promise<readonly string[] | undefined> {
   const client = new ControlClient(dataDir);
   const ofSupervisor = (await client.isRunning()) ? await stopSupervisor(client, graceMs, context) : undefined;
+  const wasUnitActive = await stopUnit(dataDir, context);
   if (isOutsideNamespaces(await lastGoodOptions(dataDir), context.env)) {
     const ofNamespaces = await stopNamespaces(dataDir, graceMs, context);
     return ofNamespaces === undefined ? ofSupervisor : [...(ofSupervisor ?? []), ...ofNamespaces];
@@ -133,7 +145,7 @@ async function stopInstallation(
     // If this data directory is a copy, a kubelet root directory outside it may still be in use by the original cluster.
     const own = mounted.filter((each) => hasReleased || each.startsWith(`${dataDir}/`));
     for (const each of own) unmountBelow(each);
-    return hasReleased || own.length > 0 ? [] : undefined;
+    return wasUnitActive || hasReleased || own.length > 0 ? [] : undefined;
   } catch (error) {
     return [...(ofPods ?? []), (error as Error).message.trim()];
   }

@@ -1,93 +1,64 @@
-import { createSocket } from 'node:dgram';
-import { once } from 'node:events';
-import { lookup } from 'node:dns/promises';
 import { existsSync } from 'node:fs';
-import { isIPv4 } from 'node:net';
-import { hostname } from 'node:os';
 import { join, resolve } from 'node:path';
-import { createLogger, parseFlags, UsageError, type FlagTable, type FlagValues } from '@naru/component';
+import { createLogger, parseFlags, UsageError } from '@naru/component';
 import { claimDataDir } from '../data-dir.ts';
-import { checkHostRuntime, chooseHostRuntime, hostRuntimeFlags } from '../host-runtime/host-runtime-flags.ts';
+import { checkHostRuntime, chooseHostRuntime } from '../host-runtime/host-runtime-flags.ts';
 import { hostRuntimeNotice } from '../host-runtime/host-runtime.ts';
 import { checkIdentityFiles } from '../joining/identity-check.ts';
 import { describeJoinedNode, runFolderOf, type JoinedNode, type JoinOptions } from '../joining/joined-node.ts';
+import { NodeClient } from '../joining/node-client.ts';
 import { NodeProbe } from '../joining/node-probe.ts';
 import { readJoinOptions, saveJoinOptions } from '../joining/node-file.ts';
+import { awaitServer } from '../joining/server-outage.ts';
+import { knownServers, ServerTracker } from '../joining/server-tracker.ts';
+import { addressOf, sourceAddressFor } from '../joining/source-address.ts';
 import { requireContainers } from '../machine/container-runtimes.ts';
 import { JoinedMachine } from '../machine/joined-machine.ts';
 import { refuseOtherOwner } from '../machine/machine-claim.ts';
 import { describePortConflict } from '../machine/port-conflict.ts';
-import { parseRegistryFlags, registryFlags } from '../registries/registry-flags.ts';
+import { monitoredWorker } from '../monitoring/monitored-machine.ts';
+import { parseRegistryFlags } from '../registries/registry-flags.ts';
 import { componentCommand } from '../supervisor/component-command.ts';
 import { ControlClient } from '../supervisor/control-client.ts';
-import { killLeftovers } from '../supervisor/process-table.ts';
 import { files } from '../topology.ts';
-import {
-  checkExtraConfig,
-  dataDirFlag,
-  extraConfigFlag,
-  splitArguments,
-  type Command,
-  type CommandContext,
-} from './command.ts';
-import { supervise, superviseInBackground, commandLine } from './supervise.ts';
+import { splitArguments, type Command, type CommandContext } from './command.ts';
+import { joinAsControlPlane } from './join-control-plane.ts';
+import { checkServer, chosen, joinFlags, nodeNameOf, type JoinFlags } from './join-flags.ts';
+import { keepsLeftovers, supervise, superviseInBackground, commandLine } from './supervise.ts';
 
-const joinFlags = {
-  ...dataDirFlag,
-  token: { type: 'string', description: 'Bootstrap token, as printed by `naru token create`.' },
-  'ca-hash': {
-    type: 'string',
-    description: "Hash of the cluster CA's public key, as sha256:HEX. It authenticates the API server.",
-  },
-  'node-name': { type: 'string', description: 'Name of the Node. (default the hostname)' },
-  'node-ip': {
-    type: 'string',
-    description: 'IPv4 address of the node. (default the source address of the route to SERVER)',
-  },
-  'node-labels': { type: 'list', description: 'Labels of the Node, as KEY=VALUE.' },
-  ...hostRuntimeFlags,
-  ...registryFlags,
-  ...extraConfigFlag,
-  detach: { type: 'boolean', default: false, description: 'Run in the background, and return when the node is ready.' },
-  timeout: { type: 'duration', default: 120_000, description: 'How long to wait for the node to become ready.' },
-} as const satisfies FlagTable;
-
-type JoinFlags = FlagValues<typeof joinFlags>;
 type RuntimeOptions = Pick<JoinOptions, 'registries' | 'hostRuntime'>;
 
-const nodeNameOf = (values: JoinFlags): string => (values['node-name'] ?? hostname()).toLowerCase();
+/** The source address of the route to the first known API server that has one; otherwise the node's previous address. */
+async function detectNodeIp({ dataDir, server, nodeIp }: JoinOptions): Promise<string> {
+  for (const each of [server, ...(await knownServers(dataDir))]) {
+    const found = await addressOf(each)
+      .then(sourceAddressFor)
+      .catch(() => undefined);
+    if (found !== undefined) return found;
+  }
+  return nodeIp;
+}
 
-/** The local source address of the route to `address`. */
-async function sourceAddressFor(address: string): Promise<string> {
-  const socket = createSocket('udp4');
+/** The gateway to the first machine's nodes; undefined if it is known only by a name that no longer resolves. */
+async function gatewayOf({ network, server }: JoinOptions, { print }: CommandContext): Promise<string | undefined> {
   try {
-    // Connecting a UDP socket sends no packet; it only makes the kernel select a route.
-    socket.connect(9, address);
-    await once(socket, 'connect');
-    return socket.address().address;
-  } finally {
-    socket.close();
+    return network.nodeGateway ?? (await addressOf(server));
+  } catch (error) {
+    print(`${(error as Error).message}; the nodes on that machine are unreachable until this node restarts`);
+    return undefined;
   }
 }
 
-/** Resolves the API server's URL to an IPv4 address. @throws UsageError */
-async function addressOf(server: string): Promise<string> {
-  const { hostname: host } = new URL(server);
-  if (isIPv4(host)) return host;
-  const found = await lookup(host, 4).catch(() => undefined);
-  if (found === undefined) throw new UsageError(`${server}: failed to resolve ${host} to an IPv4 address`);
-  return found.address;
-}
-
-/** The options that flags can change at each start. @throws UsageError */
-function chosen({ 'node-ip': nodeIp, 'node-labels': labels, 'extra-config': extraConfig }: JoinFlags) {
-  if (nodeIp !== undefined && !isIPv4(nodeIp))
-    throw new UsageError(`invalid argument ${JSON.stringify(nodeIp)} for "--node-ip" flag: must be an IPv4 address`);
-  checkExtraConfig(extraConfig);
-  return {
-    ...(nodeIp === undefined ? {} : { nodeIp, findsIp: false }),
-    ...(labels === undefined ? {} : { labels }),
-    ...(extraConfig === undefined ? {} : { extraConfig }),
+/** A node that has credentials keeps running for as long as an outage of the API servers explains why it is not ready. */
+function waitsOutOutage(tracker: ServerTracker, options: JoinOptions, context: CommandContext): () => Promise<boolean> {
+  const { dataDir, server, nodeName } = options;
+  return async () => {
+    const outage = await tracker.takeOutage();
+    if (outage === undefined) return false;
+    const servers = new Set([server, ...(await knownServers(dataDir))]);
+    context.print(`no API server answered (${[...servers].join(', ')}): ${outage}`);
+    context.print(`${nodeName} keeps running and retrying. To stop it: ${commandLine('down', dataDir, context)}`);
+    return true;
   };
 }
 
@@ -97,13 +68,14 @@ async function joinCluster(
   server: string,
   values: JoinFlags,
   { registries, hostRuntime }: RuntimeOptions,
+  context: CommandContext,
 ): Promise<JoinOptions> {
   const { token, 'ca-hash': caHash } = values;
-  if (!/^https:\/\/[^/]+$/u.test(server) || !URL.canParse(server))
-    throw new UsageError(`invalid server URL ${JSON.stringify(server)}: must be https://ADDRESS:PORT`);
+  checkServer(server);
   if (token === undefined || caHash === undefined) throw new UsageError('required flags: --token and --ca-hash');
   const choice = chosen(values);
   const recordClaim = await claimDataDir(dataDir, 'joined-node');
+  await awaitServer(server, values.timeout, context);
   // Loaded lazily, because only the first join needs discovery.
   const { discover } = await import('../joining/discovery.ts');
   const cluster = await discover({ server, token, caHash }, dataDir);
@@ -132,7 +104,7 @@ async function joinAgain(
 ): Promise<JoinOptions> {
   await checkIdentityFiles(before);
   const options = { ...before, ...chosen(values), hostRuntime, registries: { ...before.registries, ...registries } };
-  const nodeIp = options.findsIp === true ? await sourceAddressFor(await addressOf(options.server)) : options.nodeIp;
+  const nodeIp = options.findsIp === true ? await detectNodeIp(options) : options.nodeIp;
   await saveJoinOptions({ ...options, nodeIp });
   return { ...options, nodeIp };
 }
@@ -143,10 +115,14 @@ async function superviseHere(node: JoinedNode, values: JoinFlags, context: Comma
   const stop = new AbortController();
   context.signal.addEventListener('abort', () => stop.abort(), { once: true });
   const kubeProxy = (await componentCommand(context.print))('kube-proxy');
-  const machine = { gateway: await addressOf(server), kubeProxy, env: context.env, print: context.print };
+  const gateway = await gatewayOf(options, context);
+  const machine = { gateway, kubeProxy, env: context.env, print: context.print };
   await using _machine = await JoinedMachine.prepare(node, machine);
-  await using probe = new NodeProbe(node);
+  await using client = new NodeClient(dataDir);
+  const probe = new NodeProbe(node, client);
   const logger = createLogger({ name: 'naru', level: 'warn' });
+  await using tracker = new ServerTracker({ client, save: { dataDir, logger } });
+  const keepsWaiting = waitsOutOutage(tracker, options, context);
   const onReady = async (): Promise<undefined> => {
     context.print(
       `${nodeName} has joined ${server}. Ctrl-C stops the node; \`${commandLine('join', dataDir, context)}\` starts it again.`,
@@ -154,7 +130,17 @@ async function superviseHere(node: JoinedNode, values: JoinFlags, context: Comma
     return await Promise.resolve(undefined);
   };
   return await supervise(
-    { dataDir, optionsFile: files.joinedNode, processes, probe, timeoutMs: values.timeout, logger, onReady },
+    {
+      dataDir,
+      optionsFile: files.joinedNode,
+      processes,
+      probe,
+      monitored: monitoredWorker(node),
+      timeoutMs: values.timeout,
+      keepsWaiting,
+      logger,
+      onReady,
+    },
     context,
     stop,
   );
@@ -166,11 +152,18 @@ async function joinMachine(context: CommandContext): Promise<number> {
   const [server] = words;
   const dataDir = resolve(context.cwd, values['data-dir']);
   const joined = await readJoinOptions(dataDir);
-  if (words.length > 1 || (server === undefined && joined === undefined))
+  const hasCluster = existsSync(join(dataDir, files.cluster));
+  if (words.length > 1 || (server === undefined && joined === undefined && !hasCluster))
     throw new UsageError(`usage: ${joinCommand.usage}`);
-  if (existsSync(join(dataDir, files.cluster)))
-    throw new UsageError(`--data-dir: ${dataDir} already contains a cluster; choose another directory`);
-  if (joined !== undefined && server !== undefined && joined.server !== server)
+  if (values['control-plane'] && joined !== undefined)
+    throw new UsageError(`--control-plane: ${dataDir} holds a node that has joined; run \`naru reset\` first`);
+  if (values['control-plane'] || hasCluster) return await joinAsControlPlane(dataDir, server, values, context);
+  if (values['certificate-key'] !== undefined) throw new UsageError('--certificate-key requires --control-plane');
+  if (
+    joined !== undefined &&
+    server !== undefined &&
+    ![joined.server, ...(await knownServers(dataDir))].includes(server)
+  )
     throw new UsageError(
       `--data-dir: the node in ${dataDir} has already joined ${joined.server}; run \`naru reset\` before joining another cluster`,
     );
@@ -193,13 +186,12 @@ async function joinMachine(context: CommandContext): Promise<number> {
   };
   const options =
     again === undefined
-      ? await joinCluster(dataDir, server ?? '', values, runtime)
+      ? await joinCluster(dataDir, server ?? '', values, runtime, context)
       : await joinAgain(again, values, runtime);
   const node = describeJoinedNode(options);
   refuseOtherOwner({ runFolder: node.runFolder, dataDir });
-  const leftovers = await killLeftovers(join(dataDir, files.processes));
-  if (leftovers.length > 0) context.print(`killed processes left over from a previous run: ${leftovers.join(', ')}`);
-  const taken = await describePortConflict(node.processes, 0);
+  const adopts = await keepsLeftovers(dataDir, values, context);
+  const taken = adopts ? undefined : await describePortConflict(node.processes, 0);
   if (taken !== undefined) {
     context.print(taken);
     return 1;
@@ -208,7 +200,10 @@ async function joinMachine(context: CommandContext): Promise<number> {
   if (options.hostRuntime !== undefined)
     for (const line of hostRuntimeNotice(options.hostRuntime, runFolder)) context.print(line);
   if (!values.detach) return await superviseHere(node, values, context);
-  const supervised = { command: ['join'], dataDir, processes: node.processes, timeoutMs: values.timeout };
+  await using client = new NodeClient(dataDir);
+  await using tracker = new ServerTracker({ client });
+  const keepsWaiting = waitsOutOutage(tracker, options, context);
+  const supervised = { command: ['join'], keepsWaiting, dataDir, processes: node.processes, timeoutMs: values.timeout };
   if ((await superviseInBackground(supervised, context)) === undefined) return 1;
   context.print(
     `${options.nodeName} has joined ${options.server}. To stop the node: ${commandLine('down', dataDir, context)}`,
@@ -217,11 +212,12 @@ async function joinMachine(context: CommandContext): Promise<number> {
 }
 
 export const joinCommand: Command = {
-  summary: 'Join this host to a cluster as a node',
+  summary: 'Join this host to a cluster as a node, or as a control-plane machine',
   details: `SERVER is the URL of the API server. Run \`naru token create\` on the control-plane host to get the full
 command. The node runs containers, so it requires root and the CNI plugins. It starts its own containerd,
 with runc, unless --container-runtime-endpoint names a runtime that the host already runs.
-Without SERVER, the command starts the node that has already joined from this data directory.`,
+With --control-plane, the host is a node and also part of the control plane.
+Without SERVER, the command starts the machine that has already joined from this data directory.`,
   usage: 'naru join [SERVER] [flags]',
   flags: joinFlags,
   supervises: true,

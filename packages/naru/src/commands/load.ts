@@ -37,12 +37,17 @@ async function findTargets(dataDir: string): Promise<readonly Target[]> {
     refuseOtherOwner({ runFolder, dataDir });
     return [localTarget({ name: joined.nodeName, runFolder })];
   }
-  const { containers, options } = await findCluster(dataDir);
+  const { containers, hostNode, options } = await findCluster(dataDir);
   if (containers !== undefined && options.rootless !== undefined) {
     const root = await clusterRoot(dataDir);
     return containers.nodes.map(({ name, runFolder }) => localTarget({ name, runFolder: root + runFolder }));
   }
-  if (options.hostRuntime !== undefined) return [{ name: nodeName(1), load: importerOf(options.hostRuntime) }];
+  const hostName = options.machine?.name ?? nodeName(1);
+  if (options.hostRuntime !== undefined) return [{ name: hostName, load: importerOf(options.hostRuntime) }];
+  if (hostNode !== undefined) {
+    refuseOtherOwner({ runFolder: hostNode.runFolder, dataDir });
+    return [localTarget({ name: hostName, runFolder: hostNode.runFolder })];
+  }
   if (containers !== undefined) {
     refuseOtherOwner({ runFolder: containers.runFolder, dataDir });
     return containers.nodes.map(localTarget);

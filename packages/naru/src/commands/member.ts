@@ -1,7 +1,11 @@
-/** `naru member list` and `naru member replace`. */
+/** `naru member list`, `replace` and `remove`. */
 import { resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseFlags, UsageError, type FlagTable } from '@naru/component';
+import { adminClient } from '../control-plane/admin-client.ts';
+import { MachineRegistry } from '../control-plane/machine-registry.ts';
+import { removeMembers } from '../control-plane/remove-members.ts';
+import { replaceRemotely } from '../control-plane/replace-remotely.ts';
 import { NotRunningError, RefusedError } from '../errors.ts';
 import { findCluster, findComposeCluster } from '../find-cluster.ts';
 import { entryOf, findObstacle } from '../store/replacement-plan.ts';
@@ -17,7 +21,7 @@ import { storeCommands } from './store-commands.ts';
 
 const memberFlags = {
   ...dataDirFlag,
-  timeout: { type: 'duration', default: 120_000, description: 'How long `replace` waits for the new member.' },
+  timeout: { type: 'duration', default: 120_000, description: 'How long `replace` and `remove` wait for the store.' },
 } as const satisfies FlagTable;
 
 const POLL_MS = 200;
@@ -39,24 +43,30 @@ async function list(topology: Topology, admin: StoreAdmin, context: CommandConte
     }));
   const rows = members.map((entry) => {
     const status = statuses.find(({ id }) => id === entry.id);
-    const name = topology.members.find((each) => entryOf(each, members) === entry)?.name ?? (entry.name || '-');
+    const name = topology.allMembers.find((each) => entryOf(each, members) === entry)?.name ?? (entry.name || '-');
     const isAsked =
       topology.etcd === undefined || entry.clientUrls.some((url) => topology.storeEndpoints.includes(url));
     const silent = entry.name === '' ? 'unstarted' : isAsked ? 'down' : 'unknown';
     const state = status === undefined ? silent : describeStatus(status);
     return [name, entry.id.toString(16), entry.isLearner ? 'learner' : 'voter', entry.peerUrls.join(), state];
   });
-  const removed = topology.members.filter((each) => entryOf(each, members) === undefined);
+  const removed = topology.allMembers.filter((each) => entryOf(each, members) === undefined);
   rows.push(...removed.map(({ name, peerUrl }) => [name, '-', '-', peerUrl, 'removed']));
   const sorted = rows.toSorted(([a = ''], [b = '']) => a.localeCompare(b));
-  for (const line of formatTable([['NAME', 'ID', 'ROLE', 'PEER URL', 'STATE'], ...sorted])) context.print(line);
+  const table = [['NAME', 'ID', 'ROLE', 'PEER URL', 'STATE'], ...sorted];
+  const { machines } = topology.options;
+  const all = machines === undefined || topology.etcd !== undefined ? [] : [machines.self, ...machines.others];
+  const machineOf = (name: string): string =>
+    all.find((machine) => machine.members.some((each) => each.name === name))?.name ?? '-';
+  const withMachines = table.map(([name = '', ...rest], i) => [name, i === 0 ? 'MACHINE' : machineOf(name), ...rest]);
+  for (const line of formatTable(all.length === 0 ? table : withMachines)) context.print(line);
   return 0;
 }
 
 /** Returns the store's state once it is safe to replace the named members. @throws RefusedError if it stays unsafe */
 async function safeState(
   names: readonly string[],
-  { members }: Topology,
+  { allMembers: members }: Topology,
   admin: StoreAdmin,
   commands: StoreCommands,
 ): Promise<StoreState> {
@@ -104,29 +114,53 @@ async function waitForReplacements(
   }
 }
 
+async function remove(
+  names: readonly string[],
+  topology: Topology,
+  options: { readonly admin: StoreAdmin; readonly timeoutMs: number },
+  { print, signal }: CommandContext,
+): Promise<number> {
+  if (topology.options.machines === undefined)
+    throw new UsageError('the control plane has only this machine; to repair a member, use `naru member replace`');
+  await using client = await adminClient(topology.options.dataDir, topology.server);
+  const admin = topology.etcd === undefined ? options.admin : undefined;
+  const gone = await removeMembers(names, { ...options, admin, registry: new MachineRegistry(client), signal });
+  print(`removed ${listNames(names)}`);
+  for (const { name } of gone)
+    print(
+      `${name} is no longer a control-plane machine. If it still runs, run \`naru reset\` on it; then delete its nodes with kubectl.`,
+    );
+  return 0;
+}
+
 export const memberCommand: Command = {
-  summary: 'List or replace store members',
+  summary: 'List, replace or remove store members',
   details: `Subcommands:
   list             Show each member's ID, role, peer URL and state
   replace NAME...  Replace members, such as kv-2, whose data is lost or damaged
+  remove NAME...   Remove control-plane machines, by the name of the machine or of its member
 
 A replacement removes the member, adds an empty learner in its place, and promotes the learner when it has
-caught up. It requires a quorum, and all other members must be healthy.`,
-  usage: 'naru member (list | replace NAME...) [flags]',
+caught up. It requires a quorum, and all other members must be healthy. A removal is refused if the
+healthy members that remain would not be a quorum. Both work from any control-plane machine.`,
+  usage: 'naru member (list | replace NAME... | remove NAME...) [flags]',
   flags: memberFlags,
   async run(context) {
     const { words, flags } = splitArguments(context.argv);
     const values = parseFlags(memberFlags, flags);
     const [action, ...rest] = words;
     const names = [...new Set(rest)];
-    if (action !== (names.length === 0 ? 'list' : 'replace')) throw new UsageError(`usage: ${this.usage}`);
+    if (!(names.length === 0 ? ['list'] : ['replace', 'remove']).includes(action ?? ''))
+      throw new UsageError(`usage: ${this.usage}`);
     const dataDir = resolve(context.cwd, values['data-dir']);
     const topology = await findCluster(dataDir);
     await using probe = await HealthProbe.open(topology);
     if (action === 'list') return await list(topology, probe.store, context);
+    const timeoutMs = values.timeout;
+    if (action === 'remove') return await remove(names, topology, { admin: probe.store, timeoutMs }, context);
     if (topology.etcd !== undefined)
       throw new UsageError('this cluster uses an external etcd; replace its members with `etcdctl member`');
-    const known = topology.members.map(({ name }) => name);
+    const known = topology.allMembers.map(({ name }) => name);
     const unknown = names.find((name) => !known.includes(name));
     if (unknown !== undefined)
       throw new UsageError(`unknown store member ${unknown}; the members are ${listNames(known)}`);
@@ -140,11 +174,10 @@ caught up. It requires a quorum, and all other members must be healthy.`,
         `replacing ${member.name}; its old data, if any, is kept in its directory as member.replaced-${requestedAt}`,
       );
     }
-    await waitForReplacements(names, record, {
-      print: context.print,
-      signal: context.signal,
-      timeoutMs: values.timeout,
-    });
+    const waiting = { print: context.print, signal: context.signal, timeoutMs };
+    await waitForReplacements(names, record, waiting);
+    for (const member of topology.remoteMembers?.filter(({ name }) => names.includes(name)) ?? [])
+      await replaceRemotely(member, topology, probe.store, waiting);
     context.print(`replaced ${listNames(names)}`);
     return 0;
   },

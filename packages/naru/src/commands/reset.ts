@@ -1,14 +1,20 @@
 import { lstat, realpath, rmdir } from 'node:fs/promises';
+import { join, relative } from 'node:path';
 import { UsageError } from '@naru/component';
+import { backupSettings, type BackupOptions } from '../backups/backup-options.ts';
+import { listBackups } from '../backups/rotate-backups.ts';
 import { lastGoodOptions } from '../cluster-file.ts';
+import { leaveControlPlane } from '../control-plane/leave-control-plane.ts';
 import { emptyDataDir, readOwnership } from '../data-dir.ts';
 import { RefusedError } from '../errors.ts';
 import { refuseCompose } from '../find-cluster.ts';
 import { removeFromHostRuntime } from '../host-runtime/node-resources.ts';
 import { findClusterProcesses, isInNamespaces } from '../rootless/namespace-processes.ts';
 import { resetInUserNamespace } from '../rootless/rootlesskit.ts';
+import { findUnit } from '../systemd/installed-unit.ts';
 import { dataDirFlag, parseWords, type Command, type CommandContext } from './command.ts';
-import { findInstallation, stopAll } from './control.ts';
+import { findInstallation, stopAll, stopUnit } from './control.ts';
+import { commandLine } from './supervise.ts';
 
 const LISTED_MAX = 20;
 
@@ -21,12 +27,39 @@ async function removeIfUnused(dataDir: string, cwd: string): Promise<boolean> {
   );
 }
 
+/** Without its data, a unit is skipped at boot, so a failure to remove it does not fail the reset. */
+async function removeUnit(dataDir: string, { env, print, remark }: CommandContext): Promise<void> {
+  const unit = await findUnit(dataDir, env);
+  await unit?.remove().then(
+    () => print(`removed ${unit.file}`),
+    (error: Error) => remark(`warning: ${error.message}`),
+  );
+}
+
+/** The scheduled backups in the default directory and in --backup-dir. */
+async function findBackups(
+  dataDir: string,
+  backups: BackupOptions | undefined,
+): Promise<readonly { readonly dir: string; readonly names: readonly string[] }[]> {
+  const dirs = new Set([backupSettings({ dataDir }).dir, backupSettings({ dataDir, backups }).dir]);
+  const found = await Promise.all(Array.from(dirs, async (dir) => ({ dir, names: await listBackups(dir) })));
+  return found.filter(({ names }) => names.length > 0);
+}
+
 async function reset(dataDir: string, context: CommandContext): Promise<void> {
   const ownership = await readOwnership(dataDir);
-  if (ownership === undefined) return context.print(`nothing to delete: no cluster found in ${dataDir}`);
+  if (ownership === undefined) {
+    await stopUnit(dataDir, context);
+    await removeUnit(dataDir, context);
+    return context.print(`nothing to delete: no cluster found in ${dataDir}`);
+  }
+  await leaveControlPlane(dataDir, context);
   // In a user namespace, this command only deletes: the one that started it has stopped the cluster.
-  if (!isInNamespaces(context.env)) await stopAll(dataDir, context);
-  const { etcd, rootless } = (await lastGoodOptions(dataDir)) ?? {};
+  if (!isInNamespaces(context.env)) {
+    await stopAll(dataDir, context);
+    await removeUnit(dataDir, context);
+  }
+  const { etcd, rootless, backups } = (await lastGoodOptions(dataDir)) ?? {};
   if (rootless === undefined) {
     const installation = await findInstallation(dataDir, context);
     await installation?.release();
@@ -34,21 +67,30 @@ async function reset(dataDir: string, context: CommandContext): Promise<void> {
   } else if (process.getuid?.() !== 0) return await resetInUserNamespace(dataDir, context);
   else if (!isInNamespaces(context.env) && (await findClusterProcesses(dataDir)).length > 0)
     throw new Error('the cluster is still running');
-  const left = await emptyDataDir(dataDir, ownership);
+  const remaining = await emptyDataDir(dataDir, ownership);
+  const kept = await findBackups(dataDir, backups);
+  const left = remaining.filter((path) => !kept.some(({ dir }) => path.startsWith(`${relative(dataDir, dir)}/`)));
   if (left.length > 0) {
     context.print(`deleted naru's files in ${dataDir}; kept these, which naru did not create:`);
     for (const path of left.slice(0, LISTED_MAX)) context.print(`  ${path}`);
     if (left.length > LISTED_MAX) context.print(`  and ${left.length - LISTED_MAX} more`);
-  } else if (await removeIfUnused(dataDir, context.cwd)) context.print(`deleted ${dataDir}`);
+  } else if (remaining.length > 0) context.print(`deleted the cluster in ${dataDir}`);
+  else if (await removeIfUnused(dataDir, context.cwd)) context.print(`deleted ${dataDir}`);
   else context.print(`deleted everything in ${dataDir}; kept the empty directory`);
+  for (const { dir, names } of kept)
+    context.print(
+      `kept the backups in ${dir}; they contain the cluster's keys and Secrets. To restore the latest:\n` +
+        `  ${commandLine(`restore ${join(dir, names.at(-1) ?? '')}`, dataDir, context)}`,
+    );
   if (etcd !== undefined) context.print(`the cluster's objects remain in etcd (${etcd.servers.join(', ')})`);
 }
 
 export const resetCommand: Command = {
   summary: 'Stop a cluster or a joined node, and delete its data',
-  details: `Deletes the store's data, certificates, logs, images and local volumes without asking for confirmation.
-Files in the data directory that naru did not create are kept, and so are objects in an external etcd
-and the images in a runtime of the host.`,
+  details: `Deletes the store's data, certificates, logs, images, local volumes and systemd unit without confirmation.
+Scheduled backups and files that naru did not create are kept, and so are objects in an external etcd
+and the images in a runtime of the host. A running control-plane machine first leaves the control plane.
+With --runtime docker, the backups are deleted with the cluster's volume.`,
   usage: 'naru reset [flags]',
   flags: dataDirFlag,
   async run(context) {

@@ -1,6 +1,6 @@
 import { allowPortCommand } from '@naru/node';
+import { describeHostNode } from '../host-runtime/host-node.ts';
 import { hostRuntimeNotice } from '../host-runtime/host-runtime.ts';
-import { containerNetwork } from '../machine/container-network.ts';
 import type { ClusterOptions } from '../topology.ts';
 
 /** The port of kube-dns, the lowest among the built-in Services. */
@@ -15,14 +15,21 @@ interface Machine {
 
 /** The lines of the start banner that name the runtime and its limits on this machine. */
 export function runtimeNotice(
-  { runtime, egress, rootless, hostRuntime, portBase = 0 }: Pick<ClusterOptions, 'runtime'> & Partial<ClusterOptions>,
+  {
+    runtime,
+    egress,
+    rootless,
+    hostRuntime,
+    machine,
+    portBase = 0,
+  }: Pick<ClusterOptions, 'runtime'> & Partial<ClusterOptions>,
   { lowestPort, imageCommand }: Machine,
 ): readonly string[] {
   const forImages = `To run images, stop this cluster and run: ${imageCommand}`;
   switch (runtime) {
     case 'containerd':
       return [
-        egress === true
+        egress === true || machine !== undefined
           ? 'Runtime: containerd. Nodes pull images from registries.'
           : 'Runtime: containerd. Import images with `naru load`, or restart with --egress to pull from registries.',
         ...rootlessNotice(rootless),
@@ -30,7 +37,7 @@ export function runtimeNotice(
     case 'remote':
       return hostRuntime === undefined
         ? []
-        : hostRuntimeNotice(hostRuntime, containerNetwork({ portBase, nodes: 0 }).runFolder);
+        : hostRuntimeNotice(hostRuntime, describeHostNode({ dataDir: '', portBase, machine }).runFolder);
     case 'hollow':
       return ['Runtime: hollow. Pods are reported as Running, but nothing is executed.', forImages];
     case 'process':

@@ -12,6 +12,7 @@ import { StoreRecord } from '../store/store-record.ts';
 import { toArgs, type Topology } from '../topology.ts';
 import type { Command, CommandContext } from './command.ts';
 import { pkiCommand } from './pki.ts';
+import { installFlags, unitCommands } from './service-unit.ts';
 
 /** Where docker-compose.yml mounts the volume `pki`. */
 const DATA_DIR = '/naru';
@@ -35,20 +36,32 @@ async function runPki(topology: Topology, context: CommandContext): Promise<numb
 }
 
 export const serviceCommand: Command = {
-  summary: 'Run a Docker Compose service (the entrypoint of its container)',
-  details: `NAME is a service in docker-compose.yml, such as kv-1 or apiserver, or \`node\` for a node.
-Flags, and those in the environment variable FLAGS, are passed on to the component.`,
-  usage: 'naru service NAME [flags]',
-  flags: {},
+  summary: 'Start a cluster or a joined node at boot, as a systemd unit',
+  details: `  install    Write and enable the unit, and start it unless the cluster is already running
+  uninstall  Stop the unit and remove it; the data is kept
+  print      Print the unit without installing it
+
+The unit is a system unit for root, and a user unit for other users. With a unit, \`naru up --detach\`,
+\`naru join --detach\` and \`naru down\` start and stop it, and \`naru reset\` removes it.
+
+Any other NAME is a service in docker-compose.yml, such as kv-1 or apiserver, or \`node\` for a node: the
+command is the entrypoint of its container. Flags, and those in the environment variable FLAGS, are then
+passed on to the component.`,
+  usage: 'naru service install|uninstall|print|NAME [flags]',
+  flags: installFlags,
   async run(outer) {
     const [name, ...flags] = outer.argv;
     if (name === undefined) throw new UsageError(`usage: ${this.usage}`);
+    const unitCommand = unitCommands.get(name);
+    if (unitCommand !== undefined) return await unitCommand({ ...outer, argv: flags });
     const variable = (outer.env['FLAGS'] ?? '').split(/\s+/u).filter((each) => each !== '');
     const context = { ...outer, argv: [...flags, ...variable] };
     // Node containers do not mount the control plane's volume.
     const nodes = name === 'node' ? 'images' : await readComposeNodes(DATA_DIR);
     if (nodes === undefined)
-      throw new UsageError(`${DATA_DIR} is not the volume of a compose cluster; start it with \`docker compose up\``);
+      throw new UsageError(
+        `${DATA_DIR} is not the volume of a compose cluster; start it with \`docker compose up\`\nusage: ${this.usage}`,
+      );
     const [address = LOOPBACK] = addressesOf(ANY_ADDRESS);
     const topology = describeCompose({ dataDir: DATA_DIR, nodes, address, env: outer.env });
     if (name === 'node') return await runNode(topology.dnsServiceIp, context);

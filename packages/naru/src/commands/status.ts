@@ -2,7 +2,11 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import { backupSettings } from '../backups/backup-options.ts';
+import { readBackupRecord } from '../backups/backup-record.ts';
+import { describeBackups } from '../backups/backup-status.ts';
 import { nodeNames } from '../compose/compose-cluster.ts';
+import { describeSurvival } from '../control-plane/survival.ts';
 import { RefusedError } from '../errors.ts';
 import { findCluster, findComposeCluster } from '../find-cluster.ts';
 import { readJoinOptions } from '../joining/node-file.ts';
@@ -49,10 +53,22 @@ async function supervisedRows(
     const mib = memory === undefined ? '-' : `${memory.toFixed(0)} MiB`;
     return [name, role, String(pid ?? '-'), state, String(restarts), mib, storeColumn(members, name)];
   };
-  const external = (topology?.etcd === undefined ? [] : storeMembersOf(topology)).map(({ name }) => {
-    const store = storeColumn(members, name);
-    return [name, 'etcd', '-', store === '' ? 'unavailable' : 'running', '-', '-', store];
-  });
+  const isLocal = (name: string): boolean => processes.some((each) => each.name === name);
+  const all = topology === undefined ? [] : storeMembersOf(topology);
+  const external = all
+    .filter(({ name }) => !isLocal(name))
+    .map(({ name }) => {
+      const store = storeColumn(members, name);
+      return [
+        name,
+        topology?.etcd === undefined ? 'kv' : 'etcd',
+        '-',
+        store === '' ? 'unavailable' : 'running',
+        '-',
+        '-',
+        store,
+      ];
+    });
   const header = ['NAME', 'ROLE', 'PID', 'STATE', 'RESTARTS', 'MEMORY', 'STORE'];
   return [header, ...external, ...(await Promise.all(processes.map(row)))];
 }
@@ -83,10 +99,10 @@ async function composeRows(
 
 /** Warnings, with repair commands, if the built-in store is degraded or corrupt. */
 function storeAdvice(topology: Topology, members: readonly StoreStatus[], context: CommandContext): readonly string[] {
-  const total = topology.members.length;
+  const total = topology.allMembers.length;
   if (total === 0) return [];
   const commands = storeCommands(topology, context);
-  const down = topology.members.map(({ name }) => name).filter((name) => storeColumn(members, name) === '');
+  const down = topology.allMembers.map(({ name }) => name).filter((name) => storeColumn(members, name) === '');
   const isDegraded = down.length > 0 && members.length >= quorumOf(total);
   return [
     isDegraded ? describeDegraded(down, total, commands) : undefined,
@@ -96,7 +112,8 @@ function storeAdvice(topology: Topology, members: readonly StoreStatus[], contex
 
 export const statusCommand: Command = {
   summary: 'Show the state of each process and store member',
-  details: `The table goes to stdout; warnings and the earliest certificate expiry go to stderr.
+  details: `The table goes to stdout; warnings, the number of machine failures that the cluster survives, the last backup
+and the earliest certificate expiry go to stderr.
 
 States:
   starting     Started, but has not passed its health check yet
@@ -106,7 +123,7 @@ States:
   paused       Paused by \`naru pause\`
   killed       Killed by \`naru kill\`
   stopped      Stopped for a restart or a shutdown
-  unavailable  A Compose service or an external etcd member that does not respond
+  unavailable  A Compose service, or a store member on another machine, that does not respond
   not ready    A Compose node that responds, but is not Ready
   unknown      A Compose node that the API server does not report`,
   usage: 'naru status [flags]',
@@ -125,6 +142,15 @@ States:
     // A joined node has no store, and its kubelet renews its certificates itself.
     if (topology === undefined) return 0;
     for (const text of storeAdvice(topology, members, context)) context.remark(text);
+    if (compose === undefined) {
+      await using probe = await HealthProbe.open(topology);
+      for (const text of await describeSurvival(topology, probe)) context.remark(text);
+    }
+    const backups =
+      compose === undefined
+        ? describeBackups(await readBackupRecord(dataDir), backupSettings(topology.options), Date.now())
+        : ['scheduled backups are off under Compose; see docs/backup.md for a cron entry'];
+    for (const text of backups) context.remark(text);
     context.remark(
       `earliest certificate expiry: ${await earliestExpiry(compose?.pki ?? join(dataDir, files.pki), dataDir)}`,
     );

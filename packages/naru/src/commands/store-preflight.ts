@@ -44,6 +44,7 @@ export async function checkStore(topology: Topology, context: CommandContext): P
   // A member that is being replaced may already have left the membership, so it is not counted as lost.
   for (const member of members)
     if (!hasLog(member) && (await record.replacement(member.name)) === undefined) empty.push(member.name);
-  if (members.length - empty.length < quorumOf(members.length))
+  // Members on other machines may have the data.
+  if (members.length - empty.length < quorumOf(members.length) && topology.allMembers.length === members.length)
     throw new RefusedError(describeLostQuorum(empty, members.length, storeCommands(topology, context)));
 }

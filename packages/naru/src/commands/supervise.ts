@@ -1,20 +1,25 @@
 /** Runs a supervisor in the foreground or background for `naru up` and `naru join`, and prints the startup progress. */
-import { spawn } from 'node:child_process';
+import { spawn, type ChildProcess } from 'node:child_process';
 import { closeSync, openSync, unwatchFile, watchFile } from 'node:fs';
 import { access, mkdir } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { createLogger, type Logger } from '@naru/component';
+import { createLogger, UsageError, type FlagTable, type Logger } from '@naru/component';
 import { launcherSettings } from '../docker/launcher-settings.ts';
 import { commandFile, invocation } from '../installation.ts';
+import type { MonitoredMachine } from '../monitoring/monitored-machine.ts';
+import { MonitoringServer } from '../monitoring/monitoring-server.ts';
 import type { StoreKeeper, StoreKeeperOptions } from '../store/store-keeper.ts';
 import { quorumOf } from '../store/store-status.ts';
 import { componentCommand, componentEnvironment } from '../supervisor/component-command.ts';
 import { ControlClient } from '../supervisor/control-client.ts';
 import { ControlServer, type ReadyServices } from '../supervisor/control-server.ts';
 import type { Prepare } from '../supervisor/managed-process.ts';
-import { killLeftovers } from '../supervisor/process-table.ts';
+import { findLeftovers, killLeftovers } from '../supervisor/process-table.ts';
 import { Supervisor, type ClusterStatus, type Probe } from '../supervisor/supervisor.ts';
+import { findUnit } from '../systemd/installed-unit.ts';
+import { notifyReady } from '../systemd/notify.ts';
+import { startUnit } from '../systemd/start-unit.ts';
 import { files, type ProcessSpec, type Role } from '../topology.ts';
 import { dataDirFlag, type CommandContext } from './command.ts';
 import { followStopLimits } from './stop-limits.ts';
@@ -22,10 +27,12 @@ import { followStopLimits } from './stop-limits.ts';
 export interface Supervised {
   readonly dataDir: string;
   readonly processes: readonly ProcessSpec[];
-  /** How long to wait for all processes to become ready. */
+  /** How long to wait for all processes to become ready; 0 for no limit. */
   readonly timeoutMs: number;
   /** Printed on timeout if too many store members are failing for a quorum. */
   readonly noQuorumAdvice?: string;
+  /** Asked at each timeout. If it returns true, the processes keep running. */
+  readonly keepsWaiting?: (() => Promise<boolean>) | undefined;
 }
 
 const PROGRESS_POLL_MS = 100;
@@ -74,15 +81,19 @@ async function showProgress(
     print(line);
     saidAt = performance.now();
   };
-  while (performance.now() - started < timeoutMs && !signal.aborted) {
+  while (performance.now() - started < (timeoutMs || Infinity) && !signal.aborted) {
     const now = await status();
     const running = new Set(now.processes.filter(({ state }) => state === 'running').map(({ name }) => name));
+    // The list is empty until a detached supervisor answers.
+    const isRemoved = (name: string): boolean =>
+      now.processes.length > 0 && !now.processes.some((each) => each.name === name);
     for (let next = waiting[0]; next !== undefined; next = waiting[0]) {
-      const missing = next.all.filter(({ name }) => !running.has(name)).map(({ name }) => name);
+      const all = next.all.filter(({ name }) => !isRemoved(name));
+      const missing = all.filter(({ name }) => !running.has(name)).map(({ name }) => name);
       const isLast = waiting.length === 1;
-      const up = next.all.length - missing.length;
+      const up = all.length - missing.length;
       // The remaining members usually follow shortly, so a bare quorum is reported only once the whole cluster is ready.
-      const isDegraded = next.what === phaseOf.kv && up >= quorumOf(next.all.length) && now.ready;
+      const isDegraded = next.what === phaseOf.kv && up >= quorumOf(all.length) && now.ready;
       if ((missing.length === 0 || isDegraded) && (!isLast || now.ready)) {
         say(`  ${next.what} ready${missing.length === 0 ? '' : ` without ${names(missing)}`} (${seconds()})`);
         waiting.shift();
@@ -117,15 +128,42 @@ export function commandLine(command: string, dataDir: string, context: CommandCo
   return `${invocation(context)} ${command}${isDefault ? '' : ` --data-dir ${dataDir}`}`;
 }
 
+export const adoptFlag = {
+  adopt: {
+    type: 'boolean',
+    default: false,
+    description:
+      'Take over the processes that an exited supervisor has left running, instead of restarting them. A failed start then leaves them running.',
+  },
+} as const satisfies FlagTable;
+
+/**
+ * Kills the processes of an earlier supervisor, unless they are to be adopted. Their pods keep running either way.
+ * @returns whether processes remain for `supervise` to adopt
+ */
+export async function keepsLeftovers(
+  dataDir: string,
+  { adopt, detach }: { readonly adopt: boolean; readonly detach: boolean },
+  { print }: Pick<CommandContext, 'print'>,
+): Promise<boolean> {
+  if (adopt && detach) throw new UsageError('--adopt cannot be used with --detach; run `naru upgrade` instead');
+  if (adopt) return (await findLeftovers(dataDir)).length > 0;
+  const leftovers = await killLeftovers(join(dataDir, files.processes));
+  if (leftovers.length > 0) print(`killed processes left over from a previous run: ${leftovers.join(', ')}`);
+  return false;
+}
+
 export interface SupervisedStore {
+  readonly hasRemoteMembers: boolean;
   readonly prepare: (spec: ProcessSpec) => Prepare | undefined;
-  readonly keeper: (ports: Pick<StoreKeeperOptions, 'print' | 'restart'>) => StoreKeeper;
+  readonly keeper: (ports: Pick<StoreKeeperOptions, 'print' | 'restart'> & Pick<Supervisor, 'remove'>) => StoreKeeper;
 }
 
 interface SupervisedHere extends Supervised {
   /** The name of the options file in the data directory. Deleting the file stops the processes. */
   readonly optionsFile: string;
   readonly probe: Probe;
+  readonly monitored: MonitoredMachine;
   readonly logger: Logger;
   /** Set if the cluster uses the built-in store. */
   readonly store?: SupervisedStore | undefined;
@@ -157,19 +195,41 @@ export async function supervise(
   const supervisor = new Supervisor({ dataDir, processes, command, env, logger, print, prepare: store?.prepare });
   followStopLimits(context, (graceMs) => supervisor.shortenStop(graceMs));
   // The control server outlives the processes, because `naru down` uses it to follow and shorten the shutdown.
-  await using control = new ControlServer({ supervisor, dataDir, onStop: () => stop.abort() });
+  await using control = new ControlServer({ supervisor, dataDir, env: context.env, onStop: () => stop.abort() });
   await using _processes = supervisor;
-  const status = await serve(options, { supervisor, control, stop, print });
+  const adopted = await findLeftovers(dataDir);
+  if (adopted.length > 0) print(`adopting ${adopted.length} running processes`);
+  await supervisor.adopt(adopted);
+  const status = await serve(adopted.length === 0 ? options : withoutFailure(options), {
+    supervisor,
+    control,
+    stop,
+    print,
+    env: context.env,
+  }).catch(async (error: unknown) => {
+    if (adopted.length > 0 && !stop.signal.aborted) await supervisor.abandon();
+    throw error;
+  });
   if (context.signal.aborted && context.stdout.isTTY === true) print(SECOND_CTRL_C);
   const errors = await supervisor.stop();
   for (const error of errors) context.remark(error);
   return errors.length === 0 ? status : 1;
 }
 
+/** Adopted processes have pods, so neither a slow start nor a failure of the supervisor's own services may stop them. */
+function withoutFailure(options: SupervisedHere): SupervisedHere {
+  const onReady: SupervisedHere['onReady'] = async (status, supervisor) =>
+    await options.onReady(status, supervisor).catch((error: unknown) => {
+      options.logger.error({ err: error }, "failed to start the supervisor's services");
+      return undefined;
+    });
+  return { ...options, timeoutMs: Number.POSITIVE_INFINITY, onReady };
+}
+
 /** Starts the processes and waits for a stop request or the startup timeout. @returns the exit status */
 async function serve(
   options: SupervisedHere,
-  parts: Pick<CommandContext, 'print'> & {
+  parts: Pick<CommandContext, 'print' | 'env'> & {
     readonly supervisor: Supervisor;
     readonly control: ControlServer;
     readonly stop: AbortController;
@@ -188,17 +248,31 @@ async function serve(
       supervisor.addNotice(text);
     },
     restart: async (name) => await supervisor.restart(name),
+    remove: async (name) => await supervisor.remove(name),
   });
-  const deadlineMs = DEGRADED_TIMEOUT_SHARE * options.timeoutMs;
-  await supervisor.start(probe, { isBusy: () => keeper?.isBusy === true, deadlineMs });
+  const deadlineMs = DEGRADED_TIMEOUT_SHARE * (options.timeoutMs || Infinity);
+  await supervisor.start(probe, {
+    isBusy: () => keeper?.isBusy === true,
+    deadlineMs,
+    hasRemoteMembers: store?.hasRemoteMembers,
+  });
   keeper?.start();
+  await using _monitoring = await MonitoringServer.start({
+    machine: options.monitored,
+    statuses: () => supervisor.status().processes,
+    logger: options.logger,
+  });
   control.setServices('starting');
   await control.start();
   const { signal } = stop;
-  const ready = await showProgress(() => Promise.resolve(supervisor.status()), options, { print, signal });
+  let ready = false;
+  do ready = await showProgress(() => Promise.resolve(supervisor.status()), options, { print, signal });
+  while (!ready && !signal.aborted && (await options.keepsWaiting?.()) === true);
   if (!ready && !signal.aborted) return 1;
   await using services = ready ? await onReady(supervisor.status(), supervisor) : undefined;
   control.setServices(services);
+  const notifyError = ready ? await notifyReady(parts.env) : undefined;
+  if (notifyError !== undefined) print(notifyError);
   if (!signal.aborted)
     await new Promise<void>((done) => signal.addEventListener('abort', () => done(), { once: true }));
   print('stopping…');
@@ -227,12 +301,35 @@ export async function stopLeftovers(
   followStopLimits(context, (ms) => supervisor.shortenStop(ms));
   const stopped = supervisor.stop();
   // Serve the control socket, so that another `naru down` can follow and shorten this shutdown.
-  await using control = new ControlServer({ supervisor, dataDir, onStop: () => undefined });
+  await using control = new ControlServer({ supervisor, dataDir, env: context.env, onStop: () => undefined });
   await control.start();
   return await stopped;
 }
 
-/** Reruns the command as a detached process and waits for readiness. @returns the cluster's status, or undefined on timeout */
+const supervisorLog = (dataDir: string): string => join(dataDir, files.logs, 'supervisor.log');
+
+/** Runs `naru ARGS…` after `launcher` as a detached process that writes to the supervisor's log. */
+export async function spawnSupervisor(
+  {
+    dataDir,
+    args,
+    launcher = [],
+  }: { readonly dataDir: string; readonly args: readonly string[]; readonly launcher?: readonly string[] },
+  { env }: CommandContext,
+): Promise<ChildProcess> {
+  await mkdir(join(dataDir, files.logs), { recursive: true });
+  const log = openSync(supervisorLog(dataDir), 'w');
+  const [program = '', ...rest] = [...launcher, process.execPath, commandFile, ...args];
+  const child = spawn(program, rest, { stdio: ['ignore', log, log], detached: true, env });
+  closeSync(log);
+  child.unref();
+  return child;
+}
+
+/**
+ * Reruns the command as a detached process, or starts the data directory's systemd unit, and waits for readiness.
+ * @returns the cluster's status, or undefined on timeout
+ */
 export async function superviseInBackground(
   {
     command,
@@ -248,25 +345,21 @@ export async function superviseInBackground(
 ): Promise<ClusterStatus | undefined> {
   // Build the bundles in the foreground, where the user sees the progress.
   await componentCommand(context.print);
-  await mkdir(join(dataDir, files.logs), { recursive: true });
-  const logFile = join(dataDir, files.logs, 'supervisor.log');
-  const log = openSync(logFile, 'w');
+  const unit = await findUnit(dataDir, context.env);
+  if (unit !== undefined)
+    return await startUnit(unit, {
+      ...context,
+      follow: async (status) => await showProgress(status, supervised, context),
+    });
   const args = [...command, `--data-dir=${dataDir}`, `--timeout=${supervised.timeoutMs}ms`];
-  const [program = '', ...rest] = [...launcher, process.execPath, commandFile, ...args];
-  const child = spawn(program, rest, {
-    stdio: ['ignore', log, log],
-    detached: true,
-    env: context.env,
-  });
-  closeSync(log);
-  child.unref();
+  const child = await spawnSupervisor({ dataDir, args, launcher }, context);
   let exit: string | undefined;
   child.once('exit', (code, signal) => (exit = signal ?? `exit status ${code}`));
   const client = new ControlClient(dataDir);
   const starting: ClusterStatus = { supervisorPid: child.pid ?? 0, ready: false, readyNodes: 0, processes: [] };
   let printed = 0;
   const status = async (): Promise<ClusterStatus> => {
-    if (exit !== undefined) throw new Error(`the supervisor exited (${exit}); see ${logFile}`);
+    if (exit !== undefined) throw new Error(`the supervisor exited (${exit}); see ${supervisorLog(dataDir)}`);
     const now = await client.status().catch(() => starting);
     for (const text of now.notices?.slice(printed) ?? []) {
       context.print(text);
@@ -275,6 +368,7 @@ export async function superviseInBackground(
     return now;
   };
   if (await showProgress(status, supervised, context)) return await client.status();
+  if (!context.signal.aborted && (await supervised.keepsWaiting?.()) === true) return undefined;
   // Fall back to SIGTERM, because the control socket may not be listening yet.
   if (exit === undefined) await client.stop().catch(() => child.kill('SIGTERM'));
   return undefined;

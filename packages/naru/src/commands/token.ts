@@ -1,12 +1,13 @@
 import { randomInt } from 'node:crypto';
-import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { formatIp, formatTime, maskedCidr, parseCidr, parseTime, secrets, secretTypes, type Secret } from '@naru/api';
-import { loadKubeconfig, RestClient } from '@naru/client';
+import type { RestClient } from '@naru/client';
 import { parseFlags, UsageError, type FlagTable, type FlagValues } from '@naru/component';
 import { resolveOptions, saveOptions } from '../cluster-file.ts';
-import { NotRunningError } from '../errors.ts';
+import { adminClient } from '../control-plane/admin-client.ts';
+import { newCertificateKey } from '../control-plane/invitation.ts';
+import { invitationObjects, openControlPlane } from '../control-plane/open-control-plane.ts';
 import { refuseCompose } from '../find-cluster.ts';
 import { caCertHash } from '../joining/ca-cert-hash.ts';
 import {
@@ -16,16 +17,26 @@ import {
   tokenSecret,
   type ClusterSettings,
   type JoinToken,
+  type Kept,
 } from '../joining/cluster-objects.ts';
 import { openToJoinedHosts } from '../machine/joined-hosts.ts';
 import { addressesOf } from '../machine/host-addresses.ts';
-import { describeCluster, files } from '../topology.ts';
+import { describeCluster, type Topology } from '../topology.ts';
 import { damagedCredentials, parses, readPem } from '../pki/pem-files.ts';
 import { dataDirFlag, formatTable, splitArguments, type Command, type CommandContext } from './command.ts';
 
 const tokenFlags = {
   ...dataDirFlag,
-  ttl: { type: 'duration', default: 86_400_000, min: 1000, description: 'Time until a new token expires.' },
+  'control-plane': {
+    type: 'boolean',
+    default: false,
+    description: 'Create a token for `naru join --control-plane`. Its holder gets the keys of the CAs.',
+  },
+  ttl: {
+    type: 'duration',
+    min: 1000,
+    description: 'Time until a new token expires. (default 24h; 1h with --control-plane)',
+  },
   server: {
     type: 'string',
     description:
@@ -38,6 +49,8 @@ const tokenFlags = {
 
 type TokenFlags = FlagValues<typeof tokenFlags>;
 
+const NODE_TTL_MS = 86_400_000;
+const CONTROL_PLANE_TTL_MS = 3_600_000;
 const ID_LENGTH = 6;
 const SECRET_LENGTH = 16;
 const FIELD_MANAGER = 'naru';
@@ -46,19 +59,12 @@ const POLL_MS = 100;
 
 const letters = (length: number): string => Array.from({ length }, () => randomInt(36).toString(36)).join('');
 
-async function adminClient(dataDir: string, server: string | undefined): Promise<RestClient> {
-  const kubeconfig = join(dataDir, files.adminKubeconfig);
-  if (!existsSync(kubeconfig)) throw new NotRunningError(`no cluster found in ${dataDir}`);
-  const admin = await loadKubeconfig(kubeconfig).catch((error: unknown) => {
-    throw damagedCredentials(kubeconfig, error);
-  });
-  return new RestClient({ ...admin, server: server ?? admin.server });
-}
-
 /** The details of a cluster that a joining node needs. */
 interface JoinableCluster extends ClusterSettings {
   readonly server: string;
   readonly pki: string;
+  /** Undefined for a cluster that was not started by `naru up`. */
+  readonly topology?: Topology;
   /** Sets up the routes and firewall rules that let other hosts reach the cluster's nodes. */
   readonly open: () => Promise<void>;
 }
@@ -66,18 +72,21 @@ interface JoinableCluster extends ClusterSettings {
 /** Describes a cluster started by `naru up`. @throws UsageError if other hosts cannot join it */
 async function ownCluster(dataDir: string): Promise<JoinableCluster> {
   await refuseCompose(dataDir, 'other hosts cannot join it; add a node service instead');
-  const { options, containers, hostNode, apiserverPort, pki } = describeCluster(await resolveOptions(dataDir, {}));
-  const [address] = addressesOf(options.listen);
+  const topology = describeCluster(await resolveOptions(dataDir, {}));
+  const { options, containers, hostNode, apiserverPort, pki } = topology;
+  const address = options.machines?.self.address ?? addressesOf(options.listen)[0];
   const network = containers ?? hostNode?.options.network;
   if (network === undefined || address === undefined)
     throw new UsageError(
       'other hosts can only join a cluster started with `naru up --runtime containerd --listen ADDRESS`',
     );
   const { podCidr, serviceCidr, loadBalancerCidr, nodeCidr, dnsServiceIp } = network;
+  const nodeGateway = options.machine?.nodeGateway ?? address;
   return {
     server: `https://${address}:${apiserverPort}`,
     pki,
-    network: { podCidr, serviceCidr, loadBalancerCidr, nodeCidr, dnsServiceIp },
+    topology,
+    network: { podCidr, serviceCidr, loadBalancerCidr, nodeCidr, dnsServiceIp, nodeGateway },
     registries: options.registries,
     async open() {
       if (containers !== undefined) await openToJoinedHosts(containers, options.listen ?? '');
@@ -119,26 +128,44 @@ async function untilProxyToken(client: RestClient): Promise<void> {
   throw new Error('timed out waiting for the controller-manager to create the kube-proxy token; check `naru status`');
 }
 
+async function apply(client: RestClient, objects: readonly Kept[]): Promise<void> {
+  for (const { resource, object } of objects) {
+    const { name, namespace } = object.metadata;
+    await client.patch(resource, name, 'apply', object, { namespace, fieldManager: FIELD_MANAGER, force: true });
+  }
+}
+
 async function create(
-  { server, pki, open, ...settings }: JoinableCluster,
+  { server, pki, open, topology, ...settings }: JoinableCluster,
   client: RestClient,
-  ttlMs: number,
+  values: TokenFlags,
   context: CommandContext,
 ): Promise<void> {
   const ca = (await readPem(join(pki, 'ca.crt'))) ?? '';
   if (!parses(() => caCertHash(ca))) throw damagedCredentials(join(pki, 'ca.crt'));
   const cluster = { server, 'certificate-authority-data': Buffer.from(ca).toString('base64') };
   const kubeconfig = { apiVersion: 'v1', kind: 'Config', clusters: [{ name: '', cluster }], users: [], contexts: [] };
-  for (const { resource, object } of clusterObjects(settings, JSON.stringify(kubeconfig))) {
-    const { name, namespace } = object.metadata;
-    await client.patch(resource, name, 'apply', object, { namespace, fieldManager: FIELD_MANAGER, force: true });
-  }
+  const toOpen = values['control-plane'] ? topology : undefined;
+  if (toOpen !== undefined) await openControlPlane(toOpen, new URL(server).hostname, client);
+  await apply(client, clusterObjects(settings, JSON.stringify(kubeconfig)));
   const token: JoinToken = { id: letters(ID_LENGTH), secret: letters(SECRET_LENGTH) };
-  await client.create(secrets, tokenSecret(token, formatTime(Date.now() + ttlMs)), { namespace: TOKEN_NAMESPACE });
+  const expiration = formatTime(
+    Date.now() + (values.ttl ?? (toOpen === undefined ? NODE_TTL_MS : CONTROL_PLANE_TTL_MS)),
+  );
+  const secret = await client.create(secrets, tokenSecret(token, expiration), { namespace: TOKEN_NAMESPACE });
   await untilProxyToken(client);
   await open();
-  context.remark('To add a node, run this as root on another host in the same network:');
-  context.print(`naru join ${server} --token ${token.id}.${token.secret} --ca-hash ${caCertHash(ca)}`);
+  const flags = `--token ${token.id}.${token.secret} --ca-hash ${caCertHash(ca)}`;
+  if (toOpen === undefined) {
+    context.remark('To add a node, run this as root on another host in the same network:');
+    return context.print(`naru join ${server} ${flags}`);
+  }
+  const certificateKey = newCertificateKey();
+  await apply(client, await invitationObjects(toOpen, { id: token.id, secret, certificateKey }));
+  context.remark(
+    `To add a control-plane machine, run this as root on another host in the same network. Until ${expiration}, it gives full control of the cluster:`,
+  );
+  context.print(`naru join ${server} --control-plane ${flags} --certificate-key ${certificateKey}`);
 }
 
 const textOf = ({ data }: Secret, field: string): string => Buffer.from(data?.[field] ?? '', 'base64').toString();
@@ -161,7 +188,8 @@ export const tokenCommand: Command = {
   list       List the tokens and their expiry times
   delete ID  Delete a token; ID is the whole token or the part before the dot
 
-\`create\` requires a cluster started with --listen, and with --runtime containerd or --container-runtime-endpoint.`,
+\`create\` requires a cluster started with --listen, and with --runtime containerd or --container-runtime-endpoint.
+The first token with --control-plane restarts the store members, one at a time, so that other machines can reach them.`,
   usage: 'naru token (create | list | delete ID) [flags]',
   flags: tokenFlags,
   async run(context) {
@@ -172,13 +200,15 @@ export const tokenCommand: Command = {
       action === 'delete' ? token !== undefined : ['create', 'list'].includes(action ?? '') && token === undefined;
     if (!isKnown || more.length > 0) throw new UsageError(`usage: ${this.usage}`);
     const { server } = values;
+    if (values['control-plane'] && (action !== 'create' || server !== undefined))
+      throw new UsageError('--control-plane is only valid for `naru token create` on a cluster started by `naru up`');
     const dataDir = resolve(context.cwd, values['data-dir']);
     // Check that the cluster is joinable before making any API request.
     const findCluster = async (): Promise<JoinableCluster> =>
       server === undefined ? await ownCluster(dataDir) : otherCluster(dataDir, server, values);
     const joinable = action === 'create' ? await findCluster() : undefined;
     await using client = await adminClient(dataDir, server);
-    if (joinable !== undefined) await create(joinable, client, values.ttl, context);
+    if (joinable !== undefined) await create(joinable, client, values, context);
     else if (action === 'list') await list(client, context);
     else {
       const id = token?.split('.')[0] ?? '';

@@ -1,10 +1,13 @@
 import { existsSync } from 'node:fs';
-import { hostname } from 'node:os';
 import { isIPv4 } from 'node:net';
 import { join, resolve } from 'node:path';
 import { createLogger, parseFlags, UsageError, type FlagTable, type FlagValues } from '@naru/component';
 import { lowestBindablePort } from '@naru/node';
+import { parseScheduleFlags, scheduleFlags } from '../backups/schedule-flags.ts';
+import { scheduleBackups } from '../backups/backup-schedule.ts';
 import { resolveOptions, saveOptions } from '../cluster-file.ts';
+import { checkMachine } from '../control-plane/check-machine.ts';
+import { MachineFollower } from '../control-plane/machine-follower.ts';
 import { dashboardLine, exampleFileFrom, hostDashboard } from '../dashboard/host-dashboard.ts';
 import { supervisedProcesses } from '../dashboard/supervised-processes.ts';
 import { claimDataDir } from '../data-dir.ts';
@@ -13,13 +16,16 @@ import { refuseCompose } from '../find-cluster.ts';
 import { prepareHostNode, withHostRuntime } from '../host-runtime/cluster-runtime.ts';
 import { chooseHostRuntime, hostRuntimeFlags } from '../host-runtime/host-runtime-flags.ts';
 import { imageClusterCommand, unsupportedSystem } from '../installation.ts';
+import { withCheckedPool } from '../load-balancer-pool.ts';
 import { ContainerMachine } from '../machine/container-machine.ts';
 import { CONTAINER_NODES_MAX } from '../machine/container-network.ts';
 import { requireContainers } from '../machine/container-runtimes.ts';
 import { refuseOtherOwner } from '../machine/machine-claim.ts';
-import { addressesOf } from '../machine/host-addresses.ts';
+import { networksOf } from '../machine/host-addresses.ts';
 import { missingForEgress } from '../machine/requirements.ts';
 import { describePortConflict } from '../machine/port-conflict.ts';
+import { monitoredControlPlane } from '../monitoring/monitored-machine.ts';
+import { storeMembersOf } from '../observer/cluster-access.ts';
 import { StoreObserver } from '../observer/store-observer.ts';
 import type { StoreView } from '../observer/store-view.ts';
 import { ANY_ADDRESS, LOOPBACK, portOffsets } from '../placement.ts';
@@ -28,18 +34,15 @@ import { prepareNamespaces } from '../rootless/namespace-setup.ts';
 import { isOutsideNamespaces, withRootless } from '../rootless/rootless-options.ts';
 import { fixedPorts, prepareLauncher, runLaunched, stopNamespaces } from '../rootless/rootlesskit.ts';
 import { etcdFlags, parseEtcdFlags } from '../store/etcd-flags.ts';
-import { prepareMember } from '../store/member-launch.ts';
 import { describeDegraded, describeFailedQuorum } from '../store/store-advice.ts';
-import { StoreKeeper } from '../store/store-keeper.ts';
-import { StoreRecord } from '../store/store-record.ts';
 import { ControlClient } from '../supervisor/control-client.ts';
 import type { ReadyServices } from '../supervisor/control-server.ts';
 import { HealthProbe } from '../supervisor/health.ts';
-import { killLeftovers } from '../supervisor/process-table.ts';
 import type { ClusterStatus, Supervisor } from '../supervisor/supervisor.ts';
+import { isNotifying } from '../systemd/notify.ts';
 import { containerRuntimes, describeCluster, files, type ClusterOptions, type Topology } from '../topology.ts';
-import { certificateSubjects, localHosts } from '../pki/certificate-subjects.ts';
-import type { ClusterPkiOptions, keepRenewed } from '../pki/cluster-pki.ts';
+import type * as ClusterPki from '../pki/cluster-pki.ts';
+import { pkiOptions } from '../pki/pki-options.ts';
 import {
   checkExtraConfig,
   dataDirFlag,
@@ -52,7 +55,15 @@ import { runtimeNotice } from './runtime-notice.ts';
 import { backgroundLines, exampleCommands } from './start-banner.ts';
 import { checkStore, openStoreRecord } from './store-preflight.ts';
 import { storeCommands } from './store-commands.ts';
-import { supervise, superviseInBackground, commandLine, type Supervised, type SupervisedStore } from './supervise.ts';
+import {
+  adoptFlag,
+  keepsLeftovers,
+  supervise,
+  superviseInBackground,
+  commandLine,
+  type Supervised,
+} from './supervise.ts';
+import { supervisedStore } from './supervised-store.ts';
 import { printStore } from './watch.ts';
 
 const upFlags = {
@@ -94,6 +105,11 @@ const upFlags = {
     description:
       'IPv4 address on which to serve the API, the ingress and NodePorts in addition to localhost; 0.0.0.0 for all interfaces.',
   },
+  'load-balancer-pool': {
+    type: 'list',
+    description:
+      'Unused addresses on the network of --listen for LoadBalancer Services, as CIDRs or FIRST-LAST. One node announces each address. An empty value removes the pool.',
+  },
   'node-ports': {
     type: 'string',
     description:
@@ -113,13 +129,19 @@ const upFlags = {
     type: 'boolean',
     description: 'Create a token Secret for each ServiceAccount, as Kubernetes did before 1.24.',
   },
+  ...scheduleFlags,
   ...validityFlag,
   ...extraConfigFlag,
   'when-ready': {
     type: 'string',
     description: 'Text to print when the cluster is ready, instead of the example commands.',
   },
-  timeout: { type: 'duration', default: 120_000, description: 'How long to wait for the cluster to become ready.' },
+  ...adoptFlag,
+  timeout: {
+    type: 'duration',
+    default: 120_000,
+    description: 'How long to wait for the cluster to become ready; 0 for no limit.',
+  },
 } as const satisfies FlagTable;
 
 export type UpFlags = FlagValues<typeof upFlags>;
@@ -135,41 +157,21 @@ export function parseUpFlags(argv: readonly string[]): UpFlags {
   return values;
 }
 
-function pkiOptions(topology: Topology): ClusterPkiOptions {
-  const { options } = topology;
-  return {
-    dir: topology.pki,
-    kubeconfigDir: options.dataDir,
-    server: topology.componentServer,
-    adminServer: topology.server,
-    ...certificateSubjects({
-      hosts: [
-        ...localHosts,
-        hostname(),
-        topology.kubernetesServiceIp,
-        ...(topology.advertiseAddress === undefined ? [] : [topology.advertiseAddress]),
-        ...addressesOf(options.listen),
-        ...(options.launcher?.hosts ?? []),
-      ],
-      kv: options.kv,
-      nodeAddresses: topology.nodeAddresses,
-    }),
-    certificateValidityMs: options.certificateValidityMs,
-  };
-}
-
 function printReady(topology: Topology, values: UpFlags, status: ClusterStatus, context: CommandContext): void {
   const { dataDir } = topology.options;
   const down = status.processes
     .filter(({ role, state }) => role === 'kv' && state !== 'running')
     .map(({ name }) => name);
-  if (down.length > 0) context.print(describeDegraded(down, topology.members.length, storeCommands(topology, context)));
-  if (status.dashboardUrl !== undefined) context.print(dashboardLine(status.dashboardUrl));
+  if (down.length > 0)
+    context.print(describeDegraded(down, topology.allMembers.length, storeCommands(topology, context)));
+  // Keep the dashboard's token out of the journal, which other users may be able to read.
+  if (status.dashboardUrl !== undefined && !isNotifying(context.env)) context.print(dashboardLine(status.dashboardUrl));
   if (values['when-ready'] !== undefined) {
     context.print(values['when-ready'].trimEnd());
     return;
   }
-  const last = commandLine(topology.etcd === undefined ? 'kill kv-leader' : 'status', dataDir, context);
+  const hasWholeStore = topology.etcd === undefined && topology.allMembers.length === topology.members.length;
+  const last = commandLine(hasWholeStore ? 'kill kv-leader' : 'status', dataDir, context);
   const lines = [
     ...exampleCommands({ dataDir, server: topology.server, seconds: status.readySeconds, last }),
     ...runtimeNotice(topology.options, {
@@ -184,20 +186,30 @@ function printReady(topology: Topology, values: UpFlags, status: ClusterStatus, 
 function supervisedOf(topology: Topology, values: UpFlags, context: CommandContext): Supervised {
   const { processes, options } = topology;
   const noQuorumAdvice = describeFailedQuorum(storeCommands(topology, context));
-  return { dataDir: options.dataDir, processes, timeoutMs: values.timeout, noQuorumAdvice };
+  const supervised = { dataDir: options.dataDir, processes, timeoutMs: values.timeout };
+  if (options.machines === undefined || options.machines.others.length === 0) return { ...supervised, noQuorumAdvice };
+  // After a power failure, the first machine to start must still run when the second one does.
+  const keepsWaiting = async (): Promise<boolean> => {
+    const down = commandLine('down', options.dataDir, context);
+    context.print(`this machine keeps running, since the others may need it for a quorum. To stop it: ${down}`);
+    return await Promise.resolve(true);
+  };
+  return { ...supervised, keepsWaiting };
 }
 
-/** Starts the store observer and the dashboard. The observer's lines follow the output of `announce`. */
+/** Starts the store observer, the dashboard and the backups. The observer's lines follow the output of `announce`. */
 async function observe(
-  topology: Topology,
+  follower: MachineFollower,
   supervisor: Supervisor,
   context: CommandContext,
   announce: (dashboardUrl: string) => void,
 ): Promise<ReadyServices> {
+  const { topology } = follower;
   const { dataDir, portBase, launcher } = topology.options;
   await using cleanup = new AsyncDisposableStack();
   let print = (_view: StoreView): void => undefined;
   const observer = cleanup.use(await StoreObserver.start(topology, (view) => print(view)));
+  cleanup.use(follower.subscribe(async (now) => await observer.setMembers(storeMembersOf(now))));
   const dashboard = await hostDashboard(topology, {
     observer,
     ...supervisedProcesses(supervisor, (command) => commandLine(command, dataDir, context)),
@@ -209,6 +221,7 @@ async function observe(
   announce(cleanup.use(dashboard).url);
   print = printStore(context.print);
   print(observer.view);
+  cleanup.use(scheduleBackups(topology.options, context));
   const owned = cleanup.move();
   return { dashboardUrl: dashboard.url, [Symbol.asyncDispose]: async () => await owned.disposeAsync() };
 }
@@ -217,12 +230,14 @@ async function superviseHere(
   topology: Topology,
   values: UpFlags,
   context: CommandContext,
-  renew: typeof keepRenewed,
+  pki: typeof ClusterPki,
 ): Promise<number> {
   const stop = new AbortController();
   context.signal.addEventListener('abort', () => stop.abort(), { once: true });
   const logger = createLogger({ name: 'naru', level: 'warn' });
-  const renewal = renew(pkiOptions(topology), { logger, signal: stop.signal });
+  await using follower = new MachineFollower(topology, context.print);
+  follower.subscribe(async (now) => await pki.ensureClusterPki(pkiOptions(now)));
+  const renewal = pki.keepRenewed(() => pkiOptions(follower.topology), { logger, signal: stop.signal });
   await using _renewal = {
     async [Symbol.asyncDispose]() {
       stop.abort();
@@ -234,23 +249,18 @@ async function superviseHere(
   await using _hostNode = await prepareHostNode(topology, context);
   await using probe = await HealthProbe.open(topology);
   const onReady = async (status: ClusterStatus, supervisor: Supervisor): Promise<ReadyServices> =>
-    await observe(topology, supervisor, context, (dashboardUrl) => {
-      printReady(topology, values, { ...status, dashboardUrl }, context);
+    await observe(follower, supervisor, context, (dashboardUrl) => {
+      printReady(follower.topology, values, { ...status, dashboardUrl }, context);
       context.print('Ctrl-C stops the cluster; its data is kept for the next start.');
     });
-  const { members } = topology;
-  const record = new StoreRecord(topology);
-  const commands = storeCommands(topology, context);
-  const store: SupervisedStore = {
-    prepare: (spec) => (spec.role === 'kv' ? async (options) => await prepareMember(spec, record, options) : undefined),
-    keeper: (ports) => new StoreKeeper({ ...ports, members, record, admin: probe.store, commands }),
+  await follower.start(probe.store, stop.signal);
+  const store = supervisedStore(follower, probe.store, storeCommands(topology, context));
+  const supervised = {
+    ...supervisedOf(topology, values, context),
+    optionsFile: files.cluster,
+    monitored: monitoredControlPlane(topology),
   };
-  const supervised = { ...supervisedOf(topology, values, context), optionsFile: files.cluster };
-  return await supervise(
-    { ...supervised, probe, logger, store: members.length === 0 ? undefined : store, onReady },
-    context,
-    stop,
-  );
+  return await supervise({ ...supervised, probe, logger, store, onReady }, context, stop);
 }
 
 async function superviseDetached(topology: Topology, values: UpFlags, context: CommandContext): Promise<number> {
@@ -295,9 +305,11 @@ async function up(context: CommandContext): Promise<number> {
       (values.runtime as ClusterOptions['runtime'] | undefined) ??
       (values['container-runtime-endpoint'] === undefined ? undefined : 'remote'),
     listen: values.listen,
+    loadBalancerPool: values['load-balancer-pool']?.join(),
     egress: values.egress,
     registries: await parseRegistryFlags(values, context.cwd),
     nodeCapacity: values['node-capacity']?.join(),
+    backups: parseScheduleFlags(values, context.cwd),
     legacyTokens: values['legacy-tokens'],
     certificateValidityMs: values['certificate-validity-period'],
     extraConfig: values['extra-config'],
@@ -318,7 +330,11 @@ async function up(context: CommandContext): Promise<number> {
     throw new UsageError(
       `--nodes ${requested.nodes}: --runtime containerd supports at most ${CONTAINER_NODES_MAX} nodes`,
     );
-  const options = await withRootless(requested, context.env);
+  checkMachine(requested);
+  const resolved = await withRootless(requested, context.env);
+  // A saved pool is not checked again, so that the cluster also starts while its network is down.
+  const isPoolKept = values['load-balancer-pool'] === undefined && values.listen === undefined;
+  const options = isPoolKept ? resolved : withCheckedPool(resolved, networksOf);
   const needsNamespaces = isOutsideNamespaces(options, context.env);
   if (await new ControlClient(dataDir).isRunning()) {
     await new ControlClient(dataDir).refuseWhileStopping();
@@ -336,13 +352,10 @@ async function up(context: CommandContext): Promise<number> {
     const errors = await stopNamespaces(dataDir, undefined, context);
     if (errors !== undefined) context.print(['stopped what was left over from a previous run', ...errors].join('\n  '));
   }
-  const leftovers = await killLeftovers(join(dataDir, files.processes));
-  if (leftovers.length > 0) context.print(`killed processes left over from a previous run: ${leftovers.join(', ')}`);
-  const taken = await describePortConflict(
-    topology.processes,
-    options.portBase,
-    needsNamespaces ? fixedPorts(topology) : [],
-  );
+  const adopts = await keepsLeftovers(dataDir, values, context);
+  const taken = adopts
+    ? undefined
+    : await describePortConflict(topology.processes, options.portBase, needsNamespaces ? fixedPorts(topology) : []);
   if (taken !== undefined) {
     context.print(taken);
     return 1;
@@ -354,12 +367,12 @@ async function up(context: CommandContext): Promise<number> {
   if (needsNamespaces && !values.detach) return await superviseInNamespaces(topology, values, context);
   if (!existsSync(join(dataDir, files.adminPem))) context.print('generating certificates');
   // Loaded lazily: the X.509 library is large, and the other commands do not need it.
-  const { ensureClusterPki, keepRenewed } = await import('../pki/cluster-pki.ts');
-  await ensureClusterPki({ ...pkiOptions(topology), print: context.print });
+  const pki = await import('../pki/cluster-pki.ts');
+  await pki.ensureClusterPki({ ...pkiOptions(topology), print: context.print });
   context.print(`starting ${topology.processes.length} processes (API server: ${topology.server})`);
   return values.detach
     ? await superviseDetached(topology, values, context)
-    : await superviseHere(topology, values, context, keepRenewed);
+    : await superviseHere(topology, values, context, pki);
 }
 
 export const upCommand: Command = {

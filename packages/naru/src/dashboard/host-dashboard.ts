@@ -5,7 +5,6 @@ import { followKubeconfig, loadKubeconfig, RestClient } from '@naru/client';
 import { createLogger, systemEnvironment, type HostPort } from '@naru/component';
 import { FIELD_MANAGER, startDashboard, type ControlPlane } from '@naru/dashboard';
 import { root } from '../installation.ts';
-import { storeMembersOf } from '../observer/cluster-access.ts';
 import type { StoreObserver } from '../observer/store-observer.ts';
 import { LOOPBACK } from '../placement.ts';
 import { pageDirOf } from '../supervisor/bundle.ts';
@@ -66,7 +65,9 @@ export async function hostDashboard(topology: Topology, options: HostOptions): P
         pageDir: pageDirOf(root),
         api: { ...identity, server: topology.server },
         controlPlane: {
-          members: storeMembersOf(topology).map(({ name }) => name),
+          get members() {
+            return observer.memberNames;
+          },
           record: (listener) => observer.record(listener),
           processes,
           ...(control === undefined ? {} : { control }),

@@ -9,7 +9,7 @@ import { dockerFileSchema } from '../options-file-schema.ts';
 import { files } from '../topology.ts';
 
 const RECORD_FILE = 'docker.json';
-export const credentialFiles = [files.adminKubeconfig, files.adminPem] as const;
+export const credentialFiles = [files.adminKubeconfig, files.adminPem, files.monitoringPem] as const;
 
 /** The options that the launcher needs. The others are saved in the volume. */
 export interface LaunchOptions {

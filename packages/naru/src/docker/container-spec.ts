@@ -49,7 +49,7 @@ export function checkNodePorts({ nodePorts, portBase }: Pick<LaunchOptions, 'nod
   if (first === undefined || last === undefined || first > last || last > PORT_MAX)
     throw invalid('must be FIRST-LAST, as in 30000-30019');
   if (last - first >= NODE_PORT_COUNT_MAX) throw invalid(`must have at most ${NODE_PORT_COUNT_MAX} ports`);
-  if (first <= portBase + portOffsets.dashboard && last >= portBase)
+  if (first <= portBase + portOffsets.last && last >= portBase)
     throw invalid(`overlaps the ports of --port-base ${portBase}`);
 }
 
@@ -58,11 +58,11 @@ export function publishFlags({ portBase, nodePorts, listen }: LaunchOptions): re
   const addresses = listen === ANY_ADDRESS ? [listen] : [...new Set([LOOPBACK, listen ?? LOOPBACK])];
   const publish = (address: string, ports: number | string, protocol = 'tcp'): string =>
     `--publish=${address}:${ports}:${ports}/${protocol}`;
-  const { apiserver, ingressHttp, ingressHttps, dashboard } = portOffsets;
+  const { apiserver, ingressHttp, ingressHttps, dashboard, monitoring } = portOffsets;
   return [
     publish(LOOPBACK, portBase + dashboard),
     ...addresses.flatMap((address) => [
-      ...[apiserver, ingressHttp, ingressHttps].map((offset) => publish(address, portBase + offset)),
+      ...[apiserver, ingressHttp, ingressHttps, monitoring].map((offset) => publish(address, portBase + offset)),
       ...['tcp', 'udp'].map((protocol) => publish(address, nodePorts, protocol)),
     ]),
   ];

@@ -9,6 +9,7 @@ import { commandLine } from '../commands/supervise.ts';
 import { exampleFileFrom } from '../dashboard/host-dashboard.ts';
 import { NotRunningError, RefusedError } from '../errors.ts';
 import { addressesOf } from '../machine/host-addresses.ts';
+import { files } from '../topology.ts';
 import { credentialFiles, type ClusterRecord, type LaunchOptions } from './cluster-record.ts';
 import { INNER_DATA_DIR, VOLUME_DIR } from './container-spec.ts';
 import { DockerCli, type DockerProcess } from './docker-cli.ts';
@@ -112,11 +113,14 @@ export class DockerCluster {
     return started;
   }
 
-  /** Copies the admin's credentials, which the cluster renews, from the running container to the data directory. */
+  /** Copies the credentials, which the cluster renews, from the running container to the data directory. */
   async copyCredentials(): Promise<void> {
     for (const file of credentialFiles) {
-      const text = await this.docker.output(['exec', this.name, 'cat', `${INNER_DATA_DIR}/${file}`]);
-      await writeDurably(join(this.dataDir, file), text, { mode: 0o600, createDirectory: false });
+      const read = this.docker.output(['exec', this.name, 'cat', `${INNER_DATA_DIR}/${file}`]);
+      // The container may still run a release without monitoring.pem.
+      const text = await (file === files.monitoringPem ? read.catch(() => undefined) : read);
+      if (text !== undefined)
+        await writeDurably(join(this.dataDir, file), text, { mode: 0o600, createDirectory: false });
     }
   }
 

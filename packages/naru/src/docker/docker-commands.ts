@@ -91,8 +91,10 @@ async function reset(call: Call): Promise<number> {
   if (original === undefined) {
     if ((await cluster.container()) !== undefined) await docker.output(['rm', '--force', name]);
     await removeNetwork(docker, name);
-    if ((await docker.inspect('volume', name)) !== undefined) await docker.output(['volume', 'rm', name]);
-    else if (record.options !== undefined) context.remark(`warning: this Docker engine has no volume ${name}`);
+    if ((await docker.inspect('volume', name)) !== undefined) {
+      await docker.output(['volume', 'rm', name]);
+      context.print(`deleted the volume ${name}, including any scheduled backups`);
+    } else if (record.options !== undefined) context.remark(`warning: this Docker engine has no volume ${name}`);
   } else context.print(`kept the cluster, which belongs to ${original}`);
   context.print(await removeRecord(dataDir, context.cwd));
   return 0;
@@ -100,6 +102,7 @@ async function reset(call: Call): Promise<number> {
 
 async function backup(call: Call): Promise<number> {
   const { cluster, context } = call;
+  if (call.line.words.length === 0 && valueOf(call.line, 'rotate') !== undefined) return await passOn(call);
   const [name = ''] = requireWords(call, 1);
   if (name === '-') {
     refuseTerminal(context);
@@ -171,7 +174,14 @@ const handlers: Readonly<Record<string, (call: Call) => Promise<number>>> = {
       : refuse(call, '--healthz-bind-address is not supported'),
   token: async (call) =>
     call.line.words[0] === 'create' ? refuse(call, 'other hosts cannot join it') : await passOn(call),
+  upgrade: (call) =>
+    refuse(
+      call,
+      'its image contains naru, so run `naru down` and then `naru up` to upgrade it, which restarts the pods',
+    ),
   join: (call) => refuse(call, 'choose another --data-dir for the node'),
+  service: (call) =>
+    refuse(call, 'it needs no unit, because the Docker engine restarts a cluster that was started with --detach'),
   pki: (call) => refuse(call, 'it issues its own certificates'),
 };
 

@@ -3,13 +3,11 @@ import { readFile } from 'node:fs/promises';
 import { posix, resolve } from 'node:path';
 import { UsageError } from '@naru/component';
 import { tar } from '../machine/oci-archive.ts';
+import { parsePathSetting } from '../path-setting.ts';
 import type { Flag } from './command-line.ts';
 import { VOLUME_DIR } from './container-spec.ts';
 
 const COPIES_DIR = 'host-files';
-/** Matches `COMPONENT.FLAG=VALUE` for the components' flags that take a path. */
-const PATH_FLAG =
-  /^[a-z-]+\.(?!runtime-config=)([a-z\d-]*(?:file|-path|-dir|config|-conf|-certificate|-certificate-authority|-key))=(.*)$/su;
 
 export interface HostFiles {
   /** The flags, with the paths of the copies. */
@@ -19,8 +17,8 @@ export interface HostFiles {
 }
 
 function refuseHostPath(setting: string): void {
-  const [, flag, path = ''] = PATH_FLAG.exec(setting) ?? [];
-  if (flag === undefined || path === '' || path === '-' || posix.normalize(path).startsWith(`${VOLUME_DIR}/`)) return;
+  const path = parsePathSetting(setting)?.path;
+  if (path === undefined || posix.normalize(path).startsWith(`${VOLUME_DIR}/`)) return;
   throw new UsageError(
     `--extra-config ${setting}: with --runtime docker, components cannot see the host's files. ` +
       `Use a path under ${VOLUME_DIR}, the cluster's volume; \`docker cp FILE CONTAINER:${VOLUME_DIR}/\` puts a file there`,
@@ -43,6 +41,10 @@ export async function collectHostFiles(given: readonly Flag[], cwd: string): Pro
   for (const { name, value } of given) {
     if (name.startsWith('etcd-')) throw new UsageError(`--${name}: --runtime docker does not support an external etcd`);
     if (name === 'container-runtime-endpoint') throw new UsageError(`--${name} cannot be used with --runtime docker`);
+    if (name === 'backup-dir')
+      throw new UsageError(
+        `--${name} cannot be used with --runtime docker; \`naru backup FILE --full\` writes to the host`,
+      );
     if (name === 'extra-config') for (const each of value.split(',')) refuseHostPath(each);
     if (name === 'containerd-config') flags.push({ name, value: await copy(name, value) });
     else if (name === 'registry-ca')

@@ -3,6 +3,7 @@ import { mkdir, realpath } from 'node:fs/promises';
 import { createInterface } from 'node:readline';
 import { UsageError } from '@naru/component';
 import type { CommandContext } from '../commands/command.ts';
+import { POOL_NEEDS_CONTAINER_NODES } from '../load-balancer-pool.ts';
 import { backgroundLines, exampleCommands } from '../commands/start-banner.ts';
 import { SECOND_CTRL_C } from '../commands/supervise.ts';
 import { parseUpFlags, type UpFlags } from '../commands/up.ts';
@@ -52,6 +53,7 @@ function resolveLaunchOptions({ record, dataDir }: DockerCluster, values: UpFlag
       `--${flag} cannot be changed: the cluster in ${dataDir} was created with --${flag} ${value}; choose another --data-dir, or delete the cluster with \`naru reset\``,
     );
   if ((values.runtime ?? 'docker') !== 'docker') throw fixed('runtime', 'docker');
+  if (values['load-balancer-pool'] !== undefined) throw new UsageError(POOL_NEEDS_CONTAINER_NODES);
   const portBase = values['port-base'] ?? saved?.portBase ?? defaultOptions.portBase;
   if (saved !== undefined && portBase !== saved.portBase) throw fixed('port-base', saved.portBase);
   const listen = values.listen ?? saved?.listen;

@@ -32,10 +32,13 @@ export async function withHostRuntime(
 
 /** Sets up the host as the cluster's node. Undefined for a cluster with another runtime. */
 export async function prepareHostNode(
-  { hostNode }: Topology,
+  { hostNode, options: { machine } }: Topology,
   { env, print }: Console,
 ): Promise<JoinedMachine | undefined> {
   if (hostNode === undefined) return undefined;
   const kubeProxy = (await componentCommand(print))('kube-proxy');
-  return await JoinedMachine.prepare(hostNode, { kubeProxy, env, print });
+  const gateway = machine?.nodeGateway;
+  // A machine that has replaced the first one may have its address.
+  const route = gateway === undefined || gateway === machine?.address ? {} : { gateway };
+  return await JoinedMachine.prepare(hostNode, { ...route, kubeProxy, env, print });
 }

@@ -1,5 +1,6 @@
 /** A node that is the host itself, in the host's network namespace. Pure. */
 import { join } from 'node:path';
+import type { JoinedMachineOptions } from '../control-plane/joined-options.ts';
 import type { ClusterNetwork } from '../joining/cluster-network.ts';
 import { containerNetwork } from '../machine/container-network.ts';
 import type { RegistryOptions } from '../registries/registry-hosts.ts';
@@ -26,21 +27,39 @@ export interface HostNode {
   readonly localInterface?: { readonly name: string; readonly addresses: readonly string[] };
 }
 
-export type LocalHostNode = HostNode & { readonly options: { readonly network: Required<ClusterNetwork> } };
+export type LocalHostNode = HostNode & { readonly options: { readonly network: { readonly nodeCidr: string } } };
 
-/** The node of `naru up --container-runtime-endpoint`. Its address is its own, so it survives a change of the host's network. */
+/** The run directory and the cgroup of a node that has joined from this host. */
+export const resourcesOf = (nodeName: string): Pick<HostNode, 'runFolder' | 'cgroup'> => ({
+  runFolder: `/run/naru-${nodeName}`,
+  cgroup: `/naru-${nodeName}`,
+});
+
+/**
+ * The node of a joined control-plane machine, or of `naru up --container-runtime-endpoint`. The latter has an address of its own, so
+ * it survives a change of the host's network.
+ */
 export function describeHostNode(options: {
   readonly dataDir: string;
   readonly portBase: number;
   readonly hostRuntime?: HostRuntime | undefined;
+  readonly registries?: RegistryOptions | undefined;
+  readonly machine?: JoinedMachineOptions | undefined;
 }): LocalHostNode {
-  const { dataDir, portBase, hostRuntime } = options;
+  const { dataDir, portBase, hostRuntime, registries, machine } = options;
   const { hostInterface, hostAddress, ingressAddress, runFolder, cgroup, ...ranges } = containerNetwork({
     portBase,
     nodes: 0,
   });
   const { podCidr, serviceCidr, loadBalancerCidr, nodeCidr, dnsServiceIp } = ranges;
   const network = { podCidr, serviceCidr, loadBalancerCidr, nodeCidr, dnsServiceIp };
+  if (machine !== undefined)
+    return {
+      options: { dataDir, nodeIp: machine.address, network, hostRuntime, registries },
+      bridge: POD_BRIDGE,
+      containerdDir: join(dataDir, 'containerd-1'),
+      ...resourcesOf(machine.name),
+    };
   return {
     options: { dataDir, nodeIp: hostAddress, network, hostRuntime },
     bridge: POD_BRIDGE,

@@ -47,7 +47,7 @@ export interface JoinToken {
 
 type Named = { readonly metadata: { readonly name: string } };
 
-interface Kept<T extends KubeObject = KubeObject> {
+export interface Kept<T extends KubeObject = KubeObject> {
   readonly resource: Resource<T>;
   readonly object: T & Named;
 }
@@ -57,13 +57,14 @@ const kept = <T extends KubeObject>(resource: Resource<T>, object: Omit<T, 'apiV
   object: { apiVersion: apiVersionOf(resource), kind: resource.kind, ...object },
 });
 
-const group = (name: string) => ({ kind: 'Group', name, apiGroup: 'rbac.authorization.k8s.io' });
+export const group = (name: string) => ({ kind: 'Group', name, apiGroup: 'rbac.authorization.k8s.io' });
+export const user = (name: string) => ({ ...group(name), kind: 'User' });
 const roleRef = (kind: 'Role' | 'ClusterRole', name: string) => ({ kind, name, apiGroup: 'rbac.authorization.k8s.io' });
 
-/** A Role and RoleBinding that let the group `subject` get the named objects. */
-function grant(
-  { namespace, name }: { readonly namespace: string; readonly name: string },
-  subject: string,
+/** A Role and RoleBinding that let `subject` get the named objects. */
+export function grant(
+  metadata: { readonly namespace: string; readonly name: string },
+  subject: ReturnType<typeof group>,
   resources: Readonly<Record<string, string>>,
 ): readonly Kept[] {
   const rules = Object.entries(resources).map(([resource, only]) => ({
@@ -73,8 +74,8 @@ function grant(
     verbs: ['get'],
   }));
   return [
-    kept(roles, { metadata: { name, namespace }, rules }),
-    kept(roleBindings, { metadata: { name, namespace }, roleRef: roleRef('Role', name), subjects: [group(subject)] }),
+    kept(roles, { metadata, rules }),
+    kept(roleBindings, { metadata, roleRef: roleRef('Role', metadata.name), subjects: [subject] }),
   ];
 }
 
@@ -91,9 +92,9 @@ export function clusterObjects(settings: ClusterSettings, kubeconfig: string): r
   const requests = 'system:certificates.k8s.io:certificatesigningrequests';
   return [
     kept(configMaps, { metadata: INFO, data: { kubeconfig } }),
-    ...grant({ ...INFO, name: 'naru:cluster-info' }, 'system:unauthenticated', { configmaps: INFO.name }),
+    ...grant({ ...INFO, name: 'naru:cluster-info' }, group('system:unauthenticated'), { configmaps: INFO.name }),
     kept(configMaps, { metadata: NETWORK, data: encodeSettings(settings) }),
-    ...grant({ ...NETWORK, name: 'naru:join' }, BOOTSTRAPPERS, {
+    ...grant({ ...NETWORK, name: 'naru:join' }, group(BOOTSTRAPPERS), {
       configmaps: NETWORK.name,
       secrets: PROXY_TOKEN.name,
     }),

@@ -19,7 +19,7 @@ interface KubeconfigCluster {
 }
 
 /** Fetches the cluster CA anonymously over unverified TLS, and authenticates it by its hash. @throws UsageError */
-async function fetchClusterCa({ server, caHash }: JoinRequest): Promise<string> {
+export async function fetchClusterCa({ server, caHash }: JoinRequest): Promise<string> {
   await using stranger = new RestClient({ server, insecureSkipTlsVerify: true });
   const { data } = await stranger.get(configMaps, INFO.name, INFO).catch((error: unknown): ConfigMap => {
     throw new UsageError(

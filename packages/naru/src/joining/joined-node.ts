@@ -1,6 +1,6 @@
 /** Derives the processes of a joined node from its join options. Pure. */
 import { join } from 'node:path';
-import { POD_BRIDGE, type HostNode } from '../host-runtime/host-node.ts';
+import { POD_BRIDGE, resourcesOf, type HostNode } from '../host-runtime/host-node.ts';
 import type { HostRuntime } from '../host-runtime/host-runtime.ts';
 import type { RegistryOptions } from '../registries/registry-hosts.ts';
 import {
@@ -11,6 +11,7 @@ import {
   KUBELET_HEALTH_PORT,
   KUBELET_PORT,
   toArgs,
+  withApiServers,
   type ProcessSpec,
 } from '../topology.ts';
 import type { ClusterNetwork } from './cluster-network.ts';
@@ -46,15 +47,14 @@ export const identityFiles = {
   authority: join(files.pki, 'ca.crt'),
 } as const;
 
-export const runFolderOf = (nodeName: string): string => `/run/naru-${nodeName}`;
+export const runFolderOf = (nodeName: string): string => resourcesOf(nodeName).runFolder;
 
 export function describeJoinedNode(options: JoinOptions): JoinedNode {
   const { dataDir, nodeName, nodeIp, labels, hostRuntime } = options;
   const place = {
     bridge: POD_BRIDGE,
     containerdDir: join(dataDir, 'containerd'),
-    runFolder: runFolderOf(nodeName),
-    cgroup: `/naru-${nodeName}`,
+    ...resourcesOf(nodeName),
   };
   const ofContainers = hostNodeFlags({ ...place, options });
   const kubelet = {
@@ -107,5 +107,9 @@ export function describeJoinedNode(options: JoinOptions): JoinedNode {
     },
   ];
   const needed = processes.filter(({ role }) => role !== 'containerd' || hostRuntime === undefined);
-  return { options, ...place, processes: needed.map((spec) => configure(spec, options.extraConfig ?? [])) };
+  return {
+    options,
+    ...place,
+    processes: needed.map((spec) => configure(withApiServers(spec, dataDir), options.extraConfig ?? [])),
+  };
 }

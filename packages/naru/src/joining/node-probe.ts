@@ -1,18 +1,17 @@
-import { existsSync } from 'node:fs';
-import { join } from 'node:path';
 import { nodes } from '@naru/api';
-import { loadKubeconfig, RestClient } from '@naru/client';
 import { passesHealthCheck } from '../supervisor/health.ts';
 import type { Probe } from '../supervisor/supervisor.ts';
 import type { ProcessSpec } from '../topology.ts';
-import { identityFiles, type JoinedNode } from './joined-node.ts';
+import type { JoinedNode } from './joined-node.ts';
+import type { NodeClient } from './node-client.ts';
 
 /** Checks the health of a joined node. It reads the Node's Ready condition with the kubelet's credentials. */
-export class NodeProbe implements Probe, AsyncDisposable {
+export class NodeProbe implements Probe {
   readonly #node: JoinedNode;
-  #client: RestClient | undefined;
+  readonly #client: NodeClient;
 
-  constructor(node: JoinedNode) {
+  constructor(node: JoinedNode, client: NodeClient) {
+    this.#client = client;
     this.#node = node;
   }
 
@@ -21,13 +20,11 @@ export class NodeProbe implements Probe, AsyncDisposable {
   }
 
   async readyNodes(): Promise<readonly string[]> {
-    const { dataDir, nodeName } = this.#node.options;
-    const kubeconfig = join(dataDir, identityFiles.kubelet);
-    // The kubelet writes its kubeconfig when TLS bootstrapping completes.
-    if (!existsSync(kubeconfig)) return [];
+    const { nodeName } = this.#node.options;
+    const client = await this.#client.get();
+    if (client === undefined) return [];
     try {
-      this.#client ??= new RestClient(await loadKubeconfig(kubeconfig));
-      const { status } = await this.#client.get(nodes, nodeName);
+      const { status } = await client.get(nodes, nodeName);
       return status?.conditions?.some(({ type, status: is }) => type === 'Ready' && is === 'True') === true
         ? [nodeName]
         : [];
@@ -38,9 +35,5 @@ export class NodeProbe implements Probe, AsyncDisposable {
 
   async storeStatus(): Promise<readonly never[]> {
     return await Promise.resolve([]);
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.#client?.[Symbol.asyncDispose]();
   }
 }

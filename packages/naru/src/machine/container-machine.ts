@@ -3,11 +3,12 @@ import { relayLoopback } from '../registries/loopback-relay.ts';
 import { loopbackPorts } from '../registries/registry-hosts.ts';
 import { clusterDnsAddress, containerdDirOf, type ClusterOptions, type Topology } from '../topology.ts';
 import type { ContainerNetwork } from './container-network.ts';
+import { findLeftovers } from '../supervisor/process-table.ts';
 import { ContainerRuntimes, requireContainers } from './container-runtimes.ts';
 import { claimMachine, isFromEarlierRelease, ownsMachine } from './machine-claim.ts';
 import { createNetwork, removeNetwork, serviceRanges } from './machine-network.ts';
 import { killStrayContainers } from './stray-containers.ts';
-import { removeUnmarkedRoutes } from './unmarked-routes.ts';
+import { markRoutes } from './unmarked-routes.ts';
 
 type Cluster = Pick<ClusterOptions, 'dataDir' | 'listen'>;
 
@@ -29,16 +30,17 @@ export class ContainerMachine implements AsyncDisposable {
     if (containers === undefined) return undefined;
     const plugins = requireContainers(env, '--runtime containerd');
     const claimant = { runFolder: containers.runFolder, dataDir: options.dataDir };
-    if (ownsMachine(claimant)) await removeRoutesOfEarlierRelease(containers, options);
+    if (ownsMachine(claimant)) await markRoutesOfEarlierRelease(containers, options);
     await claimMachine(claimant, async () => await removeAll(containers, options));
     await using resources = new AsyncDisposableStack();
     resources.defer(async () => {
-      await releaseMachine(containers, options);
+      if ((await findLeftovers(options.dataDir)).length === 0) await releaseMachine(containers, options);
     });
     await createNetwork(containers, {
       dns: clusterDnsAddress(topology),
       hasEgress: options.egress === true,
       machines: options.joinable === true ? options.listen : undefined,
+      poolHost: options.loadBalancerPool === undefined ? undefined : options.listen,
     });
     const nodes = containers.nodes.map(({ runFolder, bridge }, i) => ({
       containerdDir: containerdDirOf(options.dataDir, i + 1),
@@ -53,7 +55,7 @@ export class ContainerMachine implements AsyncDisposable {
     return new ContainerMachine(resources.move());
   }
 
-  /** Must be called after the cluster's processes have exited. */
+  /** Keeps the resources while supervised processes run, which a supervisor that failed to take over has left. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#resources.disposeAsync();
   }
@@ -72,7 +74,7 @@ export async function releaseMachine(network: ContainerNetwork, cluster: Cluster
 
 async function removeAll(network: ContainerNetwork, cluster: Cluster): Promise<void> {
   await killStrayContainers(network);
-  await removeRoutesOfEarlierRelease(network, cluster);
+  await markRoutesOfEarlierRelease(network, cluster);
   await removeNetwork(network);
   await removeCgroupOrSlice(network.cgroup);
   await restorePropagation(cluster.dataDir);
@@ -80,7 +82,7 @@ async function removeAll(network: ContainerNetwork, cluster: Cluster): Promise<v
   await removeTree(network.runFolder);
 }
 
-async function removeRoutesOfEarlierRelease(network: ContainerNetwork, { listen }: Cluster): Promise<void> {
+async function markRoutesOfEarlierRelease(network: ContainerNetwork, { listen }: Cluster): Promise<void> {
   if (isFromEarlierRelease(network))
-    await removeUnmarkedRoutes({ localCidrs: serviceRanges(network), podCidr: network.podCidr, address: listen });
+    await markRoutes({ localCidrs: serviceRanges(network), podCidr: network.podCidr, address: listen });
 }

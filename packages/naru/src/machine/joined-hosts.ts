@@ -18,6 +18,11 @@ const rulesOf = ({ hostInterface }: ContainerNetwork): readonly Rule[] => [
 export async function openToJoinedHosts(network: ContainerNetwork, listen: string): Promise<void> {
   await enableSysctl(FORWARDING, network.runFolder);
   await addRules(rulesOf(network), network.hostInterface);
+  await routeNodesToLan(network, listen);
+}
+
+/** Gives this host's nodes a route, through the host, to the networks of the `listen` address. */
+export async function routeNodesToLan(network: ContainerNetwork, listen: string): Promise<void> {
   const networks = networksOf(listen).map((each) => formatCidr(maskedCidr(each)));
   for (const { namespace } of network.nodes)
     for (const cidr of networks)

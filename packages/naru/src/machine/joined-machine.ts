@@ -8,13 +8,14 @@ import { promisify } from 'node:util';
 import { removeCgroupOrSlice, removeRoutes, removeTree, restorePropagation, setRoute, unmountTree } from '@naru/node';
 import type { HostNode } from '../host-runtime/host-node.ts';
 import { prepareHostRuntime } from '../host-runtime/node-resources.ts';
+import { findLeftovers } from '../supervisor/process-table.ts';
 import { ContainerRuntimes, requireContainers } from './container-runtimes.ts';
 import { addRules, removeRules, type Rule } from './firewall.ts';
 import { FORWARDING, restoreSysctls, enableSysctl } from './kernel-settings.ts';
 import { claimMachine, isFromEarlierRelease, ownsMachine } from './machine-claim.ts';
 import { serviceRanges } from './machine-network.ts';
 import { killStrayContainers } from './stray-containers.ts';
-import { removeUnmarkedRoutes } from './unmarked-routes.ts';
+import { markRoutes } from './unmarked-routes.ts';
 
 const run = promisify(execFile);
 const BRIDGED = 'net.bridge.bridge-nf-call-iptables';
@@ -50,7 +51,7 @@ export class JoinedMachine implements AsyncDisposable {
     node: HostNode,
     options: {
       /** The address of the control-plane host, which is the gateway to its container nodes. Undefined on that host. */
-      readonly gateway?: string;
+      readonly gateway?: string | undefined;
       /** The command that runs kube-proxy. It is run with --cleanup to remove kube-proxy's rules. */
       readonly kubeProxy: readonly string[];
       readonly env: NodeJS.ProcessEnv;
@@ -61,7 +62,7 @@ export class JoinedMachine implements AsyncDisposable {
     const { runFolder, localInterface } = node;
     const { network, nodeIp, dataDir, hostRuntime } = node.options;
     const plugins = hostRuntime === undefined ? requireContainers(env, '`naru join`') : '';
-    if (ownsMachine({ runFolder, dataDir })) await removeRoutesOfEarlierRelease(node);
+    if (ownsMachine({ runFolder, dataDir })) await markRoutesOfEarlierRelease(node);
     await claimMachine({ runFolder, dataDir }, async () => await removeAll(node, kubeProxy));
     await enableSysctl(FORWARDING, runFolder);
     await run('modprobe', ['br_netfilter']).catch(() => undefined);
@@ -84,10 +85,11 @@ export class JoinedMachine implements AsyncDisposable {
     return new JoinedMachine(node, runtimes, kubeProxy);
   }
 
-  /** Must be called after the node's processes have exited. */
+  /** Keeps the resources while supervised processes run, which a supervisor that failed to take over has left. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#runtimes?.[Symbol.asyncDispose]();
-    await releaseJoinedMachine(this.#node, this.#kubeProxy);
+    if ((await findLeftovers(this.#node.options.dataDir)).length === 0)
+      await releaseJoinedMachine(this.#node, this.#kubeProxy);
   }
 }
 
@@ -109,10 +111,9 @@ async function createInterface({ name, addresses }: NonNullable<HostNode['localI
   await run('ip', ['link', 'set', name, 'up']);
 }
 
-async function removeRoutesOfEarlierRelease(node: HostNode): Promise<void> {
+async function markRoutesOfEarlierRelease(node: HostNode): Promise<void> {
   const { network, nodeIp } = node.options;
-  if (isFromEarlierRelease(node))
-    await removeUnmarkedRoutes({ ...network, localCidrs: serviceRanges(network), address: nodeIp });
+  if (isFromEarlierRelease(node)) await markRoutes({ ...network, localCidrs: serviceRanges(network), address: nodeIp });
 }
 
 async function removeAll(node: HostNode, kubeProxy: readonly string[]): Promise<void> {
@@ -120,7 +121,7 @@ async function removeAll(node: HostNode, kubeProxy: readonly string[]): Promise<
   const ignore = (): void => undefined;
   const { network } = options;
   await killStrayContainers(node);
-  await removeRoutesOfEarlierRelease(node);
+  await markRoutesOfEarlierRelease(node);
   for (const cidr of [...serviceRanges(network), network.podCidr, network.nodeCidr])
     if (cidr !== undefined) await removeRoutes(cidr);
   await removeRules(rulesOf(node), bridge);

@@ -2,10 +2,10 @@ import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { promisify } from 'node:util';
 import type { HostPort } from '@naru/component';
-import { removeRoutes, setRoute } from '@naru/node';
+import { announcementTag, removeAnnouncements, removeRoutes, setRoute } from '@naru/node';
 import { closeEgress, openEgress } from './egress.ts';
 import { restoreSysctls } from './kernel-settings.ts';
-import { closeToJoinedHosts, openToJoinedHosts } from './joined-hosts.ts';
+import { closeToJoinedHosts, openToJoinedHosts, routeNodesToLan } from './joined-hosts.ts';
 import { redirectHostDns, writeResolvConf } from './node-resolver.ts';
 import { namespaceFile, type ContainerNetwork, type ContainerNode } from './container-network.ts';
 
@@ -31,16 +31,20 @@ interface ExternalAccess {
   readonly hasEgress: boolean;
   /** The address on which this host listens for joined nodes; undefined if the cluster is not joinable. */
   readonly machines: string | undefined;
+  /** This host's address on the network of the load balancer pool, if there is a pool. */
+  readonly poolHost?: string | undefined;
 }
 
 /** Creates the missing parts of the node network. Rejects with the error message of the command that failed. */
 export async function createNetwork(network: ContainerNetwork, access: ExternalAccess): Promise<void> {
-  const { dns, hasEgress, machines } = access;
+  const { dns, hasEgress, machines, poolHost } = access;
   await createSwitch(network);
   await ip('addr', 'replace', `${network.ingressAddress}/24`, 'dev', network.hostInterface);
   for (const node of network.nodes) await createNode(network, node, dns);
   await (hasEgress ? openEgress(network, dns) : writeResolvConf(network));
   if (machines !== undefined) await openToJoinedHosts(network, machines);
+  // A node's own processes need a route to a load balancer address, before its rules can translate it.
+  if (poolHost !== undefined) await routeNodesToLan(network, poolHost);
   // Route the Service ranges locally, so that packets for them never leave the host.
   for (const cidr of serviceRanges(network)) await setRoute({ cidr, src: network.hostAddress });
 }
@@ -81,12 +85,13 @@ async function createNode(network: ContainerNetwork, node: ContainerNode, dns: H
     // reversed.
     await run('modprobe', ['br_netfilter']).catch(() => undefined);
     await sysctl(namespace, 'net.bridge.bridge-nf-call-iptables=1');
-    // NetworkPolicies must also see IPv6 between pods, which have link-local addresses.
-    await sysctl(namespace, 'net.bridge.bridge-nf-call-ip6tables=1');
     for (const cidr of serviceRanges(network))
       await inNode('route', 'replace', 'local', cidr, 'dev', 'lo', 'src', address);
-    await redirectHostDns(node, dns);
   }
+  // A namespace that an earlier release created lacks the rest.
+  // NetworkPolicies must also see IPv6 between pods, which have link-local addresses.
+  await sysctl(namespace, 'net.bridge.bridge-nf-call-ip6tables=1');
+  await redirectHostDns(node, dns);
 }
 
 /** Removes everything that `createNetwork` creates, skipping parts that do not exist. */
@@ -94,6 +99,8 @@ export async function removeNetwork(network: ContainerNetwork): Promise<void> {
   const ignore = (): void => undefined;
   // Include the pod CIDR, because kube-proxy does not remove its pod routes when it stops.
   for (const cidr of [...serviceRanges(network), network.podCidr]) await removeRoutes(cidr);
+  // A killed kube-proxy leaves these behind.
+  await removeAnnouncements(announcementTag(network.hostAddress));
   await closeEgress(network);
   await closeToJoinedHosts(network);
   await restoreSysctls(network.runFolder);

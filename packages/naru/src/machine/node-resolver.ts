@@ -8,14 +8,18 @@ import { namespaceFile, resolvConfOf, type ContainerNetwork, type ContainerNode 
 const run = promisify(execFile);
 
 /**
- * Redirects a new node's queries for port 53 of the host to cluster-dns. The `kube-dns` Service cannot serve as that resolver: it may
+ * Redirects a node's queries for port 53 of the host to cluster-dns. The `kube-dns` Service cannot serve as that resolver: it may
  * lead to a CoreDNS pod, which would forward to itself.
  */
 export async function redirectHostDns({ namespace }: ContainerNode, { host, port }: HostPort): Promise<void> {
   const rules = ['PREROUTING', 'OUTPUT'].flatMap((chain) =>
     ['udp', 'tcp'].map((name) => `-A ${chain} -d ${host} -p ${name} --dport 53 -j DNAT --to-destination :${port}`),
   );
-  const running = run('nsenter', [`--net=${namespaceFile(namespace)}`, 'iptables-restore', '-w', '5', '--noflush']);
+  const inNode = `--net=${namespaceFile(namespace)}`;
+  const check = (rules[0] ?? '').replace('-A', '-C').split(' ');
+  if ((await run('nsenter', [inNode, 'iptables', '-w', '-t', 'nat', ...check]).catch(() => undefined)) !== undefined)
+    return;
+  const running = run('nsenter', [inNode, 'iptables-restore', '-w', '5', '--noflush']);
   // Pipe errors are ignored, because iptables-restore reports the failure.
   running.child.stdin?.on('error', () => undefined).end(['*nat', ...rules, 'COMMIT', ''].join('\n'));
   await running;

@@ -14,7 +14,11 @@ function listenersOf({ healthUrl, args, networkNamespace }: ProcessSpec): readon
   if (networkNamespace !== undefined || healthUrl.startsWith('unix:')) return [];
   const flags = new Map(args.map((each) => [each.slice(2, each.indexOf('=')), each.slice(each.indexOf('=') + 1)]));
   const [address, port] = [flags.get('address'), flags.get('port')];
-  const urls = [healthUrl, flags.get('listen-peer-urls') ?? []].flat().map((each) => new URL(each));
+  const metrics = flags.get('metrics-bind-address') ?? '';
+  const metricsUrl = URL.parse(`http://${metrics}`)?.href ?? [];
+  const urls = [healthUrl, metricsUrl, flags.get('listen-peer-urls')?.split(',') ?? []]
+    .flat()
+    .map((each) => new URL(each));
   return [
     ...urls.map(({ hostname: host, port: own }) => ({ host, port: Number(own) })),
     ...(address === undefined || port === undefined ? [] : [{ host: address, port: Number(port) }]),
@@ -32,11 +36,11 @@ async function isTaken({ host, port }: Listener): Promise<boolean> {
 
 /**
  * A one-line message that names the first port already in use and the remedy; undefined if all ports are free. `portBase` is used
- * to suggest another port range. `others` are further ports of 127.0.0.1.
+ * to suggest another port range, unless it is undefined. `others` are further ports of 127.0.0.1.
  */
 export async function describePortConflict(
   processes: readonly ProcessSpec[],
-  portBase: number,
+  portBase: number | undefined,
   others: readonly { readonly name: string; readonly port: number }[] = [],
 ): Promise<string | undefined> {
   const users = [
@@ -48,7 +52,7 @@ export async function describePortConflict(
       if (!(await isTaken(listener))) continue;
       const { host, port } = listener;
       const advice =
-        spec.node === undefined
+        spec.node === undefined && portBase !== undefined
           ? `choose another port range, for example --port-base ${portBase > 64_000 ? portBase - 1000 : portBase + 1000}`
           : 'stop the process that listens on this port, possibly on 0.0.0.0';
       return `cannot start ${spec.name}: ${host}:${port} is already in use; ${advice}`;

@@ -1,11 +1,11 @@
 /**
- * Removes routes left by a killed cluster of an earlier release. Those routes are untagged, so they are matched by their exact
- * form.
+ * Tags the routes of an earlier release as naru's, so that they can be updated and removed. They are matched by their exact form.
  */
 import { execFile } from 'node:child_process';
 import { BlockList } from 'node:net';
 import { promisify } from 'node:util';
 import { formatIp } from '@naru/api';
+import { setRoute } from '@naru/node';
 import { networksOf } from './host-addresses.ts';
 
 interface Ranges {
@@ -21,8 +21,14 @@ interface Ranges {
 const ipRoute = async (...args: readonly string[]): Promise<string> =>
   (await promisify(execFile)('ip', ['-4', 'route', ...args, 'proto', 'boot'])).stdout;
 
-export async function removeUnmarkedRoutes({ localCidrs, podCidr, nodeCidr, address }: Ranges): Promise<void> {
-  for (const cidr of localCidrs) await ipRoute('del', 'local', cidr, 'dev', 'lo').catch(() => undefined);
+/** Adds each tagged route before it deletes the old one, since pods may be using it. A route that is no longer valid is just deleted. */
+export async function markRoutes({ localCidrs, podCidr, nodeCidr, address }: Ranges): Promise<void> {
+  const ignore = (): void => undefined;
+  for (const cidr of localCidrs) {
+    const [, src] = / src (\S+)/u.exec(await ipRoute('show', 'table', 'local', 'exact', cidr).catch(() => '')) ?? [];
+    if (src !== undefined) await setRoute({ cidr, src }).catch(ignore);
+    await ipRoute('del', 'local', cidr, 'dev', 'lo').catch(ignore);
+  }
   if (address === undefined) return;
   const machines = new BlockList();
   for (const network of networksOf(address)) machines.addSubnet(formatIp(network), network.prefixLength);
@@ -30,5 +36,8 @@ export async function removeUnmarkedRoutes({ localCidrs, podCidr, nodeCidr, addr
   const listed = await Promise.all(ranges.map(async (range) => await ipRoute('show', 'root', range)));
   // Match only a per-node /24 through another host, with no metric or other attribute.
   for (const [, cidr = '', via = ''] of listed.join('').matchAll(/^(\S+\/24) via (\S+) dev \S+ (?:linkdown )?$/gmu))
-    if (machines.check(via)) await ipRoute('del', cidr, 'via', via);
+    if (machines.check(via)) {
+      await setRoute({ cidr, via }).catch(ignore);
+      await ipRoute('del', cidr, 'via', via);
+    }
 }

@@ -20,14 +20,17 @@ export interface ClusterEndpoints {
   readonly server: string;
   /** Client URLs of the store's members: kv-1, kv-2, … */
   readonly storeEndpoints: readonly string[];
+  /** Names the members, if they are not numbered in the order of `storeEndpoints`. */
+  readonly allMembers?: readonly { readonly name: string }[];
   readonly pki: string;
   /** Set if the cluster uses an external etcd. */
   readonly etcd?: EtcdOptions | undefined;
 }
 
 /** The store's members. Members of an external etcd are named by their host and port. */
-export function storeMembersOf({ storeEndpoints, etcd }: ClusterEndpoints): readonly MemberEndpoint[] {
-  return storeEndpoints.map((url, i) => ({ name: etcd === undefined ? `kv-${i + 1}` : new URL(url).host, url }));
+export function storeMembersOf({ storeEndpoints, allMembers, etcd }: ClusterEndpoints): readonly MemberEndpoint[] {
+  const nameOf = (i: number): string => allMembers?.[i]?.name ?? `kv-${i + 1}`;
+  return storeEndpoints.map((url, i) => ({ name: etcd === undefined ? nameOf(i) : new URL(url).host, url }));
 }
 
 async function checkStoreFiles({ ca = '', cert = '', key = '' }: TlsFiles): Promise<void> {

@@ -1,6 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { cachedLookup } from '@naru/component';
 import type { StoreListener } from '@naru/dashboard';
+import type { MemberEndpoint } from '../store/store-admin.ts';
 import { watchCredentials, storeMembersOf, type ClusterEndpoints } from './cluster-access.ts';
 import { MemberPoller } from './member-poller.ts';
 import type { MemberView, StoreView, WritesView } from './store-view.ts';
@@ -23,6 +24,11 @@ const RECORDED_WRITE_PAUSE_MS = 100;
 /** A disruption ends after this long without a failed or slow write. */
 const SETTLED_MS = 2_000;
 
+interface Observed {
+  view: MemberView;
+  readonly poller: MemberPoller;
+}
+
 interface Disruption {
   lastSuccess: number;
   disturbedAt: number;
@@ -36,7 +42,8 @@ interface Disruption {
  */
 export class StoreObserver implements AsyncDisposable {
   readonly #probe: WriteProbe;
-  readonly #members: { view: MemberView; readonly poller: MemberPoller }[];
+  #members: readonly Observed[];
+  readonly #observe: (endpoint: MemberEndpoint) => Observed;
   readonly #onChange: (view: StoreView) => void;
   readonly #stop: AbortController;
   readonly #listeners = new Set<StoreListener>();
@@ -60,7 +67,7 @@ export class StoreObserver implements AsyncDisposable {
     this.#probe = new WriteProbe(endpoints.server, cluster);
     this.#onChange = onChange;
     const lookup = cachedLookup();
-    this.#members = storeMembersOf(endpoints).map((endpoint) => {
+    this.#observe = (endpoint) => {
       const poller = new MemberPoller(endpoint, {
         tls: store,
         lookup,
@@ -74,7 +81,8 @@ export class StoreObserver implements AsyncDisposable {
         },
       });
       return { poller, view: { name: endpoint.name, up: true, leads: false, term: 0 } };
-    });
+    };
+    this.#members = storeMembersOf(endpoints).map(this.#observe);
   }
 
   /** @param onChange is called with the initial view, and again on every change */
@@ -95,17 +103,33 @@ export class StoreObserver implements AsyncDisposable {
     };
   }
 
+  get memberNames(): readonly string[] {
+    return this.#members.map(({ view }) => view.name);
+  }
+
+  /** Follows a change of the store's membership. */
+  async setMembers(endpoints: readonly MemberEndpoint[]): Promise<void> {
+    const before = this.#members;
+    this.#members = endpoints.map(
+      (each) => before.find(({ poller }) => poller.name === each.name) ?? this.#observe(each),
+    );
+    for (const added of this.#members.filter((each) => !before.includes(each)))
+      for (const listener of this.#listeners) void this.#sample(added, listener);
+    for (const gone of before.filter((each) => !this.#members.includes(each))) await gone.poller[Symbol.asyncDispose]();
+  }
+
+  /** Each member has its own loop, so that a silent member does not delay the samples of the others. */
+  async #sample(member: Observed, listener: StoreListener): Promise<void> {
+    while (this.#listeners.has(listener) && this.#members.includes(member) && !this.#stop.signal.aborted) {
+      await member.poller.poll();
+      await this.#pause(RECORDED_POLL_MS[this.#disruption === undefined ? 'calm' : 'disturbed']);
+    }
+  }
+
   /** Polls often and writes continuously, and reports every sample, until the result is disposed. */
   record(listener: StoreListener): Disposable {
     this.#listeners.add(listener);
-    // Each member has its own loop, so that a silent member does not delay the samples of the others.
-    const sample = async (poller: MemberPoller): Promise<void> => {
-      while (this.#listeners.has(listener) && !this.#stop.signal.aborted) {
-        await poller.poll();
-        await this.#pause(RECORDED_POLL_MS[this.#disruption === undefined ? 'calm' : 'disturbed']);
-      }
-    };
-    for (const { poller } of this.#members) void sample(poller);
+    for (const member of this.#members) void this.#sample(member, listener);
     this.#startProbing();
     return { [Symbol.dispose]: () => void this.#listeners.delete(listener) };
   }
@@ -141,8 +165,9 @@ export class StoreObserver implements AsyncDisposable {
     const isBusy = asked - this.#falseAlarmAt < FALSE_ALARM_MS;
     const slow = isBusy ? undefined : setTimeout(() => this.#suspect(asked), SLOW_ANSWER_MS);
     const wasWhole = this.#isWhole;
-    const views = await Promise.all(this.#members.map(async (member) => await this.#ask(member)));
-    for (const [i, member] of this.#members.entries()) member.view = views[i] ?? member.view;
+    const members = this.#members;
+    const views = await Promise.all(members.map(async (member) => await this.#ask(member)));
+    for (const [i, member] of members.entries()) member.view = views[i] ?? member.view;
     clearTimeout(slow);
     const now = performance.now();
     if (!this.#members.some(({ view }) => view.leads)) this.#suspect(asked);
@@ -154,7 +179,7 @@ export class StoreObserver implements AsyncDisposable {
     return this.#members.every(({ view }) => view.up);
   }
 
-  async #ask({ view, poller }: { readonly view: MemberView; readonly poller: MemberPoller }): Promise<MemberView> {
+  async #ask({ view, poller }: Observed): Promise<MemberView> {
     const { name } = view;
     const status = await poller.poll();
     if (status === undefined)

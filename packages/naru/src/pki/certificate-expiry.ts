@@ -14,8 +14,17 @@ export function needsRenewal(cert: string, nowMs: number): boolean {
   return to - nowMs < RENEWAL_SHARE * (to - from);
 }
 
-/** The earliest certificate expiry and its file, as in `2027-12-17 (apiserver.crt)`. @throws RefusedError for a damaged file */
-export async function earliestExpiry(pkiDir: string, kubeconfigDir: string): Promise<string> {
+export interface CertificateExpiry {
+  /** The file, relative to its directory. */
+  readonly name: string;
+  readonly notAfterMs: number;
+}
+
+/** The expiry of each certificate and kubeconfig, the earliest first. @throws RefusedError for a damaged file */
+export async function certificateExpiries(
+  pkiDir: string,
+  kubeconfigDir: string,
+): Promise<readonly CertificateExpiry[]> {
   const certificates = (await readdir(pkiDir, { recursive: true })).filter((name) => name.endsWith('.crt'));
   const kubeconfigs = (await readdir(kubeconfigDir)).filter((name) => name.endsWith('.kubeconfig'));
   const all = await Promise.all([
@@ -36,13 +45,17 @@ export async function earliestExpiry(pkiDir: string, kubeconfigDir: string): Pro
       };
     }),
   ]);
-  const ends = all
+  return all
     .flatMap(({ name, path, cert }) => {
       if (cert === undefined) return [];
       if (!parses(() => new X509Certificate(cert))) throw damagedCredentials(path);
       return [{ name, notAfterMs: Date.parse(new X509Certificate(cert).validTo) }];
     })
     .toSorted((a, b) => a.notAfterMs - b.notAfterMs || a.name.localeCompare(b.name));
-  const [first] = ends;
+}
+
+/** The earliest certificate expiry and its file, as in `2027-12-17 (apiserver.crt)`. @throws RefusedError for a damaged file */
+export async function earliestExpiry(pkiDir: string, kubeconfigDir: string): Promise<string> {
+  const [first] = await certificateExpiries(pkiDir, kubeconfigDir);
   return first === undefined ? 'never' : `${new Date(first.notAfterMs).toISOString().slice(0, 10)} (${first.name})`;
 }

@@ -5,6 +5,8 @@ import { isIP } from 'node:net';
 import { join } from 'node:path';
 import { kubeconfigTls, readKubeconfig, readSubject, systemClock, type KeyPairPem, type Logger } from '@naru/component';
 import { encodeYaml } from '@naru/component/configuration';
+import { CLUSTER_NAME, kubeconfigOf } from '@naru/embedded/kubeconfig';
+import { syncMachineContexts, type NamedServer } from './admin-contexts.ts';
 import {
   CERTIFICATE_VALIDITY_MS,
   type CertificateAuthority,
@@ -24,6 +26,8 @@ export interface ClusterPkiOptions {
   readonly server: string;
   /** The URL of the API server in the admin's kubeconfig, which may be used from outside the cluster. Default: `server`. */
   readonly adminServer?: string;
+  /** The control-plane machines, each of which gets a context in the admin's kubeconfig. */
+  readonly machines?: readonly NamedServer[];
   readonly apiserverHosts: readonly string[];
   readonly storeMembers: readonly { readonly name: string; readonly hosts: readonly string[] }[];
   readonly nodes: readonly { readonly name: string; readonly number: number; readonly hosts: readonly string[] }[];
@@ -34,9 +38,6 @@ export interface ClusterPkiOptions {
   /** Receives a message for each damaged file that was regenerated. */
   readonly print?: (line: string) => void;
 }
-
-/** The name of the cluster and the context in each kubeconfig. */
-const CLUSTER_NAME = 'naru';
 
 function matchesRequest(cert: string, { organizations = [], hosts = [] }: CertificateRequest): boolean {
   const certificate = new X509Certificate(cert);
@@ -71,35 +72,21 @@ async function writePem(path: string, { cert, key, ca }: Identity): Promise<void
   if ((await readPem(path)) !== text) await writePrivate(path, text);
 }
 
-function kubeconfigOf(server: string, user: string, ca: string, pair: KeyPairPem): object {
-  const base64 = (text: string): string => Buffer.from(text).toString('base64');
-  const name = CLUSTER_NAME;
-  return {
-    apiVersion: 'v1',
-    kind: 'Config',
-    clusters: [{ name, cluster: { server, 'certificate-authority-data': base64(ca) } }],
-    users: [
-      { name: user, user: { 'client-certificate-data': base64(pair.cert), 'client-key-data': base64(pair.key) } },
-    ],
-    contexts: [{ name, context: { cluster: name, user } }],
-    'current-context': name,
-  };
-}
-
 /** The maximum interval between renewal checks. Short-lived certificates are checked more often. */
 const RENEWAL_INTERVAL_MS = 3_600_000;
 
 /** Renews a running cluster's certificates until the signal aborts. The components reload them without a restart. */
 export async function keepRenewed(
-  options: Omit<ClusterPkiOptions, 'nowMs'>,
+  options: Omit<ClusterPkiOptions, 'nowMs'> | (() => Omit<ClusterPkiOptions, 'nowMs'>),
   { logger, signal }: { readonly logger: Logger; readonly signal: AbortSignal },
 ): Promise<void> {
-  const { certificateValidityMs = CERTIFICATE_VALIDITY_MS } = options;
+  const current = typeof options === 'function' ? options : () => options;
+  const { certificateValidityMs = CERTIFICATE_VALIDITY_MS } = current();
   const intervalMs = Math.min(RENEWAL_INTERVAL_MS, certificateValidityMs / 20);
   while (!signal.aborted) {
     await systemClock.sleep(intervalMs, { signal }).catch(() => undefined);
     if (signal.aborted) return;
-    await ensureClusterPki(options).catch((error: unknown) =>
+    await ensureClusterPki(current()).catch((error: unknown) =>
       logger.error({ err: error }, 'failed to renew certificates'),
     );
   }
@@ -132,7 +119,7 @@ export async function ensureClusterPki(options: ClusterPkiOptions): Promise<void
     if (found?.server === server && found.ca === ca.pem.cert && !needsRenewal(found.cert, nowMs)) return found;
     const isDamaged = found === undefined && existsSync(path);
     const pair = await ca.issue({ commonName, organizations, usages: ['client'] }, nowMs, lifeMs);
-    const config = kubeconfigOf(server, commonName, ca.pem.cert, pair);
+    const config = kubeconfigOf(server, commonName, { ...pair, ca: ca.pem.cert });
     // The admin's kubeconfig is YAML for readability. The components get JSON, so that they need not load a YAML parser.
     await writePrivate(path, file === 'admin' ? encodeYaml(config) : `${JSON.stringify(config, undefined, 2)}\n`);
     if (isDamaged) onRebuilt(path);
@@ -146,8 +133,9 @@ export async function ensureClusterPki(options: ClusterPkiOptions): Promise<void
     await writePair(path, await by.issue(request, nowMs, lifeMs));
     if (cert !== undefined && !isWhole) onRebuilt(`${path}.crt or its key`);
   };
-  const [admin] = await Promise.all([
+  const [admin, monitoring] = await Promise.all([
     kubeconfig('admin', 'admin', ['system:masters'], options.adminServer),
+    kubeconfig('monitoring', 'monitoring', ['system:monitoring'], options.adminServer),
     issue(join(dir, 'apiserver'), ca, {
       commonName: 'kube-apiserver',
       hosts: options.apiserverHosts,
@@ -187,5 +175,8 @@ export async function ensureClusterPki(options: ClusterPkiOptions): Promise<void
     kubeconfig('metrics-server', 'system:metrics-server', []),
     kubeconfig('dashboard', 'system:dashboard', []),
   ]);
+  await writePem(join(kubeconfigDir, 'monitoring.pem'), monitoring);
   await writePem(join(kubeconfigDir, 'admin.pem'), admin);
+  if (options.machines !== undefined)
+    await syncMachineContexts(join(kubeconfigDir, 'admin.kubeconfig'), options.machines);
 }

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { Logger } from '@naru/component';
 import { loopbackPorts } from '../registries/registry-hosts.ts';
+import { findLeftovers } from '../supervisor/process-table.ts';
 import type { Topology } from '../topology.ts';
 import { PortPublisher, RootlessKitPorts } from './port-publisher.ts';
 import { reportUnpublishedPort } from './port-events.ts';
@@ -50,7 +51,9 @@ async function mountDelegatedCgroup(): Promise<void> {
 }
 
 /** Only the supervisor's registry relays may use slirp4netns to reach the host's loopback interface. */
-const hostLoopbackRules = (registryPorts: readonly number[]): string => `table ip naru-host-loopback {
+const hostLoopbackRules = (registryPorts: readonly number[]): string => `add table ip naru-host-loopback
+delete table ip naru-host-loopback
+table ip naru-host-loopback {
   chain forward {
     type filter hook forward priority -1;
     ip daddr ${slirp.dns} meta l4proto { tcp, udp } th dport 53 accept
@@ -69,7 +72,8 @@ export async function prepareNamespaces(topology: Topology, logger: Logger): Pro
   if (options.rootless === undefined || containers === undefined) return undefined;
   for (const path of [...nodePaths, containers.runFolder])
     if ((await lstat(path).catch(() => undefined))?.isSymbolicLink() === true) await unlink(path);
-  if (options.rootless.cgroups !== 'none') await mountDelegatedCgroup();
+  const isUpgrade = (await findLeftovers(options.dataDir)).length > 0;
+  if (options.rootless.cgroups !== 'none' && !isUpgrade) await mountDelegatedCgroup();
   await run('nft', [hostLoopbackRules(loopbackPorts(options.registries ?? {}))]);
   return new PortPublisher({
     host: new RootlessKitPorts(join(stateDirOf(options.dataDir), 'api.sock')),

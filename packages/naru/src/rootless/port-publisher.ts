@@ -29,6 +29,13 @@ export class RootlessKitPorts implements AsyncDisposable {
     return id === undefined ? { refusal: message } : { id };
   }
 
+  /** The IDs of the published ports, by `PORT/PROTOCOL`. */
+  async list(): Promise<ReadonlyMap<string, number>> {
+    const { body } = await this.#client.request({ method: 'GET', path: '/v1/ports' });
+    const ports = (await body.json()) as readonly { id: number; spec: { proto: string; parentPort: number } }[] | null;
+    return new Map(ports?.map(({ id, spec }) => [`${spec.parentPort}/${spec.proto.slice(0, 3)}`, id]));
+  }
+
   async remove(id: number): Promise<void> {
     await (await this.#client.request({ method: 'DELETE', path: `/v1/ports/${id}` })).body.dump();
   }
@@ -63,6 +70,7 @@ export class PortPublisher implements AsyncDisposable {
   readonly #stop = new AbortController();
   /** By `PORT/PROTOCOL`: RootlessKit's ID, or undefined if the host has refused the port. */
   readonly #ids = new Map<string, number | undefined>();
+  #hasListed = false;
   readonly #running: Promise<void>;
 
   constructor(options: PortPublisherOptions) {
@@ -93,6 +101,11 @@ export class PortPublisher implements AsyncDisposable {
 
   async #sync(): Promise<void> {
     const { host, fixed, onRefused } = this.#options;
+    // Before an upgrade, the previous supervisor has published ports.
+    if (!this.#hasListed)
+      for (const [key, id] of await host.list())
+        if (!fixed.some((port) => key === `${port}/tcp`)) this.#ids.set(key, id);
+    this.#hasListed = true;
     const listeners = (await loopbackListeners()).filter(
       ({ protocol, port }) => protocol !== 'tcp' || !fixed.includes(port),
     );

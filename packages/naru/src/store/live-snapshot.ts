@@ -24,6 +24,13 @@ interface Status {
   readonly errors?: readonly string[];
 }
 
+/** Receives a snapshot's size before its first byte is used, and throws RefusedError to cancel it. */
+export type CheckSize = (bytes: number) => Promise<void>;
+
+interface SnapshotMessage {
+  readonly result?: { readonly blob?: string; readonly remaining_bytes?: string };
+}
+
 const reasonOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
 
 async function post(
@@ -80,12 +87,16 @@ export async function rankMembers(
  */
 export async function openSnapshot(
   members: readonly LiveMember[],
-  options: { readonly dispatcher: Dispatcher; readonly signal: AbortSignal },
+  {
+    checkSize,
+    ...options
+  }: { readonly dispatcher: Dispatcher; readonly signal: AbortSignal; readonly checkSize?: CheckSize | undefined },
 ): Promise<{ readonly member: LiveMember; readonly content: AsyncIterable<Buffer> }> {
   const failures: string[] = [];
   for (const member of members)
     try {
-      return { member, content: verified(member, await post(`${member.url}/v3/maintenance/snapshot`, {}, options)) };
+      const body = await post(`${member.url}/v3/maintenance/snapshot`, {}, options);
+      return { member, content: verified(member, body, checkSize) };
     } catch (error) {
       failures.push(`${member.name}: ${reasonOf(error)}`);
     }
@@ -105,14 +116,19 @@ async function* linesOf(body: AsyncIterable<Buffer>): AsyncGenerator<string> {
 }
 
 /** Decodes the JSON gateway's snapshot stream and verifies its trailing SHA-256 checksum. */
-async function* verified({ name }: Member, body: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+async function* verified(
+  { name }: Member,
+  body: AsyncIterable<Buffer>,
+  checkSize: CheckSize | undefined,
+): AsyncGenerator<Buffer> {
   const hash = createHash('sha256');
   let tail = Buffer.alloc(0);
   try {
     for await (const line of linesOf(body)) {
-      const { result } = JSON.parse(line) as { readonly result?: { readonly blob?: string } };
+      const { result } = JSON.parse(line) as SnapshotMessage;
       if (result === undefined) throw new Error(line);
       const piece = Buffer.from(result.blob ?? '', 'base64');
+      if (tail.length === 0) await checkSize?.(piece.length + Number(result.remaining_bytes ?? 0));
       const unhashed = Buffer.concat([tail, piece]);
       hash.update(unhashed.subarray(0, -CHECKSUM_BYTES));
       tail = unhashed.subarray(-CHECKSUM_BYTES);
@@ -120,6 +136,7 @@ async function* verified({ name }: Member, body: AsyncIterable<Buffer>): AsyncGe
     }
     if (!hash.digest().equals(tail)) throw new Error('checksum mismatch');
   } catch (cause) {
+    if (cause instanceof RefusedError) throw cause;
     throw new RefusedError(`the snapshot from ${name} is incomplete: ${reasonOf(cause)}`, { cause });
   }
 }

@@ -5,13 +5,15 @@ import type { StoreState } from './store-admin.ts';
 import type { Replacement } from './store-record.ts';
 import { quorumOf } from './store-status.ts';
 
-export type ManagedMember = Pick<StoreMember, 'name' | 'peerUrl'>;
+export type ManagedMember = Pick<StoreMember, 'name' | 'peerUrl' | 'loopbackPeerUrl'>;
 
 /**
  * Finds a member by its peer URL, which survives a replacement. The ID changes, and the name is empty until the member starts.
  */
-export function entryOf({ peerUrl }: ManagedMember, members: readonly Member[] = []): Member | undefined {
-  return members.find(({ peerUrls }) => peerUrls.includes(peerUrl));
+export function entryOf(member: ManagedMember, members: readonly Member[] = []): Member | undefined {
+  return members.find(({ peerUrls }) =>
+    peerUrls.some((url) => url === member.peerUrl || url === member.loopbackPeerUrl),
+  );
 }
 
 /** The reason why replacing the named members is unsafe; undefined if all other voters are healthy and enough of them remain. */
@@ -51,7 +53,7 @@ export function nextStep(
   if (entry.name !== '') return entry.isLearner ? { type: 'promote', id: entry.id } : { type: 'done' };
   const current = cluster.members
     .flatMap(({ id, name, peerUrls }) => {
-      const known = cluster.managed.find(({ peerUrl }) => peerUrls.includes(peerUrl))?.name;
+      const known = cluster.managed.find((each) => entryOf(each, cluster.members)?.id === id)?.name;
       return peerUrls.map((url) => `${known ?? (name || id.toString(16))}=${url}`);
     })
     .toSorted()

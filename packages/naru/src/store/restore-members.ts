@@ -1,8 +1,8 @@
 /** Replaces the data of all store members with a backup. */
 import { existsSync } from 'node:fs';
-import { open, rename, rm } from 'node:fs/promises';
+import { rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { writeDurably } from '@naru/component';
+import { syncDirectory, writeDurably } from '@naru/component';
 import { removeTree } from '@naru/node';
 import type { CommandContext } from '../commands/command.ts';
 import { RefusedError } from '../errors.ts';
@@ -29,6 +29,10 @@ interface RestoreOptions {
   readonly pathsOf: (member: ProcessSpec) => MemberPaths;
   /** Additional flags for `kv-raft restore`. */
   readonly flags: readonly string[];
+  /** The directories of former members, which are set aside like the replaced ones. */
+  readonly retired?: readonly string[];
+  /** Runs when the backup has proved usable, before anything is replaced. */
+  readonly prepare?: () => Promise<void>;
   /** The last step: if it does not complete, the restore counts as interrupted. */
   readonly finish?: () => Promise<void>;
 }
@@ -42,10 +46,7 @@ export function refuseInterruptedRestore(placement: Pick<Placement, 'recordDir'>
     throw new RefusedError(`a restore was interrupted; run it again. The previous data is kept as *.${KEPT}`);
 }
 
-async function syncParent(path: string): Promise<void> {
-  await using directory = await open(dirname(path));
-  await directory.sync();
-}
+const syncParent = async (path: string): Promise<void> => await syncDirectory(dirname(path));
 
 /**
  * Restores each member into a staging directory, then swaps the directories. A crash at any point loses nothing, and a second run
@@ -56,17 +57,19 @@ export async function restoreMembers(options: RestoreOptions, context: CommandCo
   const { topology, pathsOf } = options;
   const members = topology.processes.filter(({ role }) => role === 'kv');
   const paths = members.map(pathsOf);
+  const previous = [...new Set([...paths.map(({ current }) => current), ...(options.retired ?? [])])];
   try {
     for (const warning of await stage(members, options, context)) context.remark(`warning: ${warning}`);
+    await options.prepare?.();
     const marker = markerOf(topology);
     if (!existsSync(marker)) {
-      for (const { current } of paths.filter((each) => existsSync(each.current))) {
+      for (const current of previous.filter((each) => existsSync(each))) {
         await removeTree(`${current}.${KEPT}`);
         await syncParent(current);
       }
       await writeDurably(marker, '');
     }
-    for (const { current } of paths.filter((each) => existsSync(each.current))) {
+    for (const current of previous.filter((each) => existsSync(each))) {
       // If an interrupted run already set the previous data aside, this directory holds that run's restored data.
       const aside = `${current}.${existsSync(`${current}.${KEPT}`) ? 'interrupted-restore' : KEPT}`;
       await removeTree(aside);

@@ -1,7 +1,7 @@
 /** Status and membership requests to the members of a store, over the JSON gateway. */
 import { decodeMemberListResponse, decodeStatusResponse, type Member } from '@naru/etcd';
 import { request, type Dispatcher } from 'undici';
-import { storeStatusOf, type StoreStatus } from './store-status.ts';
+import { leaderOf, storeStatusOf, type StoreStatus } from './store-status.ts';
 
 const STATUS_TIMEOUT_MS = 2000;
 /** Longer than the store's own proposal timeout. */
@@ -20,12 +20,16 @@ export interface StoreState {
 }
 
 export class StoreAdmin {
-  readonly #endpoints: readonly MemberEndpoint[];
+  #endpoints: readonly MemberEndpoint[];
   readonly #dispatcher: () => Dispatcher;
 
   constructor(endpoints: readonly MemberEndpoint[], dispatcher: () => Dispatcher) {
     this.#endpoints = endpoints;
     this.#dispatcher = dispatcher;
+  }
+
+  setEndpoints(endpoints: readonly MemberEndpoint[]): void {
+    this.#endpoints = endpoints;
   }
 
   /** The status of each reachable member. */
@@ -62,6 +66,21 @@ export class StoreAdmin {
     await this.#cluster(statuses, change, { ID: String(id) });
   }
 
+  /** @throws Error with the store's message; the change may still have been applied */
+  async setPeerUrl({ statuses }: StoreState, id: bigint, peerUrl: string): Promise<void> {
+    await this.#cluster(statuses, 'update', { ID: String(id), peerURLs: [peerUrl] });
+  }
+
+  /** Transfers the leadership to the member with this ID. @throws Error with the store's message */
+  async moveLeader({ statuses }: StoreState, id: bigint): Promise<void> {
+    const url = `${this.#urlOf(leaderOf(statuses))}/v3/maintenance/transfer-leadership`;
+    await this.#post(url, { targetID: String(id) }, MEMBERSHIP_TIMEOUT_MS);
+  }
+
+  #urlOf(name: string | undefined): string | undefined {
+    return this.#endpoints.find((each) => each.name === name)?.url;
+  }
+
   /** Sends a membership request, preferably to the leader: only the leader can check whether a learner has caught up. */
   async #cluster(statuses: readonly StoreStatus[], method: string, body: object): Promise<readonly Member[]> {
     const voters = statuses.filter(({ hasLeader, isLearner }) => hasLeader && !isLearner);
@@ -71,8 +90,7 @@ export class StoreAdmin {
   }
 
   async #clusterAt(name: string, method: string, body: object): Promise<readonly Member[]> {
-    const url = this.#endpoints.find((each) => each.name === name)?.url;
-    const answer = await this.#post(`${url}/v3/cluster/member/${method}`, body, MEMBERSHIP_TIMEOUT_MS);
+    const answer = await this.#post(`${this.#urlOf(name)}/v3/cluster/member/${method}`, body, MEMBERSHIP_TIMEOUT_MS);
     return decodeMemberListResponse(answer).members;
   }
 

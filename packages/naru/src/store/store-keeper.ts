@@ -1,5 +1,5 @@
 /**
- * Records that the store has been bootstrapped, and performs member replacements. One instance runs per cluster, in the
+ * Records that the store has been bootstrapped, and performs member replacements. One instance runs per machine, in the
  * supervisor or in the Compose service `naru`.
  */
 import { setTimeout as delay } from 'node:timers/promises';
@@ -16,7 +16,11 @@ const ALARM_POLL_MS = 5000;
 const REPORT_OBSTACLE_AFTER_MS = 10_000;
 
 export interface StoreKeeperOptions {
+  /** The members on this machine. Read at each pass, like `remoteMembers`, so it may be a getter. */
   readonly members: readonly ManagedMember[];
+  readonly remoteMembers?: readonly ManagedMember[] | undefined;
+  /** Whether a member that the store does not have may be added. False until the machine is known not to have been removed. */
+  readonly mayJoin?: (name: string) => boolean;
   readonly record: StoreRecord;
   readonly admin: Pick<StoreAdmin, 'statuses' | 'state' | 'addLearner' | 'change'>;
   readonly commands: StoreCommands;
@@ -44,6 +48,10 @@ export class StoreKeeper implements AsyncDisposable {
   /** True until the bootstrap is recorded, and while a replacement is in progress or about to begin. */
   get isBusy(): boolean {
     return this.#isBusy;
+  }
+
+  get #allMembers(): readonly ManagedMember[] {
+    return [...this.#options.members, ...(this.#options.remoteMembers ?? [])];
   }
 
   start(): void {
@@ -80,7 +88,7 @@ export class StoreKeeper implements AsyncDisposable {
     }
     if (nowMs - this.#alarmsCheckedMs < ALARM_POLL_MS) return;
     this.#alarmsCheckedMs = nowMs;
-    this.#say('alarm', describeCorruption(await admin.statuses(), members.length, commands));
+    this.#say('alarm', describeCorruption(await admin.statuses(), this.#allMembers.length, commands));
   }
 
   async #run(): Promise<void> {
@@ -96,9 +104,14 @@ export class StoreKeeper implements AsyncDisposable {
 
   /** Requests replacements for members that have no data. @returns a message for the user if that is unsafe */
   async #replaceEmpty(empty: readonly ManagedMember[], state: StoreState): Promise<string | undefined> {
-    const { members, record, commands, print } = this.#options;
+    const { record, commands, print, remoteMembers = [] } = this.#options;
+    const members = this.#allMembers;
     const names = empty.map(({ name }) => name);
-    if (state.members === undefined && members.length - names.length < quorumOf(members.length))
+    if (
+      state.members === undefined &&
+      remoteMembers.length === 0 &&
+      members.length - names.length < quorumOf(members.length)
+    )
       return describeLostQuorum(names, members.length, commands);
     // An unstarted member was added manually, or is an initial member that starts late. It joins under its existing ID.
     const unstarted = empty.filter((each) => entryOf(each, state.members)?.name === '');
@@ -108,12 +121,23 @@ export class StoreKeeper implements AsyncDisposable {
     if (names.some((name) => this.#replacedAutomatically.has(name)))
       return `data lost again on ${listNames(names)}; check the disk. A member is replaced automatically only once. To replace it again:\n  ${command}`;
     const obstacle = findObstacle(names, members, state);
+    const isNew =
+      remoteMembers.length > 0 &&
+      state.members !== undefined &&
+      empty.every((each) => entryOf(each, state.members) === undefined);
+    if (isNew && !names.every((name) => this.#options.mayJoin?.(name) ?? true)) return undefined;
+    if (obstacle !== undefined && isNew)
+      return `${listNames(names)} cannot join the store yet: ${obstacle}. Start that member, or run \`naru member remove\` for it`;
     if (obstacle !== undefined)
       return `data lost on ${listNames(names)}, and ${obstacle}. The replacement starts when all other members are healthy. To request it manually:\n  ${command}`;
     for (const member of empty) {
-      this.#replacedAutomatically.add(member.name);
+      if (!isNew) this.#replacedAutomatically.add(member.name);
       await record.requestReplacement(member.name, entryOf(member, state.members)?.id);
-      print(`${member.name} has lost its data; replacing it with a new member`);
+      print(
+        isNew
+          ? `adding ${member.name} to the store as a learner`
+          : `${member.name} has lost its data; replacing it with a new member`,
+      );
     }
     this.#isBusy = true;
     return undefined;
@@ -131,10 +155,10 @@ export class StoreKeeper implements AsyncDisposable {
 
   /** Performs the next step of a replacement. @returns the reason why it is waiting, if it is */
   async #step(member: ManagedMember, replacement: Replacement, state: StoreState): Promise<string | undefined> {
-    const { members: managed, record, admin, restart, print } = this.#options;
+    const { record, admin, restart, print } = this.#options;
     const { name, peerUrl } = member;
     if (state.members === undefined) return 'the store has no quorum';
-    const step = nextStep(member, replacement, { managed, members: state.members });
+    const step = nextStep(member, replacement, { managed: this.#allMembers, members: state.members });
     switch (step.type) {
       case 'remove':
       case 'promote':

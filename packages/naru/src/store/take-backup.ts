@@ -4,16 +4,17 @@ import { mkdtemp, open, rename, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join, relative, resolve } from 'node:path';
 import { pipeline } from 'node:stream/promises';
+import { syncDirectory } from '@naru/component';
 import { removeTree } from '@naru/node';
 import { Agent } from 'undici';
 import type { CommandContext } from '../commands/command.ts';
 import { NotRunningError, RefusedError } from '../errors.ts';
 import { watchCredentials, storeMembersOf } from '../observer/cluster-access.ts';
 import type { Topology } from '../topology.ts';
-import { openSnapshot, rankMembers, type LiveMember } from './live-snapshot.ts';
+import { openSnapshot, rankMembers, type CheckSize, type LiveMember } from './live-snapshot.ts';
 import { bumpFlags, runOffline } from './offline-command.ts';
 
-interface BackupOptions {
+export interface SnapshotOptions {
   readonly topology: Topology;
   /** The output file; undefined for stdout. */
   readonly file: string | undefined;
@@ -21,27 +22,38 @@ interface BackupOptions {
   readonly stopped: { readonly dataDirs: readonly string[] } | { readonly advice: string };
   /** Set to convert the snapshot to etcd's format. */
   readonly forEtcd: { readonly disableAuth: boolean } | undefined;
+  /** Fail instead of warning if the running store has no quorum, or only members with the CORRUPT alarm. */
+  readonly requiresHealthyStore?: boolean;
+  /** Applies to a running store. */
+  readonly checkSize?: CheckSize;
 }
 
 /** Writes the file atomically. Its mode is 0600, because it contains the cluster's Secrets. */
 export async function writeWhole(file: string, content: AsyncIterable<Buffer>): Promise<void> {
   const unfinished = `${file}.part`;
-  await using handle = await open(unfinished, 'w', 0o600).catch((error: Error) => {
-    throw new RefusedError(`failed to write ${file}: ${error.message}`);
-  });
   try {
+    // An existing file would keep its mode.
+    await rm(unfinished, { force: true });
+    await using handle = await open(unfinished, 'wx', 0o600);
     await writeFile(handle, content);
     await handle.sync();
     await rename(unfinished, file);
-  } finally {
-    await rm(unfinished, { force: true });
+    // The user may be allowed to write to the directory, but not to read it.
+    await syncDirectory(dirname(file)).catch(() => undefined);
+  } catch (cause) {
+    await rm(unfinished, { force: true }).catch(() => undefined);
+    if ((cause as NodeJS.ErrnoException).syscall === undefined) throw cause;
+    throw new RefusedError(`failed to write ${file}: ${(cause as Error).message}`, { cause });
   }
 }
 
-async function withTemporaryFile(use: (file: string) => Promise<void>): Promise<void> {
-  const directory = await mkdtemp(resolve(tmpdir(), 'naru-backup-'));
+/** Provides the path for a snapshot in a private directory, which is removed afterwards. */
+export async function withTemporaryFile<T>({ env }: CommandContext, use: (file: string) => Promise<T>): Promise<T> {
+  const directory = await mkdtemp(resolve(env['TMPDIR'] || tmpdir(), 'naru-backup-')).catch((cause: Error) => {
+    throw new RefusedError(`failed to create a temporary directory: ${cause.message}`, { cause });
+  });
   try {
-    await use(join(directory, 'snapshot.db'));
+    return await use(join(directory, 'snapshot.db'));
   } finally {
     await removeTree(directory);
   }
@@ -50,7 +62,7 @@ async function withTemporaryFile(use: (file: string) => Promise<void>): Promise<
 /** Runs `kv-raft backup` on `input`. @returns the data source that it read */
 async function writeOffline(
   input: readonly string[],
-  options: BackupOptions,
+  options: SnapshotOptions,
   context: CommandContext,
 ): Promise<string> {
   const { file, forEtcd } = options;
@@ -64,14 +76,14 @@ async function writeOffline(
   };
   if (file !== undefined) await write(file);
   else
-    await withTemporaryFile(async (temporary) => {
+    await withTemporaryFile(context, async (temporary) => {
       await write(temporary);
       await pipeline(createReadStream(temporary), context.stdout, { end: false });
     });
   return read;
 }
 
-function warnAbout({ name, isCorrupt, isUpToDate }: LiveMember, { topology }: BackupOptions): readonly string[] {
+function warnAbout({ name, isCorrupt, isUpToDate }: LiveMember, { topology }: SnapshotOptions): readonly string[] {
   const advice = topology.etcd === undefined ? ". Stop the cluster to back up from all members' logs" : '';
   const stale = `the store has no quorum, so the backup from ${name} may be missing the latest writes${advice}`;
   return [
@@ -80,9 +92,17 @@ function warnAbout({ name, isCorrupt, isUpToDate }: LiveMember, { topology }: Ba
   ];
 }
 
+/** @throws RefusedError if there is none */
+function healthyMembers(live: readonly LiveMember[]): readonly LiveMember[] {
+  const healthy = live.filter(({ isUpToDate, isCorrupt }) => isUpToDate && !isCorrupt);
+  if (healthy.length > 0) return healthy;
+  const problem = live.some(({ isCorrupt }) => isCorrupt) ? 'has the CORRUPT alarm' : 'has no quorum';
+  throw new RefusedError(`the store ${problem}; \`naru backup FILE --full\` saves what it has`);
+}
+
 /** Takes the backup from the best running member, or else from the members' directories. @throws RefusedError */
-export async function takeBackup(options: BackupOptions, context: CommandContext): Promise<void> {
-  const { topology, file, stopped } = options;
+export async function takeBackup(options: SnapshotOptions, context: CommandContext): Promise<void> {
+  const { topology, file, stopped, checkSize } = options;
   const stop = new AbortController();
   const tls = await watchCredentials(topology, stop.signal).then(
     ({ store }) => store.current,
@@ -108,10 +128,11 @@ export async function takeBackup(options: BackupOptions, context: CommandContext
       context.remark(`the store is stopped; the backup was read from the files of ${source}`);
       return;
     }
-    const { member, content } = await openSnapshot(live, { dispatcher, signal: context.signal });
+    const sources = options.requiresHealthyStore === true ? healthyMembers(live) : live;
+    const { member, content } = await openSnapshot(sources, { dispatcher, signal: context.signal, checkSize });
     for (const warning of warnAbout(member, options)) context.remark(`warning: ${warning}`);
     if (options.forEtcd !== undefined)
-      await withTemporaryFile(async (temporary) => {
+      await withTemporaryFile(context, async (temporary) => {
         await writeWhole(temporary, content);
         await writeOffline([`--snapshot=${temporary}`], options, context);
       });

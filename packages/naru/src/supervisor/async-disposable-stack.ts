@@ -56,6 +56,52 @@ async function disposeFrom(disposers: readonly (() => unknown)[], index: number)
   await disposeFrom(disposers, index + 1);
 }
 
+/** The same for DisposableStack. */
+class SyncDisposal implements Disposable {
+  #disposers: (() => void)[] = [];
+  #disposed = false;
+
+  get disposed(): boolean {
+    return this.#disposed;
+  }
+
+  use<T extends Disposable | null | undefined>(value: T): T {
+    if (value !== null && value !== undefined) this.defer(value[Symbol.dispose].bind(value));
+    return value;
+  }
+
+  adopt<T>(value: T, dispose: (value: T) => void): T {
+    this.defer(() => dispose(value));
+    return value;
+  }
+
+  defer(dispose: () => void): void {
+    if (this.#disposed) throw new ReferenceError('the stack is already disposed');
+    this.#disposers.push(dispose);
+  }
+
+  move(): SyncDisposal {
+    const moved = new SyncDisposal();
+    moved.#disposers = this.#disposers.splice(0);
+    this.#disposed = true;
+    return moved;
+  }
+
+  dispose(): void {
+    this.#disposed = true;
+    const dispose = this.#disposers.shift();
+    if (dispose === undefined) return;
+    // Runs after the later disposers, even if one of them throws.
+    using _first = { [Symbol.dispose]: () => dispose() };
+    this.dispose();
+  }
+
+  [Symbol.dispose](): void {
+    this.dispose();
+  }
+}
+
+export const DisposableStack = globalThis.DisposableStack ?? SyncDisposal;
 export const AsyncDisposableStack = globalThis.AsyncDisposableStack ?? OrderedDisposal;
 /** Exported for tests. */
-export { OrderedDisposal };
+export { OrderedDisposal, SyncDisposal };

@@ -31,13 +31,24 @@ const sourceOf = (name: string, file = 'main.ts'): { readonly in: string; readon
   out: name,
 });
 
-/** The entry points of the executables: the components and the CLI. */
-const programs = [...components.map((name) => sourceOf(name)), sourceOf('naru', 'cli.ts')];
+/** The worker thread of `startCluster()`. */
+const clusterWorker = { ...sourceOf('naru', join('testing', 'worker', 'cluster-worker.ts')), out: 'cluster-worker' };
+
+/** The bundles with a code cache: the components, the CLI, the API server of `naru envtest --controllers`, and the worker. */
+const programs = [
+  ...components.map((name) => sourceOf(name)),
+  sourceOf('naru', 'cli.ts'),
+  { ...sourceOf('embedded', join('envtest', 'main.ts')), out: 'envtest-apiserver' },
+  clusterWorker,
+];
 
 /** The entry points of the ES module bundles. `out` is the output path without `.mjs`. */
 const modules: { readonly in: string; readonly out: string }[] = [
   { ...sourceOf('component', 'process/run-bundle.ts'), out: 'internal/run-bundle' },
   { ...sourceOf('naru', 'index.ts'), out: 'index' },
+  { ...sourceOf('naru', join('testing', 'worker', 'run-worker-bundle.ts')), out: 'internal/run-worker-bundle' },
+  // Not in `internal`, because installation.ts expects its bundle to be directly in `dist`.
+  { ...sourceOf('naru', join('testing', 'processes', 'guard.ts')), out: 'cluster-guard' },
   // Internal because pods run it, not users.
   { ...sourceOf('kubelet', join('hello', 'main.ts')), out: 'internal/hello' },
   { ...sourceOf('apiserver', join('server', 'negotiation', 'yaml-worker.ts')), out: 'internal/yaml-worker' },
@@ -58,7 +69,7 @@ const pageFiles = [
   { in: 'icon.svg', out: 'icon.svg' },
 ];
 
-/** Injected into the bundles as a polyfill for the AsyncDisposableStack global, which Node 22 lacks. */
+/** Injected into the bundles as a polyfill for the DisposableStack and AsyncDisposableStack globals, which Node 22 lacks. */
 const missingGlobal = join(import.meta.dirname, 'async-disposable-stack.ts');
 
 /**
@@ -107,7 +118,8 @@ const asFunction = {
 /** The source of the executable `.mjs` file that loads the bundle `contents`. */
 function launcher(name: string, contents: Uint8Array): string {
   const digest = createHash('sha256').update(contents).digest('hex').slice(0, 16);
-  return `import { runBundle } from './internal/run-bundle.mjs';\nrunBundle('${name}', '${digest}', import.meta);\n`;
+  const runner = name === clusterWorker.out ? 'run-worker-bundle' : 'run-bundle';
+  return `import { runBundle } from './internal/${runner}.mjs';\nrunBundle('${name}', '${digest}', import.meta);\n`;
 }
 
 function changedMs(file: string): number | undefined {
@@ -147,6 +159,11 @@ async function replaceFile(file: string, contents: string | Uint8Array): Promise
 /** The path of a component's bundle under `root`. */
 export function bundleOf(root: string, component: string): string {
   return join(distDirOf(root), `${component}.mjs`);
+}
+
+/** The path of a program's entry file in the checkout at `root`. */
+export function entryOf(root: string, program: string): string {
+  return join(root, (programs.find(({ out }) => out === program) ?? sourceOf(program)).in);
 }
 
 /**

@@ -1,9 +1,9 @@
 /** The command lines and environment of component processes. */
-import { join } from 'node:path';
-import { compileCache, isSource, root } from '../installation.ts';
+import { isSource, root } from '../installation.ts';
 import { namespaceFile } from '../machine/container-network.ts';
 import type { ProcessSpec } from '../topology.ts';
-import { bundleOf, makeBundles } from './bundle.ts';
+import { compileCache } from '../user-cache.ts';
+import { bundleOf, entryOf, makeBundles } from './bundle.ts';
 
 /**
  * Node flags for the components. A small young generation keeps their heaps small, and single-threaded scavenging uses less CPU.
@@ -33,7 +33,7 @@ export async function componentCommand(print: (message: string) => void): Promis
     print(
       `failed to bundle the components; running them from source: ${error instanceof Error ? error.message : String(error)}`,
     );
-    return (component) => [...node, join(root, 'packages', component, 'src', 'main.ts')];
+    return (component) => [...node, entryOf(root, component)];
   }
 }
 
@@ -51,9 +51,7 @@ export function processCommand(spec: ProcessSpec, command: ComponentCommand): re
  * raises the threshold whenever a larger buffer is freed, and the process stops returning such buffers to the OS.
  */
 export function componentEnvironment(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
-  return {
-    MALLOC_MMAP_THRESHOLD_: String(128 << 10),
-    ...env,
-    NODE_COMPILE_CACHE: compileCache(env),
-  };
+  // containerd would report its own readiness to systemd as that of the cluster.
+  const { NOTIFY_SOCKET: _hidden, ...inherited } = env;
+  return { MALLOC_MMAP_THRESHOLD_: String(128 << 10), ...inherited, NODE_COMPILE_CACHE: compileCache(env) };
 }

@@ -2,10 +2,14 @@ import { existsSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { Client, type Dispatcher } from 'undici';
 import { NotRunningError, RefusedError } from '../errors.ts';
-import { controlSocketPath, type ControlAction, type StopMessage } from './control-server.ts';
+import type { ControlAction, StopMessage } from './control-server.ts';
+import { controlSocketPath } from './control-socket.ts';
+import type { Successor } from './handover.ts';
 import type { ClusterStatus } from './supervisor.ts';
 
 const REQUEST_TIMEOUT_MS = 60_000;
+
+type RequestOptions = Pick<Dispatcher.RequestOptions, 'headers' | 'body' | 'headersTimeout'>;
 
 /** A client for the control socket of a data directory's supervisor. */
 export class ControlClient {
@@ -66,20 +70,35 @@ export class ControlClient {
     return (answer as { readonly processes: readonly string[] }).processes;
   }
 
-  async #call(method: 'GET' | 'POST', path: string): Promise<unknown> {
-    return await this.#request(method, path, async (body) => await body.json());
+  /** Asks the supervisor to replace itself, and returns before the successor has started. */
+  async handOver(successor: Successor): Promise<void> {
+    const headers = { 'content-type': 'application/json' };
+    await this.#call('POST', '/handover', { headers, body: JSON.stringify(successor) });
+  }
+
+  /** See `Supervisor.replace`. */
+  async replace(name: string, timeoutMs: number): Promise<Readonly<Record<string, number>>> {
+    const path = `/replace/${encodeURIComponent(name)}?timeoutMs=${Math.ceil(timeoutMs)}`;
+    // A step starts at most two processes.
+    const headersTimeout = 2 * timeoutMs + REQUEST_TIMEOUT_MS;
+    return (await this.#call('POST', path, { headersTimeout })) as Record<string, number>;
+  }
+
+  async #call(method: 'GET' | 'POST', path: string, options: RequestOptions = {}): Promise<unknown> {
+    return await this.#request(method, path, async (body) => await body.json(), options);
   }
 
   async #request<T>(
     method: 'GET' | 'POST',
     path: string,
     read: (body: Dispatcher.ResponseData['body']) => Promise<T>,
+    options: RequestOptions = {},
   ): Promise<T> {
     const socketPath = controlSocketPath(this.#dataDir);
     if (!existsSync(socketPath)) throw new NotRunningError(`no cluster is running in ${this.#dataDir}`);
     const client = new Client('http://naru', { socketPath, headersTimeout: REQUEST_TIMEOUT_MS, bodyTimeout: 0 });
     try {
-      const { statusCode, body } = await client.request({ method, path });
+      const { statusCode, body } = await client.request({ method, path, ...options });
       if (statusCode !== 200)
         throw new RefusedError(((await body.json()) as { message?: string }).message ?? `status ${statusCode}`);
       return await read(body);

@@ -1,24 +1,13 @@
-import { createHash } from 'node:crypto';
 import { chmod, rm } from 'node:fs/promises';
 import type { ServerResponse } from 'node:http';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { finished } from 'node:stream/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import { withoutSchemas } from '@naru/component';
 import { fastify, type FastifyInstance } from 'fastify';
 import { RefusedError } from '../errors.ts';
+import { controlSocketPath } from './control-socket.ts';
+import { checkSuccessor, execSuccessor, isSuccessor } from './handover.ts';
 import { UnknownProcessError, type ClusterStatus, type Supervisor } from './supervisor.ts';
-
-/** Unix socket paths are limited to 107 bytes on Linux and 103 on macOS. */
-const SOCKET_PATH_MAX = 100;
-
-/** The path of the supervisor's control socket. It is in the temporary directory if the data directory's path is too long. */
-export function controlSocketPath(dataDir: string): string {
-  const path = join(dataDir, 'naru.sock');
-  if (Buffer.byteLength(path) <= SOCKET_PATH_MAX) return path;
-  return join(tmpdir(), `naru-${createHash('sha256').update(dataDir).digest('hex').slice(0, 16)}.sock`);
-}
 
 const controlActions = ['kill', 'pause', 'resume', 'restart'] as const;
 export type ControlAction = (typeof controlActions)[number];
@@ -62,10 +51,16 @@ export class ControlServer implements AsyncDisposable {
     readonly dataDir: string;
     /** Called when a client asks to stop the cluster. */
     readonly onStop: () => void;
+    /** The environment of the supervisor's successor. */
+    readonly env: NodeJS.ProcessEnv;
   }) {
-    const { supervisor } = options;
+    const { supervisor, env } = options;
     this.#path = controlSocketPath(options.dataDir);
     this.#app = fastify({ logger: false, forceCloseConnections: true, schemaController: withoutSchemas });
+    this.#app.setErrorHandler(async (error: Error & { readonly statusCode?: number }, _request, reply) => {
+      const known = error instanceof RefusedError ? 409 : error instanceof UnknownProcessError ? 404 : undefined;
+      return await reply.code(known ?? error.statusCode ?? 500).send({ message: error.message });
+    });
     this.#app.get('/status', (): ClusterStatus => {
       const status = supervisor.status();
       const services = this.#services;
@@ -87,13 +82,24 @@ export class ControlServer implements AsyncDisposable {
     this.#app.post<{ Params: { action: string; name: string } }>('/:action/:name', async (request, reply) => {
       const action = controlActions.find((each) => each === request.params.action);
       if (action === undefined) return await reply.code(404).send({ message: 'no such action' });
-      try {
-        return { processes: await supervisor[action](request.params.name) };
-      } catch (error) {
-        if (error instanceof RefusedError) return await reply.code(409).send({ message: error.message });
-        if (!(error instanceof UnknownProcessError)) throw error;
-        return await reply.code(404).send({ message: error.message });
-      }
+      return { processes: await supervisor[action](request.params.name) };
+    });
+    this.#app.post<{ Params: { name: string }; Querystring: { timeoutMs?: string } }>(
+      '/replace/:name',
+      async ({ params, query }, reply) => {
+        if (!/^\d{1,9}$/u.test(query.timeoutMs ?? ''))
+          return await reply.code(400).send({ message: 'invalid timeoutMs' });
+        return await supervisor.replace(params.name, Number(query.timeoutMs));
+      },
+    );
+    this.#app.post('/handover', async ({ body }, reply) => {
+      if (!isSuccessor(body)) return await reply.code(400).send({ message: 'invalid successor' });
+      await checkSuccessor(body, env);
+      supervisor.refuseWhileBusy();
+      await reply.send({});
+      await supervisor.flushProcessTable();
+      if (supervisor.status().stopping !== true) execSuccessor(body, env);
+      return undefined;
     });
   }
 

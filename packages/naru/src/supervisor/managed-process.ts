@@ -1,9 +1,10 @@
-import { spawn, type ChildProcess } from 'node:child_process';
-import { once } from 'node:events';
+import { spawn } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { backoffMs, type Logger } from '@naru/component';
 import type { ProcessSpec } from '../topology.ts';
+import { adoptedHandle, childHandle, terminate, type ProcessHandle } from './process-handle.ts';
+import { isPaused, type ProcessRecord } from './process-table.ts';
 
 /**
  * `waiting`: blocked by its `prepare` hook. `exited`: in restart backoff. `killed` and `stopped`: down until `start` is called.
@@ -40,6 +41,15 @@ interface ManagedProcessOptions {
   readonly onChange: () => void;
 }
 
+export interface Replacement {
+  /** Polled until the new process is ready. */
+  readonly isReady: (pid: number) => Promise<boolean>;
+  readonly timeoutMs: number;
+  /** How long the old process may take to exit. */
+  readonly graceMs: number;
+}
+
+const READY_POLL_MS = 100;
 const restartBackoff = { baseMs: 200, maxMs: 10_000 } as const;
 /** The restart backoff is reset after a process has run this long. */
 const STABLE_MS = 30_000;
@@ -48,9 +58,9 @@ const STABLE_MS = 30_000;
 export class ManagedProcess {
   readonly spec: ProcessSpec;
   readonly #options: ManagedProcessOptions;
-  #child: ChildProcess | undefined;
-  /** The old process during `replace`, while it overlaps with `#child`. */
-  #former: ChildProcess | undefined;
+  #child: ProcessHandle | undefined;
+  /** During `overlap`: the new process until it is ready, then the old one until it has exited. */
+  #other: ProcessHandle | undefined;
   #exited: Promise<void> = Promise.resolve();
   #preparing: Promise<void> | undefined;
   #state: ProcessState = 'stopped';
@@ -73,6 +83,11 @@ export class ManagedProcess {
     return this.#child?.pid;
   }
 
+  /** Includes the other process during `overlap`. */
+  get pids(): readonly number[] {
+    return [this.#child, this.#other].flatMap((each) => each?.pid ?? []);
+  }
+
   status(): ProcessStatus {
     return {
       name: this.spec.name,
@@ -92,9 +107,21 @@ export class ManagedProcess {
     this.#retry.abort();
     this.#retry = new AbortController();
     const { prepare } = this.#options;
-    if (prepare === undefined) this.#spawn(this.spec.args);
+    if (prepare === undefined) this.#follow(this.#spawn(this.spec.args), 'starting');
     else
       this.#preparing = this.#prepareAndSpawn(prepare, this.#retry.signal).finally(() => (this.#preparing = undefined));
+  }
+
+  /** Supervises a process that an earlier supervisor started. It is assumed to be healthy, since its flags may differ from the spec. */
+  adopt(record: ProcessRecord): void {
+    this.#follow(adoptedHandle(record), isPaused(record.pid) ? 'paused' : 'running');
+  }
+
+  /** Stops supervising, and leaves the process running. */
+  abandon(): void {
+    this.#retry.abort();
+    this.#state = 'stopped';
+    for (const each of [this.#child, this.#other]) each?.unref();
   }
 
   async #prepareAndSpawn(prepare: Prepare, signal: AbortSignal): Promise<void> {
@@ -105,7 +132,7 @@ export class ManagedProcess {
     };
     try {
       const args = await prepare({ signal, onWait });
-      if (!signal.aborted) this.#spawn(args);
+      if (!signal.aborted) this.#follow(this.#spawn(args), 'starting');
     } catch (error) {
       if (signal.aborted) return;
       this.#exit = (error as Error).message;
@@ -113,7 +140,7 @@ export class ManagedProcess {
     }
   }
 
-  #spawn(args: readonly string[]): void {
+  #spawn(args: readonly string[]): ProcessHandle {
     const log = openSync(this.#options.logFile, 'a');
     const [program = '', ...prefix] = this.#options.command;
     // Use a separate process group, so that Ctrl-C reaches only the supervisor, which then shuts down in order.
@@ -124,19 +151,18 @@ export class ManagedProcess {
       detached: true,
     });
     closeSync(log);
+    return childHandle(child);
+  }
+
+  #follow(child: ProcessHandle, state: ProcessState): void {
     this.#child = child;
     this.#startedAt = Date.now();
-    this.#setState('starting');
-    this.#exited = new Promise((resolve) => {
-      const ended = (exit: string): void => {
-        if (this.#child !== child) return;
-        this.#child = undefined;
-        this.#exit = exit;
-        resolve();
-        this.#afterExit();
-      };
-      child.once('exit', (code, signal) => ended(signal ?? `exit status ${code}`));
-      child.once('error', (error) => ended(error.message));
+    this.#setState(state);
+    this.#exited = child.exited.then((exit) => {
+      if (this.#child !== child) return;
+      this.#child = undefined;
+      this.#exit = exit;
+      this.#afterExit();
     });
   }
 
@@ -150,35 +176,66 @@ export class ManagedProcess {
     await this.#end('killed', 'SIGKILL');
   }
 
-  /** Sends SIGTERM, then SIGKILL after `graceMs`. The process stays down until `start`. */
-  async stop(graceMs: number): Promise<void> {
-    const over = new AbortController();
+  /** Sends `signal`, then SIGKILL after `graceMs`. The process stays down until `start`. */
+  async stop(graceMs: number, signal: 'SIGTERM' | 'SIGINT' = 'SIGTERM'): Promise<void> {
     const timer = setTimeout(() => this.#child?.kill('SIGKILL'), graceMs);
-    over.signal.addEventListener('abort', () => clearTimeout(timer));
     // A paused process would not handle SIGTERM.
     this.#child?.kill('SIGCONT');
-    await this.#end('stopped', 'SIGTERM').finally(() => over.abort());
+    await this.#end('stopped', signal).finally(() => clearTimeout(timer));
   }
 
-  /** Restarts without downtime: starts a new process, and stops the old one after `overlapMs`. */
-  async replace({ overlapMs, graceMs }: { readonly overlapMs: number; readonly graceMs: number }): Promise<void> {
-    const former = this.#child;
-    if (former === undefined || this.#state !== 'running' || this.#former !== undefined) {
-      await this.stop(graceMs);
-      this.start();
-      return;
+  /** Waits for the process that is being started. It stays supervised if it fails. @returns the failure, if any */
+  async waitUntilReady({
+    isReady,
+    timeoutMs,
+  }: Pick<Replacement, 'isReady' | 'timeoutMs'>): Promise<string | undefined> {
+    const { signal } = this.#retry;
+    for (const deadline = performance.now() + timeoutMs; performance.now() < deadline; await delay(READY_POLL_MS)) {
+      const { pid } = this;
+      if (pid !== undefined && (await isReady(pid)) && this.pid === pid) {
+        this.markRunning();
+        return undefined;
+      }
+      if (signal.aborted || this.#state === 'exited') return this.#exit ?? this.#state;
     }
-    const exited = once(former, 'exit');
-    this.#former = former;
-    this.#child = undefined;
-    this.start();
-    const timers = [
-      setTimeout(() => former.kill('SIGTERM'), overlapMs),
-      setTimeout(() => former.kill('SIGKILL'), overlapMs + graceMs),
-    ];
-    await exited;
-    for (const timer of timers) clearTimeout(timer);
-    this.#former = undefined;
+    return this.#state === 'waiting' ? 'no data' : 'timed out';
+  }
+
+  /**
+   * Restarts without downtime: starts a new process with `extraArgs`, and stops the old one once the new one is ready. If it does not
+   * become ready, the old one stays.
+   * @returns the failure, if any
+   */
+  async overlap(
+    { isReady, timeoutMs, graceMs }: Replacement,
+    extraArgs: readonly string[] = [],
+  ): Promise<string | undefined> {
+    const former = this.#child;
+    if (former === undefined || this.#other !== undefined)
+      return former === undefined ? this.#state : 'already restarting';
+    const successor = this.#spawn([...this.spec.args, ...extraArgs]);
+    this.#setOther(successor);
+    let failure: string | undefined;
+    void successor.exited.then((exit) => (failure ??= exit));
+    for (const deadline = performance.now() + timeoutMs; ; await delay(READY_POLL_MS)) {
+      const ready = successor.pid !== undefined && (await isReady(successor.pid));
+      if (this.#child !== former) failure ??= 'the old process exited';
+      if (this.#state === 'stopped' || this.#state === 'killed') failure ??= this.#state;
+      if (!ready && performance.now() > deadline) failure ??= 'timed out';
+      if (ready || failure !== undefined) break;
+    }
+    const result = failure;
+    const leaving = result === undefined ? former : successor;
+    if (result === undefined) this.#follow(successor, 'running');
+    this.#setOther(leaving);
+    await terminate(leaving, graceMs);
+    this.#setOther(undefined);
+    return result;
+  }
+
+  #setOther(other: ProcessHandle | undefined): void {
+    this.#other = other;
+    this.#options.onChange();
   }
 
   /** Sends SIGSTOP. @returns whether there was a process to pause */
@@ -198,10 +255,11 @@ export class ManagedProcess {
   async #end(state: 'killed' | 'stopped', signal: NodeJS.Signals): Promise<void> {
     this.#retry.abort();
     this.#setState(state);
-    this.#former?.kill('SIGKILL');
+    const other = this.#other;
+    other?.kill('SIGKILL');
     this.#child?.kill(signal);
     await this.#preparing;
-    await this.#exited;
+    await Promise.all([this.#exited, other?.exited]);
   }
 
   #afterExit(): void {

@@ -1,11 +1,12 @@
-/** Persists the PIDs of supervised processes, so that a later command can kill the orphans of a killed supervisor. */
+/** Persists the PIDs of supervised processes, so that a later command can adopt or kill them. */
+import { readFileSync } from 'node:fs';
 import { readdir, readFile, readlink, realpath, stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { writeDurably } from '@naru/component';
 import { files } from '../topology.ts';
 
-interface ProcessRecord {
+export interface ProcessRecord {
   readonly name: string;
   readonly pid: number;
   /** The start time in clock ticks since boot, used to detect PID reuse. '' on systems without /proc. */
@@ -16,20 +17,36 @@ const KILL_POLL_MS = 20;
 const KILL_TIMEOUT_MS = 5_000;
 
 /** The fields of /proc/PID/stat from the third on; undefined when there is no such process, or only a zombie. */
-async function processStat(pid: number): Promise<readonly string[] | undefined> {
-  const line = await readFile(`/proc/${pid}/stat`, 'utf8').catch(() => undefined);
+function processStat(pid: number): readonly string[] | undefined {
+  let line: string;
+  try {
+    line = readFileSync(`/proc/${pid}/stat`, 'utf8');
+  } catch {
+    return undefined;
+  }
   // The command name, in parentheses, may hold spaces and parentheses.
-  const fields = line?.slice(line.lastIndexOf(')') + 2).split(' ');
-  return fields?.[0] === 'Z' ? undefined : fields;
+  const fields = line.slice(line.lastIndexOf(')') + 2).split(' ');
+  // The main thread becomes a zombie first. The sockets and file locks are released when the other threads have exited.
+  return fields[0] === 'Z' && Number(fields[17]) <= 1 ? undefined : fields;
+}
+
+function startTimeOf(pid: number): string | undefined {
+  if (process.platform !== 'linux') return signalProcess(pid, 0) ? '' : undefined;
+  return processStat(pid)?.[19];
 }
 
 /** Field 22 of /proc/PID/stat; undefined when there is no such process, or only a zombie; '' where there is no /proc. */
 export async function processStartTime(pid: number): Promise<string | undefined> {
-  if (process.platform !== 'linux') return signal(pid, 0) ? '' : undefined;
-  return (await processStat(pid))?.[19];
+  return await Promise.resolve(startTimeOf(pid));
 }
 
-function signal(pid: number, name: NodeJS.Signals | 0): boolean {
+export const isRunning = ({ pid, startTime }: ProcessRecord): boolean => startTimeOf(pid) === startTime;
+
+/** Whether the process is stopped by SIGSTOP. */
+export const isPaused = (pid: number): boolean => processStat(pid)?.[0] === 'T';
+
+/** @returns whether the signal was sent */
+export function signalProcess(pid: number, name: NodeJS.Signals | 0): boolean {
   try {
     process.kill(pid, name);
     return true;
@@ -66,7 +83,7 @@ async function rebuildProcessTable(dataDir: string): Promise<readonly ProcessRec
     const output = await readlink(`/proc/${pid}/fd/1`).catch(() => '');
     const name = basename(output, '.log');
     if (dirname(output) !== logs || name === 'supervisor') continue;
-    const fields = await processStat(pid);
+    const fields = processStat(pid);
     if (fields?.[3] === String(pid)) records.push({ name, pid, startTime: fields[19] ?? '' });
   }
   return records;
@@ -86,17 +103,30 @@ async function runsIn(dataDir: string, pid: number): Promise<boolean> {
   }
 }
 
+async function stillRunning(dataDir: string, records: readonly ProcessRecord[]): Promise<readonly ProcessRecord[]> {
+  const areOwn = await Promise.all(records.map(async (each) => isRunning(each) && (await runsIn(dataDir, each.pid))));
+  return records.filter((_, i) => areOwn[i]);
+}
+
+/** The recorded processes of this data directory that still run. During a replacement a name occurs twice, the serving process first. */
+export async function findLeftovers(dataDir: string): Promise<readonly ProcessRecord[]> {
+  return await stillRunning(dataDir, await readProcessTable(join(dataDir, files.processes)));
+}
+
 /** Kills the recorded processes of this data directory that still run, and waits until they are gone. @returns their names */
 export async function killLeftovers(path: string): Promise<string[]> {
-  const records = await readProcessTable(path);
-  const runs = async ({ pid, startTime }: ProcessRecord): Promise<boolean> =>
-    (await processStartTime(pid)) === startTime;
-  const areOwn = await Promise.all(
-    records.map(async (each) => (await runs(each)) && (await runsIn(dirname(path), each.pid))),
-  );
-  const left = records.filter((_, i) => areOwn[i]).filter(({ pid }) => signal(pid, 'SIGKILL'));
+  return await killAndWait(await stillRunning(dirname(path), await readProcessTable(path)));
+}
+
+/** Like `killLeftovers`, but also finds the processes that a killed supervisor had started and not yet recorded. */
+export async function killSupervised(dataDir: string): Promise<void> {
+  await killAndWait(await stillRunning(dataDir, await rebuildProcessTable(dataDir)));
+}
+
+/** @returns the names of the killed processes */
+export async function killAndWait(records: readonly ProcessRecord[]): Promise<string[]> {
+  const left = records.filter(({ pid }) => signalProcess(pid, 'SIGKILL'));
   for (const each of left)
-    for (let waited = 0; waited < KILL_TIMEOUT_MS && (await runs(each)); waited += KILL_POLL_MS)
-      await delay(KILL_POLL_MS);
+    for (let waited = 0; waited < KILL_TIMEOUT_MS && isRunning(each); waited += KILL_POLL_MS) await delay(KILL_POLL_MS);
   return left.map(({ name }) => name);
 }

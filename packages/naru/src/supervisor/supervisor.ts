@@ -3,12 +3,15 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Logger } from '@naru/component';
 import { RefusedError } from '../errors.ts';
+import { installedVersion } from '../installation.ts';
 import { leaderOf, quorumOf, type StoreStatus } from '../store/store-status.ts';
 import { files, type ProcessSpec } from '../topology.ts';
 import { processCommand, type ComponentCommand } from './component-command.ts';
 import { ManagedProcess, type Prepare, type ProcessStatus } from './managed-process.ts';
 import { NodeCleanup } from './node-cleanup.ts';
-import { processStartTime, writeProcessTable } from './process-table.ts';
+import { adoptedHandle, terminate } from './process-handle.ts';
+import { processStartTime, writeProcessTable, type ProcessRecord } from './process-table.ts';
+import { carriesServiceTraffic, overlapProcess, replaceProcess } from './replace-process.ts';
 
 /** The health checks that the supervisor runs. */
 export interface Probe {
@@ -34,12 +37,18 @@ interface SupervisorOptions {
 export interface StoreGrace {
   /** Whether members are being replaced. */
   readonly isBusy: () => boolean;
+  /** Whether other machines have members, which can serve while the local ones fail. */
+  readonly hasRemoteMembers?: boolean | undefined;
   /** The time since startup after which the supervisor stops waiting for the missing members. */
   readonly deadlineMs: number;
 }
 
 export interface ClusterStatus {
   readonly supervisorPid: number;
+  /** The supervisor's version. Releases without a handover do not report it. */
+  readonly version?: string;
+  /** When the supervisor started or, after a handover, when its successor did. */
+  readonly startedAt?: string;
   readonly ready: boolean;
   /** The seconds from startup to readiness; undefined until the cluster is ready. */
   readonly readySeconds?: number;
@@ -62,8 +71,8 @@ const HEALTH_POLL_MS = 100;
 /** How long an otherwise ready cluster waits for store members that are still starting or being replaced. */
 export const MEMBER_GRACE_MS = 15_000;
 const STOP_GRACE_MS = 10_000;
-/** Longer than a new kube-proxy takes to sync all Services. */
-const PROXY_OVERLAP_MS = 2000;
+/** How long `restart` keeps the old process while the new one is not ready, for example because the API is down. */
+const RESTART_OVERLAP_MS = 20_000;
 /**
  * How long the controllers keep running after the kubelets stop. It is long enough to remove terminating pods from Service
  * endpoints, and too short to mark the nodes unreachable and evict their pods.
@@ -71,10 +80,6 @@ const PROXY_OVERLAP_MS = 2000;
 const CONTROLLERS_OVERLAP_MS = 5000;
 const LOG_BYTES_MAX = 16 * 1024 * 1024;
 const LOG_CHECK_MS = 30_000;
-
-/** Only a userspace proxy carries traffic itself. In the other modes the kernel keeps forwarding while kube-proxy restarts. */
-const isUserspaceProxy = ({ role, args }: ProcessSpec): boolean =>
-  role === 'kube-proxy' && !args.some((each) => /^--proxy-mode=(?!userspace$)/u.test(each));
 
 /** The order in which roles are stopped after the pods, whose preStop hooks may need any of them. */
 const stopOrder: readonly (readonly ProcessSpec['role'][])[] = [
@@ -86,7 +91,7 @@ const stopOrder: readonly (readonly ProcessSpec['role'][])[] = [
 /** Runs a cluster's processes on this machine. */
 export class Supervisor implements AsyncDisposable {
   readonly #options: SupervisorOptions;
-  readonly #processes: ReadonlyMap<string, ManagedProcess>;
+  readonly #processes: Map<string, ManagedProcess>;
   readonly #stop = new AbortController();
   #probe: Probe | undefined;
   readonly #notices: string[] = [];
@@ -99,6 +104,9 @@ export class Supervisor implements AsyncDisposable {
   #wake = (): void => undefined;
   #loops: Promise<unknown>[] = [];
   readonly #cleanup: NodeCleanup;
+  readonly #startedAt = new Date().toISOString();
+  /** The process that `replace` is working on. */
+  #replacing: string | undefined;
   readonly #stopProgress: string[] = [];
   readonly #stopped = Promise.withResolvers<readonly string[]>();
 
@@ -130,6 +138,38 @@ export class Supervisor implements AsyncDisposable {
     );
   }
 
+  /** Takes over the processes of an earlier supervisor, and stops those that this one has no use for. Call it before `start`. */
+  async adopt(records: readonly ProcessRecord[]): Promise<void> {
+    const surplus: ProcessRecord[] = [];
+    for (const record of records) {
+      const managed = this.#processes.get(record.name);
+      if (managed === undefined || managed.pid !== undefined) surplus.push(record);
+      else managed.adopt(record);
+    }
+    await Promise.all(surplus.map(async (each) => await terminate(adoptedHandle(each), STOP_GRACE_MS)));
+  }
+
+  /** Ends the supervision, and leaves the processes and pods to a later supervisor. `stop` does nothing afterwards. */
+  async abandon(): Promise<void> {
+    if (this.#stop.signal.aborted) return;
+    this.#stop.abort();
+    this.#wake();
+    for (const each of this.#processes.values()) each.abandon();
+    this.#stopped.resolve([]);
+    await this.#tableWrite;
+  }
+
+  /** @throws RefusedError while the cluster is stopping or a process is being replaced */
+  refuseWhileBusy(): void {
+    if (this.#stop.signal.aborted) throw new RefusedError('the cluster is stopping');
+    if (this.#replacing !== undefined) throw new RefusedError(`another upgrade is restarting ${this.#replacing}`);
+  }
+
+  /** Resolves once the process table is current. It remains so until the next turn of the event loop. */
+  async flushProcessTable(): Promise<void> {
+    for (let write; write !== this.#tableWrite; await write) write = this.#tableWrite;
+  }
+
   /** Starts all processes together; each waits for its own dependencies. `status().ready` reports readiness. */
   async start(probe: Probe, grace?: StoreGrace): Promise<void> {
     this.#probe = probe;
@@ -146,6 +186,8 @@ export class Supervisor implements AsyncDisposable {
   status(): ClusterStatus {
     return {
       supervisorPid: process.pid,
+      version: installedVersion,
+      startedAt: this.#startedAt,
       ready: this.#readySeconds !== undefined,
       ...(this.#readySeconds === undefined ? {} : { readySeconds: this.#readySeconds }),
       readyNodes: this.#readyNodes,
@@ -183,16 +225,63 @@ export class Supervisor implements AsyncDisposable {
     return (await this.#resolve(name)).filter((each) => each.resume()).map(({ spec }) => spec.name);
   }
 
-  /** Stops a process gracefully and starts it again. A userspace kube-proxy is started first, so that its ports stay open. */
+  /** Stops a process gracefully and starts it again. One that carries Service traffic is started first, so that its ports stay open. */
   async restart(name: string): Promise<string[]> {
     const chosen = await this.#resolve(name);
-    for (const each of chosen)
-      if (isUserspaceProxy(each.spec)) await each.replace({ overlapMs: PROXY_OVERLAP_MS, graceMs: STOP_GRACE_MS });
-      else {
-        await each.stop(STOP_GRACE_MS);
-        each.start();
-      }
+    for (const each of chosen) {
+      const options = this.#replaceOptions(each, RESTART_OVERLAP_MS);
+      if (carriesServiceTraffic(each.spec) && (await overlapProcess(each, options)) === undefined) continue;
+      await each.stop(STOP_GRACE_MS);
+      if (options.isWanted()) each.start();
+    }
     return chosen.map(({ spec }) => spec.name);
+  }
+
+  /**
+   * One step of an upgrade: restarts a process, with containerd also its kubelet, and waits until it is healthy.
+   * @returns the new pids by name; empty if the process has been removed
+   * @throws RefusedError if it does not become healthy
+   */
+  async replace(name: string, timeoutMs: number): Promise<Readonly<Record<string, number | undefined>>> {
+    this.refuseWhileBusy();
+    const managed = this.#processes.get(name);
+    if (managed === undefined) return {};
+    this.#replacing = name;
+    // A kubelet would report failed probes and a failed runtime while its containerd restarts.
+    const { role, node } = managed.spec;
+    const kubelets = role === 'containerd' ? this.#withRoles(['kubelet']).filter(({ spec }) => spec.node === node) : [];
+    const failures: string[] = [];
+    try {
+      for (const each of kubelets) await each.stop(STOP_GRACE_MS);
+      for (const each of [managed, ...kubelets]) {
+        const failure = await replaceProcess(each, this.#replaceOptions(each, timeoutMs));
+        if (failure !== undefined) failures.push(`${each.spec.name} did not become healthy (${failure})`);
+      }
+    } finally {
+      this.#replacing = undefined;
+    }
+    if (failures.length > 0) throw new RefusedError(failures.join('; '));
+    return Object.fromEntries([managed, ...kubelets].map(({ spec, pid }) => [spec.name, pid]));
+  }
+
+  #replaceOptions({ spec: { name } }: ManagedProcess, timeoutMs: number): Parameters<typeof replaceProcess>[1] {
+    return {
+      isHealthy: async (spec) => (await this.#probe?.isHealthy(spec)) === true,
+      all: [...this.#processes.values()].map(({ spec }) => spec),
+      logFile: this.logFile(name),
+      isWanted: () => this.#processes.has(name) && !this.#stop.signal.aborted,
+      timeoutMs,
+      graceMs: STOP_GRACE_MS,
+    };
+  }
+
+  /** Stops a process gracefully and forgets it: it no longer counts for the status, readiness or the quorum. Idempotent. */
+  async remove(name: string): Promise<void> {
+    const removed = this.#processes.get(name);
+    await removed?.stop(STOP_GRACE_MS);
+    this.#processes.delete(name);
+    // A concurrent `restart` may have started it again.
+    await removed?.kill();
   }
 
   /** Caps the pods' remaining grace period at `graceMs`, for the current or next shutdown. */
@@ -248,7 +337,9 @@ export class Supervisor implements AsyncDisposable {
   }
 
   async #stopRoles(roles: readonly ProcessSpec['role'][]): Promise<void> {
-    await Promise.all(this.#withRoles(roles).map(async (each) => await each.stop(STOP_GRACE_MS)));
+    // After SIGTERM, kube-proxy would keep its load balancer addresses for a successor.
+    const signalOf = ({ spec }: ManagedProcess) => (spec.role === 'kube-proxy' ? 'SIGINT' : 'SIGTERM');
+    await Promise.all(this.#withRoles(roles).map(async (each) => await each.stop(STOP_GRACE_MS, signalOf(each))));
   }
 
   async #resolve(name: string): Promise<ManagedProcess[]> {
@@ -261,10 +352,12 @@ export class Supervisor implements AsyncDisposable {
   }
 
   async #storeLeader(): Promise<string> {
-    if (!this.#options.processes.some(({ role }) => role === 'kv'))
+    if (this.#withRoles(['kv']).length === 0)
       throw new UnknownProcessError('kv-leader: no store members are managed by this supervisor');
     const leader = leaderOf((await this.#probe?.storeStatus()) ?? []);
     if (leader === undefined) throw new UnknownProcessError('the store has no leader');
+    if (!this.#processes.has(leader))
+      throw new RefusedError(`the leader, ${leader}, runs on another machine; \`naru member list\` names it`);
     return leader;
   }
 
@@ -276,9 +369,11 @@ export class Supervisor implements AsyncDisposable {
     if (errors.length > 0) logger.error({ errors }, 'failed to clean up the pods of the node');
   }
 
-  /** True if the only missing processes are a minority of the store's members. */
-  #canServeWithout(missing: readonly ManagedProcess[]): boolean {
-    const members = this.#options.processes.filter(({ role }) => role === 'kv').length;
+  /** True if the only missing processes are a minority of the store's members, on all machines. */
+  #canServeWithout(missing: readonly ManagedProcess[], grace: StoreGrace | undefined): boolean {
+    const isFailedMember = (each: ManagedProcess): boolean => each.spec.role === 'kv' && each.state === 'exited';
+    if (grace?.hasRemoteMembers === true && missing.every(isFailedMember)) return true;
+    const members = this.#withRoles(['kv']).length;
     return (
       missing.every(({ spec }) => spec.role === 'kv') && missing.length <= Math.max(0, members - quorumOf(members))
     );
@@ -300,7 +395,7 @@ export class Supervisor implements AsyncDisposable {
         }),
       );
       const missing = [...this.#processes.values()].filter((each) => each.state !== 'running');
-      if (this.#readySeconds === undefined && this.#canServeWithout(missing)) {
+      if (this.#readySeconds === undefined && this.#canServeWithout(missing, grace)) {
         const ready = new Set(await probe.readyNodes());
         this.#readyNodes = nodes.filter((each) => ready.has(each)).length;
         const now = performance.now();
@@ -336,10 +431,9 @@ export class Supervisor implements AsyncDisposable {
     this.#tableWrite = this.#tableWrite
       .then(async () => {
         this.#isTableOutdated = false;
-        const alive = [...this.#processes.values()].filter((each) => each.pid !== undefined);
-        const records = alive.map(async ({ spec, pid = 0 }) => {
-          return { name: spec.name, pid, startTime: (await processStartTime(pid)) ?? '' };
-        });
+        const records = [...this.#processes.values()].flatMap(({ spec, pids }) =>
+          pids.map(async (pid) => ({ name: spec.name, pid, startTime: (await processStartTime(pid)) ?? '' })),
+        );
         await writeProcessTable(path, await Promise.all(records));
       })
       .catch((error: unknown) => this.#options.logger.error({ err: error }, 'failed to write the process table'));

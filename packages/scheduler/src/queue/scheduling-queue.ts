@@ -269,15 +269,17 @@ export class SchedulingQueue implements Disposable {
     this.#cancelBackoff = undefined;
     const next = this.#backoff.peek();
     if (next === undefined || this.#disposed) return;
-    const wait = Math.max(0, Math.ceil(this.#backoffEndsMs(next) - this.#clock.monotonic()));
-    this.#cancelBackoff = this.#clock.after(wait, () => this.#flushBackoff());
+    const endsMs = this.#backoffEndsMs(next);
+    const wait = Math.max(0, Math.ceil(endsMs - this.#clock.monotonic()));
+    this.#cancelBackoff = this.#clock.after(wait, () => this.#flushBackoff(endsMs), { kind: 'retry' });
   }
 
-  #flushBackoff(): void {
+  /** @param dueMs the end of the backoff that the timer was set for. Virtual time may fire a retry timer early. */
+  #flushBackoff(dueMs: number): void {
     const now = this.#clock.monotonic();
     for (
       let next = this.#backoff.peek();
-      next !== undefined && this.#backoffEndsMs(next) <= now;
+      next !== undefined && this.#backoffEndsMs(next) <= Math.max(now, dueMs);
       next = this.#backoff.peek()
     ) {
       this.#backoff.pop();
@@ -288,7 +290,7 @@ export class SchedulingQueue implements Disposable {
   }
 
   #armFlush(): void {
-    this.#cancelFlush = this.#clock.after(UNSCHEDULABLE_FLUSH_INTERVAL_MS, () => {
+    const flush = (): void => {
       const since = this.#clock.monotonic() - UNSCHEDULABLE_TIMEOUT_MS;
       const stale = this.#unschedulable
         .values()
@@ -296,7 +298,8 @@ export class SchedulingQueue implements Disposable {
         .toArray();
       for (const queued of stale) this.#requeue(queued, 'UnschedulableTimeout');
       if (!this.#disposed) this.#armFlush();
-    });
+    };
+    this.#cancelFlush = this.#clock.after(UNSCHEDULABLE_FLUSH_INTERVAL_MS, flush, { kind: 'periodic' });
   }
 }
 

@@ -13,7 +13,7 @@ import {
   type Resource,
   type UnstructuredObject,
 } from '@naru/api';
-import { WorkQueue, type Clock, type Logger } from '@naru/component';
+import { WorkQueue, WorkQueueMetrics, type Clock, type Logger, type Registry } from '@naru/component';
 import type { ObjectChange } from '../../cache/object-observer.ts';
 import type { ResourceStack } from '../../registry/resource-stack.ts';
 import { loopbackContext } from '../../request/request-context.ts';
@@ -35,15 +35,18 @@ export class PolicyTypeChecks {
     stack,
     clock,
     logger,
+    registry,
   }: {
     readonly stack: ResourceStack;
     readonly clock: Clock;
     readonly logger: Logger;
+    readonly registry: Registry;
   }) {
     this.#stack = stack;
     this.#clock = clock;
     this.#logger = logger;
-    this.#queue = new WorkQueue({ clock, ...RETRY });
+    const metrics = new WorkQueueMetrics({ registry, name: 'validatingadmissionpolicy-status', clock });
+    this.#queue = new WorkQueue({ clock, metrics, ...RETRY });
   }
 
   observe({ object }: Pick<ObjectChange, 'object'>): void {

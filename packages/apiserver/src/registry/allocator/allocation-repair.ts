@@ -3,6 +3,7 @@ import type { Clock, Logger } from '@naru/component';
 import { objectKey, resourcePrefix } from '../../storage/keys.ts';
 import { readObject } from '../../storage/object-codec.ts';
 import { scanRange } from '../../storage/range-scan.ts';
+import { WriteGate } from '../../storage/write-gate.ts';
 import type { AllocationStore } from './allocation-store.ts';
 import { ipToNumber } from './ip-range.ts';
 import type { NumberAllocator } from './number-allocator.ts';
@@ -33,11 +34,11 @@ export class AllocationRepair {
   }
 
   /** Runs a repair pass periodically until the signal aborts. */
-  async run(signal: AbortSignal): Promise<void> {
+  async run(signal: AbortSignal, writes = new WriteGate()): Promise<void> {
     const { clock, logger } = this.#options;
     while (!signal.aborted) {
       try {
-        await this.repair();
+        await writes.reconcile(async () => await this.repair());
       } catch (error) {
         logger.warn({ err: error }, 'failed to repair service allocations');
       }

@@ -1,13 +1,10 @@
-/** The LoadBalancer Service that gives a Gateway its address, and the EndpointSlice that points it at this proxy. */
+/** The LoadBalancer Service that gives a Gateway its address. */
 import {
   controllerOf,
   isControlledBy,
   isDns1035Label,
   namespaceOf,
   newControllerRef,
-  services,
-  wellKnownLabels,
-  type EndpointSlice,
   type Service,
   type Stored,
 } from '@naru/api';
@@ -49,7 +46,7 @@ export function serviceNamesOf(gateway: Stored<Gateway>): readonly string[] {
   return names.filter((each) => isDns1035Label(each).length === 0);
 }
 
-export const sliceNameOf = (service: Stored<Service>): string => `${service.metadata.name}-${uidSuffix(service)}`;
+export const slicePrefixOf = (service: Stored<Service>): string => `${service.metadata.name}-${uidSuffix(service)}`;
 
 const uidSuffix = ({ metadata }: Stored): string => metadata.uid.replaceAll(/[^a-z\d]/gu, '').slice(-8);
 
@@ -112,30 +109,6 @@ export function withGatewayFields<T extends Service>(service: T, planned: Planne
         protocol: 'TCP',
       })),
     },
-  };
-}
-
-/** @param localPorts the ports that the proxy has opened on its address, by Service port name */
-export function newSlice(
-  service: Stored<Service>,
-  proxyAddress: string,
-  localPorts: ReadonlyMap<string, number>,
-): EndpointSlice {
-  return {
-    apiVersion: 'discovery.k8s.io/v1',
-    kind: 'EndpointSlice',
-    metadata: {
-      name: sliceNameOf(service),
-      namespace: namespaceOf(service),
-      labels: {
-        [wellKnownLabels.serviceName]: service.metadata.name,
-        [wellKnownLabels.endpointSliceManagedBy]: MANAGED_BY,
-      },
-      ownerReferences: [newControllerRef(service, services)],
-    },
-    addressType: familyOf(proxyAddress),
-    endpoints: [{ addresses: [proxyAddress], conditions: { ready: true } }],
-    ports: [...localPorts].map(([name, port]) => ({ name, port, protocol: 'TCP' })),
   };
 }
 

@@ -9,7 +9,7 @@ import type { Attachment } from './route-rules.ts';
 export interface Exposure {
   /** The listener ports that are served on the ports shared with Ingresses: 80 or 443, and the port that the proxy binds. */
   readonly ports: { readonly HTTP: readonly number[]; readonly HTTPS: readonly number[] };
-  /** The addresses of the shared ports; the first is published. */
+  /** The addresses of the shared ports, of all proxies. */
   readonly sharedAddresses: readonly string[];
   /** Whether a Gateway can get an address of its own. */
   readonly hasOwnAddresses: boolean;

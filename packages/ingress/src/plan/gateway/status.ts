@@ -5,8 +5,9 @@ import { no, yes, type Finding } from './finding.ts';
 import type { PlannedGateway } from './listeners.ts';
 import { GATEWAY_GROUP, gatewayController, type Gateway, type GatewayClass, type GatewayRoute } from './objects.ts';
 
-/** The CRDs' limit; a longer message would make the API server refuse the whole status. */
+/** The CRDs' limits; exceeding one would make the API server refuse the whole status. */
 const MESSAGE_LENGTH_MAX = 32_768;
+const ADDRESSES_MAX = 16;
 
 /** The state of a Gateway's own address. */
 export interface OwnAddress {
@@ -19,8 +20,10 @@ export interface OwnAddress {
 export interface GatewayAddresses {
   /** Undefined if the Gateway needs no address of its own. */
   readonly own: OwnAddress | undefined;
-  /** The addresses of the shared ports; the first is published by default. */
+  /** The addresses of the shared ports, of all proxies. */
   readonly shared: readonly string[];
+  /** Those of them that are published unless the Gateway requests others: one for each proxy. */
+  readonly published: readonly string[];
 }
 
 export function classStatus(object: GatewayClass, now: string): GatewayClass['status'] {
@@ -33,7 +36,7 @@ export function classStatus(object: GatewayClass, now: string): GatewayClass['st
 export function gatewayStatus(
   gateway: Gateway,
   planned: PlannedGateway,
-  { own, shared }: GatewayAddresses,
+  { own, shared, published }: GatewayAddresses,
   now: string,
 ): Gateway['status'] {
   const { status = {} } = gateway;
@@ -42,8 +45,8 @@ export function gatewayStatus(
   const hasSharedOnly = listeners.some(({ isServed, isDedicated }) => isServed && !isDedicated);
   const addresses = [
     ...(own?.address === undefined ? [] : [own.address]),
-    ...(hasSharedOnly ? (requested.length > 0 ? requested : shared.slice(0, 1)) : []),
-  ];
+    ...(hasSharedOnly ? (requested.length > 0 ? requested : published) : []),
+  ].slice(0, ADDRESSES_MAX);
   return {
     ...status,
     addresses: addresses.map((value) => ({ type: 'IPAddress', value })),

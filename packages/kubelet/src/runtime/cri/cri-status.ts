@@ -1,5 +1,5 @@
 import type { Clock, Logger } from '@naru/component';
-import { messageOf } from '../../errors.ts';
+import { messageOf, RuntimeError } from '../../errors.ts';
 import type { RuntimeFeatures, RuntimeHandler } from '../../runtime-service.ts';
 import type { CriClient } from './cri-client.ts';
 
@@ -8,6 +8,8 @@ const PERIOD_MS = 5000;
 /** The shorter interval that applies while the runtime is not ready. */
 const FIRST_PERIOD_MS = 200;
 const TIMEOUT_MS = 10_000;
+/** How long after its last answer an unreachable runtime counts as down, as upstream. Its restart then leaves the node Ready. */
+const DOWN_AFTER_MS = 30_000;
 
 interface Condition {
   readonly type: string;
@@ -41,10 +43,13 @@ export class CriStatus implements Disposable {
   readonly #options: CriStatusOptions;
   readonly #stop = new AbortController();
   readonly #available = Promise.withResolvers<void>();
+  readonly #checked = Promise.withResolvers<void>();
   #wake = new AbortController();
   #conditions: readonly Condition[] = [];
   #features: RuntimeFeatures = { handlers: [] };
   #failure: string | undefined = 'container runtime status check may not have completed yet';
+  #answeredAt = Number.NEGATIVE_INFINITY;
+  #isFailing = false;
   #podCIDR: string | undefined;
   #sentPodCIDR: string | undefined;
   /** The client's connection count when the runtime was last initialized. */
@@ -57,6 +62,11 @@ export class CriStatus implements Disposable {
   /** Resolves after the first successful status check, when the runtime's features are known. */
   get available(): Promise<void> {
     return this.#available.promise;
+  }
+
+  /** Resolves after the first status check, whatever its result. */
+  get checked(): Promise<void> {
+    return this.#checked.promise;
   }
 
   get features(): RuntimeFeatures {
@@ -92,14 +102,15 @@ export class CriStatus implements Disposable {
     while (!this.#stop.signal.aborted) {
       this.#wake = new AbortController();
       await this.#poll();
-      const isSettled = this.notReadyReason() === undefined;
+      this.#checked.resolve();
+      const isSettled = !this.#isFailing && this.notReadyReason() === undefined;
       const signal = AbortSignal.any([this.#stop.signal, this.#wake.signal]);
       await clock.sleep(isSettled ? PERIOD_MS : FIRST_PERIOD_MS, { signal }).catch(() => undefined);
     }
   }
 
   async #poll(): Promise<void> {
-    const { client, logger, onAvailable, onPodCIDR } = this.#options;
+    const { client, clock, logger, onAvailable, onPodCIDR } = this.#options;
     const options = { timeoutMs: TIMEOUT_MS, signal: this.#stop.signal };
     try {
       const readStatus = async (): Promise<StatusMessage> => await client.call('RuntimeService', 'Status', {}, options);
@@ -122,10 +133,16 @@ export class CriStatus implements Disposable {
       this.#conditions = answer.status.conditions;
       this.#features = featuresOf(answer);
       this.#failure = undefined;
+      this.#isFailing = false;
+      this.#answeredAt = clock.monotonic();
       this.#available.resolve();
     } catch (error) {
       if (this.#stop.signal.aborted) return;
-      if (this.#failure === undefined) logger.warn({ err: messageOf(error) }, 'container runtime status check failed');
+      if (this.#failure === undefined && !this.#isFailing)
+        logger.warn({ err: messageOf(error) }, 'container runtime status check failed');
+      this.#isFailing = true;
+      const isUnreachable = error instanceof RuntimeError && error.code === 'unavailable';
+      if (isUnreachable && clock.monotonic() - this.#answeredAt < DOWN_AFTER_MS) return;
       this.#failure = `container runtime is down: ${messageOf(error)}`;
     }
   }

@@ -1,49 +1,52 @@
-import { join } from 'node:path';
+import { posix } from 'node:path';
 import { equalJson, type Pod, type Stored } from '@naru/api';
-import { parseDuration, type Clock } from '@naru/component';
+import type { Clock } from '@naru/component';
+import { findContainerLog } from '../../log/container-log.ts';
 import type { UsageSource } from '../../node/usage-reader.ts';
-import type { PodSetup } from '../../pod/pod-setup.ts';
-import type { PodStorage } from '../../pod/pod-storage.ts';
+import { ObjectCache } from '../../object-cache.ts';
+import { allContainerStatuses } from '../../plan/pod-spec.ts';
+import type { PodRecorder } from '../../pod/pod-events.ts';
 import type { SyncPolicy } from '../../pod/pod-workers.ts';
-import type { RuntimeService } from '../../runtime-service.ts';
 import { StreamRefusal, StreamTargets } from '../../streaming/stream-targets.ts';
 import { LOCAL_VOLUMES_DIRECTORY } from '../../volume/local-volumes.ts';
 import type { PartsDependencies, RuntimeParts } from '../runtime-parts.ts';
-import { validateHollowAnnotations, hollowUsage } from './hollow-life.ts';
+import { hollowUsage } from './hollow-life.ts';
+import { hollowMachine } from './hollow-machine.ts';
+import { HollowPodSetup } from './hollow-pod-setup.ts';
 import { HollowProbes } from './hollow-probes.ts';
-import { hollowExitAnnotation } from './hollow-runtime.ts';
+import type { HollowRuntime } from './hollow-runtime.ts';
+import { HollowVolumes } from './hollow-volumes.ts';
 
-/** Every image is present, and a container has no environment or mounts. */
-const setup: PodSetup = {
-  ensureImages: async ({ container }) => ({ image: { id: container.image ?? '' }, volumes: new Map() }),
-  async containerConfig({ pod, container }) {
-    const problem = validateHollowAnnotations(pod, parseDuration);
-    if (problem !== undefined) throw new Error(problem);
-    return { envs: [], mounts: [], annotations: hollowExitAnnotation(pod, container) };
-  },
-};
+/**
+ * How long a deleted pod takes to stop. `kubectl delete` 1.34 gets the pod, then lists it by name without comparing UIDs, and
+ * waits forever if a StatefulSet has replaced it in between. The pod must therefore outlive both requests, as a real one does.
+ */
+const STOP_MS = 250;
 
-const noStorage: PodStorage = {
-  setUpVolumes: async () => new Map(),
-  nextTokenRenewal: () => undefined,
-  terminationMessage: () => undefined,
-  unmount: async () => {},
-  tearDown: async () => {},
-  removeLogs: async () => {},
-  removeOrphans: async () => {},
-};
+/** The events of a healthy pod. For thousands of hollow pods, they would cost more than the pods. */
+const routineEvents: ReadonlySet<string> = new Set(['Created', 'Started', 'Killing']);
 
-/** A node may have thousands of hollow pods, so every avoidable sync and write is skipped. */
-const syncPolicy: SyncPolicy = {
-  relistMs: 300_000,
-  resyncMs: undefined,
-  needsSync: ({ metadata: a }: Stored<Pod>, { metadata: b }: Stored<Pod>) =>
+function needsSync(pod: Stored<Pod>, previous: Stored<Pod>): boolean {
+  const [{ metadata: a }, { metadata: b }] = [pod, previous];
+  return (
     a.generation === undefined ||
     a.generation !== b.generation ||
     a.deletionTimestamp !== b.deletionTimestamp ||
     a.deletionGracePeriodSeconds !== b.deletionGracePeriodSeconds ||
-    !equalJson(a.annotations, b.annotations),
-  reportsFinalStatus: false,
+    !equalJson(a.annotations, b.annotations) ||
+    (pod.spec?.readinessGates !== undefined && !equalJson(pod.status?.conditions, previous.status?.conditions)) ||
+    // The next sync reports ImagePullBackOff.
+    allContainerStatuses(pod.status).some(({ state }) => state?.waiting?.reason === 'ErrImagePull')
+  );
+}
+
+/** A node may have thousands of hollow pods, so every avoidable sync is skipped. The pod's status is its only lasting state. */
+const syncPolicy: SyncPolicy = {
+  relistMs: undefined,
+  resyncMs: undefined,
+  needsSync,
+  stopMs: STOP_MS,
+  resumesWaiting: true,
 };
 
 /** A container uses what its pod's annotations declare, and the node uses the sum of its containers. */
@@ -73,24 +76,36 @@ export class HollowStreamTargets extends StreamTargets {
 
 /** Simulates local volumes: returns their paths without touching the disk. */
 export function hollowLocalVolumes(rootDir: string): RuntimeParts['localVolumes'] {
-  return { create: (name) => join(rootDir, LOCAL_VOLUMES_DIRECTORY, name), delete: async () => {} };
+  return { create: (name) => posix.join(rootDir, LOCAL_VOLUMES_DIRECTORY, name), delete: async () => {} };
 }
 
 /** Creates the parts for the hollow runtime. None of them touches the machine. */
 export function createHollowParts(
-  runtime: RuntimeService,
-  rootDir: string,
-  { workers, clock }: Pick<PartsDependencies, 'workers' | 'clock'>,
+  runtime: HollowRuntime,
+  { rootDir, nodeName }: { readonly rootDir: string; readonly nodeName: string },
+  dependencies: PartsDependencies,
 ): RuntimeParts {
+  const { workers, client, clock, random, logger, signal } = dependencies;
+  const wake = (uid: string): void => workers().wake(uid);
+  const onChange = (uids: readonly string[]): void => {
+    for (const uid of uids) wake(uid);
+  };
+  const objects = new ObjectCache({ client, clock, random, logger, onChange });
+  const recorder: PodRecorder = {
+    event(pod, note, options) {
+      if (!routineEvents.has(note.reason)) dependencies.recorder.event(pod, note, options);
+    },
+  };
   const probes = new HollowProbes({ clock, onChange: (uid) => workers().probed(uid) });
+  const machine = hollowMachine(nodeName);
   return {
+    machine: () => machine,
     pods: {
-      setup,
-      storage: noStorage,
+      setup: new HollowPodSetup({ runtime, objects, recorder, clock, signal }),
+      storage: new HollowVolumes({ client, objects, recorder, wake, clock, signal }),
       probes,
       hooks: { run: async () => {} },
-      // The events of thousands of hollow pods would cost more than the pods.
-      recorder: { event: () => undefined },
+      recorder,
       devices: undefined,
       syncPolicy,
     },
@@ -98,7 +113,10 @@ export function createHollowParts(
     localVolumes: hollowLocalVolumes(rootDir),
     usage: declaredUsage(clock),
     streamTargets: new HollowStreamTargets({ runtime, find: (namespace, name) => workers().find(namespace, name) }),
-    findContainerLog: async () => ({ status: 400, message: 'hollow containers have no logs' }),
-    [Symbol.asyncDispose]: async () => probes[Symbol.dispose](),
+    findContainerLog: async (request) => await findContainerLog(runtime, request),
+    async [Symbol.asyncDispose]() {
+      probes[Symbol.dispose]();
+      await objects[Symbol.asyncDispose]();
+    },
   };
 }

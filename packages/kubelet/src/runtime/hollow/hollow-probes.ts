@@ -1,7 +1,7 @@
 import type { Pod, Stored } from '@naru/api';
 import { parseDuration, type Cancel, type Clock } from '@naru/component';
 import type { ProbeResults } from '../../plan/compute-pod-actions.ts';
-import { hollowReadyMs } from './hollow-life.ts';
+import { hollowReadyMs, isHollowUnready } from './hollow-life.ts';
 import { isRunning, type RuntimePod } from '../../plan/runtime-pod.ts';
 import type { Probes } from '../../probe/probe-manager.ts';
 
@@ -10,12 +10,14 @@ interface Waiting {
   readonly cancel: Cancel;
 }
 
-/** Simulated probes for hollow pods. All succeed immediately, except that the `ready-after` annotation delays readiness. */
+/** Simulated probes for hollow pods. All succeed immediately, except as the `ready` and `ready-after` annotations say. */
 export class HollowProbes implements Probes {
   readonly #clock: Clock;
   readonly #onChange: (podUid: string) => void;
   /** Containers that are not ready yet, by pod. */
   readonly #waiting = new Map<string, Map<string, Waiting>>();
+  /** The uids of the pods that are annotated as not ready. */
+  readonly #unready = new Set<string>();
 
   constructor(options: { readonly clock: Clock; readonly onChange: (podUid: string) => void }) {
     this.#clock = options.clock;
@@ -24,13 +26,16 @@ export class HollowProbes implements Probes {
 
   sync(pod: Stored<Pod>, runtime: RuntimePod): void {
     const uid = pod.metadata.uid;
+    // The annotations may have changed.
+    this.remove(uid);
+    if (isHollowUnready(pod)) this.#unready.add(uid);
     const readyMs = hollowReadyMs(pod, parseDuration);
     if (readyMs === 0) return;
-    const waiting = this.#waiting.get(uid) ?? new Map<string, Waiting>();
+    const waiting = new Map<string, Waiting>();
     this.#waiting.set(uid, waiting);
     for (const status of runtime.containers) {
       const readyAt = status.startedAt + readyMs;
-      if (!isRunning(status) || waiting.has(status.id) || readyAt <= this.#clock.now()) continue;
+      if (!isRunning(status) || readyAt <= this.#clock.now()) continue;
       const cancel = this.#clock.after(readyAt - this.#clock.now(), () => this.#onChange(uid));
       waiting.set(status.id, { readyAt, cancel });
     }
@@ -42,6 +47,7 @@ export class HollowProbes implements Probes {
   remove(podUid: string): void {
     for (const { cancel } of this.#waiting.get(podUid)?.values() ?? []) cancel();
     this.#waiting.delete(podUid);
+    this.#unready.delete(podUid);
   }
 
   results(): ProbeResults {
@@ -49,6 +55,7 @@ export class HollowProbes implements Probes {
   }
 
   isReady(podUid: string, containerId: string): boolean {
+    if (this.#unready.has(podUid)) return false;
     const waiting = this.#waiting.get(podUid)?.get(containerId);
     return waiting === undefined || waiting.readyAt <= this.#clock.now();
   }

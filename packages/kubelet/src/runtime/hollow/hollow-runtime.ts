@@ -1,9 +1,10 @@
-import { allContainers, namespaceOf, parseTime, type Container, type Pod, type Stored } from '@naru/api';
+import { hash } from 'node:crypto';
+import { allContainers, equalJson, namespaceOf, parseTime, type Pod, type Stored } from '@naru/api';
 import { parseDuration, type Cancel, type Clock } from '@naru/component';
 import { RuntimeError } from '../../errors.ts';
-import { hollowExit, type HollowExit } from './hollow-life.ts';
+import { hollowExit, type HollowTermination } from './hollow-life.ts';
 import type { HollowNetwork } from './hollow-network.ts';
-import { allContainerStatuses, containerHash, specOf } from '../../plan/pod-spec.ts';
+import { allContainerStatuses, containerHash, isTerminalPhase, specOf } from '../../plan/pod-spec.ts';
 import {
   annotations,
   labels,
@@ -19,14 +20,11 @@ import {
   type RuntimeService,
 } from '../../runtime-service.ts';
 
-/** The container annotation that holds its run time and exit code, as JSON. */
-const lifeAnnotation = 'hollow.naru.dev/life';
+/** The exit code after SIGTERM, for a container that is stopped before its run time is over. */
+const INTERRUPTED = 143;
 
-/** The container annotation that tells the hollow runtime when and how the container exits. */
-export function hollowExitAnnotation(pod: Stored<Pod>, container: Container): Readonly<Record<string, string>> {
-  const life = hollowExit(pod, container, parseDuration);
-  return life === undefined ? {} : { [lifeAnnotation]: JSON.stringify(life) };
-}
+/** IDs derive from what they identify, so they stay unique across kubelet restarts, even while the clock stands still. */
+const idOf = (podUid: string, name: string, attempt: number): string => hash('sha256', `${podUid}/${name}/${attempt}`);
 
 interface HollowPod {
   readonly sandboxes: Map<string, PodSandbox>;
@@ -54,21 +52,36 @@ export class HollowRuntime implements RuntimeService {
   /** Exit timers by container id. */
   readonly #ends = new Map<string, Cancel>();
   readonly #listeners = new Set<(event: ContainerEvent) => void>();
-  #sequence = 0;
+  /** The latest version of each pod, whose annotations say when its containers exit. */
+  readonly #followed = new Map<string, Stored<Pod>>();
 
   constructor(options: HollowRuntimeOptions) {
     this.#options = options;
     this.version = { runtimeName: 'hollow', runtimeVersion: options.runtimeVersion };
   }
 
-  /** Recreates a running pod's sandbox and containers from its API status, after a kubelet restart. */
+  /** Reschedules the exits of a pod's containers if its annotations have changed, and returns whether they have. */
+  follow(pod: Stored<Pod>): boolean {
+    const { uid, annotations: current } = pod.metadata;
+    const before = this.#followed.get(uid);
+    this.#followed.set(uid, pod);
+    if (before === undefined || equalJson(before.metadata.annotations, current)) return false;
+    for (const id of this.#pods.get(uid)?.containers.keys() ?? []) this.#awaitEnd(id);
+    return true;
+  }
+
+  forget(podUid: string): void {
+    this.#followed.delete(podUid);
+  }
+
+  /** Recreates a pod's sandbox and the last run of each container from its API status, after a kubelet restart. */
   restore(pod: Stored<Pod>): void {
     const { uid, name } = pod.metadata;
     const namespace = namespaceOf(pod);
-    const statuses = allContainerStatuses(pod.status);
     const podIP = pod.status?.podIP;
-    if (podIP === undefined || !statuses.some(({ state }) => state?.running !== undefined)) return;
-    const id = this.#newId();
+    if (podIP === undefined || isTerminalPhase(pod.status?.phase)) return;
+    this.follow(pod);
+    const id = idOf(uid, '', 0);
     const config = {
       metadata: { name, namespace, uid, attempt: 0 },
       hostname: name,
@@ -79,36 +92,34 @@ export class HollowRuntime implements RuntimeService {
     };
     this.#putSandbox({ id, config, ip: podIP, createdAt: parseTime(pod.status?.startTime) });
     if (!config.hostNetwork) this.#options.network.reserve(id, podIP);
-    for (const { name, restartCount, containerID, state, image } of statuses) {
-      const startedAt = parseTime(state?.running?.startedAt ?? state?.terminated?.startedAt);
-      const container = allContainers(pod.spec).find((each) => each.name === name);
-      if (containerID === undefined || container === undefined || state?.waiting !== undefined) continue;
+    for (const { name, restartCount, containerID, state, lastState, image } of allContainerStatuses(pod.status)) {
+      const { running, terminated } = (state?.waiting === undefined ? state : lastState) ?? {};
+      if (containerID === undefined || (running ?? terminated) === undefined) continue;
+      const containerId = containerID.slice(containerID.indexOf('://') + 3);
+      const startedAt = parseTime((running ?? terminated)?.startedAt);
       this.#putContainer(uid, {
-        id: containerID.slice(containerID.indexOf('://') + 3),
+        id: containerId,
         podSandboxId: id,
         metadata: { name, attempt: restartCount },
-        state: state?.running === undefined ? 'CONTAINER_EXITED' : 'CONTAINER_RUNNING',
+        state: running === undefined ? 'CONTAINER_EXITED' : 'CONTAINER_RUNNING',
         createdAt: startedAt,
         startedAt,
-        finishedAt: parseTime(state?.terminated?.finishedAt) || 0,
-        exitCode: state?.terminated?.exitCode ?? 0,
+        finishedAt: parseTime(terminated?.finishedAt) || 0,
+        exitCode: terminated?.exitCode ?? 0,
         image,
         imageRef: image,
-        reason: state?.terminated?.reason ?? '',
-        message: '',
+        reason: terminated?.reason ?? '',
+        message: terminated?.message ?? '',
         labels: { [labels.podUid]: uid },
-        annotations: {
-          [annotations.containerHash]: containerHash(container),
-          ...hollowExitAnnotation(pod, container),
-        },
+        annotations: { [annotations.containerHash]: containerHash({ name, image }) },
         logPath: '',
       });
-      this.#awaitEnd(containerID.slice(containerID.indexOf('://') + 3));
+      this.#awaitEnd(containerId);
     }
   }
 
   async runPodSandbox(config: PodSandboxConfig): Promise<string> {
-    const id = this.#newId();
+    const id = idOf(config.metadata.uid, '', config.metadata.attempt);
     const ip = config.hostNetwork ? this.#options.nodeIP : (await this.#options.network.setUpPod(id)).ip;
     this.#putSandbox({ id, config, ip, createdAt: this.#options.clock.now() });
     return id;
@@ -145,7 +156,7 @@ export class HollowRuntime implements RuntimeService {
   async createContainer(podSandboxId: string, config: ContainerConfig): Promise<string> {
     const uid = this.#owners.get(podSandboxId);
     if (uid === undefined) throw new RuntimeError('not-found', `sandbox ${podSandboxId} not found`);
-    const id = this.#newId();
+    const id = idOf(uid, config.metadata.name, config.metadata.attempt);
     this.#putContainer(uid, {
       id,
       podSandboxId,
@@ -221,29 +232,30 @@ export class HollowRuntime implements RuntimeService {
     this.#ends.clear();
   }
 
-  /** Schedules a running container's simulated exit, if it has one. */
+  /** Schedules a running container's simulated exit, if it has one. An exit that is due happens at once. */
   #awaitEnd(id: string): void {
-    const status = this.#podOf(id)?.containers.get(id);
-    const life = status?.annotations[lifeAnnotation];
-    if (status?.state !== 'CONTAINER_RUNNING' || life === undefined) return;
-    const { runsMs, exitCode } = JSON.parse(life) as HollowExit;
+    this.#cancelEnd(id);
+    const podUid = this.#owners.get(id) ?? '';
+    const [pod, followed] = [this.#pods.get(podUid), this.#followed.get(podUid)];
+    const status = pod?.containers.get(id);
+    if (pod === undefined || followed === undefined || status?.state !== 'CONTAINER_RUNNING') return;
+    const { name, attempt } = status.metadata;
+    const container = allContainers(followed.spec).find((each) => each.name === name);
+    const exit = container && hollowExit(followed, { container, attempt }, parseDuration);
+    if (exit === undefined) return;
     const { clock } = this.#options;
     const end = (): void => {
-      const pod = this.#podOf(id);
-      const podUid = this.#owners.get(id);
-      if (pod === undefined || podUid === undefined) return;
-      this.#stop(pod, id, exitCode);
+      this.#stop(pod, id, exit);
       for (const listener of this.#listeners) listener({ containerId: id, type: 'CONTAINER_STOPPED_EVENT', podUid });
     };
-    this.#ends.set(id, clock.after(Math.max(0, status.startedAt + runsMs - clock.now()), end));
+    const leftMs = status.startedAt + exit.runsMs - clock.now();
+    if (exit.runsMs === 0 || leftMs <= 0) end();
+    else this.#ends.set(id, clock.after(leftMs, end));
   }
 
-  #newId(): string {
-    // The timestamp keeps ids unique across kubelet restarts.
-    return `${Math.floor(this.#options.clock.now()).toString(16)}${(this.#sequence++).toString(16).padStart(8, '0')}`.padStart(
-      64,
-      '0',
-    );
+  #cancelEnd(id: string): void {
+    this.#ends.get(id)?.();
+    this.#ends.delete(id);
   }
 
   #podOf(id: string): HollowPod | undefined {
@@ -284,13 +296,14 @@ export class HollowRuntime implements RuntimeService {
     this.#owners.set(status.id, uid);
   }
 
-  #stop(pod: HollowPod, id: string, exitCode = 0): void {
-    this.#ends.get(id)?.();
-    this.#ends.delete(id);
+  /** Without a `termination`, a server shuts down cleanly, and a container that has work left fails. */
+  #stop(pod: HollowPod, id: string, termination?: HollowTermination): void {
+    const { exitCode, reason, message = '' } = termination ?? { exitCode: this.#ends.has(id) ? INTERRUPTED : 0 };
+    this.#cancelEnd(id);
     const status = pod.containers.get(id);
     if (status?.state !== 'CONTAINER_RUNNING') return;
     const finishedAt = this.#options.clock.now();
-    const reason = exitCode === 0 ? 'Completed' : 'Error';
-    pod.containers.set(id, { ...status, state: 'CONTAINER_EXITED', finishedAt, exitCode, reason });
+    const ended = { finishedAt, exitCode, reason: reason ?? (exitCode === 0 ? 'Completed' : 'Error'), message };
+    pod.containers.set(id, { ...status, state: 'CONTAINER_EXITED', ...ended });
   }
 }

@@ -1,0 +1,114 @@
+import { execFile } from 'node:child_process';
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { stripTypeScriptTypes } from 'node:module';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { promisify } from 'node:util';
+import { bundleOf, makeBundles } from '../../packages/naru/src/supervisor/bundle.ts';
+import { ensureEtcd } from '../../scripts/programs.ts';
+import { withoutUpstream } from '../../test/interop/upstream-programs.ts';
+import { ApiSystem } from '../apiserver/api-system.ts';
+import type { Bench } from '../bench.ts';
+import { compareSides, none } from '../compare.ts';
+import { median, print } from '../machine.ts';
+import type { Row, Target } from '../row.ts';
+import type { Figures } from './test-process.ts';
+
+const root = join(import.meta.dirname, '..', '..');
+const names = ['start', 'restore', 'day'];
+
+const usage = `usage: npm run bench -- testing [--quick] [--only NAME[,NAME…]]
+
+Measures startCluster(), and compares its start with that of etcd and kube-apiserver 1.34.
+NAME: ${names.join(', ')}
+--quick: one round; the figures vary more.
+`;
+
+const below = (bound: number): Target => ({ kind: 'below', bound });
+const atMost = (ratio: number): Target => ({ kind: 'at most', ratio });
+
+/** Runs the test process in `dir`, with `cacheDir` as its home, cache and temporary directory. */
+async function run(dir: string, cacheDir: string, measurement: string): Promise<Figures> {
+  const args = [join(dir, 'test-process.mjs'), pathToFileURL(bundleOf(root, 'index')).href, measurement];
+  const env = { HOME: cacheDir, TMPDIR: cacheDir };
+  const { stdout } = await promisify(execFile)(process.execPath, args, { env });
+  return JSON.parse(stdout) as Figures;
+}
+
+/** Starts etcd and then kube-apiserver, as envtest does. */
+async function startUpstream(): Promise<Figures> {
+  await using system = await ApiSystem.prepare('theirs');
+  const start = system.storeStartMs + (await system.startApiserver());
+  return { warm: start, cold: start, resident: (await system.residentMiB()) + (await system.storeResidentMiB()) };
+}
+
+async function measureStart(dir: string, rounds: number): Promise<readonly Row[]> {
+  if (withoutUpstream !== false) throw new Error(withoutUpstream);
+  await ensureEtcd();
+  // Read upstream's programs into the page cache, too.
+  await startUpstream();
+  const {
+    warm = none,
+    cold = none,
+    resident = none,
+  } = await compareSides(rounds, async (side) => {
+    if (side === 'theirs') return await startUpstream();
+    const cacheDir = await mkdtemp(join(dir, 'home-'));
+    const [first, second] = [await run(dir, cacheDir, 'start'), await run(dir, cacheDir, 'start')];
+    return {
+      cold: first['start'] ?? Number.NaN,
+      warm: second['start'] ?? Number.NaN,
+      resident: second['resident'] ?? Number.NaN,
+    };
+  });
+  return [
+    { work: 'start until two nodes are Ready, warm', unit: 'ms', ...warm, must: atMost(0.35), aim: atMost(0.2) },
+    { work: 'the same with empty caches', unit: 'ms', ...cold, must: atMost(0.7), aim: atMost(0.4) },
+    { work: 'resident memory', unit: 'MiB', ...resident, must: below(170), aim: below(120) },
+  ];
+}
+
+/** The median of each figure over new processes. */
+async function medians(dir: string, measurement: string, rounds: number): Promise<(name: string) => number> {
+  const results: Figures[] = [];
+  for (let round = 0; round < rounds; round++) results.push(await run(dir, dir, measurement));
+  return (name) => median(results.map((each) => each[name] ?? Number.NaN));
+}
+
+const measurements: Readonly<Record<string, (dir: string, rounds: number) => Promise<readonly Row[]>>> = {
+  start: measureStart,
+  async restore(dir, rounds) {
+    const of = await medians(dir, 'restore', rounds);
+    return [
+      { work: 'restore of 75 changed objects', unit: 'ms', ours: of('median'), must: below(300), aim: below(100) },
+      { work: '  the first in a process', unit: 'ms', ours: of('first') },
+    ];
+  },
+  async day(dir, rounds) {
+    const ours = (await medians(dir, 'day', rounds))('day');
+    return [{ work: 'a virtual day with an hourly CronJob', unit: 'ms', ours, must: below(5000), aim: below(1000) }];
+  },
+};
+
+/** `startCluster()` from the package's bundles, in a new process for each round. */
+export const testingBench: Bench = {
+  names,
+  usage,
+  sides: { ours: 'naru', theirs: 'etcd + kube-apiserver' },
+  async measure({ quick, only }, rows) {
+    await makeBundles(root);
+    const dir = await mkdtemp(join(tmpdir(), 'naru-bench-testing-'));
+    try {
+      const source = await readFile(join(import.meta.dirname, 'test-process.ts'), 'utf8');
+      await writeFile(join(dir, 'test-process.mjs'), stripTypeScriptTypes(source));
+      for (const [name, measure] of Object.entries(measurements)) {
+        if (!only.includes(name)) continue;
+        print(`measuring ${name}`);
+        rows.push(...(await measure(dir, quick ? 1 : 5)));
+      }
+    } finally {
+      await rm(dir, { recursive: true, force: true });
+    }
+  },
+};

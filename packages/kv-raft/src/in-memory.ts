@@ -1,0 +1,21 @@
+import type { Environment } from '@naru/component';
+import { flags, QUOTA_BACKEND_BYTES_DEFAULT } from './flags.ts';
+import { quotaWithinHeap } from './heap-quota.ts';
+import { SingleMemberConsensus } from './single-member-consensus.ts';
+import { Server } from './store-server.ts';
+
+/** Starts a store of one member with the default limits. It has no files and no port; clients connect through `accept`. */
+export async function startInMemory({ clock, logger }: Environment): Promise<Server> {
+  return await Server.start({
+    listenClient: [],
+    listenMetrics: [],
+    acceptsStreams: true,
+    electionTimeoutMs: flags['election-timeout'].default,
+    quotaBackendBytes: quotaWithinHeap(QUOTA_BACKEND_BYTES_DEFAULT),
+    requestBytesMax: flags['max-request-bytes'].default,
+    txnOpsMax: flags['max-txn-ops'].default,
+    startConsensus: async (machine) => await Promise.resolve(new SingleMemberConsensus(machine)),
+    clock,
+    logger,
+  });
+}

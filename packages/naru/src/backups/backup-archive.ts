@@ -1,0 +1,177 @@
+/**
+ * The format of a full backup: a tar archive of regular files with mode 0600.
+ *
+ *   backup.json      { version: 1, files: [PATH…] }; PATH is the original location of files/N/…, counted from 1
+ *   cluster.json     the cluster's options; absent for a Compose cluster
+ *   pki/…            the CAs and the service account key
+ *   files/N/NAME     the files that the options name
+ *   snapshot.db      the store, as `naru backup` writes it
+ *   SHA256SUMS       the checksums of all other entries, for `sha256sum --check`
+ */
+import { createHash } from 'node:crypto';
+import { createReadStream } from 'node:fs';
+import { open, stat, writeFile } from 'node:fs/promises';
+import { basename } from 'node:path';
+import { pipeline } from 'node:stream/promises';
+import { RefusedError } from '../errors.ts';
+import { keyFiles, unusableKey, type ClusterKeys } from './cluster-keys.ts';
+
+const VERSION = 1;
+const MANIFEST = 'backup.json';
+const OPTIONS = 'cluster.json';
+const SNAPSHOT = 'snapshot.db';
+const CHECKSUMS = 'SHA256SUMS';
+const USTAR_MAGIC = { text: 'ustar', offset: 257 } as const;
+/** The limit for all entries except the snapshot, which are held in memory. */
+const CONFIGURATION_BYTES_MAX = 64 << 20;
+
+export interface NamedFile {
+  /** As the options spell it. */
+  readonly path: string;
+  readonly data: Buffer;
+}
+
+/** Everything in a full backup except the snapshot. */
+export interface Configuration {
+  /** The text of cluster.json. */
+  readonly options: string | undefined;
+  readonly keys: ClusterKeys;
+  readonly files: readonly NamedFile[];
+}
+
+interface Manifest {
+  readonly version?: number;
+  readonly files: readonly string[];
+}
+
+/** The relative path of the copy of a named file. */
+export const copyPathOf = (path: string, index: number): string =>
+  `${index + 1}/${basename(path).replaceAll(/^\.|[^\w.-]/gu, '_')}`;
+
+const isKnownName = (name: string): boolean =>
+  [MANIFEST, OPTIONS, SNAPSHOT, CHECKSUMS, ...keyFiles.map((each) => `pki/${each}`)].includes(name) ||
+  /^files\/\d+\/(?!\.)[\w.-]+$/u.test(name);
+
+/** Passes chunks through, and adds their checksum to `sums` at the end. */
+async function* hashed(
+  name: string,
+  chunks: AsyncIterable<Buffer> | Iterable<Buffer>,
+  sums: Map<string, string>,
+): AsyncGenerator<Buffer> {
+  const hash = createHash('sha256');
+  for await (const chunk of chunks) {
+    hash.update(chunk);
+    yield chunk;
+  }
+  sums.set(name, hash.digest('hex'));
+}
+
+/** Streams the archive of a configuration and a snapshot file. */
+export async function* encodeArchive(
+  { options, keys, files }: Configuration,
+  snapshot: string,
+): AsyncGenerator<Buffer> {
+  const manifest: Manifest = { version: VERSION, files: files.map(({ path }) => path) };
+  const small = new Map<string, Buffer>([[MANIFEST, Buffer.from(`${JSON.stringify(manifest, undefined, 2)}\n`)]]);
+  if (options !== undefined) small.set(OPTIONS, Buffer.from(options));
+  for (const [name, text] of keys) small.set(`pki/${name}`, Buffer.from(text));
+  for (const [i, { path, data }] of files.entries()) small.set(`files/${copyPathOf(path, i)}`, data);
+  // Loaded lazily, like the reader below, because most commands need neither.
+  const archive = (await import('tar-stream')).pack();
+  const sums = new Map<string, string>();
+  const add = async (name: string, size: number, chunks: AsyncIterable<Buffer> | Iterable<Buffer>): Promise<void> =>
+    await pipeline(hashed(name, chunks, sums), asNodeStream(archive.entry({ name, size, mode: 0o600 })));
+  const fill = async (): Promise<void> => {
+    for (const [name, data] of small) await add(name, data.length, [data]);
+    await add(SNAPSHOT, (await stat(snapshot)).size, createReadStream(snapshot));
+    const lines = Array.from(sums, ([name, sum]) => `${sum}  ${name}\n`);
+    archive.entry({ name: CHECKSUMS, mode: 0o600 }, lines.join(''));
+    archive.finalize();
+  };
+  void fill().catch((error: Error) => archive.destroy(error));
+  yield* archive as AsyncIterable<Buffer>;
+}
+
+/** tar-stream's streams work with Node's, but have types of their own. */
+const asNodeStream = (stream: unknown): NodeJS.WritableStream => stream as NodeJS.WritableStream;
+
+/** Tells a full backup from a plain snapshot. @throws RefusedError if the file is unreadable */
+export async function isArchive(file: string): Promise<boolean> {
+  const { text, offset } = USTAR_MAGIC;
+  try {
+    await using handle = await open(file);
+    const { buffer } = await handle.read({ buffer: Buffer.alloc(text.length), position: offset });
+    return buffer.toString('latin1') === text;
+  } catch (cause) {
+    throw new RefusedError(`failed to read ${file}: ${(cause as Error).message}`, { cause });
+  }
+}
+
+/** Entry names never become paths: the snapshot goes to the caller's file, and everything else stays in memory. */
+async function readEntries(
+  file: string,
+  snapshot: string,
+): Promise<{ readonly small: ReadonlyMap<string, Buffer>; readonly sums: ReadonlyMap<string, string> }> {
+  const archive = (await import('tar-stream')).extract();
+  // A failure destroys `archive`, and so ends the loop below.
+  void pipeline(createReadStream(file), asNodeStream(archive)).catch(() => undefined);
+  const small = new Map<string, Buffer>();
+  const sums = new Map<string, string>();
+  let bytes = 0;
+  for await (const entry of archive) {
+    const { type, size } = entry.header;
+    // An archive that was unpacked and packed again has directories, and perhaps this prefix.
+    const name = entry.header.name.replace(/^\.\//u, '');
+    if (type === 'directory') {
+      entry.resume();
+      continue;
+    }
+    if (type !== 'file' || !isKnownName(name) || sums.has(name))
+      throw new Error(`unexpected entry ${JSON.stringify(name)}`);
+    const chunks = hashed(name, entry as AsyncIterable<Buffer>, sums);
+    if (name === SNAPSHOT) await writeFile(snapshot, chunks, { mode: 0o600 });
+    else if ((bytes += size) > CONFIGURATION_BYTES_MAX) throw new Error(`${name} is too large`);
+    else small.set(name, Buffer.concat(await Array.fromAsync(chunks)));
+  }
+  return { small, sums };
+}
+
+function decode({ small, sums }: Awaited<ReturnType<typeof readEntries>>): Configuration {
+  const required = (name: string): Buffer => {
+    const data = small.get(name);
+    if (data === undefined) throw new Error(`${name} is missing`);
+    return data;
+  };
+  const listed = required(CHECKSUMS)
+    .toString()
+    .matchAll(/^(\w+) [ *](?:\.\/)?(.*)$/gmu);
+  const expected = new Map(Array.from(listed, ([, sum, name = '']) => [name, sum]));
+  for (const name of new Set([SNAPSHOT, ...sums.keys(), ...expected.keys()])) {
+    if (!sums.has(name)) throw new Error(`${name} is missing`);
+    if (name !== CHECKSUMS && sums.get(name) !== expected.get(name)) throw new Error(`checksum mismatch in ${name}`);
+  }
+  const { version, files } = JSON.parse(required(MANIFEST).toString()) as Manifest;
+  if (version !== VERSION)
+    throw new Error(`it has format version ${version}; restore it with the release that wrote it`);
+  const keys = new Map(
+    keyFiles.filter((name) => small.has(`pki/${name}`)).map((name) => [name, required(`pki/${name}`).toString()]),
+  );
+  const unusable = unusableKey(keys);
+  if (unusable !== undefined) throw new Error(`pki/${unusable} is missing or damaged`);
+  return {
+    options: small.get(OPTIONS)?.toString(),
+    keys,
+    files: files.map((path, i) => ({ path, data: required(`files/${copyPathOf(path, i)}`) })),
+  };
+}
+
+/** Reads and checks a whole archive, and writes its snapshot to the file `snapshot`. @throws RefusedError */
+export async function readArchive(file: string, snapshot: string): Promise<Configuration> {
+  try {
+    return decode(await readEntries(file, snapshot));
+  } catch (cause) {
+    const { message, syscall } = cause as NodeJS.ErrnoException;
+    const problem = syscall === undefined ? `${file} is damaged, or is not a naru backup` : `failed to unpack ${file}`;
+    throw new RefusedError(`${problem}: ${message}`, { cause });
+  }
+}

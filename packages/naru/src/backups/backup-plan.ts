@@ -1,0 +1,39 @@
+/** When a scheduled backup is due, what it is called, and which ones are pruned. Pure. */
+import { dirname } from 'node:path';
+import type { BackupSettings } from './backup-options.ts';
+import type { BackupRecord } from './backup-record.ts';
+
+/** The time until a new cluster's first backup, and until the retry of a failed one. Most test clusters are gone by then. */
+export const FIRST_BACKUP_MS = 600_000;
+
+/** The schedule derives from the record alone, so restarts do not postpone it. The result may be in the past. */
+export function dueAtMs(record: BackupRecord, { intervalMs, dir }: BackupSettings, nowMs: number): number {
+  const { sinceMs, lastSuccess, lastFailure } = record;
+  const isRegular = lastFailure === undefined && lastSuccess !== undefined && dirname(lastSuccess.file) === dir;
+  const fromMs = (lastFailure ?? lastSuccess)?.timeMs ?? sinceMs;
+  // After the clock was set back, waiting for the recorded time could take arbitrarily long.
+  if (fromMs > nowMs) return nowMs;
+  return fromMs + (isRegular ? intervalMs : Math.min(intervalMs, FIRST_BACKUP_MS));
+}
+
+/** Names sort by time. */
+export function backupName(parts: { readonly timeMs: number; readonly host: string; readonly id: string }): string {
+  const time = new Date(parts.timeMs).toISOString().replaceAll(/[-:]|\.\d+/gu, '');
+  return `naru-${time}-${parts.host.replaceAll(/[^\w.-]/gu, '_')}-${parts.id}.tar`;
+}
+
+/** The record ID in the name of a scheduled backup; undefined for any other name. */
+export const backupIdOf = (name: string): string | undefined =>
+  /^naru-\d{8}T\d{6}Z-[\w.-]*-([\da-f]{8})\.tar$/u.exec(name)?.[1];
+
+/**
+ * The files to delete once `verified` has been written. It is kept even if others have later names, because of a concurrent
+ * backup or a clock that was set back.
+ */
+export function expiredBackups(names: readonly string[], verified: string, retention: number): readonly string[] {
+  return names
+    .filter((name) => backupIdOf(name) === backupIdOf(verified))
+    .toSorted()
+    .slice(0, -retention)
+    .filter((name) => name !== verified);
+}

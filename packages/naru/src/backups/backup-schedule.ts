@@ -1,0 +1,111 @@
+/** Takes a running cluster's backups when they are due. */
+import { execFile } from 'node:child_process';
+import { writeFile } from 'node:fs/promises';
+import { setPriority } from 'node:os';
+import { promisify } from 'node:util';
+import { systemClock, type Clock } from '@naru/component';
+import type { CommandContext } from '../commands/command.ts';
+import { commandFile } from '../installation.ts';
+import type { ClusterOptions } from '../topology.ts';
+import { backupSettings } from './backup-options.ts';
+import { dueAtMs, FIRST_BACKUP_MS } from './backup-plan.ts';
+import { openBackupRecord, saveBackupRecord } from './backup-record.ts';
+
+/** The minimum time between the cluster's start, or one attempt, and the next attempt. */
+const PAUSE_MS = 60_000;
+const BACKUP_TIMEOUT_MS = 3_600_000;
+/** A process that is blocked on a dead network file system must not delay the cluster's stop. */
+const STOP_TIMEOUT_MS = 5000;
+/** Keeps the record within one disk block. */
+const MESSAGE_LENGTH_MAX = 800;
+const NICENESS = 10;
+
+interface SchedulePorts {
+  readonly clock: Clock;
+  /** Takes a backup and records its success. */
+  readonly backUp: (signal: AbortSignal) => Promise<void>;
+  readonly print: (line: string) => void;
+}
+
+/** Runs until the signal aborts. Failures are printed and recorded, never thrown. */
+export async function followSchedule(
+  options: Pick<ClusterOptions, 'dataDir' | 'backups'>,
+  { clock, backUp, print }: SchedulePorts,
+  signal: AbortSignal,
+): Promise<void> {
+  const { dataDir } = options;
+  const settings = backupSettings(options);
+  if (settings.intervalMs === 0) return;
+  const pauseMs = Math.min(PAUSE_MS, settings.intervalMs);
+  const waitMs = async (): Promise<number> =>
+    dueAtMs(await openBackupRecord(dataDir, clock.now()), settings, clock.now()) - clock.now();
+  const recordFailure = async (message: string): Promise<void> => {
+    const lastFailure = { timeMs: clock.now(), message: message.slice(0, MESSAGE_LENGTH_MAX) };
+    await saveBackupRecord(dataDir, { ...(await openBackupRecord(dataDir, clock.now())), lastFailure });
+  };
+  while (!signal.aborted)
+    try {
+      // Timers stand still while the host is suspended, so a long wait is split.
+      const sleepMs = Math.min(FIRST_BACKUP_MS, Math.max(pauseMs, await waitMs().catch(() => FIRST_BACKUP_MS)));
+      await clock.sleep(sleepMs, { signal });
+      if ((await waitMs()) <= 0) await backUp(signal);
+    } catch (error) {
+      if (signal.aborted) return;
+      const { message } = error as Error;
+      print(`the scheduled backup failed: ${message}`);
+      await recordFailure(message).catch((cause: Error) => print(`failed to record that: ${cause.message}`));
+    }
+}
+
+/**
+ * Runs `naru backup --rotate`. A process of its own keeps the snapshot out of the supervisor's memory. It yields the CPU to the
+ * cluster, and the kernel kills it first when memory runs out.
+ */
+async function backUpInChild(
+  dataDir: string,
+  { env, print }: Pick<CommandContext, 'env' | 'print'>,
+  stop: AbortSignal,
+): Promise<void> {
+  const args = ['--disable-warning=ExperimentalWarning', commandFile, 'backup', '--rotate', `--data-dir=${dataDir}`];
+  const timeout = AbortSignal.timeout(BACKUP_TIMEOUT_MS);
+  const running = promisify(execFile)(process.execPath, args, {
+    env,
+    cwd: dataDir,
+    signal: AbortSignal.any([stop, timeout]),
+  });
+  const { child } = running;
+  const closed = new Promise((done) => child.once('close', done));
+  const { pid } = child;
+  const lowerPriority = async (): Promise<void> => {
+    if (pid === undefined) return;
+    await writeFile(`/proc/${pid}/oom_score_adj`, '1000');
+    setPriority(pid, NICENESS);
+  };
+  void lowerPriority().catch(() => undefined);
+  try {
+    const { stderr } = await running;
+    if (stderr !== '') print(`scheduled backup: ${stderr.trim()}`);
+  } catch (cause) {
+    // After SIGTERM, the process removes its unfinished files.
+    const timer = setTimeout(() => child.kill('SIGKILL'), STOP_TIMEOUT_MS);
+    await closed;
+    clearTimeout(timer);
+    const { stderr = '', signal, message } = cause as Error & { readonly stderr?: string; readonly signal?: string };
+    const reason = timeout.aborted ? 'it did not finish within an hour' : stderr.trim().replace(/^naru: /mu, '');
+    throw new Error(reason || (signal ? `the process was killed by ${signal}` : message), { cause });
+  }
+}
+
+/** Starts the schedule of a cluster that is ready. Disposing it cancels a backup in progress. */
+export function scheduleBackups(options: ClusterOptions, context: CommandContext): AsyncDisposable {
+  const stop = new AbortController();
+  const backUp = async (signal: AbortSignal): Promise<void> => await backUpInChild(options.dataDir, context, signal);
+  const ports = { clock: systemClock, backUp, print: context.print };
+  const running = followSchedule(options, ports, AbortSignal.any([stop.signal, context.signal]));
+  return {
+    async [Symbol.asyncDispose]() {
+      stop.abort();
+      await running;
+    },
+  };
+}

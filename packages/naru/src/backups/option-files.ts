@@ -1,0 +1,71 @@
+/** The files that a cluster's options name, such as the encryption provider configuration. */
+import { readFile, stat } from 'node:fs/promises';
+import { relative, resolve } from 'node:path';
+import { entryOf, layouts, type Entry } from '../data-dir-layout.ts';
+import type { ClusterOptions } from '../topology.ts';
+import { parsePathSetting } from '../path-setting.ts';
+import type { NamedFile } from './backup-archive.ts';
+
+/** The flags that name a directory, or a file that the component writes or the host provides. */
+const NOT_CONFIGURATION = /-dir$|^(?:audit-log-path|log-file|cni-config-file|network-policy-state-file|resolv-conf)$/u;
+/** Without this file, the backup's Secrets are unreadable. */
+const ESSENTIAL = 'encryption-provider-config';
+const FILE_BYTES_MAX = 4 << 20;
+
+/** Whether naru writes the file itself at each start. */
+function isGenerated(dataDir: string, path: string): boolean {
+  let entry: Entry | undefined = layouts.cluster;
+  for (const name of relative(dataDir, resolve(dataDir, path)).split('/'))
+    entry = typeof entry === 'object' ? entryOf(entry, name) : undefined;
+  return entry === 'file';
+}
+
+function namedPaths({ dataDir, etcd, extraConfig = [] }: ClusterOptions): readonly { flag: string; path: string }[] {
+  const ofEtcd = Object.entries({ 'etcd-cafile': etcd?.ca, 'etcd-certfile': etcd?.cert, 'etcd-keyfile': etcd?.key });
+  return [
+    ...ofEtcd.flatMap(([flag, path]) => (path === undefined ? [] : [{ flag, path }])),
+    ...extraConfig
+      .flatMap((each) => parsePathSetting(each) ?? [])
+      .filter(({ flag, path }) => !NOT_CONFIGURATION.test(flag) && !isGenerated(dataDir, path)),
+  ];
+}
+
+/** Undefined for a directory or a device. */
+async function readRegularFile(file: string): Promise<Buffer | undefined> {
+  const found = await stat(file);
+  if (!found.isFile()) return undefined;
+  if (found.size > FILE_BYTES_MAX) throw new Error(`${file} is larger than ${FILE_BYTES_MAX >> 20} MiB`);
+  return await readFile(file);
+}
+
+/**
+ * Reads the files. Relative paths begin at the data directory, which is the components' working directory.
+ * @param skip receives the reason for each file that is left out, and whether the cluster's data is unreadable without it
+ */
+export async function readOptionFiles(
+  options: ClusterOptions,
+  skip: (reason: string, file: { readonly isEssential: boolean }) => void,
+): Promise<readonly NamedFile[]> {
+  const files = new Map<string, Buffer>();
+  for (const { flag, path } of namedPaths(options)) {
+    const data = await readRegularFile(resolve(options.dataDir, path)).catch(({ message }: Error) =>
+      skip(`the file of --${flag}: ${message}`, { isEssential: flag === ESSENTIAL }),
+    );
+    if (data !== undefined) files.set(path, data);
+  }
+  return Array.from(files, ([path, data]) => ({ path, data }));
+}
+
+/** Points the options at the copies of their files. `copies` maps a path, as the options spell it, to that of its copy. */
+export function withCopies(options: ClusterOptions, copies: ReadonlyMap<string, string>): ClusterOptions {
+  const { etcd, extraConfig } = options;
+  const moved = (path: string | undefined): string | undefined => copies.get(path ?? '') ?? path;
+  return {
+    ...options,
+    etcd: etcd && { ...etcd, ca: moved(etcd.ca), cert: moved(etcd.cert), key: moved(etcd.key) },
+    extraConfig: extraConfig?.map((setting) => {
+      const path = parsePathSetting(setting)?.path;
+      return path === undefined ? setting : `${setting.slice(0, -path.length)}${moved(path)}`;
+    }),
+  };
+}

@@ -1,0 +1,107 @@
+/** One round of the backup schedule: take a full backup, verify it, and only then prune older ones. */
+import { existsSync } from 'node:fs';
+import { mkdir, readdir, rename, rm, stat, statfs } from 'node:fs/promises';
+import { hostname } from 'node:os';
+import { join } from 'node:path';
+import { syncDirectory } from '@naru/component';
+import { removeTree } from '@naru/node';
+import type { CommandContext } from '../commands/command.ts';
+import { RefusedError } from '../errors.ts';
+import { runOffline } from '../store/offline-command.ts';
+import { withTemporaryFile } from '../store/take-backup.ts';
+import type { Topology } from '../topology.ts';
+import { readArchive } from './backup-archive.ts';
+import { backupSettings } from './backup-options.ts';
+import { backupIdOf, backupName, expiredBackups } from './backup-plan.ts';
+import { openBackupRecord, saveBackupRecord } from './backup-record.ts';
+import { takeFullBackup } from './full-backup.ts';
+
+/** During the verification there are the archive, its snapshot, the restored member and that member's old versions. */
+const COPIES = 4;
+/** Left free for the store's log, which usually shares the disk. */
+const RESERVE_BYTES = 256 << 20;
+
+const mib = (bytes: number): string => `${Math.ceil(bytes / 2 ** 20)} MiB`;
+
+async function requireSpace(dir: string, snapshotBytes: number): Promise<void> {
+  const { bavail, bsize } = await statfs(dir);
+  const needed = COPIES * snapshotBytes + RESERVE_BYTES;
+  if (bavail * bsize < needed)
+    throw new RefusedError(
+      `not enough disk space in ${dir}: ${mib(needed)} needed, ${mib(bavail * bsize)} free; free some, or change --backup-dir`,
+    );
+}
+
+/** Restores the archive into a scratch directory, as `naru restore` would. */
+async function verify(archive: string, scratch: string, context: CommandContext): Promise<void> {
+  await withTemporaryFile(context, async (snapshot) => {
+    await readArchive(archive, snapshot);
+    await runOffline(['restore', snapshot, `--data-dir=${scratch}`, '--disable-auth'], context);
+  }).catch((cause: Error) => {
+    throw new RefusedError(`the new backup failed its verification: ${cause.message}`, { cause });
+  });
+}
+
+/** Creates this process's work directory, and removes those of killed processes. */
+async function createWorkDir(dir: string, id: string): Promise<string> {
+  await mkdir(dir, { recursive: true, mode: 0o700 });
+  const prefix = `.unfinished-${id}-`;
+  for (const name of (await readdir(dir)).filter((each) => each.startsWith(prefix))) {
+    const pid = Number(name.slice(prefix.length));
+    if (pid === process.pid || !existsSync(`/proc/${pid}`)) await removeTree(join(dir, name));
+  }
+  const workDir = join(dir, `${prefix}${process.pid}`);
+  await mkdir(workDir, { mode: 0o700 });
+  return workDir;
+}
+
+async function writeVerified(topology: Topology, file: string, workDir: string, outer: CommandContext): Promise<void> {
+  // The default temporary directory is often in memory, and `requireSpace` has not checked it.
+  const context = { ...outer, env: { ...outer.env, TMPDIR: workDir } };
+  const archive = join(workDir, 'backup.tar');
+  const { dir } = backupSettings(topology.options);
+  await takeFullBackup(
+    {
+      topology,
+      file: archive,
+      stopped: { advice: 'a scheduled backup needs a running store' },
+      forEtcd: undefined,
+      // Stale or corrupt backups would replace the good ones, one by one.
+      requiresHealthyStore: true,
+      checkSize: async (bytes) => await requireSpace(dir, bytes),
+    },
+    context,
+  );
+  await verify(archive, join(workDir, 'restored'), context);
+  await rename(archive, file);
+  await syncDirectory(dir);
+}
+
+/** @returns the new backup's path. @throws RefusedError */
+export async function rotateBackups(topology: Topology, context: CommandContext): Promise<string> {
+  const { dataDir } = topology.options;
+  const { dir, retention } = backupSettings(topology.options);
+  const timeMs = Date.now();
+  try {
+    const { id, sinceMs } = await openBackupRecord(dataDir, timeMs);
+    const name = backupName({ timeMs, host: hostname(), id });
+    const file = join(dir, name);
+    const workDir = await createWorkDir(dir, id);
+    try {
+      await writeVerified(topology, file, workDir, context);
+    } finally {
+      await removeTree(workDir);
+    }
+    await saveBackupRecord(dataDir, { id, sinceMs, lastSuccess: { timeMs, file, bytes: (await stat(file)).size } });
+    for (const each of expiredBackups(await readdir(dir), name, retention)) await rm(join(dir, each), { force: true });
+    return file;
+  } catch (cause) {
+    if ((cause as NodeJS.ErrnoException).syscall === undefined) throw cause;
+    throw new RefusedError(`failed to keep a backup in ${dir}: ${(cause as Error).message}`, { cause });
+  }
+}
+
+/** The scheduled backups in a directory, of any cluster, oldest first. */
+export async function listBackups(dir: string): Promise<readonly string[]> {
+  return (await readdir(dir).catch(() => [])).filter((name) => backupIdOf(name) !== undefined).toSorted();
+}

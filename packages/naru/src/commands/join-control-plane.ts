@@ -1,0 +1,90 @@
+/** `naru join --control-plane`. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { UsageError, type FlagTable } from '@naru/component';
+import { resolveOptions } from '../cluster-file.ts';
+import { awaitMembership } from '../control-plane/await-membership.ts';
+import { checkHostRuntime, chooseHostRuntime } from '../host-runtime/host-runtime-flags.ts';
+import { runFolderOf } from '../joining/joined-node.ts';
+import { awaitServer } from '../joining/server-outage.ts';
+import { addressOf, sourceAddressFor } from '../joining/source-address.ts';
+import { requireContainers } from '../machine/container-runtimes.ts';
+import { refuseOtherOwner } from '../machine/machine-claim.ts';
+import { parseRegistryFlags } from '../registries/registry-flags.ts';
+import { files } from '../topology.ts';
+import type { CommandContext } from './command.ts';
+import { checkServer, chosen, joinFlags, nodeNameOf, type JoinFlags } from './join-flags.ts';
+import { commandLine } from './supervise.ts';
+import { upCommand } from './up.ts';
+
+/** The flags that also apply to a machine that has already joined. */
+const startFlags: readonly string[] = ['data-dir', 'detach', 'timeout', 'adopt', 'control-plane'];
+
+async function firstJoin(dataDir: string, server: string, values: JoinFlags, context: CommandContext): Promise<void> {
+  const { token, 'ca-hash': caHash, 'certificate-key': certificateKey } = values;
+  checkServer(server);
+  if (token === undefined || caHash === undefined || certificateKey === undefined)
+    throw new UsageError('required flags: --token, --ca-hash and --certificate-key');
+  const { labels = [], extraConfig, nodeIp } = chosen(values);
+  const name = nodeNameOf(values);
+  const choice = chooseHostRuntime(values, undefined, context.cwd);
+  if (choice === undefined) requireContainers(context.env, '`naru join`');
+  refuseOtherOwner({ runFolder: runFolderOf(name), dataDir });
+  await awaitServer(server, values.timeout, context);
+  // Loaded lazily, because it needs the X.509 library.
+  const { joinControlPlane } = await import('../control-plane/join-control-plane.ts');
+  await joinControlPlane({
+    dataDir,
+    server,
+    token,
+    caHash,
+    certificateKey,
+    extraConfig,
+    machine: { name, address: nodeIp ?? (await sourceAddressFor(await addressOf(server))), labels },
+    registries: await parseRegistryFlags(values, context.cwd),
+    hostRuntime: choice && (await checkHostRuntime(choice, runFolderOf(name), context)),
+  });
+}
+
+/** @throws UsageError unless the command only starts a machine that has joined */
+async function checkRestart(
+  dataDir: string,
+  server: string | undefined,
+  values: JoinFlags,
+  context: CommandContext,
+): Promise<void> {
+  const { machine } = await resolveOptions(dataDir, {});
+  if (machine === undefined)
+    throw new UsageError(`--data-dir: ${dataDir} already contains a cluster; choose another directory`);
+  const table: FlagTable = joinFlags;
+  const hasOptions = Object.entries(values).some(
+    ([name, value]) => !startFlags.includes(name) && value !== table[name]?.default,
+  );
+  if (server !== undefined || hasOptions)
+    throw new UsageError(
+      `${machine.name} has already joined the control plane; start it, and change its options, with \`${commandLine('up', dataDir, context)}\``,
+    );
+}
+
+/** Joins as a control-plane machine, unless this data directory already has, and starts it as `naru up` does. */
+export async function joinAsControlPlane(
+  dataDir: string,
+  server: string | undefined,
+  values: JoinFlags,
+  context: CommandContext,
+): Promise<number> {
+  const isFirst = !existsSync(join(dataDir, files.cluster));
+  await (isFirst ? firstJoin(dataDir, server ?? '', values, context) : checkRestart(dataDir, server, values, context));
+  const { timeout, detach, adopt } = values;
+  const argv = [
+    '--existing',
+    `--data-dir=${dataDir}`,
+    `--timeout=${timeout}ms`,
+    `--detach=${detach}`,
+    `--adopt=${adopt}`,
+  ];
+  const status = await upCommand.run({ ...context, argv });
+  if (status === 0 && isFirst && detach)
+    for (const line of await awaitMembership(dataDir, context.signal)) context.print(line);
+  return status;
+}

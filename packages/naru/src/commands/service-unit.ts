@@ -1,0 +1,161 @@
+/** `naru service install`, `uninstall` and `print`. */
+import { existsSync } from 'node:fs';
+import { readdir, stat } from 'node:fs/promises';
+import { delimiter, isAbsolute, join, resolve } from 'node:path';
+import { parseFlags, UsageError, type FlagTable } from '@naru/component';
+import { resolveOptions } from '../cluster-file.ts';
+import { RefusedError } from '../errors.ts';
+import { refuseCompose } from '../find-cluster.ts';
+import { readJoinOptions } from '../joining/node-file.ts';
+import { withSystemPath } from '../machine/requirements.ts';
+import { ControlClient } from '../supervisor/control-client.ts';
+import { currentUnitText, findUnit, InstalledUnit } from '../systemd/installed-unit.ts';
+import { ServiceManager } from '../systemd/service-manager.ts';
+import { settingsOf, startsDataDir, unitName, type UnitSettings } from '../systemd/unit-file.ts';
+import { files } from '../topology.ts';
+import { dataDirFlag, parseWords, type CommandContext } from './command.ts';
+import { joinCommand } from './join.ts';
+import { commandLine } from './supervise.ts';
+import { upCommand } from './up.ts';
+
+export const installFlags = {
+  ...dataDirFlag,
+  timeout: {
+    type: 'duration',
+    default: 120_000,
+    description: 'How long `install` waits for readiness. The unit itself has no limit.',
+  },
+} as const satisfies FlagTable;
+
+/** The caller's PATH, without the directories that only make sense for one command. */
+function unitPath(env: NodeJS.ProcessEnv): string {
+  return (withSystemPath(env)['PATH'] ?? '')
+    .split(delimiter)
+    .filter((each) => isAbsolute(each) && !/\/node_modules\/(?:\.bin$|.*\/node-gyp-bin$)/u.test(each))
+    .join(delimiter);
+}
+
+const findOptionsFile = (dataDir: string): string | undefined =>
+  [files.cluster, files.joinedNode].map((each) => join(dataDir, each)).find((each) => existsSync(each));
+
+/** A unit belongs to the systemd instance of the cluster's owner. @throws UsageError if that is another user */
+async function refuseOtherUser(dataDir: string): Promise<void> {
+  // Other users usually cannot see the files in a data directory.
+  const path =
+    findOptionsFile(dataDir) ??
+    (await readdir(dataDir).then(
+      () => undefined,
+      () => dataDir,
+    ));
+  const { uid } = (path === undefined ? undefined : await stat(path).catch(() => undefined)) ?? {};
+  if (uid === undefined || uid === process.geteuid?.()) return;
+  const remedy = uid === 0 ? 'root: use sudo' : `user ${uid}: run this command as that user`;
+  throw new UsageError(`${dataDir} belongs to ${remedy}`);
+}
+
+/** @throws UsageError unless the data directory has a cluster or a joined node that a unit of the current user can run */
+async function checkDataDir(dataDir: string): Promise<void> {
+  await refuseOtherUser(dataDir);
+  await refuseCompose(dataDir, 'the Docker engine restarts its services');
+  if (findOptionsFile(dataDir) === undefined)
+    throw new UsageError(`no cluster found in ${dataDir}; run \`naru up\` or \`naru join\` first`);
+  if ((await readJoinOptions(dataDir)) !== undefined) return;
+  if ((await resolveOptions(dataDir, {})).rootless !== undefined)
+    throw new UsageError(
+      'a unit cannot run --runtime containerd without root; create the cluster with sudo, or with --runtime docker',
+    );
+}
+
+/** The settings for the data directory's unit. An existing unit keeps its name and the directory's path. */
+async function describeUnit(
+  dataDir: string,
+  { env }: CommandContext,
+): Promise<{ readonly name: string; readonly settings: UnitSettings }> {
+  await checkDataDir(dataDir);
+  const existing = await findUnit(dataDir, env);
+  return {
+    name: existing?.name ?? unitName(dataDir),
+    settings: { dataDir: existing?.settings.dataDir ?? dataDir, path: unitPath(env) },
+  };
+}
+
+/** @throws RefusedError if a unit that naru does not manage starts this data directory, or has this name */
+async function refuseOtherUnits(manager: ServiceManager, dataDir: string, name?: string): Promise<void> {
+  for (const each of await manager.services()) {
+    const file = join(manager.unitDir, each.name);
+    if (settingsOf(each.text) !== undefined) continue;
+    if (startsDataDir(each.text, dataDir))
+      throw new RefusedError(`${file} starts ${dataDir}, and naru does not manage it; disable and delete it yourself`);
+    if (each.name === name)
+      throw new RefusedError(`${file} exists, and naru does not manage it; unmask, rename or delete it first`);
+  }
+}
+
+/** What the user has to add for the unit to behave like a command in this shell. */
+function remainingSteps(manager: ServiceManager, name: string, env: NodeJS.ProcessEnv): readonly string[] {
+  const steps: string[] = [];
+  const lingers = env['USER'] !== undefined && existsSync(join('/var/lib/systemd/linger', env['USER']));
+  if (manager.scope === 'user' && !lingers)
+    steps.push('A user unit runs only while you are logged in. To start it at boot: loginctl enable-linger');
+  const variables = Object.keys(env).filter((each) => /^(?:(?:https?|no)_proxy|NARU_STOP_TIMEOUT)$/iu.test(each));
+  const edit = ['systemctl', ...manager.flags, 'edit', name].join(' ');
+  if (variables.length > 0) steps.push(`The unit does not inherit ${variables.join(', ')}. To set variables: ${edit}`);
+  return steps;
+}
+
+async function install(context: CommandContext): Promise<number> {
+  const { env, print } = context;
+  const values = parseFlags(installFlags, context.argv);
+  const { name, settings } = await describeUnit(resolve(context.cwd, values['data-dir']), context);
+  const { dataDir } = settings;
+  const manager = new ServiceManager(env);
+  await manager.requireRunning();
+  await refuseOtherUnits(manager, dataDir, name);
+  const unit = new InstalledUnit(manager, name, settings);
+  const hasChanged = await unit.refresh();
+  await unit.enable();
+  print(hasChanged ? `installed and enabled ${unit.file}` : `${unit.file} is up to date and enabled`);
+  for (const line of remainingSteps(manager, name, env)) print(line);
+  if (await unit.isActive()) return 0;
+  const isNode = existsSync(join(dataDir, files.joinedNode));
+  if (await new ControlClient(dataDir).isRunning()) {
+    const commands = ['down', `${isNode ? 'join' : 'up'} --detach`].map((each) => commandLine(each, dataDir, context));
+    print(
+      `The ${isNode ? 'node' : 'cluster'} is running outside the unit, so systemd neither restarts it nor waits for its pods at shutdown.\n` +
+        `To restart it in the unit, with its pods: ${commands.join(' && ')}`,
+    );
+    return 0;
+  }
+  const argv = ['--detach', `--data-dir=${dataDir}`, `--timeout=${values.timeout}ms`];
+  return await (isNode ? joinCommand : upCommand).run({ ...context, argv });
+}
+
+async function uninstall(context: CommandContext): Promise<number> {
+  const { dataDir } = parseWords(context, 0, 'naru service uninstall [--data-dir DIR]');
+  const unit = await findUnit(dataDir, context.env);
+  if (unit === undefined) {
+    await refuseOtherUser(dataDir);
+    await refuseOtherUnits(new ServiceManager(context.env), dataDir);
+    context.print(`no unit is installed for ${dataDir}`);
+    return 0;
+  }
+  // Without its file, a running unit would lose the settings that let pods terminate gracefully.
+  if (await unit.stop()) context.print(`stopped ${unit.name}`);
+  await unit.remove();
+  context.print(`removed ${unit.file}; the data is kept`);
+  return 0;
+}
+
+async function printUnit(context: CommandContext): Promise<number> {
+  const { dataDir } = parseWords(context, 0, 'naru service print [--data-dir DIR]');
+  const { settings } = await describeUnit(dataDir, context);
+  context.stdout.write(currentUnitText(settings, new ServiceManager(context.env).scope));
+  return 0;
+}
+
+/** By the word after `naru service`. */
+export const unitCommands: ReadonlyMap<string, (context: CommandContext) => Promise<number>> = new Map([
+  ['install', install],
+  ['uninstall', uninstall],
+  ['print', printUnit],
+]);

@@ -1,0 +1,264 @@
+import { existsSync, statSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { parseFlags, UsageError, type FlagTable } from '@naru/component';
+import { resolveOptions } from '../cluster-file.ts';
+import { NotRunningError, RefusedError } from '../errors.ts';
+import { refuseCompose } from '../find-cluster.ts';
+import { commandFile } from '../installation.ts';
+import { readJoinOptions } from '../joining/node-file.ts';
+import { storeMembersOf } from '../observer/cluster-access.ts';
+import { blockersOfRestart, type Voter } from '../store/restart-safety.ts';
+import { componentCommand } from '../supervisor/component-command.ts';
+import { ControlClient } from '../supervisor/control-client.ts';
+import { killSupervisor, serviceOf } from '../supervisor/earlier-supervisor.ts';
+import { HealthProbe } from '../supervisor/health.ts';
+import type { ProcessStatus } from '../supervisor/managed-process.ts';
+import { findLeftovers, processStartTime } from '../supervisor/process-table.ts';
+import type { ClusterStatus } from '../supervisor/supervisor.ts';
+import { findUnit } from '../systemd/installed-unit.ts';
+import { describeCluster, files, type Role } from '../topology.ts';
+import { dataDirFlag, splitArguments, type Command, type CommandContext } from './command.ts';
+import { commandLine, spawnSupervisor } from './supervise.ts';
+
+const upgradeFlags = {
+  ...dataDirFlag,
+  force: {
+    type: 'boolean',
+    default: false,
+    description: 'Restart store members even if the store loses its quorum because another member is down.',
+  },
+  timeout: {
+    type: 'duration',
+    default: 120_000,
+    min: 1000,
+    description: 'How long to wait for each process to become healthy.',
+  },
+} as const satisfies FlagTable;
+
+/** The order of Kubernetes' version skew policy: no component is newer than the API servers. */
+const rankOf: Readonly<Record<string, number>> = {
+  kv: 0,
+  apiserver: 1,
+  'controller-manager': 2,
+  scheduler: 2,
+  'metrics-server': 3,
+  'cluster-dns': 3,
+  ingress: 3,
+  kubelet: 4,
+  containerd: 4,
+  'kube-proxy': 5,
+} satisfies Record<Role, number>;
+
+const POLL_MS = 100;
+/** How long systemctl may take to queue a start. */
+const START_REQUEST_MS = 10_000;
+/** A week, which is within the range of timers. */
+const TIMEOUT_MS_MAX = 7 * 24 * 3_600_000;
+/** Longer than an election, during which members have no leader. */
+const QUORUM_WAIT_MS = 5000;
+
+interface Upgrade {
+  readonly dataDir: string;
+  readonly isWorker: boolean;
+  readonly force: boolean;
+  readonly timeoutMs: number;
+  readonly client: ControlClient;
+  readonly context: CommandContext;
+}
+
+/** The store's voting members on all machines. */
+async function readVoters(dataDir: string): Promise<readonly Voter[]> {
+  const topology = describeCluster(await resolveOptions(dataDir, {}));
+  await using probe = await HealthProbe.open(topology);
+  const { statuses, members } = await probe.store.state();
+  if (members === undefined)
+    return storeMembersOf(topology).map(({ name }) => ({ name, isUp: statuses.some(({ member }) => member === name) }));
+  return members
+    .filter(({ isLearner }) => !isLearner)
+    .map(({ id, name }) => ({ name, isUp: statuses.some((each) => each.id === id && each.hasLeader) }));
+}
+
+/** The members in `repaired` count as up. @throws RefusedError if a restart of one of `names` would lose the quorum */
+async function requireQuorum(
+  { dataDir, force }: Upgrade,
+  names: readonly string[],
+  repaired: readonly string[] = [],
+): Promise<void> {
+  if (force || names.length === 0) return;
+  for (const deadline = performance.now() + QUORUM_WAIT_MS; ; await delay(5 * POLL_MS)) {
+    const voters = (await readVoters(dataDir)).map(({ name, isUp }) => ({
+      name,
+      isUp: isUp || repaired.includes(name),
+    }));
+    const name = names.find((each) => blockersOfRestart(each, voters).length > 0);
+    if (name === undefined) return;
+    if (performance.now() < deadline) continue;
+    const down = blockersOfRestart(name, voters);
+    throw new RefusedError(
+      `restarting ${name} would lose the store's quorum, because ${down.join(', ')} ${down.length === 1 ? 'is' : 'are'} down; ` +
+        'repair the store first (see `naru member list`), or pass --force',
+    );
+  }
+}
+
+/** @throws RefusedError if a supervisor that this command starts could not take over from the process `pid` */
+async function requireSuccession({ dataDir, isWorker, context }: Upgrade, pid: number): Promise<void> {
+  const refuse = (reason: string, remedy: string): never => {
+    throw new RefusedError(`cannot upgrade in place: ${reason}; ${remedy}`);
+  };
+  const restart = `run \`${commandLine('down', dataDir, context)}\` and start it again, which restarts the pods`;
+  if (!isWorker && (await resolveOptions(dataDir, {})).rootless !== undefined)
+    refuse('a new supervisor cannot enter the namespaces of a cluster without root', restart);
+  if (statSync(`/proc/${pid}`, { throwIfNoEntry: false })?.uid !== process.getuid?.())
+    refuse('the cluster belongs to another user', 'run this command as that user');
+}
+
+async function endEarlierSupervisor(pid: number): Promise<void> {
+  const service = await serviceOf(pid);
+  if (service !== undefined)
+    throw new RefusedError(
+      `cannot upgrade in place: an earlier release runs as ${service}, and systemd would kill the pods with it; ` +
+        'stop and remove that unit, and run `naru service install`',
+    );
+  await killSupervisor(pid);
+}
+
+/** Lets the installed version adopt the processes. @returns the new supervisor's status */
+async function replaceSupervisor(upgrade: Upgrade, before: ClusterStatus | undefined): Promise<ClusterStatus> {
+  const { dataDir, isWorker, timeoutMs, client, context } = upgrade;
+  const args = [...(isWorker ? ['join'] : ['up', '--existing']), '--adopt', `--data-dir=${dataDir}`];
+  const unit = await findUnit(dataDir, context.env);
+  let pid: number | undefined;
+  if (before?.version === undefined) {
+    if (before !== undefined) await endEarlierSupervisor(before.supervisorPid);
+    if (unit === undefined) {
+      ({ pid } = await spawnSupervisor({ dataDir, args }, context));
+      context.print(`the supervisor now runs in the background; \`${commandLine('down', dataDir, context)}\` stops it`);
+    } else {
+      await unit.refresh();
+      // The loop below notices a failure. It does not wait for readiness, which may need the restarts.
+      void unit.start(AbortSignal.timeout(START_REQUEST_MS)).catch(() => undefined);
+    }
+  } else {
+    await client.handOver({ program: [process.execPath, commandFile], args });
+    pid = before.supervisorPid;
+  }
+  const log = `see its terminal or \`${unit?.journalCommand ?? commandLine('logs supervisor', dataDir, context)}\``;
+  for (const deadline = performance.now() + timeoutMs; performance.now() < deadline; await delay(POLL_MS)) {
+    const status = await client.status().catch(() => undefined);
+    if (status !== undefined && status.startedAt !== before?.startedAt) {
+      await unit?.refresh();
+      return status;
+    }
+    if (pid !== undefined && (await processStartTime(pid)) === undefined)
+      throw stopped(upgrade, `the new supervisor exited, so the processes run unsupervised; ${log}`);
+  }
+  throw stopped(upgrade, `the new supervisor did not answer in time; ${log}`);
+}
+
+function stopped({ dataDir, context }: Upgrade, reason: string, left: readonly ProcessStatus[] = []): RefusedError {
+  const names = left.length === 0 ? '' : `Not restarted yet: ${left.map(({ name }) => name).join(', ')}.\n`;
+  return new RefusedError(
+    `upgrade stopped: ${reason}\n${names}The pods keep running. Fix the cause, and run \`${commandLine('upgrade', dataDir, context)}\` again.`,
+  );
+}
+
+/** Restarts the processes one at a time. Of one role, those that were not healthy go first, which spares the healthy ones. */
+async function restartAll(upgrade: Upgrade, status: ClusterStatus, unhealthy: readonly string[]): Promise<void> {
+  const { dataDir, timeoutMs, client, context } = upgrade;
+  const members = status.processes.some(({ role }) => role === 'kv') ? await readVoters(dataDir) : [];
+  const first = new Set([...unhealthy, ...members.filter(({ isUp }) => !isUp).map(({ name }) => name)]);
+  const rank = ({ role, name }: ProcessStatus): number => 2 * (rankOf[role] ?? 0) + (first.has(name) ? 0 : 1);
+  // A node's containerd and kubelet restart in one step.
+  const ownRuntimes = new Set(status.processes.filter(({ role }) => role === 'containerd').map(({ node }) => node));
+  const steps = status.processes
+    .filter(({ role, node }) => role !== 'kubelet' || !ownRuntimes.has(node))
+    .toSorted((a, b) => rank(a) - rank(b));
+  const pids = new Map<string, number>();
+  const logsOf = (name: string): string => `see \`${commandLine(`logs ${name}`, dataDir, context)}\``;
+  for (const [i, { name, role }] of steps.entries()) {
+    if (context.signal.aborted) throw stopped(upgrade, 'interrupted', steps.slice(i));
+    const started = performance.now();
+    await requireQuorum(upgrade, role === 'kv' ? [name] : []).catch(({ message }: Error) => {
+      throw stopped(upgrade, message, steps.slice(i));
+    });
+    const restarted = await client.replace(name, timeoutMs).catch(({ message }: Error) => {
+      throw stopped(upgrade, `${message}; ${logsOf(name)}`, steps.slice(i + 1));
+    });
+    for (const [each, pid] of Object.entries(restarted)) pids.set(each, pid);
+    const crashed = (await client.status()).processes.find((each) => (pids.get(each.name) ?? each.pid) !== each.pid);
+    if (crashed !== undefined)
+      throw stopped(upgrade, `${crashed.name} exited after its restart; ${logsOf(crashed.name)}`, steps.slice(i + 1));
+    const seconds = ((performance.now() - started) / 1000).toFixed(1);
+    context.print(
+      `  [${i + 1}/${steps.length}] ${Object.keys(restarted).join(' and ') || name} restarted (${seconds} s)`,
+    );
+  }
+}
+
+async function upgradeMachine(context: CommandContext): Promise<number> {
+  const { words, flags } = splitArguments(context.argv);
+  if (words.length > 0) throw new UsageError(`usage: ${upgradeCommand.usage}`);
+  const values = parseFlags(upgradeFlags, flags);
+  const dataDir = resolve(context.cwd, values['data-dir']);
+  await refuseCompose(dataDir, 'update the checkout and run `docker compose up`, which restarts the pods');
+  const client = new ControlClient(dataDir);
+  await client.refuseWhileStopping();
+  const before = await client.status().catch((error: NodeJS.ErrnoException) => {
+    if (error instanceof NotRunningError) return undefined;
+    throw new RefusedError(`failed to reach the supervisor: ${error.message}`, { cause: error });
+  });
+  // Reading the options here reports a damaged file while the old supervisor still runs.
+  const isWorker = (await readJoinOptions(dataDir)) !== undefined;
+  const pid = before?.supervisorPid ?? (await findLeftovers(dataDir))[0]?.pid;
+  if (pid === undefined)
+    throw new NotRunningError(
+      `no cluster is running in ${dataDir}; \`${commandLine(isWorker ? 'join' : 'up', dataDir, context)}\` starts it with the installed version`,
+    );
+  if (!isWorker && !existsSync(join(dataDir, files.cluster)))
+    throw new RefusedError(`${files.cluster} is missing from ${dataDir}`);
+  const topology = isWorker ? undefined : describeCluster(await resolveOptions(dataDir, {}));
+  const upgrade: Upgrade = {
+    dataDir,
+    isWorker,
+    force: values.force,
+    timeoutMs: Math.min(values.timeout, TIMEOUT_MS_MAX),
+    client,
+    context,
+  };
+  if (before?.version === undefined) await requireSuccession(upgrade, pid);
+  const members = topology?.members.map(({ name }) => name) ?? [];
+  const unhealthy = before?.processes.filter(({ state }) => state !== 'running') ?? [];
+  // The new version may repair a member that fails by itself, so the check before each restart decides about those.
+  const isHeldDown = (name: string): boolean =>
+    unhealthy.some((each) => each.name === name && ['killed', 'paused', 'waiting'].includes(each.state));
+  await requireQuorum(
+    upgrade,
+    members,
+    members.filter((each) => !isHeldDown(each)),
+  );
+  await componentCommand(context.print);
+  const status = await replaceSupervisor(upgrade, before);
+  const from = before === undefined ? 'an unknown version' : (before.version ?? 'an earlier release');
+  context.print(`upgrading from ${from} to ${status.version}: supervisor restarted`);
+  await restartAll(
+    upgrade,
+    status,
+    unhealthy.map(({ name }) => name),
+  );
+  context.print(`all ${status.processes.length} processes run ${status.version}`);
+  return 0;
+}
+
+export const upgradeCommand: Command = {
+  summary: "Restart this machine's processes with the installed version, and keep the pods running",
+  details: `The supervisor is replaced first. Then the store members, the API servers, the controllers and the nodes'
+processes restart one at a time, each after the previous one is healthy. The command stops at the first
+process that does not become healthy, and can be run again.
+
+Run it on one machine at a time: on the control-plane machines first, then on the workers.`,
+  usage: 'naru upgrade [flags]',
+  flags: upgradeFlags,
+  run: upgradeMachine,
+};

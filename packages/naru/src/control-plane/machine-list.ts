@@ -1,0 +1,32 @@
+/** The local copy of the control plane's machine list, with which a machine starts before any API server answers. */
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { lastGoodOf, readLastGood, readOptionsFile, writeOptionsFile } from '../options-file.ts';
+import { machinesFileSchema } from '../options-file-schema.ts';
+import { files } from '../topology.ts';
+import type { MachineList } from './machines.ts';
+
+const REMEDY = 'remove this machine with `naru member remove` on another one, run `naru reset`, and join it again';
+
+/** Undefined if no control-plane token was ever created. @throws UsageError if the file is damaged */
+export async function readMachineList(dataDir: string): Promise<MachineList | undefined> {
+  const saved = await readOptionsFile(join(dataDir, files.machines), machinesFileSchema, REMEDY);
+  return saved && { self: saved.self, others: saved.others };
+}
+
+/** Like `readMachineList`, but falls back to the last good copy. */
+export async function lastGoodMachineList(dataDir: string): Promise<MachineList | undefined> {
+  const saved = await readLastGood(join(dataDir, files.machines), machinesFileSchema);
+  return saved && { self: saved.self, others: saved.others };
+}
+
+export async function saveMachineList(dataDir: string, list: MachineList): Promise<void> {
+  const saved = { dataDir, ...list };
+  await writeOptionsFile(join(dataDir, files.machines), saved);
+}
+
+/** Makes this machine the only one of its control plane, as a restored store requires. */
+export async function forgetMachines(dataDir: string): Promise<void> {
+  for (const name of [files.apiServers, files.storeServers, files.machines, lastGoodOf(files.machines)])
+    await rm(join(dataDir, name), { force: true });
+}

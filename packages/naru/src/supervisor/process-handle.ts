@@ -1,0 +1,62 @@
+/** A running process: a child of this supervisor, or one that it has adopted from an earlier supervisor. */
+import type { ChildProcess } from 'node:child_process';
+import { isRunning, signalProcess, type ProcessRecord } from './process-table.ts';
+
+export interface ProcessHandle {
+  /** Undefined if the process could not be spawned. */
+  readonly pid: number | undefined;
+  /** Resolves with a description of the exit. */
+  readonly exited: Promise<string>;
+  /** @returns whether the signal was sent */
+  kill(signal: NodeJS.Signals): boolean;
+  /** Lets this process exit while the other one runs. */
+  unref(): void;
+}
+
+const IDLE_POLL_MS = 500;
+const EXITING_POLL_MS = 20;
+
+export function childHandle(child: ChildProcess): ProcessHandle {
+  return {
+    pid: child.pid,
+    exited: new Promise((resolve) => {
+      child.once('exit', (code, signal) => resolve(signal ?? `exit status ${code}`));
+      child.once('error', (error) => resolve(error.message));
+    }),
+    kill: (signal) => child.kill(signal),
+    unref: () => child.unref(),
+  };
+}
+
+/** Node can wait only for processes that it has spawned, so an adopted one is polled, and its exit status is unknown. */
+export function adoptedHandle(record: ProcessRecord): ProcessHandle {
+  const { promise: exited, resolve } = Promise.withResolvers<string>();
+  const poll = (): void => {
+    if (isRunning(record)) return;
+    clearInterval(timer);
+    resolve('exit status unknown');
+  };
+  let timer = setInterval(poll, IDLE_POLL_MS);
+  return {
+    pid: record.pid,
+    exited,
+    kill(signal) {
+      if (signal === 'SIGTERM' || signal === 'SIGKILL') {
+        clearInterval(timer);
+        timer = setInterval(poll, EXITING_POLL_MS);
+      }
+      return isRunning(record) && signalProcess(record.pid, signal);
+    },
+    unref: () => clearInterval(timer),
+  };
+}
+
+/** Sends SIGTERM, then SIGKILL after `graceMs`, and waits for the exit. */
+export async function terminate(handle: ProcessHandle, graceMs: number): Promise<void> {
+  const timer = setTimeout(() => handle.kill('SIGKILL'), graceMs);
+  // A paused process would not handle SIGTERM.
+  handle.kill('SIGCONT');
+  handle.kill('SIGTERM');
+  await handle.exited;
+  clearTimeout(timer);
+}

@@ -1,0 +1,35 @@
+/** The messages between the caller's thread and a cluster's worker thread. All values are copied by structured clone. */
+import type { ApiStatus } from './cluster-error.ts';
+
+/** A handle with which the worker calls a function in the caller's thread. */
+export interface Callback<F extends (...args: never[]) => unknown> {
+  readonly callbackId: number;
+  /** Never set. Carries the function's type. */
+  readonly signature?: F;
+}
+
+export interface Failure {
+  readonly message: string;
+  readonly status?: ApiStatus | undefined;
+  /** The original error, if it is unexpected or a callback threw it. */
+  readonly cause?: unknown;
+}
+
+export type Reply =
+  | { readonly type: 'result'; readonly id: number; readonly value: unknown }
+  | { readonly type: 'failure'; readonly id: number; readonly failure: Failure };
+
+export type ToWorker =
+  | { readonly type: 'call'; readonly id: number; readonly name: string; readonly args: readonly unknown[] }
+  | { readonly type: 'stop' }
+  | Reply;
+
+export type FromWorker =
+  | { readonly type: 'callback'; readonly id: number; readonly callbackId: number; readonly args: readonly unknown[] }
+  /** The worker has released the cluster, and can be terminated. */
+  | { readonly type: 'stopped' }
+  | Reply;
+
+export function messageOf(error: unknown): string {
+  return String((error as Partial<Error> | null | undefined)?.message ?? error);
+}

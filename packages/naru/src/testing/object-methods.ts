@@ -1,0 +1,53 @@
+/** The methods of a cluster that read and write objects. They turn their arguments into values that can be sent to the worker. */
+import type { Cluster, Manifests, ObjectReference, WaitOptions } from './cluster.ts';
+import { checkValue } from './option-rules.ts';
+import type { WorkerConnection } from './worker-connection.ts';
+import type { ManifestSource } from './worker/manifests.ts';
+
+function sourcesOf(manifests: Manifests): ManifestSource[] {
+  if (Array.isArray(manifests)) return manifests.flatMap(sourcesOf);
+  checkValue('a manifest', manifests, {
+    expected: 'a path, a file URL, YAML or JSON text, or an object',
+    accepts: (value) => (typeof value === 'string' && value !== '') || (typeof value === 'object' && value !== null),
+  });
+  if (typeof manifests === 'string') return [manifests];
+  // The contents of a file. The line break marks them as text.
+  if (ArrayBuffer.isView(manifests)) return [`${new TextDecoder().decode(manifests as Uint8Array)}\n`];
+  // Not instanceof, since a test environment such as jsdom has its own URL class.
+  if ('href' in manifests && typeof manifests.href === 'string') return [manifests.href];
+  return [{ json: JSON.stringify(manifests) }];
+}
+
+/** Keeps only the fields that identify the object. */
+export function cloneableReference(reference: ObjectReference): ObjectReference {
+  if (typeof reference !== 'object' || reference === null) return reference;
+  const { apiVersion, kind, metadata } = reference;
+  return { apiVersion, kind, metadata: { name: metadata?.name, namespace: metadata?.namespace, uid: metadata?.uid } };
+}
+
+export function objectMethods(
+  connection: WorkerConnection,
+): Pick<Cluster, 'apply' | 'get' | 'list' | 'delete' | 'waitFor' | 'waitForDeletion'> {
+  return {
+    apply: async (manifests, options = {}) => (await connection.call('apply', sourcesOf(manifests), options)) as never,
+    get: async (reference, options = {}) =>
+      (await connection.call('get', cloneableReference(reference), options)) as never,
+    list: async (kind, options = {}) => (await connection.call('list', kind, options)) as never,
+    delete: async (reference, options = {}) => await connection.call('delete', cloneableReference(reference), options),
+    async waitFor<T>(
+      reference: ObjectReference,
+      predicate: (object: T) => unknown = () => true,
+      options: WaitOptions = {},
+    ) {
+      checkValue('the predicate', predicate, { expected: 'a function', accepts: (each) => typeof each === 'function' });
+      const callback = connection.register(async (object: unknown) => Boolean(await predicate(object as T)));
+      try {
+        return (await connection.call('waitFor', cloneableReference(reference), callback, options)) as T;
+      } finally {
+        connection.release(callback);
+      }
+    },
+    waitForDeletion: async (reference, options = {}) =>
+      await connection.call('waitForDeletion', cloneableReference(reference), options),
+  };
+}

@@ -1,0 +1,47 @@
+/** Validates the arguments of the public API, whose callers may not use TypeScript. */
+import { inspect } from 'node:util';
+import { ClusterError } from './cluster-error.ts';
+
+export interface Rule {
+  /** Completes "must be …". */
+  readonly expected: string;
+  readonly accepts: (value: unknown) => boolean;
+}
+
+export const text: Rule = {
+  expected: 'a non-empty string',
+  accepts: (value) => typeof value === 'string' && value !== '',
+};
+export const texts: Rule = {
+  expected: 'an array of non-empty strings',
+  accepts: (value) => Array.isArray(value) && value.every(text.accepts),
+};
+export const boolean: Rule = { expected: 'true or false', accepts: (value) => typeof value === 'boolean' };
+
+export const integer = (min: number, max: number): Rule => ({
+  expected: `an integer from ${min} to ${max}`,
+  accepts: (value) => Number.isInteger(value) && (value as number) >= min && (value as number) <= max,
+});
+
+export const oneOf = (values: readonly string[]): Rule => ({
+  expected: `one of ${values.join(', ')}`,
+  accepts: (value) => values.includes(value as string),
+});
+
+/** @throws ClusterError */
+export function checkValue(name: string, value: unknown, { expected, accepts }: Rule): void {
+  if (!accepts(value)) throw new ClusterError(`${name} must be ${expected}, but is ${inspect(value, { depth: 1 })}`);
+}
+
+/** Rejects unknown and invalid options. An option that is undefined counts as absent. @throws ClusterError */
+export function checkOptions<T extends object>(options: T, rules: { readonly [K in keyof T]-?: Rule }): void {
+  checkValue('the options', options, {
+    expected: 'an object',
+    accepts: (value) => typeof value === 'object' && value !== null && !Array.isArray(value),
+  });
+  for (const [name, value] of Object.entries(options)) {
+    if (!Object.hasOwn(rules, name))
+      throw new ClusterError(`unknown option "${name}"; the options are ${Object.keys(rules).join(', ')}`);
+    if (value !== undefined) checkValue(`the option "${name}"`, value, rules[name as keyof T]);
+  }
+}

@@ -1,0 +1,86 @@
+// Runs `naru up` for a test, in a temporary directory and on free ports. When stdin is closed, which also happens if the test process
+// is killed, it kills the cluster's processes and deletes the directory. Its argument is the options of `startCluster()` as JSON.
+import { spawn } from 'node:child_process';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { removeTree, unmountTree } from '@naru/node';
+import { commandFile, isSource, root } from '../../installation.ts';
+import { bundleOf } from '../../supervisor/bundle.ts';
+import { controlSocketPath } from '../../supervisor/control-socket.ts';
+import { killSupervised } from '../../supervisor/process-table.ts';
+import { configurable, files } from '../../topology.ts';
+import { messageOf } from '../messages.ts';
+import type { WorkerOptions } from '../worker/backend.ts';
+import { followLogs } from './follow-logs.ts';
+import { reservePortBase } from './port-base.ts';
+
+/** A line on stdout. */
+export type GuardMessage = { readonly dataDir: string } | { readonly error: string };
+
+/** How much of the supervisor's output is kept for an error message. */
+const OUTPUT_CHARACTERS_MAX = 4000;
+
+const report = (message: GuardMessage): boolean => process.stdout.write(`${JSON.stringify(message)}\n`);
+
+function extraConfigOf({ controllers, log = 'silent' }: WorkerOptions): string[] {
+  // An empty value cannot be passed, and a name that is only disabled enables nothing.
+  const selection = controllers?.length === 0 ? ['-namespace-controller'] : (controllers ?? []);
+  return [
+    ...selection.map((name) => `controller-manager.controllers=${name}`),
+    ...(log === 'silent' ? [] : configurable.map((role) => `${role}.log-level=${log}`)),
+  ].map((each) => `--extra-config=${each}`);
+}
+
+/** Runs the supervisor until `ended` resolves, and then kills it. @throws Error if it exits first */
+async function runSupervisor(dataDir: string, flags: readonly string[], ended: Promise<void>): Promise<void> {
+  const command = isSource ? commandFile : bundleOf(root, 'naru');
+  const child = spawn(process.execPath, [command, 'up', `--data-dir=${dataDir}`, '--runtime=hollow', ...flags], {
+    stdio: ['ignore', 'pipe', 'pipe'],
+    detached: true,
+  });
+  let output = '';
+  for (const stream of [child.stdout, child.stderr])
+    stream.setEncoding('utf8').on('data', (text: string) => (output = (output + text).slice(-OUTPUT_CHARACTERS_MAX)));
+  const exited = new Promise<string>((resolve) => {
+    child.once('error', (error) => resolve(error.message));
+    child.once('close', (code, signal) => resolve(signal ?? `exit status ${code}`));
+  });
+  const exit = await Promise.race([exited, ended]);
+  if (exit !== undefined) throw new Error(`naru up exited (${exit}):\n${output.trimEnd()}`);
+  // A graceful stop takes seconds, and the data is discarded anyway. The process group includes a running `kubelet --cleanup`.
+  if (child.pid !== undefined && child.exitCode === null && child.signalCode === null)
+    process.kill(-child.pid, 'SIGKILL');
+  await exited;
+}
+
+async function guard(options: WorkerOptions, ended: Promise<void>): Promise<void> {
+  await using stack = new AsyncDisposableStack();
+  const { portBase } = stack.use(await reservePortBase(options.nodes));
+  const dataDir = await mkdtemp(join(tmpdir(), 'naru-cluster-'));
+  stack.defer(async () => {
+    await rm(controlSocketPath(dataDir), { force: true });
+    await unmountTree(dataDir);
+    await removeTree(dataDir);
+  });
+  if ((options.log ?? 'silent') !== 'silent') stack.use(followLogs(join(dataDir, files.logs), process.stderr));
+  stack.defer(async () => await killSupervised(dataDir));
+  report({ dataDir });
+  await runSupervisor(
+    dataDir,
+    [`--port-base=${portBase}`, `--nodes=${options.nodes}`, ...extraConfigOf(options)],
+    ended,
+  );
+}
+
+const ended = new Promise<void>((resolve) => {
+  process.stdin.once('close', () => resolve()).resume();
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => resolve());
+});
+// The reader may have been killed.
+for (const stream of [process.stdin, process.stdout, process.stderr]) stream.on('error', () => undefined);
+await guard(JSON.parse(process.argv[2] ?? '') as WorkerOptions, ended).catch((error: unknown) => {
+  report({ error: messageOf(error) });
+  process.exitCode = 1;
+});
+process.stdin.destroy();

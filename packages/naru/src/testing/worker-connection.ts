@@ -1,0 +1,133 @@
+import { createRequire } from 'node:module';
+import { Worker } from 'node:worker_threads';
+import { ClusterError } from './cluster-error.ts';
+import { messageOf, type Callback, type Failure, type FromWorker, type ToWorker } from './messages.ts';
+import type { CallArguments, CallName, CallResult } from './worker/calls.ts';
+import type { WorkerOptions } from './worker/backend.ts';
+
+type AnyFunction = (...args: never[]) => unknown;
+
+interface PendingCall {
+  readonly resolve: (value: unknown) => void;
+  readonly reject: (failure: Failure) => void;
+}
+
+/** V8 would let the young generation grow to several times this during the start. The rest of the heap keeps Node's limit. */
+const YOUNG_GENERATION_MIB = 12;
+
+/** Starts the worker without the test process's Node flags: `--test`, `--input-type` or a loader would break it or slow it down. */
+function startWorker(options: WorkerOptions): Worker {
+  const { NODE_OPTIONS: _, ...env } = process.env;
+  // Not import.meta.resolve, which test runners that transform modules do not all provide.
+  const file = createRequire(import.meta.url).resolve('#naru/src/testing/worker/main.ts');
+  return new Worker(file, {
+    name: 'naru',
+    workerData: options,
+    env,
+    resourceLimits: { maxYoungGenerationSizeMb: YOUNG_GENERATION_MIB },
+    execArgv: ['--disable-warning=ExperimentalWarning'],
+  });
+}
+
+/**
+ * The caller's end of the channel to a cluster's worker thread. It uses no timers, so fake timers do not affect it. The worker
+ * keeps the process alive only while a call is pending.
+ */
+export class WorkerConnection {
+  readonly #worker: Worker;
+  readonly #pending = new Map<number, PendingCall>();
+  readonly #callbacks = new Map<number, AnyFunction>();
+  readonly #exited: Promise<void>;
+  #lastId = 0;
+  /** Why the worker takes no more calls. */
+  #closed: Failure | undefined;
+
+  constructor(options: WorkerOptions) {
+    this.#worker = startWorker(options);
+    this.#worker.on('message', (message: FromWorker) => this.#receive(message));
+    this.#worker.on('error', (cause) => this.#close({ message: `the cluster has failed: ${messageOf(cause)}`, cause }));
+    this.#exited = new Promise((resolve) => {
+      this.#worker.once('exit', (code) => {
+        this.#close({ message: `the cluster has failed: its thread exited with code ${code}` });
+        resolve();
+      });
+    });
+  }
+
+  /** Runs an entry of `calls` in the worker. Rejects with a ClusterError that has the caller's stack. */
+  async call<N extends CallName>(name: N, ...args: CallArguments<N>): Promise<CallResult<N>> {
+    const frames = new Error().stack?.split('\n').slice(2) ?? [];
+    const id = ++this.#lastId;
+    try {
+      return (await new Promise<unknown>((resolve, reject) => {
+        if (this.#closed !== undefined) return reject(this.#closed);
+        this.#send({ type: 'call', id, name, args });
+        this.#pending.set(id, { resolve, reject });
+        return this.#worker.ref();
+      })) as CallResult<N>;
+    } catch (failure) {
+      const error = new ClusterError((failure as Failure).message, failure as Failure);
+      error.stack = [`${error.name}: ${error.message}`, ...frames].join('\n');
+      throw error;
+    } finally {
+      this.#pending.delete(id);
+      if (this.#pending.size === 0 && this.#closed === undefined) this.#worker.unref();
+    }
+  }
+
+  /** Makes a function callable by the worker until `release`. Pass the handle to a call, which uses `context.invoke`. */
+  register<F extends AnyFunction>(callback: F): Callback<F> {
+    const callbackId = ++this.#lastId;
+    this.#callbacks.set(callbackId, callback);
+    return { callbackId };
+  }
+
+  release({ callbackId }: Callback<AnyFunction>): void {
+    this.#callbacks.delete(callbackId);
+  }
+
+  /** Rejects the pending calls, and resolves when the thread has exited. */
+  async stop(): Promise<void> {
+    this.#close({ message: 'the cluster has been stopped' });
+    this.#worker.ref();
+    this.#send({ type: 'stop' });
+    await this.#exited;
+  }
+
+  #send(message: ToWorker): void {
+    this.#worker.postMessage(message, []);
+  }
+
+  #close(reason: Failure): void {
+    this.#closed ??= reason;
+    for (const { reject } of this.#pending.values()) reject(this.#closed);
+  }
+
+  #receive(message: FromWorker): void {
+    switch (message.type) {
+      case 'result':
+        return this.#pending.get(message.id)?.resolve(message.value);
+      case 'failure':
+        return this.#pending.get(message.id)?.reject(message.failure);
+      case 'callback':
+        return void this.#runCallback(message);
+      case 'stopped':
+        return void this.#worker.terminate();
+      default:
+        return message satisfies never;
+    }
+  }
+
+  async #runCallback({ id, callbackId, args }: Extract<FromWorker, { type: 'callback' }>): Promise<void> {
+    try {
+      const callback = this.#callbacks.get(callbackId);
+      if (callback === undefined) throw new Error('the callback has been released');
+      this.#send({ type: 'result', id, value: await callback(...(args as never[])) });
+    } catch (error) {
+      // Send only the text, since the error may hold values that cannot be cloned.
+      const message = messageOf(error);
+      const cause = Object.assign(new Error(message), { stack: (error as Partial<Error> | undefined)?.stack });
+      this.#send({ type: 'failure', id, failure: { message, cause } });
+    }
+  }
+}

@@ -1,0 +1,47 @@
+/**
+ * The calls that the caller's thread can make, by name. Arguments come from users and must be validated. Arguments and results are
+ * copied by structured clone.
+ */
+import { checkValue, text } from '../option-rules.ts';
+import { apply } from './apply.ts';
+import { processesOf } from './backend.ts';
+import type { CallContext } from './call-context.ts';
+import { failPod } from './fail-pod.ts';
+import { kubeconfigFor, webhookCertificate } from './identities.ts';
+import { deleteObject, getObject, listObjects } from './objects.ts';
+import { advance, attach, settle, sharedClockOf } from './time.ts';
+import { restore, snapshot } from './snapshots.ts';
+import { waitFor, waitForDeletion } from './wait.ts';
+
+function checkName(name: string): string {
+  checkValue('the name', name, text);
+  return name;
+}
+
+export const calls = {
+  /** Every call waits for the cluster to start; this one does nothing else. */
+  start: ({ backend }) => ({ kubeconfig: backend.kubeconfig, server: backend.server, clock: sharedClockOf(backend) }),
+  apply,
+  get: getObject,
+  list: listObjects,
+  delete: deleteObject,
+  waitFor,
+  waitForDeletion,
+  settle,
+  advance,
+  attach,
+  failPod,
+  failNode: async ({ backend }, name: string) => await backend.stopNode(checkName(name)),
+  recoverNode: async ({ backend }, name: string) => await backend.startNode(checkName(name)),
+  kubeconfigFor,
+  webhookCertificate,
+  snapshot,
+  restore,
+  kill: async ({ backend }, name: string) => [...(await processesOf(backend, 'kill').kill(checkName(name)))],
+  restart: async ({ backend }, name: string) => [...(await processesOf(backend, 'restart').restart(checkName(name)))],
+} satisfies Record<string, (context: CallContext, ...args: never[]) => unknown>;
+
+export type CallName = keyof typeof calls;
+export type CallArguments<N extends CallName> =
+  Parameters<(typeof calls)[N]> extends [unknown?, ...infer Rest] ? Rest : never;
+export type CallResult<N extends CallName> = Awaited<ReturnType<(typeof calls)[N]>>;

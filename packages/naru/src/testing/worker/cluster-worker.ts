@@ -1,0 +1,89 @@
+// The worker thread of `startCluster()`. It starts the cluster, and answers the calls of the caller's thread.
+import assert from 'node:assert/strict';
+import { setTimeout as delay } from 'node:timers/promises';
+import { parentPort, workerData, type MessagePort } from 'node:worker_threads';
+import { isStatusError } from '@naru/api';
+import { RestClient } from '@naru/client';
+import { ClusterError } from '../cluster-error.ts';
+import { messageOf, type Failure, type FromWorker, type Reply, type ToWorker } from '../messages.ts';
+import type { WorkerOptions } from './backend.ts';
+import type { CallContext } from './call-context.ts';
+import { calls, type CallName } from './calls.ts';
+import { Discovery } from './discovery.ts';
+import { startEmbedded } from './embedded-backend.ts';
+
+/** Longer than the timeout of `naru up`, whose error says more. */
+const START_TIMEOUT_MS = 180_000;
+/** How long a graceful stop may take before the thread is terminated anyway. */
+const STOP_TIMEOUT_MS = 20_000;
+
+function failureOf(error: unknown): Failure {
+  if (error instanceof ClusterError) return { message: error.message, status: error.status, cause: error.cause };
+  if (isStatusError(error)) return { message: error.message, status: error.status };
+  const message = messageOf(error);
+  return { message, cause: Object.assign(new Error(message), { stack: (error as Error | undefined)?.stack }) };
+}
+
+function serve(port: MessagePort, options: WorkerOptions): void {
+  const send = (message: FromWorker): void => port.postMessage(message, []);
+  const stop = new AbortController();
+  const { signal } = stop;
+  const invocations = new Map<number, (reply: Reply) => void>();
+  let lastId = 0;
+
+  const invoke: CallContext['invoke'] = async ({ callbackId }, ...args) => {
+    const id = ++lastId;
+    const reply = await new Promise<Reply>((resolve) => {
+      invocations.set(id, resolve);
+      send({ type: 'callback', id, callbackId, args });
+    });
+    invocations.delete(id);
+    if (reply.type === 'failure') throw new ClusterError(reply.failure.message, reply.failure);
+    return reply.value as never;
+  };
+
+  const started = (async (): Promise<CallContext> => {
+    const start = options.processes === true ? (await import('./process-backend.ts')).startProcesses : startEmbedded;
+    const timer = setTimeout(() => crash(new Error(`it is not ready after ${START_TIMEOUT_MS} ms`)), START_TIMEOUT_MS);
+    const backend = await start(options, signal).finally(() => clearTimeout(timer));
+    backend.failed.then(crash, crash);
+    const client = new RestClient({ ...backend.api, userAgent: 'naru-test' });
+    return { backend, client, discovery: new Discovery(client), signal, invoke };
+  })();
+  // The `start` call reports the error.
+  started.catch(() => undefined);
+
+  /** Ends the thread with an uncaught error, which the caller's thread receives as an `error` event. */
+  function crash(error: unknown): void {
+    if (signal.aborted) return;
+    queueMicrotask(() => {
+      throw error;
+    });
+  }
+
+  async function answer({ id, name, args }: Extract<ToWorker, { type: 'call' }>): Promise<void> {
+    try {
+      const call = calls[name as CallName] as (context: CallContext, ...args: readonly unknown[]) => unknown;
+      send({ type: 'result', id, value: await call(await started, ...args) });
+    } catch (error) {
+      send({ type: 'failure', id, failure: failureOf(error) });
+    }
+  }
+
+  async function shutDown(): Promise<void> {
+    if (signal.aborted) return;
+    stop.abort();
+    const disposed = started.then(async ({ backend }) => await backend[Symbol.asyncDispose]());
+    await Promise.race([disposed.catch(() => undefined), delay(STOP_TIMEOUT_MS)]);
+    send({ type: 'stopped' });
+  }
+
+  port.on('message', (message: ToWorker) => {
+    if (message.type === 'call') void answer(message);
+    else if (message.type === 'stop') void shutDown();
+    else invocations.get(message.id)?.(message);
+  });
+}
+
+assert(parentPort !== null, 'must run in a worker thread');
+serve(parentPort, workerData as WorkerOptions);

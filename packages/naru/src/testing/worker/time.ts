@@ -1,0 +1,70 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import type { EmbeddedCluster } from '@naru/embedded';
+import type { SettleOptions, TimeParticipant } from '../cluster.ts';
+import type { Callback } from '../messages.ts';
+import { checkOptions } from '../option-rules.ts';
+import { newSharedClock, setSharedClock } from '../shared-clock.ts';
+import { embeddedOf, type Backend, type PendingWait } from './backend.ts';
+import type { CallContext } from './call-context.ts';
+import { timeoutRule } from './wait.ts';
+
+/** How often a wait looks for new timers of a frozen cluster. */
+const POLL_MS = 20;
+
+export function sharedClockOf({ embedded }: Backend): BigInt64Array {
+  const clock = newSharedClock();
+  if (embedded === undefined) setSharedClock(clock, { nowMs: Date.now(), isFlowing: true });
+  else embedded.time.onChange((reading) => setSharedClock(clock, reading));
+  return clock;
+}
+
+export async function settle({ backend }: CallContext, options: SettleOptions): Promise<void> {
+  checkOptions(options, { timeout: timeoutRule });
+  await embeddedOf(backend, 'settle').settle(options);
+}
+
+export async function advance(
+  { backend }: CallContext,
+  duration: number | string,
+  options: SettleOptions,
+): Promise<void> {
+  checkOptions(options, { timeout: timeoutRule });
+  await embeddedOf(backend, 'advance').advance(duration, options);
+}
+
+/** The result of `nextTimer`. A participant that has detached says so at its next call. */
+export type ParticipantReply = number | undefined | 'detached';
+
+export function attach(
+  { backend, invoke }: CallContext,
+  callback: Callback<(method: keyof TimeParticipant, ms: number) => Promise<ParticipantReply>>,
+): void {
+  let isAttached = true;
+  const call = async (method: keyof TimeParticipant, ms = 0): Promise<number | undefined> => {
+    const reply = isAttached ? await invoke(callback, method, ms) : undefined;
+    if (reply !== 'detached') return reply;
+    isAttached = false;
+    attachment[Symbol.dispose]();
+    return undefined;
+  };
+  const attachment = embeddedOf(backend, 'attach').time.attach({
+    idle: async () => await call('idle'),
+    nextTimer: async () => await call('nextTimer'),
+    advanceTo: async (ms) => await call('advanceTo', ms),
+  });
+}
+
+/**
+ * Moves frozen time from timer to timer until the wait ends. It moves by at most the wait's timeout, as flowing time would;
+ * otherwise days could pass while an operator works for a moment.
+ */
+export async function advanceWhileWaiting({ time }: EmbeddedCluster, wait: PendingWait): Promise<void> {
+  const { signal } = wait;
+  for (let leftMs = wait.timeoutMs; ;) {
+    await time.settle({ timeout: wait.timeoutMs, signal });
+    await wait.checked();
+    const movedMs = await time.advanceToNextTimer(leftMs, signal);
+    if (movedMs === undefined) await delay(POLL_MS, undefined, { signal });
+    else leftMs -= movedMs;
+  }
+}

@@ -1,0 +1,330 @@
+// Full and scheduled backups, on a single store and on files. With a supervisor: test/e2e/scheduled-backups.test.ts.
+import { createHash } from 'node:crypto';
+import { once } from 'node:events';
+import { existsSync, globSync, readdirSync, readFileSync, statSync } from 'node:fs';
+import { mkdir, rename, rm, writeFile } from 'node:fs/promises';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { basename, join } from 'node:path';
+import { Readable } from 'node:stream';
+import { buffer } from 'node:stream/consumers';
+import t from 'tap';
+import { systemClock } from '@naru/component';
+import { runProgram, startStore } from '@naru/testkit';
+import { encodeArchive, readArchive } from '../src/backups/backup-archive.ts';
+import { backupSettings, type BackupOptions } from '../src/backups/backup-options.ts';
+import { backupName, expiredBackups } from '../src/backups/backup-plan.ts';
+import { openBackupRecord, readBackupRecord, saveBackupRecord } from '../src/backups/backup-record.ts';
+import { followSchedule } from '../src/backups/backup-schedule.ts';
+import { describeBackups } from '../src/backups/backup-status.ts';
+import { readKeys } from '../src/backups/cluster-keys.ts';
+import { resolveOptions, saveOptions } from '../src/cluster-file.ts';
+import { backupCommand, restoreCommand } from '../src/commands/backup.ts';
+import type { Command } from '../src/commands/command.ts';
+import { resetCommand } from '../src/commands/reset.ts';
+import { upCommand } from '../src/commands/up.ts';
+import { saveMachineList } from '../src/control-plane/machine-list.ts';
+import { networksOf } from '../src/machine/host-addresses.ts';
+import { tar } from '../src/machine/oci-archive.ts';
+import { ensureClusterPki } from '../src/pki/cluster-pki.ts';
+import { defaultOptions, type ClusterOptions } from '../src/topology.ts';
+
+const MINUTE = 60_000;
+const HOUR = 60 * MINUTE;
+
+t.setTimeout(5 * MINUTE);
+
+const home = t.testdir();
+await using store = await startStore();
+const put = { key: btoa('/registry/kept'), value: btoa('the value') };
+await fetch(`${store.clientUrl}/v3/kv/put`, { method: 'POST', body: JSON.stringify(put) });
+
+/** @returns stdout and stderr */
+async function run(command: Command, dataDir: string, ...args: readonly string[]): Promise<string> {
+  const lines: string[] = [];
+  const print = (line: string): void => void lines.push(line);
+  await command.run({
+    argv: [...args, `--data-dir=${dataDir}`],
+    signal: new AbortController().signal,
+    env: process.env,
+    cwd: home,
+    stdin: Readable.from([]),
+    stdout: process.stdout,
+    print,
+    remark: print,
+  });
+  return lines.join('\n');
+}
+
+async function createCluster(name: string, options: Partial<ClusterOptions>): Promise<string> {
+  const dataDir = join(home, name);
+  await saveOptions({ ...defaultOptions, kv: 1, ...options, dataDir });
+  const subjects = { apiserverHosts: ['localhost'], storeMembers: [], nodes: [] };
+  await ensureClusterPki({
+    dir: join(dataDir, 'pki'),
+    kubeconfigDir: dataDir,
+    server: 'https://localhost',
+    ...subjects,
+  });
+  return dataDir;
+}
+
+const contentOf = (dir: string): readonly string[] =>
+  globSync('**', { cwd: dir })
+    .toSorted()
+    .map((path) => (statSync(join(dir, path)).isFile() ? `${path} ${readFileSync(join(dir, path), 'base64')}` : path));
+const keysOf = async (dataDir: string): Promise<unknown> => [...(await readKeys(join(dataDir, 'pki')))];
+
+// A joined control-plane machine, whose address is not on this host.
+const address = ['203.0.113.2', '198.51.100.2'].find((each) => networksOf(each).length === 0) ?? '';
+const machine = { name: 'second', address, labels: [] };
+const etcd = { servers: [store.clientUrl] };
+const source = await createCluster('source', {
+  etcd,
+  machine,
+  listen: machine.address,
+  portBase: 7440,
+  backups: { retention: 2 },
+  extraConfig: [
+    `apiserver.encryption-provider-config=${join(home, 'my keys.yaml')}`,
+    'apiserver.audit-policy-file=policy.yaml',
+    'apiserver.audit-log-path=audit.log',
+    `apiserver.client-ca-file=${join(home, 'source', 'pki', 'ca.crt')}`,
+  ],
+});
+await writeFile(join(home, 'my keys.yaml'), 'encryption keys');
+await writeFile(join(source, 'policy.yaml'), 'audit policy');
+await writeFile(join(source, 'audit.log'), 'requests');
+const full = join(home, 'full.tar');
+await run(backupCommand, source, full, '--full');
+
+await t.test('tar and sha256sum read a full backup, and it restores after they have repacked it', async (t) => {
+  t.equal(statSync(full).mode & 0o777, 0o600);
+  const dir = join(home, 'unpacked');
+  await mkdir(dir);
+  const script = 'mkdir x; cd x; tar -xf "$0"; sha256sum --check --quiet SHA256SUMS; tar -cf ../again.tar .';
+  await runProgram('sh', ['-ec', script, full], { cwd: dir });
+  t.same(globSync('x/files/*/*', { cwd: dir }).toSorted(), ['x/files/1/my_keys.yaml', 'x/files/2/policy.yaml']);
+  t.equal(statSync(join(dir, 'x', 'pki', 'ca.key')).mode & 0o777, 0o600);
+  t.same(await readArchive(join(dir, 'again.tar'), join(dir, 'a')), await readArchive(full, join(dir, 'b')));
+  t.ok(readFileSync(join(dir, 'a')).includes('the value'));
+});
+
+await t.test('a joined machine restores as a first machine, with copies of the files that it names', async (t) => {
+  const dataDir = join(home, 'restored');
+  t.match(await run(restoreCommand, dataDir, full), /not the objects in etcd.*--listen \S+ does not apply/su);
+  const options = await resolveOptions(dataDir, {});
+  t.match(options, { portBase: 7440, etcd, backups: { retention: 2 } });
+  t.same([options.machine, options.listen], [undefined, undefined]);
+  t.same(await keysOf(dataDir), await keysOf(source));
+  const [encryption = '', policy = '', log, ca] = options.extraConfig?.map((each) => each.split('=')[1]) ?? [];
+  t.ok(encryption.startsWith(dataDir));
+  t.same([readFileSync(encryption, 'utf8'), readFileSync(policy, 'utf8')], ['encryption keys', 'audit policy']);
+  t.same([log, ca], ['audit.log', join(dataDir, 'pki', 'ca.crt')]);
+  for (const file of [encryption, join(dataDir, 'pki', 'sa.key')]) t.equal(statSync(file).mode & 0o777, 0o600);
+
+  await t.rejects(run(restoreCommand, dataDir, full), /this cluster uses an external etcd/u);
+  await run(restoreCommand, dataDir, full, '--to-kv-raft');
+  t.same(await resolveOptions(dataDir, {}), { ...options, etcd: undefined });
+  t.ok(contentOf(dataDir).some((each) => each.startsWith('kv-1/member/snap/')));
+  await run(resetCommand, dataDir);
+  t.notOk(existsSync(dataDir));
+});
+
+await t.test('in place, a joined machine gets a store of its own, and the keys that it has lost', async (t) => {
+  const dataDir = join(home, 'joined');
+  await run(restoreCommand, dataDir, full);
+  await saveOptions({ ...defaultOptions, kv: 1, nodes: 1, runtime: 'containerd', machine, dataDir });
+  const listed = (host: string, name: string) => ({
+    name: host,
+    address: host,
+    server: `https://${host}:6443`,
+    members: [{ name, port: 6450 }],
+  });
+  await saveMachineList(dataDir, { self: listed(address, 'kv-4'), others: [listed('192.0.2.1', 'kv-1')] });
+  await mkdir(join(dataDir, 'kv-4', 'member'), { recursive: true });
+  await rm(join(dataDir, 'pki', 'sa.key'));
+  await writeFile(join(dataDir, 'pki', 'ca.crt'), 'damaged');
+
+  const before = contentOf(dataDir);
+  await writeFile(join(home, 'broken.db'), 'no backup');
+  await t.rejects(run(restoreCommand, dataDir, 'broken.db'), /no data was changed/u);
+  t.same(contentOf(dataDir), before);
+
+  t.match(await run(restoreCommand, dataDir, full), /my keys\.yaml has changed.*only control-plane machine/su);
+  const { machines, ...options } = await resolveOptions(dataDir, {});
+  t.equal(machines, undefined);
+  t.match(options, { machine, portBase: defaultOptions.portBase });
+  t.same(globSync('kv-*', { cwd: dataDir }).toSorted(), ['kv-1', 'kv-4.before-restore']);
+  t.same(await keysOf(dataDir), await keysOf(source));
+});
+
+await t.test("another cluster's keys are replaced only on request, and then all of them", async (t) => {
+  const dataDir = await createCluster('other', {});
+  const before = contentOf(dataDir);
+  await t.rejects(run(restoreCommand, dataDir, full), /belongs to another cluster.*--replace-keys/su);
+  await t.rejects(run(restoreCommand, dataDir, full, '--replace-keys'), /needs --port-base 7440/u);
+  await t.rejects(run(restoreCommand, dataDir, 'broken.db', '--replace-keys'), /requires a full backup/u);
+  t.same(contentOf(dataDir), before);
+
+  await saveOptions({ ...defaultOptions, kv: 1, portBase: 7440, dataDir });
+  const oldKey = readFileSync(join(dataDir, 'pki', 'etcd', 'ca.key'));
+  await run(restoreCommand, dataDir, full, '--replace-keys');
+  t.same(await keysOf(dataDir), await keysOf(source));
+  t.same(readFileSync(join(dataDir, 'pki', 'etcd', 'ca.key.before-restore')), oldKey);
+  t.match((await resolveOptions(dataDir, {})).extraConfig?.[0], /restored-files/u);
+  await run(resetCommand, dataDir);
+  t.notOk(existsSync(dataDir));
+});
+
+await t.test('a damaged archive changes nothing', async (t) => {
+  const whole = readFileSync(full);
+  const altered = (text: string): Buffer => Buffer.from(whole).fill('#', whole.indexOf(text), whole.indexOf(text) + 1);
+  const snapshot = join(home, 'snapshot.db');
+  const configuration = await readArchive(full, snapshot);
+  const keys = new Map([...configuration.keys, ['ca.key', configuration.keys.get('etcd/ca.key') ?? '']]);
+  const data = Buffer.from('x');
+  const cases: readonly (readonly [Buffer, RegExp])[] = [
+    [altered('the value'), /checksum mismatch in snapshot\.db/u],
+    [altered('encryption keys'), /checksum mismatch in files\/1\/my_keys\.yaml/u],
+    [altered('pki/sa.key'), /is damaged/u],
+    [altered('ustar'), /no data was changed/u],
+    [whole.subarray(0, whole.indexOf('the value')), /is damaged/u],
+    [whole.subarray(0, whole.indexOf('SHA256SUMS')), /SHA256SUMS is missing/u],
+    [await buffer(encodeArchive({ ...configuration, keys }, snapshot)), /pki\/ca\.crt or its key/u],
+    [await buffer(encodeArchive({ ...configuration, options: '{' }, snapshot)), /cluster\.json in the backup/u],
+    [await buffer(encodeArchive({ ...configuration, options: '{}' }, snapshot)), /cluster\.json in the backup/u],
+    ...['../escaped', join(home, 'escaped'), 'files/1/..', 'pki/../../escaped', 'pki/apiserver.key'].map(
+      (name) => [tar([{ name, data }]), /unexpected entry/u] as const,
+    ),
+    [tar([{ name: 'snapshot.db', link: 'elsewhere' }]), /unexpected entry/u],
+    [tar([1, 2].map(() => ({ name: 'cluster.json', data }))), /unexpected entry/u],
+  ];
+  const dataDir = join(home, 'untouched');
+  for (const [archive, message] of cases) {
+    await writeFile(join(home, 'damaged.tar'), archive);
+    await t.rejects(run(restoreCommand, dataDir, 'damaged.tar'), message);
+  }
+  await t.rejects(run(restoreCommand, dataDir, home), /failed to read/u);
+  t.same(
+    [dataDir, join(home, 'escaped')].filter((each) => existsSync(each)),
+    [],
+  );
+});
+
+await t.test('only a verified backup prunes, and only the backups of its own data directory', async (t) => {
+  const dir = join(source, 'backups');
+  const { id } = await openBackupRecord(source, 0);
+  const own = [1000, 2000].map((timeMs) => backupName({ timeMs, host: 'an earlier name', id }));
+  const foreign = [backupName({ timeMs: 0, host: 'other', id: '00000000' }), `${own[0]}.copy`, 'cluster.db'];
+  await mkdir(dir);
+  for (const name of [...own, ...foreign]) await writeFile(join(dir, name), '');
+  const before = readdirSync(dir);
+
+  for (const [file, message] of [
+    [join(home, 'my keys.yaml'), /unreadable without the file of --encryption-provider-config/u],
+    [join(source, 'pki', 'sa.key'), /sa\.key is missing or damaged/u],
+  ] as const) {
+    await rename(file, `${file}.away`);
+    await t.rejects(run(backupCommand, source, '--rotate'), message);
+    await rename(`${file}.away`, file);
+  }
+  t.same(readdirSync(dir), before);
+
+  await mkdir(join(dir, `.unfinished-${id}-99999999`));
+  await rm(join(source, 'policy.yaml'));
+  t.match(await run(backupCommand, source, '--rotate'), /warning: the backup lacks the file of --audit-policy-file/u);
+  const file = (await readBackupRecord(source))?.lastSuccess?.file ?? '';
+  t.same(readdirSync(dir).toSorted(), [...foreign, own[1] ?? '', basename(file)].toSorted());
+  t.same(expiredBackups([...own, basename(file)], own[0] ?? '', 1), [own[1]], 'even if the clock was set back');
+});
+
+await t.test('a store without quorum, a full disk or an unusable snapshot yields no scheduled backup', async (t) => {
+  let trouble = '';
+  const server = createServer((request, response) => {
+    if (request.url === '/v3/kv/range' && trouble === 'quorum') response.statusCode = 503;
+    const content = Buffer.alloc(512, 'no snapshot');
+    const blob = Buffer.concat([content, createHash('sha256').update(content).digest()]).toString('base64');
+    const errors = trouble === 'alarm' ? ['memberID:1 alarm:CORRUPT '] : [];
+    const result = { blob, remaining_bytes: trouble === 'size' ? String(2 ** 50) : '0' };
+    response.end(JSON.stringify({ header: { member_id: '1' }, errors, result }));
+  }).listen(0, '127.0.0.1');
+  t.teardown(() => void server.close());
+  await once(server, 'listening');
+  const dir = join(home, 'elsewhere');
+  const servers = [`http://127.0.0.1:${(server.address() as AddressInfo).port}`];
+  const dataDir = await createCluster('troubled', { etcd: { servers }, backups: { dir, retention: 1 } });
+  const good = backupName({ timeMs: 0, host: 'host', id: (await openBackupRecord(dataDir, 0)).id });
+  await mkdir(dir);
+  await writeFile(join(dir, good), '');
+  for (const [name, message] of Object.entries({
+    quorum: /the store has no quorum/u,
+    alarm: /the store has the CORRUPT alarm/u,
+    size: /not enough disk space/u,
+    content: /failed its verification: not a kv-raft or etcd snapshot/u,
+  })) {
+    trouble = name;
+    await t.rejects(run(backupCommand, dataDir, '--rotate'), message);
+    t.same(readdirSync(dir), [good]);
+  }
+  t.match(await run(resetCommand, dataDir), `deleted ${dataDir}\nkept the backups in ${dir}`);
+});
+
+interface Uptime {
+  readonly fromMs: number;
+  readonly toMs: number;
+  readonly failsUntilMs?: number;
+  readonly backups?: BackupOptions;
+}
+
+/** Runs the schedule for one period of uptime. @returns the times of its attempts, in minutes */
+async function attemptsOf(dataDir: string, { fromMs, toMs, failsUntilMs = 0, backups }: Uptime): Promise<number[]> {
+  const stop = new AbortController();
+  const attempts: number[] = [];
+  let nowMs = fromMs;
+  const sleep = async (ms: number): Promise<void> => {
+    nowMs += ms;
+    if (nowMs > toMs) stop.abort();
+    await Promise.resolve(stop.signal.throwIfAborted());
+  };
+  const backUp = async (): Promise<void> => {
+    attempts.push(nowMs / MINUTE);
+    if (nowMs < failsUntilMs) throw new Error('the disk is on fire');
+    const lastSuccess = { timeMs: nowMs, file: join(backupSettings({ dataDir, backups }).dir, 'x.tar'), bytes: 1 };
+    await saveBackupRecord(dataDir, { ...(await openBackupRecord(dataDir, 0)), lastSuccess, lastFailure: undefined });
+  };
+  const clock = { ...systemClock, now: () => nowMs, sleep };
+  await followSchedule({ dataDir, backups }, { clock, backUp, print: () => undefined }, stop.signal);
+  return attempts;
+}
+
+await t.test('the schedule survives restarts, retries failures, and never runs during a start', async (t) => {
+  const dataDir = t.testdir();
+  const status = async (nowMs: number): Promise<readonly string[]> =>
+    describeBackups(await readBackupRecord(dataDir), backupSettings({ dataDir }), nowMs);
+  const last = (age: string): string => `last backup: ${age} ago (${dataDir}/backups/x.tar)`;
+  t.same(await attemptsOf(dataDir, { fromMs: 0, toMs: 6 * MINUTE }), []);
+  t.same(await status(6 * MINUTE), ['last backup: none yet; the first is due in 4m']);
+  t.same(await attemptsOf(dataDir, { fromMs: 7 * MINUTE, toMs: 8 * HOUR }), [10]);
+  t.same(await attemptsOf(dataDir, { fromMs: 9 * HOUR, toMs: 17 * HOUR }), [730]);
+  t.same(await status(17 * HOUR), [last('4h')]);
+  const failsUntilMs = 100 * HOUR + 25 * MINUTE;
+  t.same(await attemptsOf(dataDir, { fromMs: 100 * HOUR, toMs: failsUntilMs, failsUntilMs }), [6001, 6011, 6021]);
+  t.same(await status(failsUntilMs), ['warning: a backup failed 4m ago: the disk is on fire', last('3d')]);
+  t.same(await attemptsOf(dataDir, { fromMs: failsUntilMs, toMs: 101 * HOUR }), [6031]);
+  t.same(await attemptsOf(dataDir, { fromMs: HOUR, toMs: 2 * HOUR }), [61], 'the clock was set back');
+  t.same(await attemptsOf(dataDir, { fromMs: 2 * HOUR, toMs: 3 * HOUR, backups: { dir: '/new' } }), [121]);
+  t.same(await attemptsOf(dataDir, { fromMs: 3 * HOUR, toMs: 99 * HOUR, backups: { intervalMs: 0 } }), []);
+  await writeFile(join(dataDir, 'backups.json'), 'null');
+  t.same(await attemptsOf(dataDir, { fromMs: 0, toMs: HOUR }), [10], 'a damaged record begins anew');
+});
+
+await t.test('wrong flags are refused', async (t) => {
+  const dataDir = join(home, 'none');
+  await t.rejects(run(upCommand, dataDir, '--backup-interval=12'), /add a unit/u);
+  await t.rejects(run(upCommand, dataDir, '--backup-interval=-1h'), /--backup-interval/u);
+  await t.rejects(run(upCommand, dataDir, '--backup-retention=0'), /--backup-retention/u);
+  await t.rejects(run(backupCommand, source, '--rotate', 'file'), /cannot be used with FILE/u);
+  await t.rejects(run(backupCommand, dataDir, '--rotate'), /no cluster found/u);
+  t.notOk(existsSync(dataDir));
+});

@@ -1,0 +1,158 @@
+/** `startCluster()` as its users get it: the tarball, installed by a user without root into a copy of examples/operator. */
+import { copyFile, cp, mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
+import { delimiter, join } from 'node:path';
+import type { Test } from 'tap';
+import { runProgram, type Result } from '@naru/testkit';
+import { codeOf } from './manual.ts';
+import { pretendPlatform } from './other-platform.ts';
+
+const NOBODY = 65_534;
+const TIMEOUT_MS = 600_000;
+const isRoot = process.getuid?.() === 0;
+const asUser = isRoot ? ['setpriv', `--reuid=${NOBODY}`, `--regid=${NOBODY}`, '--clear-groups'] : [];
+/** Runs its arguments with empty /proc and /sys, and with 127.0.0.1 as the only address. */
+const ISOLATE = `mount -t tmpfs none /proc; mount -t tmpfs none /sys
+ip link set lo up; ip address flush dev lo; ip address add 127.0.0.1/32 dev lo
+exec "$@"`;
+
+/** A user with a new home, a temporary directory and a project. */
+class UserProject {
+  readonly #directory: string;
+  readonly #env: NodeJS.ProcessEnv;
+
+  constructor(directory: string, env: NodeJS.ProcessEnv) {
+    this.#directory = directory;
+    this.#env = {
+      ...Object.fromEntries(
+        Object.entries(env).filter(([name]) => !/^(?:NARU_|TAP|XDG_|NODE_COMPILE_CACHE)/u.test(name)),
+      ),
+      HOME: this.path('home'),
+      TMPDIR: this.path('npm-tmp'),
+      PATH: [this.path('bin'), env['PATH']].join(delimiter),
+      NO_COLOR: '1',
+    };
+  }
+
+  path(...parts: readonly string[]): string {
+    return join(this.#directory, ...parts);
+  }
+
+  /** @param wrapper a command that starts the user's command, with the privileges of this process */
+  async run(command: readonly string[], wrapper: readonly string[] = []): Promise<Result> {
+    const [program = '', ...args] = [...wrapper, ...asUser, ...command];
+    return await runProgram(program, args, { cwd: this.path('project'), env: this.#env, timeoutMs: TIMEOUT_MS });
+  }
+
+  /** Runs Node with an empty temporary directory, and checks that it is empty afterwards. */
+  async node(t: Test, args: readonly string[], wrapper?: readonly string[]): Promise<Result> {
+    const result = await this.run(['env', `TMPDIR=${this.path('tmp')}`, 'node', ...args], wrapper);
+    t.strictSame(await readdir(this.path('tmp')), [], 'no temporary file is left');
+    return result;
+  }
+}
+
+async function install(directory: string, tarball: string, env: NodeJS.ProcessEnv): Promise<UserProject> {
+  const user = new UserProject(directory, env);
+  for (const each of ['bin', 'home', 'npm-tmp', 'tmp', 'project']) await mkdir(user.path(each));
+  // The checkout may be in a directory that the user cannot read.
+  await copyFile(process.execPath, user.path('bin', 'node'));
+  await copyFile(tarball, user.path('naru.tgz'));
+  await cp(join(import.meta.dirname, 'installed-library'), user.path('project'), { recursive: true });
+  await writeFile(user.path('project', 'web.test.mjs'), await codeOf('docs/testing.md', 'js'));
+  if (isRoot) await runProgram('chown', ['-R', `${NOBODY}:${NOBODY}`, directory]);
+  await user.run(['tar', '-xzf', '../naru.tgz', '--strip-components=3', 'package/examples/operator']);
+  const registry = (await runProgram('npm', ['config', 'get', 'registry'], { env })).stdout.trim();
+  await user.run(['npm', 'install', '--save-dev', '--no-audit', `--registry=${registry}`, '../naru.tgz']);
+  return user;
+}
+
+/** @param directory empty, and reachable by all users */
+export async function testInstalledLibrary(
+  t: Test,
+  directory: string,
+  tarball: string,
+  env: NodeJS.ProcessEnv,
+): Promise<void> {
+  const user = await install(directory, tarball, env);
+  const source = await readFile(user.path('project', 'test', 'operator-tests.ts'), 'utf8');
+  const count = source.match(/^ {2}test\(/gmu)?.length ?? 0;
+  t.ok(count > 0, `the example has ${count} tests`);
+  const passes = async (t: Test, file: string, tests: number): Promise<void> => {
+    const { stdout } = await user.node(t, ['--test', '--test-reporter=tap', file]);
+    t.match(stdout, `# pass ${tests}\n# fail 0\n# cancelled 0\n# skipped 0\n`);
+  };
+
+  await t.test('the first example of the guide passes, with empty caches', async (t) => {
+    await passes(t, 'web.test.mjs', 1);
+  });
+
+  await t.test("the operator's tests pass under node:test, and a cluster works under its fake timers", async (t) => {
+    await passes(t, 'test/node.test.ts', count);
+    await passes(t, 'fake-timers.node.mjs', 1);
+  });
+
+  for (const pool of ['forks', 'threads'])
+    await t.test(`the same under vitest, with the ${pool} pool`, async (t) => {
+      const { stdout } = await user.run(['npm', 'run', 'test:vitest', '--', `--pool=${pool}`, 'fake-timers']);
+      t.match(stdout, `Tests  ${count + 1} passed (${count + 1})`);
+    });
+
+  await t.test('the operator runs as a separate process', async (t) => {
+    t.equal((await user.node(t, ['operator-process.mjs'])).stdout, '2 ready\n');
+  });
+
+  await t.test("the operator's types check, and so do the package's own without @types/node", async (t) => {
+    t.notMatch((await user.run(['npm', 'run', 'check'])).stdout, /error/u);
+    const compilerOptions = {
+      strict: true,
+      noEmit: true,
+      module: 'nodenext',
+      target: 'esnext',
+      types: [],
+      skipLibCheck: false,
+    };
+    await writeFile(user.path('project', 'overview.json'), JSON.stringify({ compilerOptions, files: ['overview.ts'] }));
+    t.equal((await user.run(['node_modules/.bin/tsc', '-p', 'overview.json'])).stdout, '');
+  });
+
+  for (const platform of ['darwin', 'win32'] as const)
+    await t.test(`clusters run where process.platform is ${platform}`, async (t) => {
+      t.match(await user.node(t, [...pretendPlatform(platform), 'side-by-side.mjs']), {
+        stdout: /^done\n$/u,
+        stderr: /^$/u,
+      });
+    });
+
+  const skip = !isRoot && 'creating namespaces needs root';
+  await t.test(
+    'clusters need no /proc, /sys or child process, and only free ports of 127.0.0.1',
+    { skip },
+    async (t) => {
+      const log = user.path('strace.log');
+      const strace = [
+        'strace',
+        '-f',
+        '--seccomp-bpf',
+        '-o',
+        log,
+        '-e',
+        'trace=/^(execve|bind|getsockname|connect|setsockopt|symlink)',
+      ];
+      const wrapper = [...strace, 'unshare', '--net', '--mount', 'sh', '-ec', ISOLATE, 'sh'];
+      t.match(await user.node(t, ['side-by-side.mjs'], wrapper), { stdout: /^done\n$/u, stderr: /^$/u });
+
+      const lines = (await readFile(log, 'utf8')).split('\n');
+      const ofNode = lines.slice(lines.findIndex((line) => line.includes(`execve("${user.path('bin', 'node')}"`)) + 1);
+      const calls = (pattern: RegExp): string[] => ofNode.filter((line) => pattern.test(line));
+      t.strictSame(calls(/ (?:execve|symlink)\w*\(|SO_REUSEPORT/u), []);
+      // A kubelet that restarts asks for the port that the kernel gave it before.
+      const addressOf = (line: string): string => /sin_port=.*?"\)/u.exec(line)?.[0] ?? line;
+      const allowed = new Set(['sin_port=htons(0), sin_addr=inet_addr("127.0.0.1")']);
+      for (const line of calls(/ bind\(|getsockname.*"127\.0\.0\.1"/u))
+        if (line.includes('getsockname')) allowed.add(addressOf(line));
+        else t.ok(allowed.has(addressOf(line)), line);
+      t.ok(allowed.size > 1, 'the trace shows the servers');
+      t.strictSame(calls(/ connect\((?!.*inet_addr\("127\.0\.0\.1"\))/u), []);
+    },
+  );
+}

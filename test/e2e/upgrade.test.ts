@@ -1,0 +1,126 @@
+// `naru upgrade` on a cluster whose pods are processes.
+import { readFile, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import t from 'tap';
+import { eventually, ProcessCluster } from '@naru/testkit';
+import { describeCluster } from '../../packages/naru/src/topology.ts';
+import { resolveOptions } from '../../packages/naru/src/cluster-file.ts';
+import { ControlClient } from '../../packages/naru/src/supervisor/control-client.ts';
+import { processStartTime } from '../../packages/naru/src/supervisor/process-table.ts';
+import { underTraffic } from './steady-requests.ts';
+
+const root = join(import.meta.dirname, '..', '..');
+const PORT_BASE = 27_410;
+const NODE_PORT = 30_741;
+
+const cluster = await ProcessCluster.start({
+  root,
+  portBase: PORT_BASE,
+  flags: ['--nodes=1'],
+  commandTimeoutMs: 400_000,
+});
+t.teardown(async () => await cluster[Symbol.asyncDispose]());
+const client = new ControlClient(cluster.dataDir);
+const pids = async (): Promise<Record<string, number | undefined>> =>
+  Object.fromEntries((await client.status()).processes.map(({ name, pid }) => [name, pid]));
+
+const serve = `require('http').createServer((_, r) => r.end(String(process.pid))).listen(8080, process.env.POD_IP)`;
+const env = [{ name: 'POD_IP', valueFrom: { fieldRef: { fieldPath: 'status.podIP' } } }];
+const container = { name: 'web', image: 'none', command: [process.execPath, '-e', serve], env };
+const ports = [{ port: 8000, targetPort: 8080, nodePort: NODE_PORT }];
+const backend = { service: { name: 'web', port: { number: 8000 } } };
+const items = [
+  { apiVersion: 'v1', kind: 'Pod', spec: { containers: [container] } },
+  { apiVersion: 'v1', kind: 'Service', spec: { type: 'NodePort', selector: { app: 'web' }, ports } },
+  { apiVersion: 'networking.k8s.io/v1', kind: 'Ingress', spec: { defaultBackend: backend } },
+].map((each) => ({ ...each, metadata: { name: 'web', labels: { app: 'web' } } }));
+await cluster.kubectlResult(['apply', '-f-'], { input: JSON.stringify({ apiVersion: 'v1', kind: 'List', items }) });
+const nodePort = `http://127.0.0.1:${NODE_PORT}/`;
+const podPid = async (): Promise<string> => await (await fetch(nodePort, { headers: { connection: 'close' } })).text();
+const firstPodPid = await eventually(podPid, { deadlineMs: 120_000 });
+
+/** Edits the saved options, which the next supervisor reads. @returns a function that undoes it */
+async function editOptions(change: object): Promise<() => Promise<void>> {
+  const file = join(cluster.dataDir, 'cluster.json');
+  const text = await readFile(file, 'utf8');
+  await writeFile(file, JSON.stringify({ ...(JSON.parse(text) as object), ...change }));
+  return async () => await writeFile(file, text);
+}
+
+await t.test('a restart that would lose the quorum is refused before anything changes', async (t) => {
+  await cluster.naru('kill', 'kv-2');
+  const before = await client.status();
+  await t.rejects(
+    cluster.naru('upgrade'),
+    /restarting kv-1 would lose the store's quorum, because kv-2 is down.*--force/u,
+  );
+  t.strictSame(await client.status(), before);
+});
+
+await t.test('the upgrade stops at a process that does not start, and the old one keeps serving', async (t) => {
+  const before = await pids();
+  const undo = await editOptions({ extraConfig: ['apiserver.no-such-flag=1'] });
+  await t.rejects(
+    cluster.naru('upgrade', '--force'),
+    /apiserver-1 did not become healthy \(exit status 2; the old process keeps running\).*\nNot restarted yet: apiserver-2, /u,
+  );
+  await undo();
+  const after = await pids();
+  t.strictSame(
+    Object.keys(after).filter((name) => after[name] !== before[name]),
+    ['kv-1', 'kv-2', 'kv-3'],
+  );
+});
+
+await t.test('an adopted process that crashes is restarted', async (t) => {
+  const { scheduler = 0 } = await pids();
+  process.kill(scheduler, 'SIGKILL');
+  await eventually(async () => ![undefined, scheduler].includes((await pids())['scheduler']), { deadlineMs: 60_000 });
+  t.match(
+    (await client.status()).processes.find(({ name }) => name === 'scheduler'),
+    { restarts: 1 },
+  );
+});
+
+await t.test('a new supervisor that fails to start leaves the processes and the pods running', async (t) => {
+  const before = Object.values(await pids());
+  // Only `naru up` rejects this combination.
+  const undo = await editOptions({ egress: true });
+  await t.rejects(cluster.naru('upgrade'), /the new supervisor exited.*\nThe pods keep running/u);
+  await undo();
+  for (const pid of before) t.ok(await processStartTime(pid ?? 0));
+  t.equal(await podPid(), firstPodPid);
+});
+
+await t.test('run again, it restarts every process, and fails no request', async (t) => {
+  const table = await readFile(join(cluster.dataDir, 'processes.json'), 'utf8');
+  const old = (JSON.parse(table) as readonly { pid: number }[]).map(({ pid }) => pid);
+  const clusterIP = await cluster.kubectl('get', 'service', 'web', '-o', 'jsonpath={.spec.clusterIP}');
+  const targets = [
+    nodePort,
+    `http://${clusterIP}:8000/`,
+    `http://127.0.0.1:${PORT_BASE + 8}/`,
+    `dns://127.0.0.1:${PORT_BASE + 6}/web.default.svc.cluster.local`,
+  ];
+  let output = '';
+  const tallies = await underTraffic(targets, async () => void (output = await cluster.naru('upgrade')));
+  for (const { target, failures } of tallies) t.strictSame(failures, [], target);
+  const { processes } = describeCluster(await resolveOptions(cluster.dataDir, {}));
+  const restarted = [...output.matchAll(/\] (\S+) restarted/gu)].map(([, name]) => name);
+  t.strictSame(
+    restarted,
+    processes.map(({ name }) => name),
+  );
+  t.match(output, /all \d+ processes run \d+\.\d+/u);
+  for (const pid of old) t.equal(await processStartTime(pid), undefined);
+  t.equal(await podPid(), firstPodPid);
+});
+
+await t.test('`naru up` after a crash of the supervisor keeps the pods', async (t) => {
+  process.kill((await client.status()).supervisorPid, 'SIGKILL');
+  await eventually(async () => !(await client.isRunning()));
+  await cluster.up();
+  t.equal(await eventually(podPid, { deadlineMs: 60_000 }), firstPodPid);
+  await cluster.naru('down');
+  await t.rejects(cluster.naru('upgrade'), /no cluster is running .* starts it with the installed version/u);
+});

@@ -1,0 +1,188 @@
+// The time methods of startCluster(), with @kubernetes/client-node as the user's program.
+import { once } from 'node:events';
+import { createServer } from 'node:https';
+import type { AddressInfo } from 'node:net';
+import { json } from 'node:stream/consumers';
+import { mock } from 'node:test';
+import { BatchV1Api, CoreV1Api, KubeConfig, makeInformer } from '@kubernetes/client-node';
+import t from 'tap';
+import { startCluster, type ClusterObject } from '@naru/naru';
+import { eventually } from '@naru/testkit';
+
+const HOUR_MS = 3_600_000;
+const namespace = 'default';
+
+const cluster = await startCluster({ time: 'frozen' });
+t.teardown(async () => await cluster.stop());
+const config = new KubeConfig();
+config.loadFromString(cluster.kubeconfig);
+const core = config.makeApiClient(CoreV1Api);
+
+const configMap = (name: string) => ({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name } });
+const jobSpec = (runsFor: string) => ({
+  template: {
+    metadata: { annotations: { 'hollow.naru.dev/runs-for': runsFor } },
+    spec: { restartPolicy: 'Never', containers: [{ name: 'main', image: 'app' }] },
+  },
+});
+const hasSucceeded = ({ status }: ClusterObject): boolean => (status as { succeeded?: number }).succeeded === 1;
+const align = async (periodMs: number): Promise<number> => {
+  await cluster.advance(periodMs - (cluster.clock.now() % periodMs));
+  return cluster.clock.now();
+};
+
+await t.test('invalid arguments are refused', async (t) => {
+  await t.rejects(cluster.advance('soon'), { name: 'ClusterError', message: /invalid duration "soon"/u });
+  await t.rejects(cluster.settle({ timeout: -1 }), /"timeout" must be/u);
+  await t.rejects(cluster.attach({}), /at least one of the methods/u);
+  await t.rejects(startCluster({ processes: true, seed: 1 }), /not available with \{ processes: true \}/u);
+  using _ = await cluster.attach({ nextTimer: () => Number.NaN });
+  await t.rejects(cluster.advance('1s'), /nextTimer\(\) must return milliseconds/u);
+});
+
+await t.test('an informer sees each run of a CronJob, without an error or a relist', async (t) => {
+  const batch = config.makeApiClient(BatchV1Api);
+  let lists = 0;
+  const informer = makeInformer(config, `/apis/batch/v1/namespaces/${namespace}/jobs`, async () => {
+    lists++;
+    return await batch.listNamespacedJob({ namespace });
+  });
+  const seen = { created: [] as number[], connects: 0, errors: [] as unknown[] };
+  const startMs = await align(HOUR_MS);
+  informer.on('add', ({ metadata }) =>
+    seen.created.push((new Date(metadata?.creationTimestamp ?? 0).getTime() - startMs) / HOUR_MS),
+  );
+  informer.on('connect', () => seen.connects++);
+  informer.on('error', (error: unknown) => seen.errors.push(error));
+  await informer.start();
+  const spec = { schedule: '0 * * * *', timeZone: 'UTC', jobTemplate: { spec: jobSpec('1s') } };
+  await cluster.apply({ apiVersion: 'batch/v1', kind: 'CronJob', metadata: { name: 'hourly' }, spec });
+
+  await cluster.advance('6h30m');
+  const stored = (await cluster.list('Job')).map(({ metadata }) => metadata.resourceVersion).join();
+  await eventually(
+    () =>
+      informer
+        .list()
+        .map(({ metadata }) => metadata?.resourceVersion)
+        .join() === stored,
+  );
+  t.same({ ...seen, lists }, { created: [1, 2, 3, 4, 5, 6], connects: 1, errors: [], lists: 1 });
+  await informer.stop();
+  await cluster.delete('CronJob/hourly');
+});
+
+await t.test('a token expires in cluster time, but certificates outlast 400 days', async (t) => {
+  const issue = async (): Promise<CoreV1Api> => {
+    const body = { spec: { audiences: [], expirationSeconds: 600 } };
+    const { status } = await core.createNamespacedServiceAccountToken({ name: 'default', namespace, body });
+    const own = new KubeConfig();
+    own.loadFromString(cluster.kubeconfig);
+    own.users = own.users.map(({ name }) => ({ name, token: status?.token ?? '' }));
+    return own.makeApiClient(CoreV1Api);
+  };
+  const byToken = await issue();
+  await cluster.advance('9m');
+  await t.rejects(byToken.listNode(), { code: 403 });
+  await cluster.advance('3m');
+  await t.rejects(byToken.listNode(), { code: 401 });
+
+  await cluster.advance('400d');
+  t.equal((await core.listNode()).items.length, 1);
+  await t.rejects((await issue()).listNode(), { code: 403 });
+});
+
+await t.test('a wait moves frozen time only as far as it must, and at most by its timeout', async (t) => {
+  const startMs = await align(1000);
+  await cluster.apply({ apiVersion: 'batch/v1', kind: 'Job', metadata: { name: 'long' }, spec: jobSpec('10m') });
+  await t.rejects(cluster.waitFor('Job/long', hasSucceeded, { timeout: 500 }), /Time is frozen/u);
+  t.ok(cluster.clock.now() - startMs <= 500);
+  await cluster.apply({ apiVersion: 'batch/v1', kind: 'Job', metadata: { name: 'longer' }, spec: jobSpec('11m') });
+  await cluster.waitFor('Job/long', hasSucceeded, { timeout: '1h' });
+  await cluster.settle();
+  t.equal(Math.floor((cluster.clock.now() - startMs) / 10_000), 60);
+  await cluster.waitFor('Job/longer', hasSucceeded, { timeout: '1h' });
+});
+
+await t.test('an attached program acts at the exact times of its timers, and is waited for', async (t) => {
+  const startMs = await align(1000);
+  const timers = [startMs + 90_000, startMs + HOUR_MS, startMs + 3 * HOUR_MS];
+  const fired: number[] = [];
+  let due = 0;
+  const attachment = await cluster.attach({
+    nextTimer: () => timers[0],
+    advanceTo(ms) {
+      for (; (timers[0] ?? Infinity) <= ms; due++) timers.shift();
+    },
+    async idle() {
+      for (; due > 0; due--) {
+        const { metadata } = await core.createNamespacedConfigMap({ namespace, body: configMap(`t${timers.length}`) });
+        fired.push(Number(metadata?.creationTimestamp) - startMs, cluster.clock.now() - startMs);
+      }
+    },
+  });
+  await cluster.advance('2h');
+  attachment.detach();
+  await cluster.advance('2h');
+  t.same(fired, [90_000, 90_000, HOUR_MS, HOUR_MS]);
+});
+
+await t.test('time stands still during a webhook call', async (t) => {
+  const { caBundle, ...keys } = await cluster.webhookCertificate();
+  const [called, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  await using server = createServer(keys, (request, response) => {
+    void json(request).then(async (body) => {
+      const { request: review, ...typeMeta } = body as { request: { uid: string } };
+      called.resolve();
+      await released.promise;
+      response.setHeader('connection', 'close');
+      return response.end(JSON.stringify({ ...typeMeta, response: { uid: review.uid, allowed: true } }));
+    });
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const webhook = {
+    name: 'slow.example.com',
+    clientConfig: { url: `https://127.0.0.1:${(server.address() as AddressInfo).port}`, caBundle },
+    rules: [{ operations: ['CREATE'], apiGroups: [''], apiVersions: ['v1'], resources: ['configmaps'] }],
+    sideEffects: 'None',
+    admissionReviewVersions: ['v1'],
+    timeoutSeconds: 30,
+  };
+  const kind = 'ValidatingWebhookConfiguration';
+  await cluster.apply({
+    apiVersion: 'admissionregistration.k8s.io/v1',
+    kind,
+    metadata: { name: 'slow' },
+    webhooks: [webhook],
+  });
+  await cluster.settle();
+
+  const startMs = cluster.clock.now();
+  const creating = core.createNamespacedConfigMap({ namespace, body: configMap('checked') });
+  await called.promise;
+  await t.rejects(
+    cluster.advance('1h', { timeout: 300 }),
+    /create configmaps default \(in progress\)\n {2}webhook call to/u,
+  );
+  t.equal(cluster.clock.now(), startMs);
+  const settling = cluster.settle();
+  released.resolve();
+  await settling;
+  await t.resolves(cluster.get('ConfigMap/checked'));
+  await creating;
+});
+
+await t.test('the clock flows by default, also under fake timers', async (t) => {
+  await using flowing = await startCluster({ nodes: 0 });
+  const realMs = Date.now();
+  mock.timers.enable({ apis: ['Date', 'setTimeout', 'setInterval', 'setImmediate'], now: 0 });
+  await flowing.advance('1h').finally(() => {
+    t.ok(flowing.clock.now() > realMs + HOUR_MS - 1000);
+    mock.timers.reset();
+  });
+  const advancedMs = flowing.clock.now();
+  await eventually(() => flowing.clock.now() > advancedMs);
+  const [created] = await flowing.apply(configMap('now'));
+  const createdMs = Date.parse(created?.metadata.creationTimestamp ?? '');
+  t.ok(createdMs > advancedMs - 1100 && createdMs < flowing.clock.now() + 100);
+});
