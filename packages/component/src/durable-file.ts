@@ -1,7 +1,7 @@
 /** Atomic, durable file replacement: write `NAME.PID.tmp`, fsync it, rename it, then fsync the directory. */
 import { closeSync, fsyncSync, mkdirSync, openSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { mkdir, open, rename, rm, writeFile } from 'node:fs/promises';
-import { dirname } from 'node:path';
+import { dirname, join } from 'node:path';
 
 interface WriteOptions {
   /** The file mode, before the umask. Default 0o666. */
@@ -27,6 +27,26 @@ export async function writeDurably(path: string, text: string, options: WriteOpt
     throw error;
   }
   await syncDirectory(dirname(path));
+}
+
+/**
+ * Replaces related files of one directory, such as a key and its certificate. All are written before the first is renamed, so a
+ * failed write changes none of them, and readers see old and new files side by side only between two renames.
+ */
+export async function writeAllDurably(
+  directory: string,
+  files: readonly { readonly name: string; readonly text: string; readonly mode: number }[],
+): Promise<void> {
+  await mkdir(directory, DIRECTORY);
+  const staged = files.map(({ name, ...rest }) => ({ ...rest, path: join(directory, name) }));
+  try {
+    for (const { path, text, mode } of staged) await writeFile(temporaryOf(path), text, { mode, flush: true });
+    for (const { path } of staged) renameSync(temporaryOf(path), path);
+  } catch (error) {
+    for (const { path } of staged) await rm(temporaryOf(path), { force: true });
+    throw error;
+  }
+  await syncDirectory(directory);
 }
 
 /** Fsyncs a directory, so that changes to its entries, such as a rename, survive a power loss. */

@@ -1,6 +1,6 @@
 export { kubeconfigTls, readKubeconfig, type KubeconfigContext } from './configuration/kubeconfig.ts';
 export { readServerList, ServerList } from './configuration/server-list.ts';
-export { syncDirectory, writeDurably, writeDurablySync } from './durable-file.ts';
+export { syncDirectory, writeAllDurably, writeDurably, writeDurablySync } from './durable-file.ts';
 export { acceptStream, type Connect } from './http/connect.ts';
 export { hopByHopHeaders } from './http/hop-by-hop-headers.ts';
 export { http, https, keepParsingWhilePaused, refusePlainHttp, withoutSchemas } from './http/http.ts';

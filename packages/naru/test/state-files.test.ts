@@ -17,6 +17,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
+import { createSecureContext } from 'node:tls';
 import t from 'tap';
 import { lastGoodOptions, resolveOptions, saveOptions } from '../src/cluster-file.ts';
 import { checkIdentityFiles } from '../src/joining/identity-check.ts';
@@ -125,6 +126,32 @@ await t.test('each other certificate, key and kubeconfig is rebuilt, and command
     t.strictSame([problems, untouched(), statSync(path).mode], [[], before, mode], file);
   }
   await t.resolves(readCredentials(dataDir));
+});
+
+await t.test('credentials that are read during a renewal are not reported as damaged', async (t) => {
+  const dataDir = newDir();
+  await ensureClusterPki({ ...pkiOf(dataDir), certificateValidityMs: 60_000 });
+  const renewed = new AbortController();
+  const errors: string[] = [];
+  const keys = new Set<string | undefined>();
+  const endpoints = { server, storeEndpoints: [], pki: join(dataDir, 'pki') };
+  const read = async (): Promise<void> => {
+    while (!renewed.signal.aborted)
+      try {
+        const { store } = await watchCredentials(endpoints, AbortSignal.abort());
+        createSecureContext(store.current);
+        keys.add(store.current.key);
+      } catch (error) {
+        errors.push((error as Error).message);
+      }
+  };
+  const reading = Promise.all([read(), read()]);
+  for (let i = 1; i <= 20; i++)
+    await ensureClusterPki({ ...pkiOf(dataDir), nowMs: Date.now() + i * 60_000, certificateValidityMs: 60_000 });
+  renewed.abort();
+  await reading;
+  t.strictSame(errors, []);
+  t.ok(keys.size > 1, 'the reads overlapped the renewals');
 });
 
 await t.test("entries that a user added to the admin's kubeconfig are no damage", async (t) => {

@@ -3,7 +3,7 @@ import { createSecureContext, type SecureContextOptions, type Server as TlsServe
 import type { Cancel, Clock } from '../time/clock.ts';
 import { realTime } from '../time/virtual-time.ts';
 import type { Logger } from '../process/logger.ts';
-import { readTlsFiles, type TlsFiles, type TlsMaterial } from './tls.ts';
+import { readTlsFiles, readTlsFilesOnce, type TlsFiles, type TlsMaterial } from './tls.ts';
 
 /** How often the files are checked for changes. */
 const POLL_INTERVAL_MS = 5000;
@@ -25,8 +25,7 @@ export class DynamicTls {
 
   /** @throws Error with the path when a file cannot be read. */
   static async ofFiles(files: TlsFiles): Promise<DynamicTls> {
-    const read = async (): Promise<TlsMaterial> => await readTlsFiles(files);
-    return new DynamicTls(await read(), read);
+    return new DynamicTls(await readTlsFiles(files), async () => await readTlsFilesOnce(files));
   }
 
   static of(tls: TlsMaterial | DynamicTls): DynamicTls {

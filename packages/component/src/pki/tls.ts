@@ -1,4 +1,6 @@
+import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
+import { setTimeout as delay } from 'node:timers/promises';
 import { getCACertificates, setDefaultCACertificates } from 'node:tls';
 
 /** Paths of PEM files, as given by flags. */
@@ -15,8 +17,36 @@ export interface TlsMaterial {
   readonly key?: string;
 }
 
-/** Reads the files whose paths are set. @throws Error with the path when a file cannot be read. */
+/** The pauses before a certificate and key that do not match are read again. */
+const REREAD_AFTER_MS = [10, 50, 250, 1000];
+
+/** Whether both parse, but the key belongs to another certificate. */
+function isMismatched({ cert, key }: TlsMaterial): boolean {
+  if (cert === undefined || key === undefined) return false;
+  try {
+    return !new X509Certificate(cert).checkPrivateKey(createPrivateKey(key));
+  } catch {
+    return false;
+  }
+}
+
+/**
+ * Reads the files whose paths are set. A renewal replaces the certificate and the key separately, so a mismatched pair is read
+ * again for about a second, and then returned as it is.
+ * @throws Error with the path when a file cannot be read.
+ */
 export async function readTlsFiles(files: TlsFiles): Promise<TlsMaterial> {
+  let tls = await readTlsFilesOnce(files);
+  for (const pauseMs of REREAD_AFTER_MS) {
+    if (!isMismatched(tls)) break;
+    await delay(pauseMs);
+    tls = await readTlsFilesOnce(files);
+  }
+  return tls;
+}
+
+/** For callers that poll, and reject a mismatched pair themselves. */
+export async function readTlsFilesOnce(files: TlsFiles): Promise<TlsMaterial> {
   const [ca, cert, key] = await Promise.all(
     [files.ca, files.cert, files.key].map(async (path) =>
       path === undefined || path === '' ? undefined : await readFile(path, 'utf8'),

@@ -11,7 +11,7 @@ import {
   type TlsMaterial,
 } from '@naru/component';
 import { NotRunningError, RefusedError } from '../errors.ts';
-import { damagedCredentials, isPair, parses, readPem } from '../pki/pem-files.ts';
+import { damagedCredentials, isPair, parses } from '../pki/pem-files.ts';
 import type { MemberEndpoint } from '../store/store-admin.ts';
 import { files, storeTlsFiles, type EtcdOptions } from '../topology.ts';
 
@@ -33,10 +33,16 @@ export function storeMembersOf({ storeEndpoints, allMembers, etcd }: ClusterEndp
   return storeEndpoints.map((url, i) => ({ name: etcd === undefined ? nameOf(i) : new URL(url).host, url }));
 }
 
-async function checkStoreFiles({ ca = '', cert = '', key = '' }: TlsFiles): Promise<void> {
-  const [caPem = '', certPem = '', keyPem = ''] = await Promise.all([ca, cert, key].map(readPem));
-  if (!parses(() => new X509Certificate(caPem))) throw damagedCredentials(ca);
-  if (!isPair({ cert: certPem, key: keyPem })) throw damagedCredentials(`${cert} or its key`);
+/** @throws RefusedError that names a missing, unreadable or damaged file */
+async function openOwnStoreFiles(paths: TlsFiles): Promise<DynamicTls> {
+  const tls = await DynamicTls.ofFiles(paths).catch((cause: NodeJS.ErrnoException) => {
+    if (cause.code === 'ENOENT') throw damagedCredentials(cause.path ?? '', cause);
+    throw new RefusedError(`failed to read the store's credentials: ${cause.message}`, { cause });
+  });
+  const { ca = '', cert = '', key = '' } = tls.current;
+  if (!parses(() => new X509Certificate(ca))) throw damagedCredentials(paths.ca ?? '');
+  if (!isPair({ cert, key })) throw damagedCredentials(`${paths.cert} or its key`);
+  return tls;
 }
 
 /**
@@ -61,8 +67,7 @@ export async function watchCredentials(
   const cluster = new DynamicTls(admin, readAdmin);
   const storeFiles = storeTlsFiles(pki, etcd);
   // The TLS files of an external etcd belong to the user, and `naru up` checks them.
-  if (etcd === undefined) await checkStoreFiles(storeFiles);
-  const store = await DynamicTls.ofFiles(storeFiles);
+  const store = etcd === undefined ? await openOwnStoreFiles(storeFiles) : await DynamicTls.ofFiles(storeFiles);
   for (const each of [cluster, store]) void each.follow({ clock: systemClock, logger: silentLogger() }, signal);
   return { cluster, store };
 }

@@ -1,8 +1,12 @@
 /** Reads and writes the files that hold certificates and keys. */
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
-import { writeDurably, type KeyPairPem } from '@naru/component';
+import { basename, dirname } from 'node:path';
+import { writeAllDurably, writeDurably, type KeyPairPem } from '@naru/component';
 import { RefusedError } from '../errors.ts';
+
+const PRIVATE_MODE = 0o600;
+const PUBLIC_MODE = 0o644;
 
 /** Undefined if the file does not exist. @throws RefusedError if it cannot be read */
 export async function readPem(path: string): Promise<string | undefined> {
@@ -31,17 +35,19 @@ export function isPair({ cert, key }: KeyPairPem): boolean {
 }
 
 export async function writePrivate(path: string, text: string): Promise<void> {
-  await writeDurably(path, text, { mode: 0o600 });
+  await writeDurably(path, text, { mode: PRIVATE_MODE });
 }
 
 export async function writePublic(path: string, text: string): Promise<void> {
-  await writeDurably(path, text, { mode: 0o644 });
+  await writeDurably(path, text, { mode: PUBLIC_MODE });
 }
 
 /** Writes `PATH.key`, then `PATH.crt`. */
 export async function writePair(path: string, pair: KeyPairPem): Promise<void> {
-  await writePrivate(`${path}.key`, pair.key);
-  await writePublic(`${path}.crt`, pair.cert);
+  await writeAllDurably(dirname(path), [
+    { name: `${basename(path)}.key`, text: pair.key, mode: PRIVATE_MODE },
+    { name: `${basename(path)}.crt`, text: pair.cert, mode: PUBLIC_MODE },
+  ]);
 }
 
 /** The error for commands that only read credentials. `naru up` regenerates the file, or explains why it cannot. */
