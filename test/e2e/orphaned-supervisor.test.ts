@@ -1,12 +1,13 @@
-// A supervisor that loses its data directory or the reader of its output leaves no process behind.
+// A supervisor that loses its data directory or the reader of its output leaves no process behind, and commands explain a missing one.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
-import { readFile, rm } from 'node:fs/promises';
+import { mkdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
 import { eventually, ProcessCluster } from '@naru/testkit';
 import { ControlClient } from '../../packages/naru/src/supervisor/control-client.ts';
+import { controlSocketPath } from '../../packages/naru/src/supervisor/control-socket.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 const PORT_BASE = 19_800;
@@ -44,3 +45,21 @@ await t.test('Ctrl-C in `naru up | tee log` stops every process, although the re
   t.strictSame(await exited, [0, null]);
   t.strictSame(await Promise.all(pids.map(hasEnded)), [true, true, true, true]);
 });
+
+await t.test(
+  'a refused request, a stopped cluster and a failed supervisor are reported with their causes',
+  async (t) => {
+    await using cluster = await ProcessCluster.start({ root, portBase: PORT_BASE, flags });
+    await t.rejects(
+      cluster.naru('token', 'delete', 'abcdef'),
+      /\nnaru: secrets "bootstrap-token-abcdef" not found\n$/u,
+    );
+    await cluster.naru('down');
+    await t.rejects(cluster.naru('token', 'list'), /\nnaru: the cluster did not respond \(connect ECONNREFUSED .*\n$/u);
+    // Only the supervisor opens the control socket.
+    const socket = controlSocketPath(cluster.dataDir);
+    await mkdir(socket);
+    t.teardown(async () => await rm(socket, { recursive: true, force: true }));
+    await t.rejects(cluster.up(), /\nnaru: the supervisor exited \(exit status 1\); see .*\n[^]*EISDIR/u);
+  },
+);

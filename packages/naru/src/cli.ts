@@ -19,7 +19,7 @@ import { upCommand } from './commands/up.ts';
 import { upgradeCommand } from './commands/upgrade.ts';
 import { watchCommand } from './commands/watch.ts';
 import { runInDocker } from './docker/docker-commands.ts';
-import { NotRunningError, RefusedError } from './errors.ts';
+import { describeFailure } from './errors.ts';
 
 /** The commands, under the headings of `naru --help`. */
 const groups: Readonly<Record<string, Readonly<Record<string, Command>>>> = {
@@ -145,10 +145,12 @@ async function run(): Promise<void> {
     if (error instanceof UsageError) {
       process.stderr.write(`naru: ${error.message}\n`);
       process.exitCode = 2;
-    } else if (error instanceof NotRunningError || error instanceof RefusedError) {
-      process.stderr.write(`naru: ${error.message}\n`);
-      process.exitCode = 1;
-    } else throw error;
+      return;
+    }
+    const message = describeFailure(error);
+    if (message === undefined) throw error;
+    process.stderr.write(`naru: ${message}\n`);
+    process.exitCode = 1;
   }
 }
 

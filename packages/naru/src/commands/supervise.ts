@@ -1,11 +1,12 @@
 /** Runs a supervisor in the foreground or background for `naru up` and `naru join`, and prints the startup progress. */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { closeSync, openSync, unwatchFile, watchFile } from 'node:fs';
-import { access, mkdir } from 'node:fs/promises';
+import { access, mkdir, readFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { createLogger, UsageError, type FlagTable, type Logger } from '@naru/component';
 import { launcherSettings } from '../docker/launcher-settings.ts';
+import { RefusedError } from '../errors.ts';
 import { commandFile, invocation } from '../installation.ts';
 import type { MonitoredMachine } from '../monitoring/monitored-machine.ts';
 import { MonitoringServer } from '../monitoring/monitoring-server.ts';
@@ -42,6 +43,7 @@ const NAMED_MAX = 5;
 /** Share of the timeout after which a usable cluster with missing store members is reported as degraded, rather than stopped. */
 const DEGRADED_TIMEOUT_SHARE = 0.75;
 const DELETION_POLL_MS = 2000;
+const LOG_TAIL_LINES = 20;
 export const SECOND_CTRL_C = 'waiting for pods to terminate; press Ctrl-C again to kill them';
 
 /** The startup phase of each role, in dependency order. */
@@ -308,6 +310,16 @@ export async function stopLeftovers(
 
 const supervisorLog = (dataDir: string): string => join(dataDir, files.logs, 'supervisor.log');
 
+/** The error for a detached supervisor that exited during startup, with the end of its log. */
+async function supervisorExited(dataDir: string, exit: string): Promise<RefusedError> {
+  const log = await readFile(supervisorLog(dataDir), 'utf8').catch(() => '');
+  const tail = log
+    .split('\n')
+    .filter((line) => line.trim() !== '')
+    .slice(-LOG_TAIL_LINES);
+  return new RefusedError([`the supervisor exited (${exit}); see ${supervisorLog(dataDir)}`, ...tail].join('\n  '));
+}
+
 /** Runs `naru ARGS…` after `launcher` as a detached process that writes to the supervisor's log. */
 export async function spawnSupervisor(
   {
@@ -359,7 +371,7 @@ export async function superviseInBackground(
   const starting: ClusterStatus = { supervisorPid: child.pid ?? 0, ready: false, readyNodes: 0, processes: [] };
   let printed = 0;
   const status = async (): Promise<ClusterStatus> => {
-    if (exit !== undefined) throw new Error(`the supervisor exited (${exit}); see ${supervisorLog(dataDir)}`);
+    if (exit !== undefined) throw await supervisorExited(dataDir, exit);
     const now = await client.status().catch(() => starting);
     for (const text of now.notices?.slice(printed) ?? []) {
       context.print(text);
