@@ -42,6 +42,7 @@ const systemUsers: Readonly<Record<string, readonly string[]>> = {
     'cluster-dns/forwarder.ts',
     'component/http/name-lookup.ts',
     'component/http/shared-port.ts',
+    'component/pki/tls.ts',
     'etcd-client/endpoints.ts',
     'etcd-client/hang-detector.ts',
     'etcd-client/watch-stream.ts',
