@@ -7,3 +7,12 @@ export function parsePathSetting(setting: string): { readonly flag: string; read
   const [, flag, path = ''] = PATH_FLAG.exec(setting) ?? [];
   return flag === undefined || path === '' || path === '-' ? undefined : { flag, path };
 }
+
+/** The flags that name a directory, or a file that the component writes or the host provides. */
+const NOT_CONFIGURATION = /-dir$|^(?:audit-log-path|log-file|cni-config-file|network-policy-state-file|resolv-conf)$/u;
+
+/** Like `parsePathSetting`, but only for a file that configures the component. */
+export function parseConfigurationSetting(setting: string): ReturnType<typeof parsePathSetting> {
+  const parsed = parsePathSetting(setting);
+  return parsed === undefined || NOT_CONFIGURATION.test(parsed.flag) ? undefined : parsed;
+}

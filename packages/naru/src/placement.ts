@@ -1,6 +1,6 @@
 /** Where the processes of a cluster run: addresses, ports and directories. `topology.ts` turns a placement into flags. Pure. */
 import { join } from 'node:path';
-import { loopbackRanges } from '@naru/embedded/cluster-defaults';
+import { LOOPBACK, loopbackRanges } from '@naru/embedded/cluster-defaults';
 import type { ListedMember } from './control-plane/machines.ts';
 import { describeHostNode, type LocalHostNode } from './host-runtime/host-node.ts';
 import { containerNetwork, type ContainerNetwork } from './machine/container-network.ts';
@@ -27,7 +27,6 @@ export const portOffsets = {
   last: 47,
 } as const;
 
-export const LOOPBACK = '127.0.0.1';
 export const ANY_ADDRESS = '0.0.0.0';
 
 export type { StoreMember };

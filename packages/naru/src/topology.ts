@@ -5,6 +5,7 @@
 import { join } from 'node:path';
 import { formatHostPort } from '@naru/component';
 import {
+  LOOPBACK,
   apiserverPolicyFlags,
   DEFAULT_STORAGE_CLASS,
   defaultControllers,
@@ -21,7 +22,7 @@ import { hostRuntimeKubeletFlags, type HostRuntime } from './host-runtime/host-r
 import { resolvConfOf, type ContainerNode } from './machine/container-network.ts';
 import { cniConfigFile, containerdSocket } from './machine/containerd-config.ts';
 import { pauseImageName } from './machine/built-in-images.ts';
-import { ANY_ADDRESS, LOOPBACK, machinePlacement, portOffsets, type Placement, type StoreMember } from './placement.ts';
+import { ANY_ADDRESS, machinePlacement, portOffsets, type Placement, type StoreMember } from './placement.ts';
 import type { RegistryOptions } from './registries/registry-hosts.ts';
 
 export type Role =

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { readKubeconfig } from '@naru/component';
 import { decodeYaml, encodeYaml } from '@naru/component/configuration';
+import { keyFiles } from '../src/backups/cluster-keys.ts';
 import { resolveOptions, saveOptions } from '../src/cluster-file.ts';
 import { checkMachine } from '../src/control-plane/check-machine.ts';
 import {
@@ -12,7 +13,6 @@ import {
   mergeExtraConfig,
   newCertificateKey,
   seal,
-  sharedKeys,
   unseal,
 } from '../src/control-plane/invitation.ts';
 import { forgetMachines, saveMachineList } from '../src/control-plane/machine-list.ts';
@@ -204,7 +204,7 @@ await t.test('an invitation opens only with its key, and insists on the same con
   ] as const)
     t.throws(() => unseal(data, tried), /--certificate-key does not belong to this token/u);
   const invitation = unseal(sealed, key);
-  t.same(Object.keys(invitation.files), sharedKeys);
+  t.same(Object.keys(invitation.files), keyFiles);
   t.equal(invitation.files['etcd/ca.key'], readFileSync(join(topology.pki, 'etcd', 'ca.key'), 'utf8'));
   t.same(await mergeExtraConfig(invitation), [encryption, extraConfig[2]], "a node's flags are its own");
   writeFileSync(join(dataDir, 'encryption.yaml'), 'another key');

@@ -3,11 +3,9 @@ import { readFile, stat } from 'node:fs/promises';
 import { relative, resolve } from 'node:path';
 import { entryOf, layouts, type Entry } from '../data-dir-layout.ts';
 import type { ClusterOptions } from '../topology.ts';
-import { parsePathSetting } from '../path-setting.ts';
+import { parseConfigurationSetting, parsePathSetting } from '../path-setting.ts';
 import type { NamedFile } from './backup-archive.ts';
 
-/** The flags that name a directory, or a file that the component writes or the host provides. */
-const NOT_CONFIGURATION = /-dir$|^(?:audit-log-path|log-file|cni-config-file|network-policy-state-file|resolv-conf)$/u;
 /** Without this file, the backup's Secrets are unreadable. */
 const ESSENTIAL = 'encryption-provider-config';
 const FILE_BYTES_MAX = 4 << 20;
@@ -25,8 +23,8 @@ function namedPaths({ dataDir, etcd, extraConfig = [] }: ClusterOptions): readon
   return [
     ...ofEtcd.flatMap(([flag, path]) => (path === undefined ? [] : [{ flag, path }])),
     ...extraConfig
-      .flatMap((each) => parsePathSetting(each) ?? [])
-      .filter(({ flag, path }) => !NOT_CONFIGURATION.test(flag) && !isGenerated(dataDir, path)),
+      .flatMap((each) => parseConfigurationSetting(each) ?? [])
+      .filter(({ path }) => !isGenerated(dataDir, path)),
   ];
 }
 

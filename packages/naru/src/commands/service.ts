@@ -1,13 +1,14 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { UsageError } from '@naru/component';
+import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import { describeCompose, FRONT_SERVICE, readComposeNodes } from '../compose/compose-cluster.ts';
 import { runComponent } from '../compose/component-service.ts';
 import { runFront } from '../compose/front-service.ts';
 import { runNode, runToken } from '../compose/node-service.ts';
 import { runBackup, runRestore } from '../compose/restore-service.ts';
 import { addressesOf } from '../machine/host-addresses.ts';
-import { ANY_ADDRESS, LOOPBACK } from '../placement.ts';
+import { ANY_ADDRESS } from '../placement.ts';
 import { StoreRecord } from '../store/store-record.ts';
 import { toArgs, type Topology } from '../topology.ts';
 import type { Command, CommandContext } from './command.ts';

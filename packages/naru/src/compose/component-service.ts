@@ -1,8 +1,8 @@
 /** Runs a Compose service that consists of one component. */
 import { spawn } from 'node:child_process';
 import { randomInt } from 'node:crypto';
+import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import type { CommandContext } from '../commands/command.ts';
-import { LOOPBACK } from '../placement.ts';
 import { prepareMember } from '../store/member-launch.ts';
 import { refuseInterruptedRestore } from '../store/restore-members.ts';
 import { StoreRecord } from '../store/store-record.ts';

@@ -1,8 +1,9 @@
 /** The placement of the cluster in docker-compose.yml. The services' flags come from `topology.ts`. */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import { containerNetwork } from '../machine/container-network.ts';
-import { ANY_ADDRESS, LOOPBACK, loopbackNetwork, portOffsets, routedNetwork, type Placement } from '../placement.ts';
+import { ANY_ADDRESS, loopbackNetwork, portOffsets, routedNetwork, type Placement } from '../placement.ts';
 import { defaultOptions, describePlacement, files, nodeName, type ProcessSpec, type Topology } from '../topology.ts';
 
 /** Whether the nodes run images (docker-compose.yml) or processes (docker-compose.processes.yml). */

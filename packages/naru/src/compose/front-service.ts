@@ -2,12 +2,13 @@
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { cachedLookup } from '@naru/component';
+import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import type { CommandContext } from '../commands/command.ts';
 import { followCluster } from '../commands/watch.ts';
 import { composeProcesses } from '../dashboard/compose-processes.ts';
 import { dashboardLine, EXAMPLE_FILE, hostDashboard } from '../dashboard/host-dashboard.ts';
 import type { StoreObserver } from '../observer/store-observer.ts';
-import { ANY_ADDRESS, LOOPBACK, portOffsets } from '../placement.ts';
+import { ANY_ADDRESS, portOffsets } from '../placement.ts';
 import { composeCommands, describeDegraded } from '../store/store-advice.ts';
 import { StoreKeeper } from '../store/store-keeper.ts';
 import { StoreRecord } from '../store/store-record.ts';

@@ -1,11 +1,11 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { UsageError } from '@naru/component';
+import { keyFiles } from '../backups/cluster-keys.ts';
 import { RefusedError } from '../errors.ts';
 import { addressesOf } from '../machine/host-addresses.ts';
 import { ANY_ADDRESS } from '../placement.ts';
 import { files, type ClusterOptions } from '../topology.ts';
-import { sharedKeys } from './invitation.ts';
 
 /**
  * Checks that a machine can still play its part in the control plane with these options.
@@ -23,7 +23,7 @@ export function checkMachine({ dataDir, machine, machines, nodes, listen, etcd }
       '--etcd-servers: this control plane is open to other machines; first back it up and restore it, which makes it one machine again',
     );
   // A machine on its own replaces a missing key, but the other machines would not trust the new one.
-  const lost = sharedKeys.find((name) => name.endsWith('.key') && !existsSync(join(dataDir, files.pki, name)));
+  const lost = keyFiles.find((name) => name.endsWith('.key') && !existsSync(join(dataDir, files.pki, name)));
   if (lost !== undefined && (machines?.others.length ?? 0) > 0)
     throw new RefusedError(
       `${join(dataDir, files.pki, lost)} is missing; copy it, with its certificate or public key, from another control-plane machine`,

@@ -4,16 +4,13 @@
  */
 import { createCipheriv, createDecipheriv, createHash, randomBytes } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { isAbsolute, join } from 'node:path';
 import { UsageError } from '@naru/component';
+import { keyFiles } from '../backups/cluster-keys.ts';
 import { RefusedError } from '../errors.ts';
+import { parseConfigurationSetting } from '../path-setting.ts';
 import { damagedCredentials, readPem } from '../pki/pem-files.ts';
 import { forwardsDns, parseExtraConfig, type ClusterOptions, type Topology } from '../topology.ts';
-
-/** The keys that all control-plane machines share, relative to `pki`. */
-export const sharedKeys = ['ca', 'etcd/ca', 'front-proxy-ca']
-  .flatMap((name) => [`${name}.crt`, `${name}.key`])
-  .concat('sa.key', 'sa.pub');
 
 /** Where a joined machine keeps the TLS files of an external etcd, relative to `pki`. */
 export const etcdFiles = {
@@ -36,9 +33,11 @@ export interface Invitation {
 
 /** The roles that must be configured alike on every machine. */
 const isShared = (value: string): boolean => !['kubelet', 'kube-proxy'].includes(parseExtraConfig(value)?.role ?? '');
-const pathOf = (value: string): string | undefined => /^[^=]*(?:file|config)=(\/.*)$/u.exec(value)?.[1];
 
-async function digestOf(path: string): Promise<string | undefined> {
+/** The SHA-256 of the configuration file that an `--extra-config` value names by an absolute path. */
+async function digestOf(value: string): Promise<string | undefined> {
+  const path = parseConfigurationSetting(value)?.path ?? '';
+  if (!isAbsolute(path)) return undefined;
   const content = await readFile(path).catch(() => undefined);
   return content && createHash('sha256').update(content).digest('hex');
 }
@@ -47,7 +46,7 @@ async function digestOf(path: string): Promise<string | undefined> {
 export async function collectInvitation({ pki, options }: Topology): Promise<Invitation> {
   const { portBase, loadBalancerPool, legacyTokens, certificateValidityMs, etcd } = options;
   const sources = [
-    ...sharedKeys.map((name) => [name, join(pki, name)] as const),
+    ...keyFiles.map((name) => [name, join(pki, name)] as const),
     ...(['ca', 'cert', 'key'] as const).map((kind) => [etcdFiles[kind], etcd?.[kind]] as const),
   ];
   const files: Record<string, string> = {};
@@ -62,7 +61,7 @@ export async function collectInvitation({ pki, options }: Topology): Promise<Inv
   const backups = options.backups && { ...options.backups, dir: undefined };
   const configFiles: Record<string, string> = {};
   for (const value of extraConfig ?? []) {
-    const digest = await digestOf(pathOf(value) ?? '');
+    const digest = await digestOf(value);
     if (digest !== undefined) configFiles[value] = digest;
   }
   return {
@@ -92,8 +91,7 @@ export async function mergeExtraConfig(
   const nameOf = (value: string): string => value.slice(0, value.indexOf('='));
   const inherited = (options.extraConfig ?? []).filter((value) => !own.map(nameOf).includes(nameOf(value)));
   for (const value of inherited) {
-    const path = pathOf(value) ?? '';
-    if (Object.hasOwn(configFiles, value) && (await digestOf(path)) !== configFiles[value])
+    if (Object.hasOwn(configFiles, value) && (await digestOf(value)) !== configFiles[value])
       throw new RefusedError(
         `the cluster runs with --extra-config ${value}, but on this host that file is missing or differs; ` +
           `copy it here, or pass --extra-config ${nameOf(value)}=PATH`,

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { configMaps, isStatusError, nodes, secrets } from '@naru/api';
 import { RestClient } from '@naru/client';
 import { UsageError } from '@naru/component';
+import { keyFiles } from '../backups/cluster-keys.ts';
 import { saveOptions } from '../cluster-file.ts';
 import { claimDataDir } from '../data-dir.ts';
 import { RefusedError } from '../errors.ts';
@@ -21,7 +22,6 @@ import {
   invitationName,
   isCertificateKey,
   mergeExtraConfig,
-  sharedKeys,
   unseal,
   type Invitation,
 } from './invitation.ts';
@@ -120,7 +120,7 @@ export async function joinControlPlane(request: ControlPlaneJoin): Promise<void>
   if (taken !== undefined) throw new RefusedError(taken);
   const machines = await register(request, options, invitation.files);
   await recordClaim();
-  for (const name of [...sharedKeys, ...Object.values(etcdFiles)]) {
+  for (const name of [...keyFiles, ...Object.values(etcdFiles)]) {
     const text = invitation.files[name];
     if (text !== undefined) await (name.endsWith('.key') ? writePrivate : writePublic)(join(topology.pki, name), text);
   }

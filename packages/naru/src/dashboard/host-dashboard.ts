@@ -4,9 +4,9 @@ import { namespaces, roleBindings, type KubeObject, type Named } from '@naru/api
 import { followKubeconfig, loadKubeconfig, RestClient } from '@naru/client';
 import { createLogger, systemEnvironment, type HostPort } from '@naru/component';
 import { FIELD_MANAGER, startDashboard, type ControlPlane } from '@naru/dashboard';
+import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import { root } from '../installation.ts';
 import type { StoreObserver } from '../observer/store-observer.ts';
-import { LOOPBACK } from '../placement.ts';
 import { pageDirOf } from '../supervisor/bundle.ts';
 import { files, type Topology } from '../topology.ts';
 

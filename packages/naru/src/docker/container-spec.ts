@@ -1,7 +1,8 @@
 /** The ports and the privileges of a cluster's container, as flags of `docker create`. Pure. */
 import { UsageError } from '@naru/component';
+import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import { addressBlockOf } from '../machine/container-network.ts';
-import { ANY_ADDRESS, LOOPBACK, portOffsets } from '../placement.ts';
+import { ANY_ADDRESS, portOffsets } from '../placement.ts';
 import type { LaunchOptions } from './cluster-record.ts';
 
 /** Where the cluster's volume is mounted. */

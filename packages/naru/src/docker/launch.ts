@@ -2,13 +2,14 @@
 import { mkdir, realpath } from 'node:fs/promises';
 import { createInterface } from 'node:readline';
 import { UsageError } from '@naru/component';
+import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import type { CommandContext } from '../commands/command.ts';
 import { POOL_NEEDS_CONTAINER_NODES } from '../load-balancer-pool.ts';
 import { backgroundLines, exampleCommands } from '../commands/start-banner.ts';
 import { SECOND_CTRL_C } from '../commands/supervise.ts';
 import { parseUpFlags, type UpFlags } from '../commands/up.ts';
 import { RefusedError } from '../errors.ts';
-import { ANY_ADDRESS, LOOPBACK, portOffsets } from '../placement.ts';
+import { ANY_ADDRESS, portOffsets } from '../placement.ts';
 import { defaultOptions } from '../topology.ts';
 import { hasRecord, saveRecord, type LaunchOptions } from './cluster-record.ts';
 import { formatFlags, type CommandLine } from './command-line.ts';

@@ -1,6 +1,6 @@
 /** Checks that a cluster's ports are free before any process is started. */
 import { createServer } from 'node:net';
-import { LOOPBACK } from '../placement.ts';
+import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import type { ProcessSpec } from '../topology.ts';
 
 interface Listener {

@@ -4,8 +4,8 @@ import { lookup } from 'node:dns';
 import { once } from 'node:events';
 import type { Server } from 'node:net';
 import { text } from 'node:stream/consumers';
+import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import { namespaceFile } from '../machine/container-network.ts';
-import { LOOPBACK } from '../placement.ts';
 import { TcpBalancer } from '../tcp-balancer.ts';
 
 /** A socket stays in the network namespace in which it was created, so this program can hand it over and exit. */

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { services } from '@naru/api';
 import { EventRecorder, loadKubeconfig, RestClient } from '@naru/client';
 import type { Logger } from '@naru/component';
-import { LOOPBACK } from '../placement.ts';
+import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import { files } from '../topology.ts';
 import type { Port } from './port-publisher.ts';
 

@@ -3,7 +3,7 @@ import { readFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Logger } from '@naru/component';
 import { Client } from 'undici';
-import { LOOPBACK } from '../placement.ts';
+import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 
 const POLL_MS = 500;
 const REQUEST_TIMEOUT_MS = 30_000;

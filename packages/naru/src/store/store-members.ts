@@ -1,7 +1,6 @@
 /** The names and URLs of the built-in store's members. Pure. */
+import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import type { ListedMember, Machine } from '../control-plane/machines.ts';
-
-const LOOPBACK = '127.0.0.1';
 
 export interface StoreMember {
   readonly name: string;

@@ -1,6 +1,7 @@
 import { createServer, type Server } from 'node:net';
+import { LOOPBACK } from '@naru/embedded/cluster-defaults';
 import { describePortConflict } from '../../machine/port-conflict.ts';
-import { LOOPBACK, LOOPBACK_BLOCKS, PORTS_PER_CLUSTER } from '../../placement.ts';
+import { LOOPBACK_BLOCKS, PORTS_PER_CLUSTER } from '../../placement.ts';
 import { defaultOptions, describeCluster } from '../../topology.ts';
 
 /** The port bases from here on lie below the NodePorts and the ephemeral ports. Each has its own block of loopback addresses. */
