@@ -1,5 +1,5 @@
 import t from 'tap';
-import { isStatusError } from '@naru/api';
+import { isStatusError, type ResourceQuota } from '@naru/api';
 import { SeededRandom } from '@naru/testkit';
 import type { EmbeddedSnapshot } from '../../src/index.ts';
 import {
@@ -90,10 +90,19 @@ async function randomChange(fixture: SnapshotFixture, random: SeededRandom): Pro
   });
 }
 
-/** Leaves out quota usage. It includes refused creates until the controller recounts, which a restore makes it do. */
+function withoutUsage(json: string): string {
+  const { metadata, status, ...rest } = JSON.parse(json) as ResourceQuota;
+  const managedFields = metadata.managedFields?.filter(({ subresource }) => subresource !== 'status');
+  return JSON.stringify({ ...rest, metadata: { ...metadata, managedFields }, status: { ...status, used: undefined } });
+}
+
+/**
+ * Leaves out quota usage and its field managers. The usage includes refused creates until the controller recounts, which a restore
+ * makes it do.
+ */
 async function dumpOf(fixture: SnapshotFixture): Promise<Dump> {
   const dump = await fixture.dump();
-  return new Map([...dump].map(([key, json]) => [key, json.replace(/"used":\{[^}]*\}/u, '')]));
+  return new Map([...dump].map(([key, json]) => [key, key.startsWith('ResourceQuota ') ? withoutUsage(json) : json]));
 }
 
 for (let seed = firstSeed; seed <= lastSeed; seed++)
