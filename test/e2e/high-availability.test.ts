@@ -67,7 +67,12 @@ async function checkNodeToken(t: Test, joinAsNode: readonly string[], invitation
 
 async function checkOneVoterEach(t: Test, machine: string): Promise<void> {
   await cluster.survives(machine, '1 of 3');
-  const members = (await cluster.members(machine)).map((row) => `${row['MACHINE']} ${row['ROLE']}`);
+  // A machine lists a member that it has given up as `removed`, until it has stopped the member's process.
+  const rows = await eventually(async () => {
+    const listed = await cluster.members(machine);
+    return listed.every((row) => row['STATE'] !== 'removed') && listed;
+  });
+  const members = rows.map((row) => `${row['MACHINE']} ${row['ROLE']}`);
   t.same(members.toSorted(), ['first voter', 'second voter', 'third voter'], `${machine} sees one voter per machine`);
 }
 
