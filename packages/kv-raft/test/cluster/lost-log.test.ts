@@ -137,15 +137,17 @@ await t.test('founders may start at any time', async (t) => {
   await t.test('a majority founds the cluster, and the last founder joins it later', async (t) => {
     for (const member of [a, b]) cluster.startMember(member);
     for (let i = 0; i < 8; i++) await put(a, 'early');
-    for (const state of ['new', 'existing']) {
-      cluster.startMember(c, [`--initial-cluster-state=${state}`]);
-      t.equal(await get(c), 'early', state);
-      if (state === 'existing') break;
-      // As `naru member replace` does it: the same name and URL, a new ID.
-      await cluster.stopMember(c, 'SIGKILL');
-      await rm(memberDirectory, { recursive: true });
-      await cluster.addAgain(c, { isLearner: true });
-    }
+    cluster.startMember(c, ['--initial-cluster-state=new']);
+    t.equal(await get(c), 'early', 'new');
+
+    // As `naru member replace` does it: the same name and URL, a new ID.
+    await cluster.stopMember(c, 'SIGKILL');
+    await rm(memberDirectory, { recursive: true });
+    const ID = await cluster.addAgain(c, { isLearner: true });
+    cluster.startMember(c, ['--initial-cluster-state=existing']);
+    // A learner refuses linearizable reads.
+    await cluster.changeMembers('promote', { ID }, c);
+    t.equal(await get(c), 'early', 'existing');
   });
 
   await t.test('a log that was cut down to its header, or deleted, is refused while snapshots remain', async (t) => {
