@@ -15,7 +15,8 @@ import { bodyText, Memory, MUTATION_VERSION, type Answer, type CorpusRequest, ty
 
 export type Side = 'ours' | 'upstream';
 
-const DEADLINE_MS = 60_000;
+/** kube-apiserver can take over a minute to start while other tests share the cores. */
+const READY_DEADLINE_MS = 180_000;
 const UNTIL_MS = 10_000;
 const WATCH_DEADLINE_MS = 30_000;
 const oursMain = join(import.meta.dirname, '..', '..', '..', 'packages', 'apiserver', 'src', 'main.ts');
@@ -130,7 +131,7 @@ export class ApiserverUnderTest implements AsyncDisposable {
     });
     const ready = eventually(
       async () => (await this.#once({ name: '', method: 'GET', path: '/readyz' })).status === 200,
-      { deadlineMs: DEADLINE_MS },
+      { deadlineMs: READY_DEADLINE_MS },
     );
     await Promise.race([ready, ended]);
     ended.catch(() => undefined);
