@@ -3,8 +3,9 @@ import { once } from 'node:events';
 import { createServer as createHttpServer } from 'node:http';
 import { connect, createServer, type AddressInfo } from 'node:net';
 import t, { type Test } from 'tap';
+import { BATCH_PATH } from '@naru/etcd';
 import { EtcdClient } from '@naru/etcd-client';
-import { startStore } from '@naru/testkit';
+import { startStore, StoreRecorder } from '@naru/testkit';
 import { ObjectStore } from '../src/storage/object-store.ts';
 import { toStatusError } from '../src/storage/storage-errors.ts';
 
@@ -74,6 +75,24 @@ for (const fate of ['requestLost', 'answerLost'] as const) {
     t.equal(await direct.get(key), undefined);
   });
 }
+
+await t.test(
+  'the creates of a batch whose response is lost are applied once, and report their revisions',
+  async (t) => {
+    await using kvRaft = await startStore('kv-raft');
+    await using recorder = await StoreRecorder.start(kvRaft);
+    await using client = new EtcdClient({ endpoints: [recorder.clientUrl] });
+    using store = new ObjectStore(client, systemClock);
+    await store.currentRevision();
+    const faults: 'responseLost'[] = ['responseLost'];
+    recorder.faultOf = (path) => (path === BATCH_PATH ? faults.pop() : undefined);
+    const keys = Array.from({ length: 20 }, (_, i) => `/registry/batched/${i}`);
+    const results = await Promise.all(keys.map(async (key) => await store.create(key, Buffer.from(key))));
+    t.same(faults, []);
+    for (const [i, key] of keys.entries())
+      t.same(results[i], { succeeded: true, revision: (await store.get(key))?.modRevision });
+  },
+);
 
 await t.test('a write that another one may have followed is not taken for done, nor done again', async (t) => {
   const key = '/registry/overtaken';

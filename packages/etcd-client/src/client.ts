@@ -25,8 +25,9 @@ import type {
 } from '@naru/etcd';
 import type { EtcdTls } from './check-endpoint.ts';
 import { Endpoints, type Endpoint, type MemberState } from './endpoints.ts';
-import { post } from './post.ts';
+import { post, type PostResponse } from './post.ts';
 import { withResponseLimit } from './response-limit.ts';
+import { TXN_PATH, TxnBatcher } from './txn-batcher.ts';
 import { WatchStream } from './watch-stream.ts';
 import { errorOf, isNotConnected } from './wire-error.ts';
 
@@ -95,6 +96,7 @@ export class EtcdClient implements AsyncDisposable {
   readonly #waitForReadyMs: number;
   #isDisposed = false;
   readonly #barrier = new TurnBarrier();
+  readonly #batchers = new WeakMap<Endpoint, TxnBatcher>();
   readonly #watches = new Set<WatchStream>();
 
   constructor(options: EtcdClientOptions) {
@@ -138,8 +140,9 @@ export class EtcdClient implements AsyncDisposable {
     return etcd.decodeDeleteRangeResponse(await this.#call('/v3/kv/deleterange', body, 'write', options));
   }
 
+  /** On kv-raft, the transactions of one event loop turn share a request, unless they have a signal or a response limit. */
   async txn(request: TxnRequest, options: CallOptions = {}): Promise<TxnResponse> {
-    const response = await this.#call('/v3/kv/txn', etcd.encodeTxnRequest(request), 'write', options);
+    const response = await this.#call(TXN_PATH, etcd.encodeTxnRequest(request), 'write', options);
     return etcd.decodeTxnResponse(response);
   }
 
@@ -269,6 +272,24 @@ export class EtcdClient implements AsyncDisposable {
   }
 
   async #send(endpoint: Endpoint, path: string, body: string, options: CallOptions): Promise<unknown> {
+    const mayBatch = path === TXN_PATH && options.signal === undefined && options.responseBytesMax === undefined;
+    const response = await (mayBatch
+      ? this.#batcherOf(endpoint).send(body)
+      : this.#post(endpoint, path, body, options));
+    await this.#barrier.wait();
+    return parseResponse(response.body.toString(), response.statusCode);
+  }
+
+  #batcherOf(endpoint: Endpoint): TxnBatcher {
+    let batcher = this.#batchers.get(endpoint);
+    if (batcher === undefined) {
+      batcher = new TxnBatcher(async (path, body) => await this.#post(endpoint, path, body, {}));
+      this.#batchers.set(endpoint, batcher);
+    }
+    return batcher;
+  }
+
+  async #post(endpoint: Endpoint, path: string, body: string, options: CallOptions): Promise<PostResponse> {
     const pool = endpoint.pool.current;
     const { responseBytesMax } = options;
     const response = await post(responseBytesMax === undefined ? pool : withResponseLimit(pool, responseBytesMax), {
@@ -278,8 +299,8 @@ export class EtcdClient implements AsyncDisposable {
       timeoutMs: this.#requestTimeoutMs,
       hangDetector: endpoint.hangDetector,
     });
-    await this.#barrier.wait();
-    return parseResponse(response.text, response.statusCode);
+    if (response.hasBatchCall) this.#batcherOf(endpoint).isSupported = true;
+    return response;
   }
 }
 

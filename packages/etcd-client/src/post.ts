@@ -1,4 +1,5 @@
 import type { Dispatcher } from 'undici';
+import { BATCH_HEADER } from '@naru/etcd';
 import type { HangDetector } from './hang-detector.ts';
 import { EndpointRefusal, refusalOf } from './wire-error.ts';
 
@@ -12,9 +13,11 @@ interface Post {
   readonly hangDetector: HangDetector;
 }
 
-interface PostResponse {
+export interface PostResponse {
   readonly statusCode: number;
-  readonly text: string;
+  readonly body: Buffer;
+  /** Whether the member advertises the batch call. */
+  readonly hasBatchCall: boolean;
 }
 
 const headers = ['content-type', 'application/json'];
@@ -38,6 +41,7 @@ export async function post(
   } as const;
   return await new Promise<PostResponse>((resolve, reject) => {
     let statusCode = 0;
+    let hasBatchCall = false;
     let started: Dispatcher.DispatchController | undefined;
     const chunks: Buffer[] = [];
     let failure: Error | undefined;
@@ -62,7 +66,8 @@ export async function post(
         if (failure !== undefined) controller.abort(failure);
         else if (signal?.aborted === true) abort();
       },
-      onResponseStart: (_controller, code) => {
+      onResponseStart: (_controller, code, responseHeaders) => {
+        hasBatchCall = BATCH_HEADER in responseHeaders;
         statusCode = code;
       },
       onResponseData: (_controller, chunk) => void chunks.push(chunk),
@@ -71,9 +76,8 @@ export async function post(
         settle();
         const [first] = chunks;
         const whole = chunks.length === 1 && first !== undefined ? first : Buffer.concat(chunks);
-        const text = whole.toString();
-        const refusal = refusalOf(text, statusCode);
-        if (refusal === undefined) resolve({ statusCode, text });
+        const refusal = refusalOf(whole, statusCode);
+        if (refusal === undefined) resolve({ statusCode, body: whole, hasBatchCall });
         else reject(refusal);
       },
       onResponseError: (_controller, error) => {

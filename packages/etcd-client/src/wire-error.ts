@@ -25,13 +25,16 @@ export class EndpointRefusal extends Error {
   override readonly name = 'EndpointRefusal';
 }
 
+/** The server does not serve the request's path as JSON. */
+export class MissingRoute extends EndpointRefusal {}
+
 /** Returns an EndpointRefusal if the response is from a learner, or from a port without a JSON gateway. */
-export function refusalOf(text: string, statusCode: number): EndpointRefusal | undefined {
+export function refusalOf(body: Buffer | string, statusCode: number): EndpointRefusal | undefined {
   if (statusCode < 400) return undefined;
-  const { code, message } = errorOfText(text, statusCode);
+  const { code, message } = errorOfText(body.toString(), statusCode);
   if (code === 'notSupportedForLearner') return new EndpointRefusal(message);
   const lacksGateway = code === 'protocol' && (statusCode === 404 || statusCode === 415);
-  return lacksGateway ? new EndpointRefusal(`no JSON gateway (HTTP ${statusCode})`) : undefined;
+  return lacksGateway ? new MissingRoute(`no JSON gateway (HTTP ${statusCode})`) : undefined;
 }
 
 /** Whether an HTTP/1.1 request failed because the server opened with an HTTP/2 frame, as a gRPC-only port does. */

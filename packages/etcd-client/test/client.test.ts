@@ -1,9 +1,9 @@
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:net';
 import t from 'tap';
-import { isEtcdError, prefixRangeEnd, type WatchResponse } from '@naru/etcd';
+import { BATCH_PATH, isEtcdError, prefixRangeEnd, type WatchResponse } from '@naru/etcd';
 import { EtcdClient } from '@naru/etcd-client';
-import { startStore } from '@naru/testkit';
+import { startStore, StoreRecorder } from '@naru/testkit';
 
 const bytes = (text: string): Buffer => Buffer.from(text);
 
@@ -231,6 +231,19 @@ await t.test('gives up a silent server by signal or by timeout', async (t) => {
         t.fail(`answered ${response.watchId}`);
     })(),
     { code: 'unavailable' },
+  );
+});
+
+await t.test('concurrent txns are batched on kv-raft, and single calls on etcd', async (t) => {
+  await using recorder = await StoreRecorder.start(storeProcess);
+  await using recorded = new EtcdClient({ endpoints: [recorder.clientUrl] });
+  await recorded.status();
+  await Promise.all(
+    ['a', 'b'].map(async (key) => await recorded.txn({ success: [{ requestPut: { key: bytes(key) } }] })),
+  );
+  t.same(
+    recorder.paths.filter((path) => !path.endsWith('/status')),
+    process.env['NARU_TEST_STORE'] === 'etcd' ? ['/v3/kv/txn', '/v3/kv/txn'] : [BATCH_PATH],
   );
 });
 

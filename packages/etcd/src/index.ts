@@ -1,4 +1,5 @@
 export * from './auth-codec.ts';
+export * from './batch-codec.ts';
 export {
   EtcdError,
   etcdErrors,

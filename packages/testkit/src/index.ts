@@ -5,6 +5,7 @@ export { testEnvironment } from './test-environment.ts';
 export { startRealEtcd, type RealEtcd } from './real-etcd.ts';
 export { RealEtcdCluster } from './real-etcd-cluster.ts';
 export { startStore, type Store, type StoreKind } from './test-store.ts';
+export { StoreRecorder } from './store-recorder.ts';
 export { componentMain } from './component-main.ts';
 export { ProcessCluster, runProgram, type Result } from './process-cluster.ts';
 export { Mutator } from './mutator.ts';

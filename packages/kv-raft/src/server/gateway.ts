@@ -4,11 +4,13 @@ import type { SecureContextOptions } from 'node:tls';
 import { fastify, type FastifyInstance, type FastifyReply } from 'fastify';
 import * as etcd from '@naru/etcd';
 import { keepParsingWhilePaused, renewServer, withoutSchemas, type DynamicTls, type Logger } from '@naru/component';
-import { EtcdError, isEtcdError } from '@naru/etcd';
+import { EtcdError } from '@naru/etcd';
 import type { AuthGuard, Credentials, CredentialsOf } from './auth-guard.ts';
 import { adminOnly, authMethods, encodeAuthResponse } from './auth-methods.ts';
 import type { AuthServer } from './auth-server.ts';
+import { addBatchRoute } from './batch-route.ts';
 import { clusterMethods, type ClusterServer } from './cluster-server.ts';
+import { encodeError, toEtcdError } from './gateway-errors.ts';
 import type { HealthChecks } from './health.ts';
 import { addHealthRoutes } from './health-routes.ts';
 import type { KvServer } from './kv-server.ts';
@@ -112,7 +114,10 @@ export function createGateway(options: GatewayOptions): FastifyInstance {
       done(jsonError(error), undefined);
     }
   });
-  app.setErrorHandler((error, request, reply) => sendError(reply, error, options.logger, request.url));
+  app.setErrorHandler((error, request, reply) => {
+    const known = toEtcdError(error, options.logger, request.url);
+    sendJson(reply.code(known.httpStatus), encodeError(known));
+  });
   const { guard, credentialsOf } = options;
   app.addHook('onRoute', (route) => {
     if (!adminOnly.has(route.url)) return;
@@ -122,6 +127,7 @@ export function createGateway(options: GatewayOptions): FastifyInstance {
     if (request.method === 'POST') options.cluster.checkLearnerSupports(request.url, request.body);
   });
   addCalls(app, options);
+  addBatchRoute(app, options);
   addStreams(app, { ...options.streams, credentialsOf, connections: streams }, options.requestBytesMax);
   addVersion(app);
   addMonitoring(app, options);
@@ -178,7 +184,11 @@ function addCalls(app: FastifyInstance, options: GatewayOptions): void {
       const text = await call(request.body ?? {}, credentialsOf(request));
       // Bypass fastify: Node sends the headers and a string body in one write, whereas a Buffer body would take a second.
       reply.hijack();
-      reply.raw.writeHead(200, { 'content-type': 'application/json', 'content-length': Buffer.byteLength(text) });
+      reply.raw.writeHead(200, {
+        'content-type': 'application/json',
+        'content-length': Buffer.byteLength(text),
+        [etcd.BATCH_HEADER]: '1',
+      });
       reply.raw.end(text);
     });
   app.post('/v3/maintenance/snapshot', async (_request, reply) => {
@@ -221,25 +231,4 @@ function jsonError(error: unknown): EtcdError {
   const message = error instanceof Error ? error.message : String(error);
   const cut = /end of JSON|Unterminated/u.test(message);
   return new EtcdError('invalidRequest', { message: cut ? 'unexpected EOF' : message, cause: error });
-}
-
-function sendError(reply: FastifyReply, error: unknown, logger: Logger, url: string): void {
-  let known = isEtcdError(error) ? error : undefined;
-  if (known === undefined && typeof error === 'object' && error !== null && 'statusCode' in error) {
-    const { statusCode } = error as { readonly statusCode: unknown };
-    if (statusCode === 413) known = new EtcdError('requestTooLarge');
-    else if (typeof statusCode === 'number' && statusCode < 500)
-      known = new EtcdError('invalidRequest', { message: (error as unknown as Error).message });
-  }
-  if (known === undefined) {
-    logger.error({ err: error, url }, 'request failed');
-    known = new EtcdError('unknown', { message: 'etcdserver: internal error' });
-  }
-  sendJson(reply.code(known.httpStatus), encodeError(known));
-}
-
-/** The gateway's error body. */
-function encodeError(error: EtcdError): string {
-  const message = JSON.stringify(error.message);
-  return `{"error":${message},"message":${message},"code":${etcd.grpcCodes[error.grpcCode]}}`;
 }

@@ -102,12 +102,21 @@ export class KvServer {
   }
 
   async txn(request: TxnRequest, credentials?: Credentials, format?: WireFormat): Promise<TxnResponse> {
+    return this.txnResponse(await this.runTxn(request, credentials), format);
+  }
+
+  /** Runs a txn. Its result refers to the store's values, which `txnResponse` copies. */
+  async runTxn(request: TxnRequest, credentials?: Credentials): Promise<TxnResult> {
     const operation = txnOperation(request);
     this.#check(operation);
     this.counters.txn++;
-    const result = await (isReadOnly(operation)
+    return await (isReadOnly(operation)
       ? this.#readTxn(request, operation, credentials)
       : this.#writeTxn(operation, credentials));
+  }
+
+  /** @throws EtcdError if the response is too large */
+  txnResponse(result: TxnResult, format?: WireFormat): TxnResponse {
     checkSize(result, format);
     return txnResponse(result, this.#proposer.header(result.revision));
   }

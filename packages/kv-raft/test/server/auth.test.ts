@@ -1,6 +1,7 @@
 import { generateKeyPairSync } from 'node:crypto';
 import fc from 'fast-check';
 import t from 'tap';
+import { BATCH_PATH } from '@naru/etcd';
 import type { AuthOperation } from '../../src/auth/auth-operation.ts';
 import { KeySet } from '../../src/auth/permission.ts';
 import { CommandEncoder, type Command, type Origin } from '../../src/state-machine/command.ts';
@@ -110,6 +111,22 @@ await t.test('a nested txn, or a previous value, opens no way around', async (t)
     t.equal((await post(server, 'kv/txn', txn(op), alice)).status, 403, JSON.stringify(op));
   const compare = { target: 'VALUE', key: base64('b'), value: base64('secret') };
   t.equal((await post(server, 'kv/txn', { success: [{ request_txn: { compare: [compare] } }] }, alice)).status, 403);
+});
+
+await t.test('each txn of a batch is authorized separately', async (t) => {
+  await using server = await startTestServer({ bcryptCost: 4 });
+  const root = await setUp(server);
+  const body = JSON.stringify({
+    txns: ['b', 'a/1'].map((key) => ({ success: [{ request_put: { key: base64(key) } }] })),
+  });
+  const batch = async (headers: Record<string, string>): Promise<string[]> =>
+    (await (await fetch(server.url + BATCH_PATH, { method: 'POST', body, headers })).text()).split('\n');
+  t.match(await batch({}), [/user name is empty/u, /user name is empty/u]);
+  t.match(await batch({ authorization: await signIn(server, 'alice', 'a') }), [
+    /permission denied/u,
+    /"succeeded":true/u,
+  ]);
+  t.equal((await post(server, 'kv/range', { key: base64('b') }, root)).body['kvs'], undefined);
 });
 
 await t.test('a right that was taken away while a write was on its way is gone when it is applied', async (t) => {

@@ -1,0 +1,49 @@
+import { pipeline } from 'node:stream/promises';
+import type { FastifyInstance } from 'fastify';
+import type { Logger } from '@naru/component';
+import * as etcd from '@naru/etcd';
+import type { TxnResult } from '../mvcc/operation.ts';
+import type { CredentialsOf } from './auth-guard.ts';
+import { encodeError, toEtcdError } from './gateway-errors.ts';
+import type { KvServer } from './kv-server.ts';
+
+/** Results beyond this many bytes are encoded one at a time, as the client reads them. */
+const BUFFERED_BYTES_MAX = 256 * 1024;
+
+interface BatchRouteOptions {
+  readonly kv: KvServer;
+  readonly credentialsOf: CredentialsOf;
+  readonly logger: Logger;
+}
+
+/** Serves the batch call. Each transaction is checked, authorized and proposed as if it had arrived alone. */
+export function addBatchRoute(app: FastifyInstance, { kv, credentialsOf, logger }: BatchRouteOptions): void {
+  const lineOf = (result: PromiseSettledResult<TxnResult>): string => {
+    try {
+      if (result.status === 'rejected') throw result.reason;
+      return `${etcd.encodeTxnResponse(kv.txnResponse(result.value, 'json'))}\n`;
+    } catch (error) {
+      return `${encodeError(toEtcdError(error, logger, etcd.BATCH_PATH))}\n`;
+    }
+  };
+  app.post(etcd.BATCH_PATH, { bodyLimit: etcd.BATCH_BYTES_MAX }, async (request, reply) => {
+    const credentials = credentialsOf(request);
+    const txns = etcd.decodeBatchRequest(request.body);
+    const results = await Promise.allSettled(
+      txns.map(async (each) => await kv.runTxn(etcd.decodeTxnRequest(each), credentials)),
+    );
+    const response = reply.hijack().raw;
+    response.setHeader('content-type', 'application/x-ndjson');
+    let text = '';
+    for (const [i, result] of results.entries()) {
+      if (text.length > BUFFERED_BYTES_MAX) {
+        response.write(text);
+        // A failure closes the connection, so the client sees that the response is incomplete.
+        await pipeline(results.slice(i).values().map(lineOf), response).catch(() => undefined);
+        return;
+      }
+      text += lineOf(result);
+    }
+    response.end(text);
+  });
+}
