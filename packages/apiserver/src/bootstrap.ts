@@ -15,9 +15,6 @@ import { deleteObject } from './registry/deletion.ts';
 import type { GenericRegistry } from './registry/generic-registry.ts';
 import type { ResourceStack } from './registry/resource-stack.ts';
 
-/** How many objects are written at once. The store commits concurrent writes together. */
-const CONCURRENCY = 64;
-
 type Outcome = 'unchanged' | 'created' | 'reconciled';
 
 /** Creates missing objects and reconciles existing roles and bindings. Several API servers may run this concurrently. */
@@ -27,17 +24,15 @@ export async function createBootstrapObjects(
   options: { readonly clock: Clock; readonly logger: Logger },
 ): Promise<void> {
   const counts = { unchanged: 0, created: 0, reconciled: 0 };
-  const errors: unknown[] = [];
   // Namespaces come first, because admission looks up an object's namespace in the cache.
   const namespaces = objects.filter(({ kind }) => kind === 'Namespace');
   for (const phase of [namespaces, objects.filter((each) => !namespaces.includes(each))]) {
-    for (let i = 0; i < phase.length && errors.length === 0; i += CONCURRENCY) {
-      const batch = phase.slice(i, i + CONCURRENCY).map(async (each) => await ensure(stack, each, options.clock));
-      for (const result of await Promise.allSettled(batch))
-        if (result.status === 'fulfilled') counts[result.value]++;
-        else errors.push(result.reason);
+    // Concurrent writes share one store request, and each object still gets its own resourceVersion.
+    const results = await Promise.allSettled(phase.map(async (each) => await ensure(stack, each, options.clock)));
+    for (const result of results) {
+      if (result.status === 'rejected') throw result.reason;
+      counts[result.value]++;
     }
-    if (errors.length > 0) throw errors[0];
   }
   options.logger.info({ created: counts.created, reconciled: counts.reconciled }, 'bootstrap objects reconciled');
 }

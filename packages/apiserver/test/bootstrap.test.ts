@@ -1,4 +1,8 @@
 import t from 'tap';
+import { BATCH_PATH, prefixRangeEnd } from '@naru/etcd';
+import { EtcdClient } from '@naru/etcd-client';
+import { StoreRecorder } from '@naru/testkit';
+import { bootstrapObjects } from '../src/registry/bootstrap-objects.ts';
 import { ApiFixture, startStore } from './api-fixture.ts';
 
 const rbac = '/apis/rbac.authorization.k8s.io/v1';
@@ -23,4 +27,31 @@ void t.test('the next server to start mends default roles and bindings that some
   const { rules } = (await api.request('GET', role)).body as { rules?: readonly unknown[] };
   t.ok((rules ?? []).length >= (before[role] as { rules: unknown[] }).rules.length);
   t.match((await api.request('GET', binding)).body, { roleRef: { name: 'system:kube-scheduler' } });
+});
+
+void t.test('a new store is bootstrapped in five requests', async (t) => {
+  await using store = await startStore('kv-raft');
+  await using recorder = await StoreRecorder.start(store);
+  await using _api = await ApiFixture.start(recorder);
+  const writes = recorder.paths.filter((path) => path === BATCH_PATH || path === '/v3/kv/txn');
+  t.equal(writes.length, 5, 'namespaces, other objects, priority levels, FlowSchemas and their status');
+});
+
+void t.test('servers that start together create each object once, at a revision of its own', async (t) => {
+  await using store = await startStore();
+  await using servers = new AsyncDisposableStack();
+  const apis = await Promise.all([1, 2, 3].map(async () => servers.use(await ApiFixture.start(store))));
+  const names = bootstrapObjects()
+    .filter(({ kind }) => kind === 'ClusterRole')
+    .map(({ metadata }) => metadata.name);
+  for (const api of apis) {
+    const { items = [] } = (await api.request('GET', `${rbac}/clusterroles?resourceVersion=0`)).body;
+    t.same(new Set(items.map(({ metadata }) => metadata.name)), new Set(names));
+  }
+  await using client = new EtcdClient({ endpoints: [store.clientUrl] });
+  const key = Buffer.from('/registry/clusterroles/');
+  const { kvs } = await client.range({ key, rangeEnd: prefixRangeEnd(key), keysOnly: true });
+  t.ok(kvs.every(({ version }) => version === 1));
+  // A watch that resumes after one object would miss another with the same revision.
+  t.equal(new Set(kvs.map(({ modRevision }) => modRevision)).size, names.length);
 });

@@ -81,13 +81,17 @@ export class BootstrapConfiguration implements ObjectObserver {
 
   /** Creates missing objects, resets the spec of auto-updated ones, and updates the Dangling conditions. */
   async reconcile(): Promise<void> {
-    const ensure = async (resource: Resource, objects: readonly KubeObject[], mandatory: boolean): Promise<void> => {
-      await Promise.all(objects.map(async (each) => await this.#ensure(resource, each as Configuration, mandatory)));
+    const ensure = async (
+      resource: Resource,
+      mandatory: readonly KubeObject[],
+      suggested: readonly KubeObject[],
+    ): Promise<void> => {
+      await Promise.all(
+        [...mandatory, ...suggested].map(async (each) => await this.#ensure(resource, each, mandatory.includes(each))),
+      );
     };
-    await ensure(priorityLevelConfigurations, mandatoryPriorityLevels, true);
-    await ensure(priorityLevelConfigurations, suggestedPriorityLevels, false);
-    await ensure(flowSchemas, mandatoryFlowSchemas, true);
-    await ensure(flowSchemas, suggestedFlowSchemas, false);
+    await ensure(priorityLevelConfigurations, mandatoryPriorityLevels, suggestedPriorityLevels);
+    await ensure(flowSchemas, mandatoryFlowSchemas, suggestedFlowSchemas);
     const { feed, store, caches } = this.#options.stack();
     await feed.waitFor(await store.currentRevision());
     await Promise.all(caches.list(flowSchemas).map(async (schema) => await this.#writeStatus(schema)));
