@@ -70,7 +70,8 @@ await t.test('the real controller-manager and scheduler run a Deployment on our 
       const [ca, cert, key] = await Promise.all(
         ['ca.crt', `${name}.crt`, `${name}.key`].map(async (file) => await readFile(join(parts.folder, file), 'utf8')),
       );
-      const agent = new Agent({ connect: { ca, cert, key } as object });
+      // Over HTTP/2, undici would join the repeated group headers into one value.
+      const agent = new Agent({ allowH2: false, connect: { ca, cert, key } as object });
       const answer = await request(`https://127.0.0.1:${parts.port}/apis/authentication.k8s.io/v1/selfsubjectreviews`, {
         method: 'POST',
         dispatcher: agent,

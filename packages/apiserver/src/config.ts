@@ -88,6 +88,9 @@ export interface ApiserverConfig<Tls = DynamicTls> {
   readonly priorityAndFairness: boolean;
   readonly maxRequestsInflight: number;
   readonly maxMutatingRequestsInflight: number;
+  /** 0 or undefined selects the default. */
+  readonly http2MaxStreamsPerConnection?: number;
+  readonly disableHttp2Serving?: boolean;
   readonly minRequestTimeoutMs: number;
   readonly requestTimeoutMs: number;
   readonly shutdownDelayMs: number;

@@ -225,6 +225,14 @@ export const apiserverFlags = {
     min: 1,
     description: 'Minimum watch timeout in seconds. A watch without its own timeout lasts between this and twice this.',
   },
+  'http2-max-streams-per-connection': {
+    type: 'integer',
+    default: 0,
+    min: 0,
+    max: 2 ** 31 - 1,
+    description: 'Maximum concurrent requests, including watches, on one HTTP/2 connection; 0 means 100.',
+  },
+  'disable-http2-serving': { type: 'boolean', default: false, description: 'Serve only HTTP/1.1.' },
   'shutdown-delay-duration': {
     type: 'duration',
     default: 0,
@@ -395,6 +403,8 @@ export async function toOptions(flags: ApiserverFlags): Promise<ApiserverConfig>
     priorityAndFairness: priorityAndFairnessOf(flags),
     maxRequestsInflight: flags['max-requests-inflight'],
     maxMutatingRequestsInflight: flags['max-mutating-requests-inflight'],
+    http2MaxStreamsPerConnection: flags['http2-max-streams-per-connection'],
+    disableHttp2Serving: flags['disable-http2-serving'],
     minRequestTimeoutMs: flags['min-request-timeout'] * 1000,
     requestTimeoutMs: flags['request-timeout'],
     shutdownDelayMs: flags['shutdown-delay-duration'],

@@ -54,6 +54,7 @@ import type { ApiRequest, ApiResponse } from './server/api-request.ts';
 import { ApiDocuments } from './server/api-documents.ts';
 import type { HealthCheck, HealthEndpoint } from './server/health.ts';
 import { createHttpServer, isWrite } from './server/http-server.ts';
+import { Http2Server } from './server/http2/http2-server.ts';
 import { Listeners } from './server/listeners.ts';
 import { KubeletProxy } from './server/proxy/kubelet-proxy.ts';
 import { ServerMetrics } from './server/metrics.ts';
@@ -123,6 +124,7 @@ export class KubeApiserver implements Component {
   readonly #metrics = new ServerMetrics();
   readonly #flowControl: FlowControl;
   readonly #http: FastifyInstance;
+  readonly #http2: Http2Server;
   readonly #listeners: Listeners;
   readonly #metricsServer: HealthServer | undefined;
   #auditLog: AuditLog | undefined;
@@ -236,6 +238,11 @@ export class KubeApiserver implements Component {
       }),
       untilServed: async (group, resource) => await this.#custom.untilServed(group, resource),
     });
+    this.#http2 = new Http2Server({
+      streamsMax: config.http2MaxStreamsPerConnection ?? 0,
+      clock,
+      handle: (request, response) => this.#http.routing(request, response),
+    });
     this.#http = this.#createHttp(identity, authorizer);
     this.#listeners = new Listeners(this.#http.server);
     this.#metricsServer =
@@ -263,6 +270,7 @@ export class KubeApiserver implements Component {
     });
     return createHttpServer({
       tls: config.tls && { ...config.tls, requestHeaderCa: config.requestHeader?.clientCa },
+      http2: config.disableHttp2Serving === true ? undefined : this.#http2,
       authenticator,
       authorizer,
       logger,
@@ -547,12 +555,15 @@ export class KubeApiserver implements Component {
     const closed = this.#listeners.close();
     await this.#metricsServer?.[Symbol.asyncDispose]();
     if (config.port !== 0 && this.#bootstrapped) await clock.sleep(HANDOVER_MS);
+    // Send GOAWAY before the watches end, so that clients restart them on another server.
+    this.#http2.close();
     this.#draining.abort();
     // After the grace period, close long-running requests such as followed logs.
     const cancel = clock.after(DRAIN_MS, () => {
       this.#kubelets.closeStreams();
       this.#aggregator.closeStreams();
       this.#http.server.closeAllConnections();
+      this.#http2.closeAllConnections();
     });
     await this.#http.close();
     await closed;

@@ -10,6 +10,7 @@ import {
   keepParsingWhilePaused,
   refusePlainHttp,
   renewServer,
+  sharePort,
   TurnBarrier,
   withoutSchemas,
   type Clock,
@@ -25,6 +26,9 @@ import type { ApiRequest, ApiResponse } from './api-request.ts';
 import { writeApiResponse, writeError } from './api-responder.ts';
 import { impersonatedUser } from './filters/impersonation.ts';
 import { handleClientError } from './client-errors.ts';
+import { HEADER_BYTES_MAX, HEADERS_TIMEOUT_MS, KEEP_ALIVE_TIMEOUT_MS } from './connection-limits.ts';
+import { Http2Response } from './http2/http2-response.ts';
+import type { Http2Server } from './http2/http2-server.ts';
 import { isTooDeep } from './negotiation/json-depth.ts';
 import { streamSubresources } from './proxy/kubelet-proxy.ts';
 import type { ServerMetrics } from './metrics.ts';
@@ -38,14 +42,8 @@ import { TooManyRequests, writeTooManyRequests, type RequestLimiter } from '../f
 
 /** Maximum request body size, as upstream. */
 const BODY_BYTES_MAX = 3 * 1024 * 1024;
-/** Maximum size of the request line and headers, as in Go's HTTP server. */
-const HEADER_BYTES_MAX = 1024 * 1024;
-/** Timeout for receiving the request headers. */
-const HEADERS_TIMEOUT_MS = 32_000;
 /** Several filters and handlers listen for a response's `close` event. More listeners than this indicate a leak. */
 const LISTENERS_MAX = 20;
-/** How long an idle connection is kept. */
-const KEEP_ALIVE_TIMEOUT_MS = 90_000;
 
 export interface TlsOptions {
   /** The serving certificate and its key. */
@@ -58,6 +56,8 @@ export interface TlsOptions {
 
 interface HttpServerOptions {
   readonly tls: TlsOptions | undefined;
+  /** Takes the TLS connections that negotiate HTTP/2. Without it, only HTTP/1.1 is offered. */
+  readonly http2?: Http2Server | undefined;
   readonly authenticator: Authenticator;
   readonly authorizer: Authorizer;
   readonly logger: Logger;
@@ -141,7 +141,7 @@ function isStreamByGet(info: RequestInfo): boolean {
 }
 
 export function createHttpServer(options: HttpServerOptions): FastifyInstance {
-  const { tls, logger } = options;
+  const { tls, http2, logger } = options;
   const shouldUpgradeCallback = (raw: IncomingMessage): boolean =>
     isStreamUpgrade(raw) || (isUpgrade(raw) && options.delegate?.serves(splitUrl(raw.url ?? '').path) === true);
   const app = fastify({
@@ -161,6 +161,7 @@ export function createHttpServer(options: HttpServerOptions): FastifyInstance {
           https: {
             ...secureContext(tls),
             ...clientCertificates(tls),
+            ALPNProtocols: http2 === undefined ? ['http/1.1'] : ['h2', 'http/1.1'],
             shouldUpgradeCallback,
             maxHeaderSize: HEADER_BYTES_MAX,
           },
@@ -196,6 +197,7 @@ export function createHttpServer(options: HttpServerOptions): FastifyInstance {
   if (tls !== undefined) {
     refusePlainHttp(app.server);
     keepParsingWhilePaused(app.server);
+    if (http2 !== undefined) sharePort(app.server, (socket) => http2.accept(socket));
     renewServer(app.server, [tls.certificate, ...clientCasOf(tls)], () => secureContext(tls));
   }
   return app;
@@ -214,7 +216,7 @@ function secureContext(tls: TlsOptions): SecureContextOptions {
 function clientCertificates(tls: TlsOptions): object {
   const requestsCert = clientCasOf(tls).length > 0;
   // A missing or untrusted client certificate must not fail the handshake. The authenticators handle it, with a 401 if need be.
-  return { ...(requestsCert ? { requestCert: true, rejectUnauthorized: false } : {}), ALPNProtocols: ['http/1.1'] };
+  return requestsCert ? { requestCert: true, rejectUnauthorized: false } : {};
 }
 
 function notFound(_request: FastifyRequest, reply: FastifyReply): void {
@@ -254,6 +256,15 @@ function newShuttingDown(): Error {
   return newStatusError('ServiceUnavailable', 'apiserver is shutting down', { retryAfterSeconds: 1 });
 }
 
+function isAnonymous({ name, groups }: UserInfo): boolean {
+  return name === 'system:anonymous' || groups.includes('system:unauthenticated');
+}
+
+/** As upstream, an unauthenticated client cannot keep an HTTP/2 connection, on which requests are cheap to flood (CVE-2023-44487). */
+function endHttp2Connection({ raw, response }: AuditedRequest): void {
+  if (raw.httpVersionMajor === 2) response.shouldKeepAlive = false;
+}
+
 class RequestFilters {
   readonly #options: HttpServerOptions;
   readonly #yamlPool: YamlWorkerPool;
@@ -289,7 +300,7 @@ class RequestFilters {
     const begun = clock.monotonic();
     const dryRun = query.has('dryRun');
     if (longRunning) metrics.longRunningStarted(info);
-    const work = response.closed ? undefined : clock.virtual?.begin(workOf(info, raw, { longRunning }));
+    const work = response.closed ? undefined : clock.virtual?.begin(workOf(audited));
     response.once('close', () => {
       work?.[Symbol.dispose]();
       const seconds = (clock.monotonic() - begun) / 1000;
@@ -334,8 +345,10 @@ class RequestFilters {
     try {
       const caller = await authenticator.authenticate(request.raw);
       if (caller === undefined) throw newUnauthorized();
+      if (isAnonymous(caller)) endHttp2Connection(request);
       return caller;
     } catch (error) {
+      endHttp2Connection(request);
       auditor?.logRejected(request, attemptedAuthentication(request.raw));
       throw error;
     }
@@ -405,10 +418,12 @@ class RequestFilters {
   }
 }
 
-function workOf(info: RequestInfo, raw: IncomingMessage, { longRunning }: { readonly longRunning: boolean }): Work {
+function workOf({ info, raw, response, longRunning }: AuditedRequest): Work {
+  // Virtual time detects watch events by the bytes written to the socket.
+  const socket = longRunning && response instanceof Http2Response ? response.socketView() : raw.socket;
   const object = [info.namespace, info.name].filter((part) => part !== '').join('/');
   return {
     description: `${info.verb} ${info.isResourceRequest ? `${info.resource} ${object}`.trimEnd() : info.path}`,
-    request: { socket: raw.socket, isWrite: raw.method !== 'GET', isLongRunning: longRunning },
+    request: { socket, isWrite: raw.method !== 'GET', isLongRunning: longRunning },
   };
 }

@@ -37,7 +37,7 @@ export class WriteProbe implements AsyncDisposable {
 
   constructor(server: string, tls: DynamicTls) {
     this.#server = server;
-    this.#api = new RenewedConnections(tls, (connect) => new Agent({ connect }));
+    this.#api = new RenewedConnections(tls, (connect) => new Agent({ connect, allowH2: false }));
   }
 
   /** With `reconnect`, the connection is closed afterwards, so that the next write to the shared port can reach another API server. */

@@ -30,7 +30,10 @@ export class HealthProbe implements AsyncDisposable {
     this.#endpoints = endpoints;
     const options = { headersTimeout: HEALTH_TIMEOUT_MS, bodyTimeout: HEALTH_TIMEOUT_MS };
     // Disable keep-alive, so that each request to the shared port can reach a different API server.
-    this.#cluster = new RenewedConnections(cluster, (connect) => new Agent({ ...options, pipelining: 0, connect }));
+    this.#cluster = new RenewedConnections(
+      cluster,
+      (connect) => new Agent({ ...options, pipelining: 0, allowH2: false, connect }),
+    );
     this.#store = new RenewedConnections(store, (connect) => new Agent({ ...options, connect }));
     this.store = new StoreAdmin(storeMembersOf(endpoints), () => this.#store.current);
     this.#stop = stop;

@@ -11,7 +11,7 @@ interface RequestDeadlineOptions {
 }
 
 /**
- * Starts the request timeout. On expiry the client gets a 504, or the connection is closed if the response has begun. The handler
+ * Starts the request timeout. On expiry the client gets a 504, or the response is aborted if it has begun. The handler
  * may keep running, but its result is discarded.
  * @throws StatusError BadRequest for an invalid `timeout` parameter.
  */
@@ -26,7 +26,7 @@ export function beginDeadline(
       if (!response.writableFinished) response.destroy();
       return;
     }
-    response.setHeader('connection', 'close');
+    if (response.req.httpVersionMajor === 1) response.setHeader('connection', 'close');
     const message = 'Timeout: request did not complete within the allotted timeout';
     writeError(response, newStatusError('Timeout', message, {}), { logger, path });
   });
