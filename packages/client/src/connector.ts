@@ -8,9 +8,7 @@ const ATTEMPT_DELAY_MS = 1000;
 const ATTEMPTS_MAX = 5;
 /** Total time limit for establishing a connection; equal to upstream's TLS handshake timeout. */
 const CONNECT_TIMEOUT_MS = 10_000;
-/**
- * Maximum number of concurrent dials. Upstream needs no limit, because it multiplexes all requests over one HTTP/2 connection.
- */
+/** Maximum number of concurrent dials. Over HTTP/1.1, each watch needs one. */
 const DIALS_MAX = 4;
 
 /** A request for one connection, with its parallel attempts. */
@@ -90,10 +88,17 @@ class Dialer {
   }
 }
 
-/** An undici connector that limits concurrent dials and hedges slow ones. */
-export function newConnector(options: buildConnector.BuildOptions & SecureContextOptions): buildConnector.connector {
+/** undici connectors that limit concurrent dials and hedge slow ones. */
+export interface Connectors {
+  readonly http1: Dialer['dial'];
+  /** Offers both HTTP/2 and HTTP/1.1 by ALPN. */
+  readonly negotiating: Dialer['dial'];
+}
+
+export function newConnectors(options: buildConnector.BuildOptions & SecureContextOptions): Connectors {
   // Create the TLS context once, so that certificates and keys are not parsed for each connection.
-  const secureContext = createSecureContext(options);
-  const dialer = new Dialer(buildConnector({ ...options, secureContext, timeout: 0, allowH2: false }));
-  return (target, callback) => dialer.dial(target, callback);
+  const common = { ...options, secureContext: createSecureContext(options), timeout: 0 };
+  const http1 = new Dialer(buildConnector({ ...common, allowH2: false }));
+  const negotiating = new Dialer(buildConnector({ ...common, allowH2: true, preferH2: true }));
+  return { http1: http1.dial.bind(http1), negotiating: negotiating.dial.bind(negotiating) };
 }

@@ -26,7 +26,8 @@ import {
 } from '@naru/component';
 import { StreamDispatcher } from '@naru/component/stream-dispatcher';
 import { Agent, errors, type Dispatcher } from 'undici';
-import { newConnector } from './connector.ts';
+import { newConnectors } from './connector.ts';
+import { Http2Pool } from './http2/http2-pool.ts';
 import { patchTypes } from './client.ts';
 import type {
   CallOptions,
@@ -75,9 +76,12 @@ export interface RestClientOptions {
   readonly insecureSkipTlsVerify?: boolean;
   readonly userAgent?: string;
   readonly metrics?: RestClientMetrics | undefined;
-  /** Connection pool size; further requests queue. Each watch has its own connection outside the pool. Default 32. */
+  /** Maximum concurrent requests other than watches, for each HTTP version; further ones queue. Default 32. */
   readonly connections?: number;
-  /** Whether a 5xx response replaces the pooled connections, so that new ones may reach another server. Default false. */
+  /**
+   * Whether a 5xx response replaces the pooled connections, so that new ones may reach another server. Such a client uses HTTP/1.1,
+   * so that a request never shares the connection of one that hangs. Default false.
+   */
   readonly leavesFailingServer?: boolean;
   /** Total timeout of a request, including queueing and connecting. Does not apply to watches. Default: none. */
   readonly timeoutMs?: number;
@@ -87,6 +91,8 @@ export interface RestClientOptions {
   readonly watchGraceMs?: number;
   /** Idle timeout of a watch with bookmarks, after which it ends without an error. Default 45 s. */
   readonly bookmarkTimeoutMs?: number;
+  /** How long an HTTP/2 connection may be silent, despite a ping, before its requests fail. Default 30 s. */
+  readonly silenceTimeoutMs?: number;
 }
 
 /** Matches the API server's request timeout. */
@@ -98,6 +104,8 @@ const READ_TIMEOUT_MS = 30_000;
  * serve as the liveness signal. If a server sends them less often, the watch is restarted, which is cheap.
  */
 const BOOKMARK_TIMEOUT_MS = 45_000;
+/** Short enough that a dead HTTP/2 connection is gone before a watch that missed its bookmarks restarts on it. */
+const SILENCE_TIMEOUT_MS = 30_000;
 
 /** A longer watch line fails the watch. Each line is one event, and its object is at most 3 MiB. */
 const WATCH_LINE_BYTES_MAX = 16 * 1024 * 1024;
@@ -116,7 +124,7 @@ interface RequestOptions extends CallOptions {
   readonly read?: (body: AsyncIterable<Buffer>) => Promise<unknown>;
 }
 
-/** The Client over HTTP/1.1: keep-alive connections for calls, one connection per watch. */
+/** The Client over HTTP/2, or HTTP/1.1 if the server lacks it. Calls and watches use separate connections. */
 export class RestClient implements Client, AsyncDisposable {
   readonly #options: RestClientOptions;
   readonly #origin: string;
@@ -141,15 +149,20 @@ export class RestClient implements Client, AsyncDisposable {
         ? undefined
         : new TokenFile(options.bearerTokenFile, options.clock ?? systemClock);
     const isChecked = url.protocol === 'https:' && options.insecureSkipTlsVerify !== true;
+    const offersHttp2 = url.protocol === 'https:' && options.leavesFailingServer !== true;
     const agentOf = (material: TlsMaterial, connections: number | null): Dispatcher => {
       if (options.connect !== undefined) return new StreamDispatcher(options.connect, connections ?? undefined);
-      const connect = newConnector({
+      const connectors = newConnectors({
         ...material,
         ...(isChecked ? trustedAuthorities(material.ca) : {}),
         ...(options.tlsServerName === undefined ? {} : { servername: options.tlsServerName }),
         ...(options.insecureSkipTlsVerify === true ? { rejectUnauthorized: false } : {}),
       });
-      return new Agent({ connect, connections, allowH2: false });
+      if (!offersHttp2) return new Agent({ connect: connectors.http1, connections, allowH2: false });
+      const { silenceTimeoutMs = SILENCE_TIMEOUT_MS } = options;
+      return new Agent({
+        factory: (origin) => new Http2Pool(origin, { connectors, requestsMax: connections, silenceTimeoutMs }),
+      });
     };
     const tls = DynamicTls.of(options.tls ?? {});
     const { metrics, connections = 32 } = options;
@@ -197,12 +210,19 @@ export class RestClient implements Client, AsyncDisposable {
       (options.timeoutSeconds ?? WATCH_TIMEOUT_SECONDS_MAX) * 1000 + (this.#options.watchGraceMs ?? 30_000);
     const bookmarkMs = this.#options.bookmarkTimeoutMs ?? BOOKMARK_TIMEOUT_MS;
     const isKeptAlive = options.allowWatchBookmarks === true && bookmarkMs < endsMs;
+    const headers = {
+      ...(await this.#headersNow()),
+      ...(options.metadataOnly === true ? { accept: METADATA_ACCEPT } : {}),
+    };
     using route = this.#options.serverChoice?.route('watch');
-    const { statusCode, body } = await this.#watches.current.request({
+    const agent = this.#watches.current;
+    // The connection to a server that was left may be dead, and must not be reused when the client returns.
+    route?.signal.addEventListener('abort', () => this.#watches.renew(agent));
+    const { statusCode, body } = await agent.request({
       origin: route?.origin ?? this.#origin,
       path: `${this.#prefix}${pathOf(resource, { namespace: options.namespace })}${query}`,
       method: 'GET',
-      headers: { ...(await this.#headersNow()), ...(options.metadataOnly === true ? { accept: METADATA_ACCEPT } : {}) },
+      headers,
       headersTimeout: this.#options.requestTimeoutMs ?? READ_TIMEOUT_MS,
       bodyTimeout: isKeptAlive ? bookmarkMs : endsMs,
       ...anySignal(route?.signal, options.signal),
@@ -218,7 +238,7 @@ export class RestClient implements Client, AsyncDisposable {
     } catch (error) {
       if (!isKeptAlive || !(error instanceof errors.BodyTimeoutError)) throw error;
     } finally {
-      // If the consumer stops early, abort the request and close its connection.
+      // If the consumer stops early, abort the request.
       body.on('error', () => {}).destroy();
     }
   }
@@ -334,8 +354,9 @@ export class RestClient implements Client, AsyncDisposable {
       if (!succeeded) throw statusErrorOf(statusCode, text, answer.headers['retry-after']);
       return String(answer.headers['content-type'] ?? '').startsWith('application/json') ? parseJson(text) : text;
     } catch (error) {
-      // After a timeout, replace all pooled connections, because they may lead to the same hung server.
-      if (deadline?.signal.aborted === true || error instanceof errors.HeadersTimeoutError) this.#calls.renew(agent);
+      // After a timeout or a failover, replace all pooled connections, because they may lead to the same hung server.
+      const wasAbandoned = deadline?.signal.aborted === true || route?.signal.aborted === true;
+      if (wasAbandoned || error instanceof errors.HeadersTimeoutError) this.#calls.renew(agent);
       throw error;
     }
   }

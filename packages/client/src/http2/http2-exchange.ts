@@ -1,0 +1,113 @@
+import { constants, type ClientHttp2Session, type ClientHttp2Stream, type OutgoingHttpHeaders } from 'node:http2';
+import { errors, type Dispatcher } from 'undici';
+
+/** How often a request is sent if servers refuse its stream. They have then not processed it (RFC 9113, 8.7). */
+const SENDS_MAX = 7;
+
+/** One request and its response. The handler gets exactly one of `onResponseEnd` and `onResponseError`. */
+export class Http2Exchange implements Dispatcher.DispatchController {
+  readonly bodyBytes: number;
+  aborted = false;
+  paused = false;
+  reason: Error | null = null;
+  readonly #request: Dispatcher.DispatchOptions;
+  readonly #handler: Dispatcher.DispatchHandler;
+  readonly #onSettled: () => void;
+  #stream: ClientHttp2Stream | undefined;
+  #timer: NodeJS.Timeout | undefined;
+  #sends = 0;
+  #isSettled = false;
+
+  /** The request's headers must be an object, and its body a string or null. */
+  constructor(request: Dispatcher.DispatchOptions, handler: Dispatcher.DispatchHandler, onSettled: () => void) {
+    this.bodyBytes = typeof request.body === 'string' ? Buffer.byteLength(request.body) : 0;
+    this.#request = request;
+    this.#handler = handler;
+    this.#onSettled = onSettled;
+  }
+
+  /** Opens a stream. `onRefused` is called if the request should be sent again. */
+  send(session: ClientHttp2Session, onRefused: () => void): ClientHttp2Stream {
+    const { method, path, headers, body, headersTimeout, bodyTimeout } = this.#request;
+    const fields: OutgoingHttpHeaders = { ':method': method, ':path': path, ...(headers as OutgoingHttpHeaders) };
+    const hasBody = typeof body === 'string';
+    if (hasBody) fields['content-length'] = this.bodyBytes;
+    const stream = session.request(fields, { endStream: !hasBody });
+    this.#stream = stream;
+    this.#sends++;
+    this.#expireAfter(headersTimeout, errors.HeadersTimeoutError);
+    let hasResponse = false;
+    let failure: Error | undefined;
+    stream.on('response', (response) => {
+      if (this.#isSettled) return;
+      hasResponse = true;
+      this.#expireAfter(bodyTimeout, errors.BodyTimeoutError);
+      this.#handler.onResponseStart?.(this, response[':status'] ?? 0, response, '');
+      stream.on('data', (chunk: Buffer) => {
+        if (this.#isSettled) return;
+        this.#timer?.refresh();
+        this.#handler.onResponseData?.(this, chunk);
+      });
+    });
+    stream.on('end', () => {
+      // A lost connection also ends the stream.
+      if (!hasResponse || stream.destroyed || stream.rstCode !== constants.NGHTTP2_NO_ERROR) stream.destroy();
+      else if (this.#settle()) this.#handler.onResponseEnd?.(this, {});
+    });
+    stream.on('error', (error: Error) => (failure = error));
+    stream.on('close', () => {
+      if (this.#isSettled) return;
+      clearTimeout(this.#timer);
+      if (!hasResponse && stream.rstCode === constants.NGHTTP2_REFUSED_STREAM && this.#sends < SENDS_MAX) onRefused();
+      else this.abort(failure ?? new errors.SocketError('other side closed'));
+    });
+    if (hasBody) stream.end(body);
+    return stream;
+  }
+
+  /** Leaves an unsent request to another dispatcher. */
+  handOver(dispatcher: Dispatcher): void {
+    if (this.#settle()) dispatcher.dispatch(this.#request, this.#handler);
+  }
+
+  abort(reason: Error): void {
+    if (!this.#settle()) return;
+    this.aborted = true;
+    this.reason = reason;
+    this.#stream?.close(constants.NGHTTP2_CANCEL);
+    this.#stream?.destroy();
+    this.#handler.onResponseError?.(this, reason);
+  }
+
+  pause(): void {
+    this.paused = true;
+    this.#stream?.pause();
+  }
+
+  resume(): void {
+    if (!this.paused) return;
+    this.paused = false;
+    this.#timer?.refresh();
+    this.#stream?.resume();
+  }
+
+  #expireAfter(timeoutMs: number | null | undefined, Timeout: new () => Error): void {
+    clearTimeout(this.#timer);
+    this.#timer = undefined;
+    if (typeof timeoutMs !== 'number' || timeoutMs === 0) return;
+    const expire = (): void => {
+      if (!this.paused) this.abort(new Timeout());
+    };
+    this.#timer = setTimeout(expire, Math.min(timeoutMs, 2 ** 31 - 1)).unref();
+  }
+
+  /** @returns false if the exchange had ended before */
+  #settle(): boolean {
+    if (this.#isSettled) return false;
+    this.#isSettled = true;
+    clearTimeout(this.#timer);
+    this.#timer = undefined;
+    this.#onSettled();
+    return true;
+  }
+}
