@@ -6,6 +6,7 @@ import type { Bench } from '../bench.ts';
 import { print } from '../machine.ts';
 import type { Row } from '../row.ts';
 import { ApiSystem } from './api-system.ts';
+import { measureProtocols } from './go-protocols.ts';
 import {
   configMapCreates,
   load,
@@ -35,6 +36,7 @@ const names: readonly string[] = [
   'memory',
   ...Object.keys(podLoads),
   'scaling',
+  'protocols',
 ] as const;
 
 const usage = `usage: npm run bench -- apiserver [--quick] [--only NAME[,NAME…]]
@@ -141,6 +143,7 @@ class ApiserverBench {
       if (this.#only.includes('memory')) this.#rows.push(...memoryRows(figures));
     });
     await this.#measure({ scaling: measureScaling });
+    await this.#measure({ protocols: measureProtocols });
   }
 
   async #row(name: string, measure: () => Promise<readonly Row[]>): Promise<void> {
