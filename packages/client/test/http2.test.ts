@@ -126,20 +126,21 @@ await t.test('a server without HTTP/2 gets HTTP/1.1 until it is replaced', async
   });
 });
 
-await t.test('a request is resent only if its stream was refused, and not without end', async (t) => {
+await t.test('a request is resent only if its stream was refused, and finally over HTTP/1.1', async (t) => {
   const [server, client] = await start(t);
   for (const [code, expected] of [
-    [constants.NGHTTP2_REFUSED_STREAM, 7],
-    [constants.NGHTTP2_INTERNAL_ERROR, 1],
-    [constants.NGHTTP2_NO_ERROR, 1],
+    [constants.NGHTTP2_REFUSED_STREAM, ['2.0', '2.0', '1.1', 'ok']],
+    [constants.NGHTTP2_INTERNAL_ERROR, ['2.0', 'failed']],
+    [constants.NGHTTP2_NO_ERROR, ['2.0', 'failed']],
   ] as const) {
-    let sends = 0;
-    server.onCall = ({ stream }) => {
-      sends++;
-      stream.close(code);
+    const versions: string[] = [];
+    server.onCall = ({ stream, httpVersion }, response) => {
+      versions.push(httpVersion);
+      if (httpVersion === '2.0') stream.close(code);
+      else response.end('ok');
     };
-    await t.rejects(client.raw('POST', '/', { body: {} }));
-    t.equal(sends, expected);
+    const outcome = await client.raw('POST', '/', { body: {} }).catch(() => 'failed');
+    t.same([...versions, outcome], expected);
   }
 });
 
@@ -162,6 +163,7 @@ await t.test('requests that cross a GOAWAY are processed once, on a new connecti
 await t.test('a server that closes every new connection fails the request', async (t) => {
   const [server, client] = await start(t);
   server.http.on('session', (session) => session.close());
+  server.onCall = ({ socket }) => socket.destroy();
   await t.rejects(client.raw('GET', '/'));
 });
 

@@ -1,12 +1,11 @@
 import { constants, type ClientHttp2Session, type ClientHttp2Stream, type OutgoingHttpHeaders } from 'node:http2';
 import { errors, type Dispatcher } from 'undici';
 
-/** How often a request is sent if servers refuse its stream. They have then not processed it (RFC 9113, 8.7). */
-const SENDS_MAX = 7;
-
 /** One request and its response. The handler gets exactly one of `onResponseEnd` and `onResponseError`. */
 export class Http2Exchange implements Dispatcher.DispatchController {
   readonly bodyBytes: number;
+  /** The number of streams opened for the request. */
+  sends = 0;
   aborted = false;
   paused = false;
   reason: Error | null = null;
@@ -15,7 +14,6 @@ export class Http2Exchange implements Dispatcher.DispatchController {
   readonly #onSettled: () => void;
   #stream: ClientHttp2Stream | undefined;
   #timer: NodeJS.Timeout | undefined;
-  #sends = 0;
   #isSettled = false;
 
   /** The request's headers must be an object, and its body a string or null. */
@@ -26,7 +24,7 @@ export class Http2Exchange implements Dispatcher.DispatchController {
     this.#onSettled = onSettled;
   }
 
-  /** Opens a stream. `onRefused` is called if the request should be sent again. */
+  /** Opens a stream. `onRefused` is called if the server has not processed it, so that resending is safe (RFC 9113, 8.7). */
   send(session: ClientHttp2Session, onRefused: () => void): ClientHttp2Stream {
     const { method, path, headers, body, headersTimeout, bodyTimeout } = this.#request;
     const fields: OutgoingHttpHeaders = { ':method': method, ':path': path, ...(headers as OutgoingHttpHeaders) };
@@ -34,7 +32,7 @@ export class Http2Exchange implements Dispatcher.DispatchController {
     if (hasBody) fields['content-length'] = this.bodyBytes;
     const stream = session.request(fields, { endStream: !hasBody });
     this.#stream = stream;
-    this.#sends++;
+    this.sends++;
     this.#expireAfter(headersTimeout, errors.HeadersTimeoutError);
     let hasResponse = false;
     let failure: Error | undefined;
@@ -58,7 +56,7 @@ export class Http2Exchange implements Dispatcher.DispatchController {
     stream.on('close', () => {
       if (this.#isSettled) return;
       clearTimeout(this.#timer);
-      if (!hasResponse && stream.rstCode === constants.NGHTTP2_REFUSED_STREAM && this.#sends < SENDS_MAX) onRefused();
+      if (!hasResponse && stream.rstCode === constants.NGHTTP2_REFUSED_STREAM) onRefused();
       else this.abort(failure ?? new errors.SocketError('other side closed'));
     });
     if (hasBody) stream.end(body);

@@ -11,6 +11,8 @@ import { Http2Exchange } from './http2-exchange.ts';
  * reading while a write is pending, so two Node processes could deadlock if both filled their socket buffers.
  */
 const BODY_BYTES_MAX = 96 * 1024;
+/** A request that was refused this often uses HTTP/1.1. An API server takes one unauthenticated request per HTTP/2 connection. */
+const SENDS_MAX = 2;
 /** The waiting requests fail if this many connections in a row get a GOAWAY before their first request. */
 const UNUSED_CONNECTIONS_MAX = 3;
 
@@ -94,7 +96,8 @@ export class Http2Pool extends Dispatcher {
   #sendWaiting(): void {
     for (const exchange of this.#waiting) {
       if (this.#sent.size >= (this.#options.requestsMax ?? Infinity)) return;
-      if (this.#sent.values().reduce((sum, each) => sum + each.bodyBytes, exchange.bodyBytes) > BODY_BYTES_MAX) {
+      const bodyBytes = this.#sent.values().reduce((sum, each) => sum + each.bodyBytes, exchange.bodyBytes);
+      if (bodyBytes > BODY_BYTES_MAX || exchange.sends >= SENDS_MAX) {
         exchange.handOver(this.#http1);
         continue;
       }
