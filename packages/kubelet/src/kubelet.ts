@@ -26,7 +26,7 @@ import { ShutdownManager, type ShutdownPolicy } from './node/shutdown-manager.ts
 import { measureVolumes } from './node/volume-usage.ts';
 import { UsageReader } from './node/usage-reader.ts';
 import type { DirectApiAccess } from './plan/api-endpoint.ts';
-import { admit, admitResize, refuseOperatingSystem, type Refusal } from './plan/admit.ts';
+import { admit, admitResize, competesWithOthers, refuseOperatingSystem, type Refusal } from './plan/admit.ts';
 import { refuseSysctls } from './plan/sysctl-allowlist.ts';
 import type { Reserved } from './plan/node-allocatable.ts';
 import { createPodWorkers } from './pod/create-pod-workers.ts';
@@ -469,7 +469,7 @@ export class Kubelet implements AsyncDisposable, Suspendable {
     if (node === undefined) return undefined;
     const pressed = this.#evictions?.refusal(pod);
     if (pressed !== undefined) return { reason: 'Evicted', message: pressed };
-    return admit(pod, node, this.#others(pod));
+    return admit(pod, node, competesWithOthers(pod, node, this.#workers.size) ? this.#others(pod) : []);
   }
 
   #admitResize(pod: Stored<Pod>): Refusal | undefined {

@@ -1,7 +1,7 @@
 // The checks that a node applies to pods. test/interop/kubelets/lifecycle-cases.ts compares them with Kubernetes' kubelet.
 import t from 'tap';
-import type { Container, Pod, PodSpec } from '@naru/api';
-import { refuseAppArmor, refuseOperatingSystem } from '../src/plan/admit.ts';
+import type { Container, Node, Pod, PodSpec } from '@naru/api';
+import { competesWithOthers, refuseAppArmor, refuseOperatingSystem } from '../src/plan/admit.ts';
 import { containerSecurityContext, sandboxSecurityContext } from '../src/plan/security-context.ts';
 import { staticPod } from '../src/plan/static-pod.ts';
 import { refuseSysctls, sysctlPatternProblem } from '../src/plan/sysctl-allowlist.ts';
@@ -122,4 +122,14 @@ await t.test("a static pod is validated with the API's rules", async (t) => {
     ],
   });
   t.equal(read(valid)().metadata.name, 'p-n1');
+});
+
+await t.test('other pods matter only for requests, host ports and a node that may be full', async (t) => {
+  const node: Node = { apiVersion: 'v1', kind: 'Node', metadata: {}, status: { allocatable: { pods: '3' } } };
+  const competes = (own: Partial<Container>, podCount: number): boolean =>
+    competesWithOthers(podOf({ containers: [{ ...container, ...own }] }), node, podCount);
+  t.notOk(competes({ ports: [{ containerPort: 80 }] }, 3));
+  t.ok(competes({}, 4));
+  t.ok(competes({ resources: { requests: { cpu: '1m' } } }, 2));
+  t.ok(competes({ ports: [{ containerPort: 80, hostPort: 80 }] }, 2));
 });

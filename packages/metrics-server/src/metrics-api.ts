@@ -49,7 +49,7 @@ export class MetricsApi {
   constructor(options: MetricsApiOptions) {
     this.#options = options;
     this.#nodes = options.informers.informer(nodes);
-    this.#pods = options.informers.informer(pods, { transform: trimPod });
+    this.#pods = options.informers.informer(pods, { fieldSelector: 'status.phase=Running', transform: trimPod });
   }
 
   readonly handle = (request: IncomingMessage, response: ServerResponse): void => {

@@ -153,6 +153,13 @@ await t.test('instances on several machines share the APIService', async (t) => 
   t.same(await client.get(apiServices, 'v1beta1.metrics.k8s.io'), registered);
 });
 
+await t.test('it lists and watches only Running pods', async (t) => {
+  const selectors = api.requests
+    .filter(({ path }) => path === '/api/v1/pods')
+    .map(({ query }) => query.get('fieldSelector'));
+  t.same([...new Set(selectors)], ['status.phase=Running']);
+});
+
 await t.test('a Service with pods behind it is left to them', async (t) => {
   const { metadata } = await client.get(services, 'metrics-server', { namespace: 'kube-system' });
   const spec = { selector: { 'k8s-app': 'metrics-server' }, ports: [{ port: 443 }] };

@@ -62,6 +62,16 @@ export function refuseAppArmor(pod: Pod): Refusal | undefined {
   return { reason: 'AppArmor', message: 'Cannot enforce AppArmor: AppArmor is not enabled on the host' };
 }
 
+const podsMaxOf = (node: Node): number => {
+  const text = node.status?.allocatable?.['pods'];
+  return text === undefined ? Infinity : parseQuantity(text).value();
+};
+
+/** Whether `admit` needs the other pods of a node that has at most `podCount` pods, including this one. */
+export function competesWithOthers(pod: Pod, node: Node, podCount: number): boolean {
+  return podCount > podsMaxOf(node) || podRequests(pod.spec).size > 0 || hostPorts(pod).length > 0;
+}
+
 /**
  * Kubelet admission (upstream's lifecycle.PredicateAdmitHandler): checks resources, node affinity, host ports and NoExecute
  * taints. Returns the reason for rejecting the pod, or undefined to admit it.
@@ -105,7 +115,7 @@ const amountOf = (resource: string, text: string): number =>
 
 function insufficientResource(pod: Pod, node: Node, others: readonly Pod[]): Refusal | undefined {
   const allocatable = node.status?.allocatable ?? {};
-  const podsMax = allocatable['pods'] === undefined ? Infinity : parseQuantity(allocatable['pods']).value();
+  const podsMax = podsMaxOf(node);
   const insufficient = (name: string, numbers: readonly [number, number, number]): Refusal => ({
     reason: `OutOf${name}`,
     message: `Node didn't have enough resource: ${name}, requested: ${numbers[0]}, used: ${numbers[1]}, capacity: ${numbers[2]}`,
