@@ -32,6 +32,8 @@ export interface EventRecorderOptions {
 
 /** Maximum number of queued events; further ones are dropped. */
 const QUEUE_LENGTH_MAX = 1000;
+/** Maximum number of concurrent requests. It leaves half of a client's default limit to other requests. */
+const BATCH_EVENTS_MAX = 16;
 /** Size of the LRU caches for deduplication, aggregation and rate limiting, as upstream. */
 const LRU_ENTRIES_MAX = 4096;
 /** Similar events are aggregated once they have this many distinct messages within the interval, as upstream. */
@@ -57,8 +59,11 @@ interface Similar {
 }
 
 /**
- * Records core/v1 Events. `event` never blocks or throws: events are sent sequentially in the background, and dropped if they
+ * Records core/v1 Events. `event` never blocks or throws: events are sent in the background, and dropped if they
  * exceed the queue or rate limit. A duplicate increments the count of the existing Event.
+ *
+ * While new events keep arriving, they are sent one at a time, so that they do not slow down the work that they report. The backlog
+ * is then sent in concurrent batches, whose writes share the store's replication and fsync.
  */
 export class EventRecorder implements AsyncDisposable {
   readonly #options: EventRecorderOptions;
@@ -69,6 +74,8 @@ export class EventRecorder implements AsyncDisposable {
   readonly #tokens = new Map<string, { tokens: number; atMs: number }>();
   readonly #stop = new AbortController();
   #sending: Promise<void> | undefined;
+  /** Whether `event` was called since the last batch was taken. */
+  #hasNewEvents = false;
   #sequence = 0;
   #dropped = 0;
 
@@ -85,6 +92,7 @@ export class EventRecorder implements AsyncDisposable {
   /** Queues an event about `object`. `fieldPath` names a part of the object, such as `spec.containers{web}`. */
   event(object: KubeObject, note: EventNote, options: { readonly fieldPath?: string } = {}): void {
     if (this.#stop.signal.aborted) return;
+    this.#hasNewEvents = true;
     const event = this.#build(object, note, options.fieldPath);
     if (this.#queue.length >= QUEUE_LENGTH_MAX || !this.#takeToken(event)) {
       this.#dropped++;
@@ -144,28 +152,44 @@ export class EventRecorder implements AsyncDisposable {
   async #send(): Promise<void> {
     // Yield first, so that sending never starts synchronously inside `event`.
     await Promise.resolve();
-    for (let event = this.#queue.shift(); event !== undefined; event = this.#queue.shift()) {
-      if (this.#stop.signal.aborted) return;
-      let combined = this.#combine(event);
-      for (let tries = 1, names = 1; ;) {
-        try {
-          await this.#record(combined);
-          break;
-        } catch (error) {
-          if (this.#stop.signal.aborted) return;
-          // After a failed request, the existing Event may be this one.
-          if (isAlreadyExists(error) && tries === 1 && names++ < NAMES_MAX) {
-            const name = this.#newName(event.involvedObject.name ?? '');
-            combined = { ...combined, metadata: { ...combined.metadata, name } };
-            continue;
-          }
-          // Do not retry an error response, such as for a terminating namespace or an invalid event; it would recur.
-          if (isStatusError(error) || tries++ === TRIES_MAX) {
-            this.#options.logger.debug({ err: error, reason: event.reason }, 'failed to record an event');
-            break;
-          }
-          await this.#clock.sleep(RETRY_MS, { signal: this.#stop.signal, kind: 'retry' }).catch(() => {});
+    while (this.#queue.length > 0 && !this.#stop.signal.aborted) {
+      const batch = this.#takeBatch(this.#hasNewEvents ? 1 : BATCH_EVENTS_MAX);
+      this.#hasNewEvents = false;
+      await Promise.all(batch.map(async (event) => await this.#sendOne(event)));
+    }
+  }
+
+  /** Takes the oldest events, up to a second one about the same object. That keeps each object's events in order. */
+  #takeBatch(sizeMax: number): readonly Named<CoreEvent>[] {
+    const objects = new Set<string>();
+    for (const event of this.#queue) {
+      const key = sourceKey(event);
+      if (objects.size === sizeMax || objects.has(key)) break;
+      objects.add(key);
+    }
+    return this.#queue.splice(0, objects.size);
+  }
+
+  async #sendOne(event: Named<CoreEvent>): Promise<void> {
+    let combined = this.#combine(event);
+    for (let tries = 1, names = 1; ;) {
+      try {
+        await this.#record(combined);
+        break;
+      } catch (error) {
+        if (this.#stop.signal.aborted) return;
+        // After a failed request, the existing Event may be this one.
+        if (isAlreadyExists(error) && tries === 1 && names++ < NAMES_MAX) {
+          const name = this.#newName(event.involvedObject.name ?? '');
+          combined = { ...combined, metadata: { ...combined.metadata, name } };
+          continue;
         }
+        // Do not retry an error response, such as for a terminating namespace or an invalid event; it would recur.
+        if (isStatusError(error) || tries++ === TRIES_MAX) {
+          this.#options.logger.debug({ err: error, reason: event.reason }, 'failed to record an event');
+          break;
+        }
+        await this.#clock.sleep(RETRY_MS, { signal: this.#stop.signal, kind: 'retry' }).catch(() => {});
       }
     }
   }

@@ -2,7 +2,7 @@ import t from 'tap';
 import { events, type CoreEvent, type Pod } from '@naru/api';
 import { silentLogger } from '@naru/component';
 import { eventually, FakeApiServer, VirtualClock } from '@naru/testkit';
-import { EventRecorder, listAll, RestClient } from '@naru/client';
+import { EventRecorder, listAll, RestClient, type Client } from '@naru/client';
 
 const pod: Pod = {
   apiVersion: 'v1',
@@ -118,4 +118,25 @@ await t.test('EventRecorder', async (t) => {
     recording.event(node(0), { type: 'Normal', reason: 'X', message: '' });
     t.ok((await stored()).length >= 1, 'the first was tried again');
   });
+});
+
+await t.test('a backlog is sent in bounded batches, with one event per object', async (t) => {
+  const pending: (() => void)[] = [];
+  const client = {
+    create: async () => await new Promise<void>((resolve) => pending.push(resolve)),
+  } as unknown as Client;
+  const clock = new VirtualClock();
+  await using recorder = new EventRecorder({ client, clock, component: 'test', logger: silentLogger() });
+  const record = (name: string, reason = 'First'): void =>
+    recorder.event({ ...pod, metadata: { name } }, { type: 'Normal', reason, message: '' });
+  for (let i = 0; i < 20; i++) record(`pod-${i}`);
+  await clock.settle();
+  record('pod-19', 'Second');
+  const sizes: number[] = [];
+  while (pending.length > 0) {
+    sizes.push(pending.length);
+    for (const respond of pending.splice(0)) respond();
+    await clock.settle();
+  }
+  t.same(sizes, [1, 1, 16, 2, 1], 'batches begin when no new event has arrived');
 });
