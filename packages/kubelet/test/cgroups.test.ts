@@ -8,7 +8,7 @@ import { parseThresholds } from '../src/plan/eviction.ts';
 import { containerResources, oomScoreAdjust, podResources, qosCpuShares } from '../src/plan/linux-resources.ts';
 import { allocatable } from '../src/plan/node-allocatable.ts';
 import { PodCgroups, type CgroupDriver, type CgroupPolicy } from '../src/pod/pod-cgroups.ts';
-import { readCgroupDriver } from '../src/runtime/cri/cgroup-driver.ts';
+import { cgroupDriverReader, readCgroupDriver } from '../src/runtime/cri/cgroup-driver.ts';
 import { withCgroups } from '../src/runtime/cri/cgroup-parts.ts';
 import { CriPodSetup } from '../src/runtime/cri/cri-pod-setup.ts';
 import type { RuntimeParts } from '../src/runtime/runtime-parts.ts';
@@ -168,4 +168,13 @@ await t.test('flags', async (t) => {
   const values = parseFlags(cgroupFlags, ['--system-reserved=memory=1Ei']);
   t.throws(() => checkHost(values, {}), /reserve 1Ei of memory, but the node's capacity is \d+Ki/u);
   t.doesNotThrow(() => checkHost(values, { memory: '2Ei' }));
+});
+
+await t.test('the runtime is asked for its cgroup driver once per connection', async (t) => {
+  const answers = ['CGROUPFS', 'SYSTEMD'];
+  const client = { connectionCount: 1, call: async <T>() => ({ linux: { cgroupDriver: answers.shift() } }) as T };
+  const read = cgroupDriverReader(client, undefined);
+  t.same([await read(), await read()], ['cgroupfs', 'cgroupfs']);
+  client.connectionCount++;
+  t.same([await read(), await read()], ['systemd', 'systemd']);
 });

@@ -3,6 +3,7 @@ import { messageOf } from '../errors.ts';
 import { removeLogs } from '../log/log-manager.ts';
 import { podLogDir } from '../log/log-path.ts';
 import { specOf } from '../plan/pod-spec.ts';
+import type { RuntimePod } from '../plan/runtime-pod.ts';
 import { readRuntimePod } from '../read-runtime-pod.ts';
 import { labels, type PodSandboxConfig, type RuntimeService } from '../runtime-service.ts';
 import type { PodRecorder } from './pod-events.ts';
@@ -63,15 +64,16 @@ export class PodSandboxes {
       const message = `Failed to create pod sandbox: ${messageOf(error)}`;
       recorder.event(pod, { type: 'Warning', reason: 'FailedCreatePodSandBox', message });
       // Some runtimes leave a stopped sandbox behind after each failure. The next failure or success retries the removal.
-      await this.collectGarbage(pod.metadata.uid).catch(() => undefined);
+      await readRuntimePod(runtime, pod.metadata.uid)
+        .then(async (state) => await this.collectGarbage(state))
+        .catch(() => undefined);
       throw error;
     }
   }
 
   /** Removes a pod's older dead containers with their logs, and old sandboxes that have no container left. */
-  async collectGarbage(podUid: string): Promise<void> {
+  async collectGarbage({ containers, sandboxes }: RuntimePod): Promise<void> {
     const { runtime } = this.#options;
-    const { containers, sandboxes } = await readRuntimePod(runtime, podUid);
     const seen = new Map<string, number>();
     const kept = new Set<string>();
     for (const container of containers) {

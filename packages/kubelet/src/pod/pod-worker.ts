@@ -12,10 +12,11 @@ import type { WaitingReason } from '../plan/container-statuses.ts';
 import { backoffInMessage, CrashLoopBackoff, formatSeconds } from '../plan/crash-loop-backoff.ts';
 import { allContainerStatuses, containerHash, gracePeriodSeconds, isTerminalPhase, specOf } from '../plan/pod-spec.ts';
 import type { PodFailure } from '../plan/pod-status.ts';
+import { isRoutineUpdate } from '../plan/routine-update.ts';
 import { isRunning, readySandbox, type RuntimePod } from '../plan/runtime-pod.ts';
 import type { Probes } from '../probe/probe-manager.ts';
 import { readRuntimePod } from '../read-runtime-pod.ts';
-import type { PodSandbox, RuntimeService } from '../runtime-service.ts';
+import type { ContainerEvent, PodSandbox, RuntimeService } from '../runtime-service.ts';
 import type { ContainerKiller } from './container-killer.ts';
 import type { ContainerStarter } from './container-starter.ts';
 import type { NetworkPolicyGate } from './network-policy-gate.ts';
@@ -91,6 +92,10 @@ export class PodWorker {
   #isTerminating = false;
   #isTerminated = false;
   #dirty = false;
+  /** The runtime's state when it was last read. */
+  #lastRead: RuntimePod = { sandboxes: [], containers: [] };
+  /** Set if routine triggers arrived since the current sync began, to the ids of the containers that they announced. */
+  #announced: Set<string> | undefined;
   #running: Promise<void> | undefined;
   /** The timers of the next sync. */
   readonly #timers: Cancel[] = [];
@@ -150,10 +155,33 @@ export class PodWorker {
 
   update(pod: Stored<Pod>): void {
     if (!equalJson(pod.spec, this.#desired.spec)) this.#allowRetries();
+    const isRoutine = isRoutineUpdate(pod, this.#desired);
     this.#desired = pod;
     this.#pod = this.#options.resizer.allocated(pod);
     if (pod.metadata.deletionTimestamp !== undefined) this.#terminating.abort();
-    this.wake();
+    if (isRoutine) this.#routineTrigger();
+    else this.wake();
+  }
+
+  containerChanged({ containerId, type }: ContainerEvent): void {
+    if (type === 'CONTAINER_CREATED_EVENT' || type === 'CONTAINER_STARTED_EVENT') this.#routineTrigger(containerId);
+    else this.wake();
+  }
+
+  /** Handles a trigger that is usually the effect of the worker's own sync. It is checked when that sync has ended. */
+  #routineTrigger(containerId?: string): void {
+    this.#announced ??= new Set();
+    if (containerId !== undefined) this.#announced.add(containerId);
+    if (this.#running === undefined) this.#checkRoutineTriggers();
+  }
+
+  /** Routine triggers need no sync if the last one succeeded and saw all of their containers running. */
+  #checkRoutineTriggers(): void {
+    const announced = this.#announced;
+    if (announced === undefined) return;
+    this.#announced = undefined;
+    for (const { id } of this.#lastRead.containers.filter(isRunning)) announced.delete(id);
+    if (announced.size > 0 || this.#failures > 0) this.wake();
   }
 
   /** Terminates the pod because it no longer exists in the API or the static manifests. */
@@ -213,6 +241,7 @@ export class PodWorker {
       .finally(() => {
         this.#running = undefined;
         if (this.#dirty) this.wake();
+        else this.#checkRoutineTriggers();
       });
   }
 
@@ -231,6 +260,7 @@ export class PodWorker {
     const { clock, random, logger, signal } = this.#options;
     while (this.#dirty && !signal.aborted) {
       this.#dirty = false;
+      this.#announced = undefined;
       for (const cancel of this.#timers.splice(0)) cancel();
       try {
         const next = await this.#sync();
@@ -305,6 +335,7 @@ export class PodWorker {
     const { sandboxes, containers } = await readRuntimePod(runtime, this.uid);
     const judge = (each: PodSandbox): PodSandbox =>
       hasOutdatedIP?.(each) === true ? { ...each, state: 'SANDBOX_NOTREADY' } : each;
+    this.#lastRead = { sandboxes, containers };
     return { sandboxes: sandboxes.map(judge), containers };
   }
 
@@ -410,7 +441,7 @@ export class PodWorker {
     if (!(await this.#awaitNetworkPolicies(runtime, sandbox))) return this.#options.clock.now();
     const resize = await this.#updateContainers(actions.containersToUpdate);
     const next = this.#earliest(resize, await this.#startContainers(actions, { sandbox, volumes }));
-    await sandboxes.collectGarbage(this.uid);
+    await sandboxes.collectGarbage(this.#lastRead);
     return this.#earliest(next, storage.nextTokenRenewal(this.uid));
   }
 

@@ -101,7 +101,7 @@ export class PodWorkers implements AsyncDisposable {
     if (this.#watchesRuntime) return;
     this.#watchesRuntime = true;
     const { runtime, logger, syncPolicy } = this.#options;
-    runtime.onContainerEvent(({ podUid }) => this.#workers.get(podUid)?.wake());
+    runtime.onContainerEvent((event) => this.#workers.get(event.podUid)?.containerChanged(event));
     this.#repeat(syncPolicy.relistMs, async () => {
       await this.#relist().catch((error: unknown) => logger.warn({ err: error }, 'failed to list containers'));
     });

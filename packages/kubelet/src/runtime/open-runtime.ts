@@ -7,7 +7,7 @@ import { wasPulled } from '../pod/image-pull-records.ts';
 import { ImagePuller } from '../pod/image-puller.ts';
 import { LinuxPods } from '../pod/linux-pods.ts';
 import { PodCgroups, type CgroupDriver, type CgroupPolicy } from '../pod/pod-cgroups.ts';
-import { readCgroupDriver } from './cri/cgroup-driver.ts';
+import { cgroupDriverReader } from './cri/cgroup-driver.ts';
 import { withCgroups } from './cri/cgroup-parts.ts';
 import { CriClient } from './cri/cri-client.ts';
 import { CriImages } from './cri/cri-images.ts';
@@ -141,8 +141,9 @@ function networkNotReady(network: PodNetwork): string | undefined {
 function openRemote(options: OpenRuntimeOptions): OpenedRuntime {
   const client = new CriClient(options.containerRuntimeEndpoint);
   let driver: CgroupDriver | undefined;
+  const readDriver = cgroupDriverReader(client, options.linux?.cgroups?.driver);
   const refreshDriver = async (): Promise<void> => {
-    const found = await readCgroupDriver(client, options.linux?.cgroups?.driver);
+    const found = await readDriver();
     if (found !== driver) options.logger.info({ cgroupDriver: found }, 'cgroup driver selected');
     driver = found;
   };

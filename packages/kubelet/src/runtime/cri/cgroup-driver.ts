@@ -36,6 +36,20 @@ export async function readCgroupDriver(
   return hasSystemdCgroup(info?.config ?? '{}') ? 'systemd' : 'cgroupfs';
 }
 
+/** Like `readCgroupDriver`, but asks once per connection: the driver changes only when the runtime restarts. */
+export function cgroupDriverReader(
+  client: Pick<CriClient, 'call' | 'connectionCount'>,
+  configured: CgroupDriver | undefined,
+): () => Promise<CgroupDriver> {
+  let known: { readonly connectionCount: number; readonly driver: CgroupDriver } | undefined;
+  return async () => {
+    const { connectionCount } = client;
+    if (known?.connectionCount !== connectionCount)
+      known = { connectionCount, driver: await readCgroupDriver(client, configured) };
+    return known.driver;
+  };
+}
+
 function hasSystemdCgroup(config: string): boolean {
   try {
     const { defaultRuntimeName = '', runtimes } = (JSON.parse(config) as ContainerdConfig).containerd ?? {};

@@ -35,7 +35,7 @@ interface CriPodSetupOptions {
   readonly runtime: RuntimeService;
   readonly features: () => RuntimeFeatures;
   readonly linux: LinuxPods;
-  /** Asks the runtime for its cgroup driver again, since a quick restart may have changed it unnoticed. */
+  /** Asks the runtime for its cgroup driver again if it has restarted, which the status poll may not have noticed yet. */
   readonly refreshDriver?: () => Promise<void>;
   readonly puller: ImagePuller;
   readonly inputs: ContainerInputs;
