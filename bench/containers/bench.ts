@@ -8,6 +8,7 @@ import { eventually, ProcessCluster } from '@naru/testkit';
 import { ensureContainerd } from '../../scripts/programs.ts';
 import { writeBusyboxImage } from '../../test/e2e/busybox-image.ts';
 import { median, print } from '../machine.ts';
+import { benchOptions } from '../options.ts';
 import { cpuSecondsOf, residentMiBOf } from '../process-figures.ts';
 import { printTable, type Row } from '../row.ts';
 import { CriPods } from './cri-pods.ts';
@@ -18,12 +19,21 @@ const NODE = 'node-1';
 const IMAGE = 'naru.test/busybox:1';
 const IDLE_MS = 30_000;
 const GONE_MS = 120_000;
-/** How many pods at once, and how often. */
-const sizes: readonly (readonly [number, number])[] = [
-  [1, 10],
-  [20, 3],
-  [100, 1],
-];
+/** The number of pods that start at once, and of rounds. */
+const sizes = [
+  { name: '1-pod', count: 1, rounds: 10 },
+  { name: '20-pods', count: 20, rounds: 3 },
+  { name: '100-pods', count: 100, rounds: 1 },
+] as const;
+const burstTargets = { must: { kind: 'at most', ratio: 1.3 }, aim: { kind: 'at most', ratio: 1.1 } } as const;
+const names = [...sizes.map(({ name }) => name), 'idle'];
+
+const usage = `usage: npm run bench -- containers [--quick] [--only NAME[,NAME…]]
+
+Measures pod starts on a containerd node, beside direct CRI calls.
+NAME: ${names.join(', ')}
+--quick: one round of each size.
+`;
 
 /** Pods of one node, by the API: each is created, scheduled and started, and told to be Running. */
 class ApiPods {
@@ -87,8 +97,19 @@ async function sum(pids: readonly number[], read: (pid: number) => Promise<numbe
   return (await Promise.all(pids.map(read))).reduce((total, each) => total + each, 0);
 }
 
+async function idleCores(pids: readonly number[]): Promise<number> {
+  const before = await sum(pids, cpuSecondsOf);
+  await delay(IDLE_MS);
+  return ((await sum(pids, cpuSecondsOf)) - before) / (IDLE_MS / 1000);
+}
+
 /** Prints how long pods of images take to start, beside the same containers asked of the runtime directly, and what a node costs. */
-export async function benchContainers(): Promise<void> {
+export async function benchContainers(args: readonly string[]): Promise<void> {
+  const options = benchOptions(args, { names, usage });
+  if (options === undefined) return;
+  const wanted = sizes
+    .filter(({ name }) => options.only.includes(name))
+    .map(({ count, rounds }) => ({ count, rounds: options.quick ? 1 : rounds }));
   const programs = await ensureContainerd();
   if (programs === undefined) throw new Error('container nodes need root and containerd');
   await using stack = new AsyncDisposableStack();
@@ -107,7 +128,7 @@ export async function benchContainers(): Promise<void> {
   await api.removeAll();
   // The kubelet would end what it does not know.
   await cluster.naru('pause', 'kubelet-1');
-  const theirs: number[] = [];
+  const theirs: { readonly plain: number; readonly secured: number }[] = [];
   {
     await using cri = await CriPods.open({
       folder,
@@ -115,25 +136,26 @@ export async function benchContainers(): Promise<void> {
       image: IMAGE,
     });
     await cri.start(1);
-    for (const [count, rounds] of sizes) {
+    for (const { count, rounds } of wanted) {
       print(`starting ${count} pods through CRI`);
-      const figures: number[] = [];
+      const plain: number[] = [];
+      const secured: number[] = [];
       for (let i = 0; i < rounds; i++) {
-        figures.push(await cri.start(count));
+        plain.push(await cri.start(count));
+        await cri.removeAll();
+        secured.push(await cri.start(count, podOf('secured')));
         await cri.removeAll();
       }
-      theirs.push(median(figures));
+      theirs.push({ plain: median(plain), secured: median(secured) });
     }
   }
   await cluster.naru('resume', 'kubelet-1');
   await cluster.kubectl('wait', '--for=condition=Ready', `node/${NODE}`, '--timeout=60s');
   const pids = await processesOf(cluster);
   await delay(IDLE_MS / 3);
-  const cpuBefore = await sum(pids, cpuSecondsOf);
   const memory = await sum(pids, residentMiBOf);
-  await delay(IDLE_MS);
-  const idle = ((await sum(pids, cpuSecondsOf)) - cpuBefore) / (IDLE_MS / 1000);
-  for (const [i, [count, rounds]] of sizes.entries()) {
+  const idle = options.only.includes('idle') ? await idleCores(pids) : undefined;
+  for (const [i, { count, rounds }] of wanted.entries()) {
     print(`starting ${count} pods through the API`);
     const figures: number[] = [];
     for (let round = 0; round < rounds; round++) {
@@ -141,13 +163,20 @@ export async function benchContainers(): Promise<void> {
       if (count < 100) await api.removeAll();
     }
     const work = count === 1 ? '1 pod, from creation to Running' : `${count} pods at once, until all are Running`;
-    rows.push({ work, unit: 'ms', ours: median(figures), theirs: theirs[i] ?? Number.NaN });
+    const { plain = Number.NaN, secured = Number.NaN } = theirs[i] ?? {};
+    const ours = { unit: 'ms', ours: median(figures) };
+    rows.push(
+      { work, ...ours, theirs: plain, ...(count === 20 ? burstTargets : {}) },
+      { work: '  with the same security contexts in the CRI calls', ...ours, theirs: secured },
+    );
   }
   const grown = (await sum(pids, residentMiBOf)) - memory;
   printTable(rows, { ours: 'naru', theirs: 'CRI alone' });
-  print(
-    `idle node (containerd, kubelet, kube-proxy): ${(idle * 100).toFixed(1)} % of a core, ${memory.toFixed(0)} MiB resident`,
-  );
-  print(`additional memory per pod, with 100 pods: ${(grown / 100).toFixed(2)} MiB`);
+  if (idle !== undefined)
+    print(
+      `idle node (containerd, kubelet, kube-proxy): ${(idle * 100).toFixed(1)} % of a core, ${memory.toFixed(0)} MiB resident`,
+    );
+  if (options.only.includes('100-pods'))
+    print(`additional memory per pod, with 100 pods: ${(grown / 100).toFixed(2)} MiB`);
   await api.removeAll();
 }

@@ -1,8 +1,12 @@
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
+import type { Pod } from '@naru/api';
 import { silentLogger, systemClock } from '@naru/component';
+import { containerSecurityContext, sandboxSecurityContext } from '../../packages/kubelet/src/plan/security-context.ts';
 import { openRuntime, type OpenedRuntime } from '../../packages/kubelet/src/runtime/open-runtime.ts';
 import type { PodSandboxConfig } from '../../packages/kubelet/src/runtime-service.ts';
+
+const security = { userNamespace: { mode: 'NODE' }, seccompProfileRoot: '', image: { id: '' } } as const;
 
 interface CriPodsOptions {
   readonly folder: string;
@@ -38,16 +42,19 @@ export class CriPods implements AsyncDisposable {
     return new CriPods(options, opened);
   }
 
-  /** @returns how long it took until all ran, in milliseconds */
-  async start(count: number): Promise<number> {
-    const configs = Array.from({ length: count }, () => this.#config());
+  /**
+   * @param securedAs the pod whose security contexts apply: the sandbox's seccomp profile, namespaces and masked paths
+   * @returns how long it took until all ran, in milliseconds
+   */
+  async start(count: number, securedAs?: Pod): Promise<number> {
+    const configs = Array.from({ length: count }, () => this.#config(securedAs));
     for (const { logDirectory } of configs) await mkdir(logDirectory, { recursive: true });
     const startedMs = performance.now();
-    await Promise.all(configs.map(async (config) => await this.#run(config)));
+    await Promise.all(configs.map(async (config) => await this.#run(config, securedAs)));
     return performance.now() - startedMs;
   }
 
-  #config(): PodSandboxConfig {
+  #config(pod: Pod | undefined): PodSandboxConfig {
     const uid = `bench-${process.pid}-${++this.#count}`;
     return {
       metadata: { name: uid, uid, namespace: 'default', attempt: 0 },
@@ -56,10 +63,11 @@ export class CriPods implements AsyncDisposable {
       labels: { 'io.kubernetes.pod.uid': uid },
       annotations: {},
       hostNetwork: false,
+      ...(pod && { linux: { cgroupParent: '', sysctls: {}, securityContext: sandboxSecurityContext(pod, security) } }),
     };
   }
 
-  async #run(config: PodSandboxConfig): Promise<void> {
+  async #run(config: PodSandboxConfig, pod: Pod | undefined): Promise<void> {
     const { runtime } = this.#opened;
     const sandbox = await runtime.runPodSandbox(config);
     this.#sandboxes.push(sandbox);
@@ -74,6 +82,9 @@ export class CriPods implements AsyncDisposable {
       labels: { ...config.labels, 'io.kubernetes.container.name': 'main' },
       annotations: {},
       logPath: 'main.log',
+      ...(pod && {
+        linux: { resources: {}, securityContext: containerSecurityContext(pod, { name: 'main' }, security) },
+      }),
     };
     await runtime.startContainer(await runtime.createContainer(sandbox, container, config));
   }
