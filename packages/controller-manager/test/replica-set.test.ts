@@ -14,6 +14,7 @@ import { eventually, VirtualClock } from '@naru/testkit';
 import { Expectations } from '../src/expectations.ts';
 import { planClaims } from '../src/ownership/plan.ts';
 import {
+  batchDelayMs,
   BURST_REPLICAS,
   planReplicas,
   planStatus,
@@ -328,4 +329,28 @@ await t.test('the controller', async (t) => {
     );
     t.equal((await list()).length, 20);
   });
+});
+
+await t.test('syncs are delayed only while many pods are not ready, and for at most 500 ms', async (t) => {
+  const delay = (status: ReplicaOwnerView['status']): number =>
+    batchDelayMs(view(1000, { status: { observedGeneration: 1, replicas: 1000, ...status } }));
+  t.same(
+    [0, 800, 950, 951].map((readyReplicas) => delay({ readyReplicas })),
+    [500, 200, 50, 0],
+  );
+  t.equal(delay({ replicas: 500 }), 0, 'pods are missing');
+  t.equal(delay({ observedGeneration: 0 }), 0, 'the spec has changed');
+});
+
+await t.test('pods that become ready in a burst share a status update', async (t) => {
+  await using running = await Running.start((context) => [new ReplicaSetController(context, replicaSetKind, 1)]);
+  const { server, client, context } = running;
+  const cached = () => context.informers.informer(replicaSets).get('default', 'web')?.status;
+  await client.create(replicaSets, replicaSet);
+  await client.patch(replicaSets, 'web', 'merge', { spec: { replicas: 70 } }, { namespace: 'default' });
+  await running.until(() => cached()?.replicas === 70);
+  server.requests.length = 0;
+  for (const each of (await running.pods()).slice(0, 20)) await running.report(each, pod('ready').status ?? {});
+  t.ok(server.requests.filter(({ method }) => method === 'PUT').length <= 2, 'only a running and a queued sync write');
+  await t.resolves(running.until(() => cached()?.readyReplicas === 20));
 });

@@ -15,6 +15,10 @@ import { isPodAvailable, isPodReady, nextAvailableMs, readySinceMs } from '../po
 /** Maximum number of pods created or deleted per sync (upstream's value). */
 export const BURST_REPLICAS = 500;
 
+/** Pod changes are batched while at least this many pods are not ready. */
+const BATCH_UNREADY_PODS_MIN = 50;
+const BATCH_MS_MAX = 500;
+
 export type ReplicaSetStatus = NonNullable<ReplicaSet['status']>;
 
 /** The fields common to ReplicaSets and ReplicationControllers. */
@@ -168,4 +172,14 @@ export function availabilityRequeueMs(
   nowMs: number,
 ): number | undefined {
   return view.minReadySeconds === 0 ? undefined : nextAvailableMs(pods, view.minReadySeconds, nowMs);
+}
+
+/**
+ * How long to collect changes before the next sync, which reads all pods and writes the status. The delay is 1 ms per unready pod,
+ * so it shrinks toward the end of a burst. Scaling and rollouts in small steps are not delayed.
+ */
+export function batchDelayMs({ replicas, generation, status }: ReplicaOwnerView): number {
+  if (status.observedGeneration !== generation || status.replicas !== replicas) return 0;
+  const unready = replicas - (status.readyReplicas ?? 0);
+  return unready < BATCH_UNREADY_PODS_MIN ? 0 : Math.min(unready, BATCH_MS_MAX);
 }

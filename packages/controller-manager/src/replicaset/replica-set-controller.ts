@@ -19,7 +19,14 @@ import { PodControl } from '../pod/pod-control.ts';
 import { podFromTemplate } from '../pod/plan/pod-from-template.ts';
 import { isPodActive, isPodTerminating } from '../pod/plan/pod-state.ts';
 import { unlessGone } from '../unless-gone.ts';
-import { availabilityRequeueMs, planReplicas, planStatus, type ReplicaFailure, type ReplicaOwnerView } from './plan.ts';
+import {
+  availabilityRequeueMs,
+  batchDelayMs,
+  planReplicas,
+  planStatus,
+  type ReplicaFailure,
+  type ReplicaOwnerView,
+} from './plan.ts';
 import type { ReplicaKind } from './replica-kind.ts';
 
 /** Maintains the desired number of pods for each ReplicaSet or ReplicationController. */
@@ -39,7 +46,7 @@ export class ReplicaSetController<T extends KubeObject> extends KeyedLoop {
     this.#owners = context.informers.informer(kind.resource, { indexers: controllerIndex });
     this.#owners.addHandlers({
       added: (owner) => this.queue.add(keyOf(owner)),
-      updated: (owner) => this.queue.add(keyOf(owner)),
+      updated: (owner) => this.#enqueueBatched(keyOf(owner)),
       deleted: (owner) => this.#expectations.forget(keyOf(owner)),
     });
     this.#owned = new OwnedPods(context, {
@@ -47,8 +54,16 @@ export class ReplicaSetController<T extends KubeObject> extends KeyedLoop {
       ownerResource: kind.resource,
       selectorOf: (owner) => kind.view(owner).selector,
       expectations: this.#expectations,
-      enqueue: (key) => this.queue.add(key),
+      enqueue: (key) => this.#enqueueBatched(key),
     });
+  }
+
+  #enqueueBatched(key: string): void {
+    const { namespace, name } = splitKey(key);
+    const owner = this.#owners.get(namespace, name);
+    const delayMs = owner === undefined ? 0 : batchDelayMs(this.#kind.view(owner));
+    if (delayMs === 0) this.queue.add(key);
+    else this.queue.addAfter(key, delayMs, 'retry');
   }
 
   protected override async reconcile(key: string, signal: AbortSignal): Promise<ReconcileResult> {
