@@ -23,6 +23,7 @@ for (const replicas of [1, 50])
       'request: CREATE pods/binding': replicas,
       'request: PATCH pods/status': replicas,
     });
+    t.equal(counts.get('watch event: pods'), replicas * 8, '3 each for scheduler and controllers, 2 for the kubelet');
     // The Deployment has one Event. Those of the ReplicaSet are combined from the tenth on.
     t.equal(counts.get('request: CREATE events'), replicas + 1 + Math.min(replicas, 10));
   });

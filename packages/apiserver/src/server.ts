@@ -226,6 +226,7 @@ export class KubeApiserver implements Component {
     this.#handler = new ResourceHandler({
       resources,
       reads,
+      metrics: this.#metrics,
       admission: this.#stack.admission,
       clock,
       random,

@@ -28,6 +28,8 @@ export interface CacheWatcherOptions {
   readonly bookmark?: ((revision: number, initialEventsEnd: boolean) => Buffer) | undefined;
   readonly queueEventsMax?: number;
   readonly queueBytesMax?: number;
+  /** Called for each ADDED, MODIFIED or DELETED event that is sent or queued. */
+  readonly onEvent?: () => void;
   /** Called once when the watch ends, for any reason. */
   readonly onEnd?: () => void;
 }
@@ -86,6 +88,7 @@ export class CacheWatcher {
     for (const object of initial) {
       const encoder = this.#nextEncoder();
       const frame = encoder === undefined ? encodeFrame('ADDED', object.bytes) : encoder.encode('ADDED', object);
+      this.#options.onEvent?.();
       chunks.push(frame);
       size += frame.length;
       if (size < WRITE_BYTES) continue;
@@ -115,6 +118,7 @@ export class CacheWatcher {
     if (this.#ended || event.revision <= this.#startRevision) return false;
     const type = this.#typeOf(event);
     if (type === undefined) return false;
+    this.#options.onEvent?.();
     this.#push(event.frame(type, this.#nextEncoder()));
     return true;
   }

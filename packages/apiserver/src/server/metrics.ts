@@ -9,6 +9,8 @@ const durationBuckets = [
 
 const requestLabels = ['verb', 'group', 'version', 'resource', 'subresource', 'scope', 'component'] as const;
 
+type ResourceLabels = Pick<RequestInfo, 'group' | 'version' | 'resource'>;
+
 /** The server's metrics, by upstream's names. */
 export class ServerMetrics {
   readonly registry = new Registry();
@@ -16,6 +18,8 @@ export class ServerMetrics {
   readonly #durations: Histogram;
   readonly #inflight = { mutating: 0, readOnly: 0 };
   readonly #longRunning: Gauge;
+  /** Plain numbers, because a Counter would hash its labels for each event and watcher. */
+  readonly #watchEvents = new Map<string, { readonly labels: ResourceLabels; count: number }>();
 
   constructor() {
     const registers = [this.registry];
@@ -51,6 +55,29 @@ export class ServerMetrics {
       labelNames: [...requestLabels],
       registers,
     });
+    const watchEvents = this.#watchEvents;
+    this.registry.registerMetric(
+      new Counter({
+        name: 'apiserver_watch_events_total',
+        help: 'Number of object events sent to watch clients.',
+        labelNames: ['group', 'version', 'resource'],
+        registers: [],
+        collect(): void {
+          this.reset();
+          for (const { labels, count } of watchEvents.values()) this.inc(labels, count);
+        },
+      }),
+    );
+  }
+
+  /** Returns a function that counts one event sent to a watcher of the resource. */
+  watchEventCounter({ group, version, resource }: ResourceLabels): () => void {
+    const key = `${group}/${version}/${resource}`;
+    const entry = this.#watchEvents.get(key) ?? { labels: { group, version, resource }, count: 0 };
+    this.#watchEvents.set(key, entry);
+    return () => {
+      entry.count++;
+    };
   }
 
   setInflight(kind: 'mutating' | 'readOnly', count: number): void {

@@ -52,6 +52,7 @@ import { readObject, type ServedResource, type ServedResources, type StoredResou
 import type { SubresourceHandler } from './subresource-handler.ts';
 import { metadataEncoder, tableEncoder, tableOptionsOf } from '../negotiation/table.ts';
 import { viewEncoder, viewError } from '../negotiation/version-view.ts';
+import type { ServerMetrics } from '../metrics.ts';
 import { serveWatch } from './watch-response.ts';
 
 /** Concurrent deletions per deletecollection request. */
@@ -63,6 +64,7 @@ const UPDATE_OR_CREATE_TRIES_MAX = 5;
 interface ResourceHandlerOptions {
   readonly resources: ServedResources;
   readonly reads: CacheReads;
+  readonly metrics: Pick<ServerMetrics, 'watchEventCounter'>;
   readonly admission: AdmissionChain;
   readonly clock: Clock;
   readonly random: () => number;
@@ -239,6 +241,7 @@ export class ResourceHandler {
       options: parseListOptions(query, served, { watch: true }),
       triggerFields: served.triggerFields,
       encoder,
+      onEvent: this.#options.metrics.watchEventCounter(resource),
       contentType: isProtobuf ? `${protobufType};stream=watch` : 'application/json',
       minRequestTimeoutMs,
       random,

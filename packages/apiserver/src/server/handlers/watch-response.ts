@@ -28,6 +28,7 @@ interface WatchRequestOptions {
   readonly options: ListOptions;
   readonly triggerFields: readonly string[];
   readonly encoder: FrameEncoder | undefined;
+  readonly onEvent: () => void;
   readonly contentType: string;
   /** `--min-request-timeout`. A watch without timeoutSeconds lasts between this and twice this. */
   readonly minRequestTimeoutMs: number;
@@ -70,6 +71,7 @@ export async function serveWatch(
     output: response,
     matches,
     encoder: request.encoder,
+    onEvent: request.onEvent,
     bookmark: options.allowWatchBookmarks ? bookmarkEncoder(request) : undefined,
     onEnd: () => {
       cancelTimeout();
